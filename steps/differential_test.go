@@ -141,7 +141,7 @@ func (r *replayed) completeChildren(w wait) {
 }
 
 // work runs a worker until the returned function is called, or the test ends.
-func work(ctx context.Context, t *testing.T, client *switchyard.Client, queue string, handler switchyard.HandlerFunc) (stop func()) {
+func work(ctx context.Context, t testing.TB, client *switchyard.Client, queue string, handler switchyard.HandlerFunc) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	worker := switchyard.NewWorker(client, queue, handler, switchyard.WorkerOptions{TaskLogs: true, Logger: slog.New(slog.DiscardHandler)})
 	var running sync.WaitGroup

@@ -32,3 +32,11 @@ func TestBatch_isRefusedOnlyIfNoPartitionMayHaveStoredItsPart(t *testing.T) {
 		}
 	}
 }
+
+func TestBatch_withItemErrorsKeepsTheResultsOfThePartitionsThatHaveAnswered(t *testing.T) {
+	results := []*v1.AddTasksResponse_Result{{}, nil}
+	req := &v1.AddTasksRequest{Tasks: make([]*v1.TaskSpec, 2), ItemErrors: true}
+	require.NoError(t, partlyAdded(req, results, reason.New(reason.Code(reason.NoMajority), reason.NoMajority, nil, "down")))
+	require.Nil(t, results[0].GetError())
+	require.Equal(t, reason.NoMajority, results[1].GetError().GetReason())
+}

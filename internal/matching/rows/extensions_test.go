@@ -37,9 +37,17 @@ var versionsWithExtensions = map[string]any{
 		b.Extensions, b.Format = b.Extensions.WithOptions(Options{1, 2, -1}), FormatJSONBytes
 		b.SetParents([]Parent{{sampleID, "parents", "key"}})
 	}),
-	"meta 7, with kept tasks":          sample(plainMeta, tagged, func(m *Meta) { m.LastEnded, m.Kept, m.Checkpoints = 1, KeptCounts{2, 3, [KeptLanes]int64{4, 5}}, 6 }),
-	"kept 1":                           &Kept{1, sampleID, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, "worker", "v1", ""},
-	"fires 2, with an owner":           sample(ScheduleState{CreatedAt: 1}, func(s *ScheduleState) { s.SetOwner("shop", 2) }),
+	"meta 7, with kept tasks": sample(plainMeta, tagged, func(m *Meta) { m.LastEnded, m.Kept, m.Checkpoints = 1, KeptCounts{2, 3, [KeptLanes]int64{4, 5}}, 6 }),
+	"kept 1":                  &Kept{1, sampleID, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, "worker", "v1", ""},
+	"fires 2, with an owner":  sample(ScheduleState{CreatedAt: 1}, func(s *ScheduleState) { s.SetOwner("shop", 2) }),
+	"journal 2": sample(Journal{Seq: 1}, func(j *Journal) {
+		j.Extend(RunState{1, 2, true, 3, 4, 5, "step", true, true, 6, 7, 8}, []OpenWait{{9, StepSleep, 10}}, []UnreadMessage{{11, MessageNameHash("name"), 12}})
+	}),
+	"step 2":                           sample(Step{Seq: 1, Type: StepNextMessage, State: StepAbandoned}, func(s *Step) { s.SetReplay(Replay{1, "digest", 2, 3, 4}) }),
+	"log 2":                            sample(LogChunk{Seq: 1}, func(c *LogChunk) { c.SetOrigins([]LogOrigin{{2, 3}}) }),
+	"sent message 1":                   &SentSlot{SentMessage{1, "hash"}, 2},
+	"rewind 1":                         &RewindTo{1, "step"},
+	"lease 7, after a failed step":     sample(plainLease, (*Lease).SetRestartsAttempts),
 	"reader 1":                         &ResultReader{1, 2, sampleParent, 3},
 	"lease 7, with a worker's version": sample(plainLease, func(l *Lease) { l.Extensions = l.Extensions.WithWorkerVersion("v1") }),
 	"attempt 2": sample(Attempt{Number: 1, Extensions: Extensions("").WithWorkerVersion("v1")}, func(a *Attempt) {

@@ -72,6 +72,10 @@ var exercises = map[string][]exercise{
 		{begin: (*exerciser).logs},
 	},
 
+	feature.ItemErrors:       {{omitted: "it changes only the answer to a batch, while some of its partitions are down"}},
+	feature.ParallelWaits:    {{begin: (*exerciser).parallelWaits}},
+	feature.Messages:         {{begin: (*exerciser).messages}},
+	feature.StepOperations:   {{begin: (*exerciser).stepOperations}},
 	feature.PollIDs:          {{begin: (*exerciser).abandonPoll, tooEarly: (*exerciser).abandonIsRefused}},
 	feature.ResumedSnapshots: {{omitted: "no call asks for it; the tests of the Raft engine interrupt copies"}},
 }

@@ -1,0 +1,134 @@
+package steps_test
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
+	"github.com/switchyard-dev/switchyard/steps"
+	"github.com/switchyard-dev/switchyard/switchyardtest"
+)
+
+// shop charges, and then does what the kind of its task says.
+type shop struct{ charges, shipments atomic.Int32 }
+
+func (s *shop) HandleTask(ctx context.Context, job *switchyard.Job) error {
+	broken := switchyard.NotRetryable(errors.New("broken"))
+	if job.Kind == "plain" {
+		return broken
+	}
+	if err := steps.Do(ctx, "charge", counting(&s.charges)); err != nil {
+		return err
+	}
+	if job.Kind == "waits" {
+		_, err := steps.First(ctx, steps.OnSignal("approved", nil), steps.OnSignal("rejected", nil))
+		return err
+	}
+	return steps.Do(ctx, "ship 1", func(context.Context) error { return broken })
+}
+
+func listed(t *testing.T, yard *switchyardtest.Server, filter switchyard.TaskFilter) (tasks []string) {
+	for task, err := range yard.Client.Tasks(t.Context(), "q", filter, switchyard.ListOptions{}) {
+		require.NoError(t, err)
+		tasks = append(tasks, task.Kind+"@"+task.Step)
+	}
+	slices.Sort(tasks)
+	return tasks
+}
+
+func startShop(t *testing.T, config switchyard.QueueConfig, kinds ...string) (*switchyardtest.Server, *shop) {
+	yard := switchyardtest.Start(t)
+	_, err := yard.Client.Queues().Create(t.Context(), "q", config)
+	require.NoError(t, err)
+	for _, kind := range kinds {
+		add(t, yard, switchyard.Task{Kind: kind})
+	}
+	s := &shop{}
+	yard.Drain(t, s)
+	return yard, s
+}
+
+func TestTasks_areListedAndGroupedWithTheirSteps(t *testing.T) {
+	yard, _ := startShop(t, switchyard.QueueConfig{}, "plain", "waits", "fails")
+	for step, want := range map[string][]string{
+		"":         {"fails@ship 1", "plain@", "waits@approved"},
+		"*":        {"fails@ship 1", "waits@approved"},
+		"rejected": {"waits@approved"},
+		"ship*":    {"fails@ship 1"},
+		"ship":     nil,
+		"charge":   nil,
+	} {
+		require.Equal(t, want, listed(t, yard, switchyard.TaskFilter{Step: step}), step)
+	}
+	groups, err := v1.NewQueueServiceClient(yard.Client.Conn()).ListErrorGroups(t.Context(), &v1.ListErrorGroupsRequest{Queue: "q", Filter: &v1.TaskFilter{Step: new("*")}})
+	require.NoError(t, err)
+	require.Len(t, groups.Groups, 1)
+	require.Equal(t, "ship 1", groups.Groups[0].Steps.Top[0].Value)
+}
+
+func TestLimitDeadRuns_sparesTheTasksThatWaitForTheirDeadLetterQueue(t *testing.T) {
+	tier.Declare(t, tier.Slow)
+	yard := switchyardtest.Start(t)
+	queues := yard.Client.Queues()
+	_, err := queues.Create(t.Context(), "letters", switchyard.QueueConfig{MaxLength: 1})
+	require.NoError(t, err)
+	_, err = yard.Client.Add(t.Context(), "letters", switchyard.Task{Kind: "filler"})
+	require.NoError(t, err)
+	_, err = queues.Create(t.Context(), "q", switchyard.QueueConfig{Partitions: 2, DeadLetterQueue: "letters", DeadMaxCount: 2, DeadMaxAge: day})
+	require.NoError(t, err)
+	for _, kind := range []string{"plain", "plain", "plain", "fails", "fails", "fails", "fails"} {
+		add(t, yard, switchyard.Task{Kind: kind})
+	}
+	yard.Drain(t, &shop{})
+	runs := func() int { return len(listed(t, yard, switchyard.TaskFilter{Step: "*"})) }
+	require.Equal(t, 4, runs())
+
+	_, err = queues.Update(t.Context(), "q", switchyard.QueueConfig{LimitDeadRuns: true}, "limit_dead_runs")
+	require.NoError(t, err)
+	await.True(t, "two runs are left", func() bool { return runs() == 2 })
+	yard.Advance(t, 2*day)
+	await.True(t, "no run is left", func() bool { return runs() == 0 })
+	require.Len(t, listed(t, yard, switchyard.TaskFilter{}), 3)
+}
+
+func TestRerunFromStep_keepsEarlierStepsAndGetsLaterMessagesAgain(t *testing.T) {
+	yard := switchyardtest.Start(t)
+	var s shop
+	var seen []string
+	handler := switchyard.HandlerFunc(func(ctx context.Context, job *switchyard.Job) error {
+		if job.Kind == "child" {
+			return job.SetResultJSON(s.charges.Add(1))
+		}
+		parts, err := steps.Gather[int](ctx, "parts", "", switchyard.Task{Kind: "child"})
+		if err := cmp.Or(err, steps.Do(ctx, "ship", counting(&s.shipments)), approval(ctx)); err != nil {
+			return err
+		}
+		m, err := steps.NextMessage[string](ctx, "feedback", 0, "chat")
+		seen = append(seen, fmt.Sprint(parts, m))
+		return err
+	})
+	task := add(t, yard, switchyard.Task{Kind: "k", KeepCompleted: time.Hour})
+	_, err := yard.Client.Send(t.Context(), task, "chat", "thanks")
+	require.NoError(t, cmp.Or(err, yard.Client.Signal(t.Context(), task, "approved", true)))
+	yard.Drain(t, handler).RequireCompleted(t)
+
+	_, err = yard.Client.RerunFromStep(t.Context(), task, "missing")
+	require.Equal(t, reason.StepNotFound, reason.Of(err))
+	_, err = yard.Client.RerunFromStep(t.Context(), task, "ship")
+	require.NoError(t, err)
+	yard.Drain(t, handler).RequireCompleted(t)
+	require.Equal(t, []string{"[1] &{chat thanks}", "[1] &{chat thanks}"}, seen)
+	require.EqualValues(t, 2, s.shipments.Load())
+}
