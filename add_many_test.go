@@ -63,3 +63,22 @@ func TestFillIDs_keepsThoseThatAreThere(t *testing.T) {
 		}
 	}
 }
+
+func TestAddMany_keepsTheResultsOfThePartitionsThatAreUp(t *testing.T) {
+	down := reason.New(reason.Code(reason.NoMajority), reason.NoMajority, nil, "down")
+	for name, c := range map[string]struct {
+		answers []error
+		want    string // of the first task; "" stands for an unknown outcome
+	}{
+		"refused":                {[]error{down}, reason.NoMajority},
+		"perhaps added at first": {[]error{ErrOutcomeUnknown, nil, down}, ""},
+	} {
+		client := dialFake(t, refusing(t, c.answers...))
+		client.opts.failOnOutage = true
+		results, err := client.AddMany(t.Context(), "q", []Task{{Kind: "down"}, {Kind: "up"}})
+		require.Error(t, err, name)
+		require.Empty(t, results[0].ID, name)
+		require.Equal(t, c.want, reason.Of(results[0].Err), name)
+		require.NotEmpty(t, results[1].ID, name)
+	}
+}

@@ -197,7 +197,7 @@ type StorageConfig struct {
 	// MemtableBytes is the size of a memtable.
 	MemtableBytes int64 `yaml:"memtable_bytes"`
 	// MinFreeBytes is the free disk space below which adds fail with DISK_FULL.
-	// 0 stands for 5 % of the disk, at most 1 GiB.
+	// 0 stands for 5 % of the disk, at most 1 GiB. Small disks need more; see docs/sizing.md.
 	MinFreeBytes int64 `yaml:"min_free_bytes"`
 	// SnapshotLogBytes is the log size that triggers a snapshot, after which
 	// the log is truncated. It limits the recovery time after a crash.

@@ -86,21 +86,29 @@ func TestLimitDeadRuns_sparesTheTasksThatWaitForTheirDeadLetterQueue(t *testing.
 	require.NoError(t, err)
 	_, err = yard.Client.Add(t.Context(), "letters", switchyard.Task{Kind: "filler"})
 	require.NoError(t, err)
-	_, err = queues.Create(t.Context(), "q", switchyard.QueueConfig{Partitions: 2, DeadLetterQueue: "letters", DeadMaxCount: 2, DeadMaxAge: day})
+	_, err = queues.Create(t.Context(), "q", switchyard.QueueConfig{Partitions: 2, DeadLetterQueue: "letters", DeadMaxCount: 2})
 	require.NoError(t, err)
-	for _, kind := range []string{"plain", "plain", "plain", "fails", "fails", "fails", "fails"} {
-		add(t, yard, switchyard.Task{Kind: kind})
-	}
-	yard.Drain(t, &shop{})
+	work(t.Context(), t, yard.Client, "q", (&shop{}).HandleTask)
 	runs := func() int { return len(listed(t, yard, switchyard.TaskFilter{Step: "*"})) }
-	require.Equal(t, 4, runs())
+	for i := range 6 {
+		add(t, yard, switchyard.Task{Kind: "plain"})
+		add(t, yard, switchyard.Task{Kind: "fails"})
+		await.True(t, "the run is dead", func() bool { return runs() == i+1 })
+	}
 
 	_, err = queues.Update(t.Context(), "q", switchyard.QueueConfig{LimitDeadRuns: true}, "limit_dead_runs")
 	require.NoError(t, err)
 	await.True(t, "two runs are left", func() bool { return runs() == 2 })
-	yard.Advance(t, 2*day)
+	_, err = queues.Update(t.Context(), "q", switchyard.QueueConfig{DeadMaxAge: time.Millisecond}, "dead_max_age")
+	require.NoError(t, err)
 	await.True(t, "no run is left", func() bool { return runs() == 0 })
-	require.Len(t, listed(t, yard, switchyard.TaskFilter{}), 3)
+
+	_, err = queues.Update(t.Context(), "letters", switchyard.QueueConfig{}, "max_length")
+	require.NoError(t, err)
+	await.True(t, "all dead letters have arrived", func() bool {
+		letters, err := queues.Describe(t.Context(), "letters")
+		return err == nil && letters.Counts.Ready == 1+6
+	})
 }
 
 func TestRerunFromStep_keepsEarlierStepsAndGetsLaterMessagesAgain(t *testing.T) {

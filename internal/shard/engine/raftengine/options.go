@@ -80,7 +80,8 @@ type Options struct {
 	// MaxArgs bounds the arguments of one command, in bytes (default 64 MiB).
 	MaxArgs int
 
-	// MinFreeBytes is the free disk space below which NoRoom is true (default 5 % of the disk, at most 1 GiB).
+	// MinFreeBytes is the free disk space below which NoRoom is true (default 5 % of the disk, at most 1 GiB). limitsOf raises it on
+	// small disks.
 	MinFreeBytes uint64
 	// SnapshotBytes is how much is logged between two snapshots (default 128 MiB; with Memory 16
 	// MiB). It bounds the size of the log and the duration of a restart.
