@@ -25,7 +25,7 @@ export class Adds {
     this.#shared = shared;
     this.#idle = idle;
     this.#path = transport.path(queue, "/tasks:add");
-    this.#end = stickyWorker ? `],"stickyWorker":${JSON.stringify(stickyWorker)}}` : "]}";
+    this.#end = stickyWorker ? `,"stickyWorker":${JSON.stringify(stickyWorker)}}` : "}";
     // A sticky queue has one partition.
     this.#patience = stickyWorker ? 0 : Math.min(PATIENCE, transport.settings.requestTimeout / 4);
   }
@@ -37,14 +37,9 @@ export class Adds {
     });
   }
 
-  /** Adds tasks in their order. Once the server is away, the rest are not tried. */
+  /** Adds tasks that fit into one request. */
   async addMany(specs: string[]): Promise<Answer[]> {
-    const answers: Answer[] = [];
-    while (answers.length < specs.length) {
-      const last = answers.at(-1);
-      const some = specs.slice(answers.length, answers.length + fitting(specs, (spec) => spec.length, answers.length));
-      answers.push(...(retryable(last) ? some.map(() => last) : await this.#send(some)));
-    }
+    const answers = await this.#send(specs);
     if (!this.#senders) this.#idle();
     return answers;
   }
@@ -85,9 +80,8 @@ export class Adds {
 
   readonly #send = (specs: string[], call?: Call): Promise<Answer[]> => {
     const spec = specs.length === 1 ? specs[0] : undefined;
-    return this.#transport.batch(this.#path, specs, (some) => `{"tasks":[${some.join()}${this.#end}`, {
-      ...call,
-      spec,
-    });
+    const body = (some: string[]): string =>
+      `{"tasks":[${some.join()}]${this.#transport.itemErrors ? ',"itemErrors":true' : ""}${this.#end}`;
+    return this.#transport.batch(this.#path, specs, body, { ...call, spec });
   };
 }

@@ -1,3 +1,4 @@
+import { Batch } from "./batch.js";
 import { Connection, overrides } from "./connection.js";
 import { BatchError, InvalidInput, ServerError } from "./errors.js";
 import { TaskHandle } from "./handle.js";
@@ -9,7 +10,7 @@ import { Schedules } from "./schedules.js";
 import type { OutputOf, Schema } from "./schema.js";
 import { CONNECTION, type ConnectionOptions, settingsOf } from "./settings.js";
 import { type Arguments, defined, type Prepared, type Task } from "./task.js";
-import { type Answer, MAX_ITEMS, own, retryable } from "./transport.js";
+import { type Answer, MAX_ITEMS, own } from "./transport.js";
 
 /** Runs around each call that adds tasks, and can change their `headers`. */
 export type AddMiddleware = Middleware<readonly Prepared[]>;
@@ -135,20 +136,13 @@ export class Client {
       const { connection } = this;
       const target = tasks.find((task) => task.transaction)?.transaction?.adds(connection, tasks, more) ?? connection;
       const added = new Map<Prepared, TaskHandle | ServerError>();
-      let stop: ServerError | undefined;
+      const batch = new Batch((task, answer) => added.set(task, this.#added(connection, task, answer)));
       for (const part of [tasks.slice(0, barrier), tasks.slice(barrier)]) {
-        for (const group of groups(part)) {
-          const [{ queue, stickyWorker }] = group as [Prepared];
-          const specs = group.map((task) => task.encode(more?.(task, added)));
-          const answers = stop ? [] : await target.adds(queue, stickyWorker).addMany(specs);
-          group.forEach((task, i) => added.set(task, this.#added(connection, task, answers[i] ?? (stop as Answer))));
-          const last = answers.at(-1);
-          if (retryable(last)) stop = last;
-        }
-        stop = [...added.values()].find((result) => result instanceof ServerError);
+        await batch.add(target, part, (task) => task.encode(more?.(task, added)));
+        batch.stop = [...added.values()].find((result) => result instanceof ServerError);
       }
       const results = tasks.map((task) => added.get(task) as TaskHandle);
-      if (stop) throw new BatchError(results);
+      if (batch.stop) throw new BatchError(results);
       return results;
     });
   }
@@ -177,20 +171,4 @@ export async function checked(values: unknown, strict: boolean): Promise<Prepare
 function refOf(added: TaskHandle | ServerError | undefined, task: TaskRef): TaskRef {
   const { queue, id, key } = added instanceof TaskHandle ? added : task;
   return { queue, id, key };
-}
-
-/** Groups tasks by request. One that names other tasks must not overtake them. */
-function groups(tasks: Prepared[]): Prepared[][] {
-  const all: Prepared[][] = [];
-  const open = new Map<string, Prepared[]>();
-  for (const task of tasks) {
-    const name = `${task.queue}/${task.stickyWorker}`;
-    let group = open.get(name);
-    if (!group || ((task.fields.after ?? task.fields.batch) && group !== all.at(-1))) {
-      all.push((group = []));
-      open.set(name, group);
-    }
-    group.push(task);
-  }
-  return all;
 }

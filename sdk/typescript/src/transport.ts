@@ -9,7 +9,9 @@ import type { Settings } from "./settings.js";
 import * as wire from "./wire.js";
 
 const ANOTHER_ADDRESS = ["UNAVAILABLE", ...OTHER_ADDRESS];
-const RETRYABLE = ["UNAVAILABLE", ...REFUSED, ...INTERRUPTED];
+/** The request may have taken effect. */
+const UNCERTAIN = ["UNAVAILABLE", ...INTERRUPTED];
+const RETRYABLE = [...UNCERTAIN, ...REFUSED];
 const MAYBE_TOO_OLD = ["INVALID_REQUEST", "UNKNOWN_METHOD", "FEATURE_NOT_ENABLED"];
 /** One item can make the server refuse the whole request for these reasons. */
 const MAYBE_ONE_ITEM = [
@@ -19,6 +21,7 @@ const MAYBE_ONE_ITEM = [
   "FEATURE_NOT_ENABLED",
   "UNKNOWN_FEATURE",
 ];
+const NOT_LOOKED_AT = ["UNAUTHENTICATED", "ACCESS_DENIED", "QUOTA_EXCEEDED"];
 const PROXY_REASONS: Record<number, string> = {
   401: "UNAUTHENTICATED",
   403: "ACCESS_DENIED",
@@ -36,6 +39,13 @@ export const MAX_REQUEST = 1 << 20;
 export const now = (): number => performance.now();
 export const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 export const backoff = (failures: number): number => Math.min(20 * 2 ** failures, 2000) * (0.5 + Math.random() / 2);
+
+/**
+ * There is always a second try, at once: the first may have met a connection that the server had closed, or have run
+ * out of time while the event loop was blocked.
+ */
+const pauseAfter = (error: ServerError, failures: number): number =>
+  error.retryAfter ?? (failures && backoff(failures));
 
 export function retryable(error: unknown): error is ServerError {
   if (!(error instanceof ServerError)) return false;
@@ -56,6 +66,12 @@ export interface Call {
   spec?: string;
 }
 
+interface Refusal {
+  reason?: unknown;
+  message?: string;
+  metadata?: Record<string, string>;
+}
+
 export type Answer = wire.Item | ServerError;
 
 export const answerOf = (item: wire.Item): Answer =>
@@ -64,6 +80,8 @@ export const answerOf = (item: wire.Item): Answer =>
 export class Transport {
   /** When a server last answered. */
   reachedAt = -Infinity;
+  /** The server has offered to tell the outcome of each task of an add. An older one refuses to be asked. */
+  itemErrors = false;
   readonly root: string;
   readonly #send: Send;
   readonly #load: Load;
@@ -117,9 +135,7 @@ export class Transport {
           await this.serverInfo(deadline, call.needs ?? featuresOf(text));
         }
         if (ANOTHER_ADDRESS.includes(error.reason)) this.#routes.leave(at, now());
-        // There is always a second try, at once: the first may have met a connection that the server had closed,
-        // or have run out of time while the event loop was blocked.
-        const pause = error.retryAfter ?? (failures ? backoff(failures) : 0);
+        const pause = pauseAfter(error, failures);
         if (!retryable(error) || call.once || (pause && now() + pause >= deadline)) throw error;
         if (pause) await sleep(pause);
       }
@@ -134,6 +150,7 @@ export class Transport {
         const { results } = await this.request<{ results?: wire.Item[] }>("POST", path, body(some), {
           ...call,
           deadline,
+          once: true,
         });
         if (results?.length !== some.length) throw unavailable("the answer is not that of a Switchyard server");
         return results.map(answerOf);
@@ -144,17 +161,23 @@ export class Transport {
         return [...(await send(some.slice(0, half))), ...(await send(some.slice(half)))];
       }
     };
-    const answers = await send(items);
-    const repeats = call.repeats ?? retryable;
-    for (let failures = 0; !call.once && answers.some(repeats); failures++) {
-      const again = [...answers.keys()].filter((i) => repeats(answers[i]));
-      const pause = Math.max(...again.map((i) => (answers[i] as ServerError).retryAfter ?? backoff(failures)));
-      if (now() + pause >= deadline) break;
-      await sleep(pause);
-      const repeated = await send(again.map((i) => items[i] as T));
-      again.forEach((i, n) => (answers[i] = repeated[n] as Answer));
+    const answers: Answer[] = [];
+    const { repeats = retryable } = call;
+    for (let failures = 0, open = [...items.keys()]; ; failures++) {
+      const latest = await send(open.map((i) => items[i] as T));
+      let pause = 0;
+      open = open.filter((i, n) => {
+        const answer = latest[n] as Answer;
+        const again = repeats(answer);
+        if (again) pause = Math.max(pause, pauseAfter(answer as ServerError, failures));
+        // A refusal of this try does not tell whether an earlier one has taken effect.
+        const refused = (again && !hasReason(answer, ...INTERRUPTED)) || hasReason(answer, ...NOT_LOOKED_AT);
+        if (!refused || !hasReason(answers[i], ...(again ? UNCERTAIN : INTERRUPTED))) answers[i] = answer;
+        return again;
+      });
+      if (!open.length || call.once || (pause && now() + pause >= deadline)) return answers;
+      if (pause) await sleep(pause);
     }
-    return answers;
   }
 
   /** Describes the server, or throws ServerTooOld. */
@@ -239,22 +262,23 @@ export class Transport {
         : "start one with `switchyard dev`, or check SWITCHYARD_ADDRESS and whether it needs https://";
       throw unavailable(`no answer from a Switchyard server at ${url} (${why}); ${advice}`);
     }
-    let answer: { reason?: unknown; message?: string } | null = null;
+    let answer: Refusal | null = null;
     try {
-      answer = JSON.parse(response.text) as typeof answer;
+      answer = JSON.parse(response.text) as Refusal | null;
     } catch {
       // It is not the server's.
     }
+    if (answer?.metadata?.item_errors) this.itemErrors = true;
     if (response.status !== 200 || typeof answer !== "object" || !answer) throw refusal(url, response, answer);
     this.reachedAt = now();
-    return answer;
+    return answer as T;
   }
 }
 
 const unavailable = (problem: string, retryAfter?: number): Unavailable =>
   new Unavailable("UNAVAILABLE", problem, retryAfter);
 
-function refusal(url: string, response: Response, answer: { reason?: unknown; message?: string } | null): ServerError {
+function refusal(url: string, response: Response, answer: Refusal | null): ServerError {
   const { status, text } = response;
   const retryAfter = readRetryAfter(response.retryAfter ?? "", Date.now());
   if (typeof answer?.reason === "string") return new ServerError(answer.reason, answer.message ?? "", retryAfter);
@@ -273,10 +297,10 @@ export function own(error: ServerError, taskId?: string): ServerError {
 }
 
 /** Returns how many of the first items go into one request. */
-export function fitting<T>(items: readonly T[], size: (item: T) => number, start = 0, most = MAX_ITEMS): number {
+export function fitting<T>(items: readonly T[], size: (item: T) => number, most = MAX_ITEMS): number {
   let count = 0;
-  for (let total = 0; count < most && start + count < items.length; count++) {
-    total += size(items[start + count] as T);
+  for (let total = 0; count < most && count < items.length; count++) {
+    total += size(items[count] as T);
     if (count && total > MAX_REQUEST) break;
   }
   return count;

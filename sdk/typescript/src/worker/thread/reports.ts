@@ -94,7 +94,7 @@ export class Reports {
     line.senders++;
     await turn();
     while (waiting.length) {
-      const entries = waiting.splice(0, fitting(waiting, sizeOf, 0, this.maxItems));
+      const entries = waiting.splice(0, fitting(waiting, sizeOf, this.maxItems));
       const deadline = now() + tryTimeout(this.transport, this.failures.get(entries[0] as Entry) ?? 0);
       const answers = await this.transport.batch(path, entries, reportBody, { deadline, repeats: retryableSoon });
       const again = this.answered(action, entries, answers);
