@@ -58,6 +58,8 @@ var outdated = map[string]map[string]string{
 	},
 	"229672a9/typescript": {
 		"bundles without Node.js, in under 17 KB": "nor in 17 KB",
+		"a race keeps its winner":                 "only when no step is running",
+		"steps share a request without defaults":  "`journalVersion`",
 	},
 }
 

@@ -46,6 +46,9 @@ const commands = {
     return {};
   },
   signal: ({ id, name, value }) => handleOf(id).signal(name, value),
+  async send({ id, name, value, message_id }) {
+    await handleOf(id).send(name, value, { id: message_id });
+  },
   async log({ id }) {
     const lines = [];
     for await (const { text } of followLog(handleOf(id))) lines.push(text);

@@ -8,24 +8,36 @@ import * as v from "valibot";
 
 const childOf = ({ kind, payload, queue }) => defineTask({ kind, queue: queue || undefined }).prepare(payload);
 const waitOf = (seconds) => ({ timeout: seconds ? 1000 * seconds : undefined });
+const pairOf = (received) => received && [received.name, received.value];
 
 export function script({ dir }, { steps, log, signal }) {
-  const operations = {
-    run: ({ name, value, until, fail, ops, integer }) =>
-      steps.run(name, integer ? v.pipe(v.number(), v.integer()) : undefined, async () => {
-        appendFileSync(join(dir, "trace"), `${name} ${steps.key(name)}\n`);
-        while (until && !existsSync(join(dir, until))) await sleep(20, undefined, { signal });
-        await each(ops);
-        if (fail) throw fail === "permanent" ? new NotRetryable(fail, { type: "Declined" }) : new Error(fail);
-        return value;
-      }),
+  const waits = {
     sleep: ({ name, seconds = 0 }) => steps.sleep(name, 1000 * seconds),
-    async receive({ name, seconds, signals }) {
-      if (!signals) return steps.receive(name, waitOf(seconds));
-      const first = await steps.receiveAny(name, signals, waitOf(seconds));
-      return first && [first.name, first.value];
-    },
+    receive: ({ name, seconds, signals }) =>
+      signals ? steps.receiveAny(name, signals, waitOf(seconds)) : steps.receive(name, waitOf(seconds)),
+    message: ({ name, seconds, signals }) => steps.nextMessage(name, signals ?? name, waitOf(seconds)),
     gather: ({ name, children }) => steps.gather(name, (children ?? []).map(childOf)),
+  };
+  const operations = {
+    run: ({ name, value, until, fail, ops, integer, attempts }) =>
+      steps.run(
+        name,
+        integer ? v.pipe(v.number(), v.integer()) : undefined,
+        async () => {
+          appendFileSync(join(dir, "trace"), `${name} ${steps.key(name)}\n`);
+          while (until && !existsSync(join(dir, until))) await sleep(20, undefined, { signal });
+          await each(ops);
+          if (fail) throw fail === "permanent" ? new NotRetryable(fail, { type: "Declined" }) : new Error(fail);
+          return value;
+        },
+        attempts ? { maxAttempts: attempts, retry: { initial: 0 } } : undefined,
+      ),
+    sleep: waits.sleep,
+    receive: (operation) => (operation.signals ? waits.receive(operation).then(pairOf) : waits.receive(operation)),
+    message: (operation) => waits.message(operation).then(pairOf),
+    gather: waits.gather,
+    first: async ({ ops }) => (await steps.first(ops.map((wait) => waits[wait.op](wait)))).index,
+    continue: ({ value }) => steps.continueAsNew({ dir: value }),
     add: async ({ name, children: [child] }) => (await steps.add(name, childOf(child))).id,
     parallel: ({ ops }) => Promise.all(ops.map(one)),
     catch: ({ ops }) =>

@@ -9,17 +9,27 @@ export const FEATURES = [
   "schedule_owners",
 ];
 
-type Spec = { onFailure?: unknown } | undefined;
+/** The fields of later features. */
+const FIELDS = {
+  onFailure: "failure_handlers",
+  rateBurst: "rate_burst",
+  childrenInherit: "parallel_waits",
+  onCancel: "handled_failures",
+  skipHandled: "handled_failures",
+  keepStarted: "handled_failures",
+  fromStep: "step_operations",
+  limitDeadRuns: "step_operations",
+};
 
 interface Request {
-  tasks?: Spec[];
-  spec?: { task: Spec };
-  config?: { rateBurst?: unknown };
+  tasks?: { onFailure?: object }[];
+  spec?: { task: { onFailure?: object } };
+  config?: object;
 }
 
 /** Returns the further features that the fields of a request need. */
 export function featuresOf(json = "{}"): string[] {
-  const { spec, tasks = [spec?.task], config } = JSON.parse(json) as Request;
-  if (tasks.some((task) => task?.onFailure)) return ["failure_handlers"];
-  return config?.rateBurst === undefined ? [] : ["rate_burst"];
+  const { spec, tasks = [spec?.task], config, ...fields } = JSON.parse(json) as Request;
+  for (const task of tasks) Object.assign(fields, config, task, task?.onFailure);
+  return Object.entries(FIELDS).flatMap(([name, feature]) => (name in fields ? feature : []));
 }

@@ -2,7 +2,7 @@ import type { Awaited } from "./awaits.js";
 import type { Client } from "./client.js";
 import { hooks } from "./connection.js";
 import { hasReason, messageOf, ResultUnavailable, TaskFailed, WaitTimeout } from "./errors.js";
-import { infoOf, type Progress, progressOf, type TaskInfo } from "./info.js";
+import { infoOf, type Progress, progressOf, stateOf, type TaskInfo, type TaskState } from "./info.js";
 import { stringify } from "./json.js";
 import type { TaskRef } from "./options.js";
 import * as r from "./rules.js";
@@ -17,6 +17,28 @@ export interface WaitOptions {
   /** Ends the wait with a WaitTimeout, which says what the task is doing. */
   timeout?: r.Duration;
 }
+
+export interface SendOptions {
+  /** A message with the name and ID of an earlier one has no effect. By default it is random. */
+  id?: string;
+}
+
+/** What has become of a message. */
+export interface Sent {
+  /** That of the task, before the message. */
+  readonly state: TaskState;
+  /** An earlier request had the same ID. */
+  readonly alreadySent: boolean;
+  /** It has ended a wait. */
+  readonly received: boolean;
+  /** The number of the task's unread messages. */
+  readonly unread: number;
+}
+
+const namedValue = (what: string, name: string, value: unknown): r.Fields => ({
+  name,
+  value: { json: JSON.parse(stringify(value, `${what} ${r.text(name)}`)) as unknown },
+});
 
 const WAIT: r.Rules<WaitOptions> = { signal: r.signal, timeout: r.span };
 /** Pauses that grow by 4 ms up to this one give a task from an outbox a minute to arrive. */
@@ -117,8 +139,14 @@ export class TaskHandle<Result = unknown> implements TaskRef {
 
   /** Sends a JSON value for `steps.receive`, which is kept until the task asks for it. Each name holds one value. */
   async signal(name: string, value: unknown = null): Promise<void> {
-    const json: unknown = JSON.parse(stringify(value, `signal ${r.text(name)}`));
-    await this.call(":signal", { name, value: { json } }, { needs: ["steps"] });
+    await this.call(":signal", namedValue("signal", name, value), { needs: ["steps"] });
+  }
+
+  /** Sends a JSON value for `steps.nextMessage`, behind the others of its name. It rejects if the task has ended. */
+  async send(name: string, value: unknown = null, options: SendOptions = {}): Promise<Sent> {
+    const body = { ...namedValue("message", name, value), messageId: r.render(options, { id: r.text }).id || newId() };
+    const sent = await this.call<Sent>(":send", body, { needs: ["messages"] });
+    return { ...sent, state: stateOf(sent) };
   }
 
   /** Changes when the task starts, or when its sleep or wait ends; by default to now. */
@@ -131,9 +159,10 @@ export class TaskHandle<Result = unknown> implements TaskRef {
     await this.call(":closeBatch", { size: r.integer(0)(size) });
   }
 
-  /** Adds a copy of a completed task that `keepCompleted` has kept. */
-  async rerun(): Promise<TaskHandle<Result>> {
-    return new TaskHandle(this.#client, this, this.#output, await this.call(":rerun", { newId: newId() }));
+  /** Adds a copy of a completed task that `keepCompleted` has kept. The steps before `fromStep` do not run again. */
+  async rerun(options: { fromStep?: string } = {}): Promise<TaskHandle<Result>> {
+    const body = { newId: newId(), ...r.render(options, { fromStep: r.text }) };
+    return new TaskHandle(this.#client, this, this.#output, await this.call(":rerun", body));
   }
 
   /** Says why the task waits and when it will start, as the HTTP API does. */

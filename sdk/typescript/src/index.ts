@@ -17,9 +17,9 @@ export {
   Unavailable,
   WaitTimeout,
 } from "./errors.js";
-export type { TaskHandle, WaitOptions } from "./handle.js";
+export type { SendOptions, Sent, TaskHandle, WaitOptions } from "./handle.js";
 export type { Failure, Progress, TaskInfo, TaskState } from "./info.js";
-export type { DurableJob, FailedTask, Job, LogLevel, TaskLog } from "./job.js";
+export type { DurableJob, FailedTask, Job, LogLevel, TaskLog, WorkflowJob } from "./job.js";
 export type { AddOptions, Retry, TaskDefaults, TaskRef, Unique } from "./options.js";
 export type { QueueInfo, Queues, QueueSettings, TaskFilter } from "./queues.js";
 export type { Duration } from "./rules.js";

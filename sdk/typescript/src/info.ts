@@ -48,6 +48,8 @@ export interface TaskInfo {
   readonly runAt?: Date;
   readonly completedAt?: Date;
   readonly progress?: Progress;
+  /** The step at which it waits, or has last failed. */
+  readonly step?: string;
   readonly result: unknown;
   /** That of the last attempt that failed. */
   readonly error?: Failure;
@@ -57,6 +59,9 @@ export interface TaskInfo {
 
 export const date = (time: string | undefined): Date | undefined => (time ? new Date(time) : undefined);
 
+export const stateOf = ({ state }: { state: string }): TaskState =>
+  state.replace("TASK_STATE_", "").toLowerCase() as TaskState;
+
 export const progressOf = ({ fraction, text = "" }: wire.Progress): Progress => ({ fraction, text });
 
 export function failureOf({ type, message, stack = "", details }: wire.ErrorParts): Failure {
@@ -64,14 +69,14 @@ export function failureOf({ type, message, stack = "", details }: wire.ErrorPart
 }
 
 export function infoOf(task: wire.Task): TaskInfo {
-  const { id, queue, kind, key, attempt, maxAttempts, headers } = task;
+  const { id, queue, kind, key, attempt, maxAttempts, headers, step } = task;
   const message = task.errorHeadline || task.lastError || task.death?.error;
   const parts = task.errorParts ?? (message ? { type: "", message } : undefined);
   const info = {
-    ...{ id, queue, key, attempt, headers },
+    ...{ id, queue, key, attempt, headers, step },
     kind: kind || undefined,
     maxAttempts: maxAttempts || undefined,
-    state: task.state.replace("TASK_STATE_", "").toLowerCase(),
+    state: stateOf(task),
     input: wire.decode(task),
     addedAt: date(task.addedAt),
     runAt: date(task.runAt),

@@ -3,14 +3,14 @@ import type { TaskHandle } from "./handle.js";
 import type { Failure } from "./info.js";
 import type { TaskRef } from "./options.js";
 import type { OutputOf, Schema } from "./schema.js";
-import type { Steps } from "./steps/types.js";
+import type { Steps, WorkflowSteps } from "./steps/types.js";
 import type { Task } from "./task.js";
 
 /** The task that a failure handler was added for. */
 export interface FailedTask extends TaskRef {
   readonly kind: string;
   readonly attempts: number;
-  readonly cause: "failed" | "dependency_failed" | "expired";
+  readonly cause: "failed" | "dependency_failed" | "expired" | "cancelled";
   readonly error: Failure;
   /** The parent or member that has failed, if it is known. */
   readonly dependency?: TaskRef;
@@ -63,9 +63,14 @@ type Write = (...parts: unknown[]) => void;
 /** It takes the arguments of `console.log`, and neither waits nor throws. Called directly, it writes at the level "info". */
 export type TaskLog = Write & Readonly<Record<LogLevel, Write>>;
 
-/** What every handler gets. Code that needs neither steps nor the log can take a Job, which is easier to fake. */
+/** A job with steps and a log. Code that needs neither can take a Job, which is easier to fake. */
 export interface DurableJob extends Job {
   readonly steps: Steps;
   /** Writes to the task's log, if the worker has `taskLogs`. */
   readonly log: TaskLog;
+}
+
+/** What every handler gets. `Input` is that of its task. */
+export interface WorkflowJob<Input = unknown> extends DurableJob {
+  readonly steps: WorkflowSteps<Input>;
 }

@@ -60,6 +60,10 @@ export interface TaskDefaults {
   keepCompleted?: Duration;
   /** A task that is added, exactly once, when this one dies or expires. It gets the same input, and `job.failed`. */
   onFailure?: Task;
+  /** Adds `onFailure` also when this task is cancelled, purged or dropped. */
+  onCancel?: boolean;
+  /** The children of its steps get its priority, fairness key and weight, unless they have their own. */
+  childrenInherit?: boolean;
 }
 
 export interface AddOptions extends TaskDefaults {
@@ -141,6 +145,8 @@ export const DEFAULTS: r.Rules<TaskDefaults> = {
   keepResult: r.positiveDuration,
   keepCompleted: r.duration,
   onFailure,
+  onCancel: r.flag,
+  childrenInherit: r.flag,
 };
 
 export const ADD: r.Rules<AddOptions> = {

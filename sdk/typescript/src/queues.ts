@@ -35,6 +35,8 @@ interface Values {
   deadMaxAge: Duration;
   deadMaxCount: number;
   deadLetterQueue: string;
+  /** Applies `deadMaxAge` and `deadMaxCount` to the dead tasks that cannot move there because they have steps. */
+  limitDeadRuns: boolean;
   maxLength: number;
   dropOldest: boolean;
   maxDependents: number;
@@ -65,6 +67,8 @@ export interface TaskFilter {
   addedBefore?: Date;
   errorContains?: string;
   payloadContains?: string;
+  /** The step at which the task waits, or has last failed. A * at the end stands for any text. */
+  step?: string;
 }
 
 const COUNTS = ["ready", "delayed", "retrying", "held", "leased", "dead"] as const;
@@ -91,6 +95,7 @@ const SETTINGS: r.Rules<Values> = {
   deadMaxAge: r.duration,
   deadMaxCount: count,
   deadLetterQueue: r.text,
+  limitDeadRuns: r.flag,
   maxLength: count,
   dropOldest: r.flag,
   maxDependents: count,
@@ -108,6 +113,7 @@ const FILTER: r.Rules<TaskFilter> = {
   addedBefore: r.moment,
   errorContains: r.text,
   payloadContains: r.text,
+  step: r.text,
 };
 
 interface Entry extends r.Fields {
@@ -183,11 +189,18 @@ export class Queues {
   }
 
   /**
-   * Removes the tasks that wait, and returns their number.
+   * Removes the tasks that wait, and returns their number. `keepStarted` spares those that have recorded a step.
    * In strict mode, the dead letters of a dead-letter queue stay by default, unless you set `includeDead`.
    */
-  async purge(queue: string, options: { includeDead?: boolean; keepDeadLetters?: boolean } = {}): Promise<number> {
-    const { keepDeadLetters, ...body } = r.render(options, { includeDead: r.flag, keepDeadLetters: r.flag });
+  async purge(
+    queue: string,
+    options: { includeDead?: boolean; keepDeadLetters?: boolean; keepStarted?: boolean } = {},
+  ): Promise<number> {
+    const { keepDeadLetters, ...body } = r.render(options, {
+      includeDead: r.flag,
+      keepDeadLetters: r.flag,
+      keepStarted: r.flag,
+    });
     const undecided = keepDeadLetters === undefined && !body.includeDead;
     if (undecided ? this.#client.strict : keepDeadLetters) {
       await this.#client.connection.transport.serverInfo(undefined, ["keep_dead_letters"]);
@@ -228,9 +241,15 @@ export class Queues {
     }
   }
 
-  /** Runs dead tasks again, by default all, and returns their number. */
-  async redrive(queue: string, options: { ids?: readonly string[]; toQueue?: string } = {}): Promise<number> {
-    const body = r.render(options, { ids: r.list(r.uuid), toQueue: r.queueName });
+  /**
+   * Runs dead tasks again, by default all, and returns their number.
+   * `skipHandled` leaves those whose caller has gone on without them, or whose failure handler has run.
+   */
+  async redrive(
+    queue: string,
+    options: { ids?: readonly string[]; toQueue?: string; skipHandled?: boolean } = {},
+  ): Promise<number> {
+    const body = r.render(options, { ids: r.list(r.uuid), toQueue: r.queueName, skipHandled: r.flag });
     if (options.ids?.length === 0) return 0;
     return Number(
       (await this.#call<{ redriven: string }>("POST", queue, "/dead:redrive", { all: !body.ids, ...body })).redriven,

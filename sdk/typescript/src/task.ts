@@ -1,6 +1,6 @@
 // Definitions of tasks, which producers and workers share.
 import { InvalidInput } from "./errors.js";
-import type { DurableJob, Job } from "./job.js";
+import type { Job, WorkflowJob } from "./job.js";
 import { stringify } from "./json.js";
 import { ADD, type AddOptions, DEFAULTS, headers, type TaskDefaults, type TaskRef } from "./options.js";
 import type { Transaction } from "./outbox/transaction.js";
@@ -82,7 +82,7 @@ export class Task<I extends Schema = Schema, O extends Schema = Schema> {
 
   /** Gives the task its code. */
   handle(
-    run: (input: OutputOf<I>, job: DurableJob) => InputOf<O> | PromiseLike<InputOf<O>>,
+    run: (input: OutputOf<I>, job: WorkflowJob<InputOf<I>>) => InputOf<O> | PromiseLike<InputOf<O>>,
     options: HandlerOptions = {},
   ): Handler {
     r.callable(run);
@@ -149,12 +149,15 @@ export class Prepared<Result = unknown> implements TaskRef {
       headers,
       stickyWorker = "",
       memberOf,
+      onCancel,
       transaction,
       ...fields
     } = { ...task.defaults, ...options };
     if (id) this.ownId = true;
     if (transaction) this.transaction = transaction as Transaction;
     if (memberOf) fields.batch = memberOf;
+    if (onCancel && !fields.onFailure) throw new InvalidInput("onCancel needs onFailure");
+    if (onCancel) fields.onFailure = { ...(fields.onFailure as object), onCancel };
     this.id = (id as string | undefined) ?? this.transaction?.id() ?? newId();
     this.queue = queue as string;
     this.key = (fields.key as string | undefined) ?? "";

@@ -59,7 +59,25 @@ export interface Task extends Common {
   resultState?: string;
   attempts?: Attempt[];
   heldBy?: string;
-  run?: { waiting?: Step };
+  run?: Run;
+  /** The step at which it waits, or has last failed. */
+  step?: string;
+  failureHandler?: Ref;
+  failedTask?: Ref;
+  failureHandled?: boolean;
+  childrenInherit?: boolean;
+}
+
+export interface Run {
+  /** Of several waits, the one with the first deadline. */
+  waiting?: Step;
+  waits?: number;
+  bytes?: number;
+  unreadMessages?: number;
+  warning?: string;
+  unrecordedStep?: string;
+  standingFailure?: string;
+  journalVersion?: number;
 }
 
 export interface Leased extends Common {
@@ -75,6 +93,8 @@ export interface Leased extends Common {
   journal?: Journal;
   /** The worker sets it when a handler has already run under this lease, so `journal` is out of date. */
   startsAgain?: boolean;
+  /** The worker sets it if the server lacked features for steps at the time of the poll. */
+  missingFeatures?: string[];
 }
 
 export interface Step {
@@ -84,6 +104,10 @@ export interface Step {
   value?: Value;
   error?: ErrorParts;
   epoch?: number;
+  order?: number;
+  digest?: string;
+  failures?: number;
+  elapsed?: string;
   signal?: string;
   task?: Required<Ref>;
   details?: { startedAt?: string; endedAt?: string; deadline?: string };
@@ -92,6 +116,8 @@ export interface Step {
 export interface Journal {
   steps?: Step[];
   nextPageToken?: string;
+  order?: number;
+  linger?: string;
   epoch?: number;
 }
 
@@ -100,6 +126,7 @@ export interface LogLine {
   level: string;
   time: string;
   step?: string;
+  stepAttempt?: number;
 }
 
 export interface Polled {
@@ -125,6 +152,7 @@ export interface Item {
   done?: boolean;
   step?: Step;
   attempt?: number;
+  order?: number;
 }
 
 export interface ServerInfo {

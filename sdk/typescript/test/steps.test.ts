@@ -77,7 +77,8 @@ test("a race keeps its winner, and its loser is recorded", async ({ yard, client
   await yard.drain(
     using(async ({ run, sleep }) => {
       winners.push(await Promise.race([run("slow", slow), run("fast", z.string(), () => "fast")]));
-      await sleep("nap", "1m").finally(() => won.open("slow"));
+      won.open("slow");
+      await sleep("nap", "1m");
     }),
   );
   expect(winners).toEqual(["fast", "fast"]);
@@ -247,7 +248,9 @@ test.extend({ takeOver: false })(
     });
     work(client, { handlers: [caller, half.handle((_, { headers }) => headers.tenant.length)] });
     expect(await (await client.add(flow)).result()).toEqual([3]);
-    expect(requests[0].map(Object.keys)).toEqual(Array(50).fill(["leaseToken", "name", "value", "elapsed"]));
+    expect(requests[0].map(Object.keys)).toEqual(
+      Array(50).fill(["leaseToken", "name", "value", "elapsed", "journalVersion"]),
+    );
   },
 );
 

@@ -1,7 +1,15 @@
 // types.test.ts compiles this file. It is never run.
-import { Client, defineTask, type DurableJob, type Job, type TaskHandle, unchecked } from "@switchyard/sdk";
+import {
+  Client,
+  defineTask,
+  type DurableJob,
+  type Job,
+  type TaskHandle,
+  unchecked,
+  type WorkflowJob,
+} from "@switchyard/sdk";
 import { Handles } from "@switchyard/sdk/nestjs";
-import type { Settled } from "@switchyard/sdk/steps";
+import type { Settled, Steps } from "@switchyard/sdk/steps";
 import type { TestServer } from "@switchyard/sdk/testing";
 import { Worker } from "@switchyard/sdk/worker";
 import { type } from "arktype";
@@ -93,7 +101,34 @@ bare.handle(async (_, { steps: { run, receive, receiveAny, gather, gatherSettled
   expectTypeOf(await add("a", text)).toEqualTypeOf<TaskHandle<string>>();
 });
 
+// A fake of the released calls is still complete.
+declare const released: Pick<
+  Steps,
+  "run" | "sleep" | "receive" | "receiveAny" | "gather" | "gatherSettled" | "add" | "key"
+>;
+expectTypeOf(released).toExtend<DurableJob["steps"]>();
+
+parse.handle(async (_, { steps: { run, sleep, nextMessage, first, continueAsNew } }) => {
+  expectTypeOf(await run("a", ({ signal }) => signal.aborted, { timeout: "1s" })).toEqualTypeOf<boolean>();
+  expectTypeOf(await run("a", parse.output, ({ attempt }) => attempt, { maxAttempts: 2 })).toEqualTypeOf<string>();
+  // @ts-expect-error Only a step with options gets a signal.
+  await run("a", (step: { signal: AbortSignal }) => step);
+  expectTypeOf((await nextMessage("a", ["x", "y"]))!.name).toEqualTypeOf<"x" | "y">();
+  expectTypeOf((await nextMessage("a", { x: z.date() }))!.value).toEqualTypeOf<Date>();
+  const winner = await first(sleep("a", 1), nextMessage("b", "x", z.date()));
+  if (winner.index === 1) expectTypeOf(winner.value!.value).toEqualTypeOf<Date>();
+  expectTypeOf((await first([sleep("a", 1), sleep("b", 1)])).index).toEqualTypeOf<0 | 1>();
+  // @ts-expect-error It takes the input of the task's schema.
+  await continueAsNew({ n: 1 });
+  return continueAsNew({ n: "1" });
+});
+
 export class Provider {
+  @Handles(parse)
+  continues(_: unknown, { steps }: WorkflowJob) {
+    return steps.continueAsNew();
+  }
+
   @Handles(parse)
   async fits(input: { n: number }, job: Job) {
     return input.n + job.attempt;

@@ -1,7 +1,7 @@
 // Turns methods of providers into handlers.
 import { Inject, Injectable } from "@nestjs/common";
 import { ContextIdFactory, ModuleRef, ModulesContainer } from "@nestjs/core";
-import type { DurableJob, Job } from "../job.js";
+import type { Job, WorkflowJob } from "../job.js";
 import * as r from "../rules.js";
 import type { InputOf, OutputOf, Schema } from "../schema.js";
 import { defined, type Handler, type HandlerOptions, type Task } from "../task.js";
@@ -17,7 +17,7 @@ type Provider = Record<string | symbol, (input: unknown, job: Job) => unknown>;
 export function Handles<I extends Schema, O extends Schema>(
   task: Task<I, O>,
   options: HandlerOptions = {},
-): <Method extends (input: OutputOf<I>, job: DurableJob) => InputOf<O> | PromiseLike<InputOf<O>>>(
+): <Method extends (input: OutputOf<I>, job: WorkflowJob<InputOf<I>>) => InputOf<O> | PromiseLike<InputOf<O>>>(
   prototype: object,
   method: string | symbol,
   descriptor: TypedPropertyDescriptor<Method>,

@@ -7,4 +7,15 @@
 export { StepFailed, Suspended } from "./errors.js";
 export { listSteps, redriveFromStep, type StepInfo } from "./journal.js";
 export { followLog, type FollowOptions, type LogLine } from "./log.js";
-export type { Received, Recorded, Settled, Steps, StepWaitOptions } from "./types.js";
+export type {
+  First,
+  Message,
+  Received,
+  Recorded,
+  Settled,
+  StepContext,
+  StepOptions,
+  Steps,
+  StepWaitOptions,
+  WorkflowSteps,
+} from "./types.js";

@@ -9,13 +9,17 @@ import { get, handleOf, STEPS } from "./call.js";
 export interface StepInfo {
   readonly name: string;
   /** The children of a gather follow it, with the same name. */
-  readonly type: "run" | "sleep" | "receive" | "gather" | "add" | "child" | "signal";
-  readonly state: "completed" | "failed" | "retrying" | "waiting";
+  readonly type: "run" | "sleep" | "receive" | "gather" | "add" | "child" | "signal" | "next_message" | "message";
+  readonly state: "completed" | "failed" | "retrying" | "waiting" | "abandoned";
+  /** Steps are numbered from 1 as they end. */
+  readonly order?: number;
+  /** For a step with attempts of its own: how many have failed. */
+  readonly failures?: number;
   /** It needs the right "payloads". */
   readonly value: unknown;
   /** The last one, which a completed step has overcome. */
   readonly error?: Failure;
-  /** The signal that has ended a wait. */
+  /** The signal or message that has ended a wait. */
   readonly signal?: string;
   readonly task?: TaskRef;
   readonly startedAt?: Date;
@@ -27,7 +31,7 @@ export interface StepInfo {
 }
 
 function stepOf(step: wire.Step): StepInfo {
-  const { name, type, state, value, error, signal, task, details } = step;
+  const { name, type, state, value, error, signal, task, details, order, failures } = step;
   const info = {
     name,
     type: type.replace("STEP_TYPE_", "").toLowerCase(),
@@ -36,6 +40,8 @@ function stepOf(step: wire.Step): StepInfo {
     error: error && failureOf(error),
     signal: signal || undefined,
     task,
+    order,
+    failures,
     startedAt: date(details?.startedAt),
     endedAt: date(details?.endedAt),
     deadline: date(details?.deadline),
@@ -43,7 +49,7 @@ function stepOf(step: wire.Step): StepInfo {
   return Object.defineProperty(info, "raw", { value: step }) as StepInfo;
 }
 
-/** Returns the steps, signals and children of a task, in the order in which they were recorded. */
+/** Returns the steps, signals, unread messages and children of a task, in the order in which they were recorded. */
 export async function listSteps(handle: TaskHandle): Promise<StepInfo[]> {
   const steps: StepInfo[] = [];
   let pageToken = "";

@@ -15,6 +15,10 @@ export interface LogLine {
   readonly attempt: number;
   /** The step that wrote it, if any. */
   readonly step?: string;
+  /** It rises with each start of the handler. Lines of a step with another `run` or `stepAttempt` are from another call. */
+  readonly run?: number;
+  /** For a step with attempts of its own. */
+  readonly stepAttempt?: number;
   /** How many lines just before this one were dropped. */
   readonly dropped: number;
 }
@@ -29,7 +33,7 @@ export interface FollowOptions {
 }
 
 interface Page {
-  lines: (wire.LogLine & { number: string; attempt: number })[];
+  lines: (wire.LogLine & { number: string; attempt: number; run?: number })[];
   cursor: string;
   more: boolean;
   done: boolean;
@@ -50,10 +54,10 @@ export async function* followLog(
   for (let cursor = String(start), last = start; ;) {
     const call = { wait, signal, deadline: waits ? now() + wait + OUTAGE : undefined };
     const page = await get<Page>(handle, "log", { cursor, wait: r.seconds(wait) }, call);
-    for (const { text, level, time, attempt, step, ...line } of page.lines) {
+    for (const { text, level, time, attempt, step, run, stepAttempt, ...line } of page.lines) {
       const number = Number(line.number);
       const dropped = last < 0 ? 0 : number - last - 1;
-      yield { number, text, level, time: new Date(time), attempt, step: step || undefined, dropped };
+      yield { number, text, level, time: new Date(time), attempt, step: step || undefined, run, stepAttempt, dropped };
       last = number;
     }
     if (page.done || !(waits || page.more)) return;

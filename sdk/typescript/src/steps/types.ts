@@ -1,4 +1,5 @@
 import type { TaskHandle } from "../handle.js";
+import type { Retry } from "../options.js";
 import type { Duration } from "../rules.js";
 import type { InputOf, OutputOf, Schema } from "../schema.js";
 import type { Prepared } from "../task.js";
@@ -83,4 +84,73 @@ export interface Steps {
   readonly add: <Result>(name: string, child: Prepared<Result>) => Promise<TaskHandle<Result>>;
   /** Returns a step's idempotency key: a UUID that changes only when the task is redriven from that step or an earlier one. */
   readonly key: (name: string) => string;
+}
+
+/** With any of these, a step has attempts of its own, and the handler sees only its last failure. */
+export interface StepOptions {
+  /** It counts the first attempt too. By default it is that of the task; -1 is no limit. */
+  maxAttempts?: number;
+  /** The limit of each attempt, which then fails with the type "Timeout". */
+  timeout?: Duration;
+  /** What is left out is as for the task. */
+  retry?: Retry;
+}
+
+/** What the function of a step with options gets. */
+export interface StepContext {
+  /** It aborts after the step's timeout, and with `job.signal`. */
+  readonly signal: AbortSignal;
+  /** It starts at 1. */
+  readonly attempt: number;
+}
+
+/** What `handle.send` has sent. */
+export interface Message<Name extends string = string, Value = unknown> {
+  name: Name;
+  value: Value;
+}
+
+/** The first of several waits. Its `index` tells the type of its `value`. */
+export type First<Waits extends readonly unknown[]> = {
+  [N in keyof Waits]: { index: N extends `${infer Index extends number}` ? Index : number; value: Awaited<Waits[N]> };
+}[number];
+
+/** All calls of `job.steps`. Code that needs only those of Steps can take that type, which is easier to fake. */
+export interface WorkflowSteps<Input = unknown> extends Steps {
+  /** Runs a function, and records its value as JSON. With options, the function gets a signal. */
+  readonly run: {
+    <T>(name: string, action: (step: StepContext) => T, options: StepOptions): Promise<Recorded<Awaited<T>>>;
+    <S extends Schema>(
+      name: string,
+      schema: S,
+      action: (step: StepContext) => InputOf<S> | PromiseLike<InputOf<S>>,
+      options: StepOptions,
+    ): Promise<OutputOf<S>>;
+  } & Steps["run"];
+  /** Consumes the oldest message with one of these names, or waits for one. It returns undefined after the timeout. */
+  readonly nextMessage: {
+    <Name extends string, S extends Schema>(
+      step: string,
+      name: Name,
+      schema: S,
+      options?: StepWaitOptions,
+    ): Promise<Message<Name, OutputOf<S>> | undefined>;
+    <Name extends string>(
+      step: string,
+      names: Name | readonly Name[],
+      options?: StepWaitOptions,
+    ): Promise<Message<Name> | undefined>;
+    <Messages extends Record<string, Schema>>(
+      step: string,
+      names: Messages,
+      options?: StepWaitOptions,
+    ): Promise<Received<Messages> | undefined>;
+  };
+  /** Returns the first of several waits, and abandons the others: their messages stay unread, and their children are cancelled. */
+  readonly first: {
+    <const Waits extends readonly Promise<unknown>[]>(waits: Waits): Promise<First<Waits>>;
+    <Waits extends readonly Promise<unknown>[]>(...waits: Waits): Promise<First<Waits>>;
+  };
+  /** Starts the handler again with an empty journal, by default with the same input. The ID and unread messages stay. */
+  continueAsNew(this: void, input?: Input): Promise<never>;
 }

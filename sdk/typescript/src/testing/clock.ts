@@ -6,6 +6,8 @@ import * as r from "../rules.js";
 /** A ready task is waited for no longer than this, since its limit may be 0. */
 const LONGEST_LIMIT = 25 * 3600_000;
 const FIRST_STEP = 10;
+/** A function waits between two attempts of its own. */
+const ONLY_TIME = ["STEP_TYPE_SLEEP", "STEP_TYPE_RUN"];
 
 interface Limits {
   holds?: unknown[];
@@ -46,11 +48,11 @@ export class Clock {
     return wait;
   }
 
-  /** Returns when a held task goes on by itself. Waits for signals and children are not skipped. */
+  /** Returns when a held task goes on by itself. Waits for signals, messages and children are not skipped. */
   private async wakesAt({ queue, id, key, raw }: TaskInfo): Promise<Date | undefined> {
     if (raw.heldBy !== "HOLD_REASON_SUSPENDED") return undefined;
     const task = await this.client.handleOf({ queue }, id, { key }).info();
     if (task.state === "ready") return new Date(0); // It has woken since the list was read.
-    return task.raw.run?.waiting?.type === "STEP_TYPE_SLEEP" ? task.runAt : undefined;
+    return ONLY_TIME.includes(task.raw.run?.waiting?.type ?? "") ? task.runAt : undefined;
   }
 }

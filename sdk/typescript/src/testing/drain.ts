@@ -9,7 +9,7 @@ import type { Job, LogLevel } from "../job.js";
 import * as r from "../rules.js";
 import type { Handler } from "../task.js";
 import { NotRetryable } from "../verdicts.js";
-import { advise } from "../warnings.js";
+import { advise, warn } from "../warnings.js";
 import * as wire from "../wire.js";
 import { callers, type Origin } from "../worker/context.js";
 import { execute, type JobMiddleware } from "../worker/execute.js";
@@ -19,7 +19,7 @@ import { taskLogs } from "../worker/log.js";
 import { LogSender } from "../worker/log-sender.js";
 import type { Outcome, Stored } from "../worker/messages.js";
 import { handlerList } from "../worker/options.js";
-import { actionOf, holdBody, isLast, kindGroups, reportBody, timedOut } from "../worker/requests.js";
+import { actionOf, holdBody, isLast, kindGroups, reportBody, stepSupport, timedOut } from "../worker/requests.js";
 import type { Clock } from "./clock.js";
 
 const MAX_ATTEMPTS = 10_000;
@@ -63,6 +63,7 @@ export class Drain {
   private readonly runs = new Map<string, number>();
   private readonly suspensions = new Map<string, number>();
   private resultBytes = 0;
+  private features: string[] = [];
 
   constructor(
     private readonly client: Client,
@@ -87,7 +88,9 @@ export class Drain {
   }
 
   async run(): Promise<Attempt[]> {
-    this.resultBytes = (await this.client.connection.transport.serverInfo()).limits.resultBytes;
+    const { limits, features } = await this.client.connection.transport.serverInfo();
+    this.resultBytes = limits.resultBytes;
+    this.features = features;
     callers.track();
     await this.work();
     const deaths = this.attempts
@@ -133,6 +136,7 @@ export class Drain {
   private async *poll(): AsyncGenerator<[string, wire.Leased]> {
     type Config = { keepResult?: string; keepCompleted?: string; deadLetterQueue?: string };
     const { queues, connection, strict } = this.client;
+    const { journalVersion, missingFeatures } = stepSupport(this.features);
     const configs = new Map<string, Config>();
     for await (const { name, raw } of queues.list()) configs.set(name, (raw.queue as { config?: Config }).config ?? {});
     const letters = new Set([...configs.values()].map((config) => config.deadLetterQueue));
@@ -146,10 +150,10 @@ export class Drain {
         advise("drain has kept results for over an hour, after which they expire by default");
       }
       for (const kinds of kindGroups(this.handlers.keys())) {
-        const poll = { identity: "drain", wait: "0s", leaseTime: "3600s", kinds, onlyKinds: true };
+        const poll = { identity: "drain", wait: "0s", leaseTime: "3600s", kinds, onlyKinds: true, journalVersion };
         const path = connection.transport.path(name, "/tasks:poll");
         for (const task of (await connection.transport.request<wire.Polled>("POST", path, poll)).tasks)
-          yield [name, task];
+          yield [name, { ...task, missingFeatures }];
       }
     }
   }
@@ -193,7 +197,7 @@ export class Drain {
     const record = (_: number, report: wire.Progress): void => void progress.push(progressOf(report));
     const log = new LogSender(client.connection.transport, queue, task.leaseToken);
     const surroundings: Surroundings = {
-      ...{ client, handlers, stopCode, progress: record, progressGap: 0 },
+      ...{ client, handlers, stopCode, warn, progress: record, progressGap: 0 },
       taskLogs: this.options.taskLogs ?? true,
       test: { restarts: !!this.options.restartAfterSteps, skipped: this.clock.skipped },
       log: (_, line) => log.add(line),

@@ -108,7 +108,7 @@ class TestServer {
     return this.#clock.advance(by);
   }
 
-  /** Lets the wait of a suspended task time out, without moving the clock. The next `drain` goes on from there. */
+  /** Lets the wait with the first deadline time out, without moving the clock. The next `drain` goes on from there. */
   async timeOut(handle: TaskHandle): Promise<void> {
     const { state, raw } = await handleOf(handle).info();
     if (!raw.run?.waiting) throw new InvalidInput(`task ${handle.id} is ${state}, and waits at no step`);

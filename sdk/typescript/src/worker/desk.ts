@@ -10,6 +10,7 @@ import { callers, Origin } from "./context.js";
 import { COMPLETED, execute } from "./execute.js";
 import { partsOf } from "./failure.js";
 import { RunningJob, type Surroundings } from "./job.js";
+import { writeLog } from "./logger.js";
 import type { Given, Hold, Order, Report } from "./messages.js";
 import type { Config } from "./options.js";
 import { covers } from "./requests.js";
@@ -28,6 +29,7 @@ export class Desk implements Surroundings {
   readonly progressGap = 50;
   readonly handlers: Map<string, Handler>;
   readonly taskLogs: Config["taskLogs"];
+  readonly defaultTimeout: number;
   stopping = false;
   private readonly origin = new Origin();
   private readonly seats = new Seats((slot, parked) => {
@@ -51,6 +53,7 @@ export class Desk implements Surroundings {
   ) {
     this.handlers = config.handlers;
     this.taskLogs = config.taskLogs;
+    this.defaultTimeout = config.defaultTimeout;
     callers.listeners.add(this);
     this.board = Board.for(config.concurrency);
   }
@@ -124,6 +127,10 @@ export class Desk implements Surroundings {
 
   log(slot: number, line: wire.LogLine): void {
     this.report({ slot, line });
+  }
+
+  warn(message: string): void {
+    writeLog(this.config.logger, "warn", message);
   }
 
   stopCode(slot: number): AbortCode | undefined {

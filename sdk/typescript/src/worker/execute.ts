@@ -67,9 +67,11 @@ async function run({ handler, job, payload, resultBytes }: Call): Promise<Outcom
   let value: unknown;
   try {
     value = await handler.run(input as never, job);
-  } finally {
-    if (job.run) await job.run.close();
+  } catch (error) {
+    await job.run?.close(error);
+    throw error;
   }
+  if (job.run) await job.run.close();
   job.returned();
   return value === undefined && checksNothing(task.output)
     ? COMPLETED

@@ -1,11 +1,11 @@
 import type { Client } from "../client.js";
 import { ServerError } from "../errors.js";
 import { TaskHandle } from "../handle.js";
-import type { DurableJob, FailedTask, LogLevel, TaskLog } from "../job.js";
+import type { FailedTask, LogLevel, TaskLog, WorkflowJob } from "../job.js";
 import { stringify } from "../json.js";
 import { expect } from "../rules.js";
 import { checksNothing, type OutputOf, type Schema } from "../schema.js";
-import type { Steps } from "../steps/types.js";
+import type { WorkflowSteps } from "../steps/types.js";
 import type { Handler, Task } from "../task.js";
 import { type Answer, sleep } from "../transport.js";
 import { type AbortCode, NotRetryable, TaskAborted } from "../verdicts.js";
@@ -29,6 +29,10 @@ export interface Surroundings {
   readonly stopping?: boolean;
   /** Whether a test ends the run after each step, and how many milliseconds its server's clock has skipped. */
   readonly test?: { restarts: boolean; skipped: number };
+  /** For tasks that have none, in milliseconds. */
+  readonly defaultTimeout?: number;
+  /** Writes to the worker's own log. */
+  warn(message: string): void;
   log(slot: number, line: wire.LogLine): void;
   renumbered?(slot: number, attempt: number): void;
   saved?(slot: number, checkpoint: wire.Value): void;
@@ -39,7 +43,7 @@ export interface Surroundings {
 
 const MAX_PROGRESS_TEXT = 1024;
 
-export class RunningJob implements DurableJob {
+export class RunningJob implements WorkflowJob {
   readonly id: string;
   readonly kind: string;
   readonly key: string;
@@ -52,7 +56,7 @@ export class RunningJob implements DurableJob {
   readonly #task: wire.Leased;
   #controller: AbortController | undefined;
   #run: Run | undefined;
-  #steps: Steps | undefined;
+  #steps: WorkflowSteps | undefined;
   #log: TaskLog | undefined;
   #ended = false;
   #returnedLate = false;
@@ -93,7 +97,7 @@ export class RunningJob implements DurableJob {
     return this.#controller.signal;
   }
 
-  get steps(): Steps {
+  get steps(): WorkflowSteps {
     return (this.#steps ??= stepsOf(this.openRun()));
   }
 
@@ -187,6 +191,23 @@ export class RunningJob implements DurableJob {
     this.#run = new Run(this, this.#task, this.#surroundings);
     if (this.#ended) void this.#run.close();
     return this.#run;
+  }
+
+  /** The limit of this attempt, in milliseconds. */
+  get timeout(): number {
+    const { handlers, defaultTimeout } = this.#surroundings;
+    const defined = handlers.get(this.kind)?.task.defaults.timeout as string | undefined;
+    return wire.ms(this.#task.timeout) || wire.ms(defined) || defaultTimeout || Infinity;
+  }
+
+  get ended(): boolean {
+    return this.#ended;
+  }
+
+  /** Writes to the worker's log, and to that of the task if it is kept. */
+  warn(message: string): void {
+    this.#surroundings.warn(`${this.kind} ${this.id}: ${message}`);
+    if (this.#surroundings.taskLogs) this.log.warn(message);
   }
 
   /** Attempts count from the last step that has succeeded. */

@@ -5,6 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { ServerError } from "../errors.js";
 import { backoff, retryable, type Transport } from "../transport.js";
 import type * as wire from "../wire.js";
+import { partitionOf } from "./requests.js";
 import { Shuttle } from "./shuttle.js";
 
 const LINGER = 50;
@@ -17,6 +18,11 @@ const shuttle = new Shuttle("log", "batches");
 /** As the server counts it. */
 const sizeOf = ({ text, step = "" }: wire.LogLine): number => Buffer.byteLength(text) + Buffer.byteLength(step) + 64;
 
+interface Batch {
+  lines: wire.LogLine[];
+  dropped: number;
+}
+
 export class LogSender {
   private lines: wire.LogLine[] = [];
   private bytes = 0;
@@ -24,6 +30,9 @@ export class LogSender {
   private timer: NodeJS.Timeout | undefined;
   private sending = Promise.resolve();
   private closed = false;
+  private restarts = 0;
+  /** The server has yet to hear that the handler has started again. */
+  private restarted: true | undefined;
 
   constructor(
     private readonly transport: Transport,
@@ -40,6 +49,16 @@ export class LogSender {
     this.timer ??= setTimeout(() => void this.flush(), LINGER);
   }
 
+  /** The handler starts again under the same lease, so the next lines belong to another run. */
+  restart(): void {
+    const batch = this.take();
+    this.restarts++;
+    this.sending = this.sending.then(async () => {
+      await this.send(batch);
+      this.restarted = true;
+    });
+  }
+
   /** Sends the rest, or gives up on it. It never rejects. */
   async close(): Promise<void> {
     let limit: NodeJS.Timeout | undefined;
@@ -49,19 +68,30 @@ export class LogSender {
   }
 
   private flush(): Promise<void> {
-    return (this.sending = this.sending.then(() => this.send()));
+    const { restarts } = this;
+    this.sending = this.sending.then(() => (restarts === this.restarts ? this.send(this.take()) : undefined));
+    return this.sending;
   }
 
-  private async send(): Promise<void> {
-    const { leaseToken, lines, dropped } = this;
+  private take(): Batch {
+    const { lines, dropped } = this;
     clearTimeout(this.timer);
     [this.lines, this.bytes, this.dropped, this.timer] = [[], 0, 0, undefined];
+    return { lines, dropped: Math.min(dropped, MAX_DROPPED) };
+  }
+
+  private async send({ lines, dropped }: Batch): Promise<void> {
+    const { transport, queue, leaseToken, restarted } = this;
     if (!lines.length && !dropped) return;
-    const json = JSON.stringify({ leaseToken, lines, dropped: Math.min(dropped, MAX_DROPPED), id: randomUUID() });
-    const cargo = { size: json.length, json };
+    const items = [JSON.stringify({ leaseToken, lines, dropped, restarted, id: randomUUID() })];
     for (let failures = 0; !this.closed; failures++) {
-      const answer = await shuttle.send(this.transport, this.queue, "", cargo).catch(() => undefined);
-      if (answer && !(answer instanceof ServerError)) return;
+      const [answer] = await shuttle
+        .send(transport, queue, "", { items, partition: partitionOf(leaseToken) })
+        .catch(() => []);
+      if (answer && !(answer instanceof ServerError)) {
+        this.restarted = undefined;
+        return;
+      }
       if (!retryable(answer)) break;
       await sleep(backoff(failures));
     }

@@ -5,6 +5,7 @@ import type { LogLevel, TaskLog } from "../job.js";
 import * as r from "../rules.js";
 import { warn } from "../warnings.js";
 import type * as wire from "../wire.js";
+import type { Scope } from "./steps/scope.js";
 import { fit } from "./text.js";
 
 const LEVELS: LogLevel[] = ["debug", "info", "warn", "error"];
@@ -13,7 +14,7 @@ export const taskLogs: r.Rule = (value) => (typeof value === "boolean" ? value :
 
 export interface Author {
   replaying(): boolean;
-  step(): string | undefined;
+  step(): Scope | undefined;
   write(line: wire.LogLine): void;
 }
 
@@ -33,7 +34,8 @@ export function logOf(setting: boolean | LogLevel | undefined, author: Author): 
       if (setting === undefined) warn("job.log keeps nothing unless the worker has taskLogs: true");
       const rank = LEVELS.indexOf(level);
       if (rank < least || (rank < LEVELS.indexOf("warn") && author.replaying())) return;
-      author.write({ text: fit(textOf(parts)), level, time: new Date().toISOString(), step: author.step() });
+      const { name: step, attempt: stepAttempt } = author.step() ?? {};
+      author.write({ text: fit(textOf(parts)), level, time: new Date().toISOString(), step, stepAttempt });
     };
   return Object.assign(at("info"), { debug: at("debug"), info: at("info"), warn: at("warn"), error: at("error") });
 }

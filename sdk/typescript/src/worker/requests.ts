@@ -7,6 +7,22 @@ import type { Hold, Outcome } from "./messages.js";
 const MAX_KINDS = 100;
 const MAX_KIND_BYTES = 2000;
 
+export const JOURNAL_VERSION = 2;
+
+/** A request fails as a whole if one of its partitions is down. The tokens of one partition begin alike. */
+export const partitionOf = (leaseToken: string): string => leaseToken.slice(0, 8);
+
+const STEP_FEATURES = ["steps", "parallel_waits", "messages"];
+
+/** Returns what a poll says to a server with these features, and what the steps of its tasks have to do without. */
+export function stepSupport(features: string[]): { journalVersion?: number; missingFeatures?: string[] } {
+  const missing = STEP_FEATURES.filter((name) => !features.includes(name));
+  return {
+    journalVersion: features.includes("parallel_waits") ? JOURNAL_VERSION : undefined,
+    missingFeatures: missing.length ? missing : undefined,
+  };
+}
+
 export interface Ended {
   task: { leaseToken: string };
   outcome: Outcome;

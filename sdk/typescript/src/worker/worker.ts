@@ -7,6 +7,7 @@ import * as wire from "../wire.js";
 import { claimChildren, isolationOf, isWorkerChild, serveParent } from "./child.js";
 import { Desk } from "./desk.js";
 import { callHook } from "./hooks.js";
+import { writeLog } from "./logger.js";
 import type { FromThread, Level, Order, Plan, Problem, Stored, ToThread } from "./messages.js";
 import { type Config, configOf, type WorkerOptions } from "./options.js";
 import { expectRun, takeSignals } from "./process.js";
@@ -208,12 +209,7 @@ export class Worker {
     this.#thread?.postMessage(message);
   }
 
-  readonly #log = (level: Level, message: string): void => {
-    // A logger may throw, or return a promise that rejects.
-    new Promise((resolve) => resolve(this.#config.logger[level](message))).catch((error: unknown) =>
-      console.error("%s\nThe worker's logger has failed: %s", message, messageOf(error)),
-    );
-  };
+  readonly #log = (level: Level, message: string): void => writeLog(this.#config.logger, level, message);
 }
 
 function errorOf({ message, reason, tooOld }: Problem): Error {

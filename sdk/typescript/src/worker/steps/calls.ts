@@ -2,9 +2,10 @@
 import { prepared } from "../../client.js";
 import * as r from "../../rules.js";
 import { type Schema, UNCHECKED } from "../../schema.js";
-import type { Steps } from "../../steps/types.js";
-import { isSchema, schema } from "../../task.js";
-import { adding, gathering, receiving, running, sleeping } from "./plans.js";
+import type { WorkflowSteps } from "../../steps/types.js";
+import { type Handler, isSchema, schema } from "../../task.js";
+import { FunctionPlan } from "./function.js";
+import { adding, gathering, receiving, recordContinuation, sleeping } from "./plans.js";
 import type { Run } from "./run.js";
 
 /** Reads arguments of which the first, a schema, can be left out. */
@@ -18,27 +19,58 @@ function signalsOf(signals: unknown): Map<string, Schema> {
   return new Map(entries.map(([name, value]) => [r.text(name), schema(value)]));
 }
 
-export function stepsOf(run: Run): Steps {
-  const { client, test } = run.surroundings;
+function running(run: Run, name: string, args: unknown[]): FunctionPlan {
+  const plain = !isSchema(args[0]) && (typeof args[0] === "function" || args[1] === undefined);
+  const [output, action, options] = plain ? [UNCHECKED, ...args] : args;
+  return new FunctionPlan(run, name, schema(output ?? UNCHECKED), r.callable(action) as () => unknown, options);
+}
+
+/** Reads one name with an optional schema, or several names. It also returns the options. */
+function messagesOf(names: unknown, rest: unknown[]): [Map<string, Schema>, unknown] {
+  r.expect(!!names && !isSchema(names), "the name of a message after that of the step", names);
+  if (typeof names !== "string") return [signalsOf(names), rest[0]];
+  const [output, options] = withSchema(rest);
+  return [new Map([[r.text(names), output]]), options];
+}
+
+function continueAsNew(run: Run, args: unknown[]): Promise<never> {
+  const name = "continueAsNew";
+  return run.admit(name, () => {
+    const { kind, queue, headers } = run.job;
+    const { task } = run.surroundings.handlers.get(kind) as Handler;
+    const [input] = args;
+    const isTask = typeof (input as { encode?: unknown } | null | undefined)?.encode === "function";
+    r.expect(args.length < 2 && !isTask, "only the task's next input", input);
+    const next = args.length ? task.prepare(input, { queue }) : undefined;
+    // The task keeps its headers, so those of the definition must not replace them.
+    for (const header in headers) delete next?.headers[header];
+    return run.continueAsNew(name, () => recordContinuation(run, next));
+  });
+}
+
+const named = (name: string, value: unknown): unknown => ({ name, value });
+
+export function stepsOf(run: Run): WorkflowSteps {
+  const { test } = run.surroundings;
   const gather = (settled: boolean) => (name: string, children: unknown, options: unknown) =>
-    run.step(name, () => gathering(client, r.list(prepared)(children), options, settled)) as never;
+    run.step(name, () => gathering(run, r.list(prepared)(children), options, settled)) as never;
   return {
-    run: (name: string, ...rest: unknown[]) =>
-      run.step(name, () => {
-        const [output, action] = withSchema(rest);
-        return running(run, name, output, r.callable(action) as () => unknown);
-      }),
+    run: (name: string, ...rest: unknown[]) => run.step(name, () => running(run, name, rest)) as never,
     sleep: (name, time) => run.step(name, () => sleeping(time, test?.skipped ?? 0)),
     receive: (name: string, ...rest: unknown[]) =>
       run.step(name, () => {
         const [output, options] = withSchema(rest);
-        return receiving(new Map([[name, output]]), options, (_, value) => value);
+        return receiving("signal", new Map([[name, output]]), options, (_, value) => value);
       }),
     receiveAny: (step: string, signals: unknown, options: unknown) =>
-      run.step(step, () => receiving(signalsOf(signals), options, (name, value) => ({ name, value }))),
+      run.step(step, () => receiving("signal", signalsOf(signals), options, named)) as never,
+    nextMessage: (step: string, names: unknown, ...rest: unknown[]) =>
+      run.step(step, () => receiving("message", ...messagesOf(names, rest), named)) as never,
+    first: (...waits: unknown[]) => run.admit("first", () => run.races.first(waits.flat())) as never,
     gather: gather(false),
     gatherSettled: gather(true),
-    add: (name, child) => run.step(name, () => adding(client, prepared(child))),
+    add: (name, child) => run.step(name, () => adding(run, prepared(child))),
+    continueAsNew: (...args) => continueAsNew(run, args),
     key: (name) => run.journal.key(r.text(name)),
   };
 }

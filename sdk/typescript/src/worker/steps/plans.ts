@@ -1,58 +1,28 @@
-// What each type of step records, and how it reads its value.
-import { checked, type Client } from "../../client.js";
+// What waits and children record, and how they read their values.
+import { checked } from "../../client.js";
 import { InvalidInput } from "../../errors.js";
 import { TaskHandle } from "../../handle.js";
-import { stringify } from "../../json.js";
-import { check } from "../../losses.js";
-import type { TaskRef } from "../../options.js";
+import { headers, type TaskRef } from "../../options.js";
 import * as r from "../../rules.js";
 import { checksNothing, read, type Schema } from "../../schema.js";
+import { about } from "../../steps/errors.js";
 import type { Prepared } from "../../task.js";
-import { now } from "../../transport.js";
-import { NotRetryable, Snooze } from "../../verdicts.js";
 import * as wire from "../../wire.js";
-import { partsOf } from "../failure.js";
-import { hasFailed, isFinished } from "./journal.js";
-import { failureIn, type Plan, type Run, type Store } from "./run.js";
-import { inStep } from "./scope.js";
+import type { RunningJob } from "../job.js";
+import type { Plan, Store } from "./call.js";
+import { digestOf, match } from "./digest.js";
+import { failureIn } from "./errors.js";
+import { hasFailed } from "./journal.js";
+import type { Run } from "./run.js";
 
-const fieldsOf = (fields: r.Fields): string => JSON.stringify(fields).slice(1, -1);
+export const fieldsOf = (fields: r.Fields): string => JSON.stringify(fields).slice(1, -1);
 
 const timeoutOf = (options: unknown = {}): unknown => r.render(options, { timeout: r.delay }).timeout;
 
-const valueOf = (schema: Schema, { value }: wire.Step, subject: string): unknown =>
+export const valueOf = (schema: Schema, { value }: wire.Step, subject: string): unknown =>
   checksNothing(schema)
     ? (wire.decode(value) ?? null)
     : read(schema, wire.parse(value, null), `${subject} does not fit`);
-
-export function running(run: Run, name: string, schema: Schema, action: () => unknown): Plan<unknown> {
-  const { job } = run;
-  return {
-    type: "RUN",
-    async begin(store) {
-      const started = now();
-      const elapsed = (): string => `"elapsed":"${r.seconds(now() - started)}"`;
-      let value: unknown;
-      try {
-        value = await inStep(run, name, action);
-      } catch (error) {
-        job.throwIfAborted();
-        if (error instanceof Snooze || (run.ending && error === run.ending.error)) throw error;
-        const failure = fieldsOf({ error: partsOf(error), notRetryable: error instanceof NotRetryable });
-        const step = await store(`${failure},${elapsed()}`, true);
-        if (step && isFinished(step)) return step;
-        throw run.end(error);
-      }
-      if (job.noticed) job.throwIfAborted(); // The function may have left its work undone.
-      let json = stringify(value ?? null, "its value");
-      if (!checksNothing(schema)) json = await check(schema, json, value, "its value", job.client.strict);
-      const stored = await store(value === undefined ? elapsed() : `"value":{"json":${json}},${elapsed()}`);
-      const own = value === undefined ? undefined : { json: JSON.parse(json) as unknown };
-      return stored ?? { name, type: "STEP_TYPE_RUN", state: "STEP_STATE_COMPLETED", value: own };
-    },
-    read: (step) => (checksNothing(schema) ? wire.decode(step.value) : valueOf(schema, step, "its recorded value")),
-  };
-}
 
 /** The server's clock is `ahead` by so many milliseconds. */
 export function sleeping(time: unknown, ahead: number): Plan<void> {
@@ -62,25 +32,31 @@ export function sleeping(time: unknown, ahead: number): Plan<void> {
 }
 
 export function receiving<T>(
-  signals: Map<string, Schema>,
+  what: "signal" | "message",
+  schemas: Map<string, Schema>,
   options: unknown,
   shape: (name: string, value: unknown) => T,
 ): Plan<T | undefined> {
-  if (!signals.size) throw new InvalidInput("name at least one signal");
-  const fields = fieldsOf({ type: "STEP_TYPE_RECEIVE", signals: [...signals.keys()], wait: timeoutOf(options) });
+  if (!schemas.size) throw new InvalidInput(`name at least one ${what}`);
+  const type = what === "signal" ? "RECEIVE" : "NEXT_MESSAGE";
+  const names = [...schemas.keys()];
+  const fields = fieldsOf({ type: `STEP_TYPE_${type}`, signals: names, wait: timeoutOf(options) });
   return {
-    type: "RECEIVE",
+    type,
+    ...(what === "message" && { messages: names, needs: ["parallel_waits", "messages"] }),
     begin: (store) => store(fields),
     async read(step) {
       if (!step.signal) return undefined;
-      const [schema, subject] = [signals.get(step.signal), `the signal ${JSON.stringify(step.signal)}`];
+      const schema = schemas.get(step.signal);
+      const subject = `the ${what} ${JSON.stringify(step.signal)}`;
       if (!schema) throw new Error(`it has received ${subject}, which it no longer waits for`);
       return shape(step.signal, await valueOf(schema, step, subject));
     },
   };
 }
 
-export function gathering(client: Client, children: Prepared[], options: unknown, settled: boolean): Plan<unknown[]> {
+export function gathering(run: Run, children: Prepared[], options: unknown, settled: boolean): Plan<unknown[]> {
+  const digests = children.map(digestOf);
   const fields = { type: "STEP_TYPE_GATHER", wait: timeoutOf(options), ignoreFailures: settled };
   const outcomeOf = async (step: wire.Step, i: number): Promise<unknown> => {
     if (hasFailed(step) && settled) return { status: "rejected", reason: failureIn(step) };
@@ -91,26 +67,53 @@ export function gathering(client: Client, children: Prepared[], options: unknown
   return {
     type: "GATHER",
     children: children.length,
-    begin: (store) => start(client, children, fields, store),
-    read: (_, steps) => Promise.all(steps.map(outcomeOf)),
+    begin: (store) => start(run, children, digests, fields, store),
+    read: ({ name }, steps) => Promise.all(pair(run.job, name, digests, steps).map(outcomeOf)),
   };
 }
 
-export function adding<Result>(client: Client, child: Prepared): Plan<TaskHandle<Result>> {
+export function adding<Result>(run: Run, child: Prepared): Plan<TaskHandle<Result>> {
+  const digests = [digestOf(child)];
   return {
     type: "ADD",
-    begin: (store) => start(client, [child], { type: "STEP_TYPE_ADD" }, store),
-    read: ({ task }) => new TaskHandle(client, task as TaskRef, child.task.output),
+    begin: (store) => start(run, [child], digests, { type: "STEP_TYPE_ADD" }, store),
+    read(step) {
+      pair(run.job, step.name, digests, [step]);
+      return new TaskHandle(run.job.client, step.task as TaskRef, child.task.output);
+    },
   };
+}
+
+/** Empties the journal. The task takes on the input and the headers of `next`, if there is one. */
+export async function recordContinuation(run: Run, next: Prepared | undefined): Promise<void> {
+  const type = '"type":"STEP_TYPE_CONTINUE"';
+  if (!next) return run.record({ fields: type });
+  const { client, kind } = run.job;
+  await next.check(client.strict);
+  await client.around([next], () => {
+    const spec = `{${fieldsOf({ kind, headers: headers(next.headers) })},"json":${next.payload}}`;
+    return run.record({ fields: `${type},"children":[{"task":${spec}}]` });
+  });
+}
+
+function pair(job: RunningJob, name: string, digests: string[], entries: wire.Step[]): wire.Step[] {
+  const { paired, changed } = match(digests, entries);
+  if (changed)
+    job.warn(about(name, "a child has another kind or input than when it was added, so its position decides"));
+  return paired;
 }
 
 /** Children pass the same checks and middleware as other adds. */
-async function start(client: Client, children: Prepared[], fields: r.Fields, store: Store): ReturnType<Store> {
+async function start(run: Run, children: Prepared[], digests: string[], fields: r.Fields, store: Store): Promise<void> {
+  const { client } = run.job;
   if (children.some((child) => child.ownId || child.stickyWorker || child.transaction)) {
     throw new InvalidInput("a child can have no id or stickyWorker, and no transaction");
   }
-  return client.around(await checked(children, client.strict), () => {
-    const specs = children.map((child) => `{"queue":"${child.queue}","task":${child.encode({ id: undefined })}}`);
-    return store(`${fieldsOf(fields)},"children":[${specs.join()}]`);
-  });
+  const encode = (child: Prepared, i: number): string => {
+    const head = fieldsOf({ queue: child.queue, digest: run.recorder.parallel ? digests[i] : undefined });
+    return `{${head},"task":${child.encode({ id: undefined })}}`;
+  };
+  await client.around(await checked(children, client.strict), () =>
+    store(`${fieldsOf(fields)},"children":[${children.map(encode).join()}]`),
+  );
 }

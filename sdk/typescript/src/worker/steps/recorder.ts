@@ -1,84 +1,203 @@
-// The requests for the journal of one leased task.
+// The requests for the journal of one leased task. One is under way at a time, so records arrive in their order, and no
+// answer is older than the one before it.
 import { setTimeout as sleep } from "node:timers/promises";
 import { ServerError, ServerTooOld } from "../../errors.js";
 import { LEASE_OVER, MENDABLE } from "../../reasons.js";
+import { seconds } from "../../rules.js";
 import { STEPS } from "../../steps/call.js";
-import { backoff, own, retryable, type Transport } from "../../transport.js";
+import { type Answer, backoff, fitting, own, retryable, type Transport } from "../../transport.js";
 import type * as wire from "../../wire.js";
 import { diskFull } from "../disk-full.js";
 import type { RunningJob } from "../job.js";
+import { JOURNAL_VERSION, partitionOf } from "../requests.js";
 import { Shuttle } from "../shuttle.js";
+import { soon } from "../turns.js";
 
-/** So many requests can be under way for a queue. A task keeps to one lane, so its steps are recorded in order. */
+/** So many requests can be under way for a queue. */
 const LANES = 2;
 
 const shuttle = new Shuttle("record", "records");
 let recorders = 0;
+
+export interface StepRecord {
+  name?: string;
+  /** JSON without its braces. */
+  fields?: string;
+  afterFailure?: boolean;
+  /** The answer will not have the step. */
+  short?: boolean;
+  /** The handler may have nothing to do after it. */
+  waits?: boolean;
+}
+
+interface Waiter {
+  record: StepRecord;
+  resolve: (answer: wire.Item) => void;
+  reject: (error: unknown) => void;
+}
 
 function noneIfTooOld(error: unknown): wire.Journal {
   if (error instanceof ServerTooOld) return {};
   throw error;
 }
 
+const mayPass = (error: unknown): error is ServerError =>
+  error instanceof ServerError && (MENDABLE.includes(error.reason) || retryable(error));
+
+/** The error says nothing about the record itself. */
+const isUnanswered = (answer: unknown): boolean =>
+  answer instanceof ServerError && (LEASE_OVER.includes(answer.reason) || mayPass(answer));
+
 export class Recorder {
+  /** The server has the feature "parallel_waits". */
+  parallel: boolean;
+  /** That of the last record, if the server has accepted it. */
+  suspendAfter: number | undefined;
+  /** That of the last record which was sent. */
+  sentSuspendAfter: number | undefined;
   private readonly transport: Transport;
   private readonly lane = recorders++ % LANES;
   private readonly spec: string;
+  private readonly waiting: Waiter[] = [];
+  private readonly reads: (() => Promise<void>)[] = [];
+  private serving = false;
 
-  /** With `patient`, it repeats a request for as long as the lease lasts. */
   constructor(
     private readonly job: RunningJob,
     private readonly task: wire.Leased,
+    /** Whether to repeat a request for as long as the lease lasts. */
     private readonly patient: boolean,
+    /** Returns `suspendAfter` if the handler is idle but for so many records. */
+    private readonly idleAfter: (records: number) => number | undefined,
   ) {
+    this.parallel = !task.missingFeatures?.includes("parallel_waits");
     this.transport = job.client.connection.transport;
     this.spec = JSON.stringify({ id: task.id, key: task.key });
   }
 
-  async *pages(): AsyncGenerator<wire.Journal> {
-    let page = this.task.startsAgain ? await this.read("").catch(noneIfTooOld) : (this.task.journal ?? {});
-    yield page;
-    while (page.nextPageToken) yield (page = await this.read(page.nextPageToken));
+  async load(): Promise<wire.Journal> {
+    const first = this.task.startsAgain ? await this.page("").catch(noneIfTooOld) : (this.task.journal ?? {});
+    this.parallel ||= first.order !== undefined;
+    return this.withOtherPages(first);
   }
 
-  /** `fields` is JSON without its braces. */
-  record(name: string, fields: string, shortAnswer: boolean, afterFailure: boolean): Promise<wire.Item> {
-    const { transport, job, task } = this;
-    const head = `{"leaseToken":"${task.leaseToken}","name":${JSON.stringify(name)},${fields}`;
-    const json = head + (afterFailure ? ',"afterFailure":true}' : "}");
-    let tries = 0;
-    return this.repeat(async () => {
-      const token = transport.token ? await transport.credential() : "";
-      // The answer to a repetition has the whole value.
-      const cargo = { size: head.length, json, spec: shortAnswer && !tries++ ? this.spec : undefined };
-      const answer = await shuttle.send(transport, job.queue, `${this.lane}/${token}`, cargo);
-      if (answer instanceof ServerError) throw own(answer);
-      if (answer.attempt) job.renumber(answer.attempt);
-      return answer;
+  /** Returns the steps with a higher order. */
+  read(after: number): Promise<wire.Journal> {
+    const read = async (): Promise<wire.Journal> => this.withOtherPages(await this.page("", after), after);
+    return new Promise((resolve, reject) => {
+      this.reads.push(() => read().then(resolve, reject));
+      this.schedule();
     });
   }
 
-  private async read(pageToken: string): Promise<wire.Journal> {
-    const { transport, job, task } = this;
-    const [path, body] = [transport.path(job.queue, "/tasks:journal"), { leaseToken: task.leaseToken, pageToken }];
-    const page = await this.repeat(() => transport.request<{ journal?: wire.Journal }>("POST", path, body, STEPS));
-    return page.journal ?? {};
+  record(record: StepRecord): Promise<wire.Item> {
+    return new Promise((resolve, reject) => {
+      this.waiting.push({ record, resolve, reject });
+      this.schedule();
+    });
   }
 
-  private async repeat<T>(request: () => Promise<T>): Promise<T> {
-    for (let failures = 0; ; failures++) {
+  /** Takes back a suspension. */
+  async resume(linger: number): Promise<void> {
+    await this.post("resume", { linger: seconds(linger) });
+  }
+
+  private schedule(): void {
+    if (this.serving || !(this.waiting.length + this.reads.length)) return;
+    this.serving = true;
+    soon(() => void this.serve());
+  }
+
+  private async serve(): Promise<void> {
+    for (const read of this.reads.splice(0)) await read();
+    const count = fitting(this.waiting, ({ record }) => record.fields?.length ?? 0);
+    let left = this.waiting.splice(0, count);
+    for (let failures = 0; left.length; failures++) {
       try {
-        return await request();
+        const token = this.transport.token ? await this.transport.credential() : "";
+        const answers = await this.send(left, token, failures);
+        left = this.settle(left, answers);
+        if (left.length) throw own(answers.find(isUnanswered) as ServerError);
       } catch (error) {
-        if (!(error instanceof ServerError)) throw error;
-        const { reason, retryAfter } = error;
-        if (LEASE_OVER.includes(reason)) this.job.lose(reason);
-        // The first try may have met a connection that the server had closed.
-        if (!(MENDABLE.includes(reason) || retryable(error)) || (failures && !this.patient)) throw error;
-        if (diskFull(error)) await this.job.pauseForSpace();
-        else await sleep(retryAfter ?? (failures && backoff(failures)));
-        this.job.throwIfAborted();
+        await this.pause(error, failures).catch((reason: unknown) => {
+          for (const { reject } of left.splice(0)) reject(reason);
+        });
       }
     }
+    this.serving = false;
+    this.schedule();
+  }
+
+  private send(waiters: Waiter[], token: string, failures: number): Promise<Answer[]> {
+    const last = waiters.length - 1;
+    const idle = this.parallel && waiters.every(({ record }) => record.waits);
+    this.sentSuspendAfter = idle ? this.idleAfter(waiters.length) : undefined;
+    const items = waiters.map(({ record }, i) => this.encode(record, i === last ? this.sentSuspendAfter : undefined));
+    // The answer to a repetition has the whole value.
+    const spec = !failures && waiters.every(({ record }) => record.short) ? this.spec : undefined;
+    const cargo = { items, spec, partition: partitionOf(this.task.leaseToken) };
+    return shuttle.send(this.transport, this.job.queue, `${this.lane}/${token}`, cargo);
+  }
+
+  /** Returns the records that are still unanswered. */
+  private settle(waiters: Waiter[], answers: Answer[]): Waiter[] {
+    this.suspendAfter = answers.at(-1) instanceof ServerError ? undefined : this.sentSuspendAfter;
+    return waiters.filter((waiter, i) => {
+      if (isUnanswered(answers[i])) return true;
+      this.answer(waiter, answers[i] as Answer);
+      return false;
+    });
+  }
+
+  private answer({ resolve, reject }: Waiter, answer: Answer): void {
+    if (answer instanceof ServerError) return reject(own(answer));
+    if (answer.attempt) this.job.renumber(answer.attempt);
+    if (answer.warning) this.job.warn(answer.warning);
+    resolve(answer);
+  }
+
+  private encode({ name, fields, afterFailure }: StepRecord, suspendAfter: number | undefined): string {
+    let json = `{"leaseToken":"${this.task.leaseToken}"`;
+    if (name) json += `,"name":${JSON.stringify(name)}`;
+    if (fields) json += `,${fields}`;
+    if (afterFailure) json += ',"afterFailure":true';
+    if (this.parallel) json += `,"journalVersion":${JOURNAL_VERSION}`;
+    if (suspendAfter !== undefined) json += `,"suspendAfter":${suspendAfter}`;
+    return json + "}";
+  }
+
+  private async withOtherPages(first: wire.Journal, after?: number): Promise<wire.Journal> {
+    let steps = first.steps ?? [];
+    for (let page = first; page.nextPageToken;) {
+      page = await this.page(page.nextPageToken, after);
+      steps = steps.concat(page.steps ?? []);
+    }
+    return { ...first, steps };
+  }
+
+  private async page(pageToken: string, after?: number): Promise<wire.Journal> {
+    return (await this.post<{ journal?: wire.Journal }>("journal", { pageToken, after })).journal ?? {};
+  }
+
+  private async post<T>(action: string, fields: object): Promise<T> {
+    const path = this.transport.path(this.job.queue, `/tasks:${action}`);
+    const body = { leaseToken: this.task.leaseToken, ...fields };
+    for (let failures = 0; ; failures++) {
+      try {
+        return await this.transport.request<T>("POST", path, body, STEPS);
+      } catch (error) {
+        await this.pause(error, failures);
+      }
+    }
+  }
+
+  /** Waits until a request can be repeated, or throws if it cannot. */
+  private async pause(error: unknown, failures: number): Promise<void> {
+    if (error instanceof ServerError && LEASE_OVER.includes(error.reason)) this.job.lose(error.reason);
+    // The first try may have met a connection that the server had closed.
+    if (!mayPass(error) || (failures && (!this.patient || this.job.ended))) throw error;
+    if (diskFull(error)) await this.job.pauseForSpace();
+    else await sleep(error.retryAfter ?? (failures && backoff(failures)));
+    this.job.throwIfAborted();
   }
 }

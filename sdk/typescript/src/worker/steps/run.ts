@@ -1,182 +1,218 @@
 // One run of a handler with steps, and what ends it. See docs/reference/protocol-steps.md.
-import { InvalidInput, messageOf, ServerError } from "../../errors.js";
-import { failureOf } from "../../info.js";
+import { InvalidInput, messageOf } from "../../errors.js";
 import * as r from "../../rules.js";
-import { about, StepFailed, Suspended } from "../../steps/errors.js";
-import { NotRetryable, Snooze } from "../../verdicts.js";
-import type * as wire from "../../wire.js";
+import { about, Suspended } from "../../steps/errors.js";
+import { Snooze } from "../../verdicts.js";
+import * as wire from "../../wire.js";
 import type { RunningJob, Surroundings } from "../job.js";
-import { afterMicrotasks, Turns } from "../turns.js";
-import { type Entry, hasFailed, isFinished, Journal } from "./journal.js";
-import { Recorder } from "./recorder.js";
+import { Call, type Plan } from "./call.js";
+import { failureIn, MAX_NAME, misfit, rank, verdictOf } from "./errors.js";
+import { type Entry, hasFailed, isAbandoned, isFinished, isWaiting, Journal } from "./journal.js";
+import { ignore } from "./promise.js";
+import { Races } from "./races.js";
+import { Recorder, type StepRecord } from "./recorder.js";
+import { Scheduler } from "./scheduler.js";
 import { currentStep } from "./scope.js";
+import { Starter } from "./starter.js";
+import { Suspension } from "./suspension.js";
 
-const MAX_NAME = 255;
+/** How long a task pauses whose worker has yet to learn that the server was upgraded. */
+const UPGRADE_PAUSE = 2000;
 
-/** Stores a step. It returns nothing for a function's value that was stored as it is. */
-export type Store = (fields: string, fails?: boolean) => Promise<wire.Step | undefined>;
-
-/** What one call of `job.steps` does. */
-export interface Plan<T> {
-  type: "RUN" | "SLEEP" | "RECEIVE" | "GATHER" | "ADD";
-  /** How many it gathers. */
-  children?: number;
-  /** Carries out a step that the journal does not have, and returns it as it is stored. */
-  begin(store: Store): Promise<wire.Step | undefined>;
-  /** Returns the value of a completed step. */
-  read(step: wire.Step, children: wire.Step[]): T | Promise<T>;
+function rejected(error: unknown): Promise<never> {
+  const promise = Promise.reject(error as Error);
+  promise.catch(ignore);
+  return promise;
 }
-
-export const failureIn = ({ name, error = { type: "", message: "" }, task }: wire.Step): StepFailed =>
-  new StepFailed(name, failureOf(error), task);
-
-/** The journal does not fit this code. The attempt fails, since another deploy may mend that. */
-const misfit = (name: string, problem: string): Error =>
-  Object.assign(new Error(about(name, problem)), { name: "InvalidStep" });
-
-/** Makes the errors permanent that another attempt would meet again. */
-function verdictOf(name: unknown, error: unknown): unknown {
-  const invalid = (message: string): Error => new NotRetryable(message, { type: "InvalidStep" });
-  const reason = error instanceof ServerError ? error.reason : undefined;
-  if (reason === "INVALID_STEP") return invalid((error as ServerError).detail); // It names the step.
-  if (reason !== "REQUEST_TOO_LARGE" && !(error instanceof InvalidInput)) return error;
-  return invalid(about(typeof name === "string" ? name.slice(0, MAX_NAME) : "", messageOf(error)));
-}
-
-/** A failure goes before a snooze, and that before a suspension. */
-const rank = (error: unknown): number => (error instanceof Suspended ? 0 : error instanceof Snooze ? 1 : 2);
-
-const ignore = (): void => undefined;
 
 export class Run {
   readonly journal: Journal;
+  readonly recorder: Recorder;
+  readonly scheduler: Scheduler;
+  readonly starter: Starter = new Starter(this);
+  readonly suspension: Suspension = new Suspension(this);
+  readonly races: Races = new Races(this);
+  /** Those that have yet to get their outcome. */
+  readonly calls = new Map<string, Call>();
   /** What has ended the run. It takes the place of whatever the handler returns or throws. */
   ending: { error: unknown } | undefined;
-  private readonly recorder: Recorder;
-  private readonly names = new Set<string>();
-  private readonly pending = new Set<Promise<unknown>>();
-  private readonly turns = new Turns();
-  private lastWait: Promise<unknown> = Promise.resolve();
-  /** It rises whenever a step's failure is sent, confirmed or thrown. */
-  private failures = 0;
-  private recorded = false;
+  private continuation: Promise<void> | undefined;
   private closed = false;
 
   constructor(
     readonly job: RunningJob,
-    task: wire.Leased,
+    private readonly task: wire.Leased,
     readonly surroundings: Surroundings,
   ) {
     this.journal = new Journal(task.id);
-    this.recorder = new Recorder(job, task, !surroundings.test);
+    this.scheduler = new Scheduler(this);
+    this.recorder = new Recorder(job, task, !surroundings.test, (records) =>
+      this.scheduler.idleWithout(records) ? this.journal.known : undefined,
+    );
+  }
+
+  /** The run or its handler has ended. */
+  get over(): boolean {
+    return this.closed || !!this.ending;
   }
 
   async load(): Promise<void> {
-    for await (const page of this.recorder.pages()) this.journal.add(page);
+    const journal = await this.recorder.load();
+    this.journal.load(journal);
+    this.suspension.linger = wire.ms(journal.linger);
   }
 
-  /** Nobody has to handle the promise, since the run itself reports what has ended it. */
+  /** Makes a call of `job.steps`, if the run still takes any. A mistake in it ends the run. */
+  admit<T>(name: string, call: () => Promise<T>): Promise<T> {
+    if (this.ending) {
+      this.suspension.wentOn();
+      return rejected(this.ending.error);
+    }
+    try {
+      const outer = currentStep(this)?.name;
+      if (outer) throw new InvalidInput(`it is inside step ${JSON.stringify(outer)}, and steps cannot nest`);
+      if (this.closed) return rejected(new InvalidInput(about(name, "its handler has ended; await every step")));
+      if (this.surroundings.handlers.get(this.job.kind)?.atMostOnce) {
+        throw new InvalidInput("a handler with steps starts again, which atMostOnce forbids");
+      }
+      return call();
+    } catch (error) {
+      return rejected(this.fail(name, error));
+    }
+  }
+
   step<T>(name: string, plan: () => Plan<T>): Promise<T> {
-    const result = this.perform(name, plan);
-    const forget = (): boolean => this.pending.delete(result);
-    this.pending.add(result);
-    result.then(forget, forget);
-    return result;
+    return this.admit(name, () => {
+      this.checkName(name);
+      const call = new Call(name, plan(), this.scheduler.changed);
+      this.checkEntry(call);
+      this.calls.set(name, call);
+      this.races.enter(call);
+      this.scheduler.enter(call);
+      void this.perform(call);
+      return call.promise;
+    });
+  }
+
+  /** Ends the run, and calls `record` when the running steps have finished, unless one of them fails. */
+  continueAsNew(name: string, record: () => Promise<unknown>): Promise<never> {
+    const suspended = this.end(new Suspended(name));
+    this.races.abandonReaders();
+    const afterOthers = async (action: () => unknown): Promise<void> => {
+      await this.scheduler.done();
+      if (this.ending?.error === suspended) await this.scheduler.work(name, async () => await action());
+    };
+    this.continuation = afterOthers(() => this.require(["parallel_waits", "messages"]))
+      .then(() => afterOthers(() => this.starter.recordAbandoned()))
+      .then(() => afterOthers(record));
+    return rejected(suspended);
+  }
+
+  async record(record: StepRecord): Promise<void> {
+    this.journal.answered(await this.recorder.record(record));
+  }
+
+  /** Returns nothing if the server is known to have steps and these features. Otherwise it asks again. */
+  require(features: string[] = []): Promise<void> | undefined {
+    const missing = this.task.missingFeatures?.filter((name) => name === "steps" || features.includes(name));
+    if (!missing?.length) return undefined;
+    return this.job.client.connection.transport.serverInfo(undefined, missing).then(() => {
+      if (features.length && !this.recorder.parallel) throw new Snooze(UPGRADE_PAUSE);
+    });
   }
 
   /** Ends the run, and returns the error to throw. */
   end(error: unknown): unknown {
+    if (!this.ending) this.interrupt();
     if (!this.ending || rank(error) > rank(this.ending.error)) this.ending = { error };
     return this.ending.error;
   }
 
+  /** Like `end`, for an error that a step has met. */
+  fail(name: string, error: unknown): unknown {
+    return this.end(verdictOf(name, error));
+  }
+
   /** Takes no more steps, lets the running ones finish, and throws what has ended the run. */
-  async close(): Promise<void> {
+  async close(thrown?: unknown): Promise<void> {
     this.closed = true;
-    await Promise.allSettled(this.pending);
+    this.suspension.handlerEnded(thrown);
+    this.interrupt();
+    await this.continuation;
+    await this.scheduler.done();
+    await this.suspension.close();
     if (this.ending) throw this.ending.error;
   }
 
-  private async perform<T>(name: string, makePlan: () => Plan<T>): Promise<T> {
-    if (this.ending) throw this.ending.error;
-    let plan: Plan<T> | undefined;
-    let entry: Entry | undefined;
-    try {
-      const outer = currentStep(this);
-      if (outer) throw new InvalidInput(`it is inside step ${JSON.stringify(outer)}, and steps cannot nest`);
-      if (!this.closed) {
-        this.admit(name);
-        plan = makePlan();
-        entry = this.find(name, plan) ?? (await this.begin(name, plan));
-      }
-    } catch (error) {
-      throw this.end(verdictOf(name, error));
-    }
-    if (!plan || !entry) throw new InvalidInput(about(name, "its handler has ended; await every step"));
+  private interrupt(): void {
+    this.scheduler.stop();
+    this.starter.nextWait();
+    for (const call of this.calls.values()) call.wake();
+  }
 
-    // Steps end in the order of the journal, so a race has the same winner when it is replayed.
-    await this.turns.take(entry.position);
-    this.journal.ahead.delete(name);
-    if (hasFailed(entry.step)) {
-      this.failures++;
-      throw failureIn(entry.step);
-    }
+  /** A wait that is open when the handler ends never settles. */
+  private async perform(call: Call): Promise<void> {
     try {
-      return await plan.read(entry.step, entry.children);
+      const entry = await this.finish(call);
+      const turn = entry && !this.over && !call.abandoned && this.scheduler.waitForTurn(call, entry);
+      if (turn) await turn;
+      if (this.ending) throw this.ending.error;
+      if (entry && !call.abandoned && !(this.closed && call.isWait)) call.resolve(await this.outcomeOf(call, entry));
     } catch (error) {
+      call.reject(error);
+    }
+    this.calls.delete(call.name);
+    this.scheduler.leave(call);
+  }
+
+  /** Returns the entry of a call once it has completed or failed. */
+  private async finish(call: Call): Promise<Entry | undefined> {
+    const afterFailure = this.starter.failures > 0;
+    for (;;) {
+      const entry = this.journal.entries.get(call.name);
+      if (entry && isFinished(entry.step)) return entry;
+      if (this.over || call.abandoned) return undefined;
+      if (this.recorder.parallel && (isWaiting(entry?.step) || isAbandoned(entry?.step))) {
+        await this.scheduler.waitForChange(call);
+      } else {
+        call.begun = this.scheduler.work(call.name, () => this.starter.start(call, afterFailure));
+        await call.begun;
+      }
+    }
+  }
+
+  private outcomeOf({ name, plan }: Call, { step, children }: Entry): unknown {
+    this.journal.ahead.delete(name);
+    if (hasFailed(step)) {
+      this.starter.failures++;
+      throw failureIn(step);
+    }
+    const refuse = (error: unknown): never => {
       throw this.end(misfit(name, messageOf(error)));
+    };
+    try {
+      const value = plan.read(step, children);
+      return value instanceof Promise ? value.catch(refuse) : value;
+    } catch (error) {
+      return refuse(error);
     }
   }
 
   /** The server checks names too, but only after the function has run. */
-  private admit(name: string): void {
+  private checkName(name: string): void {
     const valid = /^\P{Cc}+$/u.test(r.text(name)) && Buffer.byteLength(name) <= MAX_NAME;
     r.expect(valid, `a name of 1 to ${MAX_NAME} bytes without control characters`, name);
-    if (this.surroundings.handlers.get(this.job.kind)?.atMostOnce) {
-      throw new InvalidInput("a handler with steps starts again, which atMostOnce forbids");
-    }
-    if (this.names.has(name)) throw new InvalidInput("the name is used twice; in a loop, put an index into it");
-    this.names.add(name);
+    if (this.scheduler.order.called.has(name))
+      throw new InvalidInput("the name is used twice; in a loop, put an index into it");
   }
 
-  /** Returns a step that an earlier run has finished. */
-  private find(name: string, { type, children = 0 }: Plan<unknown>): Entry | undefined {
+  private checkEntry({ name, plan: { type, children = 0 } }: Call): void {
     const entry = this.journal.entries.get(name);
-    if (!entry) return undefined;
+    if (!entry) return;
     const was = entry.step.type.replace("STEP_TYPE_", "");
     if (was !== type) throw misfit(name, `it is recorded as ${was}, not as ${type}; give it another name`);
-    if (entry.children.length !== children) {
+    if (entry.children.length !== children && !isAbandoned(entry.step)) {
       throw misfit(name, `it had ${entry.children.length} children, and now has ${children}`);
     }
-    return isFinished(entry.step) ? entry : undefined;
-  }
-
-  /** Waits take turns. One whose turn comes after the handler has ended is left out. */
-  private begin(name: string, plan: Plan<unknown>): Promise<Entry | undefined> {
-    const { failures } = this;
-    this.journal.ahead.clear();
-    if (plan.type === "RUN" || plan.type === "ADD") return this.carryOut(name, plan, failures);
-    const wait = this.lastWait.then(async () => {
-      await this.turns.take(Infinity);
-      if (this.ending) throw this.ending.error;
-      return this.closed ? undefined : this.carryOut(name, plan, failures);
-    });
-    this.lastWait = wait.catch(ignore).then(afterMicrotasks);
-    return wait;
-  }
-
-  private async carryOut(name: string, plan: Plan<unknown>, failures: number): Promise<Entry> {
-    const { stopping, test } = this.surroundings;
-    this.job.throwIfAborted();
-    if (stopping && this.recorded) throw this.end(new Suspended(name));
-    const step = await plan.begin(async (fields, fails = false) => {
-      const afterFailure = failures > 0;
-      return (await this.recorder.record(name, fields, plan.type === "RUN" && !fails, afterFailure)).step;
-    });
-    if (!step) throw new Error(about(name, "the server's answer lacks it"));
-    this.recorded = true;
-    // The results of children come only with the next poll.
-    if (!isFinished(step) || (plan.children && !hasFailed(step)) || test?.restarts) throw new Suspended(name);
-    return { step, position: Number.MAX_VALUE, children: [] };
   }
 }

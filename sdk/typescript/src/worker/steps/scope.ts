@@ -5,7 +5,13 @@ import { setTimeout } from "node:timers";
 /** Before Node.js 24, tracking slows every promise of the process. So it ends when no step has run for this long. */
 const IDLE = 1000;
 
-const storage = new AsyncLocalStorage<{ run: object | undefined; name: string }>();
+export interface Scope {
+  name: string;
+  /** For a step with attempts of its own. */
+  attempt: number | undefined;
+}
+
+const storage = new AsyncLocalStorage<Scope & { run: object | undefined }>();
 let running = 0;
 let timer: NodeJS.Timeout | undefined;
 
@@ -13,8 +19,8 @@ function rest(): void {
   if (!running) storage.disable();
 }
 
-export async function inStep(run: object, name: string, action: () => unknown): Promise<unknown> {
-  const scope = { run: run as object | undefined, name };
+export async function inStep(run: object, name: string, action: () => unknown, attempt?: number): Promise<unknown> {
+  const scope = { run: run as object | undefined, name, attempt };
   running++;
   try {
     return await storage.run(scope, action);
@@ -24,7 +30,7 @@ export async function inStep(run: object, name: string, action: () => unknown): 
   }
 }
 
-export function currentStep(run: object): string | undefined {
+export function currentStep(run: object): Scope | undefined {
   const scope = storage.getStore();
-  return scope?.run === run ? scope.name : undefined;
+  return scope?.run === run ? scope : undefined;
 }

@@ -6,9 +6,10 @@ import { type Answer, now, type Transport } from "../../transport.js";
 import type { AbortCode } from "../../verdicts.js";
 import type * as wire from "../../wire.js";
 import type { Outcome } from "../messages.js";
+import { partitionOf } from "../requests.js";
 import { isBlocked, type Lease, nextStep, settled, type Timing, timingOf } from "./leases.js";
 import { log, logFailure } from "./log.js";
-import { partitionOf, type Reports } from "./reports.js";
+import type { Reports } from "./reports.js";
 
 export const TICK = 100;
 // A watch cannot take in more leases. So new ones wait a little for each other, and all are regrouped now and then.
@@ -128,7 +129,7 @@ export class Keeper {
     const all: Lease[][] = [];
     const open = new Map<string, Lease[]>();
     for (const lease of leases) {
-      const key = `${lease.lane.queue} ${timing(lease).renewalFailed ? partitionOf(lease.task) : ""}`;
+      const key = `${lease.lane.queue} ${timing(lease).renewalFailed ? partitionOf(lease.task.leaseToken) : ""}`;
       let group = open.get(key);
       if (!group || group.length >= this.maxItems) {
         all.push((group = []));

@@ -3,6 +3,7 @@ import { randomUUID } from "node:crypto";
 import { seconds } from "../../rules.js";
 import { backoff, now, retryable, sleep, type Transport } from "../../transport.js";
 import type * as wire from "../../wire.js";
+import { stepSupport } from "../requests.js";
 import { tryTimeout } from "./reports.js";
 
 const FEATURE = "poll_ids";
@@ -23,7 +24,6 @@ export interface PollCall {
 }
 
 export class PollSender {
-  private supported: boolean;
   /** How long after its wait a poll is given up. */
   private readonly grace: number;
   private checkedAt = now();
@@ -35,10 +35,9 @@ export class PollSender {
 
   constructor(
     private readonly transport: Transport,
-    features: string[],
+    private features: string[],
     private readonly stickyWorker: string | undefined,
   ) {
-    this.supported = features.includes(FEATURE);
     const { requestTimeout } = transport.settings;
     this.grace = Math.min(requestTimeout, Math.max(requestTimeout / 3, GRACE));
   }
@@ -51,7 +50,8 @@ export class PollSender {
   /** Polls once. */
   async send(queue: string, request: object, call: PollCall): Promise<wire.Polled> {
     if (now() < (this.busyUntil.get(queue) ?? 0)) call = { ...call, wait: Math.min(call.wait, BUSY_WAIT) };
-    if (!this.hasFeature()) return this.post(queue, request, call);
+    this.refreshFeatures();
+    if (!this.features.includes(FEATURE)) return this.post(queue, request, call);
     const pollId = randomUUID();
     const promise = Math.min(call.wait + this.grace + ABANDON_TIME, MAX_PROMISE);
     this.open.set(pollId, queue);
@@ -74,7 +74,8 @@ export class PollSender {
   private async post(queue: string, request: object, { wait, complete, signal }: PollCall): Promise<wire.Polled> {
     const path = this.transport.path(queue, "/tasks:poll");
     const rest = complete ? `,"complete":${complete}` : "";
-    const body = `${JSON.stringify(request).slice(0, -1)},"wait":"${seconds(wait)}"${rest}}`;
+    const { journalVersion, missingFeatures } = stepSupport(this.features);
+    const body = `${JSON.stringify({ ...request, journalVersion }).slice(0, -1)},"wait":"${seconds(wait)}"${rest}}`;
     const deadline = now() + wait + this.grace;
     const polled = await this.transport.request<wire.Polled>("POST", path, body, {
       wait,
@@ -82,20 +83,20 @@ export class PollSender {
       once: true,
       signal,
     });
+    if (missingFeatures) for (const task of polled.tasks) task.missingFeatures = missingFeatures;
     if (polled.tasks.length) this.busyUntil.set(queue, now() + BUSY_FOR);
     return polled;
   }
 
   /** An older server refuses the fields. It may be upgraded while the worker runs. */
-  private hasFeature(): boolean {
-    if (!this.supported && now() > this.checkedAt + FEATURE_CHECK) {
-      this.checkedAt = now();
-      this.transport.serverInfo(now() + this.grace).then(
-        ({ features }) => (this.supported = features.includes(FEATURE)),
-        () => undefined,
-      );
-    }
-    return this.supported;
+  private refreshFeatures(): void {
+    if (now() < this.checkedAt + FEATURE_CHECK) return;
+    this.checkedAt = now();
+    if (this.features.includes(FEATURE) && !stepSupport(this.features).missingFeatures) return;
+    this.transport.serverInfo(now() + this.grace).then(
+      ({ features }) => (this.features = features),
+      () => undefined,
+    );
   }
 
   private abandon(queue: string, pollId: string): void {

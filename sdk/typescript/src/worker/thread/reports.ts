@@ -6,7 +6,7 @@ import { type Answer, answerOf, fitting, now, retryable, sleep, type Transport }
 import type * as wire from "../../wire.js";
 import { diskFull, FULL_DISK_PAUSE, retryableSoon } from "../disk-full.js";
 import type { Outcome, Plan, Stored as Entry } from "../messages.js";
-import { actionOf, completionBody, reportBody } from "../requests.js";
+import { actionOf, completionBody, partitionOf, reportBody } from "../requests.js";
 import { log, post } from "./log.js";
 
 const MAX_REQUESTS = 2;
@@ -16,9 +16,6 @@ const FIRST_TRY = 3000;
 /** A load balancer may send the next try to a node that answers, so it is short at first. All may be slow, too. */
 export const tryTimeout = (transport: Transport, failures: number): number =>
   Math.min((failures + 1) * FIRST_TRY, transport.settings.requestTimeout);
-
-/** A request fails as a whole if one of its partitions is down, so it is repeated by partition. */
-export const partitionOf = (task: wire.Leased): string => task.leaseToken.slice(0, 8);
 
 /** Completions that go with a poll. */
 export interface Riders {
@@ -75,7 +72,7 @@ export class Reports {
   arrived({ entries }: Riders, results: wire.Item[] = []): void {
     const again =
       results.length === entries.length ? this.answered("complete", entries, results.map(answerOf)) : entries;
-    for (const entry of again) this.enqueue(entry, partitionOf(entry.task));
+    for (const entry of again) this.enqueue(entry, partitionOf(entry.task.leaseToken));
   }
 
   private enqueue(entry: Entry, partition = ""): void {
@@ -110,7 +107,7 @@ export class Reports {
     else log("warn", `cannot report ${entries.length} tasks of queue ${queue} yet`);
     for (const entry of entries) this.failures.set(entry, (this.failures.get(entry) ?? 0) + 1);
     await sleep(full ? 2 * FULL_DISK_PAUSE : 500);
-    for (const entry of entries) this.enqueue(entry, partitionOf(entry.task));
+    for (const entry of entries) this.enqueue(entry, partitionOf(entry.task.leaseToken));
   }
 
   /** Returns the entries to send again. */

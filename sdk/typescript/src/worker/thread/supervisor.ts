@@ -128,6 +128,7 @@ export class Supervisor implements Events {
     log("warn", `${String(lease)} was in a process that has died, and will start again alone`);
     lease.host = undefined;
     lease.task.startsAgain = true;
+    if (!lease.task.missingFeatures?.includes("parallel_waits")) lease.log?.restart();
     this.accept(lease);
     this.keeper.recallIfLate(lease, now());
   }

@@ -1,0 +1,87 @@
+// One call of `job.steps`, from its start until the handler has its outcome.
+import { now } from "../../transport.js";
+import type * as wire from "../../wire.js";
+import { ignore, StepPromise } from "./promise.js";
+
+/** Stores a step, whose `fields` are JSON without braces. `returned` is set for a function that has succeeded. */
+export type Store = (fields: string, returned?: { value?: wire.Value }) => Promise<wire.Step>;
+
+/** What a call does. */
+export interface Plan<T = unknown> {
+  type: "RUN" | "SLEEP" | "RECEIVE" | "NEXT_MESSAGE" | "GATHER" | "ADD";
+  /** The features that it needs besides "steps". */
+  needs?: string[];
+  /** How many it gathers. */
+  children?: number;
+  /** The names of the messages that it waits for. */
+  messages?: string[];
+  /** Carries out a step that the journal does not have, or has to be tried again. */
+  begin(store: Store): Promise<unknown>;
+  /** Returns the value of a completed step. */
+  read(step: wire.Step, children: wire.Step[]): T | Promise<T>;
+}
+
+export class Call<T = unknown> {
+  readonly promise: StepPromise<T>;
+  readonly startedAt = now();
+  /** It settles when the call's own record has been answered. */
+  begun: Promise<unknown> | undefined;
+  /** How many outcomes the handler had got before this one. */
+  turn = Infinity;
+  abandoned = false;
+  private settle!: { resolve(value: T): void; reject(error: unknown): void };
+  private withheld: { value: T } | undefined;
+  private resolved = false;
+  private resume = ignore;
+
+  constructor(
+    readonly name: string,
+    readonly plan: Plan<T>,
+    used: () => void,
+  ) {
+    this.promise = new StepPromise(
+      (resolve, reject) => (this.settle = { resolve, reject }),
+      () => {
+        this.release();
+        used();
+      },
+    );
+  }
+
+  get isWait(): boolean {
+    return this.plan.type !== "RUN" && this.plan.type !== "ADD";
+  }
+
+  /** The handler's code has got the value. */
+  get seen(): boolean {
+    return this.resolved && (this.promise.awaited || this.promise.hasCallbacks);
+  }
+
+  /** A message that nothing waits for is withheld, so that it can still go to another wait. */
+  resolve(value: T): void {
+    this.withheld = { value };
+    if (!this.plan.messages || this.promise.awaited) this.release();
+  }
+
+  /** Nobody has to handle the error, since the run itself reports what has ended it. */
+  reject(error: unknown): void {
+    this.withheld = undefined;
+    this.promise.silence();
+    this.settle.reject(error);
+  }
+
+  /** Resolves at the next `wake`. */
+  pause(): Promise<void> {
+    return new Promise((resolve) => (this.resume = resolve));
+  }
+
+  wake(): void {
+    this.resume();
+  }
+
+  private release(): void {
+    if (!this.withheld) return;
+    this.resolved = true;
+    this.settle.resolve(this.withheld.value);
+  }
+}

@@ -1,0 +1,50 @@
+// Recognises children when a replay lists them in another order. It does no I/O.
+import { createHash } from "node:crypto";
+import type { Prepared } from "../../task.js";
+
+const PARTS = 3;
+const HASH_LENGTH = 16;
+
+function withSortedKeys(_: string, value: unknown): unknown {
+  if (typeof value !== "object" || !value || Array.isArray(value)) return value;
+  return Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)));
+}
+
+const hash = (value: unknown): string =>
+  createHash("sha256").update(JSON.stringify(value, withSortedKeys)).digest("base64url").slice(0, HASH_LENGTH);
+
+export const digestOf = ({ task, payload, queue, key, headers }: Prepared): string =>
+  [[task.kind, JSON.parse(payload)], [queue, key], headers].map(hash).join(".");
+
+/** Returns the entry of each child, and whether one of them was recorded with another kind or payload. */
+export function match<T extends { digest?: string }>(
+  digests: string[],
+  entries: T[],
+): { paired: T[]; changed: boolean } {
+  const paired = new Array<T>(digests.length);
+  const left = new Set(entries.toReversed());
+  let changed = false;
+  for (let parts = PARTS; parts >= 0 && left.size; parts--) {
+    const prefixOf = (digest = ""): string => digest.split(".", parts).join(".");
+    const groups = groupBy(left, ({ digest }) => prefixOf(digest));
+    for (const [i, digest] of digests.entries()) {
+      const entry = paired[i] ? undefined : groups.get(prefixOf(digest))?.pop();
+      if (!entry) continue;
+      paired[i] = entry;
+      left.delete(entry);
+      changed ||= !parts && !!entry.digest;
+    }
+  }
+  return { paired, changed };
+}
+
+function groupBy<T>(items: Iterable<T>, keyOf: (item: T) => string): Map<string, T[]> {
+  const groups = new Map<string, T[]>();
+  for (const item of items) {
+    const key = keyOf(item);
+    const group = groups.get(key) ?? [];
+    group.push(item);
+    groups.set(key, group);
+  }
+  return groups;
+}
