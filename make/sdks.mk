@@ -49,8 +49,8 @@ typescript-lint: $(TYPESCRIPT)/dist/cjs/index.js
 	@$(TYPESCRIPT)/node_modules/.bin/eslint --config $(TYPESCRIPT)/eslint.config.js $(NODE_FILES)
 	@$(TYPESCRIPT)/node_modules/.bin/prettier --log-level warn --config $(TYPESCRIPT)/package.json --check $(NODE_FILES)
 
-# Likewise: the manual's examples, which need Redis, the tests of types, and workers that crash or hang.
-TYPESCRIPT_LONG := $(addprefix test/,docs.test.ts types.test.ts failures.test.ts full-disk.test.ts)
+# Likewise: the manual's examples, which need Redis, the tests of types, the differential test of steps, and workers that crash or hang.
+TYPESCRIPT_LONG := $(addprefix test/,docs.test.ts types.test.ts failures.test.ts full-disk.test.ts differential.test.ts)
 
 typescript-tests: test-server $(TYPESCRIPT)/dist/cjs/index.js
 	@$(IN_TYPESCRIPT) TEST_TIER=test vitest run --reporter dot $(addprefix --exclude=,test/packages.test.ts $(TYPESCRIPT_LONG))

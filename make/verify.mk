@@ -15,8 +15,8 @@ django6: test-server ## The backend on Django 6, which needs Python 3.12 or newe
 	$(IN_SDK) .venv-django6/bin/pytest tests/test_django.py
 
 .PHONY: typescript-deep
-typescript-deep: test-server $(TYPESCRIPT)/dist/cjs/index.js ## The npm package, from a tarball and from the last commit, outside the checkout
-	$(IN_TYPESCRIPT) vitest run test/packages.test.ts
+typescript-deep: test-server $(TYPESCRIPT)/dist/cjs/index.js ## The npm package, from a tarball and from the last commit, outside the checkout; 2,000 programs of steps
+	$(IN_TYPESCRIPT) DIFFERENTIAL_PROGRAMS=2000 vitest run test/packages.test.ts test/differential.test.ts
 
 .PHONY: runtimes
 runtimes: $(TYPESCRIPT)/dist/cjs/index.js ## The producer's part of that suite on Bun and Deno, which must be on PATH; conda-forge has both
