@@ -90,7 +90,6 @@ test("first cancels the children of a gather that has lost", async ({ yard, clie
   const handle = await client.add(flow);
   const handlers = using(async ({ first, gather, receive }) => {
     await first(gather("all", [defineTask({ kind: "slow" }).prepare()]), receive("stop"));
-    await receive("end");
   });
   await yard.drain(handlers);
   await handle.signal("stop");
@@ -115,6 +114,19 @@ test("a run continues with its ID, headers and unread messages, and with new key
   await yard.drain([handler], { restartAfterSteps: true });
   expect((await handle.info()).result).toEqual(["ann", 1, 2, 3]);
   expect(keys.size).toBe(3);
+});
+
+test("a signal that the handler has not seen outlasts a continuation", async ({ yard, client }) => {
+  const handler = flow.handle(async (again, { steps }) => {
+    const stop = steps.receive("stop");
+    if (again) return stop;
+    await steps.sleep("nap", 0);
+    return steps.continueAsNew(true);
+  });
+  const handle = await client.add(flow, false);
+  await handle.signal("stop", 1);
+  await yard.drain([handler]);
+  expect((await handle.info()).result).toBe(1);
 });
 
 test("a step that fails beside a continuation prevents it", async ({ yard, client }) => {

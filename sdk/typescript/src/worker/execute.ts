@@ -71,7 +71,7 @@ async function run({ handler, job, payload, resultBytes }: Call): Promise<Outcom
     await job.run?.close(error);
     throw error;
   }
-  if (job.run) await job.run.close();
+  if (job.run) await job.run.complete();
   job.returned();
   return value === undefined && checksNothing(task.output)
     ? COMPLETED

@@ -26,9 +26,11 @@ export class Races {
     }
   }
 
-  /** Puts back all messages that the handler has not seen. */
+  /** Puts back all signals and messages that the handler has not seen. */
   abandonReaders(): void {
-    for (const { calls } of this.readers.values()) for (const call of calls) if (!call.seen) this.abandon(call);
+    for (const call of this.waits.values()) {
+      if ((call.plan.type === "RECEIVE" || call.plan.messages) && !call.seen) this.abandon(call);
+    }
   }
 
   first(promises: unknown[]): Promise<{ index: number; value: unknown }> {

@@ -133,6 +133,12 @@ export class Run {
     return this.end(verdictOf(name, error));
   }
 
+  /** Like `close`, for a handler that has returned. */
+  complete(): Promise<void> {
+    if (!this.ending) this.starter.recordAbandoned();
+    return this.close();
+  }
+
   /** Takes no more steps, lets the running ones finish, and throws what has ended the run. */
   async close(thrown?: unknown): Promise<void> {
     this.closed = true;
