@@ -47,10 +47,25 @@ func stored(db *sql.DB, options string) (spec *v1.TaskSpec, _ error) {
 	return spec, cmp.Or(err, protojson.Unmarshal([]byte(text), spec))
 }
 
+func TestMigration_keepsTheRowsOfTheFirstVersion(t *testing.T) {
+	first, err := os.ReadFile("../sdk/python/src/switchyard_sdk/django/outbox/migrations/0001_initial.sql")
+	require.NoError(t, err)
+	url, err := pgtest.Shared(t).Database(pgtest.Schema(t))
+	require.NoError(t, err)
+	require.NoError(t, pgtest.Exec(url, string(first), "SELECT switchyard_outbox.add('q', 'old'), switchyard_outbox.first_time('mark')",
+		outbox.Migration(), `SELECT switchyard_outbox.add('q', 'new', NULL, '{"childrenInherit": true}')`))
+	db, err := sql.Open("pgx", url)
+	require.NoError(t, err)
+	defer db.Close()
+	var found string
+	require.NoError(t, db.QueryRow("SELECT string_agg(kind, ' ' ORDER BY seq) || ' ' || switchyard_outbox.first_time('mark') FROM switchyard_outbox.tasks").Scan(&found))
+	require.Equal(t, "old new false", found)
+}
+
 func fill(m protoreflect.Message) {
 	for i := range m.Descriptor().Fields().Len() {
 		switch f := m.Descriptor().Fields().Get(i); {
-		case f.Name() == "nanos":
+		case f.Name() == "nanos", f.Name() == "journal": // Only the server sets the latter.
 		case f.IsMap():
 			m.Mutable(f).Map().Set(protoreflect.ValueOf("a_b").MapKey(), protoreflect.ValueOf("é"))
 		case f.IsList():

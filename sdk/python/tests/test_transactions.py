@@ -218,8 +218,8 @@ def test_the_snippet_runs(yard, db, url, tmp_path):
 
 
 def test_the_migration_of_django_has_the_schema():
-    frozen = snippets.REPOSITORY / "sdk/python/src/switchyard_sdk/django/outbox/migrations/0001_initial.sql"
-    assert frozen.read_text() == SCHEMA, "copy version 1 over; a later version needs a migration of its own"
+    frozen = snippets.REPOSITORY / "sdk/python/src/switchyard_sdk/django/outbox/migrations/0002_options.sql"
+    assert frozen.read_text() == SCHEMA, "copy version 2 over; a later version needs a migration of its own"
 
 
 DJANGO = """

@@ -13,7 +13,7 @@ import (
 )
 
 // schemaVersion is the one that outbox.Migration installs.
-const schemaVersion = 1
+const schemaVersion = 2
 
 // DB is a database with an outbox.
 type DB struct{ pool *pgxpool.Pool }

@@ -260,7 +260,7 @@ func TestRelay_worksThroughPgBouncerAndACrashWhileACallerWaits(t *testing.T) {
 func TestRelay_leavesANewerSchemaAlone(t *testing.T) {
 	r := newRig(t)
 	r.add("q", "")
-	r.exec("CREATE OR REPLACE FUNCTION switchyard_outbox.version() RETURNS integer LANGUAGE sql AS 'SELECT 2'")
+	r.exec("CREATE OR REPLACE FUNCTION switchyard_outbox.version() RETURNS integer LANGUAGE sql AS 'SELECT 99'")
 	r.exec(outbox.Migration())
 	_, err := r.relay().mainRound(t.Context())
 	require.ErrorContains(t, err, "upgrade it")
