@@ -57,3 +57,41 @@ def test_adds_succeed_while_another_partition_is_down(fault, threads):
     with ThreadPoolExecutor(16) as pool:
         outcomes = asyncio.run(produce(pool))
     assert [isinstance(outcome, ServerError) for outcome in outcomes] == [fault == "STORAGE_FAILED"] * 9
+
+
+class Partitioned(Transport):
+    """A server whose partition for the IDs "down…" is unavailable. Later it may refuse whole requests."""
+
+    def __init__(self, request_timeout, refuses_from=None):
+        super().__init__(Settings(address="127.0.0.1:1", request_timeout=request_timeout))
+        self.refuses_from = refuses_from
+        self.requests = []
+
+    def _exchange(self, at, method, path, body, limit, interrupt):
+        request = json.loads(body)
+        ids = [task["id"] for task in request["tasks"]]
+        self.requests.append(ids)
+        if len(self.requests) == self.refuses_from:
+            raise ServerError("ACCESS_DENIED", "the key was revoked")
+        if not request.get("itemErrors"):
+            raise ServerError("OUTCOME_UNKNOWN", "a partition is down", {"item_errors": "true"})
+        results = [{"error": {"reason": "NOT_READY"}} if id.startswith("down") else {"id": id} for id in ids]
+        return json.dumps({"results": results}).encode()
+
+    def add(self, tasks):
+        answers = Adds(self, "q", "").add_many([json.dumps(task).encode() for task in tasks])
+        return [answer.reason if isinstance(answer, ServerError) else answer.id for answer in answers]
+
+
+def test_a_batch_retries_only_unavailable_tasks_and_never_calls_them_refused():
+    server = Partitioned(LIMIT, refuses_from=4)
+    assert server.add([{"id": "a"}, {"id": "down"}]) == ["a", "OUTCOME_UNKNOWN"]
+    assert server.requests[2:] == [["down"], ["down"]]
+
+
+def test_a_large_batch_goes_on_unless_a_task_would_overtake_another():
+    first = [*({"id": str(i)} for i in range(999)), {"id": "down", "key": "k"}]
+    later = [{"id": "same key", "key": "k"}, {"id": "dependent", "after": [{"id": "same key"}]}, {"id": "free"}]
+    server = Partitioned(0.01)
+    assert server.add(first + later)[998:] == ["998", "OUTCOME_UNKNOWN", "NOT_READY", "NOT_READY", "free"]
+    assert server.requests[-1] == ["free"]

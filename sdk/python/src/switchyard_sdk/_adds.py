@@ -89,19 +89,10 @@ class Adds:
         self._enqueue(spec, waiter)
         return waiter
 
-    def add_many(self, specs: Sequence[bytes]) -> Iterator[Answer]:
-        """Add tasks in their order. Once the server is away, the rest are not tried."""
-        from ._http import retryable
+    def add_many(self, specs: Sequence[bytes]) -> list[Answer]:
+        from ._batch_add import BatchAdd
 
-        start = 0
-        while start < len(specs):
-            count = _fitting(iter(specs[start : start + _MAX_TASKS]))
-            answers = self._send(specs[start : start + count])
-            yield from answers
-            start += count
-            if isinstance(last := answers[-1], ServerError) and retryable(last):
-                yield from [last] * (len(specs) - start)
-                return
+        return BatchAdd(self._transport, self._path, self._body, specs).run()
 
     def _enqueue(self, spec: bytes, waiter: _threads.Waiter[_wire.Item]) -> None:
         with self._lock:
@@ -149,7 +140,7 @@ class Adds:
     def _drain(self) -> None:
         while True:
             with self._lock:
-                taken = [self._waiting.popleft() for _ in range(_fitting(spec for spec, _ in self._waiting))]
+                taken = [self._waiting.popleft() for _ in range(fitting(spec for spec, _ in self._waiting))]
                 if not taken:
                     self._senders -= 1
                     return
@@ -196,7 +187,7 @@ class Adds:
 
 
 class Records(Adds):
-    """The steps of the tasks of one queue."""
+    """The steps of the tasks of one partition."""
 
     _action, _start = "/tasks:record", b'{"records":['
     _hedges = False
@@ -207,7 +198,7 @@ class Records(Adds):
         return self._transport.batch(self._path, specs, self._body, repeats=retryable_soon)
 
 
-def _fitting(specs: Iterator[bytes]) -> int:
+def fitting(specs: Iterator[bytes]) -> int:
     """Return how many of the first tasks go into one request."""
     count = size = 0
     for spec in specs:

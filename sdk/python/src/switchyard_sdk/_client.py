@@ -39,10 +39,11 @@ class Client:
     def awaits(self, queue: str, progress: bool) -> Awaits:
         return self._shared_awaits(queue, progress, self._token() if self._token else None)
 
-    def records(self, queue: str) -> Records:
-        return self._shared_records(queue, self._token() if self._token else None)
+    def records(self, queue: str, partition: str) -> Records:
+        """Partitions share no request. Unlike an add, a record cannot be sent apart while it is still under way."""
+        return self._shared_records(queue, partition, self._token() if self._token else None)
 
-    def _records(self, queue: str, token: str | None) -> Records:
+    def _records(self, queue: str, partition: str, token: str | None) -> Records:
         return Records(self.transport if token is None else self.transport.with_token(lambda: token), queue, "")
 
     def _awaits(self, queue: str, progress: bool, token: str | None) -> Awaits:

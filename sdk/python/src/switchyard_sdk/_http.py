@@ -33,7 +33,7 @@ log = logging.getLogger("switchyard")
 RETRYABLE = _reasons.REFUSED | _reasons.INTERRUPTED | {"UNAVAILABLE"}
 _MAYBE_TOO_OLD = ("INVALID_REQUEST", "UNKNOWN_METHOD", "FEATURE_NOT_ENABLED")
 # One item can make the server refuse the whole request for these reasons.
-_MAYBE_ONE_ITEM = ("INVALID_REQUEST", "REQUEST_TOO_LARGE", "BATCH_TOO_LARGE", "FEATURE_NOT_ENABLED", "UNKNOWN_FEATURE")
+MAYBE_ONE_ITEM = ("INVALID_REQUEST", "REQUEST_TOO_LARGE", "BATCH_TOO_LARGE", "FEATURE_NOT_ENABLED", "UNKNOWN_FEATURE")
 _FAILOVER_SECONDS = 4
 _IDENTIFY_SECONDS = 1
 _IDLE_CONNECTIONS = 64
@@ -122,6 +122,7 @@ class Transport:
         wait: float = 0,
         deadline: float | None = None,
         interrupt: Interrupt | None = None,
+        once: bool = False,
     ) -> bytes:
         """Repeat a request until it succeeds, is refused for good, or the deadline passes.
 
@@ -150,7 +151,7 @@ class Transport:
                     self.server_info(deadline, _features.needed(path, body))
                 if error.reason == "UNAVAILABLE" or error.reason in _reasons.OTHER_ADDRESS:
                     self._routes.leave(at, time.monotonic())
-                if not retryable(error) or interrupt:
+                if not retryable(error) or interrupt or once:
                     raise
                 # The first failure is often an idle connection that the server has closed.
                 pause = error.retry_after or (backoff(failures) if failures else 0)
@@ -190,14 +191,18 @@ class Transport:
     ) -> list[_wire.Item | ServerError]:
         try:
             data = self.request("POST", path, body(items), wait=wait, deadline=deadline)
-            results = self.parse(data, _decode_items).results
-            if len(results) != len(items):
-                raise Unavailable(f"{self.settings.address} has answered {len(results)} of {len(items)} items")
+            return self.answers(data, len(items))
         except ServerError as error:
-            if len(items) == 1 or error.reason not in _MAYBE_ONE_ITEM:
+            if len(items) == 1 or error.reason not in MAYBE_ONE_ITEM:
                 return [error] * len(items)
             half = len(items) // 2
             return [a for part in (items[:half], items[half:]) for a in self._batch(path, part, body, wait, deadline)]
+
+    def answers(self, data: bytes, count: int) -> list[_wire.Item | ServerError]:
+        """Parse the answer to a batch of so many items."""
+        results = self.parse(data, _decode_items).results
+        if len(results) != count:
+            raise Unavailable(f"{self.settings.address} has answered {len(results)} of {count} items")
         return [r if r.error is None else item_error(r.error) for r in results]
 
     def server_info(self, deadline: float | None = None, needed: Sequence[str] = ()) -> _wire.ServerInfo:

@@ -248,6 +248,11 @@ class Leased(Value, kw_only=True):
     journal: Journal | None = None
 
 
+def partition_of(task: Leased) -> str:
+    """A request fails as a whole if one of its partitions is down, so requests are divided by this."""
+    return task.lease_token[:8]
+
+
 class Polled(Message):
     tasks: list[Leased] = []
     server_time: datetime | None = None

@@ -147,7 +147,7 @@ class Broadcast:
 
     def _add(self, queue: str, tasks: list[bytes]) -> list[str]:
         ids = []
-        for answer in list(self.app.client.adds(queue, "").add_many(tasks)) if tasks else ():
+        for answer in self.app.client.adds(queue, "").add_many(tasks) if tasks else ():
             if isinstance(answer, ServerError):
                 raise answer
             ids.append(answer.id)

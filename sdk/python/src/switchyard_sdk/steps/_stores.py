@@ -61,7 +61,7 @@ class Server:
         data = _wire.encode(record)
         self._host.recording(job)
         while True:
-            records = job._app.client.records(job.queue)
+            records = job._app.client.records(job.queue, _wire.partition_of(job._task))
             try:
                 answer = records.add(data) if blocking else await records.add_async(data)
                 break

@@ -12,6 +12,7 @@ import msgspec
 
 from .. import _reasons, _threads, _wire
 from .._http import Interrupt, Transport, retryable
+from .._wire import partition_of
 from ..errors import CancelReason, ServerError
 from ..task import Pool
 from . import leases
@@ -20,7 +21,7 @@ from .leases import Lease, Timing
 from .messages import WAITING, Hello, Outcome
 from .options import WorkerOptions
 from .process import Process
-from .reports import Reports, Spawn, partition_of
+from .reports import Reports, Spawn
 
 log = logging.getLogger("switchyard.worker")
 

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 
 from .. import _reasons, _threads, _wire
 from .._http import Transport, item_error, retryable, retryable_soon
+from .._wire import partition_of
 from ..errors import ServerError
 from .messages import Outcome
 from .tails import Tails
@@ -33,11 +34,6 @@ Spawn = Callable[[Coroutine[Any, Any, None]], None]
 
 def action_of(outcome: Outcome) -> str:
     return {"completed": "complete", "released": "release"}.get(outcome.verdict, "fail")
-
-
-def partition_of(task: _wire.Leased) -> str:
-    """A request fails as a whole if one of its partitions is down, so it is repeated by partition."""
-    return task.lease_token[:8]
 
 
 def try_timeout(transport: Transport, failures: int) -> float:
