@@ -52,6 +52,9 @@ def answer(command: Message) -> Message:
             app.handle("default", command["id"]).cancel()
         case "signal":
             app.handle("default", command["id"]).signal(command["name"], command.get("value"))
+        case "send":
+            handle = app.handle("default", command["id"])
+            handle.send(command["name"], command.get("value"), id=command.get("message_id"))
         case "log":
             return {"lines": [line.text for line in app.handle("default", command["id"]).log(follow=True)]}
         case "purge":

@@ -1,21 +1,21 @@
-"""The kind `script`. As a function it calls the blocking methods of its steps, each in a thread."""
+"""The kind `script`. As a function it calls the blocking methods of its steps."""
 
 import asyncio
 import json
 import logging
 from concurrent.futures import ThreadPoolExecutor
+from contextvars import copy_context
 from pathlib import Path
 from typing import Any
 
-from switchyard_sdk import NotRetryable, Prepared, StepFailed, current_job
+from switchyard_sdk import NotRetryable, Prepared, Retry, StepFailed, current_job
+from switchyard_sdk.steps._step import block
 
 Op = dict[str, Any]
 
 
 def script(dir: str) -> list[Any]:
-    with asyncio.Runner() as runner:
-        runner.get_loop().set_default_executor(ThreadPoolExecutor(64))
-        return runner.run(Script(dir, blocking=True).start())
+    return block(Script(dir, blocking=True).start())
 
 
 async def script_async(dir: str) -> list[Any]:
@@ -28,6 +28,20 @@ def child(spec: Op) -> Prepared[Any]:
     return app.tasks[spec["kind"]].using(queue=spec.get("queue") or "default").prepare(**spec.get("payload") or {})
 
 
+def wait_of(op: Op) -> tuple[str, list[Any], dict[str, Any]]:
+    """Return the method of a wait, and its arguments."""
+    name = op.get("name", "")
+    timeout = {"timeout": op.get("seconds") or None}
+    match op["op"]:
+        case "sleep":
+            return "sleep", [name, op.get("seconds", 0)], {}
+        case "gather":
+            return "gather", [name, map(child, op.get("children") or ())], {}
+        case "message":
+            return "next_message", [name, op.get("signals") or name], timeout
+    return ("receive_any", [name, op["signals"]], timeout) if op.get("signals") else ("receive", [name], timeout)
+
+
 class Script:
     def __init__(self, dir: str, blocking: bool) -> None:
         self.dir, self.blocking, self.steps = Path(dir), blocking, current_job().steps
@@ -38,10 +52,10 @@ class Script:
     async def each(self, ops: list[Op] | None) -> list[Any]:
         return [await self.one(op) for op in ops or ()]
 
-    async def call(self, method: str, op: Op, *args: Any, **kwargs: Any) -> Any:
+    async def call(self, method: str, *args: Any, on: object = None, **kwargs: Any) -> Any:
         if self.blocking:
-            return await asyncio.to_thread(getattr(self.steps, method), op.get("name", ""), *args, **kwargs)
-        return await getattr(self.steps, method + "_async")(op.get("name", ""), *args, **kwargs)
+            return getattr(on or self.steps, method)(*args, **kwargs)
+        return await getattr(on or self.steps, method + "_async")(*args, **kwargs)
 
     async def one(self, op: Op) -> Any:
         match op["op"]:
@@ -51,18 +65,24 @@ class Script:
                     return asyncio.run(self.work(op)) if self.blocking else self.work(op)
 
                 function.__annotations__["return"] = int if op.get("integer") else Any
-                return await self.call("run", op, function)
-            case "sleep":
-                return await self.call("sleep", op, op.get("seconds", 0))
-            case "receive" if op.get("signals"):
-                signal = await self.call("receive_any", op, op["signals"], timeout=op.get("seconds") or None)
-                return signal and list(signal)
-            case "receive":
-                return await self.call("receive", op, timeout=op.get("seconds") or None)
-            case "gather":
-                return await self.call("gather", op, map(child, op.get("children") or ()))
+                steps = self.steps.using(max_attempts=op["attempts"], retry=Retry(0)) if op.get("attempts") else None
+                return await self.call("run", op.get("name", ""), function, on=steps)
+            case "sleep" | "receive" | "message" | "gather":
+                method, args, kwargs = wait_of(op)
+                value = await self.call(method, *args, **kwargs)
+                return list(value) if isinstance(value, tuple) else value
+            case "first":
+                waits = [getattr(self.steps.waits, m)(*args, **kwargs) for m, args, kwargs in map(wait_of, op["ops"])]
+                name, _ = await self.call("first", *waits)
+                return [wait["name"] for wait in op["ops"]].index(name)
+            case "continue":
+                await self.call("continue_as_new", op["value"])
             case "add":
-                return (await self.call("add", op, child(op["children"][0]))).id
+                return (await self.call("add", op.get("name", ""), child(op["children"][0]))).id
+            case "parallel" if self.blocking:
+                with ThreadPoolExecutor(len(op["ops"])) as pool:
+                    futures = [pool.submit(copy_context().run, block, self.one(branch)) for branch in op["ops"]]
+                    return [future.result() for future in futures]
             case "parallel":
                 return await asyncio.gather(*map(self.one, op["ops"]))
             case "catch":

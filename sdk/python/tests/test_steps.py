@@ -144,7 +144,7 @@ def test_a_wait_lets_parallel_steps_finish_and_is_no_failure(app, yard):
         job = current_job()
         ran.append(job.id)
         begun.set()
-        while not job.steps._run.ending:
+        while len(app.handle(job.queue, job.id).steps()) < 2:
             job.sleep(0.01)
 
     def threads(steps):
@@ -165,9 +165,11 @@ def test_a_wait_lets_parallel_steps_finish_and_is_no_failure(app, yard):
         await asyncio.gather(*waits, steps.run_async("slow", asyncio.to_thread, slow), return_exceptions=True)
 
     ids = [start(app, body).id for body in (threads, group, gather)]
+    yard.drain(skip_delays=False)
+    yard.advance(60)
     yard.drain()
     assert ran == ids
-    assert sorted(states) == [("completed", "", None)] * 3 + [("released", "", None)] * 6
+    assert sorted(states) == [("completed", "", None)] * 3 + [("released", "", None)] * 3
     assert {(span.status.is_ok, len(span.events)) for span in spans.get_finished_spans()} == {(True, 0)}
 
 

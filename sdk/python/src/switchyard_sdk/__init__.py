@@ -7,7 +7,7 @@ import typing
 
 from ._config import Settings
 from ._outbox import first_time, first_time_async
-from ._wire import Progress, TaskInfo
+from ._wire import Progress, Sent, TaskInfo
 from .app import App, Resource
 from .errors import (
     BatchError,
@@ -38,15 +38,15 @@ from .queues import QueueInfo, Queues, QueueSettings
 from .task import Prepared, Task
 
 if typing.TYPE_CHECKING:
-    from .steps import Steps
+    from .steps import Message, Steps, Wait
 else:
 
     def __getattr__(name: str) -> object:
-        if name != "Steps":
+        if name not in ("Message", "Steps", "Wait"):
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        from .steps import Steps  # A program that only adds tasks need not import it.
+        from . import steps  # A program that only adds tasks need not import it.
 
-        return Steps
+        return getattr(steps, name)
 
 
 __all__ = [
@@ -62,6 +62,7 @@ __all__ = [
     "InvalidStep",
     "Job",
     "LogLine",
+    "Message",
     "NotRetryable",
     "Options",
     "Prepared",
@@ -73,6 +74,7 @@ __all__ = [
     "ResultUnavailable",
     "Retry",
     "RetryAfter",
+    "Sent",
     "ServerError",
     "ServerTooOld",
     "Settings",
@@ -87,6 +89,7 @@ __all__ = [
     "TaskInfo",
     "Unavailable",
     "Unique",
+    "Wait",
     "current_job",
     "first_time",
     "first_time_async",

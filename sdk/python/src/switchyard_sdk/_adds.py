@@ -72,7 +72,7 @@ class Adds:
                 self._requests.add(request)
         if not request:
             waiter: _threads.Blocked[_wire.Item] = _threads.Blocked()
-            self._enqueue(spec, waiter)
+            self.enqueue([(spec, waiter)])
             return waiter.wait()
         try:
             [answer] = self._send(request.specs)
@@ -86,7 +86,7 @@ class Adds:
 
     def add_async(self, spec: bytes) -> asyncio.Future[_wire.Item]:
         waiter = _threads.future()
-        self._enqueue(spec, waiter)
+        self.enqueue([(spec, waiter)])
         return waiter
 
     def add_many(self, specs: Sequence[bytes]) -> list[Answer]:
@@ -94,9 +94,9 @@ class Adds:
 
         return BatchAdd(self._transport, self._path, self._body, specs).run()
 
-    def _enqueue(self, spec: bytes, waiter: _threads.Waiter[_wire.Item]) -> None:
+    def enqueue(self, callers: Sequence[Caller]) -> None:
         with self._lock:
-            self._waiting.append((spec, waiter))
+            self._waiting.extend(callers)
             self._start_sender()
             if not self._watching:
                 _threads.start(self._watch)
@@ -191,6 +191,22 @@ class Records(Adds):
 
     _action, _start = "/tasks:record", b'{"records":['
     _hedges = False
+
+    def send(self, specs: Sequence[bytes]) -> list[Answer]:
+        """Send the records of one task in their order."""
+        from ._http import retryable
+
+        if len(specs) == 1:
+            try:
+                return [self.add(specs[0])]
+            except ServerError as error:
+                return [error]
+        answers: list[Answer] = []
+        while rest := specs[len(answers) :]:
+            answers += self._send(rest[: fitting(iter(rest))])
+            if isinstance(last := answers[-1], ServerError) and retryable(last):
+                answers += [last] * (len(specs) - len(answers))
+        return answers
 
     def _send(self, specs: Sequence[bytes]) -> list[Answer]:
         from ._http import retryable_soon

@@ -6,9 +6,11 @@ import contextvars
 import functools
 import os
 import sys
+import time
 import warnings
 from collections.abc import Callable
 
+from . import _features, _wire
 from ._adds import Adds, Records
 from ._awaits import Awaits
 from ._config import Settings
@@ -17,6 +19,7 @@ from ._config import Settings
 override: Settings | None = None
 
 _QUEUES = 1024
+_FEATURE_CHECK_SECONDS = 1
 
 
 class Client:
@@ -31,6 +34,19 @@ class Client:
         self._shared_adds = functools.lru_cache(_QUEUES)(self._adds)
         self._shared_records = functools.lru_cache(_QUEUES)(self._records)
         self._shared_awaits = functools.lru_cache(_QUEUES)(self._awaits)
+        self._server: _wire.ServerInfo | None = None
+        self._described_at = 0.0
+
+    def known_server(self) -> _wire.ServerInfo | None:
+        """Return the last description, unless an upgrade may have changed what steps can do."""
+        info = self._server
+        fresh = time.monotonic() < self._described_at + _FEATURE_CHECK_SECONDS
+        return info if info and (fresh or _features.PARALLEL_WAITS in info.features) else None
+
+    def describe_server(self) -> _wire.ServerInfo:
+        self._server = info = self.transport.server_info()
+        self._described_at = time.monotonic()
+        return info
 
     # A token can depend on its caller, so only calls with the same one share a request.
     def adds(self, queue: str, sticky_worker: str) -> Adds:

@@ -119,8 +119,11 @@ class Signature:
         self._iterables: list[str] = []
         self._codecs: tuple[Codec, Codec] | None = None
 
+    def by_name(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
+        return dict(zip(self._positional, args, strict=False), **kwargs)
+
     def bind(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
-        named = dict(zip(self._positional, args, strict=False), **kwargs)
+        named = self.by_name(args, kwargs)
         if len(named) != len(args) + len(kwargs) or not self._names.issuperset(kwargs):
             try:
                 self._signature.bind(*args, **kwargs)

@@ -8,13 +8,18 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
 from . import _wire
+from .errors import NotRetryable, Suspended
 from .job import Job, current
 
 if TYPE_CHECKING:
-    from .task import Task
+    from .task import Prepared, Task
+
+_MAX_RUNS = 1000
 
 
 class NoWorker:
+    successor: Prepared[Any] | None = None
+
     def stop_reason(self, job: Job) -> None:
         """Nothing stops it."""
 
@@ -28,27 +33,53 @@ class NoWorker:
         return contextlib.nullcontext()
 
 
-def job_of(task: Task[..., Any], id: str) -> Job:
+def runs(task: Task[..., Any], id: str) -> Iterator[tuple[Job, Prepared[Any] | None]]:
+    """Yield a job, and another one with the new arguments each time that it continues as new."""
     now = datetime.now(UTC)
-    leased = _wire.Leased(id=id, kind=task.kind, lease_token="", lease_deadline=now, added_at=now, max_attempts=1)
-    return Job(task.app, NoWorker(), task.queue, leased)
+    successor = None
+    for epoch in range(_MAX_RUNS):
+        leased = _wire.Leased(id=id, kind=task.kind, lease_token="", lease_deadline=now, added_at=now, max_attempts=1)
+        leased.journal = _wire.Journal(epoch=epoch)
+        host = NoWorker()
+        yield Job(task.app, host, task.queue, leased), successor
+        if not (successor := host.successor):
+            return
+    raise NotRetryable(f"a direct call of {task.kind} has continued {_MAX_RUNS} times", type="InvalidStep")
+
+
+def continue_with(job: Job, successor: Prepared[Any]) -> None:
+    if isinstance(job._host, NoWorker):
+        job._host.successor = successor
 
 
 def call(task: Task[..., Any], id: str, fn: Callable[[], Any]) -> Any:
     """Within a handler, the function shares that handler's job."""
+    if task.is_async:
+        return _finish(task, id, fn())
+    if current.get(None):
+        return fn()
+    for job, successor in runs(task, id):
+        with _running(job):
+            result = task.fn(**successor.args) if successor else fn()
+    return result
 
-    @contextlib.contextmanager
-    def running() -> Iterator[None]:
-        outer = current.get(None)
-        token = current.set(outer or job_of(task, id))
-        try:
-            yield
-        finally:
-            current.reset(token)
 
-    async def finish(coroutine: Awaitable[Any]) -> Any:
-        with running():
-            return await coroutine
+async def _finish(task: Task[..., Any], id: str, first: Awaitable[Any]) -> Any:
+    if current.get(None):
+        return await first
+    for job, successor in runs(task, id):
+        with _running(job):
+            result = await (task.fn(**successor.args) if successor else first)
+    return result
 
-    with running():
-        return finish(fn()) if task.is_async else fn()
+
+@contextlib.contextmanager
+def _running(job: Job) -> Iterator[None]:
+    token = current.set(job)
+    try:
+        yield
+    except (Suspended, BaseExceptionGroup):
+        if not (isinstance(job._host, NoWorker) and job._host.successor):
+            raise
+    finally:
+        current.reset(token)

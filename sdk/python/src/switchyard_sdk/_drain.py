@@ -16,12 +16,13 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
-from . import _origin, _strict, _task_log, _wire
+from . import _features, _origin, _strict, _task_log, _wire
 from ._arguments import other_owner
 from .app import App, apps
 from .errors import CancelReason, ServerError, Suspended
 from .job import Job, send_checkpoint
 from .queues import QueueInfo
+from .steps._journal import RUN, SLEEP, WAITING, WAITS
 from .steps._stores import StepHost
 from .task import Task
 from .worker import hooks, reports
@@ -135,6 +136,7 @@ class Drain:
         self._time_out_waits, self.restart_after_steps, self.task_logs = time_out_waits, restart_after_steps, task_logs
         self._yard, self._only, self._skip_delays = yard, only, skip_delays
         self._queues, self._transport = yard._own.queues, yard._own.client.transport
+        self._parallel = _features.PARALLEL_WAITS in self._transport.server_info().features
         self._attempts: list[Attempt] = []
         self._runs, self._waits = Counter[str](), Counter[str]()
         self._skipped = 0.0
@@ -259,6 +261,8 @@ class Drain:
             "thread", [Kind(kind, "", "thread", None) for kind in tasks], {q.name: 1.0 for q in queues}
         ):
             poll = {"identity": "drain", "wait": "0s", "leaseTime": "3600s", "kinds": lane.kinds, "onlyKinds": True}
+            if self._parallel:
+                poll["journalVersion"] = _features.JOURNAL_VERSION
             polled: _wire.Polled = transport.json("POST", transport.path(lane.queue, "/tasks:poll"), poll, _wire.Polled)
             yield from ((lane.queue, leased) for leased in polled.tasks)
 
@@ -288,11 +292,21 @@ class Drain:
         path = self._transport.path(queue, "/tasks")
         for task in self._queues._pages(path, "tasks", {"filter.states": "TASK_STATE_HELD"}):
             if task["kind"] in tasks and task.get("heldBy") == "HOLD_REASON_SUSPENDED":
-                got: dict[str, Any] = self._transport.json("GET", f"{path}/{task['id']}")
-                if step := got["task"].get("run", {}).get("waiting"):
-                    start, end = (datetime.fromisoformat(step["details"][name]) for name in ("startedAt", "deadline"))
-                    if step["type"] == "STEP_TYPE_SLEEP" or (self._time_out_waits and end - start < _NO_TIMEOUT):
-                        yield end
+                waits = self._open_waits(f"{path}/{task['id']}")
+                if any(map(self._may_skip, waits)):
+                    yield min(datetime.fromisoformat(step["details"]["deadline"]) for step in waits)
+
+    def _open_waits(self, path: str) -> list[dict[str, Any]]:
+        got: dict[str, Any] = self._transport.json("GET", path)
+        run = got["task"].get("run", {})
+        if run.get("waits", 0) <= 1:
+            return [run["waiting"]] if run.get("waiting") else []
+        steps = self._queues._pages(path + "/steps", "steps", {})
+        return [step for step in steps if step["state"] == WAITING and step["type"] in (RUN, *WAITS)]
+
+    def _may_skip(self, step: dict[str, Any]) -> bool:
+        start, end = (datetime.fromisoformat(step["details"][name]) for name in ("startedAt", "deadline"))
+        return step["type"] in (SLEEP, RUN) or (self._time_out_waits and end - start < _NO_TIMEOUT)
 
     def _report(self, run: _Run, outcome: Outcome) -> None:
         attempt, job = run.attempt, run.attempt.job

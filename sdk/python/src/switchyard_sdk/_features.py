@@ -10,13 +10,22 @@ import msgspec
 # A server without a feature rejects the fields and paths that belong to it, but does not know its name.
 ALWAYS = ("results", "progress", "watch_leases", "timeouts", "error_parts", "only_kinds", "schedule_owners")
 _STEP_CALL = r":(record|journal|log|signal|redriveFromStep)$|/tasks/[^/]+/(steps|log)\?"
-_OF_FIELD = {"on_failure": "failure_handlers", "rate_burst": "rate_burst"}
+PARALLEL_WAITS = "parallel_waits"
+JOURNAL_VERSION = 2
+OF_ORDERED_JOURNALS = ("steps", PARALLEL_WAITS, "messages")
+_OF_FIELD = {"on_failure": "failure_handlers", "rate_burst": "rate_burst", "children_inherit": PARALLEL_WAITS}
+_OF_FIELD |= dict.fromkeys(("on_cancel", "skipHandled", "keepStarted"), "handled_failures")
+_OF_FIELD |= dict.fromkeys(("fromStep", "limit_dead_runs"), "step_operations")
 
 
 def needed(path: str, body: bytes | None) -> list[str]:
     """Return what a request needs beyond ALWAYS."""
     if path.endswith(":hold"):
         return ["holds"]
+    if path.endswith(":send"):
+        return ["messages"]
+    if "filter.step=" in path:
+        return ["step_operations"]
     if re.search(_STEP_CALL, path):
         return ["steps"]
     try:
@@ -33,5 +42,5 @@ def _of(message: object) -> Iterator[str]:
         for name, value in message.items():
             if name in _OF_FIELD:
                 yield _OF_FIELD[name]
-            elif name not in ("json", "headers"):
+            if name not in ("json", "headers"):
                 yield from _of(value)

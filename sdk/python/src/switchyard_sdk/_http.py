@@ -215,12 +215,15 @@ class Transport:
                 raise
             info = _wire.ServerInfo()
         missing = [name for name in (*_features.ALWAYS, *needed) if name not in info.features]
-        if not missing:
-            return info
+        if missing:
+            raise self.too_old(info, missing)
+        return info
+
+    def too_old(self, info: _wire.ServerInfo, missing: Sequence[str]) -> ServerTooOld:
         problem = f"the server at {self.settings.address} lacks features that this SDK needs ({', '.join(missing)})"
         if set(missing) <= set(info.pending_features):
-            raise ServerTooOld("FEATURE_NOT_ENABLED", f"{problem}; run `switchyard cluster upgrade finish`")
-        raise ServerTooOld("UNKNOWN_FEATURE", f"{problem}; upgrade the server")
+            return ServerTooOld("FEATURE_NOT_ENABLED", f"{problem}; run `switchyard cluster upgrade finish`")
+        return ServerTooOld("UNKNOWN_FEATURE", f"{problem}; upgrade the server")
 
     def credential(self) -> str:
         if self._token:

@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 
 from . import _wire
 from .job import Job, current
-from .steps._run import inside
+from .steps._step import inside
 
 MAX_BYTES = 256 << 10
 _MAX_LINE, _LINE_OVERHEAD = 8 << 10, 64
@@ -56,11 +56,14 @@ def _keeper(job: Job, level: int) -> LogHost | None:
 
 
 def _line(job: Job, text: str, level: int) -> _wire.Line:
-    data, call, half = text.encode(errors="backslashreplace"), inside.get(), _MAX_LINE // 2 - 2
+    data, step, half = text.encode(errors="backslashreplace"), inside.get(), _MAX_LINE // 2 - 2
     if len(data) > _MAX_LINE:
         data = data[:half] + "…".encode() + data[-half:]
-    step = call.name if call and call.run.job is job else ""
-    return _wire.Line(data.decode(errors="ignore"), _LEVELS[min(level // 10, 4)], datetime.now(UTC), step)
+    line = _wire.Line(data.decode(errors="ignore"), _LEVELS[min(level // 10, 4)], datetime.now(UTC))
+    if step and step.job is job:
+        line.step = step.name
+        line.step_attempt = step.attempt
+    return line
 
 
 class Tail:
@@ -71,6 +74,9 @@ class Tail:
         self.lines: deque[_wire.Line] = deque()
         self.size = self.dropped = 0
         self.id = os.urandom(8).hex()
+        self.restarted = False
+        """They are the first of another run under the same lease."""
+        self.following: Tail | None = None
 
     def append(self, line: _wire.Line) -> None:
         self.lines.append(line)
@@ -81,8 +87,12 @@ class Tail:
 
 
 def body(tails: Sequence[Tail]) -> bytes:
-    batches = [{"leaseToken": t.lease_token, "lines": list(t.lines), "dropped": t.dropped, "id": t.id} for t in tails]
-    return _wire.encode({"batches": batches})
+    return _wire.encode({"batches": list(map(_batch, tails))})
+
+
+def _batch(tail: Tail) -> dict[str, object]:
+    batch = {"leaseToken": tail.lease_token, "lines": list(tail.lines), "dropped": tail.dropped, "id": tail.id}
+    return batch | {"restarted": True} if tail.restarted else batch
 
 
 def _size(line: _wire.Line) -> int:

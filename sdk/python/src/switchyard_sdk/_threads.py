@@ -81,6 +81,18 @@ class Blocked(Generic[T]):
         return self.value
 
 
+class Callback(Blocked[T]):
+    """A function that takes the value in place of a thread. It must not block."""
+
+    __slots__ = ("_fn",)
+
+    def __init__(self, fn: Callable[[T | BaseException], None]) -> None:
+        self._fn = fn
+
+    def set(self, value: T | BaseException) -> None:
+        self._fn(value)
+
+
 Waiter: TypeAlias = "Blocked[T] | asyncio.Future[T]"
 
 

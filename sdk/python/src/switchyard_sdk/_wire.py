@@ -112,6 +112,35 @@ class Death(Message):
     error: str = ""
 
 
+class RunInfo(Message):
+    """A summary of a task's journal."""
+
+    steps: int = 0
+    waits: int = 0
+    bytes: int = 0
+    unread_messages: int = 0
+    warning: str = ""
+    """Set if the journal is near one of its limits."""
+    unrecorded_step: str = ""
+    """Its function has run, but its value could not be recorded. A redrive repeats its effect."""
+    standing_failure: str = ""
+    """The step of whose failure the task has died, if a redrive would not try it again."""
+
+
+class Sent(Message):
+    """What has become of a message."""
+
+    state: str = ""
+    """That of the task before the message."""
+    already_sent: bool = False
+    received: bool = False
+    """It has ended a wait."""
+    unread: int = 0
+
+    def __post_init__(self) -> None:
+        self.state = self.state.removeprefix("TASK_STATE_").lower()
+
+
 class TaskInfo(Value, kw_only=True):
     """What the server knows of a task. `decode()` returns its arguments."""
 
@@ -138,6 +167,16 @@ class TaskInfo(Value, kw_only=True):
     progress: Progress | None = None
     result: Value | None = None
     result_state: str = ""
+    step: str = ""
+    """The one at which it waits, or has last failed."""
+    run: RunInfo | None = None
+    children_inherit: bool = False
+    failure_handler: Ref | None = None
+    """The one that was added for its last death."""
+    failed_task: Ref | None = None
+    """For a failure handler."""
+    failure_handled: bool = False
+    """It is dead, and its caller has gone on or its failure handler has run. Only `Handle.info` sets it."""
 
     def __post_init__(self) -> None:
         self.state = self.state.removeprefix("TASK_STATE_").lower()
@@ -175,29 +214,48 @@ class Step(Message):
     signal: str = ""
     task: Ref | None = None
     details: StepDetails | None = None
+    order: int = 0
+    digest: str = ""
+    failures: int = 0
+    elapsed: str | None = None
 
 
 class Journal(Message):
     steps: list[Step] = []
     next_page_token: str = ""
     epoch: int = 0
+    order: int | None = None
+    linger: str | None = None
+
+
+class Child(Message):
+    task: dict[str, Any]
+    queue: str = ""
+    digest: str = ""
 
 
 class Record(Message):
-    """The server has a fast path for those with only the first four fields."""
+    """The server has a fast path for those with only the first five fields."""
 
     lease_token: str = ""
     name: str = ""
     value: Value | None = None
     elapsed: str | None = None
+    journal_version: int = 0
     type: str = "STEP_TYPE_RUN"
     error: ErrorParts | None = None
     not_retryable: bool = False
     after_failure: bool = False
     wait: str | None = None
     signals: list[str] | None = None
-    children: list[dict[str, Any]] | None = None
+    children: list[Child] | None = None
     ignore_failures: bool = False
+    suspend_after: int | None = None
+    abandoned: bool = False
+    max_attempts: int = 0
+    attempt: int = 0
+    retry: dict[str, Any] | None = None
+    unrecorded: bool = False
 
 
 class Line(Message):
@@ -205,6 +263,7 @@ class Line(Message):
     level: str
     time: datetime
     step: str = ""
+    step_attempt: int = 0
 
 
 class Item(Message):
@@ -219,6 +278,7 @@ class Item(Message):
     done: bool = False
     state: str = ""
     step: Step | None = None
+    order: int = 0
     attempt: int = 0
 
 

@@ -20,7 +20,7 @@ class FailedTask(msgspec.Struct, frozen=True, kw_only=True):
     args: Any
     """Its arguments, as plain JSON."""
     attempts: int
-    cause: Literal["failed", "dependency_failed", "expired"]
+    cause: Literal["failed", "dependency_failed", "expired", "cancelled"]
     type: str
     message: str
     stack: str

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import math
+import os
 import time
 from collections.abc import AsyncIterator, Iterator, Sequence
 from datetime import datetime, timedelta
@@ -18,6 +19,8 @@ from ._codec import Codec, Mismatch, dump
 from .errors import InvalidArguments, ResultUnavailable, ServerError, TaskFailed
 
 if TYPE_CHECKING:
+    from uuid import UUID
+
     from .app import App
 
 R = TypeVar("R", covariant=True)
@@ -133,18 +136,24 @@ class Handle(Generic[R]):
 
     def signal(self, name: str, value: object = None) -> None:
         """Send the task a value, which is kept until it asks for it. Each name holds one; repeating it is harmless."""
-        try:
-            data = dump(value)
-            if loss := _values.loss(value, msgspec.json.decode(data), "$", "numbers"):
-                raise ValueError(loss)
-        except (TypeError, ValueError, OverflowError, RecursionError, msgspec.MsgspecError) as error:
-            raise InvalidArguments(f'signal "{name}": {error}') from None
-        _changes.warn_of_lost_numbers("a signal", value, data)
-        self._post(":signal", name=name, value=_wire.Value(msgspec.Raw(data)))
+        self._post(":signal", name=name, value=_encode("signal", name, value))
 
     async def signal_async(self, name: str, value: object = None) -> None:
         """The asynchronous form of `signal`."""
         await _threads.call(lambda: self.signal(name, value))
+
+    def send(self, name: str, value: object = None, *, id: str | int | UUID | None = None) -> _wire.Sent:
+        """Send the task a message, which queues up behind the others of its name. Raises ServerError if it has ended.
+
+        Sending a name and an `id` again has no effect.
+        """
+        message_id = os.urandom(16).hex() if id in (None, "") else str(id)
+        sent = self._post(":send", name=name, value=_encode("message", name, value), messageId=message_id)
+        return msgspec.convert(sent, _wire.Sent)
+
+    async def send_async(self, name: str, value: object = None, *, id: str | int | UUID | None = None) -> _wire.Sent:
+        """The asynchronous form of `send`."""
+        return await _threads.call(lambda: self.send(name, value, id=id))
 
     def steps(self) -> list[history.StepInfo]:
         """Return the task's steps, signals and children, in the order in which they were recorded."""
@@ -186,11 +195,12 @@ class Handle(Generic[R]):
         """Say how many members the batch of this final task has."""
         self._post(":closeBatch", size=size)
 
-    def rerun(self) -> Handle[R]:
-        """Add a copy of a completed task that `keep_completed` has kept."""
+    def rerun(self, *, from_step: str = "") -> Handle[R]:
+        """Add a copy of a completed task that `keep_completed` has kept, with the steps before `from_step`."""
         from .task import new_id
 
-        return Handle(self._app, self.queue, self._post(":rerun", newId=new_id())["id"], self.key, self._codec)
+        step = {"fromStep": from_step} if from_step else {}
+        return Handle(self._app, self.queue, self._post(":rerun", newId=new_id(), **step)["id"], self.key, self._codec)
 
     def explain(self) -> dict[str, Any]:
         """Return why the task waits and when it will start, as the HTTP API describes it."""
@@ -229,6 +239,17 @@ class Handle(Generic[R]):
             return cast(R, self._codec.decode(task.result.data() if task.result else b"null"))
         except Mismatch as error:
             raise ResultUnavailable(f"task {self.id} is completed, but its result does not fit: {error}") from None
+
+
+def _encode(what: str, name: str, value: object) -> _wire.Value:
+    try:
+        data = dump(value)
+        if loss := _values.loss(value, msgspec.json.decode(data), "$", "numbers"):
+            raise ValueError(loss)
+    except (TypeError, ValueError, OverflowError, RecursionError, msgspec.MsgspecError) as error:
+        raise InvalidArguments(f'{what} "{name}": {error}') from None
+    _changes.warn_of_lost_numbers(f"a {what}", value, data)
+    return _wire.Value(msgspec.Raw(data))
 
 
 def waiting(handles: Sequence[Handle[Any]]) -> contextlib.AbstractContextManager[None]:

@@ -23,9 +23,9 @@ class StepInfo(msgspec.Struct, frozen=True, kw_only=True):
 
     name: str
     type: str
-    """run, sleep, receive, gather, add, signal, or child for each task of a gather."""
+    """run, sleep, receive, next_message, gather, add, signal, message, or child for each task of a gather."""
     state: str
-    """completed, failed, retrying or waiting."""
+    """completed, failed, retrying, waiting or abandoned."""
     value: Any
     """As plain JSON. It needs the right `payloads`."""
     error_type: str
@@ -39,6 +39,10 @@ class StepInfo(msgspec.Struct, frozen=True, kw_only=True):
     started_at: datetime | None
     ended_at: datetime | None
     deadline: datetime | None
+    order: int = 0
+    """Steps are numbered from 1 as they end."""
+    failures: int = 0
+    """How many of its own attempts have failed."""
 
 
 class LogLine(msgspec.Struct, kw_only=True):
@@ -53,6 +57,9 @@ class LogLine(msgspec.Struct, kw_only=True):
     attempt: int = 0
     dropped: int = 0
     """How many lines are missing just before this one."""
+    run: int = 0
+    """Lines of one step with another `run` or `step_attempt` are from another call of its function."""
+    step_attempt: int = msgspec.field(default=0, name="stepAttempt")
 
 
 class _Page(msgspec.Struct):
@@ -85,6 +92,8 @@ def _info(step: _wire.Step) -> StepInfo:
         error_type=error.type,
         error=error.message,
         signal=step.signal,
+        order=step.order,
+        failures=step.failures,
         child_id=child.id,
         child_queue=child.queue,
         **msgspec.structs.asdict(step.details or _wire.StepDetails()),

@@ -24,10 +24,13 @@ from .handle import Handle
 if TYPE_CHECKING:
     from .app import App
     from .steps import Steps
+    from .steps._tasks import Tasks
 
 T = TypeVar("T")
 
 current: ContextVar[Job] = ContextVar("switchyard.job")
+# Set inside the function of a step that has a timeout.
+step_timed_out: ContextVar[threading.Event | None] = ContextVar("switchyard.step_timed_out", default=None)
 _making_steps = threading.Lock()
 
 
@@ -63,8 +66,11 @@ class Job:
         "_host",
         "_noticed",
         "_slot",
+        "_started",
         "_steps",
         "_task",
+        "_tasks",
+        "_thread",
         "queue",
     )
 
@@ -74,6 +80,9 @@ class Job:
         self._exception: BaseException | None = None
         self._headers: dict[str, str] | None = None
         self._steps: Steps | None = None
+        self._started = time.monotonic()
+        self._thread: threading.Thread | None = None
+        self._tasks: Tasks | None = None
         self.queue = queue
 
     def __repr__(self) -> str:
@@ -106,7 +115,7 @@ class Job:
 
     @property
     def attempt(self) -> int:
-        """It starts at 1, and again after each step that succeeds."""
+        """It starts at 1, and again after each step that succeeds or has failed for good."""
         return self._task.attempt
 
     @property
@@ -153,9 +162,8 @@ class Job:
         if self._steps is None:
             from .steps import Steps
 
-            steps = Steps(self)
             with _making_steps:
-                self._steps = self._steps or steps
+                self._steps = self._steps or Steps(self)
         return self._steps
 
     def log(self, text: object, *, level: int = logging.INFO) -> None:
@@ -169,6 +177,8 @@ class Job:
     @property
     def cancelled(self) -> CancelReason | None:
         """Why the handler should stop, if it should. A handler that has seen a reason does not complete its task."""
+        if (timed_out := step_timed_out.get()) and timed_out.is_set():
+            return "timeout"  # That of a step, after which the task goes on.
         reason = self._host.stop_reason(self)
         self._noticed |= reason is not None
         return reason

@@ -75,6 +75,10 @@ class Options(TypedDict, total=False):
     sticky_worker: str | None
     on_failure: Task[..., Any] | None
     """Is added, with the same arguments, when the task becomes dead or expires. See `Job.failed`."""
+    on_cancel: bool | None
+    """Adds `on_failure` also when the task is cancelled, purged or dropped."""
+    children_inherit: bool | None
+    """The children of its steps get its priority, fairness key and weight, unless they have their own."""
     on_commit: Any
     """Adds the task when a transaction commits: True or an alias for Django, or a SQLAlchemy session."""
     transaction: Any
@@ -201,6 +205,8 @@ TASK_RULES: dict[str, Rule] = {
     "member_of": _ref,
     "sticky_worker": text,
     "on_failure": lambda task: task,
+    "on_cancel": flag,
+    "children_inherit": flag,
     "on_commit": lambda target: target,
     "transaction": lambda target: None if target is False else _sql.checked(target),
 }

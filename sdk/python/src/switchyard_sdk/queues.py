@@ -44,6 +44,8 @@ class QueueSettings(TypedDict, total=False):
     dead_max_age: Duration | None
     dead_max_count: int | None
     dead_letter_queue: str | None
+    limit_dead_runs: bool | None
+    """With `dead_letter_queue`, the limits of dead tasks apply to those that stay because they have steps."""
     max_length: int | None
     drop_oldest: bool | None
     max_dependents: int | None
@@ -60,7 +62,7 @@ _RULES: dict[str, options.Rule] = {
         (options.integer, "max_attempts keep_completed_bytes partitions concurrency key_concurrency"),
         (options.integer, "dead_max_count max_length max_dependents rate_burst"),
         (options.number, "rate_limit key_rate_limit fairness_rate_limit"),
-        (options.flag, "ordered skip_dead drop_oldest"),
+        (options.flag, "ordered skip_dead drop_oldest limit_dead_runs"),
         (options.text, "dead_letter_queue"),
         (options.retry, "retry"),
         (list, "fairness_keys key_overrides"),
@@ -151,16 +153,26 @@ class Queues:
         """Resumes the delivery of tasks."""
         self._call("POST", queue, ":resume", {})
 
-    def purge(self, queue: str, *, include_dead: bool = False, keep_dead_letters: bool | None = None) -> int:
+    def purge(
+        self,
+        queue: str,
+        *,
+        include_dead: bool = False,
+        keep_dead_letters: bool | None = None,
+        keep_started: bool = False,
+    ) -> int:
         """Remove the tasks that wait, and return their number.
 
         In strict mode, the dead letters of a dead-letter queue stay by default, unless you set `include_dead`.
+        `keep_started` spares the tasks that have recorded a step, and their gathered children.
         """
         if keep_dead_letters is None and not include_dead:
             keep_dead_letters = self._app.strict
             if not keep_dead_letters and self._has_letters(queue):
                 _strict.advise(f"purge removes the dead letters in {queue}, unless you pass keep_dead_letters=True")
         body = {"includeDead": include_dead} | ({"keepDeadLetters": True} if keep_dead_letters else {})
+        if keep_started:
+            body["keepStarted"] = True
         return int(self._call("POST", queue, ":purge", body)["purged"])
 
     def _has_letters(self, queue: str) -> bool:
@@ -175,21 +187,38 @@ class Queues:
         self._call("DELETE", queue, "?force=true" if force else "")
 
     def tasks(
-        self, queue: str, *, states: Iterable[str] = (), kinds: Iterable[str] = (), payload_contains: str = ""
+        self,
+        queue: str,
+        *,
+        states: Iterable[str] = (),
+        kinds: Iterable[str] = (),
+        payload_contains: str = "",
+        step: str = "",
     ) -> Iterator[_wire.TaskInfo]:
-        """Find tasks; by default all that have not ended, and the dead ones."""
+        """Find tasks; by default all that have not ended, and the dead ones.
+
+        `step` is where they wait or have last failed. A * at its end stands for any text.
+        """
         query = {
             "filter.states": [f"TASK_STATE_{s.upper()}" for s in _several(states)],
             "filter.kinds": _several(kinds),
             "filter.payloadContains": [payload_contains] if payload_contains else [],
+            "filter.step": [step] if step else [],
             "includePayloads": "true",
         }
         for task in self._pages(self._app.client.transport.path(queue, "/tasks"), "tasks", query):
             yield msgspec.json.decode(_wire.encode(task), type=_wire.TaskInfo)
 
-    def redrive(self, queue: str, ids: Iterable[str] | None = None, *, to_queue: str = "") -> int:
-        """Run dead tasks again, by default all, and return their number."""
-        chosen = {"all": True} if ids is None else {"ids": _several(ids)}
+    def redrive(
+        self, queue: str, ids: Iterable[str] | None = None, *, to_queue: str = "", skip_handled: bool = False
+    ) -> int:
+        """Run dead tasks again, by default all, and return their number.
+
+        `skip_handled` leaves those whose caller has gone on without them, or whose failure handler has run.
+        """
+        chosen: dict[str, object] = {"all": True} if ids is None else {"ids": _several(ids)}
+        if skip_handled:
+            chosen["skipHandled"] = True
         return int(self._call("POST", queue, "/dead:redrive", {**chosen, "toQueue": to_queue})["redriven"])
 
     def schedules(self, queue: str = "") -> Iterator[dict[str, Any]]:

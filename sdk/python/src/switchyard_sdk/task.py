@@ -47,11 +47,12 @@ def _warn_once(queue: str, warning: str) -> None:
 class Prepared(Generic[R]):
     """A task with its checked arguments, for `App.add_many` or `App.schedule`. Middleware can change `headers`."""
 
-    __slots__ = ("handle", "headers", "payload", "task")
+    __slots__ = ("_given", "handle", "headers", "payload", "task")
 
     def __init__(self, task: Task[..., R], payload: bytes) -> None:
         self.task = task
         self.payload = payload
+        self._given: tuple[tuple[Any, ...], dict[str, Any]] = (), {}
         self.headers: dict[str, str] = dict(task.fields.get("headers", ()))
         id = task.fields.get("id") or (new_id() if task.transaction is None else _outbox.marked(new_id()))
         self.handle = task.handle(id)
@@ -128,6 +129,10 @@ class Prepared(Generic[R]):
             self.headers[_parents.BATCH_HEADER] = "true"
         if self.headers or task._notes:
             spec["headers"] = self.headers | task._notes
+        if spec.pop("on_cancel", False):
+            if "on_failure" not in spec:
+                raise InvalidArguments(f"{task.kind} has `on_cancel`, but no failure handler in `on_failure`")
+            spec["on_failure"] = spec["on_failure"] | {"on_cancel": True}
         if "on_failure" in spec and spec["on_failure"]["queue"] == task.queue:
             spec["on_failure"] = spec["on_failure"] | {"queue": ""}
         return spec
@@ -161,6 +166,8 @@ class Task(Generic[P, R]):
         self.signature = Signature(fn, kind, app.strict)
         _origin.note()
         self._owner = ""
+        self._adapter: Task[..., Any] | None = None
+        """Takes the arguments as the user's function does, if a framework has wrapped that."""
         self._notes: dict[str, str] = {}
         self.at_most_once = False
         self.queue = "default"
@@ -202,9 +209,11 @@ class Task(Generic[P, R]):
     def prepare(self, /, *args: P.args, **kwargs: P.kwargs) -> Prepared[R]:
         """Check the arguments, without adding the task."""
         try:
-            return Prepared(self, self.signature.codecs[0].encode(self.signature.bind(args, kwargs)))
+            prepared = Prepared(self, self.signature.codecs[0].encode(self.signature.bind(args, kwargs)))
         except Mismatch as error:
             raise InvalidArguments(f"{self.kind}: {error}") from None
+        prepared._given = args, kwargs
+        return prepared
 
     def add(self, /, *args: P.args, **kwargs: P.kwargs) -> Handle[R]:
         """Add the task. It is on disk when this returns, unless it has `transaction` or `on_commit`."""

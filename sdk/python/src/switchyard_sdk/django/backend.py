@@ -44,6 +44,8 @@ class Task(base.Task):  # type: ignore[type-arg]  # That of Django 6 is not gene
     pool: Pool | None = None
     at_most_once: bool | None = None
     on_failure: base.Task[..., Any] | None = None
+    on_cancel: bool | None = None
+    children_inherit: bool | None = None
 
     @property
     def fn(self) -> Callable[..., Any]:
@@ -132,7 +134,8 @@ class Backend(BaseTaskBackend):
 
     def _declare(self, task: base.Task[..., Any]) -> None:
         declare = self.app.task(kind=task.module_path, queue=task.queue_name, **self._options(task))
-        declare(handler(Backend, task))
+        declared = declare(handler(Backend, task))
+        declared._adapter = Adapter(declared, task)
         _declared[self.alias, task.module_path] = task
 
     def _foreign_tasks(self) -> dict[str, list[base.Task[..., Any]]]:
@@ -196,6 +199,8 @@ class Backend(BaseTaskBackend):
             priority=results.band(task.priority),
             run_at=timezone.make_aware(start) if start and timezone.is_naive(start) else start,
             headers={_PRIORITY: str(task.priority)} if task.priority else None,
+            on_cancel=getattr(task, "on_cancel", None),
+            children_inherit=getattr(task, "children_inherit", None),
             keep_completed=keep,
             keep_result=keep or None,
             **options,

@@ -1,11 +1,27 @@
 """Durable steps; see docs/reference/protocol-steps.md.
 
-_calls    the methods of `Job.steps`         _journal  what is recorded, and what this run has used of it
-_kinds    what each type of step records
-_run      one run of a handler, and its end  _stores   where steps are recorded
-_types    the codecs of their values         _local    steps without a server
+The API:
+    _calls      the methods of `Job.steps`
+    _step       what all types of steps share; _function, _waits and _children have the types
+    _types      the codecs of their values
+    _failures   step failures that match the class that was raised
+
+Decisions, without I/O or a clock:
+    _scheduler  which call goes on next, and when the run ends
+    _journal    what is recorded, and what this run has used of it
+    _order      the order of outcomes
+    _pace       how long to wait for a handler's branches
+    _outbox     what to send next
+    _digests    which entry belongs to which child
+
+Carrying them out:
+    _run        one run of a handler; _local is the same without a server
+    _stores     requests
+    _branches   what the handler is doing, from _tasks and _timeouts for asyncio and from _pools for threads
+    _wakeups    calls after a delay, or when an event loop has settled
 """
 
 from ._calls import Steps
+from ._waits import Message, Wait
 
-__all__ = ["Steps"]
+__all__ = ["Message", "Steps", "Wait"]

@@ -4,35 +4,95 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from datetime import datetime
-from typing import Any, Literal, ParamSpec, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Literal, NoReturn, ParamSpec, TypeVar, overload
 
-from ..errors import StepFailed
+from .. import _features, options
+from ..errors import InvalidArguments, NotRetryable, StepFailed
 from ..handle import Handle
 from ..job import Job
-from ..options import Duration
+from ..options import Duration, Retry
 from ..task import Prepared
-from . import _kinds
-from ._run import Run, block
+from ._children import Add, Continue, Gather
+from ._function import Function, FunctionWithOptions
+from ._run import Run
+from ._step import Step, block
+from ._stores import StepHost
+from ._waits import Message, NextMessage, Receive, ReceiveAny, Sleep, Wait, time_until
+
+if TYPE_CHECKING:
+    from ._local import LocalRun
 
 P = ParamSpec("P")
 T = TypeVar("T")
 
+Names = Mapping[str, object] | Iterable[str]
 
-class Steps:
-    """The durable steps of a task. Each has a name of its own, and returns its recorded value in later runs.
 
-    A wait raises `Suspended`, and the handler starts from the top when it is over. Any thread can call the methods.
-    """
+class Waits:
+    """Describes waits for `Steps.first`. The methods take what those of `Steps` take."""
 
     def __init__(self, job: Job) -> None:
-        self._run = Run(job)
+        self._job = job
+
+    def sleep(self, name: str, duration: Duration) -> Wait[None]:
+        return Wait(Sleep(self._job, name, duration))
+
+    def sleep_until(self, name: str, time: datetime) -> Wait[None]:
+        return Wait(Sleep(self._job, name, time, time_until))
+
+    def receive(self, name: str, type: object = Any, *, timeout: Duration | None = None) -> Wait[Any]:
+        return Wait(Receive(self._job, name, {name: type}, timeout))
+
+    def receive_any(
+        self, name: str, signals: Names, *, timeout: Duration | None = None
+    ) -> Wait[tuple[str, Any] | None]:
+        return Wait(ReceiveAny(self._job, name, signals, timeout))
+
+    def next_message(
+        self, step: str, names: str | Names, type: object = Any, *, timeout: Duration | None = None
+    ) -> Wait[Message | None]:
+        if isinstance(names, Iterable) and not isinstance(names, Mapping):
+            names = dict.fromkeys([names] if isinstance(names, str) else names, type)
+        return Wait(NextMessage(self._job, step, names, timeout))
+
+    def gather(
+        self,
+        name: str,
+        tasks: Iterable[Prepared[Any]],
+        *,
+        timeout: Duration | None = None,
+        return_exceptions: bool = False,
+    ) -> Wait[list[Any]]:
+        return Wait(Gather(self._job, name, list(tasks), timeout, return_exceptions))
+
+
+class Functions:
+    """Runs functions as steps, with the options of `Steps.using`."""
+
+    def __init__(self, run: Run | LocalRun, fields: dict[str, Any]) -> None:
+        self._run = run
+        self._fields = fields
+
+    def using(
+        self, *, max_attempts: int | None = None, timeout: Duration | None = None, retry: Retry | None = None
+    ) -> Functions:
+        """Give a step attempts of its own, by default as many as the task has, and each a `timeout`.
+
+        Its retries are waits, so the handler sees only the last failure: a `StepFailed` that is also an instance of
+        the class that was raised. With a timeout, a plain function runs in another thread.
+        """
+        try:
+            new = options.render({"max_attempts": max_attempts, "timeout": timeout, "retry": retry}, options.TASK_RULES)
+        except InvalidArguments as error:
+            raise NotRetryable(f"steps.using: {error}", type="InvalidStep") from None
+        return Functions(self._run, self._fields | new)
 
     def run(self, name: str, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """Call a function, and record its value. That passes through JSON, as the return annotation describes it.
 
-        An ordinary exception ends the attempt. `NotRetryable`, or any in the last attempt, becomes `StepFailed`.
+        `NotRetryable`, or any exception in the last attempt, becomes `StepFailed`. Other exceptions end the attempt.
         """
-        value: T = block(_kinds.function(self._run, True, name, fn, args, kwargs))
+        value: T = self._block(self._function(name, fn, args, kwargs))
         return value
 
     @overload
@@ -41,23 +101,55 @@ class Steps:
     async def run_async(self, name: str, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
     async def run_async(self, name: str, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Like `run`. The function is called on the event loop, and its result is awaited if it can be."""
-        return await _kinds.function(self._run, False, name, fn, args, kwargs)
+        return await self._await(self._function(name, fn, args, kwargs))
+
+    def _function(self, name: str, fn: Any, args: Any, kwargs: Any) -> Function:
+        if self._fields:
+            return FunctionWithOptions(self._run.job, name, fn, args, kwargs, self._fields)
+        return Function(self._run.job, name, fn, args, kwargs)
+
+    def _block(self, step: Step[T]) -> T:
+        value: T = block(self._run.first([step], True))[1]
+        return value
+
+    async def _await(self, step: Step[T]) -> T:
+        value: T = (await self._run.first([step], False))[1]
+        return value
+
+
+class Steps(Functions):
+    """The durable steps of a task. Each has a name of its own, and returns its recorded value in later runs.
+
+    When only waits are left, they raise `Suspended`, and the handler starts from the top once one of them is over.
+    Any thread can call the methods.
+    """
+
+    waits: Waits
+
+    def __init__(self, job: Job) -> None:
+        if isinstance(job._host, StepHost):
+            super().__init__(Run(job, job._host), {})
+        else:
+            from ._local import LocalRun
+
+            super().__init__(LocalRun(job), {})
+        self.waits = Waits(job)
 
     def sleep(self, name: str, duration: Duration) -> None:
         """Wait without holding a worker."""
-        block(_kinds.sleep(self._run, True, name, duration))
+        self._block(self.waits.sleep(name, duration)._step)
 
     async def sleep_async(self, name: str, duration: Duration) -> None:
         """The asynchronous form of `sleep`."""
-        await _kinds.sleep(self._run, False, name, duration)
+        await self._await(self.waits.sleep(name, duration)._step)
 
     def sleep_until(self, name: str, time: datetime) -> None:
         """Sleep until a time, which needs a zone."""
-        block(_kinds.sleep(self._run, True, name, time, _kinds.time_until))
+        self._block(self.waits.sleep_until(name, time)._step)
 
     async def sleep_until_async(self, name: str, time: datetime) -> None:
         """The asynchronous form of `sleep_until`."""
-        await _kinds.sleep(self._run, False, name, time, _kinds.time_until)
+        await self._await(self.waits.sleep_until(name, time)._step)
 
     @overload
     def receive(self, name: str, type: type[T], *, timeout: Duration | None = None) -> T | None: ...
@@ -65,8 +157,7 @@ class Steps:
     def receive(self, name: str, type: object = ..., *, timeout: Duration | None = None) -> Any: ...
     def receive(self, name: str, type: object = Any, *, timeout: Duration | None = None) -> Any:
         """Wait for the signal of this name. Return its value, or None after the timeout: by default a year."""
-        signal = block(_kinds.receive(self._run, True, name, {name: type}, timeout))
-        return signal[1] if signal else None
+        return self._block(self.waits.receive(name, type, timeout=timeout)._step)
 
     @overload
     async def receive_async(self, name: str, type: type[T], *, timeout: Duration | None = None) -> T | None: ...
@@ -74,8 +165,7 @@ class Steps:
     async def receive_async(self, name: str, type: object = ..., *, timeout: Duration | None = None) -> Any: ...
     async def receive_async(self, name: str, type: object = Any, *, timeout: Duration | None = None) -> Any:
         """The asynchronous form of `receive`."""
-        signal = await _kinds.receive(self._run, False, name, {name: type}, timeout)
-        return signal[1] if signal else None
+        return await self._await(self.waits.receive(name, type, timeout=timeout)._step)
 
     def receive_any(
         self, name: str, signals: Mapping[str, object] | Iterable[str], *, timeout: Duration | None = None
@@ -84,13 +174,13 @@ class Steps:
 
         `signals` lists their names, or maps these to their types.
         """
-        return block(_kinds.receive(self._run, True, name, signals, timeout))
+        return self._block(self.waits.receive_any(name, signals, timeout=timeout)._step)
 
     async def receive_any_async(
         self, name: str, signals: Mapping[str, object] | Iterable[str], *, timeout: Duration | None = None
     ) -> tuple[str, Any] | None:
         """The asynchronous form of `receive_any`."""
-        return await _kinds.receive(self._run, False, name, signals, timeout)
+        return await self._await(self.waits.receive_any(name, signals, timeout=timeout)._step)
 
     @overload
     def gather(
@@ -118,7 +208,7 @@ class Steps:
         A child that fails, or is cancelled at the timeout, raises `StepFailed`. With `return_exceptions`, that takes
         the place of its result.
         """
-        return block(_kinds.gather(self._run, True, name, list(tasks), timeout, return_exceptions))
+        return self._block(Gather(self._run.job, name, list(tasks), timeout, return_exceptions))
 
     @overload
     async def gather_async(
@@ -142,22 +232,63 @@ class Steps:
         return_exceptions: bool = False,
     ) -> list[Any]:
         """The asynchronous form of `gather`."""
-        return await _kinds.gather(self._run, False, name, list(tasks), timeout, return_exceptions)
+        return await self._await(Gather(self._run.job, name, list(tasks), timeout, return_exceptions))
 
     def add(self, name: str, task: Prepared[T]) -> Handle[T]:
         """Add a task exactly once, without waiting for it. It appears in its queue a moment later."""
-        return block(_kinds.add(self._run, True, name, task))
+        return self._block(Add(self._run.job, name, [task]))
 
     async def add_async(self, name: str, task: Prepared[T]) -> Handle[T]:
         """The asynchronous form of `add`."""
-        return await _kinds.add(self._run, False, name, task)
+        return await self._await(Add(self._run.job, name, [task]))
+
+    def next_message(
+        self, step: str, names: str | Names, type: object = Any, *, timeout: Duration | None = None
+    ) -> Message | None:
+        """Consume the oldest message with this name, or with one of several. Return None after the timeout.
+
+        `names` can map each name to a type of its own.
+        """
+        return self._block(self.waits.next_message(step, names, type, timeout=timeout)._step)
+
+    async def next_message_async(
+        self, step: str, names: str | Names, type: object = Any, *, timeout: Duration | None = None
+    ) -> Message | None:
+        """The asynchronous form of `next_message`."""
+        return await self._await(self.waits.next_message(step, names, type, timeout=timeout)._step)
+
+    def first(self, *waits: Wait[Any]) -> tuple[str, Any]:
+        """Return the name and the value of the wait that ends first. Make the waits with `steps.waits`.
+
+        The others are abandoned: their messages stay unread, and their children are cancelled.
+        """
+        return block(self._run.first(_steps_of(waits), True))
+
+    async def first_async(self, *waits: Wait[Any]) -> tuple[str, Any]:
+        """The asynchronous form of `first`."""
+        return await self._run.first(_steps_of(waits), False)
+
+    def continue_as_new(self, /, *args: Any, **kwargs: Any) -> NoReturn:
+        """Start the task again with these arguments and an empty journal. It keeps its ID and its unread messages."""
+        self._block(Continue(self._run.job, args, kwargs))
+
+    async def continue_as_new_async(self, /, *args: Any, **kwargs: Any) -> NoReturn:
+        """The asynchronous form of `continue_as_new`."""
+        await self._await(Continue(self._run.job, args, kwargs))
 
     def key(self, name: str) -> str:
         """Return a UUID for a step that stays the same through retries: an idempotency key for other services."""
-        block(self._run.load(True))
         return self._run.journal.key(self._run.job.id, name)
 
     async def key_async(self, name: str) -> str:
         """The asynchronous form of `key`."""
-        await self._run.load(False)
         return self.key(name)
+
+
+def _steps_of(waits: tuple[Wait[Any], ...]) -> list[Step[Any]]:
+    if not waits or not all(isinstance(wait, Wait) for wait in waits):
+        got = ", ".join(type(wait).__name__ for wait in waits[:5]) or "nothing"
+        raise NotRetryable(f"steps.first takes waits such as steps.waits.sleep(...), got {got}", type="InvalidStep")
+    for wait in waits:
+        wait._step.feature = _features.PARALLEL_WAITS
+    return [wait._step for wait in waits]

@@ -6,12 +6,17 @@ import re
 import uuid
 from collections.abc import Iterable
 
+import msgspec
+
 from .. import _wire
 from ..errors import InvalidStep, NotRetryable
 
 RUN, SLEEP, RECEIVE = "STEP_TYPE_RUN", "STEP_TYPE_SLEEP", "STEP_TYPE_RECEIVE"
 GATHER, ADD, CHILD = "STEP_TYPE_GATHER", "STEP_TYPE_ADD", "STEP_TYPE_CHILD"
 COMPLETED, FAILED = FINISHED = "STEP_STATE_COMPLETED", "STEP_STATE_FAILED"
+NEXT_MESSAGE, CONTINUE = "STEP_TYPE_NEXT_MESSAGE", "STEP_TYPE_CONTINUE"
+WAITING, RETRYING, ABANDONED = "STEP_STATE_WAITING", "STEP_STATE_RETRYING", "STEP_STATE_ABANDONED"
+WAITS = SLEEP, RECEIVE, NEXT_MESSAGE, GATHER
 
 _NAME = re.compile(r"[^\x00-\x1f\x7f-\x9f\ud800-\udfff]+")
 
@@ -27,46 +32,89 @@ def misfit(name: str, problem: str) -> InvalidStep:
     return InvalidStep(f'step "{name}": {problem}')
 
 
+def has_outcome(entry: _wire.Step) -> bool:
+    """That a step is due for another attempt of its own counts too."""
+    return entry.state in (COMPLETED, FAILED, ABANDONED) or (entry.state == RETRYING and entry.order > 0)
+
+
 class Journal:
     def __init__(self, first: _wire.Journal) -> None:
-        self._epoch = first.epoch
-        self._entries: dict[str, _wire.Step] = {}
-        self._used: set[str] = set()
-        self._unused = 0
-        self._gone_on = False
+        self.entries: dict[str, _wire.Step] = {}
         self.children: dict[str, list[_wire.Step]] = {}
+        self.used: set[str] = set()
+        self.waiting: set[str] = set()
         self.next_page = first.next_page_token
+        self.first_order = first.order or 0
+        self.linger = _wire.seconds(first.linger) or 0
+        self._epoch = first.epoch
+        self._unused: set[str] = set()
+        self._gone_on = False
         self.extend(first.steps)
 
     @property
     def replaying(self) -> bool:
         return not self._gone_on and bool(self._unused or self.next_page)
 
-    def extend(self, steps: Iterable[_wire.Step]) -> None:
+    def go_on(self) -> None:
+        self._gone_on = True
+
+    def extend(self, steps: Iterable[_wire.Step]) -> list[_wire.Step]:
+        """Return those that say something new."""
+        new = []
+        children: dict[str, list[_wire.Step]] = {}
         for step in steps:
-            if step.type == CHILD:
-                self.children.setdefault(step.name, []).append(step)
-            else:
-                self._entries[step.name] = step
-                self._unused += step.state in FINISHED
+            if step.type == CHILD:  # Its gather may be on the page before.
+                (children if step.name in children else self.children).setdefault(step.name, []).append(step)
+                continue
+            if step.type == GATHER:
+                children[step.name] = []
+            old = self.entries.get(step.name)
+            if not (old and old.order and old.order == step.order and old.state == step.state):
+                self._put(step)
+                new.append(step)
+        self.children.update(children)
+        return new
+
+    def _put(self, step: _wire.Step) -> None:
+        self.entries[step.name] = step
+        self.waiting.add(step.name) if step.state == WAITING else self.waiting.discard(step.name)
+        if step.state in FINISHED and step.name not in self.used:
+            self._unused.add(step.name)
+
+    def completed(self, record: _wire.Record, order: int) -> _wire.Step:
+        """Return the entry of a function's value, which the server does not send back."""
+        return _wire.Step(record.name, RUN, COMPLETED, record.value, epoch=self._epoch_of(record.name), order=order)
+
+    def is_abandoned(self, name: str) -> bool:
+        return name in self.entries and self.entries[name].state == ABANDONED
+
+    def was_relied_on(self, name: str) -> bool:
+        """Report whether an earlier run has got a function's outcome: it began later steps without abandoning it."""
+        entry = self.entries.get(name)
+        if not (entry and entry.type == RUN and entry.state in FINISHED and 0 < entry.order <= self.first_order):
+            return False
+        later = (other for other in self._unused if self.entries[other].order > entry.order)
+        return len(self.used) < len(self.entries) and any(other not in self.used for other in (*later, *self.waiting))
+
+    def close(self, name: str) -> None:
+        """The call is over. Only the server needs the value from now on."""
+        self._unused.discard(name)
+        if name in self.entries and self.entries[name].value:
+            self.entries[name] = msgspec.structs.replace(self.entries[name], value=None)
 
     def use(self, name: str, type: str) -> _wire.Step | None:
-        """Return the entry of a step if it is finished."""
         if not (isinstance(name, str) and _NAME.fullmatch(name) and len(name.encode()) <= 255):
             raise misuse(name, "a name is a string of 1 to 255 bytes, without control characters")
-        if name in self._used:
+        if name in self.used:
             raise misuse(name, "the name is used twice in one run; in a loop, put an index into it")
-        self._used.add(name)
-        entry = self._entries.get(name)
+        self.used.add(name)
+        entry = self.entries.get(name)
         if entry and entry.type != type:
             raise misfit(name, f"it is recorded as {entry.type}, not as {type}; give it another name")
-        if entry and entry.state in FINISHED:
-            self._unused -= 1
-            return entry
-        self._gone_on = True
-        self.children.pop(name, None)  # They may have changed since.
-        return None
+        return entry
 
     def key(self, task_id: str, name: str) -> str:
-        entry = self._entries.get(name)
-        return str(uuid.uuid5(uuid.UUID(task_id), f"{entry.epoch if entry else self._epoch}:{name}"))
+        return str(uuid.uuid5(uuid.UUID(task_id), f"{self._epoch_of(name)}:{name}"))
+
+    def _epoch_of(self, name: str) -> int:
+        return self.entries[name].epoch if name in self.entries else self._epoch

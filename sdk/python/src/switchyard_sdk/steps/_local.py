@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
+import math
 import sys
 from collections.abc import Sequence
 from typing import Any
@@ -11,42 +12,108 @@ from typing import Any
 import msgspec
 
 from .. import _direct, _wire
+from ..errors import StepFailed, Suspended
+from ..job import Job
 from ..task import Prepared
 from ..worker.execute import execute, execute_async
-from ._journal import ADD, CHILD, COMPLETED, FAILED, RECEIVE, Journal, misuse
+from ..worker.messages import Outcome
+from ._children import Add, Continue, Gather
+from ._journal import CHILD, COMPLETED, FAILED, RUN, Journal, misuse
+from ._step import Step, nesting
+from ._waits import optional_delay
+
+_MAX_ATTEMPTS = 100
 
 
-class Local:
-    def __init__(self, journal: Journal) -> None:
-        self._journal = journal
+class LocalRun:
+    def __init__(self, job: Job) -> None:
+        self.job = job
+        self.journal = Journal(job._task.journal or _wire.Journal())
+        self.ending: BaseException | None = None
 
-    def stopping(self) -> bool:
-        return False
+    def read_pages(self) -> None:
+        """It has none."""
 
-    async def record(self, record: _wire.Record, children: Sequence[Prepared[Any]], blocking: bool) -> _wire.Step:
-        entry = _wire.Step(record.name, record.type, FAILED if record.error else COMPLETED, record.value, record.error)
-        if record.type == RECEIVE and record.wait is None:
-            raise misuse(record.name, "no signal can reach a direct call; add the task, and use yard.drain() in a test")
-        if record.type == ADD:
-            handle = children[0].add() if blocking else await children[0].add_async()
-            entry.task = _wire.Ref(handle.id, handle.queue, handle.key)
-        else:
-            self._journal.extend([await _call(record.name, child, blocking) for child in children])
-        return entry
+    async def first(self, steps: Sequence[Step[Any]], blocking: bool) -> tuple[str, Any]:
+        if self.ending is not None:
+            raise self.ending
+        try:
+            for step in steps:
+                self._begin(step)
+            lengths = [await _length(step) for step in steps]
+            step = steps[lengths.index(min(lengths))]
+            if min(lengths) == math.inf:
+                advice = "add the task, and use yard.drain() in a test"
+                raise misuse(step.name, f"no signal can reach a direct call, nor a message; {advice}")
+            self.journal.extend(await _entries(step, blocking))
+            return step.name, step.outcome(self.journal)
+        except StepFailed:
+            raise
+        except (Exception, Suspended) as error:
+            self.ending = error
+            raise
+
+    async def conclude(self, error: BaseException | None, blocking: bool) -> None:
+        if self.ending is not None and self.ending is not error:
+            raise self.ending
+
+    def _begin(self, step: Step[Any]) -> None:
+        if error := nesting(self.job, step.name):
+            raise error
+        task = self.job._app.tasks.get(self.job.kind)
+        if task and task.at_most_once:
+            raise misuse(step.name, "a task with at_most_once cannot have steps")
+        if isinstance(step, Continue):
+            _direct.continue_with(self.job, step.successor())
+            raise Suspended(step.name)
+        self.journal.use(step.name, step.type)
 
 
-async def _call(name: str, child: Prepared[Any], blocking: bool) -> _wire.Step:
-    task, job = child.task, _direct.job_of(child.task, child.handle.id)
+async def _length(step: Step[Any]) -> float:
+    """Return how long a step would wait. Functions and children take no time."""
+    if isinstance(step, Gather):
+        step.checked(optional_delay, step.timeout)
+    if isinstance(step, Gather | Add):
+        step.digests()
+        return 0
+    if step.type == RUN:
+        return 0
+    length = _wire.seconds((await step.perform(True)).wait)
+    return math.inf if length is None else length
+
+
+async def _entries(step: Step[Any], blocking: bool) -> list[_wire.Step]:
+    entry = _wire.Step(step.name, step.type, COMPLETED)
+    if isinstance(step, Gather):
+        return [entry, *[await _child(step.name, child, blocking) for child in step.children]]
+    if isinstance(step, Add):
+        handle = step.children[0].add() if blocking else await step.children[0].add_async()
+        entry.task = _wire.Ref(handle.id, handle.queue, handle.key)
+    elif step.type == RUN:
+        for attempt in range(1, _MAX_ATTEMPTS + 1):
+            record = await step.perform(blocking)
+            if not record.error or record.not_retryable or 0 <= record.max_attempts <= attempt:
+                break
+        entry = _wire.Step(step.name, RUN, FAILED if record.error else COMPLETED, record.value, record.error)
+    return [entry]
+
+
+async def _child(name: str, child: Prepared[Any], blocking: bool) -> _wire.Step:
+    task = child.task
     if task.pool is None:
         raise misuse(name, f"{task.kind} runs in another program, so a direct call cannot gather it")
-    job._task.json = msgspec.Raw(child.payload)
-    if task.is_async:
-        work = execute_async(task, job, sys.maxsize)
-        outcome = asyncio.run(work) if blocking else await asyncio.create_task(work)
-    elif blocking:
-        outcome = contextvars.copy_context().run(execute, task, job, sys.maxsize)
-    else:
-        outcome = await asyncio.to_thread(execute, task, job, sys.maxsize)
+    for job, successor in _direct.runs(task, child.handle.id):
+        job._task.json = msgspec.Raw((successor or child).payload)
+        outcome = await _execute(child, job, blocking)
     if outcome.verdict == "released":
         raise misuse(name, f"{task.kind} has snoozed, for which a direct call cannot wait")
     return _wire.Step(name, CHILD, FAILED if outcome.error else COMPLETED, outcome.result, outcome.error)
+
+
+async def _execute(child: Prepared[Any], job: Job, blocking: bool) -> Outcome:
+    if child.task.is_async:
+        work = execute_async(child.task, job, sys.maxsize)
+        return asyncio.run(work) if blocking else await asyncio.create_task(work)
+    if blocking:
+        return contextvars.copy_context().run(execute, child.task, job, sys.maxsize)
+    return await asyncio.to_thread(execute, child.task, job, sys.maxsize)

@@ -1,212 +1,257 @@
-"""One run of a handler: which steps are under way, and what has ended it.
-
-Functions and coroutines share this code. With `blocking`, a coroutine here blocks instead of yielding.
-"""
+"""One run of a handler. It tells the scheduler what happens in any thread, and carries out its decisions."""
 
 from __future__ import annotations
 
+import contextlib
+import math
 import threading
-from collections.abc import Awaitable, Callable, Coroutine, Sequence
-from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any, TypeVar
+import time
+from collections.abc import Sequence
+from functools import partial
+from typing import Any
 
 from .. import _threads, _wire
-from ..errors import Snooze, StepFailed, Suspended
-from ._journal import FAILED, FINISHED, Journal, misuse
-from ._stores import Server, StepHost, Store
-
-if TYPE_CHECKING:
-    import asyncio
-
-    from ..job import Job
-    from ..task import Prepared
-
-T = TypeVar("T")
-
-# The step whose function is running.
-inside: ContextVar[Call | None] = ContextVar("switchyard.step", default=None)
-
-
-def block(work: Coroutine[Any, Any, T]) -> T:
-    """Run a coroutine that never yields."""
-    try:
-        work.send(None)
-    except StopIteration as done:
-        value: T = done.value
-        return value
-    raise AssertionError("a blocking step has yielded")
-
-
-class Call:
-    """One call of a step."""
-
-    __slots__ = ("blocking", "cause", "failures", "misuse", "name", "run", "task", "thread", "type")
-
-    def __init__(self, run: Run, name: str, type: str, blocking: bool) -> None:
-        self.run, self.name, self.type, self.blocking = run, name, type, blocking
-        self.failures, self.thread = run.failures, threading.get_ident()
-        self.cause: Exception | None = None
-        """What its function has raised."""
-        self.misuse: Exception | None = None
-        """Its function has called a step, so its outcome does not count."""
-        self.task: asyncio.Task[Any] | None = None
-        if not blocking:
-            from asyncio import current_task
-
-            self.task = current_task()
+from ..errors import Cancelled, StepFailed, Suspended
+from ..job import Job, step_timed_out
+from . import _wakeups
+from ._branches import Branches
+from ._journal import Journal, misuse
+from ._outbox import Request
+from ._pace import Pace
+from ._scheduler import Scheduler
+from ._step import Call, Step, Turn, nesting
+from ._stores import Answers, Server, StepHost
 
 
 class Run:
-    def __init__(self, job: Job) -> None:
+    def __init__(self, job: Job, host: StepHost) -> None:
         self.job = job
         self.journal = Journal(job._task.journal or _wire.Journal())
-        self.ending: BaseException | None = None
-        self.failures = 0
-        self._lock, self._loading = threading.Lock(), threading.Lock()
-        self._running: set[Call] = set()
-        self._turn: Call | None = None
-        self._waiters: list[_threads.Waiter[None]] = []
-        self._recorded = self._closed = False
-        self._at_most_once = job.kind in job._app.tasks and job._app.tasks[job.kind].at_most_once
-        self._store: Store
-        if isinstance(job._host, StepHost):
-            self._store = Server(job, job._host)
-        else:
-            from ._local import Local
+        self._server = Server(job, host)
+        self._branches = Branches(job)
+        task = job._app.tasks.get(job.kind)
+        timeout = _wire.seconds(job._task.timeout or (task.fields.get("timeout") if task else None)) or math.inf
+        pace = Pace(self._branches, self._server.warn, job._started + timeout)
+        self._scheduler = Scheduler(self.journal, self._server, pace, _wake)
+        self._at_most_once = bool(task and task.at_most_once)
+        self._lock = threading.Lock()
+        self._loading = False
+        self._settling: object = None
+        """The event loop on which a decision is due."""
+        self._alarm_at = math.inf
+        self._concluding: _threads.Waiter[None] | None = None
 
-            self._store = Local(self.journal)
+    @property
+    def ending(self) -> BaseException | None:
+        return self._scheduler.ending
 
-    async def load(self, blocking: bool) -> None:
-        if self.journal.next_page:
-            self._load() if blocking else await _threads.call(self._load)
+    def read_pages(self) -> None:
+        self.journal.extend(self._server.read(self.journal.next_page).steps)
+        self.journal.next_page = ""
 
-    async def step(
-        self, call: Call, perform: Callable[[Call], Awaitable[_wire.Step]], value: Callable[[_wire.Step], T]
-    ) -> T:
-        """Return the value of a step, which is performed unless the journal has it."""
-        self._refuse_nesting(call)
+    async def first(self, steps: Sequence[Step[Any]], blocking: bool) -> tuple[str, Any]:
+        """Return the name and the value of the step that ends first."""
+        call = Call(steps, blocking, time.monotonic())
+        if self.ending is not None and self._branches.is_late(call.task):
+            await self._resume(f'step "{call.name}" was called', blocking)
+        self._enter(call)
+        cancelled = False
         try:
-            await self.load(call.blocking)
-            entry = self._begin(call) or await perform(call)
-            if entry.state not in FINISHED:
-                raise Suspended(call.name) if call.cause is None else call.cause
-            if entry.state == FAILED:
-                raise StepFailed(self.job._app, entry) from call.cause
-            return value(entry)
-        except StepFailed:
-            self.failures += 1
-            if (ending := self.ending) is None:
-                raise
-        except (Exception, Suspended) as error:
-            if self._closed and call not in self._running:
-                raise
-            ending = self._end(error)
+            return await self._follow(call)
+        except BaseException as error:
+            cancelled = self._branches.is_cancellation(call, error)
+            raise
         finally:
-            self._leave(call)
-        # On its way up, the exception would cancel the other steps of a TaskGroup, and close what they use.
-        await self._until(lambda: not self._running, call.blocking)
-        raise ending
-
-    async def record(
-        self, call: Call, record: _wire.Record, children: Sequence[Prepared[Any]] = ()
-    ) -> _wire.Step | None:
-        record.lease_token, record.name, record.type = self.job._task.lease_token, call.name, call.type
-        record.after_failure = call.failures > 0
-        entry = await self._store.record(record, children, call.blocking)
-        self._recorded = True
-        return entry
-
-    async def take_turn(self, call: Call) -> None:
-        """Wait until no other wait is being recorded. The turn lasts until the call ends."""
-
-        def taken() -> bool:
-            self._turn = self._turn or call
-            return self._turn is call
-
-        await self._until(taken, call.blocking)
-        if self.ending is not None:
-            raise self.ending
+            self._leave(call, cancelled)
 
     async def conclude(self, error: BaseException | None, blocking: bool) -> None:
         """Let the running steps finish after the handler has, and raise what overrules its outcome."""
-        self._closed = True
-        if self._running and not blocking and self.job._host.stop_reason(self.job):
-            self._cancel()
+        self._scheduler.closed = True
+        if error is None and self._branches.handler_is_late():
+            await self._resume("the handler has returned", blocking)
         try:
-            await self._until(lambda: not self._running, blocking)
+            if self.job._host.stop_reason(self.job):
+                self._interrupt(blocking)
+            await self._until_quiet(blocking)
         except BaseException:
             if not blocking:
-                self._cancel()
-                await self._until(lambda: not self._running, blocking)
+                self._interrupt(blocking)
+                await self._until_quiet(blocking)
             raise
+        finally:
+            self._server.detached = True
         if self.ending is not None and self.ending is not error:
             raise self.ending
-        if isinstance(error, BaseExceptionGroup) and error.split(StepFailed)[1] is None:
-            first: BaseException = error
-            while isinstance(first, BaseExceptionGroup):
-                first = first.exceptions[0]
-            raise first
+
+    def _enter(self, call: Call) -> None:
+        if (timed_out := step_timed_out.get()) and timed_out.is_set():
+            raise Cancelled("timeout")
+        scheduler = self._scheduler
+        with self._lock:
+            if error := nesting(self.job, call.name):
+                raise scheduler.end(error)
+            if scheduler.closed:
+                raise misuse(call.name, "its handler has ended") if self.ending is None else self.ending
+            if self._at_most_once:
+                raise scheduler.end(misuse(call.name, "a task with at_most_once cannot have steps"))
+            if self._branches.would_block(call):
+                if self.ending is not None:
+                    raise self.ending
+                problem = "it would block other steps; in a coroutine, use the _async methods"
+                raise scheduler.end(misuse(call.name, problem))
+            if not self._loading:
+                self._begin_loading()
+            self._branches.enter(call)
+            scheduler.enter(call)
+
+    def _begin_loading(self) -> None:
+        self._loading = True
+        if self._server.knows_features():
+            self._scheduler.load()
+        else:
+            self._server.in_background(self._load)
 
     def _load(self) -> None:
-        with self._loading:
-            if isinstance(self._store, Server):
-                self.journal.extend(self._store.read(self.journal.next_page))
-            self.journal.next_page = ""
-
-    def _refuse_nesting(self, call: Call) -> None:
-        if (outer := inside.get()) and outer in self._running:
-            outer.misuse = misuse(call.name, f'it is called inside the step "{outer.name}", but steps cannot nest')
-            raise self._end(outer.misuse)
-        if call.blocking and self._running and any(other.thread == call.thread for other in self._running.copy()):
-            raise self._end(misuse(call.name, "it would block other steps; in a coroutine, use the _async methods"))
-
-    def _begin(self, call: Call) -> _wire.Step | None:
+        try:
+            self._server.read_features()
+        except BaseException as error:
+            with self._lock:
+                self._scheduler.end(error)
         with self._lock:
-            if self.ending is not None:
-                raise self.ending
-            if self._closed:
-                raise misuse(call.name, "its handler has ended")
-            if self._at_most_once:
-                raise misuse(call.name, "a task with at_most_once cannot have steps")
-            if entry := self.journal.use(call.name, call.type):
-                return entry
-            self.job.raise_if_cancelled()
-            if self._recorded and self._store.stopping():
-                raise Suspended(call.name)
-            self._running.add(call)
-            return None
+            self._scheduler.load()
+        self._decide()
 
-    def _end(self, error: BaseException) -> BaseException:
-        with self._lock:
-            if self.ending is None or _rank(error) > _rank(self.ending):
-                self.ending = error
-            return self.ending
+    async def _follow(self, call: Call) -> tuple[str, Any]:
+        while not isinstance(turn := await self._turn(call), BaseException):
+            try:
+                if not isinstance(turn, list):
+                    return turn.name, turn.outcome(self.journal)
+                await self._perform(call, turn)
+            except StepFailed:
+                with self._lock:
+                    self._scheduler.raised_failure()
+                raise
+            except (Exception, Suspended) as error:
+                with self._lock:
+                    self._scheduler.broke(call, error)
+        raise self._branches.dismiss(call, turn, self.ending is None)
 
-    def _leave(self, call: Call) -> None:
+    async def _perform(self, call: Call, steps: list[Step[Any]]) -> None:
+        records = []
+        for step in steps:
+            record = await step.perform(call.blocking)
+            record.name = step.name
+            record.type = step.type
+            records.append(record)
         with self._lock:
-            self._running.discard(call)
-            if self._turn is call:
-                self._turn = None
-            elif self._running or not self._waiters:
+            self._scheduler.performed(call, records)
+
+    async def _turn(self, call: Call) -> Turn:
+        if call.turn is None or self.journal.waiting or self._branches.threads.in_use:
+            self._decide(call)
+        while True:
+            with self._lock:
+                if (turn := call.turn) is not None:
+                    call.turn = None
+                    return turn
+                waiter = call.waiter = _waiter(call.blocking)
+            waiter.wait() if isinstance(waiter, _threads.Blocked) else await waiter
+
+    def _leave(self, call: Call, cancelled: bool) -> None:
+        with self._lock:
+            self._branches.leave(call)
+            self._scheduler.leave(call, cancelled, time.monotonic())
+            others = self._scheduler.has_calls or self._scheduler.closed
+        if others:
+            self._decide()
+
+    def _decide(self, caller: Call | None = None, settled: bool = False) -> None:
+        """Let the scheduler act on what has happened. `caller` is about to wait in this thread."""
+        scheduler = self._scheduler
+        with self._lock:
+            now = time.monotonic()
+            loop = None if settled else self._branches.unsettled_loop(caller)
+            if loop is None:
+                self._settling = None
+                scheduler.advance(now)
+            elif loop is not self._settling:
+                self._settling = loop
+                _wakeups.when_settled(loop, self.job, partial(self._decide, settled=True))
+            request = scheduler.request(loop is None, now)
+            if loop is None and scheduler.pace.wake_at < self._alarm_at:
+                self._alarm_at = scheduler.pace.wake_at
+                _wakeups.call_at(self._alarm_at, partial(self._ring, self._alarm_at))
+            if self._concluding and self._is_quiet():
+                _threads.resolve([(self._concluding, None)])
+                self._concluding = None
+        if request and request.records:
+            here = caller is not None and caller.blocking and caller.turn is None
+            self._server.record(request.records, partial(self._answered, request), here)
+        elif request:
+            self._server.in_background(partial(self._read, request))
+
+    def _ring(self, at: float) -> None:
+        with self._lock:
+            if at != self._alarm_at:
                 return
-            waiters, self._waiters = self._waiters, []
-        _threads.resolve((waiter, None) for waiter in waiters)
+            self._alarm_at = math.inf
+        self._decide()
 
-    def _cancel(self) -> None:
-        for call in self._running.copy():
+    def _answered(self, request: Request, answers: Answers) -> None:
+        with self._lock:
+            self._scheduler.answered(request, answers)
+        self._decide()
+
+    def _read(self, request: Request) -> None:
+        read: _wire.Journal | BaseException
+        try:
+            read = self._server.read(after=request.read_after)
+        except BaseException as error:
+            read = error
+        with self._lock:
+            self._scheduler.read(request, read)
+        self._decide()
+
+    async def _resume(self, event: str, blocking: bool) -> None:
+        if self.journal.linger and not self._server.has_recorded_step:
+            self._server.warn(f"{event} after the task was suspended, again; put slow work into a step")
+            return
+        resume = partial(self._server.resume, 2 * (time.monotonic() - self.job._started) + 1)
+        resume() if blocking else await _threads.call(resume)
+
+    def _interrupt(self, blocking: bool) -> None:
+        if blocking:
+            return
+        self._server.detached = True
+        for call in self._scheduler.performing.copy():
             if call.task:
                 call.task.get_loop().call_soon_threadsafe(call.task.cancel)
 
-    async def _until(self, condition: Callable[[], bool], blocking: bool) -> None:
-        while True:
-            with self._lock:
-                if condition():
-                    return
-                waiter: _threads.Waiter[None] = _threads.Blocked() if blocking else _threads.future()
-                self._waiters.append(waiter)
-            waiter.wait() if isinstance(waiter, _threads.Blocked) else await waiter
+    def _is_quiet(self) -> bool:
+        if self._server.detached:
+            return not self._scheduler.performing
+        return self._scheduler.quiet and not self._scheduler.has_calls
+
+    async def _until_quiet(self, blocking: bool) -> None:
+        with self._lock:
+            if self._is_quiet() and not self._scheduler.has_calls:
+                return
+            waiter = self._concluding = _waiter(blocking)
+        self._decide()
+        waiter.wait() if isinstance(waiter, _threads.Blocked) else await waiter
 
 
-def _rank(ending: BaseException) -> int:
-    """A failure goes before a release."""
-    return 0 if isinstance(ending, Suspended) else 1 if isinstance(ending, Snooze) else 2
+def _waiter(blocking: bool) -> _threads.Waiter[None]:
+    return _threads.Blocked() if blocking else _threads.future()
+
+
+def _wake(call: Call) -> None:
+    waiter = call.waiter
+    call.waiter = None
+    if waiter is None:
+        return
+    if isinstance(waiter, _threads.Blocked) or call.thread is not threading.current_thread():
+        _threads.resolve([(waiter, None)])
+    elif not waiter.done():
+        with contextlib.suppress(RuntimeError):  # Its loop is closed.
+            waiter.set_result(None)

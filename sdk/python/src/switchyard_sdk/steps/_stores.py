@@ -1,22 +1,30 @@
-"""Where steps are recorded."""
+"""The requests of a run, and what it asks of its worker."""
 
 from __future__ import annotations
 
 import abc
+import contextvars
+import itertools
+import logging
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, TypeVar
 
-from .. import _reasons, _threads, _wire
+from .. import _features, _reasons, _threads, _wire
+from .._adds import Records
 from ..errors import Cancelled, NotRetryable, ServerError
-from ._journal import misuse
+from ._journal import RUN, misuse
 
 if TYPE_CHECKING:
     from ..job import Job
-    from ..task import Prepared
+
+T = TypeVar("T")
+Answers = list[_wire.Item | BaseException]
 
 FULL_DISK_PAUSE = 0.5
+_PAUSE = 0.2
+_MAX_LINGER = 60
 
 
 class StepHost(abc.ABC):
@@ -36,82 +44,186 @@ class StepHost(abc.ABC):
         """Learn that a step has to wait for space on the server's disks."""
 
 
-class Store(Protocol):
-    def stopping(self) -> bool: ...
-
-    async def record(
-        self, record: _wire.Record, children: Sequence[Prepared[Any]], blocking: bool
-    ) -> _wire.Step | None:
-        """Return the entry, unless the record has completed a function."""
-
-
-class Server:
-    def __init__(self, job: Job, host: StepHost) -> None:
-        self._job, self._host = job, host
-
-    def stopping(self) -> bool:
-        return self._host.stopping()
-
-    async def record(
-        self, record: _wire.Record, children: Sequence[Prepared[Any]], blocking: bool
-    ) -> _wire.Step | None:
-        job = self._job
-        if children:
-            record.children = [_child(prepared) for prepared in children]
-        data = _wire.encode(record)
-        self._host.recording(job)
-        while True:
-            records = job._app.client.records(job.queue, _wire.partition_of(job._task))
-            try:
-                answer = records.add(data) if blocking else await records.add_async(data)
-                break
-            except ServerError as error:
-                self._raise_if_final(record.name, error)
-                pause = 0.2
-                if error.reason == "DISK_FULL":
-                    self._host.disk_full(job)
-                    pause = FULL_DISK_PAUSE
-            time.sleep(pause) if blocking else await _threads.call(partial(time.sleep, pause))  # noqa: ASYNC251
-        if 0 < answer.attempt < job._task.attempt:  # It never rises, but answers can overtake each other.
-            job._task.attempt = answer.attempt
-            self._host.recording(job)
-        return answer.step
-
-    def read(self, page: str) -> list[_wire.Step]:
-        """Return the journal from a page on."""
-        job, steps = self._job, []
-        transport = job._app.client.transport
-        while page:
-            request = {"leaseToken": job._task.lease_token, "pageToken": page}
-            try:
-                read: _Read = transport.json("POST", transport.path(job.queue, "/tasks:journal"), request, _Read)
-            except ServerError as error:
-                self._raise_if_final("", error)
-                time.sleep(0.2)
-            else:
-                steps += read.journal.steps
-                page = read.journal.next_page_token
-        return steps
-
-    def _raise_if_final(self, name: str, error: ServerError) -> None:
-        from .._http import retryable
-
-        self._job.raise_if_cancelled()
-        if error.reason in _reasons.LEASE_OVER:
-            self._job._noticed = True
-            raise Cancelled("cancelled" if error.reason == "TASK_CANCELLED" else "lease_lost") from None
-        if error.reason == "INVALID_STEP":
-            raise NotRetryable(error.message, type="InvalidStep") from None
-        if error.reason == "REQUEST_TOO_LARGE":
-            raise misuse(name, error.message) from None
-        if not (self._host.outlasts_outages and (retryable(error) or error.reason in _reasons.MENDABLE)):
-            raise error
-
-
 class _Read(_wire.Message):
     journal: _wire.Journal
 
 
-def _child(prepared: Prepared[Any]) -> dict[str, Any]:
-    with prepared._middleware():
-        return {"queue": prepared.task.queue, "task": prepared._spec()}
+class Server:
+    def __init__(self, job: Job, host: StepHost) -> None:
+        self.parallel = False
+        self.has_recorded_step = False
+        self.detached = False
+        """The run is over, and its host may have given its slot to another job."""
+        self._job = job
+        self._host = host
+        self._client = job._app.client
+        self._context = contextvars.copy_context()  # A token can depend on it.
+        self._info = _wire.ServerInfo()
+
+    def stopping(self) -> bool:
+        return self._host.stopping()
+
+    def raise_if_cancelled(self) -> None:
+        if self.detached:
+            raise Cancelled("lease_lost")
+        self._job.raise_if_cancelled()
+
+    def warn(self, text: str) -> None:
+        self._job.log(text, level=logging.WARNING)
+
+    def in_background(self, fn: Callable[[], None]) -> None:
+        _threads.start(partial(self._context.copy().run, fn))
+
+    def knows_features(self) -> bool:
+        journal = self._job._task.journal
+        if journal and journal.order is not None:
+            self._use(_wire.ServerInfo(features=list(_features.OF_ORDERED_JOURNALS)))
+        elif info := self._client.known_server():
+            self._use(info)
+        return bool(self._info.features)
+
+    def read_features(self) -> None:
+        if not self._info.features:
+            self._use(self._retrying(self._client.describe_server))
+
+    def _use(self, info: _wire.ServerInfo) -> None:
+        self._info = info
+        self.parallel = _features.PARALLEL_WAITS in info.features
+
+    def require(self, feature: str) -> None:
+        if feature not in self._info.features:
+            raise self._client.transport.too_old(self._info, [feature])
+
+    def record(self, records: list[_wire.Record], done: Callable[[Answers], None], here: bool) -> None:
+        """Call `done` with the answers. Only with `here` does this wait for them."""
+        if here:
+            done(self._send(records, None))
+        elif len(records) > 1 and not all(record.type == RUN and record.value for record in records):
+            self.in_background(lambda: done(self._send(records, None)))
+        else:
+            self._share(records, done)
+
+    def _share(self, records: list[_wire.Record], done: Callable[[Answers], None]) -> None:
+        """Let records whose order does not matter go with those of other tasks, without a thread of their own."""
+        answers: list[Any] = [None] * len(records)
+        count = itertools.count(1)
+
+        def answered(i: int, answer: _wire.Item | BaseException) -> None:
+            answers[i] = answer
+            if next(count) < len(answers):
+                return
+            if all(isinstance(one, _wire.Item) for one in answers):
+                done(self._accept(records, answers))
+            else:
+                self.in_background(lambda: done(self._send(records, answers)))
+
+        try:
+            specs = self._encode(records)
+            sender = self._context.copy().run(self._sender)
+        except (Exception, Cancelled) as error:
+            done([error] * len(records))
+            return
+        sender.enqueue([(spec, _threads.Callback(partial(answered, i))) for i, spec in enumerate(specs)])
+
+    def _send(self, records: list[_wire.Record], answers: Answers | None) -> Answers:
+        """Repeat records until each has a final answer."""
+        try:
+            specs = self._encode(records)
+            answers = answers or list(self._sender().send(specs))
+            while again := self._to_repeat(records, answers):
+                self._pause([answers[i] for i in again])
+                for i, answer in zip(again, self._sender().send([specs[i] for i in again]), strict=True):
+                    answers[i] = answer
+            return self._accept(records, answers)
+        except BaseException as error:
+            return [error] * len(records)
+
+    def _sender(self) -> Records:
+        return self._client.records(self._job.queue, _wire.partition_of(self._job._task))
+
+    def _encode(self, records: list[_wire.Record]) -> list[bytes]:
+        if self.detached:
+            raise Cancelled("lease_lost")
+        self._host.recording(self._job)
+        for record in records:
+            record.lease_token = self._job._task.lease_token
+            if self.parallel:
+                record.journal_version = _features.JOURNAL_VERSION
+            else:
+                for child in record.children or ():
+                    child.digest = ""
+        return list(map(_wire.encode, records))
+
+    def _to_repeat(self, records: list[_wire.Record], answers: Answers) -> list[int]:
+        again = []
+        for i, answer in enumerate(answers):
+            if isinstance(answer, ServerError) and not records[i].unrecorded:
+                if final := self._final(records[i].name, answer):
+                    answers[i] = final
+                else:
+                    again.append(i)
+        return again
+
+    def _pause(self, errors: Sequence[object]) -> None:
+        full = any(isinstance(error, ServerError) and error.reason == "DISK_FULL" for error in errors)
+        if full:
+            self._host.disk_full(self._job)
+        time.sleep(FULL_DISK_PAUSE if full else _PAUSE)
+
+    def _accept(self, records: list[_wire.Record], answers: Answers) -> Answers:
+        for record, answer in zip(records, answers, strict=True):
+            if isinstance(answer, BaseException) or self.detached:
+                continue
+            self.has_recorded_step |= bool(record.name)
+            if 0 < answer.attempt < self._job._task.attempt:
+                self._job._task.attempt = answer.attempt
+                self._host.recording(self._job)
+            if answer.warning:
+                self.warn(answer.warning)
+        return answers
+
+    def read(self, page: str = "", after: int | None = None) -> _wire.Journal:
+        """Return the journal from a page on, or the steps that have ended after an order."""
+        fields = {} if after is None else {"after": after}
+        whole = None
+        while whole is None or page:
+            part = self._retrying(partial(self._post, "journal", _Read, pageToken=page, **fields)).journal
+            whole = whole or _wire.Journal(order=part.order)
+            whole.steps += part.steps
+            page = part.next_page_token
+        return whole
+
+    def resume(self, linger: float) -> None:
+        try:
+            self._post("resume", _wire.Message, linger=_wire.duration(min(linger, _MAX_LINGER)))
+        except ServerError as error:
+            self.warn(f"a branch was still busy when the task was suspended, and goes on only after a wait: {error}")
+
+    def _post(self, action: str, into: type[T], **fields: object) -> T:
+        transport = self._client.transport
+        path = transport.path(self._job.queue, "/tasks:" + action)
+        return transport.json("POST", path, {"leaseToken": self._job._task.lease_token, **fields}, into)
+
+    def _retrying(self, request: Callable[[], T]) -> T:
+        while True:
+            try:
+                return request()
+            except ServerError as error:
+                if final := self._final("", error):
+                    raise final from None
+            time.sleep(_PAUSE)
+
+    def _final(self, name: str, error: ServerError) -> BaseException | None:
+        """Return what the call raises, or None to try again."""
+        from .._http import retryable
+
+        self.raise_if_cancelled()
+        if error.reason in _reasons.LEASE_OVER:
+            self._job._noticed = True
+            return Cancelled("cancelled" if error.reason == "TASK_CANCELLED" else "lease_lost")
+        if error.reason == "INVALID_STEP":
+            return NotRetryable(error.message, type="InvalidStep")
+        if error.reason == "REQUEST_TOO_LARGE":
+            return misuse(name, error.message)
+        passes = retryable(error) or error.reason in _reasons.MENDABLE
+        return None if passes and self._host.outlasts_outages else error

@@ -12,7 +12,7 @@ from typing import Any
 
 from .. import _strict, _wire
 from .._codec import Codec, Mismatch
-from ._journal import misfit, misuse
+from ._journal import NEXT_MESSAGE, misfit, misuse
 
 
 def of_function(step: str, fn: Any, strict: bool) -> Codec:
@@ -57,6 +57,7 @@ def decode(entry: _wire.Step, codec: Codec) -> Any:
     try:
         return codec.decode((entry.value and entry.value.data()) or b"null")
     except Mismatch as error:
-        what = f'the signal "{entry.signal}"' if entry.signal else "its recorded value"
+        sent = "message" if entry.type == NEXT_MESSAGE else "signal"
+        what = f'the {sent} "{entry.signal}"' if entry.signal else "its recorded value"
         what = f"the result of child {entry.task.id}" if entry.task else what
         raise misfit(entry.name, f"{what} does not fit: {error}") from None

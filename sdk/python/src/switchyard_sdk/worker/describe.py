@@ -66,7 +66,10 @@ def _codes(error: BaseException) -> Iterator[str]:
 
 
 def _type_name(error: BaseException) -> str:
-    kind = type(error)
+    return class_name(type(error))
+
+
+def class_name(kind: type) -> str:
     plain = kind.__module__ in ("builtins", "__main__", NotRetryable.__module__)
     return kind.__name__ if plain else f"{kind.__module__}.{kind.__qualname__}"
 

@@ -5,18 +5,20 @@ from __future__ import annotations
 import contextlib
 import logging
 import sys
+import threading
 import traceback
 from collections.abc import Iterator
 from typing import Any
 
 import msgspec
 
-from .. import _wire
+from .. import _threads, _wire
 from .._arguments import arguments
 from .._codec import Mismatch
-from ..errors import Cancelled, HoldFairnessKey, HoldQueue, NotRetryable, RetryAfter, Snooze, Suspended
+from ..errors import Cancelled, HoldFairnessKey, HoldQueue, NotRetryable, RetryAfter, Snooze, StepFailed, Suspended
 from ..job import Job, current
-from ..steps._run import block
+from ..steps import _tasks
+from ..steps._step import block
 from ..task import Task
 from .describe import error_parts as error_parts
 from .messages import Outcome, Verdict
@@ -50,19 +52,42 @@ async def execute_async(task: Task[..., Any], job: Job, result_bytes: int) -> Ou
 
 
 def _call(task: Task[..., Any], job: Job) -> object:
+    job._thread = threading.current_thread()
+    if _has_pages(job):
+        job.steps._run.read_pages()
     try:
         return task.fn(**arguments(task, job._task))
     finally:
         if job._steps:
             block(job._steps._run.conclude(sys.exception(), True))
+            _ungroup(sys.exception())
 
 
 async def _call_async(task: Task[..., Any], job: Job) -> object:
+    job._thread = threading.current_thread()
+    _tasks.watch(job)
+    if _has_pages(job):
+        await _threads.call(job.steps._run.read_pages)
     try:
         return await task.fn(**arguments(task, job._task))
     finally:
         if job._steps:
             await job._steps._run.conclude(sys.exception(), False)
+            _ungroup(sys.exception())
+
+
+def _has_pages(job: Job) -> bool:
+    """They are read before the handler starts, so that the time does not count towards its own timeouts."""
+    return job._task.journal is not None and bool(job._task.journal.next_page_token)
+
+
+def _ungroup(error: BaseException | None) -> None:
+    """Raise the first of a group of step failures, so that the task dies of its cause."""
+    if isinstance(error, BaseExceptionGroup) and error.split(StepFailed)[1] is None:
+        first: BaseException = error
+        while isinstance(first, BaseExceptionGroup):
+            first = first.exceptions[0]
+        raise first
 
 
 @contextlib.contextmanager
@@ -116,7 +141,8 @@ def raised(job: Job, error: BaseException) -> Outcome:
     if job._noticed or (isinstance(error, Cancelled) and job.cancelled):
         return Outcome(job._slot, "stopped", error=parts)
     verdict: Verdict = "dead" if isinstance(error, NotRetryable) else "failed"
-    outcome = Outcome(job._slot, verdict, error=parts, delay=error.delay if isinstance(error, RetryAfter) else None)
+    delay = error.delay if isinstance(error, RetryAfter) and verdict == "failed" else None
+    outcome = Outcome(job._slot, verdict, error=parts, delay=delay)
     log_outcome(job.queue, job._task, outcome, error)
     return outcome
 

@@ -62,6 +62,8 @@ class Lease(msgspec.Struct, eq=False):
     reported: bool = False
     apart: bool = False
     """It waits for its turn among the suspects, not in its lane."""
+    restarted: bool = False
+    """Its handler starts again, and has not logged a line since."""
     parked: bool = False
     """Its handler has waited for a subtask, and has given up its slot."""
 

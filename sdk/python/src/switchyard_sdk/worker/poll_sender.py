@@ -39,7 +39,7 @@ class PollSender:
     def __init__(self, transport: Transport, features: list[str] | None = None, sticky_worker: str = "") -> None:
         self._transport = transport
         self._sticky_worker = sticky_worker
-        self._supported = None if features is None else _FEATURE in features
+        self._features = features
         self._checked_at = time.monotonic()
         timeout = transport.settings.request_timeout
         self._grace = min(timeout, max(timeout / 3, _GRACE_SECONDS))
@@ -57,7 +57,7 @@ class PollSender:
         """Poll once."""
         if time.monotonic() < self._busy_until.get(queue, 0):
             wait = min(wait, _BUSY_WAIT)
-        if not self._has_feature():
+        if not self.has_feature(_FEATURE):
             return self._post(queue, request, wait, interrupt)
         poll_id = f"{self._prefix}{next(self._numbers):x}"
         promise = min(wait + self._grace + _ABANDON_SECONDS, _MAX_PROMISE)
@@ -121,17 +121,17 @@ class PollSender:
             self._busy_until[queue] = time.monotonic() + _BUSY_SECONDS
         return polled
 
-    def _has_feature(self) -> bool:
+    def has_feature(self, name: str) -> bool:
         """An older server refuses the fields. It may be upgraded while the worker runs."""
-        if self._supported is None:
+        if self._features is None:
             self._check_feature()
-        elif not self._supported and time.monotonic() > self._checked_at + _FEATURE_CHECK_SECONDS:
+        elif name not in self._features and time.monotonic() > self._checked_at + _FEATURE_CHECK_SECONDS:
             self._checked_at = time.monotonic()
             _threads.start(self._check_feature_quietly)
-        return bool(self._supported)
+        return name in (self._features or ())
 
     def _check_feature(self) -> None:
-        self._supported = _FEATURE in self._transport.server_info(time.monotonic() + self._grace).features
+        self._features = self._transport.server_info(time.monotonic() + self._grace).features
 
     def _check_feature_quietly(self) -> None:
         with contextlib.suppress(ServerError):

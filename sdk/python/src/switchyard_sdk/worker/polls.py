@@ -11,7 +11,7 @@ from collections.abc import Callable
 
 from msgspec import Raw
 
-from .. import _reasons, _threads, _wire
+from .. import _features, _reasons, _threads, _wire
 from .._http import Interrupt, Transport, backoff, retryable
 from ..errors import ServerError
 from .demand import Lane, Poll
@@ -69,6 +69,8 @@ class Polls:
         }
         if self._isolates:
             request["isolates"] = True
+        if self.sender.has_feature(_features.PARALLEL_WAITS):
+            request["journalVersion"] = _features.JOURNAL_VERSION
         interrupt = self.interrupt
         if riders:
             wait, interrupt = min(wait, _RIDE_WAIT), Interrupt()  # A shutdown lets it end by itself.

@@ -11,7 +11,7 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import Any, get_args
 
-from .. import _threads, _wire, schedules
+from .. import _features, _threads, _wire, schedules
 from .._http import Transport, retryable
 from ..errors import ServerError, SwitchyardError
 from ..task import Pool
@@ -234,7 +234,9 @@ class Supervisor:
             self._settle([(process.take(outcome.slot), outcome) for outcome in message.outcomes])
         elif isinstance(message, messages.Logged):
             if lease := self._keeper.held.get(message.lease_token):
-                self._reports.tails.append(lease.lane.queue, message.lease_token, message.line)
+                restarted = lease.restarted and self._polls.sender.has_feature(_features.PARALLEL_WAITS)
+                lease.restarted = False
+                self._reports.tails.append(lease.lane.queue, message.lease_token, message.line, restarted)
         elif isinstance(message, messages.Heard):
             self._notices.heard(process)
         elif isinstance(message, messages.Token):

@@ -81,6 +81,7 @@ class Suspects:
             else:
                 log.warning("%s %s will run again alone, since its process %s", lease.task.kind, lease.task.id, how)
                 lease.process, lease.skip, lease.parked = None, False, False
+                lease.restarted = True
                 self.add(lease)
 
     def starved(self, lease: Lease, outcome: Outcome) -> Outcome:

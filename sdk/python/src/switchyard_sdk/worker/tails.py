@@ -30,8 +30,15 @@ class _Queue:
     hurry: asyncio.Event = field(default_factory=asyncio.Event)
     sent: asyncio.Event = field(default_factory=asyncio.Event)
 
-    def tail(self, token: str) -> Tail:
-        return self.waiting.get(token) or self.waiting.setdefault(token, Tail(token))
+    def tail(self, token: str, restarted: bool) -> Tail:
+        tail = self.waiting.get(token) or self.waiting.setdefault(token, Tail(token))
+        while tail.following:
+            tail = tail.following
+        if restarted and tail.lines:
+            tail.following = Tail(token)
+            tail = tail.following
+        tail.restarted |= restarted
+        return tail
 
 
 class Tails:
@@ -42,11 +49,11 @@ class Tails:
         self._transport, self._max_items, self._spawn = transport, max_items, spawn
         self._warned = False
 
-    def append(self, queue: str, token: str, line: _wire.Line) -> None:
+    def append(self, queue: str, token: str, line: _wire.Line, restarted: bool = False) -> None:
         if queue not in self.queues:
             self.queues[queue] = _Queue()
             self._spawn(self._send(queue, self.queues[queue]))
-        self.queues[queue].tail(token).append(line)
+        self.queues[queue].tail(token, restarted).append(line)
 
     def has(self, queue: str, token: str) -> bool:
         q = self.queues.get(queue)
@@ -88,6 +95,7 @@ class Tails:
             tail = q.waiting.pop(next(iter(q.waiting)))
             q.sending[tail.lease_token] = tail
             size += tail.size
+        q.waiting |= {token: tail.following for token, tail in q.sending.items() if tail.following}
         q.hurry.set() if q.waiting else q.hurry.clear()
 
     def _try_again(self, error: ServerError) -> bool:

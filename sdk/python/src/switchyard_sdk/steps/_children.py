@@ -1,0 +1,117 @@
+"""The steps that start other tasks, or their own task anew."""
+
+from __future__ import annotations
+
+import logging
+from typing import Any, NoReturn
+
+from .. import _features, _wire
+from ..errors import StepFailed
+from ..handle import Handle
+from ..job import Job
+from ..task import Prepared
+from . import _digests, _types
+from ._journal import ADD, CONTINUE, FAILED, GATHER, Journal, misfit, misuse
+from ._step import R, Step
+from ._waits import optional_delay
+
+_NOT_FOR_CHILDREN = {"id", "unique", "after", "batch", "batch_size"}
+
+
+class Parent(Step[R]):
+    def __init__(self, job: Job, name: str, children: list[Prepared[Any]]) -> None:
+        super().__init__(job, name)
+        self.children = children
+        self._digests: list[str] = []
+
+    async def perform(self, blocking: bool) -> _wire.Record:
+        pairs = zip(self.children, self.digests(), strict=True)
+        return _wire.Record(children=[_wire.Child(_spec(child), child.task.queue, digest) for child, digest in pairs])
+
+    def digests(self) -> list[str]:
+        """Check the children, and identify them as they were before any middleware."""
+        self._digests = self._digests or [_digests.digest(self._check(child)) for child in self.children]
+        return self._digests
+
+    def _check(self, child: object) -> Prepared[Any]:
+        if not isinstance(child, Prepared):
+            raise misuse(self.name, f"expected what task.prepare(...) returns, got {type(child).__name__}")
+        if child.task.sticky_worker or child.task.fields.keys() & _NOT_FOR_CHILDREN:
+            raise misuse(self.name, "a child cannot have `id`, `unique`, `after`, `sticky_worker` or a batch")
+        if not isinstance(child.task.transaction, str | None):  # That of Django is a default for all tasks.
+            raise misuse(self.name, "a child is added with its step, so it cannot have a `transaction`")
+        return child
+
+    def _match(self, entries: list[_wire.Step]) -> list[_wire.Step]:
+        if len(entries) != len(self.children):
+            raise misfit(self.name, f"it had {len(entries)} children, and now has {len(self.children)}")
+        places, changed = _digests.match(self.digests(), [entry.digest for entry in entries])
+        if changed:
+            problem = f"the kind or arguments of {changed} of its children have changed, so they go by position"
+            self.job.log(f'step "{self.name}": {problem}; compute them in a step', level=logging.WARNING)
+        return [entries[place] for place in places]
+
+
+class Gather(Parent[list[Any]]):
+    type = GATHER
+
+    def __init__(
+        self, job: Job, name: str, children: list[Prepared[Any]], timeout: object, return_exceptions: bool
+    ) -> None:
+        super().__init__(job, name, children)
+        self.timeout = timeout
+        self._return_exceptions = bool(return_exceptions)
+
+    async def perform(self, blocking: bool) -> _wire.Record:
+        wait = self.checked(optional_delay, self.timeout)
+        record = await super().perform(blocking)
+        record.wait = wait
+        record.ignore_failures = self._return_exceptions
+        return record
+
+    def value(self, entry: _wire.Step, journal: Journal) -> list[Any]:
+        return list(map(self._result, self.children, self._match(journal.children.get(self.name, []))))
+
+    def _result(self, child: Prepared[Any], entry: _wire.Step) -> Any:
+        if entry.state != FAILED:
+            return _types.decode(entry, child.task.signature.codecs[1])
+        if self._return_exceptions:
+            return StepFailed(self.job._app, entry)
+        raise StepFailed(self.job._app, entry)
+
+
+class Add(Parent[Handle[Any]]):
+    type = ADD
+
+    def value(self, entry: _wire.Step, journal: Journal) -> Handle[Any]:
+        if not (ref := entry.task):
+            raise misfit(self.name, "its record names no task")
+        self._match([entry])
+        return Handle(self.job._app, ref.queue, ref.id, ref.key, self.children[0].task.signature.codecs[1])
+
+
+class Continue(Step[NoReturn]):
+    type = CONTINUE
+    feature = _features.PARALLEL_WAITS
+
+    def __init__(self, job: Job, args: Any, kwargs: Any) -> None:
+        super().__init__(job, "continue_as_new")
+        self._args = args
+        self._kwargs = kwargs
+
+    def successor(self) -> Prepared[Any]:
+        task = self.job._app.tasks[self.job.kind]
+        prepare = (task._adapter or task).using(headers=None).prepare  # The task keeps the headers that it has.
+        return self.checked(lambda args: prepare(*args, **self._kwargs), self._args)
+
+    async def perform(self, blocking: bool) -> _wire.Record:
+        spec = _spec(self.successor())
+        return _wire.Record(children=[_wire.Child({k: spec[k] for k in ("kind", "json", "headers") if k in spec})])
+
+    def value(self, entry: _wire.Step, journal: Journal) -> NoReturn:
+        raise AssertionError("a continuation has no entry")
+
+
+def _spec(prepared: Prepared[Any]) -> dict[str, Any]:
+    with prepared._middleware():
+        return prepared._spec()

@@ -1,0 +1,64 @@
+"""Pairs children with their entries, in whatever order a replay lists them. It does no I/O and reads no clock."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections import defaultdict, deque
+from collections.abc import Mapping, Sequence, Set
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+
+if TYPE_CHECKING:
+    from ..task import Prepared
+
+_text = json.JSONEncoder(sort_keys=True).encode
+
+
+def digest(child: Prepared[Any]) -> str:
+    task = child.task
+    payload = _sorted_sets(json.loads(child.payload), task.signature.by_name(*child._given))
+    parts = (task.kind, payload), (task.queue, task.fields.get("key", "")), child.headers
+    return ".".join(hashlib.blake2b(_text(part).encode(), digest_size=8).hexdigest() for part in parts)
+
+
+def match(digests: Sequence[str], recorded: Sequence[str]) -> tuple[list[int], int]:
+    """Return the place of each child's entry, and how many children differ from theirs."""
+    places: dict[int, int] = {}
+    changed = 0
+    for parts in 3, 2, 1, 0:
+        free: dict[tuple[str, ...], deque[int]] = defaultdict(deque)
+        for place in sorted(set(range(len(recorded))) - set(places.values())):
+            free[tuple(recorded[place].split(".")[:parts])].append(place)
+        for i, own in enumerate(digests):
+            if i not in places and (same := free[tuple(own.split(".")[:parts])]):
+                places[i] = same.popleft()
+                changed += parts == 0 and bool(recorded[places[i]])
+    return [places[i] for i in range(len(digests))], changed
+
+
+def _sorted_sets(plain: object, given: object) -> object:
+    """In JSON a set looks like a list, so this follows the value from which it was written."""
+    if not isinstance(plain, list | dict):
+        return plain
+    if getattr(given, "__pydantic_root_model__", False):
+        given = vars(given)["root"]
+    if isinstance(plain, dict):
+        members = _members(given, plain)
+        return {key: _sorted_sets(value, members.get(key)) for key, value in plain.items()}
+    if not isinstance(given, Set | Sequence) or len(given) != len(plain):
+        return plain
+    items = list(map(_sorted_sets, plain, given))
+    return sorted(items, key=_text) if isinstance(given, Set) else items
+
+
+def _members(given: object, plain: dict[str, Any]) -> Mapping[str, object]:
+    """Return the parts of a value by their keys in JSON."""
+    if isinstance(given, Mapping):
+        return dict(zip(plain, given.values(), strict=False))
+    if isinstance(given, msgspec.Struct):
+        names = dict(zip(given.__struct_encode_fields__, given.__struct_fields__, strict=True))
+    else:
+        names = {field.serialization_alias: name for name, field in getattr(type(given), "model_fields", {}).items()}
+    return {key: getattr(given, names.get(key, key), None) for key in plain}

@@ -1,0 +1,383 @@
+"""Decides which call of a handler goes on next, and when its run ends. It does no I/O and reads no clock."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Iterable
+from typing import Any, Protocol
+
+from .. import _wire
+from ..errors import Cancelled, NotRetryable, Snooze, Suspended
+from . import _journal as j
+from ._order import Order
+from ._outbox import Outbox, Request
+from ._pace import Pace
+from ._step import Call, Step, Turn
+
+_MAX_RECORDS = 1000
+_READ_SECONDS = 1
+
+
+class Worker(Protocol):
+    parallel: bool
+    """The server has version 2 of journals."""
+
+    def require(self, feature: str) -> None: ...
+    def stopping(self) -> bool: ...
+    def raise_if_cancelled(self) -> None: ...
+
+
+class Scheduler:
+    def __init__(self, journal: j.Journal, worker: Worker, pace: Pace, wake: Callable[[Call], None]) -> None:
+        self.ending: BaseException | None = None
+        self.loaded = False
+        self.closed = False
+        """The handler has returned or raised."""
+        self.performing: set[Call] = set()
+        self.pace = pace
+        self._journal = journal
+        self._worker = worker
+        self._wake = wake
+        self._order = Order(journal.first_order)
+        self._outbox = Outbox()
+        self._calls: dict[Call, None] = {}
+        """Those that have not been given their outcome."""
+        self._early: list[Call] = []
+        """Those that came before the features were known."""
+        self._cancelled_early: list[Call] = []
+        self._held: list[Call] = []
+        """Those whose function starts after the outbox's barriers."""
+        self._returning: Call | None = None
+        self._open: dict[str, tuple[Call, Step[Any]]] = {}
+        self._continuation: _wire.Record | None = None
+        self._recorded = False
+        self._failed = False
+        self._failure_is_new = False
+        self._read_at = math.inf
+
+    @property
+    def quiet(self) -> bool:
+        return not self.performing and self._outbox.empty
+
+    @property
+    def has_calls(self) -> bool:
+        return bool(self._calls)
+
+    # What the handler does
+
+    def enter(self, call: Call) -> None:
+        call.after_failure = self._failed
+        self._calls[call] = None
+        self.pace.progressed()
+        if self.loaded and not self._early:
+            self._admit(call)
+        else:
+            self._early.append(call)
+
+    def performed(self, call: Call, records: list[_wire.Record]) -> None:
+        self.performing.discard(call)
+        for record in records:
+            if record.type != j.CONTINUE:
+                record.after_failure = call.after_failure
+                self._outbox.add(record)
+            elif self.ending is None:
+                record.name = ""
+                self._continuation = record
+                self.end(Suspended(call.name))
+
+    def broke(self, call: Call, error: BaseException) -> None:
+        """End the run. The call raises the error with all others."""
+        self.performing.discard(call)
+        self._calls[call] = None
+        if call.steps[0].unrecorded:
+            self._note_unrecorded(call.name)
+        self.end(error)
+
+    def raised_failure(self) -> None:
+        self._failed = self._failure_is_new = True
+
+    def leave(self, call: Call, cancelled: bool, now: float) -> None:
+        self.performing.discard(call)
+        self._calls.pop(call, None)
+        self.pace.progressed()
+        if self._returning is call:
+            self._returning = None
+        if cancelled and self._early:
+            self._cancelled_early.append(call)
+        for step in call.steps:
+            if isinstance(step.name, str) and self._open.get(step.name) == (call, step):
+                self._close(step, cancelled and self.ending is None, now)
+
+    def end(self, error: BaseException) -> BaseException:
+        if self.ending is None or _rank(error) > _rank(self.ending):
+            self.ending = error
+        return self.ending
+
+    # What the server says
+
+    def load(self) -> None:
+        self.loaded = True
+        self._learn(self._journal.entries.values())
+
+    def read(self, request: Request, read: _wire.Journal | BaseException) -> None:
+        self._outbox.answered(request)
+        self._read_at = math.inf
+        if isinstance(read, BaseException):
+            self.end(read)
+        else:
+            self._learn(self._journal.extend(read.steps))
+            self._order.learned_all(read.order or 0)
+
+    def answered(self, request: Request, answers: Iterable[_wire.Item | BaseException]) -> None:
+        self._outbox.answered(request)
+        for record, answer in zip(request.records, answers, strict=True):
+            if record.unrecorded:
+                continue
+            if isinstance(answer, BaseException):
+                if record.value and isinstance(answer, NotRetryable):
+                    self._note_unrecorded(record.name)
+                self.end(answer)
+                continue
+            self._order.exists(answer.order)
+            if record.name:
+                self._stored(record, answer.step or self._journal.completed(record, answer.order))
+
+    def _stored(self, record: _wire.Record, entry: _wire.Step) -> None:
+        self._recorded |= not record.abandoned
+        lacks_children = entry.type == j.GATHER and entry.state == j.COMPLETED and bool(record.children)
+        if not self._worker.parallel and (entry.state == j.WAITING or lacks_children):
+            self.end(Suspended(entry.name))
+        elif lacks_children:
+            return  # Its order leaves a gap, and the read that fills it has them.
+        elif entry.state != j.RETRYING or record.max_attempts:
+            self._learn(self._journal.extend([entry]))
+        elif entry.name in self._open:
+            cause = self._open[entry.name][1].cause
+            self.end(Suspended(entry.name) if cause is None else cause)
+
+    def _learn(self, entries: Iterable[_wire.Step]) -> None:
+        for entry in entries:
+            self._order.learned(entry.order)
+            if not j.has_outcome(entry):
+                continue
+            if entry.name in self._open:
+                self._order.add_called(entry.name, entry.order)
+            elif entry.name not in self._journal.used:
+                self._order.add_uncalled(entry.name, entry.order)
+
+    def _note_unrecorded(self, name: str) -> None:
+        if self._worker.parallel:
+            self._outbox.add(_wire.Record(name=name, unrecorded=True))
+
+    # Starting and closing steps
+
+    def _admit_early(self, now: float) -> None:
+        cancelled = set(self._cancelled_early)
+        for call in self._early:
+            self._admit(call, start=call in self._calls)
+            if call not in self._calls:
+                self.leave(call, call in cancelled, now)
+        self._early.clear()
+
+    def _admit(self, call: Call, start: bool = True) -> None:
+        if self.ending is not None:
+            return
+        try:
+            new = [step for step in call.steps if self._open_step(call, step)]
+        except Exception as error:
+            self.end(error)
+            return
+        if new and start:
+            self._start(call, new)
+
+    def _open_step(self, call: Call, step: Step[Any]) -> bool:
+        """Report whether it has to be performed now."""
+        self._worker.require(step.feature)
+        if step.type == j.CONTINUE:
+            return True
+        entry = self._journal.use(step.name, step.type)
+        self._open[step.name] = call, step
+        if entry and j.has_outcome(entry):
+            self._order.add_called(step.name, entry.order)
+            return False
+        return not (entry and entry.state == j.WAITING and self._worker.parallel)
+
+    def _start(self, call: Call, steps: list[Step[Any]]) -> None:
+        if self._is_cancelled():
+            return
+        self._journal.go_on()
+        self._outbox.confirm_abandoned()
+        if self._recorded and self._worker.stopping():
+            self._outbox.take_back_suspension(self._order.known)
+            self.end(Suspended(call.name))
+            return
+        if steps[0].type == j.RUN:
+            self._prepare_function(call, steps[0])
+        if steps[0].type == j.RUN and self._outbox.barriers:
+            self._held.append(call)
+        else:
+            self._give(call, steps)
+
+    def _prepare_function(self, call: Call, step: Step[Any]) -> None:
+        if step.own_attempts:
+            entry = self._journal.entries.get(step.name)
+            step.attempt = entry.failures + 1 if entry else 1
+        if self._failure_is_new and call.after_failure and self._worker.parallel:
+            self._failure_is_new = False
+            self._outbox.add(_wire.Record(after_failure=True))
+        self._outbox.take_back_suspension(self._order.known)
+
+    def _close(self, step: Step[Any], abandon: bool, now: float) -> None:
+        call, _ = self._open.pop(step.name)
+        self._order.remove(step.name)
+        self._journal.close(step.name)
+        if abandon and not self.closed and self._journal.was_relied_on(step.name):
+            self.end(j.misfit(step.name, "this run has cancelled it, but an earlier one has gone on with its outcome"))
+        elif abandon and self._worker.parallel and not self._journal.is_abandoned(step.name):
+            elapsed = _wire.duration(max(now - call.started, 0))
+            self._outbox.abandoned.append(_wire.Record(name=step.name, type=step.type, abandoned=True, elapsed=elapsed))
+
+    def _give(self, call: Call, turn: Turn) -> None:
+        if isinstance(turn, list):
+            self.performing.add(call)
+        else:
+            del self._calls[call]
+        call.turn = turn
+        self._wake(call)
+
+    def _is_cancelled(self) -> bool:
+        try:
+            self._worker.raise_if_cancelled()
+        except Cancelled as error:
+            self.end(error)
+            return True
+        return False
+
+    # Deciding
+
+    def advance(self, now: float) -> None:
+        """Take the next decision. The handler's coroutines must have reacted to all earlier ones."""
+        self.pace.wake_at = math.inf
+        if self._early and self.loaded:
+            self._admit_early(now)
+        if self.ending is None and self.loaded:
+            self._go_on(now)
+        if self.ending is not None or (self.closed and self.loaded):
+            self._wind_down(now)
+
+    def request(self, settled: bool, now: float) -> Request | None:
+        """Return what to send. A wait is sent once the handler has settled, so that it can say whether to suspend."""
+        outbox = self._outbox
+        if outbox.sending:
+            return None
+        self._drop_waits_out_of_turn()
+        if outbox.queued and not self._worker.parallel:
+            return self._request_in_turns()
+        if outbox.queued:
+            return outbox.take(_MAX_RECORDS) if settled or outbox.queued[-1].type == j.RUN else None
+        if self.ending is not None or not self._calls or not self._worker.parallel:
+            return None
+        if self._journal.waiting and not self.closed:
+            self._read_at = min(self._read_at, now + _READ_SECONDS)
+            self.pace.wake_by(self._read_at)
+        else:
+            self._read_at = math.inf
+        return outbox.read(self._order.known) if self._order.has_gap or now >= self._read_at else None
+
+    def _request_in_turns(self) -> Request:
+        waits = (i + 1 for i, record in enumerate(self._outbox.queued) if record.type in j.WAITS)
+        return self._outbox.take(min(next(waits, _MAX_RECORDS), _MAX_RECORDS))
+
+    def _drop_waits_out_of_turn(self) -> None:
+        if self.ending is not None and not self._worker.parallel:
+            self._outbox.queued = [record for record in self._outbox.queued if record.type not in j.WAITS]
+
+    def _go_on(self, now: float) -> None:
+        if self._held and not self._outbox.barriers:
+            for call in filter(self._calls.__contains__, self._held):
+                self._give(call, list(call.steps))
+            self._held.clear()
+        while not self._returning and self.ending is None and (name := self._order.next()):
+            if not self._offer(name, now):
+                self._is_cancelled()
+                return
+        if self._calls and self.ending is None and self._has_only_waits() and not self._is_cancelled():
+            self._suspend_if_idle(now)
+
+    def _offer(self, name: str, now: float) -> bool:
+        """Act on the next outcome, unless that has to wait."""
+        call, step = self._open[name]
+        entry = self._journal.entries[name]
+        if call in self.performing:
+            return False
+        if (
+            entry.order
+            and not self.closed
+            and (self._is_early(call, name, now) or self._stays_abandoned(call, entry, now))
+        ):
+            return False
+        self._order.remove(name)
+        if entry.state == j.RETRYING and not self.closed:
+            self._start(call, [step])
+        elif entry.state in j.FINISHED:
+            for other in call.steps:
+                if other is not step:
+                    self._close(other, True, now)
+            self._returning = call
+            self._give(call, step)
+        return True
+
+    def _stays_abandoned(self, call: Call, entry: _wire.Step, now: float) -> bool:
+        if entry.state != j.ABANDONED or not all(self._journal.is_abandoned(step.name) for step in call.steps):
+            return False
+        if not self.pace.awaits_cancellation(call, _wire.seconds(entry.elapsed) or 0, now):
+            self.end(j.misfit(entry.name, "an earlier run has cancelled it, but this one waits for it; rename it"))
+        return True
+
+    def _is_early(self, call: Call, name: str, now: float) -> bool:
+        if self.pace.awaits_reaction(now):
+            return True
+        if missing := self._order.missing_before(name):
+            if self.pace.awaits_missing(call, missing, now):
+                return True
+            self._order.skip_to(name)
+        return False
+
+    def _has_only_waits(self) -> bool:
+        outbox = self._outbox
+        if self.performing or self._returning or self._held or outbox.sending or self._order.has_gap or self.closed:
+            return False
+        return self._worker.parallel and all(record.type in j.WAITS or record.abandoned for record in outbox.queued)
+
+    def _suspend_if_idle(self, now: float) -> None:
+        if self.pace.awaits_idleness(self._calls, self._journal.linger, now):
+            return
+        self._outbox.confirm_abandoned()
+        if self._outbox.suspends_after != self._order.known:
+            self._outbox.suspend_after(self._order.known)
+            return
+        self.pace.suspend(list(self._calls))
+        self.end(Suspended(next(iter(self._calls)).name))
+
+    def _wind_down(self, now: float) -> None:
+        """Calls raise only when all is quiet: the exception would cancel running steps, and close what they use."""
+        self._drop_waits_out_of_turn()
+        if self.quiet and self._continuation and isinstance(self.ending, Suspended):
+            self._continue(self._continuation, now)
+        if self.quiet and (self.ending is not None or not (self._returning or self._order.has_gap)):
+            for call in list(self._calls):
+                self._give(call, Suspended(call.name) if self.ending is None else self.ending)
+
+    def _continue(self, record: _wire.Record, now: float) -> None:
+        for _, step in list(self._open.values()):
+            if step.type == j.NEXT_MESSAGE:
+                self._close(step, True, now)
+        self._outbox.confirm_abandoned()
+        if self._outbox.empty:
+            self._outbox.add(record)
+            self._continuation = None
+
+
+def _rank(ending: BaseException) -> int:
+    """A failure goes before a release."""
+    return 0 if isinstance(ending, Suspended) else 1 if isinstance(ending, Snooze) else 2

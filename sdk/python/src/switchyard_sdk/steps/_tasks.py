@@ -1,0 +1,118 @@
+"""The asyncio tasks of a handler, and what each of them waits for."""
+
+from __future__ import annotations
+
+import weakref
+from collections.abc import Iterator
+from types import FrameType
+from typing import TYPE_CHECKING, Any, Literal, TypeAlias
+
+from ..job import Job, current
+from ._step import inside
+
+if TYPE_CHECKING:
+    import asyncio
+
+Task: TypeAlias = "asyncio.Task[Any]"
+State = Literal["joining", "locked", "busy"]
+"""A task waits for other tasks, for a lock, event or queue, or for anything else."""
+
+
+class Tasks:
+    def __init__(self, root: Task | None) -> None:
+        self.root = weakref.ref(root) if root else lambda: None
+        self.creators: dict[Task, Task | None] = {}
+        """The other tasks that have not ended, each with the one that has created it."""
+
+    def all(self) -> list[Task]:
+        return [task for task in (self.root(), *self.creators) if task and not task.done()]
+
+    def add(self, task: Task, creator: Task | None) -> None:
+        if task not in self.creators and task is not self.root():
+            self.creators[task] = creator
+            task.add_done_callback(self.creators.pop)
+
+    def lineage(self, task: Task | None) -> Iterator[Task]:
+        while task:
+            yield task
+            root = self.root()
+            task = None if task is root else self.creators.get(task) or root
+
+
+class _Factory:
+    """Before Python 3.12, only its creation shows which handler a task belongs to."""
+
+    def __init__(self, inner: Any) -> None:
+        self._inner = inner
+
+    def __call__(self, loop: asyncio.AbstractEventLoop, coro: Any, **options: Any) -> Task:
+        import asyncio
+
+        task: Task = self._inner(loop, coro, **options) if self._inner else asyncio.Task(coro, loop=loop, **options)
+        job = current.get(None)
+        context = options.get("context")
+        if job and job._tasks and not inside.get() and (context is None or context.get(current) is job):
+            job._tasks.add(task, asyncio.current_task(loop))
+        return task
+
+
+def watch(job: Job) -> None:
+    """Note the tasks that the running coroutine, which is the job's handler, creates from now on."""
+    import asyncio
+
+    job._tasks = Tasks(asyncio.current_task())
+    _install(asyncio.get_running_loop())
+
+
+def adopt(tasks: Tasks, loop: asyncio.AbstractEventLoop) -> None:
+    """Note the tasks of a loop that a handler has started for itself."""
+    import asyncio
+
+    if _install(loop):
+        for task in asyncio.all_tasks(loop):
+            tasks.add(task, None)
+
+
+def _install(loop: asyncio.AbstractEventLoop) -> bool:
+    factory = loop.get_task_factory()
+    if isinstance(factory, _Factory):
+        return False
+    loop.set_task_factory(_Factory(factory))
+    return True
+
+
+def awaited(task: Task) -> Any:
+    return getattr(task, "_fut_waiter", None)
+
+
+def frames(task: Task) -> list[FrameType]:
+    found = []
+    coroutine: Any = task.get_coro()
+    while frame := getattr(coroutine, "cr_frame", None):
+        found.append(frame)
+        coroutine = coroutine.cr_await
+    return found
+
+
+def state(task: Task) -> State:
+    import asyncio
+
+    future = awaited(task)
+    stack = frames(task)
+    if future is None or future.done() or not stack:
+        return "busy"
+    if isinstance(future, asyncio.Task) or hasattr(future, "_children") or _is_shield(future):
+        return "joining"
+    modules = [frame.f_globals.get("__name__", "") for frame in stack]
+    function = stack[-1].f_code.co_name
+    if modules[-1].startswith(("asyncio.", "anyio.")) and function in ("_wait", "wait_for", "__aexit__", "_aexit"):
+        return "joining"
+    # The sockets of anyio, and so of httpx, wait for events.
+    if modules[-1] in ("asyncio.locks", "asyncio.queues") and "anyio._backends._asyncio" not in modules:
+        return "locked"
+    return "busy"
+
+
+def _is_shield(future: Any) -> bool:
+    callbacks = getattr(future, "_callbacks", None) or ()
+    return any(getattr(fn, "__qualname__", "").startswith("shield.") for fn, _ in callbacks)
