@@ -184,6 +184,21 @@ def test_branches_behind_a_semaphore_or_a_queue_are_suspended_too(app, yard):
     assert verdicts(yard.drain()) == ["released", "released", "completed"]
 
 
+def test_a_thread_can_join_a_step_that_has_begun_alone(app, yard):
+    ran = []
+
+    def body(steps):
+        begun = threading.Event()
+        steps.run("first", int)
+        with ThreadPoolExecutor() as pool:
+            other = pool.submit(lambda: begun.wait() and steps.run("other", ran.append, "other"))
+            steps.run("lone", lambda: begun.set() or other.result() or ran.append("lone"))
+
+    handle = start(app, body)
+    assert (verdicts(yard.drain()), ran) == (["completed"], ["other", "lone"])
+    assert [(step.name, step.order) for step in handle.steps()] == [("first", 1), ("other", 2), ("lone", 3)]
+
+
 def test_a_wait_ends_while_a_step_is_running(app, yard):
     async def body(steps):
         work = asyncio.create_task(steps.run_async("work", asyncio.Event().wait))

@@ -189,7 +189,7 @@ def hide(monkeypatch, *features):
 
 @pytest.mark.parametrize(("feature", "options"), [("steps", {}), ("parallel_waits", {"max_attempts": 2})])
 def test_no_function_runs_without_the_feature_to_record_it(app, yard, monkeypatch, feature, options):
-    hide(monkeypatch, feature)
+    hide(monkeypatch, feature, "parallel_waits")
     ran = []
     handle = start(app, lambda steps: steps.using(**options).run("x", ran.append, 1), max_attempts=2)
     assert (verdicts(yard.drain(allow_dead=True)), ran) == (["failed", "dead"], [])

@@ -57,6 +57,9 @@ class Branches:
     def would_block(self, call: Call) -> bool:
         return call.blocking and bool(self._loops) and any(thread is call.thread for _, thread in self._loops)
 
+    def has_only_handler(self) -> bool:
+        return not (self._tasks.creators or self.threads.in_use) and threading.current_thread() is self.threads.handler
+
     def is_alone(self, call: Call) -> bool:
         """Report whether no other branch is known that could run while the call waits."""
         if self.threads.in_use:

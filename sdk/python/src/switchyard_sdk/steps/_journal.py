@@ -32,6 +32,10 @@ def misfit(name: str, problem: str) -> InvalidStep:
     return InvalidStep(f'step "{name}": {problem}')
 
 
+def _is_name(name: object) -> bool:
+    return isinstance(name, str) and _NAME.fullmatch(name) is not None and len(name.encode()) <= 255
+
+
 def has_outcome(entry: _wire.Step) -> bool:
     """That a step is due for another attempt of its own counts too."""
     return entry.state in (COMPLETED, FAILED, ABANDONED) or (entry.state == RETRYING and entry.order > 0)
@@ -93,8 +97,8 @@ class Journal:
         entry = self.entries.get(name)
         if not (entry and entry.type == RUN and entry.state in FINISHED and 0 < entry.order <= self.first_order):
             return False
-        later = (other for other in self._unused if self.entries[other].order > entry.order)
-        return len(self.used) < len(self.entries) and any(other not in self.used for other in (*later, *self.waiting))
+        later = (self.entries[other].order > entry.order for other in self._unused - self.used)
+        return any(later) or not self.waiting <= self.used
 
     def close(self, name: str) -> None:
         """The call is over. Only the server needs the value from now on."""
@@ -102,8 +106,16 @@ class Journal:
         if name in self.entries and self.entries[name].value:
             self.entries[name] = msgspec.structs.replace(self.entries[name], value=None)
 
+    def use_if_new(self, name: str) -> bool:
+        """Begin a step that has no entry, unless the replay has outcomes left."""
+        if self._unused or not _is_name(name) or name in self.used or name in self.entries:
+            return False
+        self.used.add(name)
+        self._gone_on = True
+        return True
+
     def use(self, name: str, type: str) -> _wire.Step | None:
-        if not (isinstance(name, str) and _NAME.fullmatch(name) and len(name.encode()) <= 255):
+        if not _is_name(name):
             raise misuse(name, "a name is a string of 1 to 255 bytes, without control characters")
         if name in self.used:
             raise misuse(name, "the name is used twice in one run; in a loop, put an index into it")

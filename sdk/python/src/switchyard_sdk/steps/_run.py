@@ -15,7 +15,8 @@ from ..errors import Cancelled, StepFailed, Suspended
 from ..job import Job, step_timed_out
 from . import _wakeups
 from ._branches import Branches
-from ._journal import Journal, misuse
+from ._journal import RUN, Journal, misuse
+from ._lone import LoneStep
 from ._outbox import Request
 from ._pace import Pace
 from ._scheduler import Scheduler
@@ -35,11 +36,14 @@ class Run:
         self._scheduler = Scheduler(self.journal, self._server, pace, _wake)
         self._at_most_once = bool(task and task.at_most_once)
         self._lock = threading.Lock()
+        self._lone = LoneStep(self._lock, self._scheduler, self._branches, self._server)
         self._loading = False
         self._settling: object = None
         """The event loop on which a decision is due."""
         self._alarm_at = math.inf
         self._concluding: _threads.Waiter[None] | None = None
+        if not (self.journal.next_page or self._at_most_once) and self._server.knows_features():
+            self._begin_loading()
 
     @property
     def ending(self) -> BaseException | None:
@@ -51,10 +55,17 @@ class Run:
 
     async def first(self, steps: Sequence[Step[Any]], blocking: bool) -> tuple[str, Any]:
         """Return the name and the value of the step that ends first."""
-        call = Call(steps, blocking, time.monotonic())
-        if self.ending is not None and self._branches.is_late(call.task):
-            await self._resume(f'step "{call.name}" was called', blocking)
-        self._enter(call)
+        if (timed_out := step_timed_out.get()) and timed_out.is_set():
+            raise Cancelled("timeout")
+        step = steps[0]
+        call = self._lone.begin(step, blocking) if step.type == RUN and not step.own_attempts else None
+        if not call:
+            call = Call(steps, blocking, time.monotonic())
+            if self.ending is not None and self._branches.is_late(call.task):
+                await self._resume(f'step "{call.name}" was called', blocking)
+            self._enter(call)
+        elif entry := await self._lone.finish(call, step):
+            return step.name, step.value(entry, self.journal)
         cancelled = False
         try:
             return await self._follow(call)
@@ -66,7 +77,9 @@ class Run:
 
     async def conclude(self, error: BaseException | None, blocking: bool) -> None:
         """Let the running steps finish after the handler has, and raise what overrules its outcome."""
-        self._scheduler.closed = True
+        with self._lock:
+            self._lone.hand_over()
+            self._scheduler.closed = True
         if error is None and self._branches.handler_is_late():
             await self._resume("the handler has returned", blocking)
         try:
@@ -84,10 +97,9 @@ class Run:
             raise self.ending
 
     def _enter(self, call: Call) -> None:
-        if (timed_out := step_timed_out.get()) and timed_out.is_set():
-            raise Cancelled("timeout")
         scheduler = self._scheduler
         with self._lock:
+            self._lone.hand_over()
             if error := nesting(self.job, call.name):
                 raise scheduler.end(error)
             if scheduler.closed:
@@ -137,9 +149,11 @@ class Run:
         raise self._branches.dismiss(call, turn, self.ending is None)
 
     async def _perform(self, call: Call, steps: list[Step[Any]]) -> None:
+        if isinstance(call.performed, BaseException):
+            raise call.performed
         records = []
         for step in steps:
-            record = await step.perform(call.blocking)
+            record = call.performed or await step.perform(call.blocking)
             record.name = step.name
             record.type = step.type
             records.append(record)

@@ -113,6 +113,31 @@ class Scheduler:
             self.ending = error
         return self.ending
 
+    # A step that takes the short path
+
+    def begin_alone(self, call: Call) -> bool:
+        journal = self._journal
+        if not (self.loaded and self._worker.parallel) or self.closed or self.ending is not None:
+            return False
+        if self._calls or self._returning or self._early or journal.waiting or self._failure_is_new:
+            return False
+        if self._outbox.abandoned or not self._outbox.empty or (self._recorded and self._worker.stopping()):
+            return False
+        call.after_failure = self._failed
+        return not self._is_cancelled() and journal.use_if_new(call.name)
+
+    def finish_alone(self, order: int) -> bool:
+        if order != self._order.known + 1:
+            return False
+        self._order.known = order
+        self._recorded = True
+        return True
+
+    def take_over(self, call: Call) -> None:
+        self._calls[call] = None
+        self._open[call.name] = call, call.steps[0]
+        self._give(call, list(call.steps))
+
     # What the server says
 
     def load(self) -> None:

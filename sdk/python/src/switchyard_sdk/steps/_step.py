@@ -74,6 +74,8 @@ class Call:
 
     task: asyncio.Task[Any] | None = None
     after_failure = False
+    performed: _wire.Record | BaseException | None = None
+    """What came of its function before the scheduler took it over."""
     turn: Turn | None = None
     waiter: _threads.Waiter[None] | None = None
 

@@ -103,6 +103,17 @@ class Server:
         else:
             self._share(records, done)
 
+    async def record_value(self, record: _wire.Record, blocking: bool) -> int:
+        """Try to record the value of a function. Return its order, or 0 if it has to go through `record`."""
+        [spec] = self._encode([record])
+        try:
+            answer = self._sender().add(spec) if blocking else await self._sender().add_async(spec)
+        except ServerError:
+            self.raise_if_cancelled()
+            return 0
+        self._note(record, answer)
+        return 0 if answer.step else answer.order
+
     def _share(self, records: list[_wire.Record], done: Callable[[Answers], None]) -> None:
         """Let records whose order does not matter go with those of other tasks, without a thread of their own."""
         answers: list[Any] = [None] * len(records)
@@ -172,15 +183,19 @@ class Server:
 
     def _accept(self, records: list[_wire.Record], answers: Answers) -> Answers:
         for record, answer in zip(records, answers, strict=True):
-            if isinstance(answer, BaseException) or self.detached:
-                continue
-            self.has_recorded_step |= bool(record.name)
-            if 0 < answer.attempt < self._job._task.attempt:
-                self._job._task.attempt = answer.attempt
-                self._host.recording(self._job)
-            if answer.warning:
-                self.warn(answer.warning)
+            if isinstance(answer, _wire.Item):
+                self._note(record, answer)
         return answers
+
+    def _note(self, record: _wire.Record, answer: _wire.Item) -> None:
+        if self.detached:
+            return
+        self.has_recorded_step |= bool(record.name)
+        if 0 < answer.attempt < self._job._task.attempt:
+            self._job._task.attempt = answer.attempt
+            self._host.recording(self._job)
+        if answer.warning:
+            self.warn(answer.warning)
 
     def read(self, page: str = "", after: int | None = None) -> _wire.Journal:
         """Return the journal from a page on, or the steps that have ended after an order."""
