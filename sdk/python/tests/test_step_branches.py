@@ -277,3 +277,40 @@ def test_a_replay_cannot_abandon_a_step_that_an_earlier_run_has_gone_on_with(app
 
     start(app, body)
     assert (verdicts(yard.drain()), ran) == (["released", "failed", "completed"], ["primary"])
+
+
+@pytest.mark.parametrize("continues", [False, True])
+def test_a_wait_that_was_just_cancelled_gives_its_message_back_first(app, yard, continues):
+    @app.task
+    async def read(race):
+        steps = current_job().steps
+        if race:
+            tasks = list(map(asyncio.create_task, [steps.receive_async("go"), steps.next_message_async("loser", "m")]))
+            await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+            tasks[1].cancel()
+            if continues:
+                await steps.continue_as_new_async(False)
+        return (await steps.next_message_async("next", "m")).value
+
+    handle = read.add(True)
+    handle.signal("go")
+    handle.send("m", 1)
+    handle.send("m", 2)
+    yard.drain()
+    assert handle.result(0) == 1
+
+
+def test_what_is_abandoned_just_before_the_completion_is_recorded(app, yard):
+    child = app.remote(kind="elsewhere")(point).prepare(1)
+
+    def function(steps):
+        steps.first(steps.waits.gather("work", [child]), steps.waits.sleep("limit", 60))
+
+    async def coroutine(steps):
+        work = asyncio.create_task(steps.gather_async("work", [child]))
+        await steps.sleep_async("limit", 60)
+        work.cancel()
+
+    handles = [start(app, body) for body in (function, coroutine)]
+    yard.drain()
+    assert [step.state for handle in handles for step in handle.steps() if step.type == "gather"] == ["abandoned"] * 2

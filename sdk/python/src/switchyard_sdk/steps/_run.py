@@ -79,7 +79,7 @@ class Run:
         """Let the running steps finish after the handler has, and raise what overrules its outcome."""
         with self._lock:
             self._lone.hand_over()
-            self._scheduler.closed = True
+            self._scheduler.close(returned=error is None and not self.job._host.stop_reason(self.job))
         if error is None and self._branches.handler_is_late():
             await self._resume("the handler has returned", blocking)
         try:

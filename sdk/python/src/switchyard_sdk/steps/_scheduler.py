@@ -43,13 +43,14 @@ class Scheduler:
         self._calls: dict[Call, None] = {}
         """Those that have not been given their outcome."""
         self._early: list[Call] = []
-        """Those that came before the features were known."""
+        """Those that wait for the features, or for their event loop to settle."""
         self._cancelled_early: list[Call] = []
         self._held: list[Call] = []
         """Those whose function starts after the outbox's barriers."""
         self._returning: Call | None = None
         self._open: dict[str, tuple[Call, Step[Any]]] = {}
         self._continuation: _wire.Record | None = None
+        self._returned = False
         self._recorded = False
         self._failed = False
         self._failure_is_new = False
@@ -69,7 +70,8 @@ class Scheduler:
         call.after_failure = self._failed
         self._calls[call] = None
         self.pace.progressed()
-        if self.loaded and not self._early:
+        # The handler may just have cancelled another call, which shows only once its event loop has settled.
+        if self.loaded and not self._early and (call.blocking or len(self._calls) == 1):
             self._admit(call)
         else:
             self._early.append(call)
@@ -106,7 +108,17 @@ class Scheduler:
             self._cancelled_early.append(call)
         for step in call.steps:
             if isinstance(step.name, str) and self._open.get(step.name) == (call, step):
-                self._close(step, cancelled and self.ending is None, now)
+                self._close(step, cancelled and (self.ending is None or self._continuation is not None), now)
+        self._confirm_if_completing()
+
+    def close(self, returned: bool) -> None:
+        self.closed = True
+        self._returned = returned
+        self._confirm_if_completing()
+
+    def _confirm_if_completing(self) -> None:
+        if self._returned and self.ending is None:
+            self._outbox.confirm_abandoned()
 
     def end(self, error: BaseException) -> BaseException:
         if self.ending is None or _rank(error) > _rank(self.ending):
@@ -203,6 +215,7 @@ class Scheduler:
             if call not in self._calls:
                 self.leave(call, call in cancelled, now)
         self._early.clear()
+        self._cancelled_early.clear()
 
     def _admit(self, call: Call, start: bool = True) -> None:
         if self.ending is not None:
@@ -299,7 +312,8 @@ class Scheduler:
         if outbox.queued and not self._worker.parallel:
             return self._request_in_turns()
         if outbox.queued:
-            return outbox.take(_MAX_RECORDS) if settled or outbox.queued[-1].type == j.RUN else None
+            ready = outbox.queued[-1].type == j.RUN or (settled and not self._more_waits_follow())
+            return outbox.take(_MAX_RECORDS) if ready else None
         if self.ending is not None or not self._calls or not self._worker.parallel:
             return None
         if self._journal.waiting and not self.closed:
@@ -308,6 +322,9 @@ class Scheduler:
         else:
             self._read_at = math.inf
         return outbox.read(self._order.known) if self._order.has_gap or now >= self._read_at else None
+
+    def _more_waits_follow(self) -> bool:
+        return any(call.steps[0].type in j.WAITS for call in self.performing)
 
     def _request_in_turns(self) -> Request:
         waits = (i + 1 for i, record in enumerate(self._outbox.queued) if record.type in j.WAITS)
@@ -395,7 +412,7 @@ class Scheduler:
 
     def _continue(self, record: _wire.Record, now: float) -> None:
         for _, step in list(self._open.values()):
-            if step.type == j.NEXT_MESSAGE:
+            if step.type in (j.RECEIVE, j.NEXT_MESSAGE):
                 self._close(step, True, now)
         self._outbox.confirm_abandoned()
         if self._outbox.empty:
