@@ -33,8 +33,8 @@ python-lint: $(VENV)/installed
 	@$(IN_SDK) mypy
 	@cd examples/shop/django && $(VENV)/bin/mypy --strict --cache-dir $(abspath sdk/python/.mypy_cache) shop manage.py gunicorn.conf.py
 
-# make ci runs these instead of make test: Celery, the manual's examples, and workers that crash or hang.
-PYTHON_LONG := $(addprefix tests/,test_celery.py test_celery_control.py test_docs.py test_failures.py test_full_disk.py)
+# make ci runs these instead of make test: Celery, seeded programs, the manual's examples, and workers that crash or hang.
+PYTHON_LONG := $(addprefix tests/,test_celery.py test_celery_control.py test_differential.py test_docs.py test_failures.py test_full_disk.py)
 
 python-tests: test-server $(VENV)/installed
 	@$(IN_SDK) pytest -q -n 4 --durations 5 $(addprefix --ignore=,$(PYTHON_LONG))
