@@ -35,4 +35,5 @@ const (
 	CauseFailed           = "failed"
 	CauseDependencyFailed = "dependency_failed"
 	CauseExpired          = "expired"
+	CauseCancelled        = "cancelled"
 )

@@ -25,6 +25,9 @@ func (f *Frontend) UpdateTasks(ctx context.Context, req *v1.UpdateTasksRequest) 
 		if len(req.ProtoReflect().GetUnknown()) > 0 {
 			return invalid(reason.InvalidRequest, "", "the request has a field that this server does not support; upgrade the server")
 		}
+		if err := f.checkSparing(req); err != nil {
+			return err
+		}
 		if req.IncludeFailedDependents != nil {
 			if err := f.require(feature.DeathCauses); err != nil {
 				return err

@@ -79,6 +79,9 @@ func (f *Frontend) ResumeQueue(ctx context.Context, req *v1.ResumeQueueRequest) 
 
 func (f *Frontend) PurgeQueue(ctx context.Context, req *v1.PurgeQueueRequest) (*v1.PurgeQueueResponse, error) {
 	return serve(ctx, f, v1.QueueService_PurgeQueue_FullMethodName, req, f.backend.PurgeQueue, func() error {
+		if err := f.requireHandled(req.KeepStarted); err != nil {
+			return err
+		}
 		if req.IncludeDead && req.KeepDeadLetters {
 			return invalid(reason.InvalidRequest, "keep_dead_letters", "keep_dead_letters cannot be combined with include_dead, because dead letters count as dead")
 		}
@@ -113,7 +116,7 @@ func (f *Frontend) RedriveDeadTasks(ctx context.Context, req *v1.RedriveDeadTask
 				return err
 			}
 		}
-		if err := cmp.Or(checkLimit("limit", req.Limit), f.limits.Load().checkOtherQueue("to_queue", req.ToQueue)); err != nil {
+		if err := cmp.Or(checkLimit("limit", req.Limit), f.limits.Load().checkOtherQueue("to_queue", req.ToQueue), f.requireHandled(req.SkipHandled)); err != nil {
 			return err
 		}
 		// Older clients mean all dead tasks by this, and newer ones none. Either answer would mislead some of them.

@@ -107,6 +107,9 @@ func (l *limits) checkHandler(h *v1.FailureHandler) error {
 	if err != nil {
 		err = invalid(reason.Of(err), "on_failure", "on_failure: %s", reason.From(err).Message())
 	}
+	if h.GetOnCancel() {
+		err = cmp.Or(Require(l.level, feature.HandledFailures), err)
+	}
 	return cmp.Or(Require(l.level, feature.FailureHandlers), err)
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
@@ -165,6 +166,9 @@ func (e *Engine) encodeItems(a *partition.Add, queue string, tasks []*v1.TaskSpe
 		convert.Body(&b, it.ID, now, ttl, t)
 		if it.Arrival != nil && it.Arrival.Moved && t.GetUnique() != nil {
 			convert.Returned(&b, t)
+		}
+		if it.Arrival != nil && it.Arrival.Moved && t.GetHeaders()[api.HeaderFailure] != "" && e.Level.Level() >= feature.Fifth {
+			b.Ties = b.Ties.With(rows.TieIsHandler)
 		}
 		if it.Arrival != nil && it.Arrival.Caller != nil {
 			b.SetCaller(it.Arrival.Caller)

@@ -2,6 +2,7 @@ package matching
 
 import (
 	"context"
+	"slices"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/runner"
 	"github.com/switchyard-dev/switchyard/internal/matching/trim"
+	"github.com/switchyard-dev/switchyard/internal/matching/withdrawal"
 )
 
 // receiveTasks adds the tasks that belong in this partition. It passes none on, because the source has to know where
@@ -53,6 +55,9 @@ func (e *Engine) receiveTasks(ctx context.Context, to job.Partition, placement i
 	away, err := e.homeService.Add(ctx, p, a)
 	if err != nil {
 		return nil, err
+	}
+	if slices.ContainsFunc(arrivals, func(a *partition.Arrival) bool { return a.Cause.Handler != nil && !a.DeadLetter }) {
+		withdrawal.Await(ctx, p)
 	}
 	// A refusal that names a partition tells the source where to send the task instead.
 	for home, indices := range away {

@@ -14,8 +14,10 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/owner"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/runner"
+	"github.com/switchyard-dev/switchyard/internal/matching/withdrawal"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
@@ -106,4 +108,17 @@ func (e *Engine) changeTask(ctx context.Context, h *v1.PartitionHeader, req job.
 		}
 	})
 	return was, err
+}
+
+// PartitionRedriveFromStep also gives the task's failure handler a moment to be withdrawn.
+func (e *Engine) PartitionRedriveFromStep(ctx context.Context, preq *v1.PartitionRedriveFromStepRequest) (*v1.PartitionRedriveFromStepResponse, error) {
+	resp, err := e.runService.PartitionRedriveFromStep(ctx, preq)
+	if err != nil {
+		return nil, err
+	}
+	root := routing.Root(preq.GetRequest().GetNamespace(), preq.GetRequest().GetQueue())
+	if r := e.Present(root.Sibling(preq.GetHeader().GetPartition())); r != nil {
+		withdrawal.Await(ctx, r)
+	}
+	return resp, nil
 }

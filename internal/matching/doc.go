@@ -28,6 +28,7 @@
 //	max_length, retention of dead tasks   bound              trim
 //	results and kept tasks                forget             forget, await.go
 //	steps, signals, children and logs     journal            runs
+//	redrives and failure handlers         handling           withdrawal
 //	messages between partitions           delivery           outbox
 //	changes of many tasks                 bulk               operation
 //	managed partition counts              scaling            scaler

@@ -32,6 +32,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/runs"
 	"github.com/switchyard-dev/switchyard/internal/matching/scaler"
 	"github.com/switchyard-dev/switchyard/internal/matching/trim"
+	"github.com/switchyard-dev/switchyard/internal/matching/withdrawal"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 )
 
@@ -124,6 +125,7 @@ type (
 	outboxService    = outbox.Service
 	runService       = runs.Service
 	trimService      = trim.Service
+	withdrawService  = withdrawal.Service
 
 	// The extra level keeps these methods from competing with the real ones.
 	unimplemented struct {
@@ -145,6 +147,7 @@ type Engine struct {
 	*outboxService
 	*runService
 	*trimService
+	*withdrawService
 	unimplemented
 
 	options   Options
@@ -221,7 +224,8 @@ func (e *Engine) wire() {
 		},
 	})
 	e.dependentService = dependents.New(n, e.outboxService)
-	e.operationService = operation.New(n, e.dependentService, func(ctx context.Context, root routing.Partition) error {
+	e.withdrawService = withdrawal.New(n)
+	e.operationService = operation.New(n, e.dependentService, e.withdrawService, func(ctx context.Context, root routing.Partition) error {
 		_, err := e.QueueToLoad(ctx, root, owner.ToCreate)
 		return err
 	})

@@ -58,6 +58,7 @@ func (e *Engine) PartitionGetTask(ctx context.Context, preq *v1.PartitionGetTask
 	}
 	// Progress is only in the partition's memory, so the view cannot have it.
 	addProgress(ctx, from, []*rows.Found{&f}, []*v1.Task{task})
+	e.DescribeHandling(ctx, from, &f, task)
 	resp.Task = task
 	return &v1.PartitionGetTaskResponse{Response: resp}, nil
 }

@@ -34,6 +34,8 @@ func (h *host) Job(j partition.Job) (next job.Round, ended func()) {
 		next = e.VerifyWatches(r)
 	case partition.ForgetKept:
 		next = forget.Job(e.dependentService, r)
+	case partition.Withdraw:
+		next = e.Withdraw(r)
 	case partition.DoChores:
 		next = e.Chores(r)
 	case partition.RunOperation:

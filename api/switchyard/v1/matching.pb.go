@@ -6514,12 +6514,14 @@ func (x *SurveyPartitionResponse) GetSurvey() []byte {
 }
 
 type PurgePartitionRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Queue         string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
-	Partition     int32                  `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
-	IncludeDead   bool                   `protobuf:"varint,4,opt,name=include_dead,json=includeDead,proto3" json:"include_dead,omitempty"`
-	StickyWorker  string                 `protobuf:"bytes,5,opt,name=sticky_worker,json=stickyWorker,proto3" json:"sticky_worker,omitempty"`
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Namespace    string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue        string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Partition    int32                  `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
+	IncludeDead  bool                   `protobuf:"varint,4,opt,name=include_dead,json=includeDead,proto3" json:"include_dead,omitempty"`
+	StickyWorker string                 `protobuf:"bytes,5,opt,name=sticky_worker,json=stickyWorker,proto3" json:"sticky_worker,omitempty"`
+	// Unless it is 0, tasks from this sequence number on stay.
+	Before        uint64 `protobuf:"varint,6,opt,name=before,proto3" json:"before,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6589,9 +6591,18 @@ func (x *PurgePartitionRequest) GetStickyWorker() string {
 	return ""
 }
 
+func (x *PurgePartitionRequest) GetBefore() uint64 {
+	if x != nil {
+		return x.Before
+	}
+	return 0
+}
+
 type PurgePartitionResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Purged        int64                  `protobuf:"varint,1,opt,name=purged,proto3" json:"purged,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Purged int64                  `protobuf:"varint,1,opt,name=purged,proto3" json:"purged,omitempty"`
+	// How many of them were started runs.
+	Started       int64 `protobuf:"varint,2,opt,name=started,proto3" json:"started,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6629,6 +6640,13 @@ func (*PurgePartitionResponse) Descriptor() ([]byte, []int) {
 func (x *PurgePartitionResponse) GetPurged() int64 {
 	if x != nil {
 		return x.Purged
+	}
+	return 0
+}
+
+func (x *PurgePartitionResponse) GetStarted() int64 {
+	if x != nil {
+		return x.Started
 	}
 	return 0
 }
@@ -6802,7 +6820,9 @@ type RedrivePartitionResponse struct {
 	// the times of the tasks in found instead.
 	DeadAt []int64 `protobuf:"varint,3,rep,packed,name=dead_at,json=deadAt,proto3" json:"dead_at,omitempty"`
 	// Ids of the request that are dead in this partition.
-	Found         []string `protobuf:"bytes,4,rep,name=found,proto3" json:"found,omitempty"`
+	Found []string `protobuf:"bytes,4,rep,name=found,proto3" json:"found,omitempty"`
+	// As in RedriveDeadTasksResponse.
+	Handled       int64 `protobuf:"varint,5,opt,name=handled,proto3" json:"handled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6865,6 +6885,145 @@ func (x *RedrivePartitionResponse) GetFound() []string {
 	return nil
 }
 
+func (x *RedrivePartitionResponse) GetHandled() int64 {
+	if x != nil {
+		return x.Handled
+	}
+	return 0
+}
+
+type WithdrawHandlersRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Partition int32                  `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
+	// Handlers that are tasks of this partition.
+	Ids []string `protobuf:"bytes,4,rep,name=ids,proto3" json:"ids,omitempty"`
+	// Postpones them instead of cancelling them, because their tasks have yet to be redriven.
+	Postpone bool `protobuf:"varint,5,opt,name=postpone,proto3" json:"postpone,omitempty"`
+	// The links of handlers that are still in this partition's outbox, as they are stored.
+	Unsent        [][]byte `protobuf:"bytes,6,rep,name=unsent,proto3" json:"unsent,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WithdrawHandlersRequest) Reset() {
+	*x = WithdrawHandlersRequest{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[107]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WithdrawHandlersRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WithdrawHandlersRequest) ProtoMessage() {}
+
+func (x *WithdrawHandlersRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[107]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WithdrawHandlersRequest.ProtoReflect.Descriptor instead.
+func (*WithdrawHandlersRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{107}
+}
+
+func (x *WithdrawHandlersRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *WithdrawHandlersRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *WithdrawHandlersRequest) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *WithdrawHandlersRequest) GetIds() []string {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
+}
+
+func (x *WithdrawHandlersRequest) GetPostpone() bool {
+	if x != nil {
+		return x.Postpone
+	}
+	return false
+}
+
+func (x *WithdrawHandlersRequest) GetUnsent() [][]byte {
+	if x != nil {
+		return x.Unsent
+	}
+	return nil
+}
+
+type WithdrawHandlersResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Those of the request that had not started, and were cancelled or postponed.
+	Ids           []string `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WithdrawHandlersResponse) Reset() {
+	*x = WithdrawHandlersResponse{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[108]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WithdrawHandlersResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WithdrawHandlersResponse) ProtoMessage() {}
+
+func (x *WithdrawHandlersResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[108]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WithdrawHandlersResponse.ProtoReflect.Descriptor instead.
+func (*WithdrawHandlersResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{108}
+}
+
+func (x *WithdrawHandlersResponse) GetIds() []string {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
+}
+
 type PartitionCallRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *PartitionHeader       `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -6875,7 +7034,7 @@ type PartitionCallRequest struct {
 
 func (x *PartitionCallRequest) Reset() {
 	*x = PartitionCallRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[107]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6887,7 +7046,7 @@ func (x *PartitionCallRequest) String() string {
 func (*PartitionCallRequest) ProtoMessage() {}
 
 func (x *PartitionCallRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[107]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6900,7 +7059,7 @@ func (x *PartitionCallRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCallRequest.ProtoReflect.Descriptor instead.
 func (*PartitionCallRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{107}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *PartitionCallRequest) GetHeader() *PartitionHeader {
@@ -6927,7 +7086,7 @@ type PartitionCallResponse struct {
 
 func (x *PartitionCallResponse) Reset() {
 	*x = PartitionCallResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[108]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6939,7 +7098,7 @@ func (x *PartitionCallResponse) String() string {
 func (*PartitionCallResponse) ProtoMessage() {}
 
 func (x *PartitionCallResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[108]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6952,7 +7111,7 @@ func (x *PartitionCallResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCallResponse.ProtoReflect.Descriptor instead.
 func (*PartitionCallResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{108}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *PartitionCallResponse) GetResponse() *CallResponse {
@@ -6980,7 +7139,7 @@ type PartitionPollCallsRequest struct {
 
 func (x *PartitionPollCallsRequest) Reset() {
 	*x = PartitionPollCallsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[109]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6992,7 +7151,7 @@ func (x *PartitionPollCallsRequest) String() string {
 func (*PartitionPollCallsRequest) ProtoMessage() {}
 
 func (x *PartitionPollCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[109]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7005,7 +7164,7 @@ func (x *PartitionPollCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionPollCallsRequest.ProtoReflect.Descriptor instead.
 func (*PartitionPollCallsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{109}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *PartitionPollCallsRequest) GetHeader() *PartitionHeader {
@@ -7039,7 +7198,7 @@ type PartitionPollCallsResponse struct {
 
 func (x *PartitionPollCallsResponse) Reset() {
 	*x = PartitionPollCallsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[110]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7051,7 +7210,7 @@ func (x *PartitionPollCallsResponse) String() string {
 func (*PartitionPollCallsResponse) ProtoMessage() {}
 
 func (x *PartitionPollCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[110]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7064,7 +7223,7 @@ func (x *PartitionPollCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionPollCallsResponse.ProtoReflect.Descriptor instead.
 func (*PartitionPollCallsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{110}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *PartitionPollCallsResponse) GetResponse() *PollCallsResponse {
@@ -7091,7 +7250,7 @@ type PartitionAnswerCallsRequest struct {
 
 func (x *PartitionAnswerCallsRequest) Reset() {
 	*x = PartitionAnswerCallsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[111]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7103,7 +7262,7 @@ func (x *PartitionAnswerCallsRequest) String() string {
 func (*PartitionAnswerCallsRequest) ProtoMessage() {}
 
 func (x *PartitionAnswerCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[111]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7116,7 +7275,7 @@ func (x *PartitionAnswerCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAnswerCallsRequest.ProtoReflect.Descriptor instead.
 func (*PartitionAnswerCallsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{111}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *PartitionAnswerCallsRequest) GetHeader() *PartitionHeader {
@@ -7142,7 +7301,7 @@ type PartitionAnswerCallsResponse struct {
 
 func (x *PartitionAnswerCallsResponse) Reset() {
 	*x = PartitionAnswerCallsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[112]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7154,7 +7313,7 @@ func (x *PartitionAnswerCallsResponse) String() string {
 func (*PartitionAnswerCallsResponse) ProtoMessage() {}
 
 func (x *PartitionAnswerCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[112]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7167,7 +7326,7 @@ func (x *PartitionAnswerCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAnswerCallsResponse.ProtoReflect.Descriptor instead.
 func (*PartitionAnswerCallsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{112}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *PartitionAnswerCallsResponse) GetResponse() *AnswerCallsResponse {
@@ -7226,7 +7385,7 @@ type StoredQueue struct {
 
 func (x *StoredQueue) Reset() {
 	*x = StoredQueue{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[113]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7238,7 +7397,7 @@ func (x *StoredQueue) String() string {
 func (*StoredQueue) ProtoMessage() {}
 
 func (x *StoredQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[113]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7251,7 +7410,7 @@ func (x *StoredQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredQueue.ProtoReflect.Descriptor instead.
 func (*StoredQueue) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{113}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *StoredQueue) GetNamespace() string {
@@ -7435,7 +7594,7 @@ type StoredErrorMark struct {
 
 func (x *StoredErrorMark) Reset() {
 	*x = StoredErrorMark{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[114]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7447,7 +7606,7 @@ func (x *StoredErrorMark) String() string {
 func (*StoredErrorMark) ProtoMessage() {}
 
 func (x *StoredErrorMark) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[114]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7460,7 +7619,7 @@ func (x *StoredErrorMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredErrorMark.ProtoReflect.Descriptor instead.
 func (*StoredErrorMark) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{114}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *StoredErrorMark) GetGroup() string {
@@ -7498,7 +7657,7 @@ type StoredPlacement struct {
 
 func (x *StoredPlacement) Reset() {
 	*x = StoredPlacement{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[115]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7510,7 +7669,7 @@ func (x *StoredPlacement) String() string {
 func (*StoredPlacement) ProtoMessage() {}
 
 func (x *StoredPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[115]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7523,7 +7682,7 @@ func (x *StoredPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredPlacement.ProtoReflect.Descriptor instead.
 func (*StoredPlacement) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{115}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *StoredPlacement) GetVersion() int64 {
@@ -7565,7 +7724,7 @@ type StoredKeyPlacement struct {
 
 func (x *StoredKeyPlacement) Reset() {
 	*x = StoredKeyPlacement{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[116]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7577,7 +7736,7 @@ func (x *StoredKeyPlacement) String() string {
 func (*StoredKeyPlacement) ProtoMessage() {}
 
 func (x *StoredKeyPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[116]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7590,7 +7749,7 @@ func (x *StoredKeyPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredKeyPlacement.ProtoReflect.Descriptor instead.
 func (*StoredKeyPlacement) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{116}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *StoredKeyPlacement) GetVersion() int64 {
@@ -7642,7 +7801,7 @@ type PastPartitions struct {
 
 func (x *PastPartitions) Reset() {
 	*x = PastPartitions{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[117]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7654,7 +7813,7 @@ func (x *PastPartitions) String() string {
 func (*PastPartitions) ProtoMessage() {}
 
 func (x *PastPartitions) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[117]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7667,7 +7826,7 @@ func (x *PastPartitions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastPartitions.ProtoReflect.Descriptor instead.
 func (*PastPartitions) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{117}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *PastPartitions) GetWritePartitions() int32 {
@@ -7704,7 +7863,7 @@ type RepairPartitionRequest struct {
 
 func (x *RepairPartitionRequest) Reset() {
 	*x = RepairPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[118]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7716,7 +7875,7 @@ func (x *RepairPartitionRequest) String() string {
 func (*RepairPartitionRequest) ProtoMessage() {}
 
 func (x *RepairPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[118]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7729,7 +7888,7 @@ func (x *RepairPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairPartitionRequest.ProtoReflect.Descriptor instead.
 func (*RepairPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{118}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *RepairPartitionRequest) GetNamespace() string {
@@ -7776,7 +7935,7 @@ type RepairPartitionResponse struct {
 
 func (x *RepairPartitionResponse) Reset() {
 	*x = RepairPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[119]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7788,7 +7947,7 @@ func (x *RepairPartitionResponse) String() string {
 func (*RepairPartitionResponse) ProtoMessage() {}
 
 func (x *RepairPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[119]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7801,7 +7960,7 @@ func (x *RepairPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairPartitionResponse.ProtoReflect.Descriptor instead.
 func (*RepairPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{119}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *RepairPartitionResponse) GetReport() *RepairReport {
@@ -7828,7 +7987,7 @@ type StoredOperation struct {
 
 func (x *StoredOperation) Reset() {
 	*x = StoredOperation{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[120]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7840,7 +7999,7 @@ func (x *StoredOperation) String() string {
 func (*StoredOperation) ProtoMessage() {}
 
 func (x *StoredOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[120]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7853,7 +8012,7 @@ func (x *StoredOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredOperation.ProtoReflect.Descriptor instead.
 func (*StoredOperation) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{120}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *StoredOperation) GetOperation() *Operation {
@@ -7898,14 +8057,16 @@ type OperationPart struct {
 	Skipped  int64 `protobuf:"varint,7,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	Done     bool  `protobuf:"varint,8,opt,name=done,proto3" json:"done,omitempty"`
 	// The skipped tasks, indexed by Skip.Reason. Empty below feature level 3.
-	Skips         []int64 `protobuf:"varint,9,rep,packed,name=skips,proto3" json:"skips,omitempty"`
+	Skips []int64 `protobuf:"varint,9,rep,packed,name=skips,proto3" json:"skips,omitempty"`
+	// Its share of Operation.handled or Operation.started, depending on the action.
+	Flagged       int64 `protobuf:"varint,10,opt,name=flagged,proto3" json:"flagged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *OperationPart) Reset() {
 	*x = OperationPart{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[121]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7917,7 +8078,7 @@ func (x *OperationPart) String() string {
 func (*OperationPart) ProtoMessage() {}
 
 func (x *OperationPart) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[121]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7930,7 +8091,7 @@ func (x *OperationPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationPart.ProtoReflect.Descriptor instead.
 func (*OperationPart) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{121}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *OperationPart) GetPartition() int32 {
@@ -7996,6 +8157,13 @@ func (x *OperationPart) GetSkips() []int64 {
 	return nil
 }
 
+func (x *OperationPart) GetFlagged() int64 {
+	if x != nil {
+		return x.Flagged
+	}
+	return 0
+}
+
 type ChangeOperationRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Change:
@@ -8011,7 +8179,7 @@ type ChangeOperationRequest struct {
 
 func (x *ChangeOperationRequest) Reset() {
 	*x = ChangeOperationRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[122]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8023,7 +8191,7 @@ func (x *ChangeOperationRequest) String() string {
 func (*ChangeOperationRequest) ProtoMessage() {}
 
 func (x *ChangeOperationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[122]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8036,7 +8204,7 @@ func (x *ChangeOperationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOperationRequest.ProtoReflect.Descriptor instead.
 func (*ChangeOperationRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{122}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *ChangeOperationRequest) GetChange() isChangeOperationRequest_Change {
@@ -8096,7 +8264,7 @@ type ChangeOperationResponse struct {
 
 func (x *ChangeOperationResponse) Reset() {
 	*x = ChangeOperationResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[123]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8108,7 +8276,7 @@ func (x *ChangeOperationResponse) String() string {
 func (*ChangeOperationResponse) ProtoMessage() {}
 
 func (x *ChangeOperationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[123]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8121,7 +8289,7 @@ func (x *ChangeOperationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOperationResponse.ProtoReflect.Descriptor instead.
 func (*ChangeOperationResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{123}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *ChangeOperationResponse) GetOperation() *Operation {
@@ -8147,7 +8315,7 @@ type StepOperationRequest struct {
 
 func (x *StepOperationRequest) Reset() {
 	*x = StepOperationRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[124]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8159,7 +8327,7 @@ func (x *StepOperationRequest) String() string {
 func (*StepOperationRequest) ProtoMessage() {}
 
 func (x *StepOperationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[124]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8172,7 +8340,7 @@ func (x *StepOperationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepOperationRequest.ProtoReflect.Descriptor instead.
 func (*StepOperationRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{124}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *StepOperationRequest) GetOperation() *Operation {
@@ -8219,7 +8387,7 @@ type StepOperationResponse struct {
 
 func (x *StepOperationResponse) Reset() {
 	*x = StepOperationResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[125]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8231,7 +8399,7 @@ func (x *StepOperationResponse) String() string {
 func (*StepOperationResponse) ProtoMessage() {}
 
 func (x *StepOperationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[125]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8244,7 +8412,7 @@ func (x *StepOperationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepOperationResponse.ProtoReflect.Descriptor instead.
 func (*StepOperationResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{125}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *StepOperationResponse) GetPart() *OperationPart {
@@ -8267,7 +8435,7 @@ type LendTokensRequest_Want struct {
 
 func (x *LendTokensRequest_Want) Reset() {
 	*x = LendTokensRequest_Want{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[126]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8279,7 +8447,7 @@ func (x *LendTokensRequest_Want) String() string {
 func (*LendTokensRequest_Want) ProtoMessage() {}
 
 func (x *LendTokensRequest_Want) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[126]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8328,7 +8496,7 @@ type LendTokensRequest_Repayment struct {
 
 func (x *LendTokensRequest_Repayment) Reset() {
 	*x = LendTokensRequest_Repayment{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[127]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8340,7 +8508,7 @@ func (x *LendTokensRequest_Repayment) String() string {
 func (*LendTokensRequest_Repayment) ProtoMessage() {}
 
 func (x *LendTokensRequest_Repayment) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[127]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8389,7 +8557,7 @@ type LendTokensResponse_Loan struct {
 
 func (x *LendTokensResponse_Loan) Reset() {
 	*x = LendTokensResponse_Loan{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[128]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8401,7 +8569,7 @@ func (x *LendTokensResponse_Loan) String() string {
 func (*LendTokensResponse_Loan) ProtoMessage() {}
 
 func (x *LendTokensResponse_Loan) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[128]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8443,7 +8611,7 @@ type DeliverMessagesRequest_Message struct {
 
 func (x *DeliverMessagesRequest_Message) Reset() {
 	*x = DeliverMessagesRequest_Message{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[129]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8455,7 +8623,7 @@ func (x *DeliverMessagesRequest_Message) String() string {
 func (*DeliverMessagesRequest_Message) ProtoMessage() {}
 
 func (x *DeliverMessagesRequest_Message) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[129]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8499,7 +8667,7 @@ type DeliverMessagesResponse_Refusal struct {
 
 func (x *DeliverMessagesResponse_Refusal) Reset() {
 	*x = DeliverMessagesResponse_Refusal{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[130]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8511,7 +8679,7 @@ func (x *DeliverMessagesResponse_Refusal) String() string {
 func (*DeliverMessagesResponse_Refusal) ProtoMessage() {}
 
 func (x *DeliverMessagesResponse_Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[130]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9031,15 +9199,17 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x04kind\x18\x05 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04rows\x18\x06 \x01(\x05R\x04rows\"1\n" +
 	"\x17SurveyPartitionResponse\x12\x16\n" +
-	"\x06survey\x18\x01 \x01(\fR\x06survey\"\xb1\x01\n" +
+	"\x06survey\x18\x01 \x01(\fR\x06survey\"\xc9\x01\n" +
 	"\x15PurgePartitionRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1c\n" +
 	"\tpartition\x18\x03 \x01(\x05R\tpartition\x12!\n" +
 	"\finclude_dead\x18\x04 \x01(\bR\vincludeDead\x12#\n" +
-	"\rsticky_worker\x18\x05 \x01(\tR\fstickyWorker\"0\n" +
+	"\rsticky_worker\x18\x05 \x01(\tR\fstickyWorker\x12\x16\n" +
+	"\x06before\x18\x06 \x01(\x04R\x06before\"J\n" +
 	"\x16PurgePartitionResponse\x12\x16\n" +
-	"\x06purged\x18\x01 \x01(\x03R\x06purged\"|\n" +
+	"\x06purged\x18\x01 \x01(\x03R\x06purged\x12\x18\n" +
+	"\astarted\x18\x02 \x01(\x03R\astarted\"|\n" +
 	"\x1dListPartitionDeadTasksRequest\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12=\n" +
 	"\arequest\x18\x02 \x01(\v2#.switchyard.v1.ListDeadTasksRequestR\arequest\"b\n" +
@@ -9048,12 +9218,22 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x17RedrivePartitionRequest\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12@\n" +
 	"\arequest\x18\x02 \x01(\v2&.switchyard.v1.RedriveDeadTasksRequestR\arequest\x12\x12\n" +
-	"\x04look\x18\x03 \x01(\bR\x04look\"\x82\x01\n" +
+	"\x04look\x18\x03 \x01(\bR\x04look\"\x9c\x01\n" +
 	"\x18RedrivePartitionResponse\x12\x1a\n" +
 	"\bredriven\x18\x01 \x01(\x03R\bredriven\x12\x1b\n" +
 	"\tnot_found\x18\x02 \x03(\tR\bnotFound\x12\x17\n" +
 	"\adead_at\x18\x03 \x03(\x03R\x06deadAt\x12\x14\n" +
-	"\x05found\x18\x04 \x03(\tR\x05found\"\x84\x01\n" +
+	"\x05found\x18\x04 \x03(\tR\x05found\x12\x18\n" +
+	"\ahandled\x18\x05 \x01(\x03R\ahandled\"\xb1\x01\n" +
+	"\x17WithdrawHandlersRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1c\n" +
+	"\tpartition\x18\x03 \x01(\x05R\tpartition\x12\x10\n" +
+	"\x03ids\x18\x04 \x03(\tR\x03ids\x12\x1a\n" +
+	"\bpostpone\x18\x05 \x01(\bR\bpostpone\x12\x16\n" +
+	"\x06unsent\x18\x06 \x03(\fR\x06unsent\",\n" +
+	"\x18WithdrawHandlersResponse\x12\x10\n" +
+	"\x03ids\x18\x01 \x03(\tR\x03ids\"\x84\x01\n" +
 	"\x14PartitionCallRequest\x126\n" +
 	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x124\n" +
 	"\arequest\x18\x02 \x01(\v2\x1a.switchyard.v1.CallRequestR\arequest\"\x88\x01\n" +
@@ -9133,7 +9313,7 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\toperation\x18\x01 \x01(\v2\x18.switchyard.v1.OperationR\toperation\x12 \n" +
 	"\vfingerprint\x18\x02 \x01(\fR\vfingerprint\x122\n" +
 	"\x05parts\x18\x03 \x03(\v2\x1c.switchyard.v1.OperationPartR\x05parts\x12\x18\n" +
-	"\afailure\x18\x04 \x01(\tR\afailure\"\xf6\x01\n" +
+	"\afailure\x18\x04 \x01(\tR\afailure\"\x90\x02\n" +
 	"\rOperationPart\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12#\n" +
 	"\rsticky_worker\x18\x02 \x01(\tR\fstickyWorker\x12\x10\n" +
@@ -9143,7 +9323,9 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\achanged\x18\x06 \x01(\x03R\achanged\x12\x18\n" +
 	"\askipped\x18\a \x01(\x03R\askipped\x12\x12\n" +
 	"\x04done\x18\b \x01(\bR\x04done\x12\x14\n" +
-	"\x05skips\x18\t \x03(\x03R\x05skips\"\xb7\x01\n" +
+	"\x05skips\x18\t \x03(\x03R\x05skips\x12\x18\n" +
+	"\aflagged\x18\n" +
+	" \x01(\x03R\aflagged\"\xb7\x01\n" +
 	"\x16ChangeOperationRequest\x129\n" +
 	"\x05start\x18\x01 \x01(\v2!.switchyard.v1.UpdateTasksRequestH\x00R\x05start\x129\n" +
 	"\x04stop\x18\x02 \x01(\v2#.switchyard.v1.StopOperationRequestH\x00R\x04stop\x12\x1d\n" +
@@ -9164,7 +9346,7 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\aForward\x12\x17\n" +
 	"\x13FORWARD_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11FORWARD_TO_PARENT\x10\x01\x12\x14\n" +
-	"\x10FORWARD_TO_CHILD\x10\x022\xd0,\n" +
+	"\x10FORWARD_TO_CHILD\x10\x022\xb5-\n" +
 	"\x0fMatchingService\x12f\n" +
 	"\x11PartitionAddTasks\x12'.switchyard.v1.PartitionAddTasksRequest\x1a(.switchyard.v1.PartitionAddTasksResponse\x12i\n" +
 	"\x12PartitionPollTasks\x12(.switchyard.v1.PartitionPollTasksRequest\x1a).switchyard.v1.PartitionPollTasksResponse\x12u\n" +
@@ -9225,7 +9407,8 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x0ePurgePartition\x12$.switchyard.v1.PurgePartitionRequest\x1a%.switchyard.v1.PurgePartitionResponse\x12Z\n" +
 	"\rTrimPartition\x12#.switchyard.v1.TrimPartitionRequest\x1a$.switchyard.v1.TrimPartitionResponse\x12u\n" +
 	"\x16ListPartitionDeadTasks\x12,.switchyard.v1.ListPartitionDeadTasksRequest\x1a-.switchyard.v1.ListPartitionDeadTasksResponse\x12c\n" +
-	"\x10RedrivePartition\x12&.switchyard.v1.RedrivePartitionRequest\x1a'.switchyard.v1.RedrivePartitionResponse\x12Z\n" +
+	"\x10RedrivePartition\x12&.switchyard.v1.RedrivePartitionRequest\x1a'.switchyard.v1.RedrivePartitionResponse\x12c\n" +
+	"\x10WithdrawHandlers\x12&.switchyard.v1.WithdrawHandlersRequest\x1a'.switchyard.v1.WithdrawHandlersResponse\x12Z\n" +
 	"\rPartitionCall\x12#.switchyard.v1.PartitionCallRequest\x1a$.switchyard.v1.PartitionCallResponse\x12i\n" +
 	"\x12PartitionPollCalls\x12(.switchyard.v1.PartitionPollCallsRequest\x1a).switchyard.v1.PartitionPollCallsResponse\x12o\n" +
 	"\x14PartitionAnswerCalls\x12*.switchyard.v1.PartitionAnswerCallsRequest\x1a+.switchyard.v1.PartitionAnswerCallsResponseBEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
@@ -9243,7 +9426,7 @@ func file_switchyard_v1_matching_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_matching_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_switchyard_v1_matching_proto_msgTypes = make([]protoimpl.MessageInfo, 132)
+var file_switchyard_v1_matching_proto_msgTypes = make([]protoimpl.MessageInfo, 134)
 var file_switchyard_v1_matching_proto_goTypes = []any{
 	(Forward)(0),                             // 0: switchyard.v1.Forward
 	(*PartitionCounts)(nil),                  // 1: switchyard.v1.PartitionCounts
@@ -9353,241 +9536,243 @@ var file_switchyard_v1_matching_proto_goTypes = []any{
 	(*ListPartitionDeadTasksResponse)(nil),   // 105: switchyard.v1.ListPartitionDeadTasksResponse
 	(*RedrivePartitionRequest)(nil),          // 106: switchyard.v1.RedrivePartitionRequest
 	(*RedrivePartitionResponse)(nil),         // 107: switchyard.v1.RedrivePartitionResponse
-	(*PartitionCallRequest)(nil),             // 108: switchyard.v1.PartitionCallRequest
-	(*PartitionCallResponse)(nil),            // 109: switchyard.v1.PartitionCallResponse
-	(*PartitionPollCallsRequest)(nil),        // 110: switchyard.v1.PartitionPollCallsRequest
-	(*PartitionPollCallsResponse)(nil),       // 111: switchyard.v1.PartitionPollCallsResponse
-	(*PartitionAnswerCallsRequest)(nil),      // 112: switchyard.v1.PartitionAnswerCallsRequest
-	(*PartitionAnswerCallsResponse)(nil),     // 113: switchyard.v1.PartitionAnswerCallsResponse
-	(*StoredQueue)(nil),                      // 114: switchyard.v1.StoredQueue
-	(*StoredErrorMark)(nil),                  // 115: switchyard.v1.StoredErrorMark
-	(*StoredPlacement)(nil),                  // 116: switchyard.v1.StoredPlacement
-	(*StoredKeyPlacement)(nil),               // 117: switchyard.v1.StoredKeyPlacement
-	(*PastPartitions)(nil),                   // 118: switchyard.v1.PastPartitions
-	(*RepairPartitionRequest)(nil),           // 119: switchyard.v1.RepairPartitionRequest
-	(*RepairPartitionResponse)(nil),          // 120: switchyard.v1.RepairPartitionResponse
-	(*StoredOperation)(nil),                  // 121: switchyard.v1.StoredOperation
-	(*OperationPart)(nil),                    // 122: switchyard.v1.OperationPart
-	(*ChangeOperationRequest)(nil),           // 123: switchyard.v1.ChangeOperationRequest
-	(*ChangeOperationResponse)(nil),          // 124: switchyard.v1.ChangeOperationResponse
-	(*StepOperationRequest)(nil),             // 125: switchyard.v1.StepOperationRequest
-	(*StepOperationResponse)(nil),            // 126: switchyard.v1.StepOperationResponse
-	(*LendTokensRequest_Want)(nil),           // 127: switchyard.v1.LendTokensRequest.Want
-	(*LendTokensRequest_Repayment)(nil),      // 128: switchyard.v1.LendTokensRequest.Repayment
-	(*LendTokensResponse_Loan)(nil),          // 129: switchyard.v1.LendTokensResponse.Loan
-	(*DeliverMessagesRequest_Message)(nil),   // 130: switchyard.v1.DeliverMessagesRequest.Message
-	(*DeliverMessagesResponse_Refusal)(nil),  // 131: switchyard.v1.DeliverMessagesResponse.Refusal
-	nil,                                      // 132: switchyard.v1.KindActivity.WaitingEntry
-	(*AddTasksRequest)(nil),                  // 133: switchyard.v1.AddTasksRequest
-	(*AddTasksResponse)(nil),                 // 134: switchyard.v1.AddTasksResponse
-	(*PollTasksRequest)(nil),                 // 135: switchyard.v1.PollTasksRequest
-	(*CompleteTasksRequest)(nil),             // 136: switchyard.v1.CompleteTasksRequest
-	(*PollTasksResponse)(nil),                // 137: switchyard.v1.PollTasksResponse
-	(*CompleteTasksResponse)(nil),            // 138: switchyard.v1.CompleteTasksResponse
-	(*FailTasksRequest)(nil),                 // 139: switchyard.v1.FailTasksRequest
-	(*FailTasksResponse)(nil),                // 140: switchyard.v1.FailTasksResponse
-	(*ExtendLeasesRequest)(nil),              // 141: switchyard.v1.ExtendLeasesRequest
-	(*ExtendLeasesResponse)(nil),             // 142: switchyard.v1.ExtendLeasesResponse
-	(*ReleaseTasksRequest)(nil),              // 143: switchyard.v1.ReleaseTasksRequest
-	(*ReleaseTasksResponse)(nil),             // 144: switchyard.v1.ReleaseTasksResponse
-	(*AbandonPollsRequest)(nil),              // 145: switchyard.v1.AbandonPollsRequest
-	(*AbandonPollsResponse)(nil),             // 146: switchyard.v1.AbandonPollsResponse
-	(*GetTaskRequest)(nil),                   // 147: switchyard.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),                  // 148: switchyard.v1.GetTaskResponse
-	(*ReportProgressRequest)(nil),            // 149: switchyard.v1.ReportProgressRequest
-	(*ReportProgressResponse)(nil),           // 150: switchyard.v1.ReportProgressResponse
-	(*RecordStepsRequest)(nil),               // 151: switchyard.v1.RecordStepsRequest
-	(*RecordStepsResponse)(nil),              // 152: switchyard.v1.RecordStepsResponse
-	(*ReadJournalRequest)(nil),               // 153: switchyard.v1.ReadJournalRequest
-	(*ReadJournalResponse)(nil),              // 154: switchyard.v1.ReadJournalResponse
-	(*ListStepsRequest)(nil),                 // 155: switchyard.v1.ListStepsRequest
-	(*ListStepsResponse)(nil),                // 156: switchyard.v1.ListStepsResponse
-	(*Task)(nil),                             // 157: switchyard.v1.Task
-	(*SignalTaskRequest)(nil),                // 158: switchyard.v1.SignalTaskRequest
-	(*SignalTaskResponse)(nil),               // 159: switchyard.v1.SignalTaskResponse
-	(*SendMessageRequest)(nil),               // 160: switchyard.v1.SendMessageRequest
-	(*SendMessageResponse)(nil),              // 161: switchyard.v1.SendMessageResponse
-	(*ResumeTaskRequest)(nil),                // 162: switchyard.v1.ResumeTaskRequest
-	(*RedriveFromStepRequest)(nil),           // 163: switchyard.v1.RedriveFromStepRequest
-	(*RedriveFromStepResponse)(nil),          // 164: switchyard.v1.RedriveFromStepResponse
-	(*AppendLogsRequest)(nil),                // 165: switchyard.v1.AppendLogsRequest
-	(*AppendLogsResponse)(nil),               // 166: switchyard.v1.AppendLogsResponse
-	(*ReadLogRequest)(nil),                   // 167: switchyard.v1.ReadLogRequest
-	(*ReadLogResponse)(nil),                  // 168: switchyard.v1.ReadLogResponse
-	(*WatchLeasesRequest)(nil),               // 169: switchyard.v1.WatchLeasesRequest
-	(*WatchLeasesResponse)(nil),              // 170: switchyard.v1.WatchLeasesResponse
-	(*AwaitTasksRequest)(nil),                // 171: switchyard.v1.AwaitTasksRequest
-	(*AwaitTasksResponse)(nil),               // 172: switchyard.v1.AwaitTasksResponse
-	(*RescheduleTaskRequest)(nil),            // 173: switchyard.v1.RescheduleTaskRequest
-	(*RescheduleTaskResponse)(nil),           // 174: switchyard.v1.RescheduleTaskResponse
-	(*CancelTaskRequest)(nil),                // 175: switchyard.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),               // 176: switchyard.v1.CancelTaskResponse
-	(*durationpb.Duration)(nil),              // 177: google.protobuf.Duration
-	(*ScheduleSpec)(nil),                     // 178: switchyard.v1.ScheduleSpec
-	(*Schedule)(nil),                         // 179: switchyard.v1.Schedule
-	(*PartitionDescription)(nil),             // 180: switchyard.v1.PartitionDescription
-	(*QueueStats)(nil),                       // 181: switchyard.v1.QueueStats
-	(*Poller)(nil),                           // 182: switchyard.v1.Poller
-	(*QueueScalingStatus)(nil),               // 183: switchyard.v1.QueueScalingStatus
-	(*ListDeadTasksRequest)(nil),             // 184: switchyard.v1.ListDeadTasksRequest
-	(*ListDeadTasksResponse)(nil),            // 185: switchyard.v1.ListDeadTasksResponse
-	(*RedriveDeadTasksRequest)(nil),          // 186: switchyard.v1.RedriveDeadTasksRequest
-	(*CallRequest)(nil),                      // 187: switchyard.v1.CallRequest
-	(*CallResponse)(nil),                     // 188: switchyard.v1.CallResponse
-	(*PollCallsRequest)(nil),                 // 189: switchyard.v1.PollCallsRequest
-	(*PollCallsResponse)(nil),                // 190: switchyard.v1.PollCallsResponse
-	(*AnswerCallsRequest)(nil),               // 191: switchyard.v1.AnswerCallsRequest
-	(*AnswerCallsResponse)(nil),              // 192: switchyard.v1.AnswerCallsResponse
-	(*QueueConfig)(nil),                      // 193: switchyard.v1.QueueConfig
-	(*timestamppb.Timestamp)(nil),            // 194: google.protobuf.Timestamp
-	(*SettingsChange)(nil),                   // 195: switchyard.v1.SettingsChange
-	(*QueueHold)(nil),                        // 196: switchyard.v1.QueueHold
-	(*RepairReport)(nil),                     // 197: switchyard.v1.RepairReport
-	(*Operation)(nil),                        // 198: switchyard.v1.Operation
-	(*UpdateTasksRequest)(nil),               // 199: switchyard.v1.UpdateTasksRequest
-	(*StopOperationRequest)(nil),             // 200: switchyard.v1.StopOperationRequest
-	(*ItemError)(nil),                        // 201: switchyard.v1.ItemError
+	(*WithdrawHandlersRequest)(nil),          // 108: switchyard.v1.WithdrawHandlersRequest
+	(*WithdrawHandlersResponse)(nil),         // 109: switchyard.v1.WithdrawHandlersResponse
+	(*PartitionCallRequest)(nil),             // 110: switchyard.v1.PartitionCallRequest
+	(*PartitionCallResponse)(nil),            // 111: switchyard.v1.PartitionCallResponse
+	(*PartitionPollCallsRequest)(nil),        // 112: switchyard.v1.PartitionPollCallsRequest
+	(*PartitionPollCallsResponse)(nil),       // 113: switchyard.v1.PartitionPollCallsResponse
+	(*PartitionAnswerCallsRequest)(nil),      // 114: switchyard.v1.PartitionAnswerCallsRequest
+	(*PartitionAnswerCallsResponse)(nil),     // 115: switchyard.v1.PartitionAnswerCallsResponse
+	(*StoredQueue)(nil),                      // 116: switchyard.v1.StoredQueue
+	(*StoredErrorMark)(nil),                  // 117: switchyard.v1.StoredErrorMark
+	(*StoredPlacement)(nil),                  // 118: switchyard.v1.StoredPlacement
+	(*StoredKeyPlacement)(nil),               // 119: switchyard.v1.StoredKeyPlacement
+	(*PastPartitions)(nil),                   // 120: switchyard.v1.PastPartitions
+	(*RepairPartitionRequest)(nil),           // 121: switchyard.v1.RepairPartitionRequest
+	(*RepairPartitionResponse)(nil),          // 122: switchyard.v1.RepairPartitionResponse
+	(*StoredOperation)(nil),                  // 123: switchyard.v1.StoredOperation
+	(*OperationPart)(nil),                    // 124: switchyard.v1.OperationPart
+	(*ChangeOperationRequest)(nil),           // 125: switchyard.v1.ChangeOperationRequest
+	(*ChangeOperationResponse)(nil),          // 126: switchyard.v1.ChangeOperationResponse
+	(*StepOperationRequest)(nil),             // 127: switchyard.v1.StepOperationRequest
+	(*StepOperationResponse)(nil),            // 128: switchyard.v1.StepOperationResponse
+	(*LendTokensRequest_Want)(nil),           // 129: switchyard.v1.LendTokensRequest.Want
+	(*LendTokensRequest_Repayment)(nil),      // 130: switchyard.v1.LendTokensRequest.Repayment
+	(*LendTokensResponse_Loan)(nil),          // 131: switchyard.v1.LendTokensResponse.Loan
+	(*DeliverMessagesRequest_Message)(nil),   // 132: switchyard.v1.DeliverMessagesRequest.Message
+	(*DeliverMessagesResponse_Refusal)(nil),  // 133: switchyard.v1.DeliverMessagesResponse.Refusal
+	nil,                                      // 134: switchyard.v1.KindActivity.WaitingEntry
+	(*AddTasksRequest)(nil),                  // 135: switchyard.v1.AddTasksRequest
+	(*AddTasksResponse)(nil),                 // 136: switchyard.v1.AddTasksResponse
+	(*PollTasksRequest)(nil),                 // 137: switchyard.v1.PollTasksRequest
+	(*CompleteTasksRequest)(nil),             // 138: switchyard.v1.CompleteTasksRequest
+	(*PollTasksResponse)(nil),                // 139: switchyard.v1.PollTasksResponse
+	(*CompleteTasksResponse)(nil),            // 140: switchyard.v1.CompleteTasksResponse
+	(*FailTasksRequest)(nil),                 // 141: switchyard.v1.FailTasksRequest
+	(*FailTasksResponse)(nil),                // 142: switchyard.v1.FailTasksResponse
+	(*ExtendLeasesRequest)(nil),              // 143: switchyard.v1.ExtendLeasesRequest
+	(*ExtendLeasesResponse)(nil),             // 144: switchyard.v1.ExtendLeasesResponse
+	(*ReleaseTasksRequest)(nil),              // 145: switchyard.v1.ReleaseTasksRequest
+	(*ReleaseTasksResponse)(nil),             // 146: switchyard.v1.ReleaseTasksResponse
+	(*AbandonPollsRequest)(nil),              // 147: switchyard.v1.AbandonPollsRequest
+	(*AbandonPollsResponse)(nil),             // 148: switchyard.v1.AbandonPollsResponse
+	(*GetTaskRequest)(nil),                   // 149: switchyard.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),                  // 150: switchyard.v1.GetTaskResponse
+	(*ReportProgressRequest)(nil),            // 151: switchyard.v1.ReportProgressRequest
+	(*ReportProgressResponse)(nil),           // 152: switchyard.v1.ReportProgressResponse
+	(*RecordStepsRequest)(nil),               // 153: switchyard.v1.RecordStepsRequest
+	(*RecordStepsResponse)(nil),              // 154: switchyard.v1.RecordStepsResponse
+	(*ReadJournalRequest)(nil),               // 155: switchyard.v1.ReadJournalRequest
+	(*ReadJournalResponse)(nil),              // 156: switchyard.v1.ReadJournalResponse
+	(*ListStepsRequest)(nil),                 // 157: switchyard.v1.ListStepsRequest
+	(*ListStepsResponse)(nil),                // 158: switchyard.v1.ListStepsResponse
+	(*Task)(nil),                             // 159: switchyard.v1.Task
+	(*SignalTaskRequest)(nil),                // 160: switchyard.v1.SignalTaskRequest
+	(*SignalTaskResponse)(nil),               // 161: switchyard.v1.SignalTaskResponse
+	(*SendMessageRequest)(nil),               // 162: switchyard.v1.SendMessageRequest
+	(*SendMessageResponse)(nil),              // 163: switchyard.v1.SendMessageResponse
+	(*ResumeTaskRequest)(nil),                // 164: switchyard.v1.ResumeTaskRequest
+	(*RedriveFromStepRequest)(nil),           // 165: switchyard.v1.RedriveFromStepRequest
+	(*RedriveFromStepResponse)(nil),          // 166: switchyard.v1.RedriveFromStepResponse
+	(*AppendLogsRequest)(nil),                // 167: switchyard.v1.AppendLogsRequest
+	(*AppendLogsResponse)(nil),               // 168: switchyard.v1.AppendLogsResponse
+	(*ReadLogRequest)(nil),                   // 169: switchyard.v1.ReadLogRequest
+	(*ReadLogResponse)(nil),                  // 170: switchyard.v1.ReadLogResponse
+	(*WatchLeasesRequest)(nil),               // 171: switchyard.v1.WatchLeasesRequest
+	(*WatchLeasesResponse)(nil),              // 172: switchyard.v1.WatchLeasesResponse
+	(*AwaitTasksRequest)(nil),                // 173: switchyard.v1.AwaitTasksRequest
+	(*AwaitTasksResponse)(nil),               // 174: switchyard.v1.AwaitTasksResponse
+	(*RescheduleTaskRequest)(nil),            // 175: switchyard.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),           // 176: switchyard.v1.RescheduleTaskResponse
+	(*CancelTaskRequest)(nil),                // 177: switchyard.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),               // 178: switchyard.v1.CancelTaskResponse
+	(*durationpb.Duration)(nil),              // 179: google.protobuf.Duration
+	(*ScheduleSpec)(nil),                     // 180: switchyard.v1.ScheduleSpec
+	(*Schedule)(nil),                         // 181: switchyard.v1.Schedule
+	(*PartitionDescription)(nil),             // 182: switchyard.v1.PartitionDescription
+	(*QueueStats)(nil),                       // 183: switchyard.v1.QueueStats
+	(*Poller)(nil),                           // 184: switchyard.v1.Poller
+	(*QueueScalingStatus)(nil),               // 185: switchyard.v1.QueueScalingStatus
+	(*ListDeadTasksRequest)(nil),             // 186: switchyard.v1.ListDeadTasksRequest
+	(*ListDeadTasksResponse)(nil),            // 187: switchyard.v1.ListDeadTasksResponse
+	(*RedriveDeadTasksRequest)(nil),          // 188: switchyard.v1.RedriveDeadTasksRequest
+	(*CallRequest)(nil),                      // 189: switchyard.v1.CallRequest
+	(*CallResponse)(nil),                     // 190: switchyard.v1.CallResponse
+	(*PollCallsRequest)(nil),                 // 191: switchyard.v1.PollCallsRequest
+	(*PollCallsResponse)(nil),                // 192: switchyard.v1.PollCallsResponse
+	(*AnswerCallsRequest)(nil),               // 193: switchyard.v1.AnswerCallsRequest
+	(*AnswerCallsResponse)(nil),              // 194: switchyard.v1.AnswerCallsResponse
+	(*QueueConfig)(nil),                      // 195: switchyard.v1.QueueConfig
+	(*timestamppb.Timestamp)(nil),            // 196: google.protobuf.Timestamp
+	(*SettingsChange)(nil),                   // 197: switchyard.v1.SettingsChange
+	(*QueueHold)(nil),                        // 198: switchyard.v1.QueueHold
+	(*RepairReport)(nil),                     // 199: switchyard.v1.RepairReport
+	(*Operation)(nil),                        // 200: switchyard.v1.Operation
+	(*UpdateTasksRequest)(nil),               // 201: switchyard.v1.UpdateTasksRequest
+	(*StopOperationRequest)(nil),             // 202: switchyard.v1.StopOperationRequest
+	(*ItemError)(nil),                        // 203: switchyard.v1.ItemError
 }
 var file_switchyard_v1_matching_proto_depIdxs = []int32{
 	1,   // 0: switchyard.v1.PartitionHeader.counts:type_name -> switchyard.v1.PartitionCounts
 	0,   // 1: switchyard.v1.PartitionHeader.forward:type_name -> switchyard.v1.Forward
 	2,   // 2: switchyard.v1.PartitionAddTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	133, // 3: switchyard.v1.PartitionAddTasksRequest.request:type_name -> switchyard.v1.AddTasksRequest
-	134, // 4: switchyard.v1.PartitionAddTasksResponse.response:type_name -> switchyard.v1.AddTasksResponse
+	135, // 3: switchyard.v1.PartitionAddTasksRequest.request:type_name -> switchyard.v1.AddTasksRequest
+	136, // 4: switchyard.v1.PartitionAddTasksResponse.response:type_name -> switchyard.v1.AddTasksResponse
 	1,   // 5: switchyard.v1.PartitionAddTasksResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 6: switchyard.v1.PartitionPollTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	135, // 7: switchyard.v1.PartitionPollTasksRequest.request:type_name -> switchyard.v1.PollTasksRequest
-	136, // 8: switchyard.v1.PartitionPollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
-	137, // 9: switchyard.v1.PartitionPollTasksResponse.response:type_name -> switchyard.v1.PollTasksResponse
+	137, // 7: switchyard.v1.PartitionPollTasksRequest.request:type_name -> switchyard.v1.PollTasksRequest
+	138, // 8: switchyard.v1.PartitionPollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
+	139, // 9: switchyard.v1.PartitionPollTasksResponse.response:type_name -> switchyard.v1.PollTasksResponse
 	1,   // 10: switchyard.v1.PartitionPollTasksResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 11: switchyard.v1.PartitionCompleteTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	136, // 12: switchyard.v1.PartitionCompleteTasksRequest.request:type_name -> switchyard.v1.CompleteTasksRequest
-	138, // 13: switchyard.v1.PartitionCompleteTasksResponse.response:type_name -> switchyard.v1.CompleteTasksResponse
+	138, // 12: switchyard.v1.PartitionCompleteTasksRequest.request:type_name -> switchyard.v1.CompleteTasksRequest
+	140, // 13: switchyard.v1.PartitionCompleteTasksResponse.response:type_name -> switchyard.v1.CompleteTasksResponse
 	2,   // 14: switchyard.v1.PartitionFailTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	139, // 15: switchyard.v1.PartitionFailTasksRequest.request:type_name -> switchyard.v1.FailTasksRequest
-	140, // 16: switchyard.v1.PartitionFailTasksResponse.response:type_name -> switchyard.v1.FailTasksResponse
+	141, // 15: switchyard.v1.PartitionFailTasksRequest.request:type_name -> switchyard.v1.FailTasksRequest
+	142, // 16: switchyard.v1.PartitionFailTasksResponse.response:type_name -> switchyard.v1.FailTasksResponse
 	2,   // 17: switchyard.v1.PartitionExtendLeasesRequest.header:type_name -> switchyard.v1.PartitionHeader
-	141, // 18: switchyard.v1.PartitionExtendLeasesRequest.request:type_name -> switchyard.v1.ExtendLeasesRequest
-	142, // 19: switchyard.v1.PartitionExtendLeasesResponse.response:type_name -> switchyard.v1.ExtendLeasesResponse
+	143, // 18: switchyard.v1.PartitionExtendLeasesRequest.request:type_name -> switchyard.v1.ExtendLeasesRequest
+	144, // 19: switchyard.v1.PartitionExtendLeasesResponse.response:type_name -> switchyard.v1.ExtendLeasesResponse
 	2,   // 20: switchyard.v1.PartitionReleaseTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	143, // 21: switchyard.v1.PartitionReleaseTasksRequest.request:type_name -> switchyard.v1.ReleaseTasksRequest
-	144, // 22: switchyard.v1.PartitionReleaseTasksResponse.response:type_name -> switchyard.v1.ReleaseTasksResponse
+	145, // 21: switchyard.v1.PartitionReleaseTasksRequest.request:type_name -> switchyard.v1.ReleaseTasksRequest
+	146, // 22: switchyard.v1.PartitionReleaseTasksResponse.response:type_name -> switchyard.v1.ReleaseTasksResponse
 	2,   // 23: switchyard.v1.PartitionAbandonPollsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	145, // 24: switchyard.v1.PartitionAbandonPollsRequest.request:type_name -> switchyard.v1.AbandonPollsRequest
-	146, // 25: switchyard.v1.PartitionAbandonPollsResponse.response:type_name -> switchyard.v1.AbandonPollsResponse
+	147, // 24: switchyard.v1.PartitionAbandonPollsRequest.request:type_name -> switchyard.v1.AbandonPollsRequest
+	148, // 25: switchyard.v1.PartitionAbandonPollsResponse.response:type_name -> switchyard.v1.AbandonPollsResponse
 	1,   // 26: switchyard.v1.PartitionAbandonPollsResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 27: switchyard.v1.PartitionGetTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	147, // 28: switchyard.v1.PartitionGetTaskRequest.request:type_name -> switchyard.v1.GetTaskRequest
-	148, // 29: switchyard.v1.PartitionGetTaskResponse.response:type_name -> switchyard.v1.GetTaskResponse
+	149, // 28: switchyard.v1.PartitionGetTaskRequest.request:type_name -> switchyard.v1.GetTaskRequest
+	150, // 29: switchyard.v1.PartitionGetTaskResponse.response:type_name -> switchyard.v1.GetTaskResponse
 	2,   // 30: switchyard.v1.PartitionReportProgressRequest.header:type_name -> switchyard.v1.PartitionHeader
-	149, // 31: switchyard.v1.PartitionReportProgressRequest.request:type_name -> switchyard.v1.ReportProgressRequest
-	150, // 32: switchyard.v1.PartitionReportProgressResponse.response:type_name -> switchyard.v1.ReportProgressResponse
+	151, // 31: switchyard.v1.PartitionReportProgressRequest.request:type_name -> switchyard.v1.ReportProgressRequest
+	152, // 32: switchyard.v1.PartitionReportProgressResponse.response:type_name -> switchyard.v1.ReportProgressResponse
 	2,   // 33: switchyard.v1.PartitionRecordStepsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	151, // 34: switchyard.v1.PartitionRecordStepsRequest.request:type_name -> switchyard.v1.RecordStepsRequest
-	152, // 35: switchyard.v1.PartitionRecordStepsResponse.response:type_name -> switchyard.v1.RecordStepsResponse
+	153, // 34: switchyard.v1.PartitionRecordStepsRequest.request:type_name -> switchyard.v1.RecordStepsRequest
+	154, // 35: switchyard.v1.PartitionRecordStepsResponse.response:type_name -> switchyard.v1.RecordStepsResponse
 	2,   // 36: switchyard.v1.PartitionReadJournalRequest.header:type_name -> switchyard.v1.PartitionHeader
-	153, // 37: switchyard.v1.PartitionReadJournalRequest.request:type_name -> switchyard.v1.ReadJournalRequest
-	154, // 38: switchyard.v1.PartitionReadJournalResponse.response:type_name -> switchyard.v1.ReadJournalResponse
+	155, // 37: switchyard.v1.PartitionReadJournalRequest.request:type_name -> switchyard.v1.ReadJournalRequest
+	156, // 38: switchyard.v1.PartitionReadJournalResponse.response:type_name -> switchyard.v1.ReadJournalResponse
 	2,   // 39: switchyard.v1.PartitionListStepsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	155, // 40: switchyard.v1.PartitionListStepsRequest.request:type_name -> switchyard.v1.ListStepsRequest
-	156, // 41: switchyard.v1.PartitionListStepsResponse.response:type_name -> switchyard.v1.ListStepsResponse
-	157, // 42: switchyard.v1.PartitionListStepsResponse.ended:type_name -> switchyard.v1.Task
+	157, // 40: switchyard.v1.PartitionListStepsRequest.request:type_name -> switchyard.v1.ListStepsRequest
+	158, // 41: switchyard.v1.PartitionListStepsResponse.response:type_name -> switchyard.v1.ListStepsResponse
+	159, // 42: switchyard.v1.PartitionListStepsResponse.ended:type_name -> switchyard.v1.Task
 	2,   // 43: switchyard.v1.PartitionSignalTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	158, // 44: switchyard.v1.PartitionSignalTaskRequest.request:type_name -> switchyard.v1.SignalTaskRequest
-	159, // 45: switchyard.v1.PartitionSignalTaskResponse.response:type_name -> switchyard.v1.SignalTaskResponse
-	157, // 46: switchyard.v1.PartitionSignalTaskResponse.ended:type_name -> switchyard.v1.Task
+	160, // 44: switchyard.v1.PartitionSignalTaskRequest.request:type_name -> switchyard.v1.SignalTaskRequest
+	161, // 45: switchyard.v1.PartitionSignalTaskResponse.response:type_name -> switchyard.v1.SignalTaskResponse
+	159, // 46: switchyard.v1.PartitionSignalTaskResponse.ended:type_name -> switchyard.v1.Task
 	2,   // 47: switchyard.v1.PartitionSendMessageRequest.header:type_name -> switchyard.v1.PartitionHeader
-	160, // 48: switchyard.v1.PartitionSendMessageRequest.request:type_name -> switchyard.v1.SendMessageRequest
-	161, // 49: switchyard.v1.PartitionSendMessageResponse.response:type_name -> switchyard.v1.SendMessageResponse
-	157, // 50: switchyard.v1.PartitionSendMessageResponse.ended:type_name -> switchyard.v1.Task
+	162, // 48: switchyard.v1.PartitionSendMessageRequest.request:type_name -> switchyard.v1.SendMessageRequest
+	163, // 49: switchyard.v1.PartitionSendMessageResponse.response:type_name -> switchyard.v1.SendMessageResponse
+	159, // 50: switchyard.v1.PartitionSendMessageResponse.ended:type_name -> switchyard.v1.Task
 	2,   // 51: switchyard.v1.PartitionResumeTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	162, // 52: switchyard.v1.PartitionResumeTaskRequest.request:type_name -> switchyard.v1.ResumeTaskRequest
+	164, // 52: switchyard.v1.PartitionResumeTaskRequest.request:type_name -> switchyard.v1.ResumeTaskRequest
 	2,   // 53: switchyard.v1.PartitionRedriveFromStepRequest.header:type_name -> switchyard.v1.PartitionHeader
-	163, // 54: switchyard.v1.PartitionRedriveFromStepRequest.request:type_name -> switchyard.v1.RedriveFromStepRequest
-	164, // 55: switchyard.v1.PartitionRedriveFromStepResponse.response:type_name -> switchyard.v1.RedriveFromStepResponse
+	165, // 54: switchyard.v1.PartitionRedriveFromStepRequest.request:type_name -> switchyard.v1.RedriveFromStepRequest
+	166, // 55: switchyard.v1.PartitionRedriveFromStepResponse.response:type_name -> switchyard.v1.RedriveFromStepResponse
 	2,   // 56: switchyard.v1.PartitionAppendLogsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	165, // 57: switchyard.v1.PartitionAppendLogsRequest.request:type_name -> switchyard.v1.AppendLogsRequest
-	166, // 58: switchyard.v1.PartitionAppendLogsResponse.response:type_name -> switchyard.v1.AppendLogsResponse
+	167, // 57: switchyard.v1.PartitionAppendLogsRequest.request:type_name -> switchyard.v1.AppendLogsRequest
+	168, // 58: switchyard.v1.PartitionAppendLogsResponse.response:type_name -> switchyard.v1.AppendLogsResponse
 	2,   // 59: switchyard.v1.PartitionReadLogRequest.header:type_name -> switchyard.v1.PartitionHeader
-	167, // 60: switchyard.v1.PartitionReadLogRequest.request:type_name -> switchyard.v1.ReadLogRequest
-	168, // 61: switchyard.v1.PartitionReadLogResponse.response:type_name -> switchyard.v1.ReadLogResponse
-	157, // 62: switchyard.v1.PartitionReadLogResponse.ended:type_name -> switchyard.v1.Task
+	169, // 60: switchyard.v1.PartitionReadLogRequest.request:type_name -> switchyard.v1.ReadLogRequest
+	170, // 61: switchyard.v1.PartitionReadLogResponse.response:type_name -> switchyard.v1.ReadLogResponse
+	159, // 62: switchyard.v1.PartitionReadLogResponse.ended:type_name -> switchyard.v1.Task
 	2,   // 63: switchyard.v1.PartitionWatchLeasesRequest.header:type_name -> switchyard.v1.PartitionHeader
-	169, // 64: switchyard.v1.PartitionWatchLeasesRequest.request:type_name -> switchyard.v1.WatchLeasesRequest
-	170, // 65: switchyard.v1.PartitionWatchLeasesResponse.response:type_name -> switchyard.v1.WatchLeasesResponse
+	171, // 64: switchyard.v1.PartitionWatchLeasesRequest.request:type_name -> switchyard.v1.WatchLeasesRequest
+	172, // 65: switchyard.v1.PartitionWatchLeasesResponse.response:type_name -> switchyard.v1.WatchLeasesResponse
 	2,   // 66: switchyard.v1.PartitionAwaitTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	171, // 67: switchyard.v1.PartitionAwaitTasksRequest.request:type_name -> switchyard.v1.AwaitTasksRequest
-	172, // 68: switchyard.v1.PartitionAwaitTasksResponse.response:type_name -> switchyard.v1.AwaitTasksResponse
+	173, // 67: switchyard.v1.PartitionAwaitTasksRequest.request:type_name -> switchyard.v1.AwaitTasksRequest
+	174, // 68: switchyard.v1.PartitionAwaitTasksResponse.response:type_name -> switchyard.v1.AwaitTasksResponse
 	2,   // 69: switchyard.v1.PartitionRescheduleTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	173, // 70: switchyard.v1.PartitionRescheduleTaskRequest.request:type_name -> switchyard.v1.RescheduleTaskRequest
-	174, // 71: switchyard.v1.PartitionRescheduleTaskResponse.response:type_name -> switchyard.v1.RescheduleTaskResponse
+	175, // 70: switchyard.v1.PartitionRescheduleTaskRequest.request:type_name -> switchyard.v1.RescheduleTaskRequest
+	176, // 71: switchyard.v1.PartitionRescheduleTaskResponse.response:type_name -> switchyard.v1.RescheduleTaskResponse
 	2,   // 72: switchyard.v1.PartitionCancelTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	175, // 73: switchyard.v1.PartitionCancelTaskRequest.request:type_name -> switchyard.v1.CancelTaskRequest
-	176, // 74: switchyard.v1.PartitionCancelTaskResponse.response:type_name -> switchyard.v1.CancelTaskResponse
-	177, // 75: switchyard.v1.OfferTasksRequest.age:type_name -> google.protobuf.Duration
-	177, // 76: switchyard.v1.OfferTasksRequest.hold:type_name -> google.protobuf.Duration
+	177, // 73: switchyard.v1.PartitionCancelTaskRequest.request:type_name -> switchyard.v1.CancelTaskRequest
+	178, // 74: switchyard.v1.PartitionCancelTaskResponse.response:type_name -> switchyard.v1.CancelTaskResponse
+	179, // 75: switchyard.v1.OfferTasksRequest.age:type_name -> google.protobuf.Duration
+	179, // 76: switchyard.v1.OfferTasksRequest.hold:type_name -> google.protobuf.Duration
 	53,  // 77: switchyard.v1.TakeAllowanceRequest.report:type_name -> switchyard.v1.AllowanceReport
-	177, // 78: switchyard.v1.TakeAllowanceResponse.wait:type_name -> google.protobuf.Duration
+	179, // 78: switchyard.v1.TakeAllowanceResponse.wait:type_name -> google.protobuf.Duration
 	53,  // 79: switchyard.v1.ReturnAllowanceResponse.report:type_name -> switchyard.v1.AllowanceReport
-	128, // 80: switchyard.v1.LendTokensRequest.repayments:type_name -> switchyard.v1.LendTokensRequest.Repayment
-	127, // 81: switchyard.v1.LendTokensRequest.wants:type_name -> switchyard.v1.LendTokensRequest.Want
-	129, // 82: switchyard.v1.LendTokensResponse.loans:type_name -> switchyard.v1.LendTokensResponse.Loan
-	178, // 83: switchyard.v1.ChangeScheduleRequest.put:type_name -> switchyard.v1.ScheduleSpec
-	177, // 84: switchyard.v1.ChangeScheduleRequest.omit:type_name -> google.protobuf.Duration
-	179, // 85: switchyard.v1.ChangeScheduleResponse.schedule:type_name -> switchyard.v1.Schedule
-	130, // 86: switchyard.v1.DeliverMessagesRequest.messages:type_name -> switchyard.v1.DeliverMessagesRequest.Message
-	131, // 87: switchyard.v1.DeliverMessagesResponse.refusals:type_name -> switchyard.v1.DeliverMessagesResponse.Refusal
+	130, // 80: switchyard.v1.LendTokensRequest.repayments:type_name -> switchyard.v1.LendTokensRequest.Repayment
+	129, // 81: switchyard.v1.LendTokensRequest.wants:type_name -> switchyard.v1.LendTokensRequest.Want
+	131, // 82: switchyard.v1.LendTokensResponse.loans:type_name -> switchyard.v1.LendTokensResponse.Loan
+	180, // 83: switchyard.v1.ChangeScheduleRequest.put:type_name -> switchyard.v1.ScheduleSpec
+	179, // 84: switchyard.v1.ChangeScheduleRequest.omit:type_name -> google.protobuf.Duration
+	181, // 85: switchyard.v1.ChangeScheduleResponse.schedule:type_name -> switchyard.v1.Schedule
+	132, // 86: switchyard.v1.DeliverMessagesRequest.messages:type_name -> switchyard.v1.DeliverMessagesRequest.Message
+	133, // 87: switchyard.v1.DeliverMessagesResponse.refusals:type_name -> switchyard.v1.DeliverMessagesResponse.Refusal
 	1,   // 88: switchyard.v1.PublishCountsRequest.counts:type_name -> switchyard.v1.PartitionCounts
-	180, // 89: switchyard.v1.DescribePartitionResponse.partition:type_name -> switchyard.v1.PartitionDescription
-	181, // 90: switchyard.v1.DescribePartitionResponse.stats:type_name -> switchyard.v1.QueueStats
-	182, // 91: switchyard.v1.DescribePartitionResponse.pollers:type_name -> switchyard.v1.Poller
+	182, // 89: switchyard.v1.DescribePartitionResponse.partition:type_name -> switchyard.v1.PartitionDescription
+	183, // 90: switchyard.v1.DescribePartitionResponse.stats:type_name -> switchyard.v1.QueueStats
+	184, // 91: switchyard.v1.DescribePartitionResponse.pollers:type_name -> switchyard.v1.Poller
 	1,   // 92: switchyard.v1.DescribePartitionResponse.counts:type_name -> switchyard.v1.PartitionCounts
-	183, // 93: switchyard.v1.DescribePartitionResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
+	185, // 93: switchyard.v1.DescribePartitionResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
 	90,  // 94: switchyard.v1.DescribePartitionResponse.activity:type_name -> switchyard.v1.QueueActivity
 	92,  // 95: switchyard.v1.QueueActivity.silent:type_name -> switchyard.v1.SilentActivity
 	91,  // 96: switchyard.v1.QueueActivity.kinds:type_name -> switchyard.v1.KindActivity
-	132, // 97: switchyard.v1.KindActivity.waiting:type_name -> switchyard.v1.KindActivity.WaitingEntry
+	134, // 97: switchyard.v1.KindActivity.waiting:type_name -> switchyard.v1.KindActivity.WaitingEntry
 	90,  // 98: switchyard.v1.ReportActivityRequest.queues:type_name -> switchyard.v1.QueueActivity
-	177, // 99: switchyard.v1.RankQueuesRequest.late_after:type_name -> google.protobuf.Duration
+	179, // 99: switchyard.v1.RankQueuesRequest.late_after:type_name -> google.protobuf.Duration
 	99,  // 100: switchyard.v1.ReadTrendsResponse.queues:type_name -> switchyard.v1.QueueTrend
-	184, // 101: switchyard.v1.ListPartitionDeadTasksRequest.request:type_name -> switchyard.v1.ListDeadTasksRequest
-	185, // 102: switchyard.v1.ListPartitionDeadTasksResponse.response:type_name -> switchyard.v1.ListDeadTasksResponse
-	186, // 103: switchyard.v1.RedrivePartitionRequest.request:type_name -> switchyard.v1.RedriveDeadTasksRequest
+	186, // 101: switchyard.v1.ListPartitionDeadTasksRequest.request:type_name -> switchyard.v1.ListDeadTasksRequest
+	187, // 102: switchyard.v1.ListPartitionDeadTasksResponse.response:type_name -> switchyard.v1.ListDeadTasksResponse
+	188, // 103: switchyard.v1.RedrivePartitionRequest.request:type_name -> switchyard.v1.RedriveDeadTasksRequest
 	2,   // 104: switchyard.v1.PartitionCallRequest.header:type_name -> switchyard.v1.PartitionHeader
-	187, // 105: switchyard.v1.PartitionCallRequest.request:type_name -> switchyard.v1.CallRequest
-	188, // 106: switchyard.v1.PartitionCallResponse.response:type_name -> switchyard.v1.CallResponse
+	189, // 105: switchyard.v1.PartitionCallRequest.request:type_name -> switchyard.v1.CallRequest
+	190, // 106: switchyard.v1.PartitionCallResponse.response:type_name -> switchyard.v1.CallResponse
 	1,   // 107: switchyard.v1.PartitionCallResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 108: switchyard.v1.PartitionPollCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	189, // 109: switchyard.v1.PartitionPollCallsRequest.request:type_name -> switchyard.v1.PollCallsRequest
-	190, // 110: switchyard.v1.PartitionPollCallsResponse.response:type_name -> switchyard.v1.PollCallsResponse
+	191, // 109: switchyard.v1.PartitionPollCallsRequest.request:type_name -> switchyard.v1.PollCallsRequest
+	192, // 110: switchyard.v1.PartitionPollCallsResponse.response:type_name -> switchyard.v1.PollCallsResponse
 	1,   // 111: switchyard.v1.PartitionPollCallsResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 112: switchyard.v1.PartitionAnswerCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	191, // 113: switchyard.v1.PartitionAnswerCallsRequest.request:type_name -> switchyard.v1.AnswerCallsRequest
-	192, // 114: switchyard.v1.PartitionAnswerCallsResponse.response:type_name -> switchyard.v1.AnswerCallsResponse
-	193, // 115: switchyard.v1.StoredQueue.config:type_name -> switchyard.v1.QueueConfig
-	194, // 116: switchyard.v1.StoredQueue.created_at:type_name -> google.protobuf.Timestamp
-	194, // 117: switchyard.v1.StoredQueue.updated_at:type_name -> google.protobuf.Timestamp
-	118, // 118: switchyard.v1.StoredQueue.past_partitions:type_name -> switchyard.v1.PastPartitions
-	116, // 119: switchyard.v1.StoredQueue.placement:type_name -> switchyard.v1.StoredPlacement
-	117, // 120: switchyard.v1.StoredQueue.key_placement:type_name -> switchyard.v1.StoredKeyPlacement
-	115, // 121: switchyard.v1.StoredQueue.error_marks:type_name -> switchyard.v1.StoredErrorMark
-	194, // 122: switchyard.v1.StoredQueue.paused_at:type_name -> google.protobuf.Timestamp
-	195, // 123: switchyard.v1.StoredQueue.last_change:type_name -> switchyard.v1.SettingsChange
-	196, // 124: switchyard.v1.StoredQueue.holds:type_name -> switchyard.v1.QueueHold
-	194, // 125: switchyard.v1.StoredKeyPlacement.settled:type_name -> google.protobuf.Timestamp
-	194, // 126: switchyard.v1.PastPartitions.until:type_name -> google.protobuf.Timestamp
-	197, // 127: switchyard.v1.RepairPartitionResponse.report:type_name -> switchyard.v1.RepairReport
-	198, // 128: switchyard.v1.StoredOperation.operation:type_name -> switchyard.v1.Operation
-	122, // 129: switchyard.v1.StoredOperation.parts:type_name -> switchyard.v1.OperationPart
-	199, // 130: switchyard.v1.ChangeOperationRequest.start:type_name -> switchyard.v1.UpdateTasksRequest
-	200, // 131: switchyard.v1.ChangeOperationRequest.stop:type_name -> switchyard.v1.StopOperationRequest
-	198, // 132: switchyard.v1.ChangeOperationResponse.operation:type_name -> switchyard.v1.Operation
-	198, // 133: switchyard.v1.StepOperationRequest.operation:type_name -> switchyard.v1.Operation
-	122, // 134: switchyard.v1.StepOperationRequest.part:type_name -> switchyard.v1.OperationPart
-	177, // 135: switchyard.v1.StepOperationRequest.time_to_live:type_name -> google.protobuf.Duration
-	122, // 136: switchyard.v1.StepOperationResponse.part:type_name -> switchyard.v1.OperationPart
-	177, // 137: switchyard.v1.LendTokensResponse.Loan.wait:type_name -> google.protobuf.Duration
-	201, // 138: switchyard.v1.DeliverMessagesResponse.Refusal.error:type_name -> switchyard.v1.ItemError
+	193, // 113: switchyard.v1.PartitionAnswerCallsRequest.request:type_name -> switchyard.v1.AnswerCallsRequest
+	194, // 114: switchyard.v1.PartitionAnswerCallsResponse.response:type_name -> switchyard.v1.AnswerCallsResponse
+	195, // 115: switchyard.v1.StoredQueue.config:type_name -> switchyard.v1.QueueConfig
+	196, // 116: switchyard.v1.StoredQueue.created_at:type_name -> google.protobuf.Timestamp
+	196, // 117: switchyard.v1.StoredQueue.updated_at:type_name -> google.protobuf.Timestamp
+	120, // 118: switchyard.v1.StoredQueue.past_partitions:type_name -> switchyard.v1.PastPartitions
+	118, // 119: switchyard.v1.StoredQueue.placement:type_name -> switchyard.v1.StoredPlacement
+	119, // 120: switchyard.v1.StoredQueue.key_placement:type_name -> switchyard.v1.StoredKeyPlacement
+	117, // 121: switchyard.v1.StoredQueue.error_marks:type_name -> switchyard.v1.StoredErrorMark
+	196, // 122: switchyard.v1.StoredQueue.paused_at:type_name -> google.protobuf.Timestamp
+	197, // 123: switchyard.v1.StoredQueue.last_change:type_name -> switchyard.v1.SettingsChange
+	198, // 124: switchyard.v1.StoredQueue.holds:type_name -> switchyard.v1.QueueHold
+	196, // 125: switchyard.v1.StoredKeyPlacement.settled:type_name -> google.protobuf.Timestamp
+	196, // 126: switchyard.v1.PastPartitions.until:type_name -> google.protobuf.Timestamp
+	199, // 127: switchyard.v1.RepairPartitionResponse.report:type_name -> switchyard.v1.RepairReport
+	200, // 128: switchyard.v1.StoredOperation.operation:type_name -> switchyard.v1.Operation
+	124, // 129: switchyard.v1.StoredOperation.parts:type_name -> switchyard.v1.OperationPart
+	201, // 130: switchyard.v1.ChangeOperationRequest.start:type_name -> switchyard.v1.UpdateTasksRequest
+	202, // 131: switchyard.v1.ChangeOperationRequest.stop:type_name -> switchyard.v1.StopOperationRequest
+	200, // 132: switchyard.v1.ChangeOperationResponse.operation:type_name -> switchyard.v1.Operation
+	200, // 133: switchyard.v1.StepOperationRequest.operation:type_name -> switchyard.v1.Operation
+	124, // 134: switchyard.v1.StepOperationRequest.part:type_name -> switchyard.v1.OperationPart
+	179, // 135: switchyard.v1.StepOperationRequest.time_to_live:type_name -> google.protobuf.Duration
+	124, // 136: switchyard.v1.StepOperationResponse.part:type_name -> switchyard.v1.OperationPart
+	179, // 137: switchyard.v1.LendTokensResponse.Loan.wait:type_name -> google.protobuf.Duration
+	203, // 138: switchyard.v1.DeliverMessagesResponse.Refusal.error:type_name -> switchyard.v1.ItemError
 	3,   // 139: switchyard.v1.MatchingService.PartitionAddTasks:input_type -> switchyard.v1.PartitionAddTasksRequest
 	5,   // 140: switchyard.v1.MatchingService.PartitionPollTasks:input_type -> switchyard.v1.PartitionPollTasksRequest
 	7,   // 141: switchyard.v1.MatchingService.PartitionCompleteTasks:input_type -> switchyard.v1.PartitionCompleteTasksRequest
@@ -9622,8 +9807,8 @@ var file_switchyard_v1_matching_proto_depIdxs = []int32{
 	95,  // 170: switchyard.v1.MatchingService.RankQueues:input_type -> switchyard.v1.RankQueuesRequest
 	97,  // 171: switchyard.v1.MatchingService.ReadTrends:input_type -> switchyard.v1.ReadTrendsRequest
 	60,  // 172: switchyard.v1.MatchingService.ChangeSchedule:input_type -> switchyard.v1.ChangeScheduleRequest
-	123, // 173: switchyard.v1.MatchingService.ChangeOperation:input_type -> switchyard.v1.ChangeOperationRequest
-	125, // 174: switchyard.v1.MatchingService.StepOperation:input_type -> switchyard.v1.StepOperationRequest
+	125, // 173: switchyard.v1.MatchingService.ChangeOperation:input_type -> switchyard.v1.ChangeOperationRequest
+	127, // 174: switchyard.v1.MatchingService.StepOperation:input_type -> switchyard.v1.StepOperationRequest
 	62,  // 175: switchyard.v1.MatchingService.DeliverMessages:input_type -> switchyard.v1.DeliverMessagesRequest
 	70,  // 176: switchyard.v1.MatchingService.CancelPoll:input_type -> switchyard.v1.CancelPollRequest
 	72,  // 177: switchyard.v1.MatchingService.CancelWorkerPolls:input_type -> switchyard.v1.CancelWorkerPollsRequest
@@ -9634,74 +9819,76 @@ var file_switchyard_v1_matching_proto_depIdxs = []int32{
 	82,  // 182: switchyard.v1.MatchingService.FindKeys:input_type -> switchyard.v1.FindKeysRequest
 	84,  // 183: switchyard.v1.MatchingService.PublishCounts:input_type -> switchyard.v1.PublishCountsRequest
 	86,  // 184: switchyard.v1.MatchingService.DropPartition:input_type -> switchyard.v1.DropPartitionRequest
-	119, // 185: switchyard.v1.MatchingService.RepairPartition:input_type -> switchyard.v1.RepairPartitionRequest
+	121, // 185: switchyard.v1.MatchingService.RepairPartition:input_type -> switchyard.v1.RepairPartitionRequest
 	88,  // 186: switchyard.v1.MatchingService.DescribePartition:input_type -> switchyard.v1.DescribePartitionRequest
 	100, // 187: switchyard.v1.MatchingService.SurveyPartition:input_type -> switchyard.v1.SurveyPartitionRequest
 	102, // 188: switchyard.v1.MatchingService.PurgePartition:input_type -> switchyard.v1.PurgePartitionRequest
 	45,  // 189: switchyard.v1.MatchingService.TrimPartition:input_type -> switchyard.v1.TrimPartitionRequest
 	104, // 190: switchyard.v1.MatchingService.ListPartitionDeadTasks:input_type -> switchyard.v1.ListPartitionDeadTasksRequest
 	106, // 191: switchyard.v1.MatchingService.RedrivePartition:input_type -> switchyard.v1.RedrivePartitionRequest
-	108, // 192: switchyard.v1.MatchingService.PartitionCall:input_type -> switchyard.v1.PartitionCallRequest
-	110, // 193: switchyard.v1.MatchingService.PartitionPollCalls:input_type -> switchyard.v1.PartitionPollCallsRequest
-	112, // 194: switchyard.v1.MatchingService.PartitionAnswerCalls:input_type -> switchyard.v1.PartitionAnswerCallsRequest
-	4,   // 195: switchyard.v1.MatchingService.PartitionAddTasks:output_type -> switchyard.v1.PartitionAddTasksResponse
-	6,   // 196: switchyard.v1.MatchingService.PartitionPollTasks:output_type -> switchyard.v1.PartitionPollTasksResponse
-	8,   // 197: switchyard.v1.MatchingService.PartitionCompleteTasks:output_type -> switchyard.v1.PartitionCompleteTasksResponse
-	10,  // 198: switchyard.v1.MatchingService.PartitionFailTasks:output_type -> switchyard.v1.PartitionFailTasksResponse
-	12,  // 199: switchyard.v1.MatchingService.PartitionExtendLeases:output_type -> switchyard.v1.PartitionExtendLeasesResponse
-	14,  // 200: switchyard.v1.MatchingService.PartitionReleaseTasks:output_type -> switchyard.v1.PartitionReleaseTasksResponse
-	18,  // 201: switchyard.v1.MatchingService.PartitionGetTask:output_type -> switchyard.v1.PartitionGetTaskResponse
-	48,  // 202: switchyard.v1.MatchingService.PartitionRescheduleTask:output_type -> switchyard.v1.PartitionRescheduleTaskResponse
-	50,  // 203: switchyard.v1.MatchingService.PartitionCancelTask:output_type -> switchyard.v1.PartitionCancelTaskResponse
-	20,  // 204: switchyard.v1.MatchingService.PartitionReportProgress:output_type -> switchyard.v1.PartitionReportProgressResponse
-	40,  // 205: switchyard.v1.MatchingService.PartitionWatchLeases:output_type -> switchyard.v1.PartitionWatchLeasesResponse
-	42,  // 206: switchyard.v1.MatchingService.PartitionAwaitTasks:output_type -> switchyard.v1.PartitionAwaitTasksResponse
-	16,  // 207: switchyard.v1.MatchingService.PartitionAbandonPolls:output_type -> switchyard.v1.PartitionAbandonPollsResponse
-	22,  // 208: switchyard.v1.MatchingService.PartitionRecordSteps:output_type -> switchyard.v1.PartitionRecordStepsResponse
-	24,  // 209: switchyard.v1.MatchingService.PartitionReadJournal:output_type -> switchyard.v1.PartitionReadJournalResponse
-	26,  // 210: switchyard.v1.MatchingService.PartitionListSteps:output_type -> switchyard.v1.PartitionListStepsResponse
-	28,  // 211: switchyard.v1.MatchingService.PartitionSignalTask:output_type -> switchyard.v1.PartitionSignalTaskResponse
-	30,  // 212: switchyard.v1.MatchingService.PartitionSendMessage:output_type -> switchyard.v1.PartitionSendMessageResponse
-	32,  // 213: switchyard.v1.MatchingService.PartitionResumeTask:output_type -> switchyard.v1.PartitionResumeTaskResponse
-	34,  // 214: switchyard.v1.MatchingService.PartitionRedriveFromStep:output_type -> switchyard.v1.PartitionRedriveFromStepResponse
-	36,  // 215: switchyard.v1.MatchingService.PartitionAppendLogs:output_type -> switchyard.v1.PartitionAppendLogsResponse
-	38,  // 216: switchyard.v1.MatchingService.PartitionReadLog:output_type -> switchyard.v1.PartitionReadLogResponse
-	44,  // 217: switchyard.v1.MatchingService.LinkTasks:output_type -> switchyard.v1.LinkTasksResponse
-	52,  // 218: switchyard.v1.MatchingService.OfferTasks:output_type -> switchyard.v1.OfferTasksResponse
-	55,  // 219: switchyard.v1.MatchingService.TakeAllowance:output_type -> switchyard.v1.TakeAllowanceResponse
-	57,  // 220: switchyard.v1.MatchingService.ReturnAllowance:output_type -> switchyard.v1.ReturnAllowanceResponse
-	59,  // 221: switchyard.v1.MatchingService.LendTokens:output_type -> switchyard.v1.LendTokensResponse
-	65,  // 222: switchyard.v1.MatchingService.ShareSlots:output_type -> switchyard.v1.ShareSlotsResponse
-	67,  // 223: switchyard.v1.MatchingService.CollectSlots:output_type -> switchyard.v1.CollectSlotsResponse
-	69,  // 224: switchyard.v1.MatchingService.GrantSlots:output_type -> switchyard.v1.GrantSlotsResponse
-	94,  // 225: switchyard.v1.MatchingService.ReportActivity:output_type -> switchyard.v1.ReportActivityResponse
-	96,  // 226: switchyard.v1.MatchingService.RankQueues:output_type -> switchyard.v1.RankQueuesResponse
-	98,  // 227: switchyard.v1.MatchingService.ReadTrends:output_type -> switchyard.v1.ReadTrendsResponse
-	61,  // 228: switchyard.v1.MatchingService.ChangeSchedule:output_type -> switchyard.v1.ChangeScheduleResponse
-	124, // 229: switchyard.v1.MatchingService.ChangeOperation:output_type -> switchyard.v1.ChangeOperationResponse
-	126, // 230: switchyard.v1.MatchingService.StepOperation:output_type -> switchyard.v1.StepOperationResponse
-	63,  // 231: switchyard.v1.MatchingService.DeliverMessages:output_type -> switchyard.v1.DeliverMessagesResponse
-	71,  // 232: switchyard.v1.MatchingService.CancelPoll:output_type -> switchyard.v1.CancelPollResponse
-	73,  // 233: switchyard.v1.MatchingService.CancelWorkerPolls:output_type -> switchyard.v1.CancelWorkerPollsResponse
-	75,  // 234: switchyard.v1.MatchingService.ForceLoadPartition:output_type -> switchyard.v1.ForceLoadPartitionResponse
-	77,  // 235: switchyard.v1.MatchingService.ForceUnloadPartition:output_type -> switchyard.v1.ForceUnloadPartitionResponse
-	79,  // 236: switchyard.v1.MatchingService.ConfigurePartition:output_type -> switchyard.v1.ConfigurePartitionResponse
-	81,  // 237: switchyard.v1.MatchingService.ConfirmPlacement:output_type -> switchyard.v1.ConfirmPlacementResponse
-	83,  // 238: switchyard.v1.MatchingService.FindKeys:output_type -> switchyard.v1.FindKeysResponse
-	85,  // 239: switchyard.v1.MatchingService.PublishCounts:output_type -> switchyard.v1.PublishCountsResponse
-	87,  // 240: switchyard.v1.MatchingService.DropPartition:output_type -> switchyard.v1.DropPartitionResponse
-	120, // 241: switchyard.v1.MatchingService.RepairPartition:output_type -> switchyard.v1.RepairPartitionResponse
-	89,  // 242: switchyard.v1.MatchingService.DescribePartition:output_type -> switchyard.v1.DescribePartitionResponse
-	101, // 243: switchyard.v1.MatchingService.SurveyPartition:output_type -> switchyard.v1.SurveyPartitionResponse
-	103, // 244: switchyard.v1.MatchingService.PurgePartition:output_type -> switchyard.v1.PurgePartitionResponse
-	46,  // 245: switchyard.v1.MatchingService.TrimPartition:output_type -> switchyard.v1.TrimPartitionResponse
-	105, // 246: switchyard.v1.MatchingService.ListPartitionDeadTasks:output_type -> switchyard.v1.ListPartitionDeadTasksResponse
-	107, // 247: switchyard.v1.MatchingService.RedrivePartition:output_type -> switchyard.v1.RedrivePartitionResponse
-	109, // 248: switchyard.v1.MatchingService.PartitionCall:output_type -> switchyard.v1.PartitionCallResponse
-	111, // 249: switchyard.v1.MatchingService.PartitionPollCalls:output_type -> switchyard.v1.PartitionPollCallsResponse
-	113, // 250: switchyard.v1.MatchingService.PartitionAnswerCalls:output_type -> switchyard.v1.PartitionAnswerCallsResponse
-	195, // [195:251] is the sub-list for method output_type
-	139, // [139:195] is the sub-list for method input_type
+	108, // 192: switchyard.v1.MatchingService.WithdrawHandlers:input_type -> switchyard.v1.WithdrawHandlersRequest
+	110, // 193: switchyard.v1.MatchingService.PartitionCall:input_type -> switchyard.v1.PartitionCallRequest
+	112, // 194: switchyard.v1.MatchingService.PartitionPollCalls:input_type -> switchyard.v1.PartitionPollCallsRequest
+	114, // 195: switchyard.v1.MatchingService.PartitionAnswerCalls:input_type -> switchyard.v1.PartitionAnswerCallsRequest
+	4,   // 196: switchyard.v1.MatchingService.PartitionAddTasks:output_type -> switchyard.v1.PartitionAddTasksResponse
+	6,   // 197: switchyard.v1.MatchingService.PartitionPollTasks:output_type -> switchyard.v1.PartitionPollTasksResponse
+	8,   // 198: switchyard.v1.MatchingService.PartitionCompleteTasks:output_type -> switchyard.v1.PartitionCompleteTasksResponse
+	10,  // 199: switchyard.v1.MatchingService.PartitionFailTasks:output_type -> switchyard.v1.PartitionFailTasksResponse
+	12,  // 200: switchyard.v1.MatchingService.PartitionExtendLeases:output_type -> switchyard.v1.PartitionExtendLeasesResponse
+	14,  // 201: switchyard.v1.MatchingService.PartitionReleaseTasks:output_type -> switchyard.v1.PartitionReleaseTasksResponse
+	18,  // 202: switchyard.v1.MatchingService.PartitionGetTask:output_type -> switchyard.v1.PartitionGetTaskResponse
+	48,  // 203: switchyard.v1.MatchingService.PartitionRescheduleTask:output_type -> switchyard.v1.PartitionRescheduleTaskResponse
+	50,  // 204: switchyard.v1.MatchingService.PartitionCancelTask:output_type -> switchyard.v1.PartitionCancelTaskResponse
+	20,  // 205: switchyard.v1.MatchingService.PartitionReportProgress:output_type -> switchyard.v1.PartitionReportProgressResponse
+	40,  // 206: switchyard.v1.MatchingService.PartitionWatchLeases:output_type -> switchyard.v1.PartitionWatchLeasesResponse
+	42,  // 207: switchyard.v1.MatchingService.PartitionAwaitTasks:output_type -> switchyard.v1.PartitionAwaitTasksResponse
+	16,  // 208: switchyard.v1.MatchingService.PartitionAbandonPolls:output_type -> switchyard.v1.PartitionAbandonPollsResponse
+	22,  // 209: switchyard.v1.MatchingService.PartitionRecordSteps:output_type -> switchyard.v1.PartitionRecordStepsResponse
+	24,  // 210: switchyard.v1.MatchingService.PartitionReadJournal:output_type -> switchyard.v1.PartitionReadJournalResponse
+	26,  // 211: switchyard.v1.MatchingService.PartitionListSteps:output_type -> switchyard.v1.PartitionListStepsResponse
+	28,  // 212: switchyard.v1.MatchingService.PartitionSignalTask:output_type -> switchyard.v1.PartitionSignalTaskResponse
+	30,  // 213: switchyard.v1.MatchingService.PartitionSendMessage:output_type -> switchyard.v1.PartitionSendMessageResponse
+	32,  // 214: switchyard.v1.MatchingService.PartitionResumeTask:output_type -> switchyard.v1.PartitionResumeTaskResponse
+	34,  // 215: switchyard.v1.MatchingService.PartitionRedriveFromStep:output_type -> switchyard.v1.PartitionRedriveFromStepResponse
+	36,  // 216: switchyard.v1.MatchingService.PartitionAppendLogs:output_type -> switchyard.v1.PartitionAppendLogsResponse
+	38,  // 217: switchyard.v1.MatchingService.PartitionReadLog:output_type -> switchyard.v1.PartitionReadLogResponse
+	44,  // 218: switchyard.v1.MatchingService.LinkTasks:output_type -> switchyard.v1.LinkTasksResponse
+	52,  // 219: switchyard.v1.MatchingService.OfferTasks:output_type -> switchyard.v1.OfferTasksResponse
+	55,  // 220: switchyard.v1.MatchingService.TakeAllowance:output_type -> switchyard.v1.TakeAllowanceResponse
+	57,  // 221: switchyard.v1.MatchingService.ReturnAllowance:output_type -> switchyard.v1.ReturnAllowanceResponse
+	59,  // 222: switchyard.v1.MatchingService.LendTokens:output_type -> switchyard.v1.LendTokensResponse
+	65,  // 223: switchyard.v1.MatchingService.ShareSlots:output_type -> switchyard.v1.ShareSlotsResponse
+	67,  // 224: switchyard.v1.MatchingService.CollectSlots:output_type -> switchyard.v1.CollectSlotsResponse
+	69,  // 225: switchyard.v1.MatchingService.GrantSlots:output_type -> switchyard.v1.GrantSlotsResponse
+	94,  // 226: switchyard.v1.MatchingService.ReportActivity:output_type -> switchyard.v1.ReportActivityResponse
+	96,  // 227: switchyard.v1.MatchingService.RankQueues:output_type -> switchyard.v1.RankQueuesResponse
+	98,  // 228: switchyard.v1.MatchingService.ReadTrends:output_type -> switchyard.v1.ReadTrendsResponse
+	61,  // 229: switchyard.v1.MatchingService.ChangeSchedule:output_type -> switchyard.v1.ChangeScheduleResponse
+	126, // 230: switchyard.v1.MatchingService.ChangeOperation:output_type -> switchyard.v1.ChangeOperationResponse
+	128, // 231: switchyard.v1.MatchingService.StepOperation:output_type -> switchyard.v1.StepOperationResponse
+	63,  // 232: switchyard.v1.MatchingService.DeliverMessages:output_type -> switchyard.v1.DeliverMessagesResponse
+	71,  // 233: switchyard.v1.MatchingService.CancelPoll:output_type -> switchyard.v1.CancelPollResponse
+	73,  // 234: switchyard.v1.MatchingService.CancelWorkerPolls:output_type -> switchyard.v1.CancelWorkerPollsResponse
+	75,  // 235: switchyard.v1.MatchingService.ForceLoadPartition:output_type -> switchyard.v1.ForceLoadPartitionResponse
+	77,  // 236: switchyard.v1.MatchingService.ForceUnloadPartition:output_type -> switchyard.v1.ForceUnloadPartitionResponse
+	79,  // 237: switchyard.v1.MatchingService.ConfigurePartition:output_type -> switchyard.v1.ConfigurePartitionResponse
+	81,  // 238: switchyard.v1.MatchingService.ConfirmPlacement:output_type -> switchyard.v1.ConfirmPlacementResponse
+	83,  // 239: switchyard.v1.MatchingService.FindKeys:output_type -> switchyard.v1.FindKeysResponse
+	85,  // 240: switchyard.v1.MatchingService.PublishCounts:output_type -> switchyard.v1.PublishCountsResponse
+	87,  // 241: switchyard.v1.MatchingService.DropPartition:output_type -> switchyard.v1.DropPartitionResponse
+	122, // 242: switchyard.v1.MatchingService.RepairPartition:output_type -> switchyard.v1.RepairPartitionResponse
+	89,  // 243: switchyard.v1.MatchingService.DescribePartition:output_type -> switchyard.v1.DescribePartitionResponse
+	101, // 244: switchyard.v1.MatchingService.SurveyPartition:output_type -> switchyard.v1.SurveyPartitionResponse
+	103, // 245: switchyard.v1.MatchingService.PurgePartition:output_type -> switchyard.v1.PurgePartitionResponse
+	46,  // 246: switchyard.v1.MatchingService.TrimPartition:output_type -> switchyard.v1.TrimPartitionResponse
+	105, // 247: switchyard.v1.MatchingService.ListPartitionDeadTasks:output_type -> switchyard.v1.ListPartitionDeadTasksResponse
+	107, // 248: switchyard.v1.MatchingService.RedrivePartition:output_type -> switchyard.v1.RedrivePartitionResponse
+	109, // 249: switchyard.v1.MatchingService.WithdrawHandlers:output_type -> switchyard.v1.WithdrawHandlersResponse
+	111, // 250: switchyard.v1.MatchingService.PartitionCall:output_type -> switchyard.v1.PartitionCallResponse
+	113, // 251: switchyard.v1.MatchingService.PartitionPollCalls:output_type -> switchyard.v1.PartitionPollCallsResponse
+	115, // 252: switchyard.v1.MatchingService.PartitionAnswerCalls:output_type -> switchyard.v1.PartitionAnswerCallsResponse
+	196, // [196:253] is the sub-list for method output_type
+	139, // [139:196] is the sub-list for method input_type
 	139, // [139:139] is the sub-list for extension type_name
 	139, // [139:139] is the sub-list for extension extendee
 	0,   // [0:139] is the sub-list for field type_name
@@ -9728,18 +9915,18 @@ func file_switchyard_v1_matching_proto_init() {
 		(*ChangeScheduleRequest_Omit)(nil),
 	}
 	file_switchyard_v1_matching_proto_msgTypes[89].OneofWrappers = []any{}
-	file_switchyard_v1_matching_proto_msgTypes[122].OneofWrappers = []any{
+	file_switchyard_v1_matching_proto_msgTypes[124].OneofWrappers = []any{
 		(*ChangeOperationRequest_Start)(nil),
 		(*ChangeOperationRequest_Stop)(nil),
 	}
-	file_switchyard_v1_matching_proto_msgTypes[130].OneofWrappers = []any{}
+	file_switchyard_v1_matching_proto_msgTypes[132].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_matching_proto_rawDesc), len(file_switchyard_v1_matching_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   132,
+			NumMessages:   134,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

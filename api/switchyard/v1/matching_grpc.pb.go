@@ -72,6 +72,7 @@ const (
 	MatchingService_TrimPartition_FullMethodName            = "/switchyard.v1.MatchingService/TrimPartition"
 	MatchingService_ListPartitionDeadTasks_FullMethodName   = "/switchyard.v1.MatchingService/ListPartitionDeadTasks"
 	MatchingService_RedrivePartition_FullMethodName         = "/switchyard.v1.MatchingService/RedrivePartition"
+	MatchingService_WithdrawHandlers_FullMethodName         = "/switchyard.v1.MatchingService/WithdrawHandlers"
 	MatchingService_PartitionCall_FullMethodName            = "/switchyard.v1.MatchingService/PartitionCall"
 	MatchingService_PartitionPollCalls_FullMethodName       = "/switchyard.v1.MatchingService/PartitionPollCalls"
 	MatchingService_PartitionAnswerCalls_FullMethodName     = "/switchyard.v1.MatchingService/PartitionAnswerCalls"
@@ -179,6 +180,8 @@ type MatchingServiceClient interface {
 	TrimPartition(ctx context.Context, in *TrimPartitionRequest, opts ...grpc.CallOption) (*TrimPartitionResponse, error)
 	ListPartitionDeadTasks(ctx context.Context, in *ListPartitionDeadTasksRequest, opts ...grpc.CallOption) (*ListPartitionDeadTasksResponse, error)
 	RedrivePartition(ctx context.Context, in *RedrivePartitionRequest, opts ...grpc.CallOption) (*RedrivePartitionResponse, error)
+	// WithdrawHandlers keeps failure handlers from starting. Repeating a request is safe. Needs feature level 5.
+	WithdrawHandlers(ctx context.Context, in *WithdrawHandlersRequest, opts ...grpc.CallOption) (*WithdrawHandlersResponse, error)
 	// The calls of CallService, aimed at one partition.
 	PartitionCall(ctx context.Context, in *PartitionCallRequest, opts ...grpc.CallOption) (*PartitionCallResponse, error)
 	PartitionPollCalls(ctx context.Context, in *PartitionPollCallsRequest, opts ...grpc.CallOption) (*PartitionPollCallsResponse, error)
@@ -723,6 +726,16 @@ func (c *matchingServiceClient) RedrivePartition(ctx context.Context, in *Redriv
 	return out, nil
 }
 
+func (c *matchingServiceClient) WithdrawHandlers(ctx context.Context, in *WithdrawHandlersRequest, opts ...grpc.CallOption) (*WithdrawHandlersResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(WithdrawHandlersResponse)
+	err := c.cc.Invoke(ctx, MatchingService_WithdrawHandlers_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *matchingServiceClient) PartitionCall(ctx context.Context, in *PartitionCallRequest, opts ...grpc.CallOption) (*PartitionCallResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PartitionCallResponse)
@@ -855,6 +868,8 @@ type MatchingServiceServer interface {
 	TrimPartition(context.Context, *TrimPartitionRequest) (*TrimPartitionResponse, error)
 	ListPartitionDeadTasks(context.Context, *ListPartitionDeadTasksRequest) (*ListPartitionDeadTasksResponse, error)
 	RedrivePartition(context.Context, *RedrivePartitionRequest) (*RedrivePartitionResponse, error)
+	// WithdrawHandlers keeps failure handlers from starting. Repeating a request is safe. Needs feature level 5.
+	WithdrawHandlers(context.Context, *WithdrawHandlersRequest) (*WithdrawHandlersResponse, error)
 	// The calls of CallService, aimed at one partition.
 	PartitionCall(context.Context, *PartitionCallRequest) (*PartitionCallResponse, error)
 	PartitionPollCalls(context.Context, *PartitionPollCallsRequest) (*PartitionPollCallsResponse, error)
@@ -1027,6 +1042,9 @@ func (UnimplementedMatchingServiceServer) ListPartitionDeadTasks(context.Context
 }
 func (UnimplementedMatchingServiceServer) RedrivePartition(context.Context, *RedrivePartitionRequest) (*RedrivePartitionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RedrivePartition not implemented")
+}
+func (UnimplementedMatchingServiceServer) WithdrawHandlers(context.Context, *WithdrawHandlersRequest) (*WithdrawHandlersResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method WithdrawHandlers not implemented")
 }
 func (UnimplementedMatchingServiceServer) PartitionCall(context.Context, *PartitionCallRequest) (*PartitionCallResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PartitionCall not implemented")
@@ -2012,6 +2030,24 @@ func _MatchingService_RedrivePartition_Handler(srv interface{}, ctx context.Cont
 	return interceptor(ctx, in, info, handler)
 }
 
+func _MatchingService_WithdrawHandlers_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(WithdrawHandlersRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).WithdrawHandlers(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_WithdrawHandlers_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).WithdrawHandlers(ctx, req.(*WithdrawHandlersRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _MatchingService_PartitionCall_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(PartitionCallRequest)
 	if err := dec(in); err != nil {
@@ -2284,6 +2320,10 @@ var MatchingService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RedrivePartition",
 			Handler:    _MatchingService_RedrivePartition_Handler,
+		},
+		{
+			MethodName: "WithdrawHandlers",
+			Handler:    _MatchingService_WithdrawHandlers_Handler,
 		},
 		{
 			MethodName: "PartitionCall",

@@ -25,6 +25,8 @@ const (
 // Page is the next step of an operation in a partition.
 type Page struct {
 	Tasks []rows.Found // to change, in this order
+	// Flagged has the sequence numbers of those that count in rows.OperationPart.Flagged.
+	Flagged map[uint64]bool
 	// Part is the part after this page, except that it does not count Tasks: only the partition knows which of them are
 	// unchanged. It is Done only if there are none.
 	Part rows.OperationPart
@@ -73,6 +75,7 @@ type reader struct {
 	links             depend.Links
 	limit             int
 	rows, read, bytes int // so far
+	verdicts          int // about tasks that are not in the page
 	// A dry run of a release fills these when it needs them: the leased tasks of each group, and the tasks that IDs lead to.
 	runs  map[string][]routing.TaskID
 	named map[routing.TaskID]bool
@@ -82,7 +85,7 @@ type reader struct {
 }
 
 func (r *reader) full() bool {
-	return r.Wait != NoWait || len(r.Tasks) >= r.limit || r.bytes >= PageBytes || r.rows >= pageRows || r.read >= readBytes
+	return r.Wait != NoWait || len(r.Tasks)+r.verdicts >= r.limit || r.bytes >= PageBytes || r.rows >= pageRows || r.read >= readBytes
 }
 
 // chunk returns how many rows to fetch next. It grows while few of them match.
@@ -256,6 +259,11 @@ func (r *reader) judge(f *rows.Found) error {
 		return nil
 	}
 	why, err := r.skip(f)
+	if err == nil && why == NoSkip && r.Verdict != nil {
+		if spared, err := r.spare(f); spared || err != nil {
+			return err
+		}
+	}
 	switch {
 	case err != nil:
 	case why != NoSkip:

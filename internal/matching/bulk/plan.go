@@ -1,6 +1,7 @@
 package bulk
 
 import (
+	"github.com/switchyard-dev/switchyard/internal/matching/handling"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/search"
@@ -34,6 +35,10 @@ type Plan struct {
 	DryRun     bool
 	// FailedDependents is include_failed_dependents of the request.
 	FailedDependents *bool
+	// SkipHandled and KeepStarted are as in the request.
+	SkipHandled, KeepStarted bool
+	// Verdict judges the failure of a task. It is nil below feature.HandledFailures, and started runs are not counted then either.
+	Verdict func(v rows.View, uid uint64, f *rows.Found) (handling.Verdict, error)
 
 	// IDs, if there are any, are the only tasks to look at.
 	IDs    []routing.TaskID

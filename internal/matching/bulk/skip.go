@@ -26,6 +26,8 @@ const (
 	SkipLinked
 	SkipDependencyFailed
 	SkipSuspended
+	SkipHandled
+	SkipStarted
 )
 
 // skip returns why the action cannot change a task, judging by the task alone.

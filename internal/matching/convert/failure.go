@@ -62,10 +62,32 @@ func failedTask(f rows.Failure, b *rows.Body, queue string) *v1.FailedTask {
 	switch f.Cause.Kind {
 	case 0:
 		t.Cause, t.ErrorType, t.ErrorMessage = api.CauseExpired, api.ErrorExpired, "no worker started the task within its time to live"
+	case rows.CauseCancelled:
+		t.Cause, t.ErrorType, t.ErrorMessage = api.CauseCancelled, api.ErrorCancelled, "the task was cancelled, purged or dropped"
 	case rows.CauseDependency:
 		if t.Cause, t.ErrorType = api.CauseDependencyFailed, "DependencyFailed"; f.Cause.ParentQueue != "" {
 			t.Dependency = &v1.TaskRef{Id: f.Cause.ParentID.String(), Queue: f.Cause.ParentQueue}
 		}
 	}
 	return t
+}
+
+// HandlerRef returns nil for no link.
+func HandlerRef(l *rows.HandlerLink) *v1.TaskRef {
+	if l == nil {
+		return nil
+	}
+	return &v1.TaskRef{Id: l.ID.String(), Queue: l.Queue}
+}
+
+// FailedRef returns the task that a failure handler was added for, or nil for any other task.
+func FailedRef(b *rows.Body) *v1.TaskRef {
+	if !b.Ties.Has(rows.TieIsHandler) {
+		return nil
+	}
+	var t v1.FailedTask
+	if (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal([]byte(headerMap(b.Headers)[api.HeaderFailure]), &t) != nil {
+		return nil
+	}
+	return &v1.TaskRef{Id: t.Id, Queue: t.Queue, Key: t.Key}
 }

@@ -126,6 +126,7 @@ func Describe(b *rows.Body, t *v1.Task) {
 	t.Key, t.Unique, t.Sequence = b.Ties.GetKey(), b.Ties.GetUnique(), b.Ties.GetSequence()
 	t.Priority, t.FairnessKey, t.FairnessWeight = int32(cmp.Or(b.Priority, rows.DefaultPriority)), b.FairKey, cmp.Or(b.Weight, 1)
 	t.MaxAttempts, t.UniqueReplaces = b.MaxAttempts, b.Ties.Has(rows.TieLatest)
+	t.FailedTask = FailedRef(b)
 	t.JsonBytes = jsonBytes(b.Format)
 	if c := b.Ties.GetCaller(); c != nil {
 		t.Caller = &v1.TaskRef{Id: c.ID.String(), Queue: c.Queue, Key: c.Key}

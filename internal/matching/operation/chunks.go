@@ -13,6 +13,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/withdrawal"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
@@ -31,6 +32,8 @@ type chunk struct {
 	revived []routing.TaskID
 	// sources have to be awaited before the tasks are redriven.
 	sources map[routing.Partition]bool
+	// flagged counts the handled failures of a redrive, or the started runs of a purge.
+	flagged int64
 }
 
 // selected finds a page of a selection. Without a Before, it selects the tasks that have been added so far.
@@ -56,9 +59,11 @@ type change struct {
 	svc *Service
 	id  routing.Partition
 	// request returns the request for some tasks, and where the partition counts those that it has changed.
-	request func(tasks []rows.StoredTask, look uint64) (partition.AnyRequest, *int)
-	catchUp *dependents.CatchUp // for a redrive
-	changed int64
+	request   func(tasks []rows.StoredTask, look uint64) (partition.AnyRequest, *int)
+	catchUp   *dependents.CatchUp // for a redrive
+	screening *screening          // for a redrive
+	changed   int64
+	flagged   int64 // as in chunk
 	// before keeps the call from taking tasks that are added while it runs. It is set by the first lookup.
 	before uint64
 }
@@ -67,27 +72,43 @@ type change struct {
 func (c *change) once(ctx context.Context, find findTasks) (found chunk, err error) {
 	changed := new(int)
 	err = c.svc.With(ctx, c.id, func(p job.Partition) (err error) {
+		screen := c.screening.begin()
 		read := func(v *storage.View) (found chunk, err error) {
 			if found, err = find.in(v, p); err == nil {
+				err = found.screen(screen, v, p.UID())
+			}
+			if err == nil {
 				found.sources, err = c.catchUp.Sources(v, p.UID(), found.tasks)
 			}
 			return found, err
 		}
 		for {
 			found, err = job.Lookup(ctx, p, read, func(found chunk, look uint64) (r partition.AnyRequest) {
-				if len(found.tasks) > 0 && len(found.sources) == 0 {
+				if len(found.tasks) > 0 && len(found.sources) == 0 && !screen.Incomplete() {
 					r, changed = c.request(found.tasks, look)
 				}
 				return r
 			})
-			if err != nil || len(found.sources) == 0 {
+			switch {
+			case err != nil:
 				return err
+			case len(found.sources) > 0:
+				c.catchUp.Await(ctx, found.sources)
+			case screen.Incomplete():
+				if err := screen.Resolve(ctx); err != nil {
+					return err
+				}
+			case screen.Used():
+				withdrawal.Await(ctx, p)
+				return nil
+			default:
+				return nil
 			}
-			c.catchUp.Await(ctx, found.sources)
 		}
 	})
 	if c.before = cmp.Or(c.before, found.before); err == nil {
 		c.changed += int64(*changed)
+		c.flagged += found.flagged
 	}
 	return found, err
 }
@@ -95,7 +116,7 @@ func (c *change) once(ctx context.Context, find findTasks) (found chunk, err err
 // next selects the next chunk. Finding a task can cost a round trip to the master, so chunks start small and grow: a call
 // with a short deadline makes progress each time it is repeated.
 func (c *change) next(sources rows.Sources, from uint64) findTasks {
-	return selected(rows.Selection{Sources: sources, From: from, Before: c.before, Limit: int(min(job.FirstChunk+c.changed, job.MaxChunk))})
+	return selected(rows.Selection{Sources: sources, From: from, Before: c.before, Limit: int(min(job.FirstChunk+c.changed+c.flagged, job.MaxChunk))})
 }
 
 // failedAfter keeps an error from promising that nothing was done when earlier chunks have changed tasks.

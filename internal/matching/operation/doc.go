@@ -4,5 +4,6 @@
 //	start.go     a root stores, and stops, an operation
 //	run.go       the root's job, which asks the partitions for steps
 //	step.go      a partition applies one page
+//	handled.go   handled failures and started runs
 //	purge.go, redrive.go, move.go     the calls that wait for their result
 package operation

@@ -18,6 +18,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/withdrawal"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
@@ -38,78 +39,118 @@ func (svc *Service) movedSpec(f *rows.Found, from string, deadLetter bool) *v1.T
 
 // movePage moves the first of some tasks, as many as fit into a page, except those that rows.FindAgain rules out, and
 // those that still have dependencies or dependents.
-// It returns how many it has dealt with, which can be none, and how many of those it has moved.
-func (svc *Service) movePage(ctx context.Context, p job.Partition, tasks []rows.StoredTask, queue string, deadLetters bool) (done, moved int, err error) {
+// It returns how many it has dealt with, which can be none, and how many of those it has moved. Without a screening, they
+// leave as dead letters.
+func (svc *Service) movePage(ctx context.Context, p job.Partition, tasks []rows.StoredTask, queue string, s *screening) (done, moved int, err error) {
 	if err := outbox.AwaitArrival(ctx, p, queue, moveTime); err != nil {
 		return 0, 0, err
 	}
-	type page struct {
-		partition.Move
-		done int
-	}
-	look := func(v *storage.View) (*page, error) {
-		pg := &page{Move: partition.Move{Queue: queue}}
-		ahead := rows.ReadAhead(v, len(tasks), func(v rows.View, i int) {
-			if f, ok, _ := rows.FindAgain(v, p.UID(), &tasks[i]); ok {
-				_ = f.ReadErrorType(v, p.UID())
-			}
-		})
-		links := depend.Links{View: v, UID: p.UID()}
-		for size := 0; pg.done < len(tasks) && size < job.PageBytes; pg.done++ {
-			f, ok, err := rows.FindAgain(ahead, p.UID(), &tasks[pg.done])
-			if err != nil {
-				return nil, err
-			}
-			if !ok {
-				continue
-			}
-			if linked, err := links.Has(&f.StoredTask); err != nil {
-				return nil, err
-			} else if linked {
-				continue
-			}
-			parts, err := rows.LastErrorParts(ahead, p.UID(), &f.StoredTask)
-			if err != nil {
-				return nil, err
-			}
-			if f.ErrorType = parts.Type; deadLetters {
-				pg.Departures = append(pg.Departures, rows.Departure{To: queue, Kind: f.Body.Kind, Attempts: f.Attempt, DeadAt: f.DeadAt,
-					Error: f.LastError, Cause: f.Cause, Parts: parts})
-				size += len(f.LastError) + len(parts.Message) + len(parts.Stack) + len(parts.Details)
-			}
-			spec, err := proto.Marshal(svc.movedSpec(&f, p.ID().Queue, deadLetters))
-			if err != nil {
-				return nil, err
-			}
-			pg.Tasks, pg.Specs, size = append(pg.Tasks, f.StoredTask), append(pg.Specs, spec), size+len(spec)
+	screen := s.begin()
+	var pg *leaving
+	for err == nil && (pg == nil || screen.Incomplete()) {
+		if err := screen.Resolve(ctx); err != nil {
+			return 0, 0, err
 		}
-		return pg, nil
-	}
-	err = svc.WithPage(ctx, func() error {
-		pg, err := job.Lookup(ctx, p, look, func(pg *page, look uint64) partition.AnyRequest {
-			pg.Look = look
-			return &pg.Move
+		err = svc.WithPage(ctx, func() (err error) {
+			pg, err = job.Lookup(ctx, p, func(v *storage.View) (*leaving, error) {
+				pg := &leaving{Move: partition.Move{Queue: queue}, svc: svc, from: p, screen: screen, deadLetters: s == nil}
+				return pg, pg.read(v, tasks)
+			}, func(pg *leaving, look uint64) partition.AnyRequest {
+				if screen.Incomplete() {
+					return nil
+				}
+				pg.Look = look
+				return &pg.Move
+			})
+			return err
 		})
+	}
+	if err != nil {
+		return 0, 0, err
+	}
+	if pg.Moved < len(pg.Tasks) {
+		// This one has changed since the lookup, perhaps only because it is now the first of its group.
+		pg.done = slices.IndexFunc(tasks, func(t rows.StoredTask) bool { return t.Seq == pg.Tasks[pg.Moved].Seq })
+	}
+	if n, _ := slices.BinarySearch(pg.handled, pg.done); n > 0 {
+		s.handled += int64(n)
+	}
+	return pg.done, pg.Moved, nil
+}
+
+// leaving is a page of tasks that leave a partition.
+type leaving struct {
+	partition.Move
+	svc         *Service
+	from        job.Partition
+	screen      *withdrawal.Screen
+	deadLetters bool
+	done, size  int
+	handled     []int // the places of the tasks that count as handled
+}
+
+func (pg *leaving) read(v rows.View, tasks []rows.StoredTask) error {
+	uid := pg.from.UID()
+	ahead := rows.ReadAhead(v, len(tasks), func(v rows.View, i int) {
+		if f, ok, _ := rows.FindAgain(v, uid, &tasks[i]); ok {
+			_ = f.ReadErrorType(v, uid)
+		}
+	})
+	links := depend.Links{View: v, UID: uid}
+	for ; pg.done < len(tasks) && pg.size < job.PageBytes; pg.done++ {
+		f, ok, err := rows.FindAgain(ahead, uid, &tasks[pg.done])
 		if err != nil {
 			return err
 		}
-		if done, moved = pg.done, pg.Moved; moved < len(pg.Tasks) {
-			// This one has changed since the lookup, perhaps only because it is now the first of its group.
-			done = slices.IndexFunc(tasks, func(t rows.StoredTask) bool { return t.Seq == pg.Tasks[moved].Seq })
+		if !ok {
+			continue
 		}
-		return nil
-	})
-	return done, moved, err
+		linked, err := links.Has(&f.StoredTask)
+		if err == nil && !linked {
+			err = pg.add(ahead, &f)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// add adds a task, unless the screen keeps it back.
+func (pg *leaving) add(v rows.View, f *rows.Found) error {
+	takes, counts, err := screenTask(pg.screen, v, pg.from.UID(), f)
+	if counts {
+		pg.handled = append(pg.handled, pg.done)
+	}
+	if err != nil || !takes {
+		return err
+	}
+	parts, err := rows.LastErrorParts(v, pg.from.UID(), &f.StoredTask)
+	if err != nil {
+		return err
+	}
+	f.ErrorType = parts.Type
+	f.Cause.Handler = f.HandlerLink()
+	if pg.deadLetters {
+		pg.Departures = append(pg.Departures, rows.Departure{To: pg.Queue, Kind: f.Body.Kind, Attempts: f.Attempt, DeadAt: f.DeadAt,
+			Error: f.LastError, Cause: f.Cause, Parts: parts})
+		pg.size += len(f.LastError) + len(parts.Message) + len(parts.Stack) + len(parts.Details)
+	}
+	spec, err := proto.Marshal(pg.svc.movedSpec(f, pg.from.ID().Queue, pg.deadLetters))
+	pg.Tasks = append(pg.Tasks, f.StoredTask)
+	pg.Specs = append(pg.Specs, spec)
+	pg.size += len(spec)
+	return err
 }
 
 // moveTasks redrives tasks in the order in which they were added, and returns how many have left, even with an error.
-func (svc *Service) moveTasks(ctx context.Context, id routing.Partition, tasks []rows.StoredTask, queue string) (moved int64, err error) {
+func (svc *Service) moveTasks(ctx context.Context, s *screening, tasks []rows.StoredTask, queue string) (moved int64, err error) {
 	slices.SortFunc(tasks, func(a, b rows.StoredTask) int { return cmp.Compare(a.Seq, b.Seq) })
 	// The ids of merged adds lead to the same task.
 	tasks = slices.CompactFunc(tasks, func(a, b rows.StoredTask) bool { return a.Seq == b.Seq })
 	for rest := tasks; err == nil && len(rest) > 0; {
-		err = svc.With(ctx, id, func(p job.Partition) error {
-			done, n, err := svc.movePage(ctx, p, rest, queue, false)
+		err = svc.With(ctx, s.id, func(p job.Partition) error {
+			done, n, err := svc.movePage(ctx, p, rest, queue, s)
 			if rest, moved = rest[done:], moved+int64(n); len(rest) == 0 {
 				// The caller expects to find the tasks in their new queue. If that is held up, they arrive later.
 				_ = outbox.Await(ctx, p, queue, outbox.DeliveryTime)
@@ -142,7 +183,7 @@ func (svc *Service) MoveDead(ctx context.Context, p job.Partition, from *uint64)
 	if err := svc.ensureQueue(ctx, routing.Root(p.ID().Namespace, queue)); err != nil {
 		return false, fmt.Errorf("dead-letter queue: %w", err)
 	}
-	done, _, err := svc.movePage(ctx, p, dead.tasks, queue, true)
+	done, _, err := svc.movePage(ctx, p, dead.tasks, queue, nil)
 	if done > 0 {
 		*from = dead.tasks[done-1].Seq + 1
 	}

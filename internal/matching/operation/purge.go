@@ -23,7 +23,7 @@ func (svc *Service) PurgePartition(ctx context.Context, req *v1.PurgePartitionRe
 			return resp, err
 		}
 	}
-	c := &change{svc: svc, id: id, request: func(tasks []rows.StoredTask, look uint64) (partition.AnyRequest, *int) {
+	c := &change{svc: svc, id: id, before: req.GetBefore(), request: func(tasks []rows.StoredTask, look uint64) (partition.AnyRequest, *int) {
 		r := &partition.Remove{Look: look, Tasks: tasks, Purge: true}
 		return r, &r.Removed
 	}}
@@ -41,6 +41,7 @@ func (svc *Service) PurgePartition(ctx context.Context, req *v1.PurgePartitionRe
 		return nil, failedAfter(c.changed, err)
 	}
 	resp.Purged = c.changed
+	resp.Started = min(c.flagged, c.changed)
 	return resp, nil
 }
 
@@ -48,7 +49,7 @@ func (svc *Service) PurgePartition(ctx context.Context, req *v1.PurgePartitionRe
 // would begin anew and take the tasks added since.
 func (c *change) purge(ctx context.Context, find findTasks) error {
 	for call := (pace.Call{Retrier: c.svc.MasterRetrier}); ; {
-		found, err := c.once(ctx, find)
+		found, err := c.once(ctx, countingStarted(find))
 		if job.MasterLost(err) && call.Again(ctx, err) {
 			continue
 		}

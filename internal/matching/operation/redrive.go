@@ -76,6 +76,7 @@ func (svc *Service) RedrivePartition(ctx context.Context, preq *v1.RedrivePartit
 		return nil, err
 	}
 	to := req.GetToQueue()
+	s := svc.newScreening(id, preq)
 	var byID findTasks = func(v rows.View, m *rows.Meta) (chunk, error) {
 		if to != "" {
 			return movableByID(v, m.UID, ids)
@@ -90,21 +91,21 @@ func (svc *Service) RedrivePartition(ctx context.Context, preq *v1.RedrivePartit
 	}
 	switch {
 	case to != "" && len(ids) == 0 && req.GetAll():
-		return svc.redriveTo(ctx, id, req, preq.GetLook())
+		return svc.redriveTo(ctx, s, req, preq.GetLook())
 	case preq.GetLook():
-		return svc.lookForDead(ctx, id, req, byID)
+		return svc.lookForDead(ctx, s, req, byID)
 	case to != "":
 		found, err := job.Durable(ctx, svc.Node, id, byID.in)
 		if err != nil {
 			return nil, err
 		}
-		moved, err := svc.moveTasks(ctx, id, found.tasks, to)
-		return &v1.RedrivePartitionResponse{Redriven: moved, NotFound: found.absent}, failedAfter(moved, err)
+		moved, err := svc.moveTasks(ctx, s, found.tasks, to)
+		return &v1.RedrivePartitionResponse{Redriven: moved, Handled: s.handled, NotFound: found.absent}, failedAfter(moved, err)
 	}
 	if err := svc.CheckRoom(id); err != nil {
 		return nil, err
 	}
-	c := &change{svc: svc, id: id, catchUp: svc.dependents.CatchUp(ctx, id), request: func(tasks []rows.StoredTask, look uint64) (partition.AnyRequest, *int) {
+	c := &change{svc: svc, id: id, screening: s, catchUp: svc.dependents.CatchUp(ctx, id), request: func(tasks []rows.StoredTask, look uint64) (partition.AnyRequest, *int) {
 		r := &partition.Redrive{Look: look, Tasks: tasks}
 		return r, &r.Redriven
 	}}
@@ -131,11 +132,11 @@ func (svc *Service) RedrivePartition(ctx context.Context, preq *v1.RedrivePartit
 			found, err = c.once(ctx, c.next(rows.Sources{Dead: true}, found.next))
 		}
 	}
-	return &v1.RedrivePartitionResponse{Redriven: c.changed, NotFound: found.absent}, failedAfter(c.changed, err)
+	return &v1.RedrivePartitionResponse{Redriven: c.changed, Handled: c.flagged, NotFound: found.absent}, failedAfter(c.changed, err)
 }
 
 func (c *change) redriveLongest(ctx context.Context, limit int64) error {
-	longest, err := c.svc.longestDead(ctx, c.id, limit)
+	longest, err := c.svc.longestDead(ctx, c.screening, limit)
 	for some := range slices.Chunk(longest, job.MaxChunk) {
 		if err != nil {
 			break
@@ -149,10 +150,10 @@ func (c *change) redriveLongest(ctx context.Context, limit int64) error {
 }
 
 // lookForDead reports what a redrive would find.
-func (svc *Service) lookForDead(ctx context.Context, id routing.Partition, req *v1.RedriveDeadTasksRequest, byID findTasks) (*v1.RedrivePartitionResponse, error) {
+func (svc *Service) lookForDead(ctx context.Context, s *screening, req *v1.RedriveDeadTasksRequest, byID findTasks) (*v1.RedrivePartitionResponse, error) {
 	resp := &v1.RedrivePartitionResponse{}
 	if len(req.GetIds()) > 0 {
-		found, err := job.Durable(ctx, svc.Node, id, byID.in)
+		found, err := job.Durable(ctx, svc.Node, s.id, byID.in)
 		resp.NotFound, resp.DeadAt = found.absent, found.deadAt
 		for _, t := range found.tasks {
 			resp.Found = append(resp.Found, t.ID.String())
@@ -162,17 +163,22 @@ func (svc *Service) lookForDead(ctx context.Context, id routing.Partition, req *
 		}
 		return resp, err
 	}
-	longest, err := svc.longestDead(ctx, id, req.GetLimit())
+	longest, err := svc.longestDead(ctx, s, req.GetLimit())
+	resp.Handled = s.handled
 	for _, d := range longest {
 		resp.DeadAt = append(resp.DeadAt, d.At)
 	}
 	return resp, err
 }
 
-func (svc *Service) longestDead(ctx context.Context, id routing.Partition, limit int64) ([]rows.DeadSince, error) {
-	return job.Durable(ctx, svc.Node, id, func(v *storage.View, p job.Partition) ([]rows.DeadSince, error) {
-		return rows.LongestDead(v, p.UID(), int(min(limit, job.MaxLongestDead)))
+func (svc *Service) longestDead(ctx context.Context, s *screening, limit int64) ([]rows.DeadSince, error) {
+	all, err := job.Durable(ctx, svc.Node, s.id, func(v *storage.View, p job.Partition) ([]rows.DeadSince, error) {
+		return rows.LongestDead(v, p.UID(), s.listLimit(limit))
 	})
+	if err != nil {
+		return nil, err
+	}
+	return firstUnhandled(ctx, s, all, limit, func(d rows.DeadSince) rows.StoredTask { return rows.Movable{DeadSince: d}.Task() })
 }
 
 // withoutRevived sets aside the tasks that have come back with a parent, so that a chain can be redriven in any order. Once

@@ -35,18 +35,18 @@ func movableByID(v rows.View, uid uint64, ids []routing.TaskID) (chunk, error) {
 }
 
 // redriveTo is RedrivePartition for a request that names another queue and no ids.
-func (svc *Service) redriveTo(ctx context.Context, id routing.Partition, req *v1.RedriveDeadTasksRequest, look bool) (*v1.RedrivePartitionResponse, error) {
+func (svc *Service) redriveTo(ctx context.Context, s *screening, req *v1.RedriveDeadTasksRequest, look bool) (*v1.RedrivePartitionResponse, error) {
 	resp := &v1.RedrivePartitionResponse{}
 	read := rows.MovableRead{Limit: job.MaxLongestDead}
 	if limit := req.GetLimit(); limit > 0 {
-		read.Limit, read.ByTime = int(min(limit, job.MaxLongestDead)), true
+		read.Limit, read.ByTime = s.listLimit(limit), true
 	}
 	type listing struct {
 		tasks  []rows.Movable
 		before uint64
 	}
 	for {
-		found, err := job.Durable(ctx, svc.Node, id, func(v *storage.View, p job.Partition) (listing, error) {
+		found, err := job.Durable(ctx, svc.Node, s.id, func(v *storage.View, p job.Partition) (listing, error) {
 			m, err := queues.ViewMeta(v, p.ID())
 			if err != nil || m == nil {
 				return listing{}, err
@@ -57,10 +57,14 @@ func (svc *Service) redriveTo(ctx context.Context, id routing.Partition, req *v1
 			tasks, err := r.Read(v, m)
 			return listing{tasks, r.Before}, err
 		})
+		if err == nil && read.ByTime {
+			found.tasks, err = firstUnhandled(ctx, s, found.tasks, req.GetLimit(), rows.Movable.Task)
+		}
 		if err != nil {
 			return nil, failedAfter(resp.GetRedriven(), err)
 		}
 		if look {
+			resp.Handled = s.handled
 			for _, t := range found.tasks {
 				resp.DeadAt = append(resp.DeadAt, t.At)
 			}
@@ -71,11 +75,12 @@ func (svc *Service) redriveTo(ctx context.Context, id routing.Partition, req *v1
 			for i, t := range page {
 				tasks[i] = t.Task()
 			}
-			moved, err := svc.moveTasks(ctx, id, tasks, req.GetToQueue())
+			moved, err := svc.moveTasks(ctx, s, tasks, req.GetToQueue())
 			if resp.Redriven += moved; err != nil {
 				return nil, failedAfter(resp.GetRedriven(), err)
 			}
 		}
+		resp.Handled = s.handled
 		if read.ByTime || len(found.tasks) < read.Limit {
 			return resp, nil
 		}

@@ -237,6 +237,7 @@ func sumUp(s *v1.StoredOperation, now int64) {
 		op.Skipped += p.GetSkipped()
 	}
 	op.Total, op.Skips = max(op.GetTotal(), op.GetExamined()), queues.SumSkips(s.GetParts())
+	sumFlagged(op, s.GetParts())
 	if !allDone(s.GetParts()) {
 		return
 	}

@@ -22,21 +22,23 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/withdrawal"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
 // Service serves all partitions of a node.
 type Service struct {
 	*job.Node
-	dependents *dependents.Service
+	dependents  *dependents.Service
+	withdrawals *withdrawal.Service
 	// ensureQueue returns an error unless a queue accepts tasks. Like an add, it may create the queue.
 	ensureQueue func(context.Context, routing.Partition) error
 	metrics     operationMetrics
 }
 
 // New returns the service of a node.
-func New(n *job.Node, d *dependents.Service, ensureQueue func(context.Context, routing.Partition) error) *Service {
-	return &Service{Node: n, dependents: d, ensureQueue: ensureQueue, metrics: newOperationMetrics(n)}
+func New(n *job.Node, d *dependents.Service, w *withdrawal.Service, ensureQueue func(context.Context, routing.Partition) error) *Service {
+	return &Service{Node: n, dependents: d, withdrawals: w, ensureQueue: ensureQueue, metrics: newOperationMetrics(n)}
 }
 
 // ChangeOperation starts or stops an operation. Repeating a request is safe.

@@ -22,6 +22,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/withdrawal"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
@@ -67,7 +68,7 @@ func (svc *Service) StepOperation(ctx context.Context, req *v1.StepOperationRequ
 	}
 	return &v1.StepOperationResponse{Part: &v1.OperationPart{
 		Partition: id.Number, StickyWorker: id.Sticky, Uid: known.GetUid(), Before: known.GetBefore(),
-		Examined: part.Examined, Changed: part.Changed, Skipped: part.Skipped, Skips: part.Skips(), Done: part.Done,
+		Examined: part.Examined, Changed: part.Changed, Skipped: part.Skipped, Skips: part.Skips(), Flagged: part.Flagged(), Done: part.Done,
 	}}, nil
 }
 
@@ -104,6 +105,7 @@ func (svc *Service) step(ctx context.Context, p job.Partition, req *v1.StepOpera
 		}
 		plan.Filter.SilentLeases = d.SilentLeases
 	}
+	screen := svc.screenPlan(p.ID(), &plan)
 	catchUp := svc.dependents.CatchUp(ctx, p.ID())
 	type lookup struct {
 		bulk.Page
@@ -140,7 +142,7 @@ func (svc *Service) step(ctx context.Context, p job.Partition, req *v1.StepOpera
 			var refusal error
 			var counted int64 // before this page; a dry run has counted its tasks already
 			_, err := job.Lookup(ctx, p, look, func(l lookup, look uint64) partition.AnyRequest {
-				if sources = l.sources; len(sources) > 0 {
+				if sources = l.sources; len(sources) > 0 || screen.Incomplete() {
 					return nil
 				}
 				u = &partition.UpdateTasks{Look: look, Plan: &plan, Page: l.Page, Queue: to}
@@ -155,7 +157,7 @@ func (svc *Service) step(ctx context.Context, p job.Partition, req *v1.StepOpera
 				}
 				return u
 			})
-			if err = cmp.Or(err, refusal); err == nil && len(sources) == 0 {
+			if err = cmp.Or(err, refusal); err == nil && u != nil {
 				part, stale = u.Part, u.Stale
 				svc.metrics.changed.WithLabelValues(actionLabel(op.GetRequest().GetAction())).Add(float64(part.Changed - counted))
 			}
@@ -164,6 +166,12 @@ func (svc *Service) step(ctx context.Context, p job.Partition, req *v1.StepOpera
 		if len(sources) > 0 {
 			catchUp.Await(ctx, sources)
 		}
+		if err == nil {
+			err = screen.Resolve(ctx)
+		}
+	}
+	if screen.Used() {
+		withdrawal.Await(ctx, p)
 	}
 	return part, err
 }
@@ -202,6 +210,8 @@ func (svc *Service) CountsForOperation(ctx context.Context, id routing.Partition
 func planOf(op *v1.Operation) (*bulk.Plan, error) {
 	req := op.GetRequest()
 	p := &bulk.Plan{Action: bulk.Action(req.GetAction()), Priority: uint8(req.GetPriority()), DryRun: req.GetDryRun(), FailedDependents: req.IncludeFailedDependents}
+	p.SkipHandled = req.GetSkipHandled()
+	p.KeepStarted = req.GetKeepStarted()
 	// A newer frontend may have accepted more. Ignoring a condition would change too many tasks.
 	unknown := len(req.ProtoReflect().GetUnknown())+len(req.GetFilter().ProtoReflect().GetUnknown()) > 0
 	badPriority := p.Action == bulk.SetPriority && (p.Priority < 1 || p.Priority > rows.MaxPriority)
@@ -224,6 +234,7 @@ func (svc *Service) movedSpecs(p *bulk.Plan, tasks []rows.Found, from string) (s
 	specs = make([][]byte, len(tasks))
 	for i := range tasks {
 		f := &tasks[i]
+		f.Cause.Handler = f.HandlerLink()
 		s, start := svc.movedSpec(f, from, false), p.Start(f)
 		s.RunAt = queues.Timestamp(start)
 		if f.Body.ExpiresAt != 0 && !f.Started() {

@@ -1,15 +1,18 @@
 package outbox
 
 import (
+	"context"
 	"slices"
 
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/convert"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
 func hasKind(page []rows.Message, kind rows.MessageKind) bool {
@@ -34,11 +37,36 @@ func (c *relay) addressHandlers(page []rows.Message) error {
 			u.Done = append(u.Done, m.Number)
 			continue
 		}
-		handler := rows.Message{Number: m.Number, Kind: rows.MessageHandler, ID: routing.TaskID(uuid.Must(uuid.NewV7()))}
+		handler := rows.Message{Number: m.Number, Kind: rows.MessageHandler, ID: m.ID}
+		if m.Cause.Handler == nil {
+			handler.ID = routing.TaskID(uuid.Must(uuid.NewV7()))
+		}
 		if handler.Body, err = proto.Marshal(spec); err != nil {
 			return err
 		}
 		u.Divert = append(u.Divert, partition.Diverted{To: rows.TaskLane(queue), Message: handler})
 	}
 	return c.update(u)
+}
+
+// withdrawnHandlers returns the numbers of the failure handlers in a page whose tasks have been redriven.
+func (c *relay) withdrawnHandlers(ctx context.Context, page []rows.Message) ([]uint64, error) {
+	if !hasKind(page, rows.MessageHandler) {
+		return nil, nil
+	}
+	handlers := map[routing.TaskID]uint64{}
+	for _, m := range page {
+		if m.Kind == rows.MessageHandler {
+			handlers[m.ID] = m.Number
+		}
+	}
+	return job.View(ctx, c.Partition, func(v *storage.View) (numbers []uint64, err error) {
+		err = rows.EachWithdrawal(v, c.UID(), &rows.Withdrawal{}, func(w *rows.Withdrawal) bool {
+			if number, ok := handlers[w.Handler.ID]; ok {
+				numbers = append(numbers, number)
+			}
+			return true
+		})
+		return numbers, err
+	})
 }

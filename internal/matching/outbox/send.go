@@ -95,6 +95,13 @@ func (c *relay) round(ctx context.Context, from *uint64) (idle bool, err error) 
 			return err
 		}
 		*from = page[0].Number
+		withdrawn, err := c.withdrawnHandlers(ctx, page)
+		if err != nil {
+			return err
+		}
+		if len(withdrawn) > 0 {
+			return c.update(&partition.UpdateLane{Done: withdrawn})
+		}
 		return handle(ctx, page)
 	})
 }
@@ -328,7 +335,7 @@ func turnedBack(m *rows.Message, queue string) ([]byte, error) {
 		if last := h[api.HeaderLastError]; last != "" {
 			why += "\nits error before that: " + last
 		}
-		h[api.HeaderLastError], m.Cause = why, rows.Cause{}
+		h[api.HeaderLastError], m.Cause = why, rows.Cause{Handler: m.Cause.Handler}
 		delete(h, api.HeaderErrorType)
 	}
 	delete(s.Headers, api.HeaderDeadLetter)

@@ -232,7 +232,8 @@ func (c *Partition) addOne(it *AddItem) {
 	// in the meantime.
 	loc := rows.Location{Deferred: true}
 	delayed := it.RunAt > c.wall
-	couldStart := !delayed && it.Hold == 0 && !it.arrivesDead()
+	hold := it.Hold | c.withdraw(b, seq, it.formerHandler())
+	couldStart := !delayed && hold == 0 && !it.arrivesDead()
 	blocked := it.Ties.GetKey() != "" && c.joinKey(b, it, priority, couldStart)
 	if couldStart && !blocked {
 		loc = rows.Location{Priority: priority, Pass: c.assignPass(b, priority, key, weight)}
@@ -258,7 +259,7 @@ func (c *Partition) addOne(it *AddItem) {
 	}
 	if it.arrivesDead() {
 		c.countBytes(len(it.Arrival.Dead.LastError))
-		if t := (taskRef{seq, it.ID, it.Ties}); it.Arrival.Cause.Kind != 0 {
+		if t := (taskRef{seq, it.ID, it.Ties}); it.Arrival.Cause != (rows.Cause{}) {
 			c.putDead(b, t, it.Arrival.Dead) // It was dead before.
 		} else {
 			c.die(b, t, it.Arrival.Dead, rows.ErrorParts{})
@@ -269,8 +270,8 @@ func (c *Partition) addOne(it *AddItem) {
 		c.failDependent(b, taskRef{seq, it.ID, it.Ties}, it.Dependencies.Registration.Failure, false)
 		return
 	}
-	if it.Hold != 0 {
-		c.hold(b, seq, &rows.Held{Reasons: it.Hold, At: it.RunAt})
+	if hold != 0 {
+		c.hold(b, seq, &rows.Held{Reasons: hold, At: it.RunAt})
 		return
 	}
 	if blocked {

@@ -32,6 +32,7 @@ const (
 	ForgetKept                   // removes results and completed tasks whose time is over
 	DoChores                     // ends waits, and tidies up after tasks with journals
 	VerifyWatches                // finds out whether outdated tasks really have dependents
+	Withdraw                     // withdraws the failure handlers of redriven tasks
 )
 
 // NoNews is the value of CheckIn.From when no row has been added.
@@ -51,6 +52,9 @@ func (c *Partition) loadPendingWork(d rows.PendingWork) {
 	}
 	for _, id := range d.Operations {
 		c.needJob(Job{Kind: RunOperation, Operation: id}, 0)
+	}
+	if d.Withdrawals {
+		c.needJob(Job{Kind: Withdraw}, 0)
 	}
 	if d.Receipts {
 		c.needJob(Job{Kind: SweepReceipts}, 0)
@@ -74,7 +78,7 @@ func (c *Partition) needJob(e Job, seq uint64) bool {
 
 func (c *Partition) jobsDueAt() int64 {
 	// This keeps the partition in memory, and makes the next owner continue at once after a crash.
-	if len(c.jobs.running) > 0 {
+	if len(c.jobs.running) > 0 || c.withdrawals.nextAt != 0 {
 		return atOnce
 	}
 	return rows.Never

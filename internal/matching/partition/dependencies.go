@@ -211,7 +211,9 @@ func (c *Partition) applyEffect(b *Batch, e *depend.Effect) {
 		c.leaveState(b, t)
 		c.forgetFailures(b, t)
 		c.countBytes(-t.ErrorSize)
-		c.failDependent(b, refOf(t), e.Failure, t.State == rows.StoredDead)
+		death := *e.Failure
+		death.Cause.Handler = t.Cause.Handler
+		c.failDependent(b, refOf(t), &death, t.State == rows.StoredDead)
 	case e.Revival != nil:
 		c.revive(b, t, e.Revival)
 	case t.State == rows.StoredDead:

@@ -36,6 +36,7 @@
 //	ApplyPlan                 the same, for what package depend has decided; DescribeWatches asks for room first
 //	ListUnverified            which outdated tasks are held until their dependents are known to exist
 //	ApplyEdits                the same, for what package journal has decided; ReviewChores begins a round of its job
+//	WithdrawHandlers          the same, for failure handlers; EndWithdrawals releases the tasks that wait for that
 //	PostNotes                 puts notes to parents and final tasks into the outbox
 //	CheckIn                   begins a round of a background job, or ends the job
 //	UpdateLane                what has become of messages in the outbox; DescribeOutbox asks whether any are left
@@ -127,6 +128,7 @@
 //	kept.go, await.go                results and completed tasks that are kept, and callers who wait for them
 //	progress.go, timeout.go          progress, checkpoints and the time limit of an attempt
 //	suspects.go, handlers.go         tasks that may have crashed their workers, and failure handlers
+//	withdrawals.go                   the failure handlers of redriven tasks
 //	journal.go, journal_edits.go     steps, signals, children and logs
 //	holds.go                         a queue or fairness key that workers hold back for a time
 //	kinds*.go                        polls that take only some kinds

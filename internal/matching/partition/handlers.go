@@ -2,6 +2,7 @@ package partition
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -12,6 +13,9 @@ import (
 // die makes a task dead that has just left its state.
 func (c *Partition) die(b *Batch, t taskRef, row *rows.DeadRow, parts rows.ErrorParts) {
 	parts.Message = cmp.Or(parts.Message, row.LastError)
+	if t.ties.Has(rows.TieHandled) && c.withdrawals.enabled {
+		row.Cause.Handler = c.newHandlerLink()
+	}
 	c.postFailure(b, t, row.Loc, rows.Failure{Cause: row.Cause, Attempts: row.Attempt, Error: parts})
 	c.stepper().report(b, t, rows.OutcomeDead, nil, parts)
 	c.putDead(b, t, row)
@@ -25,12 +29,31 @@ func (c *Partition) postFailure(b *Batch, t taskRef, loc rows.Location, f rows.F
 	if !t.ties.Has(rows.TieHandled) {
 		return
 	}
-	lane := rows.TaskLane(c.id.Queue)
-	b.PutFailure(c.m.UID, lane, c.m.NextSeq, loc, t.seq, f)
+	b.PutFailure(c.m.UID, rows.TaskLane(c.id.Queue), c.m.NextSeq, loc, t.seq, f)
+	c.sendFailure(b)
+}
+
+// sendFailure sends the failure that has just been written with the next sequence number.
+func (c *Partition) sendFailure(b *Batch) {
 	b.moved += attachedBytes
-	c.useLane(b, lane, c.m.NextSeq)
+	c.useLane(b, rows.TaskLane(c.id.Queue), c.m.NextSeq)
 	c.m.NextSeq++
 	c.stats.count(c.now, StatFailureHandler, 1)
+}
+
+// handlesEnding reports whether removing a task adds its failure handler. That of a dead task has been added already.
+func (c *Partition) handlesEnding(t *rows.StoredTask, how rows.Ending) bool {
+	cancelled := how == rows.EndingCancelled || how == rows.EndingPurged || how == rows.EndingSelected
+	return cancelled && t.Ties.Has(rows.TieOnCancel) && t.State != rows.StoredDead && c.withdrawals.enabled
+}
+
+func cancellation(attempts int32) rows.Failure {
+	return rows.Failure{Cause: rows.Cause{Kind: rows.CauseCancelled}, Attempts: attempts}
+}
+
+// owesHandlers reports whether a failure handler waits for a cancelled task to stop.
+func (c *Partition) owesHandlers() bool {
+	return slices.ContainsFunc(c.stopping.heap, func(l *heldLease) bool { return l.Ties.Has(rows.TieOwesHandler) })
 }
 
 // watchExpiry is called with each body that is written.

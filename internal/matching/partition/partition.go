@@ -80,6 +80,7 @@ type Partition struct {
 	// checkpoints has the size of each checkpoint, by the sequence number of its task.
 	checkpoints map[uint64]int32
 	suspects    suspects
+	withdrawals withdrawals
 	holds       holds
 	disk        *diskState // nil unless the disks are full, or were lately
 	// keptSince has the earliest time that each lane of the kept tasks has got since the last ReviewKept, or 0.
@@ -218,6 +219,7 @@ func (c *Partition) setShare(share float64) {
 func (c *Partition) UseLevel(level feature.Level) {
 	c.m.Tagged = c.m.Tagged || level >= feature.ExtensibleRows
 	c.suspects.enabled = level >= feature.Fourth
+	c.withdrawals.enabled = level >= feature.Fifth
 	c.shareKeyLimits(level)
 }
 

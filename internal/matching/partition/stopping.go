@@ -28,14 +28,15 @@ func heartbeatOf(l *heldLease) int64 {
 	return min(l.Duration/3, usualHeartbeat)
 }
 
-// keepSlot is called before a lease is taken from its worker, and keeps what other tasks are waiting for.
-func (c *Partition) keepSlot(b *Batch, seq uint64) {
+// keepSlot is called before a lease is taken from its worker, and keeps what other tasks are waiting for. With
+// owesHandler, the task's failure handler is one of them.
+func (c *Partition) keepSlot(b *Batch, seq uint64, owesHandler bool) {
 	l := c.leases.bySeq[seq]
 	if l == nil || !c.m.Tagged {
 		return
 	}
 	k := c.keyOf(l.Ties)
-	if c.slots == nil && l.Ties.GetUnique() == "" && (k == nil || !k.Ordered() && !c.queue.KeyLimits.Limit(k.Name)) {
+	if !owesHandler && c.slots == nil && l.Ties.GetUnique() == "" && (k == nil || !k.Ordered() && !c.queue.KeyLimits.Limit(k.Name)) {
 		return
 	}
 	s := &heldLease{seq: seq, Lease: l.Lease}
@@ -48,6 +49,11 @@ func (c *Partition) keepSlot(b *Batch, seq uint64) {
 	if k != nil {
 		c.keys.Change(k).Tasks++
 		c.takeKeySlot(s.Ties)
+	}
+	if owesHandler {
+		s.Ties = s.Ties.With(rows.TieOwesHandler)
+		b.KeepCancelled(l.Loc, c.m.UID, seq)
+		b.moved += int(l.Size)
 	}
 	c.addStopping(s)
 	b.PutRow(rows.SpaceStopping, c.m.UID, seq, &s.Lease)
@@ -89,6 +95,10 @@ func (c *Partition) stopped(l *heldLease) {
 	b := c.open()
 	c.stopping.remove(l)
 	b.DeleteRow(rows.SpaceStopping, c.m.UID, l.seq)
+	if l.Ties.Has(rows.TieOwesHandler) {
+		b.PutCancellation(c.m.UID, rows.TaskLane(c.id.Queue), c.m.NextSeq, l.seq, cancellation(l.Attempt))
+		c.sendFailure(b)
+	}
 	if k := c.keyOf(l.Ties); k != nil {
 		c.endKeyLease(b, l.Ties)
 		c.keys.Change(k).Tasks--

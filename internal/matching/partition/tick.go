@@ -39,6 +39,7 @@ var timedFeatures = [...]timedFeature{
 	{(*Partition).noteReturned, nil},
 	{ageing((*Partition).startForgetting), nil}, // woken by the alarm
 	{ageing(startChores), choreWake},
+	{(*Partition).resumeWithdrawals, (*Partition).withdrawalWake},
 	{(*Partition).sweep, (*Partition).sweepWake},
 	{nil, (*Partition).rateWake},      // match
 	{nil, (*Partition).neighbourWake}, // forward

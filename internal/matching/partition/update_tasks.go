@@ -141,6 +141,9 @@ func (c *Partition) applyPage(b *Batch, u *UpdateTasks) {
 		}
 		u.Part.Examined++
 		u.Part.Changed += tasks
+		if u.Flagged[t.Seq] {
+			u.Part.Flag()
+		}
 	}
 	// They were found before the tasks that are still pending.
 	u.Part.Pending = string(again) + u.Part.Pending

@@ -220,6 +220,10 @@ func (c *Client) RedrivePartition(ctx context.Context, req *v1.RedrivePartitionR
 	return invoke(ctx, "RedrivePartition", c.client.RedrivePartition, req)
 }
 
+func (c *Client) WithdrawHandlers(ctx context.Context, req *v1.WithdrawHandlersRequest) (*v1.WithdrawHandlersResponse, error) {
+	return invoke(ctx, "WithdrawHandlers", c.client.WithdrawHandlers, req)
+}
+
 func (c *Client) PartitionCall(ctx context.Context, req *v1.PartitionCallRequest) (*v1.PartitionCallResponse, error) {
 	return invoke(ctx, "PartitionCall", c.client.PartitionCall, req)
 }

@@ -47,9 +47,15 @@ func (q *Queues) loadAffected(ctx context.Context, row *v1.StoredQueue) {
 	})
 }
 
-// purgeButLetters purges a queue with an operation, because only a filter tells dead letters from other waiting tasks.
-func (q *Queues) purgeButLetters(ctx context.Context, req *v1.PurgeQueueRequest) (*v1.PurgeQueueResponse, error) {
+// purgeSome purges a queue with an operation, because only that tells dead letters and started runs from other waiting tasks.
+func (q *Queues) purgeSome(ctx context.Context, req *v1.PurgeQueueRequest) (*v1.PurgeQueueResponse, error) {
 	drop := DropWaiting(req.GetQueue())
+	if req.GetKeepStarted() {
+		drop.KeepStarted = new(true)
+	}
+	if req.GetIncludeDead() {
+		drop.Filter.States = append(drop.Filter.States, v1.TaskState_TASK_STATE_DEAD)
+	}
 	drop.Namespace, drop.OperationId = req.GetNamespace(), uuid.Must(uuid.NewV7()).String()
 	started, err := q.UpdateTasks(ctx, drop)
 	if err != nil {
@@ -71,7 +77,8 @@ func (q *Queues) purgeButLetters(ctx context.Context, req *v1.PurgeQueueRequest)
 		return nil, reason.New(codes.Canceled, reason.RequestCancelled, map[string]string{"operation": op.GetId()},
 			"the purge is incomplete, because operation %q was stopped; tasks removed: %d", op.GetId(), op.GetChanged())
 	}
-	return &v1.PurgeQueueResponse{Purged: op.GetChanged(), KeptDeadLetters: op.GetSkipped()}, nil
+	kept := Skipped(op, v1.Skip_REASON_STARTED)
+	return &v1.PurgeQueueResponse{Purged: op.GetChanged(), KeptDeadLetters: op.GetSkipped() - kept, Started: countOrNil(kept + op.GetStarted())}, nil
 }
 
 // DropWaiting returns the request that removes the waiting tasks of a queue and skips its dead letters.

@@ -169,8 +169,8 @@ func (q *Queues) LoadPartitions(ctx context.Context, ids []routing.Partition) {
 // PurgeQueue removes waiting tasks that were there when it began; see
 // QueueService. It works in chunks: cut short, it has removed a part.
 func (q *Queues) PurgeQueue(ctx context.Context, req *v1.PurgeQueueRequest) (*v1.PurgeQueueResponse, error) {
-	if req.GetKeepDeadLetters() {
-		return q.purgeButLetters(ctx, req)
+	if req.GetKeepDeadLetters() || req.GetKeepStarted() {
+		return q.purgeSome(ctx, req)
 	}
 	row, err := q.GetRow(ctx, req.GetNamespace(), req.GetQueue())
 	if err != nil {
@@ -185,12 +185,15 @@ func (q *Queues) PurgeQueue(ctx context.Context, req *v1.PurgeQueueRequest) (*v1
 	for n := range CountsOf(row).GetRead() {
 		ids = append(ids, root.Sibling(n))
 	}
+	before := q.nextSequences(ctx, ids)
+	var started atomic.Int64
 	var done progress
 	err = q.changeEach(ctx, int32(len(ids)), func(i int32) error {
 		id := ids[i]
 		return q.callRemaining(ctx, id, func(peer v1.MatchingServiceServer) error {
 			part, err := peer.PurgePartition(ctx, &v1.PurgePartitionRequest{Namespace: id.Namespace, Queue: id.Queue, Partition: id.Number,
-				StickyWorker: id.Sticky, IncludeDead: req.GetIncludeDead()})
+				StickyWorker: id.Sticky, IncludeDead: req.GetIncludeDead(), Before: before[i]})
+			started.Add(part.GetStarted())
 			done.note(part.GetPurged(), err)
 			return err
 		})
@@ -198,7 +201,22 @@ func (q *Queues) PurgeQueue(ctx context.Context, req *v1.PurgeQueueRequest) (*v1
 	if err != nil {
 		return nil, done.failed("purge", err)
 	}
-	return &v1.PurgeQueueResponse{Purged: done.tasks.Load()}, nil
+	return &v1.PurgeQueueResponse{Purged: done.tasks.Load(), Started: countOrNil(started.Load())}, nil
+}
+
+// nextSequences returns the next sequence number of each partition, or 0 if it cannot be read soon. Without them, the purge of one
+// partition could remove the failure handlers that the purge of another has added.
+func (q *Queues) nextSequences(ctx context.Context, ids []routing.Partition) []uint64 {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	next := make([]uint64, len(ids))
+	_ = q.each(ctx, int32(len(ids)), func(ctx context.Context, i int32) error {
+		if m, _, err := q.StoredMeta(ctx, ids[i]); err == nil {
+			next[i] = max(m.NextSeq, 1)
+		}
+		return nil
+	})
+	return next
 }
 
 // ListDeadTasks lists dead tasks, partition by partition, in the order in which

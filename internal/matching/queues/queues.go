@@ -367,3 +367,8 @@ type OwnerNamer interface {
 	// OwnerName returns the name of the node that owns a partition, or "" if there is none at the moment.
 	OwnerName(id routing.Partition) string
 }
+
+// QueueNames returns the names of the first queues of a namespace, as far as the caller may read them.
+func (q *Queues) QueueNames(ctx context.Context, namespace string, limit int) ([]string, error) {
+	return q.visibleQueues(ctx, access.Read, namespace, "", limit)
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"google.golang.org/grpc/codes"
 
@@ -20,7 +21,7 @@ func (q *Queues) RedriveDeadTasks(ctx context.Context, req *v1.RedriveDeadTasksR
 	if err != nil {
 		return nil, err
 	}
-	r := redrive{q: q, id: routing.Root(req.GetNamespace(), req.GetQueue()), partitions: CountsOf(row).GetRead()}
+	r := redrive{q: q, id: routing.Root(req.GetNamespace(), req.GetQueue()), partitions: CountsOf(row).GetRead(), skipHandled: req.GetSkipHandled()}
 	if to := req.GetToQueue(); to != "" && to != req.GetQueue() {
 		// A mistyped name must not create a queue that nobody polls.
 		if _, err := q.GetRow(ctx, req.GetNamespace(), to); err != nil {
@@ -43,21 +44,24 @@ func (q *Queues) RedriveDeadTasks(ctx context.Context, req *v1.RedriveDeadTasksR
 	if err != nil {
 		return nil, r.done.failed("redrive", err)
 	}
-	return &v1.RedriveDeadTasksResponse{Redriven: r.done.tasks.Load()}, nil
+	return &v1.RedriveDeadTasksResponse{Redriven: r.done.tasks.Load(), Handled: countOrNil(r.handled.Load())}, nil
 }
 
 // redrive is one call of RedriveDeadTasks.
 type redrive struct {
-	q          *Queues
-	id         routing.Partition
-	partitions int32
-	to         string // another queue, or empty
-	done       progress
+	q           *Queues
+	id          routing.Partition
+	partitions  int32
+	to          string // another queue, or empty
+	done        progress
+	skipHandled bool
+	handled     atomic.Int64
 }
 
 // call sends a partition its part of the request. With look, nothing is redriven.
 func (r *redrive) call(ctx context.Context, n int32, part *v1.RedriveDeadTasksRequest, look bool) (resp *v1.RedrivePartitionResponse, err error) {
 	part.Namespace, part.Queue, part.ToQueue = r.id.Namespace, r.id.Queue, r.to
+	part.SkipHandled = r.skipHandled
 	var unsure error // from an attempt that may have succeeded
 	// A repetition would take the next tasks, and so exceed the limit.
 	once := part.GetLimit() > 0
@@ -67,6 +71,9 @@ func (r *redrive) call(ctx context.Context, n int32, part *v1.RedriveDeadTasksRe
 			return err
 		}
 		r.done.note(resp.GetRedriven(), err)
+		if !once || !r.skipHandled { // Otherwise the first look has counted them.
+			r.handled.Add(resp.GetHandled())
+		}
 		if reason.Of(err) == reason.OutcomeUnknown {
 			if unsure = err; once {
 				return nil
@@ -155,6 +162,9 @@ func (r *redrive) longest(ctx context.Context, limit int64) error {
 		var all []death
 		err := r.q.each(ctx, r.partitions, func(ctx context.Context, n int32) error {
 			resp, err := r.call(ctx, n, &v1.RedriveDeadTasksRequest{All: true, Limit: limit - before}, true)
+			if before == 0 {
+				r.handled.Add(resp.GetHandled())
+			}
 			mu.Lock()
 			defer mu.Unlock()
 			for _, at := range resp.GetDeadAt() {
@@ -189,4 +199,12 @@ func (r *redrive) longest(ctx context.Context, limit int64) error {
 		}
 	}
 	return nil
+}
+
+// countOrNil leaves a count of 0 out of a response.
+func countOrNil(n int64) *int64 {
+	if n == 0 {
+		return nil
+	}
+	return &n
 }

@@ -31,6 +31,8 @@ var skipTexts = [...]struct {
 	v1.Skip_REASON_DEPENDENCY_FAILED: {"dead because a dependency failed", "Such tasks would run without it. To move them anyway, give their IDs or include failed dependents.",
 		[]v1.TaskAction{doMove}},
 	v1.Skip_REASON_SUSPENDED: {"suspended at a step", "To move the end of a sleep or the timeout of a wait, give the IDs of the tasks.", nil},
+	v1.Skip_REASON_HANDLED:   {"handled by a caller or a failure handler", "Running them again could contradict that, for example by shipping a refunded order.", nil},
+	v1.Skip_REASON_STARTED:   {"in a run that has started", "Removing them would leave their work half done.", nil},
 }
 
 const (
@@ -77,4 +79,14 @@ func describeSkips(op *v1.Operation) {
 		}
 	}
 	op.Skips = append(op.Skips, &v1.Skip{Count: rest, Description: strings.Join(possible, ", or ")})
+}
+
+// Skipped returns how many tasks an operation has skipped for a reason.
+func Skipped(op *v1.Operation, why v1.Skip_Reason) int64 {
+	for _, s := range op.GetSkips() {
+		if s.GetReason() == why {
+			return s.GetCount()
+		}
+	}
+	return 0
 }

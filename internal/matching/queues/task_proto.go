@@ -53,6 +53,7 @@ func TaskProto(f *rows.Found, id routing.Partition, maxAttempts int32, c search.
 	}
 	convert.Describe(&f.Body, t)
 	t.Attempt, t.LastError = f.Attempt, f.LastError
+	t.FailureHandler = convert.HandlerRef(f.HandlerLink())
 	if t.Death = deathProto(f, id.Queue); t.Death != nil {
 		t.LastError = t.Death.Error
 	}
@@ -142,6 +143,8 @@ func holdReasonProto(h *rows.Held) v1.HoldReason {
 	switch {
 	case h.Reasons&rows.HeldByDependency != 0:
 		return v1.HoldReason_HOLD_REASON_DEPENDENCY
+	case h.Reasons&rows.HeldByHandler != 0:
+		return v1.HoldReason_HOLD_REASON_FAILURE_HANDLER
 	case h.Suspended():
 		return v1.HoldReason_HOLD_REASON_SUSPENDED
 	case h.Reasons&rows.HeldByValue != 0:

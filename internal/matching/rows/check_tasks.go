@@ -165,6 +165,7 @@ func (c *checker) countTask(id routing.TaskID, loc Location, seq uint64, size in
 			c.Census.Blocked++
 		}
 		c.suspended(seq, &h)
+		c.withdrawing(seq, &h)
 		return keep(SpaceHeld, "held", &counts.Held, h.LastError)
 	}
 	var s Scheduled

@@ -41,6 +41,8 @@ type Cause struct {
 	// ParentQueue and ParentID name the dependency that failed, if it is known.
 	ParentQueue string
 	ParentID    routing.TaskID
+	// Handler is the failure handler of the death, or nil. It needs feature.HandledFailures.
+	Handler *HandlerLink
 }
 
 // in returns e with the cause added.
@@ -49,12 +51,15 @@ func (c Cause) in(e Extensions) Extensions {
 	if c.ParentQueue != "" {
 		value = append(append(value, c.ParentID[:]...), c.ParentQueue...)
 	}
+	if c.Handler != nil {
+		e = e.With(tagHandlerLink, Encode(c.Handler))
+	}
 	return e.With(tagCause, value)
 }
 
 // format returns the version and the extensions of a row whose only extension is the cause.
 func (c Cause) format() (version byte, _ Extensions) {
-	if c.Kind == 0 {
+	if c.Kind == 0 && c.Handler == nil {
 		return FormatV1, ""
 	}
 	return extendedRecord, c.in("")
@@ -64,6 +69,7 @@ func (e Extensions) cause() (c Cause) {
 	value, _ := e.Get(tagCause)
 	if len(value) > 0 {
 		c.Kind = CauseKind(value[0])
+		c.Handler = e.handlerLink()
 	}
 	if queueAt := 1 + len(c.ParentID); len(value) > queueAt {
 		c.ParentID, c.ParentQueue = routing.TaskID(value[1:]), string(value[queueAt:])
@@ -83,7 +89,9 @@ func BodyWithCause(body []byte, c Cause) []byte {
 
 func newDeath(queue string, attempts int32, text string, recorded Cause) Death {
 	if recorded.Kind == 0 {
+		handler := recorded.Handler
 		recorded = causeFromText(attempts, text)
+		recorded.Handler = handler
 	}
 	return Death{Queue: queue, Attempts: attempts, Error: text, Cause: recorded}
 }
@@ -271,7 +279,7 @@ func causeFromText(attempts int32, text string) Cause {
 	var id, queue string
 	_, err := fmt.Sscanf(text, api.DependencyFailed+": task %s of queue %q", &id, &queue)
 	if parent, bad := uuid.Parse(id); err == nil && bad == nil {
-		return Cause{CauseDependency, queue, [16]byte(parent)}
+		return Cause{Kind: CauseDependency, ParentQueue: queue, ParentID: [16]byte(parent)}
 	}
 	return Cause{Kind: CauseDependency}
 }

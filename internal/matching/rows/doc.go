@@ -30,7 +30,7 @@
 //	kept due  uid lane time seq           when a row of kept has to be looked at again
 //	readers   uid seq token               a dependent for which a result stays
 //	checkpoints uid kind seq              the checkpoint of a task, and its size
-//	journals  uid kind …                  steps, signals, children and logs, see journal.go
+//	journals  uid kind …                  steps, signals, children and logs, see journal.go; withdrawals, see handler_links.go
 //	passes    uid priority fairness-key   how far a fairness key has advanced
 //	schedules uid name                    the spec of a schedule, see Schedule
 //	fires     uid name                    its state: next and last fire

@@ -22,13 +22,11 @@ func (t *Body) SetHandler(handler []byte) {
 	if t.Ties == nil {
 		t.Ties = &Ties{}
 	}
-	if t.Ties.Flags &^= TieHandled; handler != nil {
-		t.Ties.Flags |= TieHandled
-	}
+	t.Ties.Flags = t.Ties.Flags&^(TieHandled|TieOnCancel) | handlerFlags(handler)
 	t.Extensions = t.Extensions.With(tagHandler, handler)
 }
 
-// Failure is the death or the expiry of a task with a failure handler.
+// Failure is the death, the expiry or the cancellation of a task with a failure handler.
 type Failure struct {
 	Cause    Cause // zero for an expiry
 	Attempts int32
@@ -38,16 +36,23 @@ type Failure struct {
 // PutFailure writes a MessageFailure with that number about task seq. The partition does not have the task's body, so the store
 // attaches a copy. The message then depends on no other row, whatever becomes of the task.
 func (b *Batch) PutFailure(uid uint64, l OutboxLane, number uint64, loc Location, seq uint64, f Failure) {
+	b.attachFailure(loc.Space(), loc.AppendBodyKey(nil, uid, seq), l.messageKey(uid, number), f)
+}
+
+func (b *Batch) attachFailure(bodySpace keyspace.Space, bodyKey, messageKey []byte, f Failure) {
 	m := Message{Kind: MessageFailure, Cause: f.Cause, Body: binary.AppendUvarint([]byte{f.Error.DetailsFormat}, uint64(f.Attempts))}
 	for _, part := range [...]string{f.Error.Type, f.Error.Message, f.Error.Stack, f.Error.Details} {
 		m.Body = appendString(m.Body, part)
 	}
+	if f.Cause.Handler != nil {
+		m.ID = f.Cause.Handler.ID
+	}
 	b.Args[0] = AttachVersion
-	k := b.Op(opAttach, loc.Space())
-	b.Args = loc.AppendBodyKey(b.Args, uid, seq)
+	k := b.Op(opAttach, bodySpace)
+	b.Args = append(b.Args, bodyKey...)
 	b.EndKey(k)
 	v := b.BeginValue()
-	b.Args = m.Append(appendText(append(b.Args, byte(SpaceOutbox)), l.messageKey(uid, number)))
+	b.Args = m.Append(appendText(append(b.Args, byte(SpaceOutbox)), messageKey))
 	b.EndValue(v)
 }
 

@@ -198,7 +198,9 @@ func (f *Found) findState(v View, uid uint64) error {
 			return err
 		}
 		if ok {
-			return f.setState(s.state, value)
+			err = f.setState(s.state, value)
+			f.Cause.Handler = f.Body.completeLink(f.Cause.Handler)
+			return err
 		}
 	}
 	// Having no row for the most frequent state keeps an add down to two rows, the body and the id.
@@ -244,6 +246,7 @@ func (f *Found) fillBody(v View, uid uint64) (bool, error) {
 		return false, err
 	}
 	f.ID, f.AddedAt, f.Size, f.Ties = f.Body.ID, f.Body.AddedAt, len(value), f.Body.Ties
+	f.Cause.Handler = f.Body.completeLink(f.Cause.Handler)
 	return true, nil
 }
 

@@ -208,9 +208,10 @@ func DecodeAlarm(b []byte) (Alarm, error) {
 
 // PendingWork is what a partition has to do even if nobody calls it.
 type PendingWork struct {
-	Alarm    int64 // its time, or 0 if there is none
-	Lanes    []StoredLane
-	Receipts bool
+	Alarm       int64 // its time, or 0 if there is none
+	Lanes       []StoredLane
+	Receipts    bool
+	Withdrawals bool
 	// Operations are the IDs of the running operations.
 	Operations []string
 }
@@ -237,6 +238,9 @@ func ReadPendingWork(v View, uid uint64) (d PendingWork, err error) {
 	}
 	for _, o := range running {
 		d.Operations = append(d.Operations, o.ID)
+	}
+	if d.Withdrawals, err = hasWithdrawals(v, uid); err != nil {
+		return d, err
 	}
 	// One is enough to start the sweep, which reads the rest in pages.
 	receipts, err := Receipts(v, uid, Receipt{}, 1)

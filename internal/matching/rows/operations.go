@@ -54,6 +54,21 @@ type OperationPart struct {
 // partTagSkips is the tag of the counts that Skips returns, as varints.
 const partTagSkips Tag = 1
 
+// partTagFlagged is the tag of the count that Flagged returns. It needs feature.HandledFailures.
+const partTagFlagged Tag = 2
+
+// Flag counts a task that was changed although its failure was handled, or its run had started.
+func (p *OperationPart) Flag() {
+	p.Extensions = p.Extensions.With(partTagFlagged, binary.AppendVarint(nil, p.Flagged()+1))
+}
+
+// Flagged returns how many tasks Flag has counted.
+func (p *OperationPart) Flagged() int64 {
+	value, _ := p.Extensions.Get(partTagFlagged)
+	n, _ := binary.Varint(value)
+	return n
+}
+
 // Skip counts a skipped task. Package bulk defines the reasons.
 func (p *OperationPart) Skip(reason uint8) {
 	counts := p.Skips()

@@ -271,9 +271,11 @@ type Held struct {
 // Blocked reports whether the task waits for parents or members.
 func (h *Held) Blocked() bool { return h.Reasons&HeldByDependency != 0 }
 
-// Aside reports whether the task waits for parents, members, another task with its value, or a step. It then counts towards its queue's
+// Aside reports whether the task waits for parents, members, another task with its value, a step or its failure handler. It then counts towards its queue's
 // max_dependents instead of max_length, and is not dropped.
-func (h *Held) Aside() bool { return h.Reasons&(HeldByDependency|HeldByValue) != 0 || h.Suspended() }
+func (h *Held) Aside() bool {
+	return h.Reasons&(HeldByDependency|HeldByValue|HeldByHandler) != 0 || h.Suspended()
+}
 
 // Suspended reports whether the task's journal decides when it goes on. It then has a Chore at h.At.
 func (h *Held) Suspended() bool { return h.Reasons&(HeldByWait|HeldToRewind) != 0 }
@@ -314,7 +316,12 @@ func (t *StoredTask) readBody(v View, uid uint64) ([]byte, error) {
 		return nil, err
 	}
 	t.AddedAt, t.Size, t.Ties = BodyAddedAt(body), len(body), BodyTies(body)
-	return body, nil
+	if t.Cause.Handler != nil {
+		var decoded Body
+		err = decoded.Decode(body)
+		t.Cause.Handler = decoded.completeLink(t.Cause.Handler)
+	}
+	return body, err
 }
 
 // Late is a row of the space late: the nonce of an expired lease. It exists until the task is leased again, is redriven
