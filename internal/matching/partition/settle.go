@@ -231,6 +231,7 @@ func (c *Partition) reschedule(b *Batch, l *heldLease, attempts int32, at int64,
 	if l.spared {
 		c.spareReturned(l.seq)
 	}
+	at = c.unlessWithdrawn(l, at)
 	released := attempts < l.Attempt && at <= c.time()
 	admitted := released && c.regainKeySlot(l.Ties)
 	// This goes through the timer index even if the time has come already. So there is one way back to the ready tasks,

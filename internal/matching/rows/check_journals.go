@@ -10,6 +10,7 @@ import (
 func (c *checker) journal(key, _ []byte) {
 	const partAt = 8 + 1 + 8
 	switch {
+	case c.handlerRow(key):
 	case len(key) > 8 && key[8] == journalChores:
 		if chore := new(Chore); c.intact(chore, "") {
 			c.countChore(chore)
