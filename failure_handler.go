@@ -1,6 +1,7 @@
 package switchyard
 
 import (
+	"context"
 	"errors"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 // FailureHandler describes the task that the server adds, exactly once, each time
 // another one becomes dead or expires. It gets that task's payload, headers,
 // priority and fairness key, and learns what has happened from Job.Failed.
+// A redrive of that task withdraws the handler unless it has started.
 type FailureHandler struct {
 	Kind string
 	// Queue is by default the one in which the task fails.
@@ -21,6 +23,9 @@ type FailureHandler struct {
 	MaxAttempts        int
 	Retry              *RetryPolicy
 	Timeout, LeaseTime time.Duration
+	// OnCancel adds the handler also when the task is cancelled, purged or dropped,
+	// unless it is dead by then. The handler waits until a running attempt has stopped.
+	OnCancel bool
 }
 
 func (h *FailureHandler) proto() *v1.FailureHandler {
@@ -28,7 +33,7 @@ func (h *FailureHandler) proto() *v1.FailureHandler {
 		return nil
 	}
 	return &v1.FailureHandler{Kind: h.Kind, Queue: h.Queue, MaxAttempts: int32(min(max(h.MaxAttempts, -1<<30), 1<<30)),
-		Retry: h.Retry.proto(), Timeout: durationProto(h.Timeout), LeaseTime: durationProto(h.LeaseTime)}
+		Retry: h.Retry.proto(), Timeout: durationProto(h.Timeout), LeaseTime: durationProto(h.LeaseTime), OnCancel: trueOrNil(h.OnCancel)}
 }
 
 func failureHandlerOf(h *v1.FailureHandler) *FailureHandler {
@@ -36,7 +41,7 @@ func failureHandlerOf(h *v1.FailureHandler) *FailureHandler {
 		return nil
 	}
 	return &FailureHandler{Kind: h.GetKind(), Queue: h.GetQueue(), MaxAttempts: int(h.GetMaxAttempts()),
-		Retry: retryPolicyOf(h.GetRetry()), Timeout: h.GetTimeout().AsDuration(), LeaseTime: h.GetLeaseTime().AsDuration()}
+		Retry: retryPolicyOf(h.GetRetry()), Timeout: h.GetTimeout().AsDuration(), LeaseTime: h.GetLeaseTime().AsDuration(), OnCancel: h.GetOnCancel()}
 }
 
 // FailedTask is the task that a failure handler was added for.
@@ -67,4 +72,22 @@ func (j *Job) Failed() (FailedTask, error) {
 		failed.Failure.Details = Value{Data: []byte(f.ErrorDetails), Format: FormatJSON}
 	}
 	return failed, nil
+}
+
+const featureHandledFailures = "handled_failures"
+
+// requireHandled checks the server before an option is used that an older one would ignore.
+func (c *Client) requireHandled(ctx context.Context, used bool, option string) error {
+	if !used {
+		return nil
+	}
+	return c.require(ctx, featureHandledFailures, option)
+}
+
+// trueOrNil leaves an option that is off out of a request, for the sake of older servers.
+func trueOrNil(on bool) *bool {
+	if !on {
+		return nil
+	}
+	return &on
 }

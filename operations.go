@@ -84,6 +84,9 @@ type TaskUpdate struct {
 	// IncludeFailedDependents lets ActionMove take tasks that died because a
 	// dependency failed. They then run without it. Tasks in IDs are always taken.
 	IncludeFailedDependents bool
+	// SkipHandled is for ActionRedrive and ActionMove; see Redrive. KeepStarted is
+	// for ActionDrop and ActionCancel; see PurgeOptions.
+	SkipHandled, KeepStarted bool
 
 	// DryRun only counts the tasks that would be changed.
 	DryRun bool
@@ -121,6 +124,9 @@ type Operation struct {
 	// Skipped counts the selected ones to which the action does not apply. Both
 	// are exact once it has ended.
 	Changed, Skipped int64
+	// Of the changed tasks, Handled had a failure that was already handled, and
+	// Started were part of a run that had started.
+	Handled, Started int64
 	// EndedAt is zero until it is done, stopped or failed.
 	StartedAt, EndedAt time.Time
 	// StartedBy is the name of the API key, certificate or token that started
@@ -168,7 +174,7 @@ func operationOf(op *v1.Operation) Operation {
 		ID: op.GetId(), Queue: op.GetQueue(), Action: Action(op.GetRequest().GetAction()), DryRun: op.GetRequest().GetDryRun(),
 		State: OperationState(op.GetState()), Total: op.GetTotal(), Examined: op.GetExamined(), Changed: op.GetChanged(), Skipped: op.GetSkipped(),
 		StartedAt: timeOf(op.GetStartedAt()), StartedBy: op.GetStartedBy(), EndedAt: timeOf(op.GetEndedAt()), Problem: op.GetProblem(),
-		skips: skipsOf(op),
+		Handled: op.GetHandled(), Started: op.GetStarted(), skips: skipsOf(op),
 	}
 }
 
@@ -182,9 +188,13 @@ func (q Queues) UpdateTasks(ctx context.Context, queue string, u TaskUpdate) (Op
 	if err := q.c.requireForFilter(ctx, &u.Filter); err != nil {
 		return Operation{}, err
 	}
+	if err := cmp.Or(q.c.requireHandled(ctx, u.SkipHandled, "SkipHandled"), q.c.requireHandled(ctx, u.KeepStarted, "KeepStarted")); err != nil {
+		return Operation{}, err
+	}
 	request := &v1.UpdateTasksRequest{
 		Namespace: q.c.opts.namespace, Queue: queue, OperationId: cmp.Or(u.OperationID, NewID()), Filter: u.Filter.proto(), Ids: u.IDs, All: u.All,
 		Action: v1.TaskAction(saturate(int(u.Action))), Priority: saturate(u.Priority), ToQueue: u.ToQueue, DryRun: u.DryRun, RateLimit: u.RateLimit,
+		SkipHandled: trueOrNil(u.SkipHandled), KeepStarted: trueOrNil(u.KeepStarted),
 	}
 	if !u.RunAt.IsZero() {
 		request.RunAt = timestamppb.New(u.RunAt)

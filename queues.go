@@ -301,7 +301,8 @@ func (q Queues) Purge(ctx context.Context, name string, includeDead bool) (int64
 	return q.PurgeWith(ctx, name, PurgeOptions{IncludeDead: includeDead})
 }
 
-// PurgeOptions say what PurgeWith removes. At most one of them can be set.
+// PurgeOptions say what PurgeWith removes. IncludeDead and KeepDeadLetters
+// cannot be combined.
 type PurgeOptions struct {
 	// IncludeDead removes dead tasks too.
 	IncludeDead bool
@@ -309,6 +310,9 @@ type PurgeOptions struct {
 	// then runs as an operation, which continues if ctx ends first. If the server
 	// lacks the feature "keep_dead_letters", the call fails and removes nothing.
 	KeepDeadLetters bool
+	// KeepStarted keeps the tasks that have recorded a step and are not dead, and
+	// their gathered children. Without IncludeDead, it implies KeepDeadLetters.
+	KeepStarted bool
 }
 
 // PurgeWith is Purge with options.
@@ -319,10 +323,13 @@ func (q Queues) PurgeWith(ctx context.Context, name string, opts PurgeOptions) (
 			return 0, err
 		}
 	}
+	if err := q.c.requireHandled(ctx, opts.KeepStarted, "KeepStarted"); err != nil {
+		return 0, err
+	}
 	var purged int64
 	err := q.c.do(ctx, "purge queue", quote(name), func(ctx context.Context, _ bool) error {
 		response, err := q.c.queues.PurgeQueue(ctx, &v1.PurgeQueueRequest{
-			Namespace: q.c.opts.namespace, Queue: name, IncludeDead: opts.IncludeDead, KeepDeadLetters: opts.KeepDeadLetters})
+			Namespace: q.c.opts.namespace, Queue: name, IncludeDead: opts.IncludeDead, KeepDeadLetters: opts.KeepDeadLetters, KeepStarted: opts.KeepStarted})
 		purged = response.GetPurged()
 		return err
 	})
@@ -359,6 +366,9 @@ type Redrive struct {
 	// ToQueue moves the tasks to another queue. By default, they stay in theirs.
 	// With it, the dead letters that wait in a dead-letter queue count as dead.
 	ToQueue string
+	// SkipHandled leaves a task dead if its failure handler has started, or if its
+	// caller has gone on without it or may still do so.
+	SkipHandled bool
 }
 
 // RedriveDead makes dead tasks ready again, with all their attempts, and
@@ -375,10 +385,13 @@ func (q Queues) RedriveDead(ctx context.Context, name string, which Redrive) (in
 		return 0, callError(ctx, op, quote(name), reason.New(codes.InvalidArgument, reason.InvalidRequest, map[string]string{"field": "ids"},
 			"no dead tasks are selected; set Redrive.IDs, or Redrive.All"))
 	}
+	if err := q.c.requireHandled(ctx, which.SkipHandled, "SkipHandled"); err != nil {
+		return 0, err
+	}
 	var final error
 	err := q.c.do(ctx, op, quote(name), func(ctx context.Context, _ bool) error {
 		response, err := q.c.queues.RedriveDeadTasks(ctx, &v1.RedriveDeadTasksRequest{
-			Namespace: q.c.opts.namespace, Queue: name, Ids: which.IDs, All: which.All, Limit: which.Limit, ToQueue: which.ToQueue})
+			Namespace: q.c.opts.namespace, Queue: name, Ids: which.IDs, All: which.All, Limit: which.Limit, ToQueue: which.ToQueue, SkipHandled: which.SkipHandled})
 		redriven = response.GetRedriven()
 		if which.Limit > 0 {
 			final, err = callError(ctx, op, quote(name), err), nil

@@ -222,6 +222,9 @@ func (c *Client) requireSettings(ctx context.Context, timeout, keepResult, keepC
 
 func (c *Client) requireForTask(ctx context.Context, t *Task) error {
 	if t.OnFailure != nil {
+		if err := c.requireHandled(ctx, t.OnFailure.OnCancel, "OnCancel"); err != nil {
+			return err
+		}
 		if err := c.require(ctx, featureFailureHandlers, "OnFailure"); err != nil {
 			return err
 		}

@@ -305,6 +305,12 @@ type TaskInfo struct {
 	Timeout, KeepResult, KeepCompleted time.Duration
 	// OnFailure is its failure handler, or nil. Only Get sets it.
 	OnFailure *FailureHandler
+	// FailureHandler is the task that was added for its death, while it is dead or
+	// waits for that task. FailedTask leads back from there.
+	FailureHandler, FailedTask TaskRef
+	// FailureHandled says that the caller of a dead task has gone on without it, or
+	// that its failure handler has started. Only Get sets it.
+	FailureHandled bool
 	// Caller is the task whose step has started this one, if any.
 	Caller TaskRef
 	// WaitingAt is the step at which the task is suspended, until RunAt at the
@@ -340,6 +346,8 @@ const (
 	DeathDependencyFailed DeathCause = "dependency_failed"
 	// DeathExpired means that the time to live ended. Only a FailedTask has it.
 	DeathExpired DeathCause = api.CauseExpired
+	// DeathCancelled is only for a FailedTask too; see FailureHandler.OnCancel.
+	DeathCancelled DeathCause = api.CauseCancelled
 )
 
 func deathOf(d *v1.Death) *Death {
@@ -391,7 +399,8 @@ func taskInfoOf(t *v1.Task) *TaskInfo {
 		WorkerVersion: t.GetWorkerVersion(),
 		Timeout:       t.GetTimeout().AsDuration(), KeepResult: t.GetKeepResult().AsDuration(), KeepCompleted: keepOf(t.GetKeepCompleted()),
 		OnFailure: failureHandlerOf(t.GetOnFailure()), WaitingAt: t.GetRun().GetWaiting().GetName(), Step: t.GetStep(),
-		Caller: TaskRef{ID: t.GetCaller().GetId(), Queue: t.GetCaller().GetQueue(), Key: t.GetCaller().GetKey()},
+		Caller: taskRefOf(t.GetCaller()), FailureHandler: taskRefOf(t.GetFailureHandler()), FailedTask: taskRefOf(t.GetFailedTask()),
+		FailureHandled: t.GetFailureHandled(),
 	}
 }
 

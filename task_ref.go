@@ -68,6 +68,9 @@ const (
 	HeldSuspended HoldReason = "suspended"
 	// HeldByRunAgain means that another task with the same unique value goes first.
 	HeldByRunAgain HoldReason = "run_again"
+	// HeldByFailureHandler means that it was redriven, and its failure handler has yet
+	// to finish or to be withdrawn.
+	HeldByFailureHandler HoldReason = "failure_handler"
 )
 
 var holdReasons = map[v1.HoldReason]HoldReason{
@@ -76,6 +79,7 @@ var holdReasons = map[v1.HoldReason]HoldReason{
 	v1.HoldReason_HOLD_REASON_DEPENDENCY:      HeldByDependency,
 	v1.HoldReason_HOLD_REASON_SUSPENDED:       HeldSuspended,
 	v1.HoldReason_HOLD_REASON_RUN_AGAIN:       HeldByRunAgain,
+	v1.HoldReason_HOLD_REASON_FAILURE_HANDLER: HeldByFailureHandler,
 }
 
 // NewID returns a new task ID, which is a UUID of version 7. The IDs of a
@@ -86,3 +90,7 @@ var holdReasons = map[v1.HoldReason]HoldReason{
 // operating system seeds. IDs do not collide, but they must not be used as
 // secrets.
 func NewID() string { return taskid.New() }
+
+func taskRefOf(ref *v1.TaskRef) TaskRef {
+	return TaskRef{ID: ref.GetId(), Queue: ref.GetQueue(), Key: ref.GetKey()}
+}

@@ -25,7 +25,7 @@ func taskOf(spec *v1.TaskSpec) switchyard.Task {
 	}
 	task.ChildrenInherit = spec.GetChildrenInherit()
 	if h := spec.GetOnFailure(); h != nil {
-		task.OnFailure = &switchyard.FailureHandler{Kind: h.GetKind(), Queue: h.GetQueue(), MaxAttempts: int(h.GetMaxAttempts()),
+		task.OnFailure = &switchyard.FailureHandler{Kind: h.GetKind(), Queue: h.GetQueue(), MaxAttempts: int(h.GetMaxAttempts()), OnCancel: h.GetOnCancel(),
 			Retry: retryOf(h.GetRetry()), Timeout: h.GetTimeout().AsDuration(), LeaseTime: h.GetLeaseTime().AsDuration()}
 	}
 	if spec.GetRunAt() != nil {

@@ -245,9 +245,8 @@ func askAboutTask(verb, effect string, grave bool) func(*request) (*question, er
 }
 
 var (
-	askRunTask     = askAboutTask("Run", "The task's delay or sleep ends now. It still waits for a worker, its key and its dependencies.", false)
-	askRedriveTask = askAboutTask("Redrive", "The task becomes ready again, and its attempts are reset. Steps that it has completed do not run again.", false)
-	askCancelTask  = askAboutTask("Cancel", "The task is removed, even if it is running, and so are children that it waits for. "+dependentsFail+" This cannot be undone.", true)
+	askRunTask    = askAboutTask("Run", "The task's delay or sleep ends now. It still waits for a worker, its key and its dependencies.", false)
+	askCancelTask = askAboutTask("Cancel", "The task is removed, even if it is running, and so are children that it waits for. "+dependentsFail+" This cannot be undone.", true)
 )
 
 func askRerunTask(r *request) (*question, error) {

@@ -83,6 +83,14 @@ func askPurge(r *request) (*question, error) {
 	if counts.GetDead() > 0 {
 		q.Wider = &fact{"dead", "Purge " + show.Plural(waiting(counts)+counts.GetDead(), "task") + ", including " + show.Count(counts.GetDead()) + " dead"}
 	}
+	can, err := r.canSpare()
+	if err != nil {
+		return nil, err
+	}
+	if can {
+		q.Text = "Runs that have recorded a step stay unless you include them. " + q.Text
+		q.Choices = []fact{includeStarted}
+	}
 	// The counts do not tell dead letters from other waiting tasks.
 	letters, err := r.mayHaveLetters(name)
 	if letters {
@@ -108,14 +116,17 @@ func purgeQueue(r *request) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	resp, err := r.queues.PurgeQueue(r.ctx, &v1.PurgeQueueRequest{Namespace: r.Namespace, Queue: name, IncludeDead: dead, KeepDeadLetters: letters && !dead})
+	can, err := r.canSpare()
 	if err != nil {
 		return nil, err
 	}
-	if kept := resp.GetKeptDeadLetters(); kept > 0 {
-		return r.done(r.queueURL(), "Purged %s from %s. Kept %s.", show.Plural(resp.GetPurged(), "task"), name, show.Plural(kept, "dead letter")), nil
+	req := &v1.PurgeQueueRequest{Namespace: r.Namespace, Queue: name, IncludeDead: dead, KeepDeadLetters: letters && !dead,
+		KeepStarted: can && !r.Form.Has(includeStarted.Name)}
+	resp, err := r.queues.PurgeQueue(r.ctx, req)
+	if err != nil {
+		return nil, err
 	}
-	return r.done(r.queueURL(), "Purged %s from %s.", show.Plural(resp.GetPurged(), "task"), name), nil
+	return r.done(r.queueURL(), "%s", purgeOutcome(req, resp)), nil
 }
 
 func askDelete(r *request) (*question, error) {

@@ -57,6 +57,7 @@ type request struct {
 	ctx        context.Context
 	tasks      v1.TaskServiceClient
 	steps      v1.StepServiceClient
+	server     v1.ServerServiceClient
 	queues     v1.QueueServiceClient
 	schedules  v1.ScheduleServiceClient
 	namespaces v1.NamespaceServiceClient
@@ -97,6 +98,7 @@ func (c *Console) newRequest(w http.ResponseWriter, hr *http.Request, path strin
 	r.tasks, r.queues, r.schedules = v1.NewTaskServiceClient(conn), v1.NewQueueServiceClient(conn), v1.NewScheduleServiceClient(conn)
 	r.namespaces, r.cluster, r.keys = v1.NewNamespaceServiceClient(conn), v1.NewClusterServiceClient(conn), v1.NewAccessServiceClient(conn)
 	r.steps = v1.NewStepServiceClient(conn)
+	r.server = v1.NewServerServiceClient(conn)
 	return r
 }
 

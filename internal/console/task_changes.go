@@ -181,6 +181,9 @@ func askTaskChange(r *request) (*entry, error) {
 	case v1.TaskAction_TASK_ACTION_SET_PRIORITY:
 		e.Inputs = []input{priorityInput(1)}
 	}
+	if err := r.offerHandled(c, e); err != nil {
+		return nil, err
+	}
 	if c.all {
 		e.Text += " This runs on the server, and changes each task that matches when it is reached. You can stop it."
 		if c.action != v1.TaskAction_TASK_ACTION_RELEASE {
@@ -347,7 +350,7 @@ func changeTasks(r *request, e *entry) (*view, error) {
 	each(starts, func(s *changeStart) {
 		req := &v1.UpdateTasksRequest{
 			Namespace: r.Namespace, Queue: s.queue, OperationId: "console-" + e.ID, Ids: selected[s.queue],
-			Action: c.action, Delay: delay, Priority: r.typedPriority(), ToQueue: r.typed("to"), RateLimit: rate,
+			Action: c.action, Delay: delay, Priority: r.typedPriority(), ToQueue: r.typed("to"), RateLimit: rate, SkipHandled: r.skipHandled(e),
 		}
 		// Ticked tasks get the filter too: one that was ticked as dead may be at a worker by now.
 		if proto.Size(c.filter) > 0 {

@@ -70,6 +70,7 @@ var holds = map[v1.HoldReason]string{
 	v1.HoldReason_HOLD_REASON_DEPENDENCY:      "waits for other tasks",
 	v1.HoldReason_HOLD_REASON_RUN_AGAIN:       "waits for its unique value",
 	v1.HoldReason_HOLD_REASON_SUSPENDED:       "waits at a step",
+	v1.HoldReason_HOLD_REASON_FAILURE_HANDLER: "waits for its failure handler",
 }
 
 // doing says in a few words how far a task is, or what holds it.
@@ -129,6 +130,12 @@ func (r *request) familyOf(t *v1.Task, relatives *v1.Relatives) family {
 	}
 	if t.GetCaller() != nil {
 		add("Caller", t.GetCaller())
+	}
+	if t.GetFailureHandler() != nil {
+		add("Failure handler", t.GetFailureHandler())
+	}
+	if t.GetFailedTask() != nil {
+		add("Failed task", t.GetFailedTask())
 	}
 	add("Parent", relatives.GetParents()...)
 	add("Member", relatives.GetMembers()...)

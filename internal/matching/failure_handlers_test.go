@@ -95,9 +95,10 @@ func TestFailureHandler_isAddedOnceForEachDeath(t *testing.T) {
 		"again after a redrive": {func(f *fixture, s *v1.TaskSpec) {
 			f.add("q", s)
 			f.decline("q", true)
+			require.Equal(f, []string{declined}, f.failures("failures"))
 			f.redriveTasks(s)
 			f.decline("q", true)
-		}, []string{declined, declined}},
+		}, []string{declined}},
 		"not again as a dead letter": {func(f *fixture, s *v1.TaskSpec) {
 			f.makeQueue("letters", 1)
 			f.update("q", &v1.QueueConfig{DeadLetterQueue: "letters"}, "dead_letter_queue")

@@ -35,7 +35,7 @@ func (x *Explainer) ExplainQueue(ctx context.Context, req *v1.ExplainQueueReques
 	}
 	x.addDetails(ctx, row, &state)
 	if state.DeadLetters && state.Ready > 0 && state.Workers == 0 {
-		state.Origins = x.origins(ctx, row)
+		state.Origins, state.LettersHaveHandlers = x.origins(ctx, row)
 	}
 	e := x.judge(row, &state, minutesOf(row, trends, 0), lag.Options{LateAfter: req.GetLateAfter().AsDuration(), DrainTime: req.GetDrainTime().AsDuration()})
 	resp := &v1.ExplainQueueResponse{Explanation: explanationProto(row, &state, &e)}

@@ -191,17 +191,19 @@ func effectOn(queue, source string, op *v1.UpdateTasksRequest) (f finding.Findin
 	return f
 }
 
-// origins returns the queues that the first dead letters of a queue came from. An error only costs a remedy.
-func (x *Explainer) origins(ctx context.Context, row *v1.StoredQueue) (names []string) {
+// origins returns the queues that the first dead letters of a queue came from, and whether any has a failure handler.
+// An error only costs a remedy.
+func (x *Explainer) origins(ctx context.Context, row *v1.StoredQueue) (names []string, handlers bool) {
 	page, _ := x.queues.ListTasks(ctx, &v1.ListTasksRequest{
 		Namespace: row.GetNamespace(), Queue: row.GetName(), PageSize: sampledLetters, ScanLimit: sampledLetters,
 	})
 	for _, task := range page.GetTasks() {
 		if l := letterOf(ctx, row, task); l != nil {
 			names = append(names, l.Origin)
+			handlers = handlers || task.GetFailureHandler() != nil
 		}
 	}
 	slices.Sort(names)
 	names = slices.Compact(names)
-	return names[:min(len(names), namedOrigins)]
+	return names[:min(len(names), namedOrigins)], handlers
 }

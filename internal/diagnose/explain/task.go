@@ -39,7 +39,7 @@ func (x *Explainer) ExplainTask(ctx context.Context, req *v1.ExplainTaskRequest)
 	switch {
 	case resp.State == v1.TaskState_TASK_STATE_DEAD:
 		resp.Start = estimateProto(forecast.Estimate{Never: forecast.Dead})
-		resp.Reasons = reasonsProto(row, sc.DeadTask(req.GetId(), x.deathOf(ctx, row, task))...)
+		resp.Reasons = reasonsProto(row, x.heedHandling(ctx, task, sc.DeadTask(req.GetId(), x.deathOf(ctx, row, task)))...)
 	case resp.State == v1.TaskState_TASK_STATE_EXPIRED:
 		f := finding.Finding{Cause: finding.Expired}
 		if at := task.GetExpiresAt(); at != nil {
@@ -62,7 +62,7 @@ func (x *Explainer) ExplainTask(ctx context.Context, req *v1.ExplainTaskRequest)
 	}
 	defer done()
 	e := sc.Explain()
-	resp.Start, resp.Reasons, resp.Basis = estimateProto(e.Start), reasonsProto(row, e.Reasons...), basisProto(sc.Basis())
+	resp.Start, resp.Reasons, resp.Basis = estimateProto(e.Start), reasonsProto(row, x.heedHandling(ctx, task, e.Reasons)...), basisProto(sc.Basis())
 	resp.TasksAhead, resp.TasksAheadEstimated = int64(math.Round(t.Ahead)), t.AheadEstimated
 	if req.GetWhatIf() != nil {
 		resp.WhatIfStart = estimateProto(sc.Start(whatIfOf(req.GetWhatIf())))
@@ -145,6 +145,7 @@ func (x *Explainer) taskScene(ctx context.Context, row *v1.StoredQueue, id, key 
 	if err := x.surveyChildren(ctx, task, sc.Wait, parents); err != nil {
 		return nil, nil, err
 	}
+	x.surveyHandler(ctx, task, sc, parents)
 	return sc, task, x.surveyHead(ctx, row, sc, parents)
 }
 

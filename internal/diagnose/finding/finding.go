@@ -112,6 +112,8 @@ const (
 	WorkerSilent      Cause = "worker_silent"
 	WorkerUnheard     Cause = "worker_unheard"
 	Overdue           Cause = "overdue"
+	AwaitsHandler     Cause = "awaits_failure_handler"
+	FailureHandled    Cause = "failure_handled"
 )
 
 // Has reports whether one of the findings has a cause.
@@ -134,6 +136,8 @@ type Remedy struct {
 	Time time.Duration
 	// WithoutParent is set if the task would then run without a dependency that failed.
 	WithoutParent bool
+	// SkipHandled makes a redrive leave out the tasks whose failure was handled.
+	SkipHandled bool
 }
 
 // Action is what a remedy does. The values are part of the API and never change.
@@ -176,4 +180,6 @@ const (
 	ListHeld            Action = "list_held"
 	ListDead            Action = "list_dead"
 	ListExpired         Action = "list_expired"
+	LeaveDead           Action = "leave_dead"
+	LeaveToCaller       Action = "leave_to_caller"
 )

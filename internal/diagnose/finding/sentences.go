@@ -157,6 +157,10 @@ func (f Finding) Text() string {
 	case AwaitsChildren:
 		return fmt.Sprintf("its step %q waits up to %s for %d of %s", f.Name, longSpan(f.Time), f.Tasks, text.Counted(f.Total, "child", "children")) +
 			when(f.Task != "", ", including %s", other)
+	case AwaitsHandler:
+		return "it was redriven, and waits until its failure handler" + when(f.Task != "", ", %s,", other) + " has finished or is withdrawn"
+	case FailureHandled:
+		return "a failure handler or a caller has already dealt with that failure"
 	case ParentDead:
 		return "it depends on " + other + ", which is dead"
 	case ParentRemoved:
@@ -232,6 +236,9 @@ func (r Remedy) Advice(namespace, queue string) Advice {
 		if id != "" {
 			args = append(args, id)
 		}
+		if r.SkipHandled {
+			flags = append(flags, "--skip-handled")
+		}
 		return Advice{what, text.Command(namespace, command, args, flags...), when(r.WithoutParent, "The task will run without its failed dependency.")}
 	}
 	limit := func(what, flag, value string) Advice {
@@ -286,6 +293,11 @@ func (r Remedy) Advice(namespace, queue string) Advice {
 		return run("cancel task "+r.Task, "task cancel", r.Task).with("This deletes the task permanently.")
 	case Redrive:
 		return run("redrive task "+r.Task, "queue redrive", r.Task)
+	case LeaveDead:
+		return Advice{Text: "leave it dead, or redrive it with --from-step and the first step that was undone",
+			Caution: "A plain redrive skips the completed steps, and could ship an order that was refunded."}
+	case LeaveToCaller:
+		return Advice{Text: "leave it to its caller, task " + r.Task + ", which has yet to deal with the failure"}
 	case RedriveGroup:
 		return run("redrive the dead tasks of its group in order", "task update", "", "--key", r.Key, "--state", "dead", "--redrive")
 	case SendBack:

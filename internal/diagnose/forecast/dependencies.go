@@ -24,6 +24,9 @@ func (sc *Scene) name(r *Reason, f finding.Finding, p Parent) {
 
 // explainDependencies fills in what the task depends on, and what holds that up.
 func (sc *Scene) explainDependencies(r *Reason, start Estimate) {
+	if sc.explainHandler(r) {
+		return
+	}
 	if p := sc.Blocked; p != nil {
 		sc.name(r, finding.Finding{Cause: finding.ParentDead}, *p)
 		r.suggest(p.Queue, finding.Remedy{Action: finding.Redrive, Task: p.ID})

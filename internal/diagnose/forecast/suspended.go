@@ -9,7 +9,9 @@ import (
 
 // Wait is the step at which a task is suspended.
 type Wait struct {
-	// Cause is Sleep, Signal or Children.
+	// Handler is set for a task that waits for its failure handler instead.
+	Handler *Handler
+	// Cause is Sleep, Signal or Children, or with a Handler, Dependency.
 	Cause   Cause
 	Step    string
 	Signals []string
@@ -56,6 +58,8 @@ func (w *world) resumption() Estimate {
 	switch {
 	case wait == nil || w.without.has(wait.Cause):
 		return Estimate{}
+	case wait.Handler != nil:
+		return w.handlerEnd(wait.Handler)
 	case wait.Cause == Sleep:
 		return Estimate{Wait: wait.Left}
 	case wait.Cause == Signal:
@@ -77,6 +81,9 @@ func (w *world) resumption() Estimate {
 
 // explainWait fills in the reason of a suspended task.
 func (sc *Scene) explainWait(r *Reason) {
+	if sc.explainHandler(r) {
+		return
+	}
 	wait := sc.Wait
 	f := finding.Finding{Name: wait.Step, Time: Duration(wait.Left), Signals: wait.Signals, Tasks: int64(wait.Open), Total: wait.Total}
 	// These remedies always end the wait, even if something else then holds the task.

@@ -124,7 +124,7 @@ func (q *queue) remedies(first finding.Cause) []finding.Remedy {
 	case q.Cause == DeadLetters:
 		all := do(finding.ShowErrors, 0)
 		for _, origin := range q.Origins {
-			all = append(all, finding.Remedy{Action: finding.SendBack, To: origin})
+			all = append(all, finding.Remedy{Action: finding.SendBack, To: origin, SkipHandled: q.LettersHaveHandlers})
 		}
 		return all
 	case q.Cause == Expired:

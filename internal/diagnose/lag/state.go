@@ -79,6 +79,8 @@ type State struct {
 	Move string
 	// Origins are queues that its dead letters came from. A name that the caller may not see is empty.
 	Origins []string
+	// LettersHaveHandlers says that some of those have failure handlers.
+	LettersHaveHandlers bool
 }
 
 // Waiting reports whether tasks wait for more than the moment that any task takes to reach a poll.

@@ -1,6 +1,7 @@
 package handling
 
 import (
+	"slices"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -13,7 +14,8 @@ type State uint8
 // The states of a handler.
 const (
 	Forgotten State = iota // it ended long ago, or its queue was deleted
-	Moving                 // it has left a queue, and was not found in another
+	Left                   // it was moved, and has arrived in another queue
+	Moving                 // it was moved, and may still be in the outbox
 	Unknown                // a partition that may have it cannot be read
 	Finished               // it was completed or removed
 	Unsent                 // it is in the outbox of the partition where its task died
@@ -22,8 +24,8 @@ const (
 	Running
 )
 
-// Gone reports whether the handler can never run again.
-func (s State) Gone() bool { return s == Forgotten || s == Finished }
+// Gone reports whether the handler can never run again, once all queues have been searched.
+func (s State) Gone() bool { return s == Forgotten || s == Left || s == Finished }
 
 // Located reports whether there is no need to look for the handler elsewhere.
 func (s State) Located() bool { return s >= Finished }
@@ -38,7 +40,11 @@ func Find(v rows.View, uid uint64, id routing.TaskID) (rows.Found, State, error)
 	case !ok:
 		return f, Forgotten, nil
 	case f.Ended == rows.EndingMoved:
-		return f, Moving, nil
+		lanes, err := rows.Lanes(v, uid)
+		if slices.ContainsFunc(lanes, func(l rows.StoredLane) bool { return l.Tasks }) {
+			return f, Moving, err
+		}
+		return f, Left, err
 	case f.Gone:
 		return f, Finished, nil
 	case f.State == rows.StoredLeased:

@@ -232,7 +232,7 @@ func (c *Partition) addOne(it *AddItem) {
 	// in the meantime.
 	loc := rows.Location{Deferred: true}
 	delayed := it.RunAt > c.wall
-	hold := it.Hold | c.withdraw(b, seq, it.formerHandler())
+	hold := it.Hold | c.beginWithdrawal(b, seq, it.formerHandler())
 	couldStart := !delayed && hold == 0 && !it.arrivesDead()
 	blocked := it.Ties.GetKey() != "" && c.joinKey(b, it, priority, couldStart)
 	if couldStart && !blocked {

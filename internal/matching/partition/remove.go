@@ -135,7 +135,7 @@ func (c *Partition) remove(r *Remove) {
 // completeStored completes a task that has not changed since a lookup found it, and is not leased.
 func (c *Partition) completeStored(t *rows.StoredTask, done *Completion) {
 	b := c.open()
-	c.withdraw(b, t.Seq, t.Cause.Handler)
+	c.beginWithdrawal(b, t.Seq, t.Cause.Handler)
 	if !c.keeps(done.Result, done.Options) {
 		c.endStoredIn(b, t, rows.EndingNone)
 		return
@@ -221,7 +221,7 @@ func (c *Partition) revive(b *Batch, t *rows.StoredTask, r *depend.Revival) (u *
 	if t.Ties.Has(rows.TieSteps) && r == nil {
 		h.Reasons |= rows.HeldToRewind
 	}
-	h.Reasons |= c.withdraw(b, t.Seq, t.Cause.Handler)
+	h.Reasons |= c.beginWithdrawal(b, t.Seq, t.Cause.Handler)
 	if h.Reasons != 0 {
 		c.hold(b, t.Seq, &h)
 	} else {
@@ -253,7 +253,7 @@ func (c *Partition) drop(d *Drop) {
 	// Deciding and closing in one step leaves no moment at which a task could be added to a partition that goes away.
 	if t := c.m.Counts.Tasks(); t > 0 && !d.Force {
 		d.Tasks = t
-	} else if d.Retire && (c.mayHaveWindows() || c.stopping.len() > 0 || c.m.Kept.Tasks > 0 || c.m.FirstChore != 0) || !d.Force && (c.sending("") || c.owesHandlers() || c.withdrawals.nextAt != 0 || len(c.schedules.byName) > 0) {
+	} else if d.Retire && (c.mayHaveWindows() || c.stopping.len() > 0 || c.m.Kept.Tasks > 0 || c.m.FirstChore != 0 || c.withdrawals.nextAt != 0) || !d.Force && (c.sending("") || c.owesHandlers() || len(c.schedules.byName) > 0) {
 		d.Tasks = 1 // Windows, slots, results, messages and schedules are not counted.
 	} else {
 		c.close()

@@ -30,8 +30,8 @@ func (c *Partition) newHandlerLink() *rows.HandlerLink {
 	return l
 }
 
-// withdraw begins to withdraw a handler, which may be nil. It returns the reason to hold task seq, if there is one.
-func (c *Partition) withdraw(b *Batch, seq uint64, handler *rows.HandlerLink) rows.HoldReasons {
+// beginWithdrawal begins to withdraw a handler, which may be nil. It returns the reason to hold task seq, if there is one.
+func (c *Partition) beginWithdrawal(b *Batch, seq uint64, handler *rows.HandlerLink) rows.HoldReasons {
 	if handler == nil {
 		return 0
 	}
@@ -136,7 +136,7 @@ func (r *WithdrawHandlers) step(c *Partition) {
 		}
 	}
 	for i := range r.Unsent {
-		c.withdraw(c.open(), 0, &r.Unsent[i])
+		c.beginWithdrawal(c.open(), 0, &r.Unsent[i])
 	}
 	c.endLookup()
 	c.answerOnceDurable(r)

@@ -151,6 +151,22 @@ var writes = map[string]func(*Batch){
 		b.ChangeKept(1, nil, &Kept{Seq: 2, ResultUntil: 3, ResultSize: 4, BodyUntil: 5, BodySize: 6})
 		b.Change(Delete(1, &ResultReader{Seq: 2, Token: 3}))
 	},
+	"withdrawal": func(b *Batch) {
+		link := HandlerLink{sampleID, "refunds", "orders", 3, 4}
+		b.PutRow(SpaceDead, 1, 2, &DeadRow{Cause: Cause{Kind: CauseFailed, Handler: &link}})
+		b.PutRow(SpaceHeld, 1, 2, &Held{Reasons: HeldByHandler})
+		b.Change(Put(1, &Withdrawal{2, link, 5}))
+	},
+	"cancellation": func(b *Batch) {
+		b.KeepCancelled(inBacklog, 1, 2)
+		b.PutRow(SpaceStopping, 1, 2, &Lease{Ties: &Ties{Flags: TieIsHandler | TieOnCancel | TieWithdrawn | TieOwesHandler}})
+		b.PutCancellation(1, TaskLane("queue"), 3, 2, Failure{Cause: Cause{Kind: CauseCancelled}})
+	},
+	"flagged part": func(b *Batch) {
+		part := &OperationPart{Number: 3}
+		part.Flag()
+		b.Change(Put(1, part))
+	},
 	"checkpoint": func(b *Batch) { b.SetCheckpoint(1, 2, &Value{1, []byte("text")}) },
 	"keys of records": func(b *Batch) {
 		for _, r := range []Row{&Wait{Seq: 2}, &Edge{Seq: 2, Parent: sampleParent}, &Watch{Seq: 2, Token: 3}, &OutcomeRow{Number: 3, Seq: 2}, &Operation{ID: "id"}, &OperationPart{Number: 3}} {

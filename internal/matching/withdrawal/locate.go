@@ -90,6 +90,16 @@ func (svc *Service) locate(ctx context.Context, namespace string, links []*rows.
 	for source, some := range groupBy(all, func(s *sighting) routing.Partition { return s.link.Source(namespace) }) {
 		svc.searchOutbox(ctx, source, some)
 	}
+	svc.searchHomes(ctx, namespace, all)
+	// One that was moved may have arrived where the search had already been.
+	svc.searchHomes(ctx, namespace, inState(all, handling.Left))
+	if left := inState(all, handling.Left, handling.Moving); len(left) > 0 {
+		svc.searchNamespace(ctx, namespace, left)
+	}
+	return all
+}
+
+func (svc *Service) searchHomes(ctx context.Context, namespace string, all []*sighting) {
 	for queue, some := range groupBy(all, func(s *sighting) string { return s.link.Queue }) {
 		// A handler that has died may have gone down a chain of dead-letter queues.
 		for seen := map[string]bool{"": true}; !seen[queue] && len(missing(some)) > 0; {
@@ -97,14 +107,16 @@ func (svc *Service) locate(ctx context.Context, namespace string, links []*rows.
 			queue = svc.searchQueue(ctx, routing.Root(namespace, queue), some)
 		}
 	}
-	if moved := inState(all, handling.Moving); len(moved) > 0 {
-		// After an error they count as still moving.
-		names, _ := svc.QueueNames(ctx, namespace, searchedQueues)
-		for i := 0; i < len(names) && len(missing(moved)) > 0; i++ {
-			svc.searchQueue(ctx, routing.Root(namespace, names[i]), moved)
-		}
+}
+
+func (svc *Service) searchNamespace(ctx context.Context, namespace string, all []*sighting) {
+	names, err := svc.QueueNames(ctx, namespace, searchedQueues)
+	if err != nil {
+		noteUnknown(all, err)
 	}
-	return all
+	for i := 0; i < len(names) && len(missing(all)) > 0; i++ {
+		svc.searchQueue(ctx, routing.Root(namespace, names[i]), all)
+	}
 }
 
 func (svc *Service) searchOutbox(ctx context.Context, source routing.Partition, all []*sighting) {

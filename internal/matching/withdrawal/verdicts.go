@@ -112,8 +112,8 @@ func (svc *Service) DescribeHandling(ctx context.Context, p job.Partition, f *ro
 		in.Case = handling.CaseOf(f)
 	}
 	_ = svc.judge(ctx, p.ID().Namespace, []*inquiry{in}, 0)
-	if !held && in.verdict == handling.Handled {
-		t.FailureHandled = new(true)
+	if !held && f.Ties.Has(rows.TieHandled|rows.TieGathered) {
+		t.FailureHandled = new(in.verdict == handling.Handled)
 	}
 	t.FailureHandler = convert.HandlerRef(in.Handler)
 	if in.handler != nil && in.handler.state.Located() && in.handler.state != handling.Unsent {

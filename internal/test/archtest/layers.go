@@ -38,7 +38,7 @@ var Switchyard = Rules{
 		"balance", "retry", "internal/access", "internal/access/quota", "internal/base/feature", "internal/base/input",
 		"internal/base/text", "internal/cluster/doctor", "internal/diagnose/errorgroup", "internal/diagnose/finding",
 		"internal/diagnose/forecast", "internal/diagnose/lag", "internal/matching/allowance", "internal/matching/bound",
-		"internal/matching/bulk", "internal/matching/delivery", "internal/matching/depend", "internal/matching/keygate",
+		"internal/matching/bulk", "internal/matching/delivery", "internal/matching/depend", "internal/matching/handling", "internal/matching/keygate",
 		"internal/matching/keyhome", "internal/matching/meter", "internal/matching/partition", "internal/matching/routing",
 		"internal/matching/rows", "internal/matching/scaling", "internal/matching/search", "internal/matching/slots",
 		"internal/matching/unique", "internal/shard", "internal/shard/keyspace", "internal/shard/membership/ring",

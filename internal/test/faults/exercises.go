@@ -77,5 +77,6 @@ var exercises = map[string][]exercise{
 	feature.Messages:         {{begin: (*exerciser).messages}},
 	feature.StepOperations:   {{begin: (*exerciser).stepOperations}},
 	feature.PollIDs:          {{begin: (*exerciser).abandonPoll, tooEarly: (*exerciser).abandonIsRefused}},
+	feature.HandledFailures:  {{begin: (*exerciser).handledFailures}, {begin: (*exerciser).onCancel}},
 	feature.ResumedSnapshots: {{omitted: "no call asks for it; the tests of the Raft engine interrupt copies"}},
 }

@@ -119,6 +119,34 @@ func (x *exerciser) failureHandlers() (check func()) {
 	}
 }
 
+func (x *exerciser) handledFailures() (check func()) {
+	const order = `"kind":"ship","onFailure":{"kind":"refund","queue":%q}`
+	x.create("")
+	x.call("QueueService/PurgeQueue", `"keepStarted":true`)
+	refunds := x.otherQueue("refunds")
+	refunded := x.leased(order, refunds.queue)
+	open := x.leased(order, refunds.queue)
+	x.fail(refunded, permanentError)
+	refunds.complete(refunds.poll(""))
+	x.fail(open, permanentError)
+	refunds.await("TaskService/ListTasks", "", `"tasks":[{"failedTask":{"id":%q}}]`, open.GetId())
+	return func() {
+		x.call("QueueService/RedriveDeadTasks", `"all":true,"skipHandled":true`)
+		x.take(open.GetId())
+		x.reaches(refunded.GetId(), "DEAD")
+		refunds.deliversNothing()
+	}
+}
+
+func (x *exerciser) onCancel() (check func()) {
+	x.create("")
+	id := x.add(`"kind":"ship","onFailure":{"kind":"refund","onCancel":true}`)
+	return func() {
+		x.call("TaskService/CancelTask", `"id":%q`, id)
+		x.expect(x.poll(""), `"kind":"refund"`)
+	}
+}
+
 // loseLease leaves a task whose lease has expired, as if it had crashed its worker.
 func (x *exerciser) loseLease() (id string) {
 	x.create("")

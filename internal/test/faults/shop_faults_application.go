@@ -62,9 +62,21 @@ func (r *shopRun) badRelease() error {
 	if err := r.restart(r.shop.Worker, (*shop.Part).Stop, 0); err != nil {
 		return err
 	}
+	return r.redriveOrders()
+}
+
+// redriveOrders follows the advice for half of the dead tasks, and redrives the rest together. A release may lack the flag for that.
+func (r *shopRun) redriveOrders() error {
 	dead, err := r.deadOrders()
+	together := r.options.shop.release == ""
+	if together {
+		dead = dead[:len(dead)/2]
+	}
 	for _, id := range dead {
 		err = errors.Join(err, r.followAdvice(id))
+	}
+	if together && err == nil {
+		err = r.enter("switchyard queue redrive orders --all --skip-handled")
 	}
 	return err
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/taskcmd"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/base/text"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 )
 
 func newQueueDeadCommand(a *cli.App) *cobra.Command {
@@ -104,11 +105,15 @@ func newQueueRedriveCommand(a *cli.App) *cobra.Command {
 	var limit int64
 	var all, yes bool
 	var to, step string
+	var sparing taskcmd.Sparing
 	c := &cobra.Command{
 		Use:   "redrive QUEUE (ID... | --all)",
 		Short: "Retry dead tasks",
 		Long: `Retry dead tasks, with their attempts reset. Specify IDs or --all. If any ID is
 not a dead task, nothing is redriven. --limit takes the longest-dead tasks first.
+
+A failure handler that has not started is withdrawn. If it has, its task waits
+for it, or with --skip-handled stays dead.
 
 --to moves the tasks to another queue. It also moves dead letters, in order of
 arrival, and asks for confirmation if some came from a different queue. It skips
@@ -124,7 +129,7 @@ for a task that waits for a retry.
 tasks or dead letters but none can be redriven.
 
 To filter the tasks or limit the rate, use "task update --redrive".`,
-		Example: `  switchyard queue redrive thumbnails --all
+		Example: `  switchyard queue redrive thumbnails --all --skip-handled
   switchyard queue redrive thumbnails --all --limit 10
   switchyard queue redrive thumbnails --all --to slow-thumbnails
   switchyard queue redrive dead-thumbnails --all --to thumbnails
@@ -132,8 +137,8 @@ To filter the tasks or limit the rate, use "task update --redrive".`,
 		Args: cli.AtLeast("QUEUE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if c.Flags().Changed("from-step") {
-				if step == "" || len(args) != 2 || all || to != "" || limit != 0 {
-					return cli.UsageOf(c, fmt.Errorf("--from-step needs the name of a step and exactly one ID, without --all, --to and --limit"))
+				if step == "" || len(args) != 2 || all || to != "" || limit != 0 || sparing.SkipHandled {
+					return cli.UsageOf(c, fmt.Errorf("--from-step needs the name of a step and exactly one ID, without --all, --to, --limit and --skip-handled"))
 				}
 				return redriveFromStep(c.Context(), a, args[0], args[1], step)
 			}
@@ -152,7 +157,7 @@ To filter the tasks or limit the rate, use "task update --redrive".`,
 				hints.WarnOfOldContent(c.Context(), a, hints.Selection{Queue: args[0], IDs: args[1:]})
 			}
 			hints.WarnOfFailedDependents(c.Context(), a, hints.Selection{Queue: args[0], IDs: args[1:]}, to != "" && to != args[0])
-			redriven, err := redrive(c.Context(), a, &v1.RedriveDeadTasksRequest{Namespace: a.Namespace, Queue: args[0], Ids: args[1:], All: all, Limit: limit, ToQueue: to})
+			redriven, handled, err := redrive(c.Context(), a, sparing, &v1.RedriveDeadTasksRequest{Namespace: a.Namespace, Queue: args[0], Ids: args[1:], All: all, Limit: limit, ToQueue: to})
 			if err != nil {
 				// A task that is not dead here may be a dead letter, in this queue or in its dead-letter queue.
 				if reason.Of(err) == reason.TaskNotFound && (to == "" || to == args[0]) {
@@ -164,7 +169,7 @@ To filter the tasks or limit the rate, use "task update --redrive".`,
 				return err
 			}
 			if a.JSON() {
-				err = a.PrintJSON(map[string]int64{"redriven": redriven})
+				err = a.PrintJSON(redriveCounts(redriven, handled))
 			} else if to != "" && to != args[0] {
 				_, err = fmt.Fprintf(a.Stdout, "redrove %s from %s to %s\n", text.Plural(redriven, "task"), args[0], to)
 				if redriven > 0 {
@@ -175,7 +180,8 @@ To filter the tasks or limit the rate, use "task update --redrive".`,
 			} else {
 				_, err = fmt.Fprintf(a.Stdout, "redrove %s in %s\n", text.Plural(redriven, "task"), args[0])
 			}
-			if err != nil || !all {
+			sparing.ReportHandled(a, handled)
+			if err != nil || !all || sparing.SkipHandled && handled > 0 {
 				return err
 			}
 			return reportNotRedriven(c.Context(), a, args[0], to, redriven, limit)
@@ -185,6 +191,7 @@ To filter the tasks or limit the rate, use "task update --redrive".`,
 	c.Flags().StringVar(&step, "from-step", "", "run the step with this `NAME` and all later ones again")
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask before moving dead letters to a queue they did not come from")
 	c.Flags().BoolVar(&all, "all", false, "redrive all dead tasks")
+	sparing.AddSkipHandled(c)
 	c.Flags().Int64Var(&limit, "limit", 0, "maximum number of tasks; 0 for no limit")
 	return c
 }
@@ -234,17 +241,30 @@ func reportNotRedriven(ctx context.Context, a *cli.App, queue, to string, redriv
 	return nil
 }
 
-// redrive returns the number of tasks that it has redriven.
-func redrive(ctx context.Context, a *cli.App, req *v1.RedriveDeadTasksRequest) (redriven int64, err error) {
+func redriveCounts(redriven, handled int64) map[string]int64 {
+	counts := map[string]int64{"redriven": redriven}
+	if handled > 0 {
+		counts["handled"] = handled
+	}
+	return counts
+}
+
+// redrive returns the number of tasks that it has redriven, and that of the handled failures that it has redriven or skipped.
+func redrive(ctx context.Context, a *cli.App, sparing taskcmd.Sparing, req *v1.RedriveDeadTasksRequest) (redriven, handled int64, err error) {
+	update := &v1.UpdateTasksRequest{Queue: req.GetQueue(), All: true, Action: v1.TaskAction_TASK_ACTION_REDRIVE}
+	if err := sparing.Apply(ctx, a, update); err != nil {
+		return 0, 0, err
+	}
+	req.SkipHandled = sparing.SkipHandled
 	// The other forms promise what an operation does not: all IDs or none, the longest dead first, dead letters too.
 	if req.GetAll() && req.GetLimit() == 0 && req.GetToQueue() == "" {
-		op, err := taskcmd.RunOperation(ctx, a, &v1.UpdateTasksRequest{Queue: req.GetQueue(), All: true, Action: v1.TaskAction_TASK_ACTION_REDRIVE}, taskcmd.Following{Impatient: true})
-		return op.GetChanged(), err
+		op, err := taskcmd.RunOperation(ctx, a, update, taskcmd.Following{Impatient: true})
+		return op.GetChanged(), op.GetHandled() + queues.Skipped(op, v1.Skip_REASON_HANDLED), err
 	}
 	resp, err := a.Queues().RedriveDeadTasks(ctx, req)
 	// The call works in chunks, and has ended before the server could say how far it got.
 	if err != nil && slices.Contains([]string{reason.DeadlineExceeded, reason.RequestCancelled}, reason.From(err).Reason()) {
 		fmt.Fprintln(a.Stderr, "Some tasks may have been redriven already; see what is left:", a.Command("queue describe", req.GetQueue()))
 	}
-	return resp.GetRedriven(), err
+	return resp.GetRedriven(), resp.GetHandled(), err
 }

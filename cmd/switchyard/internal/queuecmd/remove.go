@@ -15,15 +15,17 @@ import (
 
 func newQueuePurgeCommand(a *cli.App) *cobra.Command {
 	var yes, dead bool
+	var sparing taskcmd.Sparing
 	c := &cobra.Command{
 		Use:   "purge QUEUE",
 		Short: "Delete all waiting tasks in a queue",
 		Long: `Permanently delete a queue's ready, delayed, retrying and held tasks.
 --include-dead also deletes dead tasks and dead letters. Leased tasks are kept.
+--keep-started also keeps tasks that are partway through their steps.
 The command asks for confirmation; scripts need --yes.
 
 To delete only some tasks, use "task update --drop".`,
-		Example: `  switchyard queue purge thumbnails
+		Example: `  switchyard queue purge thumbnails --keep-started
   switchyard queue purge thumbnails --include-dead --yes`,
 		Args: cli.ExactArgs("QUEUE"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -40,19 +42,30 @@ To delete only some tasks, use "task update --drop".`,
 			if dead {
 				req.Filter, req.All = nil, true
 			}
+			if err := sparing.Apply(c.Context(), a, req); err != nil {
+				return err
+			}
 			op, err := taskcmd.RunOperation(c.Context(), a, req, taskcmd.Following{Impatient: true})
 			if err != nil {
 				return err
 			}
 			defer taskcmd.HintLeftOut(c.Context(), a, hints.Selection{Queue: args[0], Filter: req.GetFilter()}, req)
-			if left := op.GetSkipped(); left > 0 && !dead {
+			kept := queues.Skipped(op, v1.Skip_REASON_STARTED)
+			started := kept + op.GetStarted()
+			defer sparing.ReportStarted(a, started)
+			if left := op.GetSkipped() - kept; left > 0 && !dead {
 				defer fmt.Fprintf(a.Stderr, "Kept %s; use --include-dead to remove dead letters too.\n", text.Plural(left, "dead letter"))
 			}
-			return a.Done(map[string]int64{"purged": op.GetChanged()}, "removed %s from %s", text.Plural(op.GetChanged(), "task"), args[0])
+			counts := map[string]int64{"purged": op.GetChanged()}
+			if started > 0 {
+				counts["started"] = started
+			}
+			return a.Done(counts, "removed %s from %s", text.Plural(op.GetChanged(), "task"), args[0])
 		},
 	}
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	c.Flags().BoolVar(&dead, "include-dead", false, "remove dead tasks too")
+	sparing.AddKeepStarted(c)
 	return c
 }
 

@@ -160,6 +160,7 @@ If TRACEPARENT is set, the tasks continue that trace.`,
 	fs.DurationVar(&f.timeout, "task-timeout", 0, "stop and fail an attempt that takes longer (default: the queue's setting)")
 	fs.StringVar(&f.onFailure.Kind, "on-failure", "", "add a task of this `KIND`, with the same payload, if the task becomes dead or expires")
 	fs.StringVar(&f.onFailure.Queue, "on-failure-queue", "", "the `QUEUE` of that task (default: the same one)")
+	fs.BoolVar(&f.onFailure.OnCancel, "on-cancel", false, "add the task of --on-failure also if this one is cancelled, purged or dropped")
 	fs.DurationVar(&f.keepResult, "keep-result", 0, "how long the result is kept after the completion (default: the queue's setting)")
 	fs.DurationVar(&f.keepCompleted, "keep-completed", 0, "how long the whole task is kept after its completion; 0 for not at all (default: the queue's setting)")
 	fs.IntVar(&f.priority, "priority", 0, "1 (highest) to 5 (default: 3)")
@@ -185,7 +186,7 @@ func (f *addFlags) task(c *cobra.Command) (switchyard.Task, error) {
 	if given("keep-completed") && f.keepCompleted == 0 {
 		t.KeepCompleted = switchyard.DoNotKeep
 	}
-	if given("on-failure") || given("on-failure-queue") {
+	if given("on-failure") || given("on-failure-queue") || f.onFailure.OnCancel {
 		t.OnFailure = new(f.onFailure)
 	}
 	f.dependencies.apply(&t)

@@ -153,6 +153,8 @@ type operationView struct {
 	Changed   int64           `json:"changed"`
 	Skipped   int64           `json:"skipped"`
 	Skips     []skipView      `json:"skips,omitempty"`
+	Handled   int64           `json:"handled,omitempty"`
+	Started   int64           `json:"started,omitempty"`
 	StartedAt *time.Time      `json:"started_at"`
 	StartedBy string          `json:"started_by,omitempty"`
 	EndedAt   *time.Time      `json:"ended_at,omitempty"`
@@ -184,7 +186,7 @@ func viewOperation(op *v1.Operation) operationView {
 		ID: op.GetId(), Namespace: op.GetNamespace(), Queue: op.GetQueue(), Action: switchyard.Action(req.GetAction()).String(),
 		RunAt: cli.ViewTime(req.GetRunAt()), Priority: req.GetPriority(), ToQueue: req.GetToQueue(), IDCount: op.GetIdCount(),
 		DryRun: req.GetDryRun(), RateLimit: req.GetRateLimit(), State: switchyard.OperationState(op.GetState()).String(),
-		Total: op.GetTotal(), Examined: op.GetExamined(), Changed: op.GetChanged(), Skipped: op.GetSkipped(),
+		Total: op.GetTotal(), Examined: op.GetExamined(), Changed: op.GetChanged(), Skipped: op.GetSkipped(), Handled: op.GetHandled(), Started: op.GetStarted(),
 		StartedAt: cli.ViewTime(op.GetStartedAt()), StartedBy: op.GetStartedBy(), EndedAt: cli.ViewTime(op.GetEndedAt()), Problem: op.GetProblem(),
 	}
 	if at := op.GetStartedAt().AsTime().Add(req.GetDelay().AsDuration()); req.GetDelay() != nil && (v.RunAt == nil || at.After(*v.RunAt)) {

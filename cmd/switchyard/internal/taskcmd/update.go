@@ -23,6 +23,7 @@ import (
 // updateFlags are the flags of the commands that start an operation, apart from its action.
 type updateFlags struct {
 	filter                             FilterFlags
+	sparing                            Sparing
 	all, dryRun, noWait, yes, progress bool
 	rate                               float64
 	id                                 string
@@ -30,6 +31,7 @@ type updateFlags struct {
 
 func (f *updateFlags) add(c *cobra.Command) {
 	f.filter.Add(c)
+	f.sparing.AddKeepStarted(c)
 	c.Flags().BoolVar(&f.all, "all", false, "select all tasks in the queue")
 	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "only count the tasks that would be changed")
 	c.Flags().Float64Var(&f.rate, "rate", 0, "change at most `N` tasks per second; 0 for no limit")
@@ -96,6 +98,7 @@ releases all leased tasks of its group.`,
 	c.Flags().Bool("release", false, "take leased tasks back from their workers; the attempts do not count")
 	c.Flags().Bool("drop", false, "remove waiting and dead tasks; unlike --cancel, keep leased tasks, and keep dead letters if --state excludes dead")
 	flags.add(c)
+	flags.sparing.AddSkipHandled(c)
 	return c
 }
 
@@ -136,6 +139,9 @@ func updateTasks(a *cli.App, c *cobra.Command, args []string, f *updateFlags, re
 		return cli.UsageOf(c, errors.New("no tasks selected: specify IDs, a filter such as --state dead, or --all"))
 	}
 	if err := f.filter.Require(c.Context(), a); err != nil {
+		return err
+	}
+	if err := f.sparing.Apply(c.Context(), a, req); err != nil {
 		return err
 	}
 	// The command asks only where the change can cost tasks that the user has not named.
@@ -187,6 +193,8 @@ func updateTasks(a *cli.App, c *cobra.Command, args []string, f *updateFlags, re
 	if err := printOutcome(a, op); err != nil {
 		return err
 	}
+	f.sparing.ReportHandled(a, op.GetHandled())
+	f.sparing.ReportStarted(a, op.GetStarted())
 	if err == nil {
 		if problem := op.GetProblem(); problem != "" {
 			fmt.Fprintln(a.Stderr, "warning:", cli.Printable(problem, cli.Unlimited))
@@ -216,6 +224,9 @@ func printRemedies(ctx context.Context, a *cli.App, s hints.Selection, op *v1.Op
 		}
 		if why == v1.Skip_REASON_DEAD_LETTER && req.GetAction() != v1.TaskAction_TASK_ACTION_DROP {
 			back, told := s, false
+			if req.GetSkipHandled() {
+				back.Words = append(back.Words, "--skip-handled")
+			}
 			if rate := req.GetRateLimit(); rate > 0 {
 				back.Words = append(back.Words, "--rate", fmt.Sprint(rate))
 			}

@@ -70,6 +70,10 @@ type taskView struct {
 	Timeout        *float64   `json:"timeout_seconds,omitempty"`
 	OnFailure      string     `json:"on_failure,omitempty"`
 	OnFailureQueue string     `json:"on_failure_queue,omitempty"`
+	OnCancel       bool       `json:"on_cancel,omitempty"`
+	FailureHandler *refView   `json:"failure_handler,omitempty"`
+	FailedTask     *refView   `json:"failed_task,omitempty"`
+	FailureHandled bool       `json:"failure_handled,omitempty"`
 	KeepResult     *float64   `json:"keep_result_seconds,omitempty"`
 	KeepCompleted  *float64   `json:"keep_completed_seconds,omitempty"`
 	LeaseTime      *float64   `json:"lease_time_seconds,omitempty"`
@@ -114,7 +118,8 @@ func ViewTask(t *v1.Task) taskView {
 		Key: t.GetKey(), Unique: t.GetUnique(), Sequence: t.GetSequence(), WaitingFor: t.GetWaitingFor(),
 		BatchMembers: t.GetBatchMembers(), BlockedBy: t.GetBlockedBy(), SupersededBy: t.GetSupersededBy(), Attempts: viewAttempts(t.GetAttempts()),
 		LeaseTime: cli.ViewSeconds(t.GetLeaseTime()), Retry: ViewRetry(t.GetRetry()), DeadLetterQueue: t.GetDeadLetterQueue(),
-		OnFailure: t.GetOnFailure().GetKind(), OnFailureQueue: t.GetOnFailure().GetQueue(),
+		OnFailure: t.GetOnFailure().GetKind(), OnFailureQueue: t.GetOnFailure().GetQueue(), OnCancel: t.GetOnFailure().GetOnCancel(),
+		FailureHandler: viewRef(t.GetFailureHandler()), FailedTask: viewRef(t.GetFailedTask()), FailureHandled: t.GetFailureHandled(),
 		Timeout: cli.ViewSeconds(t.GetTimeout()), KeepResult: cli.ViewSeconds(t.GetKeepResult()), KeepCompleted: cli.ViewSeconds(t.GetKeepCompleted()),
 		WorkerVersion: t.GetWorkerVersion(), ErrorType: t.GetErrorParts().GetType(), ErrorDetails: viewValue(valueOf(t.GetErrorParts().GetDetails())),
 		Progress: viewProgress(t.GetProgress()), Checkpoint: viewValue(valueOf(t.GetCheckpoint())), Result: viewValue(valueOf(t.GetResult())),
@@ -174,6 +179,8 @@ func waitsFor(task *v1.Task) string {
 		return "its key, which is at its concurrency limit"
 	case v1.HoldReason_HOLD_REASON_GROUP:
 		return "an earlier task of its key"
+	case v1.HoldReason_HOLD_REASON_FAILURE_HANDLER:
+		return "its failure handler to finish or to be withdrawn"
 	case v1.HoldReason_HOLD_REASON_RUN_AGAIN:
 		return "another task with the same unique value"
 	case v1.HoldReason_HOLD_REASON_SUSPENDED:
@@ -253,6 +260,14 @@ func printTask(a *cli.App, task *v1.Task) error {
 	t.Field("Task timeout", durationText(task.GetTimeout()))
 	if h := task.GetOnFailure(); h != nil {
 		t.Field("On failure", fmt.Sprintf("%q in queue %q", h.GetKind(), cmp.Or(h.GetQueue(), task.GetQueue())))
+	}
+	if task.GetOnFailure().GetOnCancel() {
+		t.Field("On cancel", "the same")
+	}
+	t.Field("Failure handler", refText(task.GetFailureHandler()))
+	t.Field("Failed task", refText(task.GetFailedTask()))
+	if task.GetFailureHandled() {
+		t.Field("Failure", "already handled; a redrive could contradict that")
 	}
 	t.Field("Keep result", durationText(task.GetKeepResult()))
 	t.Field("Keep completed", durationText(task.GetKeepCompleted()))
