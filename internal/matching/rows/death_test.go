@@ -10,7 +10,7 @@ import (
 
 var (
 	byWorker     = Cause{Kind: CauseFailed}
-	byParent     = Cause{CauseDependency, "parents", sampleID}
+	byParent     = Cause{Kind: CauseDependency, ParentQueue: "parents", ParentID: sampleID}
 	parentIsDead = api.DependencyFailed + ": " + sampleParent.String() + " is dead"
 )
 

@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"cmp"
 
-	"google.golang.org/protobuf/encoding/protowire"
-
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 )
@@ -40,24 +38,24 @@ const CauseCancelled CauseKind = 16
 // tagHandlerLink goes with tagCause.
 const tagHandlerLink Tag = 30
 
-// The numbers of fields of v1.FailureHandler.
+// The tags of two fields of v1.FailureHandler: their numbers and wire types. This package does without protobuf.
 const (
-	handlerQueue    protowire.Number = 2
-	handlerOnCancel protowire.Number = 7
+	wireBytes       = 2
+	handlerQueue    = 2<<3 | wireBytes
+	handlerOnCancel = 7 << 3
 )
 
-// handlerField returns the encoded value of a field of a v1.FailureHandler, or nil.
-func handlerField(handler []byte, field protowire.Number) []byte {
-	for {
-		number, _, size := protowire.ConsumeField(handler)
-		if size < 0 {
-			return nil
+// handlerField returns a reader at the value of a field of a v1.FailureHandler. It reads zeros if the field is absent.
+func handlerField(handler []byte, wanted uint64) *Reader {
+	r := &Reader{Rest: handler}
+	for tag := r.uvarint(); tag != wanted && !r.Bad; tag = r.uvarint() {
+		if tag&7 == wireBytes {
+			r.strBytes()
+		} else {
+			r.uvarint()
 		}
-		if number == field {
-			return handler[protowire.SizeTag(field):size]
-		}
-		handler = handler[size:]
 	}
+	return r
 }
 
 // handlerFlags returns the flags of a task with a failure handler, which may be nil.
@@ -65,7 +63,7 @@ func handlerFlags(handler []byte) TieFlags {
 	if handler == nil {
 		return 0
 	}
-	if onCancel, _ := protowire.ConsumeVarint(handlerField(handler, handlerOnCancel)); onCancel != 0 {
+	if handlerField(handler, handlerOnCancel).uvarint() != 0 {
 		return TieHandled | TieOnCancel
 	}
 	return TieHandled
@@ -126,7 +124,7 @@ func (t *Body) completeLink(stored *HandlerLink) *HandlerLink {
 	if stored == nil || t.IsLetter() {
 		return nil
 	}
-	queue, _ := protowire.ConsumeString(handlerField(t.Handler(), handlerQueue))
+	queue := handlerField(t.Handler(), handlerQueue).str()
 	l := *stored
 	l.Queue = cmp.Or(l.Queue, queue, l.SourceQueue)
 	return &l

@@ -129,7 +129,7 @@ func (x *exerciser) handledFailures() (check func()) {
 	x.fail(refunded, permanentError)
 	refunds.complete(refunds.poll(""))
 	x.fail(open, permanentError)
-	refunds.await("TaskService/ListTasks", "", `"tasks":[{"failedTask":{"id":%q}}]`, open.GetId())
+	refunds.await("TaskService/ListTasks", "", `"tasks":[{"failedTask":{"id":"`+open.GetId()+`"}}]`)
 	return func() {
 		x.call("QueueService/RedriveDeadTasks", `"all":true,"skipHandled":true`)
 		x.take(open.GetId())
