@@ -33,7 +33,7 @@ func (h *FailureHandler) proto() *v1.FailureHandler {
 		return nil
 	}
 	return &v1.FailureHandler{Kind: h.Kind, Queue: h.Queue, MaxAttempts: int32(min(max(h.MaxAttempts, -1<<30), 1<<30)),
-		Retry: h.Retry.proto(), Timeout: durationProto(h.Timeout), LeaseTime: durationProto(h.LeaseTime), OnCancel: trueOrNil(h.OnCancel)}
+		Retry: h.Retry.proto(), Timeout: durationProto(h.Timeout), LeaseTime: durationProto(h.LeaseTime), OnCancel: unlessZero(h.OnCancel)}
 }
 
 func failureHandlerOf(h *v1.FailureHandler) *FailureHandler {
@@ -82,12 +82,4 @@ func (c *Client) requireHandled(ctx context.Context, used bool, option string) e
 		return nil
 	}
 	return c.require(ctx, featureHandledFailures, option)
-}
-
-// trueOrNil leaves an option that is off out of a request, for the sake of older servers.
-func trueOrNil(on bool) *bool {
-	if !on {
-		return nil
-	}
-	return &on
 }

@@ -194,7 +194,7 @@ func (q Queues) UpdateTasks(ctx context.Context, queue string, u TaskUpdate) (Op
 	request := &v1.UpdateTasksRequest{
 		Namespace: q.c.opts.namespace, Queue: queue, OperationId: cmp.Or(u.OperationID, NewID()), Filter: u.Filter.proto(), Ids: u.IDs, All: u.All,
 		Action: v1.TaskAction(saturate(int(u.Action))), Priority: saturate(u.Priority), ToQueue: u.ToQueue, DryRun: u.DryRun, RateLimit: u.RateLimit,
-		SkipHandled: trueOrNil(u.SkipHandled), KeepStarted: trueOrNil(u.KeepStarted),
+		SkipHandled: unlessZero(u.SkipHandled), KeepStarted: unlessZero(u.KeepStarted),
 	}
 	if !u.RunAt.IsZero() {
 		request.RunAt = timestamppb.New(u.RunAt)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/handling"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
@@ -460,5 +461,20 @@ func TestRepair_releasesATaskWhoseWithdrawalIsLost(t *testing.T) {
 		f.requireNothingStarts()
 		f.repair("q", true)
 		f.only("x")
+	})
+}
+
+func TestRedrive_takesADeathOfAnOlderLevelForHandled(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		gate := &feature.Gate{}
+		gate.Raise(feature.Fourth)
+		f := timelessFixture(t, Options{Router: newStore(t, ""), Level: gate, Partitions: 1})
+		s := f.died(handled("x"))
+		gate.Raise(feature.Fifth)
+		require.Nil(f, f.get("q", s.Id).GetFailureHandler())
+		require.Zero(f, f.redriveIn("q", &v1.RedriveDeadTasksRequest{All: true, SkipHandled: true}).GetRedriven())
+		f.redriveTasks(s)
+		f.only("x")
+		f.nextIn("failures")
 	})
 }

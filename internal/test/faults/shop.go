@@ -34,6 +34,7 @@ type shopPlan struct {
 	faults  []shopFault
 	code    shop.Code
 	program string
+	release string // that the program is of, if any
 }
 
 // shopResult is what came of it.
@@ -115,7 +116,7 @@ func (o options) planShops(wanted []string) (plans []shopPlan, err error) {
 			return nil, err
 		}
 		for i := range o.runs * len(wanted) {
-			p := shopPlan{name: wanted[i%len(wanted)], seed: o.seed + uint64(i/len(wanted)), code: code}
+			p := shopPlan{name: wanted[i%len(wanted)], seed: o.seed + uint64(i/len(wanted)), code: code, release: o.shop.release}
 			p.faults, err = chooseShopFaults(p.name, o.engine, p.seed)
 			if err != nil {
 				return nil, err

@@ -68,7 +68,7 @@ func (r *shopRun) badRelease() error {
 // redriveOrders follows the advice for half of the dead tasks, and redrives the rest together. A release may lack the flag for that.
 func (r *shopRun) redriveOrders() error {
 	dead, err := r.deadOrders()
-	together := r.options.shop.release == ""
+	together := r.plan.release == ""
 	if together {
 		dead = dead[:len(dead)/2]
 	}
