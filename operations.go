@@ -87,6 +87,9 @@ type TaskUpdate struct {
 	// SkipHandled is for ActionRedrive and ActionMove; see Redrive. KeepStarted is
 	// for ActionDrop and ActionCancel; see PurgeOptions.
 	SkipHandled, KeepStarted bool
+	// FromStep is for ActionRedrive; see Client.RedriveFromStep. It takes retrying and
+	// suspended tasks only if IDs or the states of the filter name them.
+	FromStep string
 
 	// DryRun only counts the tasks that would be changed.
 	DryRun bool
@@ -194,7 +197,7 @@ func (q Queues) UpdateTasks(ctx context.Context, queue string, u TaskUpdate) (Op
 	request := &v1.UpdateTasksRequest{
 		Namespace: q.c.opts.namespace, Queue: queue, OperationId: cmp.Or(u.OperationID, NewID()), Filter: u.Filter.proto(), Ids: u.IDs, All: u.All,
 		Action: v1.TaskAction(saturate(int(u.Action))), Priority: saturate(u.Priority), ToQueue: u.ToQueue, DryRun: u.DryRun, RateLimit: u.RateLimit,
-		SkipHandled: unlessZero(u.SkipHandled), KeepStarted: unlessZero(u.KeepStarted),
+		SkipHandled: unlessZero(u.SkipHandled), KeepStarted: unlessZero(u.KeepStarted), FromStep: unlessZero(u.FromStep),
 	}
 	if !u.RunAt.IsZero() {
 		request.RunAt = timestamppb.New(u.RunAt)

@@ -140,3 +140,47 @@ func TestRerunFromStep_keepsEarlierStepsAndGetsLaterMessagesAgain(t *testing.T) 
 	require.Equal(t, []string{"[1] &{chat thanks}", "[1] &{chat thanks}"}, seen)
 	require.EqualValues(t, 2, s.shipments.Load())
 }
+
+func TestRedrive_fromAStepInBulkTakesLiveRunsOnlyByState(t *testing.T) {
+	yard, s := startShop(t, switchyard.QueueConfig{Partitions: 2}, "plain", "waits", "fails", "fails")
+	for _, c := range []struct {
+		update           switchyard.TaskUpdate
+		changed, skipped int64
+	}{
+		{switchyard.TaskUpdate{All: true}, 2, 1},
+		{switchyard.TaskUpdate{Filter: switchyard.TaskFilter{Step: "rejected"}}, 0, 0},
+		{switchyard.TaskUpdate{Filter: switchyard.TaskFilter{Step: "rejected", States: []switchyard.TaskState{switchyard.TaskHeld}}}, 1, 0},
+	} {
+		s.charges.Store(0)
+		c.update.Action, c.update.FromStep = switchyard.ActionRedrive, "charge"
+		op, err := yard.Client.Queues().UpdateTasks(t.Context(), "q", c.update)
+		require.NoError(t, err)
+		op, err = yard.Client.Queues().WaitOperation(t.Context(), "q", op.ID)
+		require.NoError(t, err)
+		yard.Drain(t, s)
+		require.Equal(t, []int64{c.changed, c.skipped, c.changed}, []int64{op.Changed, op.Skipped, int64(s.charges.Load())})
+	}
+}
+
+func TestExplain_saysWhatARedriveOrAMessageWouldDo(t *testing.T) {
+	yard := switchyardtest.Start(t)
+	for want, handler := range map[string]switchyard.HandlerFunc{
+		"--from-step ship": func(ctx context.Context, _ *switchyard.Job) error {
+			return cmp.Or(steps.Do(ctx, "ship", func(context.Context) error { return switchyard.NotRetryable(errors.New("lost")) }),
+				steps.Do(ctx, "clean up", counting(new(atomic.Int32))))
+		},
+		"a redrive repeats its effect": func(ctx context.Context, _ *switchyard.Job) error {
+			_, err := steps.Run(ctx, "render", func(context.Context) ([]byte, error) { return make([]byte, 1<<20), nil })
+			return err
+		},
+		"switchyard task send": func(ctx context.Context, _ *switchyard.Job) error {
+			_, err := steps.NextMessage[any](ctx, "turn", day, "chat")
+			return err
+		},
+	} {
+		run := yard.Run(t, handler, switchyard.Task{Kind: "k"})
+		explained, err := yard.Client.TaskService().ExplainTask(t.Context(), &v1.ExplainTaskRequest{Queue: run.Queue, Id: run.ID})
+		require.NoError(t, err)
+		require.Contains(t, explained.String(), want)
+	}
+}

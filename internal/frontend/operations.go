@@ -95,7 +95,14 @@ func (l *limits) checkAction(req *v1.UpdateTasksRequest) error {
 			return invalid(reason.InvalidRequest, arg.field, "%s is only for the action %v", arg.field, arg.action)
 		}
 	}
+	if req.FromStep != nil {
+		if err := cmp.Or(Require(l.level, feature.StepOperations), checkStepName("from_step", *req.FromStep)); err != nil {
+			return err
+		}
+	}
 	switch {
+	case req.FromStep != nil && req.Action != v1.TaskAction_TASK_ACTION_REDRIVE:
+		return invalid(reason.InvalidRequest, "from_step", "from_step is only for the action %v", v1.TaskAction_TASK_ACTION_REDRIVE)
 	case req.Priority < 0 || req.Priority > 5:
 		return invalid(reason.InvalidPriority, "priority", "priority is %d; it must be between 1 and 5", req.Priority)
 	case req.Action == v1.TaskAction_TASK_ACTION_RELEASE && req.RateLimit != 0:

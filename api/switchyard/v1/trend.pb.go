@@ -53,7 +53,7 @@ const (
 	// Tasks wait for their keys or for other tasks, and not for workers.
 	QueueExplanation_CAUSE_HELD QueueExplanation_Cause = 13
 	// Tasks are held and none runs, while a task is dead or the concurrency of keys is 0. Or all
-	// that is left are tasks that wait to be let into other queues.
+	// that is left are tasks that wait to be let into other queues, or the disks are full.
 	QueueExplanation_CAUSE_BLOCKED QueueExplanation_Cause = 14
 	// The ready tasks have died in other queues, and no worker takes tasks from this one. It is
 	// not behind. The workers wanted are for an autoscaler that is meant to consume them.

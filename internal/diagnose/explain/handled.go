@@ -52,6 +52,9 @@ func (x *Explainer) heedHandling(ctx context.Context, task *v1.Task, reasons []f
 				m.SkipHandled = true
 				x.deferToCaller(ctx, dead, m)
 			}
+			if m.Task == dead.GetId() || m.Action == finding.RedriveGroup {
+				heedJournal(dead, r, m)
+			}
 		}
 	}
 	return reasons

@@ -13,6 +13,7 @@ import (
 
 var waitCauses = map[v1.StepType]forecast.Cause{
 	v1.StepType_STEP_TYPE_SLEEP: forecast.Sleep, v1.StepType_STEP_TYPE_RECEIVE: forecast.Signal, v1.StepType_STEP_TYPE_GATHER: forecast.Children,
+	v1.StepType_STEP_TYPE_RUN: forecast.Sleep, v1.StepType_STEP_TYPE_NEXT_MESSAGE: forecast.Signal,
 }
 
 // waitOf returns the wait of a task, or nil unless both the task and its later survey have one.
@@ -23,6 +24,7 @@ func waitOf(task *v1.Task, surveyed *forecast.Task) *forecast.Wait {
 		return nil
 	}
 	return &forecast.Wait{Cause: cause, Step: step.GetName(), Signals: d.GetSignals(), Left: *surveyed.Suspended,
+		Retry: step.GetType() == v1.StepType_STEP_TYPE_RUN, Message: step.GetType() == v1.StepType_STEP_TYPE_NEXT_MESSAGE, Others: int64(task.GetRun().GetWaits() - 1),
 		Open: int(d.GetChildren() - d.GetChildrenEnded()), Total: int(d.GetChildren())}
 }
 

@@ -114,6 +114,13 @@ const (
 	Overdue           Cause = "overdue"
 	AwaitsHandler     Cause = "awaits_failure_handler"
 	FailureHandled    Cause = "failure_handled"
+	AwaitsMessage     Cause = "awaits_message"
+	StepRetrying      Cause = "step_retrying"
+	OtherWaits        Cause = "other_waits"
+	StepUnrecorded    Cause = "step_unrecorded"
+	FailureStands     Cause = "failure_stands"
+	NeedsNewWorker    Cause = "needs_new_worker"
+	JournalNearLimit  Cause = "journal_near_limit"
 )
 
 // Has reports whether one of the findings has a cause.
@@ -128,8 +135,8 @@ type Remedy struct {
 	Queue string
 	// Task and Key select tasks, Operation is the ID of an operation, and To is the destination of a move.
 	Task, Key, Operation, To string
-	// Signal is the name of one to send.
-	Signal string
+	// Signal is the name of a signal or message to send, and Step that of the step to redrive from.
+	Signal, Step string
 	// Value is a new limit, or a number of workers or members.
 	Value float64
 	// Time is how long the leases to take back have gone without a heartbeat.
@@ -182,4 +189,6 @@ const (
 	ListExpired         Action = "list_expired"
 	LeaveDead           Action = "leave_dead"
 	LeaveToCaller       Action = "leave_to_caller"
+	SendMessage         Action = "send_message"
+	RedriveFromStep     Action = "redrive_from_step"
 )

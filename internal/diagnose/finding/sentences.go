@@ -154,6 +154,20 @@ func (f Finding) Text() string {
 		return fmt.Sprintf("it sleeps at step %q for another %s", f.Name, longSpan(f.Time))
 	case AwaitsSignal:
 		return fmt.Sprintf("its step %q needs the signal %s, and times out in %s", f.Name, anyOf(f.Signals), longSpan(f.Time))
+	case AwaitsMessage:
+		return fmt.Sprintf("its step %q needs a message %s, and times out in %s", f.Name, anyOf(f.Signals), longSpan(f.Time))
+	case StepRetrying:
+		return fmt.Sprintf("its step %q has failed, and is tried again in %s", f.Name, longSpan(f.Time))
+	case OtherWaits:
+		return "it has " + f.count("other wait", "other waits") + ", and goes on when any wait ends"
+	case StepUnrecorded:
+		return fmt.Sprintf("its step %q has run but could not be recorded, so a redrive repeats its effect", f.Name)
+	case FailureStands:
+		return fmt.Sprintf("a plain redrive would not try its step %q again, and would end with the same error", f.Name)
+	case NeedsNewWorker:
+		return "only a worker whose SDK has parallel waits can read its journal"
+	case JournalNearLimit:
+		return f.Name
 	case AwaitsChildren:
 		return fmt.Sprintf("its step %q waits up to %s for %d of %s", f.Name, longSpan(f.Time), f.Tasks, text.Counted(f.Total, "child", "children")) +
 			when(f.Task != "", ", including %s", other)
@@ -284,6 +298,12 @@ func (r Remedy) Advice(namespace, queue string) Advice {
 	case SendSignal:
 		return Advice{fmt.Sprintf("send the signal %q", r.Signal), text.Command(namespace, "task signal", []string{queue, r.Task, r.Signal, "JSON"}),
 			"Replace JSON with its value, which cannot be changed later."}
+	case SendMessage:
+		return Advice{fmt.Sprintf("send a message %q", r.Signal), text.Command(namespace, "task send", []string{queue, r.Task, r.Signal, "JSON"}),
+			"Replace JSON with its value."}
+	case RedriveFromStep:
+		return run("redrive it from that step", "queue redrive", r.Task, "--from-step", r.Step).
+			with("That step and all later ones run again. If a later one has undone earlier work, name the earlier step.")
 	case CloseBatch:
 		return Advice{"add the members, or close the batch without them", text.Command(namespace, "task close-batch", []string{queue, r.Task, value}),
 			"Further members are then refused."}

@@ -15,6 +15,10 @@ type Wait struct {
 	Cause   Cause
 	Step    string
 	Signals []string
+	// Retry says that a Sleep is the backoff of a step, and Message that a Signal is a message.
+	Retry, Message bool
+	// Others is the number of further waits, with later deadlines.
+	Others int64
 	// Left is the number of seconds after which it ends at the latest.
 	Left float64
 	// Open of its Total children have not ended. Children has the scenes of some of those.
@@ -91,11 +95,22 @@ func (sc *Scene) explainWait(r *Reason) {
 	suggest := func(action finding.Action, signal string) {
 		r.Remedies = append(r.Remedies, Remedy{finding.Remedy{Action: action, Queue: sc.Queue, Task: sc.task.ID, Signal: signal}, resumed})
 	}
-	switch wait.Cause {
-	case Sleep:
+	if wait.Others > 0 {
+		defer r.report(finding.Finding{Cause: finding.OtherWaits, Tasks: wait.Others})
+	}
+	switch {
+	case wait.Retry:
+		f.Cause = finding.StepRetrying
+		suggest(finding.Wake, "")
+	case wait.Message:
+		f.Cause = finding.AwaitsMessage
+		for _, name := range wait.Signals[:min(len(wait.Signals), suggestedSignals)] {
+			suggest(finding.SendMessage, name)
+		}
+	case wait.Cause == Sleep:
 		f.Cause = finding.Sleeping
 		suggest(finding.Wake, "")
-	case Signal:
+	case wait.Cause == Signal:
 		f.Cause = finding.AwaitsSignal
 		for _, name := range wait.Signals[:min(len(wait.Signals), suggestedSignals)] {
 			suggest(finding.SendSignal, name)

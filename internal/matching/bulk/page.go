@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/internal/matching/depend"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -216,6 +217,9 @@ func (r *reader) each(n int, find func(rows.View, int) (rows.Found, bool, error)
 		f, ok, err := find(v, i)
 		if ok && err == nil {
 			err = r.readErrorType(v, &f)
+		}
+		if ok && err == nil && r.Filter.Step != "" {
+			err = f.ReadSteps(v, r.uid, api.MaxJournalEntries)
 		}
 		return f, ok, err
 	}

@@ -37,6 +37,8 @@ type Plan struct {
 	FailedDependents *bool
 	// SkipHandled and KeepStarted are as in the request.
 	SkipHandled, KeepStarted bool
+	// FromStep is for Redrive, and may be empty.
+	FromStep string
 	// Verdict judges the failure of a task. It is nil below feature.HandledFailures, and started runs are not counted then either.
 	Verdict func(v rows.View, uid uint64, f *rows.Found) (handling.Verdict, error)
 
@@ -77,10 +79,15 @@ func (p *Plan) Adapt(m *rows.Meta) {
 	p.Filter.DeadLetters = m.FirstLetter != 0 && m.FirstLetter < p.Before
 }
 
+// redrivesOnlyDead is false for a redrive from a step whose filter names states, which may be those of live tasks.
+func (p *Plan) redrivesOnlyDead() bool {
+	return p.Action == Redrive && (p.FromStep == "" || p.Filter.States == 0)
+}
+
 // selects reports whether the operation selects a task.
 func (p *Plan) selects(f *rows.Found) (bool, error) {
 	// A redrive meets dead letters only to count them as skipped, which tells its caller that they need a move.
-	if p.Action == Redrive && len(p.IDs) == 0 && f.State != rows.StoredDead {
+	if p.redrivesOnlyDead() && len(p.IDs) == 0 && f.State != rows.StoredDead {
 		if !f.DeadLetter() || f.State == rows.StoredLeased {
 			return false, nil
 		}
@@ -170,7 +177,7 @@ func (p *Plan) index(phase uint8) (x rows.Index, ok bool) {
 	if p.Action == Release || p.Filter.NeedsLease() {
 		return rows.IndexLeased, phase == phaseMain && len(p.IDs) == 0
 	}
-	if p.Filter.OnlyDead() || p.Action == Redrive && !p.Filter.DeadLetters {
+	if p.Filter.OnlyDead() || p.redrivesOnlyDead() && !p.Filter.DeadLetters {
 		x = rows.IndexDead
 	} else if p.Filter.OnlyDeferred() && (p.Action != Move || !p.Ordered) {
 		// A move that releases the next task of a group sends it to the backlog, where it must still find it.

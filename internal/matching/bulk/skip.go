@@ -28,6 +28,7 @@ const (
 	SkipSuspended
 	SkipHandled
 	SkipStarted
+	SkipNoSuchStep
 )
 
 // skip returns why the action cannot change a task, judging by the task alone.
@@ -48,7 +49,7 @@ func (p *Plan) skip(f *rows.Found) Skip {
 		return SkipDeadLetter
 	case a == Drop && p.Filter.States != 0 && !p.Filter.States.Has(search.Dead) && f.DeadLetter():
 		return SkipDeadLetter // They count as dead, so they stay if the dead tasks do.
-	case a == Redrive && !dead:
+	case a == Redrive && !dead && (p.FromStep == "" || !f.CanRewind()):
 		return SkipNotDead
 	case (a == RunNow || a == Delay) && dead:
 		return SkipDead
@@ -97,6 +98,10 @@ func (r *reader) skip(f *rows.Found) (Skip, error) {
 		// This reason comes first, because the caller cannot override it.
 		if linked, err := r.links.Has(&f.StoredTask); linked || err != nil {
 			return SkipLinked, err
+		}
+	case why == NoSkip && r.FromStep != "":
+		if has, err := f.HasStep(r.v, r.uid, r.FromStep); !has || err != nil {
+			return SkipNoSuchStep, err
 		}
 	case why == NoSkip && r.Action == Delay:
 		if expires, err := r.expiresBehind(f); expires || err != nil {

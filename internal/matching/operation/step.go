@@ -223,6 +223,7 @@ func planOf(op *v1.Operation) (*bulk.Plan, error) {
 		p.At = convert.Start(req.GetRunAt(), req.GetDelay(), p.StartedAt)
 	}
 	var err error
+	p.FromStep = req.GetFromStep()
 	p.Filter = queues.FilterOf(req.GetFilter())
 	p.IDs, err = parseIDs(req.GetIds())
 	return p, err

@@ -64,6 +64,21 @@ func (c stepper) suspend(b *Batch, l *heldLease) {
 	c.wakeAwaits(l.ID, ForProgress)
 }
 
+// redrive runs a dead task again. With the name of a step, it does so from there, and also for any other task that CanRewind. That
+// takes a chore, since only the holder of a journal's lock may edit it.
+func (c stepper) redrive(b *Batch, f *rows.Found, from string) {
+	if from != "" {
+		b.Change(rows.Put(c.m.UID, &rows.RewindTo{Seq: f.Seq, Name: from}))
+	}
+	if f.State == rows.StoredDead {
+		c.revive(b, &f.StoredTask, nil)
+		return
+	}
+	c.leaveState(b, &f.StoredTask)
+	reasons := f.Held.Reasons&^rows.HeldByWait | rows.HeldToRewind
+	c.hold(b, f.Seq, &rows.Held{Reasons: reasons, At: c.time() + rows.OwnTime, Attempt: f.Attempt, LastError: f.LastError})
+}
+
 func (c stepper) putChore(b *Batch, chore *rows.Chore) {
 	b.Change(rows.Put(c.m.UID, chore))
 	c.m.FirstChore, c.choresSince = earliest(c.m.FirstChore, chore.At), earliest(c.choresSince, chore.At)

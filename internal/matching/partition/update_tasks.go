@@ -131,7 +131,7 @@ func (c *Partition) applyPage(b *Batch, u *UpdateTasks) {
 		case bulk.Release:
 			tasks = c.takeBack(b, c.leases.bySeq[t.Seq], &taken)
 		case bulk.Redrive:
-			c.revive(b, &t.StoredTask, nil)
+			c.stepper().redrive(b, t, u.Plan.FromStep)
 		case bulk.RunNow, bulk.Delay:
 			c.startFoundAt(b, t, u.Plan.At)
 		case bulk.SetPriority:

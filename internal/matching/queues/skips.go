@@ -30,9 +30,10 @@ var skipTexts = [...]struct {
 		[]v1.TaskAction{doMove}},
 	v1.Skip_REASON_DEPENDENCY_FAILED: {"dead because a dependency failed", "Such tasks would run without it. To move them anyway, give their IDs or include failed dependents.",
 		[]v1.TaskAction{doMove}},
-	v1.Skip_REASON_SUSPENDED: {"suspended at a step", "To move the end of a sleep or the timeout of a wait, give the IDs of the tasks.", nil},
-	v1.Skip_REASON_HANDLED:   {"handled by a caller or a failure handler", "Running them again could contradict that, for example by shipping a refunded order.", nil},
-	v1.Skip_REASON_STARTED:   {"in a run that has started", "Removing them would leave their work half done.", nil},
+	v1.Skip_REASON_SUSPENDED:    {"suspended at a step", "To move the end of a sleep or the timeout of a wait, give the IDs of the tasks.", nil},
+	v1.Skip_REASON_HANDLED:      {"handled by a caller or a failure handler", "Running them again could contradict that, for example by shipping a refunded order.", nil},
+	v1.Skip_REASON_STARTED:      {"in a run that has started", "Removing them would leave their work half done.", nil},
+	v1.Skip_REASON_NO_SUCH_STEP: {"without that step", "", nil},
 }
 
 const (

@@ -121,9 +121,9 @@ tasks with dependencies, dependents or steps, and gathered children. Tasks that
 died because a dependency failed would run without it, so they move only if you
 give their IDs.
 
-A task keeps its completed steps. With --from-step and one ID, that step and all
-later ones run again, with new idempotency keys and new children. That also works
-for a task that waits for a retry.
+A task keeps its completed steps. With --from-step, that step and all later ones
+run again, with new idempotency keys and new children. By ID, that also works for
+a task that is suspended or waits for a retry.
 
 --all succeeds if nothing is dead. It exits with code 4 if the queue has dead
 tasks or dead letters but none can be redriven.
@@ -136,17 +136,20 @@ To filter the tasks or limit the rate, use "task update --redrive".`,
   switchyard queue redrive thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10`,
 		Args: cli.AtLeast("QUEUE"),
 		RunE: func(c *cobra.Command, args []string) error {
-			if c.Flags().Changed("from-step") {
-				if step == "" || len(args) != 2 || all || to != "" || limit != 0 || sparing.SkipHandled {
-					return cli.UsageOf(c, fmt.Errorf("--from-step needs the name of a step and exactly one ID, without --all, --to, --limit and --skip-handled"))
-				}
-				return redriveFromStep(c.Context(), a, args[0], args[1], step)
-			}
 			if all && len(args) > 1 {
 				return cli.UsageOf(c, fmt.Errorf("specify IDs or --all, not both"))
 			}
 			if !all && len(args) == 1 {
 				return cli.UsageOf(c, fmt.Errorf("no tasks selected: specify IDs or --all"))
+			}
+			switch {
+			case !c.Flags().Changed("from-step"):
+			case step == "" || to != "" || limit != 0:
+				return cli.UsageOf(c, fmt.Errorf("--from-step needs the name of a step, and cannot be combined with --to or --limit"))
+			case len(args) == 2 && !sparing.SkipHandled:
+				return redriveFromStep(c.Context(), a, args[0], args[1], step)
+			default:
+				return taskcmd.RedriveFromStep(a, c, args, sparing, step)
 			}
 			if all {
 				if err := hints.ConfirmOtherOrigins(c.Context(), a, yes, hints.Selection{Queue: args[0]}, to); err != nil {

@@ -1,6 +1,7 @@
 package taskcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,6 +47,7 @@ func newTaskUpdateCommand(a *cli.App) *cobra.Command {
 	var delay time.Duration
 	var at time.Time
 	var dependents bool
+	var step string
 	req := &v1.UpdateTasksRequest{}
 	c := &cobra.Command{
 		Use:   "update QUEUE [ID...] ACTION",
@@ -77,6 +79,9 @@ releases all leased tasks of its group.`,
 			if c.Flag(hints.IncludeFailedDependents).Changed {
 				req.IncludeFailedDependents = &dependents
 			}
+			if c.Flags().Changed("from-step") {
+				req.FromStep = &step
+			}
 			if delay != 0 {
 				req.Delay = durationpb.New(delay)
 			}
@@ -88,6 +93,7 @@ releases all leased tasks of its group.`,
 	}
 	c.Flags().Bool("cancel", false, "cancel the tasks, including leased ones")
 	c.Flags().Bool("redrive", false, "retry dead tasks, with their attempts reset")
+	c.Flags().StringVar(&step, "from-step", "", "with --redrive, run this `STEP` and all later ones again; also for retrying and suspended tasks that IDs or --state name")
 	c.Flags().Bool("run-now", false, "run delayed and retrying tasks now")
 	c.Flags().DurationVar(&delay, "delay", 0, "delay waiting tasks by at least this long from now")
 	c.Flags().Var(cli.TimeFlag{At: &at}, "run-at", "delay waiting tasks until at least this `TIME` (RFC 3339)")
@@ -123,6 +129,23 @@ func actionOf(c *cobra.Command) (v1.TaskAction, error) {
 		return actionFlags[given[0]], nil
 	}
 	return 0, fmt.Errorf("specify only one action, not --%s", strings.Join(given, " and --"))
+}
+
+// RedriveFromStep redrives the tasks that args name after their queue, or all dead ones.
+func RedriveFromStep(a *cli.App, c *cobra.Command, args []string, sparing Sparing, step string) error {
+	req := &v1.UpdateTasksRequest{Queue: args[0], Ids: args[1:], All: len(args) == 1, Action: v1.TaskAction_TASK_ACTION_REDRIVE, FromStep: &step}
+	if err := cmp.Or(a.Require(c.Context(), feature.StepOperations, "--from-step in bulk"), sparing.Apply(c.Context(), a, req)); err != nil {
+		return err
+	}
+	op, err := RunOperation(c.Context(), a, req, Following{})
+	if op == nil {
+		return err
+	}
+	defer sparing.ReportHandled(a, op.GetHandled())
+	if err == nil && op.GetChanged() == 0 && op.GetSkipped() > 0 && !sparing.SkipHandled {
+		err = cli.Exitf(cli.ExitRefused, "no task could be redriven from step %q", step)
+	}
+	return cmp.Or(printOutcome(a, op), err)
 }
 
 // updateTasks completes a request that has its action, and runs it.

@@ -67,17 +67,19 @@ type taskView struct {
 	KeptUntil       *time.Time    `json:"kept_until,omitempty"`
 
 	// These settings are set only if the task has its own.
-	Timeout        *float64   `json:"timeout_seconds,omitempty"`
-	OnFailure      string     `json:"on_failure,omitempty"`
-	OnFailureQueue string     `json:"on_failure_queue,omitempty"`
-	OnCancel       bool       `json:"on_cancel,omitempty"`
-	FailureHandler *refView   `json:"failure_handler,omitempty"`
-	FailedTask     *refView   `json:"failed_task,omitempty"`
-	FailureHandled bool       `json:"failure_handled,omitempty"`
-	KeepResult     *float64   `json:"keep_result_seconds,omitempty"`
-	KeepCompleted  *float64   `json:"keep_completed_seconds,omitempty"`
-	LeaseTime      *float64   `json:"lease_time_seconds,omitempty"`
-	Retry          *RetryView `json:"retry,omitempty"`
+	Timeout         *float64   `json:"timeout_seconds,omitempty"`
+	OnFailure       string     `json:"on_failure,omitempty"`
+	OnFailureQueue  string     `json:"on_failure_queue,omitempty"`
+	OnCancel        bool       `json:"on_cancel,omitempty"`
+	FailureHandler  *refView   `json:"failure_handler,omitempty"`
+	FailedTask      *refView   `json:"failed_task,omitempty"`
+	Step            string     `json:"step,omitempty"`
+	ChildrenInherit bool       `json:"children_inherit,omitempty"`
+	FailureHandled  bool       `json:"failure_handled,omitempty"`
+	KeepResult      *float64   `json:"keep_result_seconds,omitempty"`
+	KeepCompleted   *float64   `json:"keep_completed_seconds,omitempty"`
+	LeaseTime       *float64   `json:"lease_time_seconds,omitempty"`
+	Retry           *RetryView `json:"retry,omitempty"`
 
 	Attempts []attemptView `json:"attempts,omitempty"`
 }
@@ -120,6 +122,7 @@ func ViewTask(t *v1.Task) taskView {
 		LeaseTime: cli.ViewSeconds(t.GetLeaseTime()), Retry: ViewRetry(t.GetRetry()), DeadLetterQueue: t.GetDeadLetterQueue(),
 		OnFailure: t.GetOnFailure().GetKind(), OnFailureQueue: t.GetOnFailure().GetQueue(), OnCancel: t.GetOnFailure().GetOnCancel(),
 		FailureHandler: viewRef(t.GetFailureHandler()), FailedTask: viewRef(t.GetFailedTask()), FailureHandled: t.GetFailureHandled(),
+		Step: t.GetStep(), ChildrenInherit: t.GetChildrenInherit(),
 		Timeout: cli.ViewSeconds(t.GetTimeout()), KeepResult: cli.ViewSeconds(t.GetKeepResult()), KeepCompleted: cli.ViewSeconds(t.GetKeepCompleted()),
 		WorkerVersion: t.GetWorkerVersion(), ErrorType: t.GetErrorParts().GetType(), ErrorDetails: viewValue(valueOf(t.GetErrorParts().GetDetails())),
 		Progress: viewProgress(t.GetProgress()), Checkpoint: viewValue(valueOf(t.GetCheckpoint())), Result: viewValue(valueOf(t.GetResult())),
@@ -264,6 +267,7 @@ func printTask(a *cli.App, task *v1.Task) error {
 	if task.GetOnFailure().GetOnCancel() {
 		t.Field("On cancel", "the same")
 	}
+	t.Field("Warning", task.GetRun().GetWarning())
 	t.Field("Failure handler", refText(task.GetFailureHandler()))
 	t.Field("Failed task", refText(task.GetFailedTask()))
 	if task.GetFailureHandled() {
