@@ -71,7 +71,7 @@ func TestAddMany_keepsTheResultsOfThePartitionsThatAreUp(t *testing.T) {
 		want    string // of the first task; "" stands for an unknown outcome
 	}{
 		"refused":                {[]error{down}, reason.NoMajority},
-		"perhaps added at first": {[]error{ErrOutcomeUnknown, nil, down}, ""},
+		"perhaps added at first": {[]error{reason.Uncertain(down), nil, down}, ""},
 	} {
 		client := dialFake(t, refusing(t, c.answers...))
 		client.opts.failOnOutage = true

@@ -34,8 +34,8 @@ func TestTask_everyFieldIsSentAndReadBackFromASchedule(t *testing.T) {
 	sent, err := task.spec(task.ID)
 	require.NoError(t, err)
 	for i, fields := 0, sent.ProtoReflect().Descriptor().Fields(); i < fields.Len(); i++ {
-		// Payloads of the SDK are bytes.
-		require.True(t, sent.ProtoReflect().Has(fields.Get(i)) || fields.Get(i).Name() == "payload_format", fields.Get(i).Name())
+		// Payloads of the SDK are bytes, and only the server sets a journal.
+		require.True(t, sent.ProtoReflect().Has(fields.Get(i)) || fields.Get(i).Name() == "payload_format" || fields.Get(i).Name() == "journal", fields.Get(i).Name())
 	}
 
 	again, err := new(taskOf(sent)).spec("")
@@ -52,7 +52,7 @@ func TestQueueConfig_carriesEverySetting(t *testing.T) {
 		RateLimit: Limit(0.5), KeyRateLimit: Limit(1.5), FairnessKeys: []FairnessKey{{Key: "a", Weight: 2}}, Scaling: &Scaling{},
 		Concurrency: Limit(0), KeyConcurrency: Limit(3), KeyOverrides: map[string]int{"a": 0, "b": 4}, Ordered: true, SkipDead: true,
 		DeadMaxAge: time.Hour, DeadMaxCount: 5, DeadLetterQueue: "d", MaxLength: 6, DropOldest: true, MaxDependents: 7,
-		Timeout: 8, KeepResult: 9, KeepCompleted: 10, KeepCompletedBytes: 11, RateBurst: 12,
+		Timeout: 8, KeepResult: 9, KeepCompleted: 10, KeepCompletedBytes: 11, RateBurst: 12, LimitDeadRuns: true,
 	}
 	sent := config.proto()
 	fields := sent.ProtoReflect().Descriptor().Fields()

@@ -57,7 +57,7 @@ func specOf(task Task, id string) *v1.TaskSpec {
 
 func checkAddRequest(t *testing.T, tasks ...Task) {
 	t.Helper()
-	want := &v1.AddTasksRequest{Namespace: "default", Queue: "emails"}
+	want := &v1.AddTasksRequest{Namespace: "default", Queue: "emails", ItemErrors: len(tasks) != 1}
 	request := addRequest{prefix: appendQueuePrefix(nil, "default", "emails")}
 	for _, task := range tasks {
 		want.Tasks = append(want.Tasks, specOf(task, task.ID))

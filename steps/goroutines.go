@@ -2,9 +2,12 @@ package steps
 
 import (
 	"bytes"
+	"context"
 	"runtime"
 	"runtime/metrics"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // A handler's goroutines are its own, so the run can only observe them.
@@ -41,7 +44,7 @@ func (r *run) yield() {
 			if try < spins {
 				runtime.Gosched()
 			} else {
-				time.Sleep(pause)
+				pace.Sleep(context.Background(), pause)
 			}
 		}
 	})

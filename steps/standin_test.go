@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 	"github.com/switchyard-dev/switchyard/steps"
 )
 
@@ -59,7 +60,7 @@ func (w wait) value() string {
 // runOnStandIn ends one wait at a time, and returns them in that order.
 func runOnStandIn(t *testing.T, program *node, random *rand.Rand) (_ *outcome, events []wait) {
 	s := &standIn{outcome: outcome{effects: map[string][]string{}}, open: map[wait]chan wait{}}
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		go func() { assert.NoError(t, s.finish(program.run(t.Context(), s, "p", ""))) }()
 		for synctest.Wait(); len(s.open) > 0; synctest.Wait() {
 			open := slices.SortedFunc(maps.Keys(s.open), func(a, b wait) int { return cmp.Compare(a.name, b.name) })

@@ -90,6 +90,9 @@ func askPurge(r *request) (*question, error) {
 	if can {
 		q.Text = "Runs that have recorded a step stay unless you include them. " + q.Text
 		q.Choices = []fact{includeStarted}
+		if counts.GetHeld() > 0 {
+			q.Button = "Purge up to " + show.Plural(waiting(counts), "task")
+		}
 	}
 	// The counts do not tell dead letters from other waiting tasks.
 	letters, err := r.mayHaveLetters(name)

@@ -114,6 +114,9 @@ func (f *Frontend) ResumeTask(ctx context.Context, req *v1.ResumeTaskRequest) (*
 
 func (f *Frontend) RedriveFromStep(ctx context.Context, req *v1.RedriveFromStepRequest) (*v1.RedriveFromStepResponse, error) {
 	resp, err := serve(ctx, f, v1.StepService_RedriveFromStep_FullMethodName, req, f.backend.RedriveFromStep, func() error {
+		if err := f.require(feature.StepOperations); req.KeepLater && err != nil {
+			return err
+		}
 		return cmp.Or(f.checkRun(&req.Namespace, req.Queue, &req.Id, req.Key), checkStepName("step", req.Step))
 	})
 	return resp, about("step", req.GetStep(), err)

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -338,4 +339,28 @@ func TestRepair_letsARunGoOnWhicheverRowOfItsJournalIsDamaged(t *testing.T) {
 			f.requireNothingKept()
 		})
 	}
+}
+
+func TestContinuation_clearsASuspicionAndLetsOthersGoFirst(t *testing.T) {
+	withEnds(t, &v1.QueueConfig{Partitions: 1}, func(f *fixture) {
+		next := func() *v1.LeasedTask {
+			resp, err := f.PollTasks(f.ctx, &v1.PollTasksRequest{Namespace: "default", Queue: "q", MaxTasks: 1, Wait: durationpb.New(time.Minute),
+				LeaseTime: durationpb.New(10 * time.Second), Isolates: true, JournalVersion: api.JournalParallel})
+			require.NoError(f, err)
+			require.Len(f, resp.Tasks, 1)
+			return resp.Tasks[0]
+		}
+		f.add("q", spec("agent"))
+		next()
+		agent := next()
+		require.True(f, agent.GetSuspect())
+		time.Sleep(time.Second)
+		f.add("q", spec("other"))
+		time.Sleep(time.Second)
+		require.Nil(f, f.record(agent, &stepRecord{Type: v1.StepType_STEP_TYPE_CONTINUE, JournalVersion: api.JournalParallel}).GetError())
+		_, err := f.ReleaseTasks(f.ctx, &v1.ReleaseTasksRequest{Namespace: "default", Queue: "q", LeaseTokens: [][]byte{agent.LeaseToken}})
+		require.NoError(f, err)
+		require.NotEqual(f, agent.Id, next().Id)
+		require.False(f, next().GetSuspect())
+	})
 }

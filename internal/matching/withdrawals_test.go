@@ -384,6 +384,14 @@ func TestFailureHandler_onCancelIsAddedOnceTheTaskHasStopped(t *testing.T) {
 		"waiting": {(*fixture).cancelTask, cancelled},
 		"purged":  {func(f *fixture, _ *v1.TaskSpec) { f.suspendForAnHour(f.next(), aSleep()); f.purge("q") }, cancelled},
 		"dead":    {func(f *fixture, s *v1.TaskSpec) { f.decline("q", true); f.cancelTask(s) }, "x failed Declined"},
+		"redriven behind its handler": {func(f *fixture, s *v1.TaskSpec) {
+			f.decline("q", true)
+			handler := f.nextIn("failures")
+			f.redriveTasks(s)
+			f.cancelTask(s)
+			f.fail("failures", &v1.FailTasksRequest_Failure{LeaseToken: handler.LeaseToken, RetryDelay: durationpb.New(0)})
+			time.Sleep(3 * time.Minute)
+		}, "x failed Declined"},
 		"running": {func(f *fixture, s *v1.TaskSpec) {
 			l := f.next()
 			f.cancelTask(s)

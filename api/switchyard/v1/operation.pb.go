@@ -532,7 +532,7 @@ type Operation struct {
 	StartedBy string `protobuf:"bytes,14,opt,name=started_by,json=startedBy,proto3" json:"started_by,omitempty"`
 	// Why tasks were skipped. The counts add up to skipped.
 	Skips []*Skip `protobuf:"bytes,15,rep,name=skips,proto3" json:"skips,omitempty"`
-	// How many of the changed tasks skip_handled or keep_started would have skipped.
+	// How many of the changed tasks had a failure that was handled, or were part of a run that had started.
 	Handled       *int64 `protobuf:"varint,16,opt,name=handled,proto3,oneof" json:"handled,omitempty"`
 	Started       *int64 `protobuf:"varint,17,opt,name=started,proto3,oneof" json:"started,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -829,8 +829,11 @@ type RedriveFromStepRequest struct {
 	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
 	Id        string                 `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
 	// The task's key, if it has one. Optional; it saves a search in all partitions.
-	Key           string `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
-	Step          string `protobuf:"bytes,5,opt,name=step,proto3" json:"step,omitempty"`
+	Key  string `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
+	Step string `protobuf:"bytes,5,opt,name=step,proto3" json:"step,omitempty"`
+	// Tries only this step again, with its old key, even if its failure stands. It must have failed, and the task
+	// must be dead. Needs the feature "step_operations".
+	KeepLater     bool `protobuf:"varint,6,opt,name=keep_later,json=keepLater,proto3" json:"keep_later,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -898,6 +901,13 @@ func (x *RedriveFromStepRequest) GetStep() string {
 		return x.Step
 	}
 	return ""
+}
+
+func (x *RedriveFromStepRequest) GetKeepLater() bool {
+	if x != nil {
+		return x.KeepLater
+	}
+	return false
 }
 
 type RedriveFromStepResponse struct {
@@ -1874,13 +1884,15 @@ const file_switchyard_v1_step_proto_rawDesc = "" +
 	"\vlease_token\x18\x03 \x01(\fR\n" +
 	"leaseToken\x121\n" +
 	"\x06linger\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x06linger\"\x14\n" +
-	"\x12ResumeTaskResponse\"\x82\x01\n" +
+	"\x12ResumeTaskResponse\"\xa1\x01\n" +
 	"\x16RedriveFromStepRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x10\n" +
 	"\x03key\x18\x04 \x01(\tR\x03key\x12\x12\n" +
-	"\x04step\x18\x05 \x01(\tR\x04step\"7\n" +
+	"\x04step\x18\x05 \x01(\tR\x04step\x12\x1d\n" +
+	"\n" +
+	"keep_later\x18\x06 \x01(\bR\tkeepLater\"7\n" +
 	"\x17RedriveFromStepResponse\x12\x1c\n" +
 	"\tdiscarded\x18\x01 \x01(\x05R\tdiscarded\"\x81\x02\n" +
 	"\aLogLine\x12\x12\n" +

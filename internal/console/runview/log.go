@@ -20,16 +20,22 @@ type Line struct {
 	Dropped int64
 	// NewAttempt says that the line before it is from another attempt.
 	NewAttempt bool
+	// Repeats says that the last line of its step is from another call of the function.
+	Repeats bool
 }
 
 // NewLog returns the lines with numbers above after and up to last, with the gaps between them.
 func NewLog(lines []*v1.LogLine, after, last int64) (log Log) {
 	attempt := int32(1)
+	lastOf := map[string]*v1.LogLine{}
 	for _, l := range lines {
 		if l.GetNumber() > last {
 			break
 		}
-		log.Lines = append(log.Lines, Line{l, l.GetNumber() - after - 1, l.GetAttempt() != attempt})
+		before := lastOf[l.GetStep()]
+		lastOf[l.GetStep()] = l
+		repeats := before.GetStep() != "" && (before.GetRun() != l.GetRun() || before.GetStepAttempt() != l.GetStepAttempt())
+		log.Lines = append(log.Lines, Line{l, l.GetNumber() - after - 1, l.GetAttempt() != attempt, repeats})
 		after, attempt = l.GetNumber(), l.GetAttempt()
 	}
 	log.Dropped = last - after

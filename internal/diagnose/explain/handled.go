@@ -44,7 +44,7 @@ func (x *Explainer) heedHandling(ctx context.Context, task *v1.Task, reasons []f
 				dead = x.taskIfVisible(ctx, task.GetNamespace(), &v1.TaskRef{Queue: cmp.Or(m.Queue, task.GetQueue()), Id: m.Task})
 			}
 			if dead.GetFailureHandled() {
-				adviseAgainstRedrive(r, k, dead == task)
+				adviseAgainstRedrive(r, k, dead == task, dead.GetRun().GetSteps() > 0)
 				break
 			}
 			// The field is set for all tasks with a handler or a gather, if the server has the feature.
@@ -61,12 +61,12 @@ func (x *Explainer) heedHandling(ctx context.Context, task *v1.Task, reasons []f
 }
 
 // adviseAgainstRedrive replaces remedy k and those that follow from it. own says that it is about the task being explained.
-func adviseAgainstRedrive(r *forecast.Reason, k int, own bool) {
+func adviseAgainstRedrive(r *forecast.Reason, k int, own, hasSteps bool) {
 	r.Findings = append(r.Findings, finding.Finding{Cause: finding.FailureHandled})
 	r.Remedies = r.Remedies[:k+1]
 	m := &r.Remedies[k]
 	if own || r.Cause != forecast.Group {
-		*m = forecast.Remedy{Remedy: finding.Remedy{Action: finding.LeaveDead}, Start: forecast.Estimate{Never: forecast.Dead}}
+		*m = forecast.Remedy{Remedy: finding.Remedy{Action: finding.LeaveDead, HasSteps: hasSteps}, Start: forecast.Estimate{Never: forecast.Dead}}
 	} else {
 		m.Action = finding.Cancel // It blocks its group.
 	}

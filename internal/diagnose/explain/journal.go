@@ -14,6 +14,9 @@ func heedJournal(dead *v1.Task, r *forecast.Reason, m *forecast.Remedy) {
 	case run.GetStandingFailure() != "":
 		r.Findings = append(r.Findings, finding.Finding{Cause: finding.FailureStands, Name: run.GetStandingFailure()})
 		m.Remedy = finding.Remedy{Action: finding.RedriveFromStep, Queue: dead.GetQueue(), Task: dead.GetId(), Step: run.GetStandingFailure()}
+		only := *m
+		only.Action = finding.RetryStep
+		r.Remedies = append(r.Remedies, only)
 	}
 }
 
@@ -24,7 +27,7 @@ func journalReasons(task *v1.Task) (reasons []forecast.Reason) {
 		reasons = append(reasons, forecast.Reason{Cause: forecast.NoWorkerOfKind, Findings: []finding.Finding{{Cause: finding.NeedsNewWorker}}})
 	}
 	if run.GetWarning() != "" {
-		reasons = append(reasons, forecast.Reason{Findings: []finding.Finding{{Cause: finding.JournalNearLimit, Name: run.GetWarning()}}})
+		reasons = append(reasons, forecast.Reason{Findings: []finding.Finding{{Cause: finding.JournalNearLimit, Tasks: int64(run.GetSteps() - run.GetUnreadMessages()), Total: int(run.GetBytes() >> 20)}}})
 	}
 	return reasons
 }

@@ -198,7 +198,16 @@ func (x *Explainer) origins(ctx context.Context, row *v1.StoredQueue) (names []s
 		Namespace: row.GetNamespace(), Queue: row.GetName(), PageSize: sampledLetters, ScanLimit: sampledLetters,
 	})
 	for _, task := range page.GetTasks() {
-		if l := letterOf(ctx, row, task); l != nil {
+		l := letterOf(ctx, row, task)
+		if l != nil && task.GetFailureHandler() != nil && !slices.Contains(names, l.Origin) {
+			// Sending such a letter back would skip it.
+			ref := &v1.TaskRef{Queue: row.GetName(), Id: task.GetId(), Key: task.GetKey()}
+			if x.taskIfVisible(ctx, row.GetNamespace(), ref).GetFailureHandled() {
+				handlers = true
+				continue
+			}
+		}
+		if l != nil {
 			names = append(names, l.Origin)
 			handlers = handlers || task.GetFailureHandler() != nil
 		}

@@ -143,6 +143,8 @@ type Remedy struct {
 	Time time.Duration
 	// WithoutParent is set if the task would then run without a dependency that failed.
 	WithoutParent bool
+	// HasSteps says that a redrive of the task can begin at a step.
+	HasSteps bool
 	// SkipHandled makes a redrive leave out the tasks whose failure was handled.
 	SkipHandled bool
 }
@@ -189,6 +191,7 @@ const (
 	ListExpired         Action = "list_expired"
 	LeaveDead           Action = "leave_dead"
 	LeaveToCaller       Action = "leave_to_caller"
+	RetryStep           Action = "retry_step"
 	SendMessage         Action = "send_message"
 	RedriveFromStep     Action = "redrive_from_step"
 )

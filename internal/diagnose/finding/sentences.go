@@ -167,7 +167,7 @@ func (f Finding) Text() string {
 	case NeedsNewWorker:
 		return "only a worker whose SDK has parallel waits can read its journal"
 	case JournalNearLimit:
-		return f.Name
+		return fmt.Sprintf("its journal has %d of at most %d entries and %d of %d MiB, so it should continue as new", f.Tasks, api.MaxJournalEntries, f.Total, api.MaxJournalBytes>>20)
 	case AwaitsChildren:
 		return fmt.Sprintf("its step %q waits up to %s for %d of %s", f.Name, longSpan(f.Time), f.Tasks, text.Counted(f.Total, "child", "children")) +
 			when(f.Task != "", ", including %s", other)
@@ -303,7 +303,10 @@ func (r Remedy) Advice(namespace, queue string) Advice {
 			"Replace JSON with its value."}
 	case RedriveFromStep:
 		return run("redrive it from that step", "queue redrive", r.Task, "--from-step", r.Step).
-			with("That step and all later ones run again. If a later one has undone earlier work, name the earlier step.")
+			with("That step and all later ones run again with new keys, also those of parallel branches. If one has undone earlier work, name the earlier step.")
+	case RetryStep:
+		return run("or try only that step again", "queue redrive", r.Task, "--from-step", r.Step, "--keep-later").
+			with("Do that only if no later step has compensated for its failure.")
 	case CloseBatch:
 		return Advice{"add the members, or close the batch without them", text.Command(namespace, "task close-batch", []string{queue, r.Task, value}),
 			"Further members are then refused."}
@@ -314,6 +317,9 @@ func (r Remedy) Advice(namespace, queue string) Advice {
 	case Redrive:
 		return run("redrive task "+r.Task, "queue redrive", r.Task)
 	case LeaveDead:
+		if !r.HasSteps {
+			return Advice{Text: "leave it dead, or cancel it", Caution: "Running it again could ship an order that was refunded."}
+		}
 		return Advice{Text: "leave it dead, or redrive it with --from-step and the first step that was undone",
 			Caution: "A plain redrive skips the completed steps, and could ship an order that was refunded."}
 	case LeaveToCaller:

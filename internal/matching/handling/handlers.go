@@ -87,11 +87,28 @@ func Started(v rows.View, uid uint64, t *rows.StoredTask) (bool, error) {
 	return hasRecorded(v, uid, t)
 }
 
-// Ended is a withdrawal that is over.
+// Ended is a withdrawal that is over, or has come too late.
 type Ended struct {
 	*rows.Withdrawal
 	// Release is its task, if that waits for no other handler.
 	Release *rows.StoredTask
+	// Waits is its task, if the handler has just been found to have started. The withdrawal then stays.
+	Waits *rows.StoredTask
+}
+
+// CalledOff reports for each withdrawal whether its task was removed while it waited for the handler, which then has to go on.
+func CalledOff(v rows.View, uid uint64, all []*rows.Withdrawal) ([]bool, error) {
+	off := make([]bool, len(all))
+	for i, w := range all {
+		if w.Started {
+			f, err := rows.FindDeferred(v, uid, w.Seq)
+			if err != nil {
+				return nil, err
+			}
+			off[i] = f.Gone
+		}
+	}
+	return off, nil
 }
 
 // End returns those of some withdrawals that are over, given the state of each one's handler.
@@ -110,6 +127,9 @@ func End(v rows.View, uid uint64, all []*rows.Withdrawal, states []State) (ended
 			continue
 		}
 		if !states[i].Gone() {
+			if !w.Started && f.Held.Reasons&rows.HeldByHandler != 0 {
+				ended = append(ended, Ended{Withdrawal: w, Waits: new(f.StoredTask)})
+			}
 			continue
 		}
 		open, err := rows.WithdrawalsOf(v, uid, w.Seq)

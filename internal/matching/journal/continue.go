@@ -41,6 +41,7 @@ func (r *Run) continueAsNew(req *Record) error {
 	}
 	r.mark(rows.TieSteps)
 	r.mark(rows.TieParallel)
+	r.edit.Continued = true
 	r.head.Epoch++
 	r.advance()
 	r.noteFailure("")

@@ -306,3 +306,17 @@ func TestRecord_warnsOnceNearALimit(t *testing.T) {
 	require.Contains(t, run.GetWarning(), "bytes")
 	require.Equal(t, "large", run.GetUnrecordedStep())
 }
+
+func TestRedriveOnly_reopensAStandingFailureAndKeepsTheOtherBranch(t *testing.T) {
+	r := newRig(t)
+	r.record(failure("invoice", true))
+	label := success("label", "")
+	label.AfterFailure = true
+	r.record(label)
+	r.task.State = rows.StoredDead
+	run := r.open()
+	require.Equal(t, reason.StepNotFound, reason.Of(run.RedriveOnly("label")))
+	require.NoError(t, run.RedriveOnly("invoice"))
+	r.apply(run)
+	require.Equal(t, []v1.StepState{retrying, completed}, r.states())
+}

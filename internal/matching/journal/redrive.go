@@ -71,6 +71,21 @@ func (r *Run) RedriveFrom(name string) (discarded int32, _ error) {
 	return discarded, nil
 }
 
+// RedriveOnly runs a dead task again, and lets it try a step whose failure stands.
+func (r *Run) RedriveOnly(name string) error {
+	s := r.named(name, false)
+	switch {
+	case r.task.State != rows.StoredDead:
+		return refusal(reason.TaskNotDead, "task %s is not dead", r.task.ID)
+	case s == nil || s.State != rows.StepFailed:
+		return refusal(reason.StepNotFound, "task %s has no failed step of that name", r.task.ID)
+	}
+	r.reopenAbandoned(r.current(), s.replay.Order)
+	r.reopen(s)
+	r.edit.Redrive = true
+	return nil
+}
+
 func (r *Run) discardFrom(first *entry) (discarded int32) {
 	later := slices.DeleteFunc(r.between(first.Number, rows.SeqEnd), func(s *entry) bool { return s.Type.Sent() })
 	r.cancel(later)

@@ -41,10 +41,12 @@ func (c *Partition) sendFailure(b *Batch) {
 	c.stats.count(c.now, StatFailureHandler, 1)
 }
 
-// handlesEnding reports whether removing a task adds its failure handler. That of a dead task has been added already.
+// handlesEnding reports whether removing a task adds its failure handler. That of a dead task has been added already, and so
+// has the one that a redriven task waits for.
 func (c *Partition) handlesEnding(t *rows.StoredTask, how rows.Ending) bool {
 	cancelled := how == rows.EndingCancelled || how == rows.EndingPurged || how == rows.EndingSelected
-	return cancelled && t.Ties.Has(rows.TieOnCancel) && t.State != rows.StoredDead && c.withdrawals.enabled
+	handled := t.State == rows.StoredDead || t.Held.Reasons&rows.HeldByStartedHandler != 0
+	return cancelled && t.Ties.Has(rows.TieOnCancel) && !handled && c.withdrawals.enabled
 }
 
 func cancellation(attempts int32) rows.Failure {

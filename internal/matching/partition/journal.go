@@ -56,12 +56,26 @@ func (c stepper) suspend(b *Batch, l *heldLease) {
 	c.acquit(b, l.seq)
 	c.moveBody(b, l)
 	c.hold(b, l.seq, &rows.Held{Reasons: rows.HeldByWait, At: l.WaitsUntil() + rows.OwnTime, Attempt: l.Attempt - 1, LastError: l.LastError})
-	// To forecasts, a run that has reached a wait is as good as a completed one.
+	c.countRun(l)
+	c.wakeAwaits(l.ID, ForProgress)
+}
+
+// goOn makes a task ready whose worker has released it after a step. That is like a wait that is over at once.
+func (c stepper) goOn(b *Batch, l *heldLease) *upcomingTask {
+	c.countRun(l)
+	c.stats.count(c.now, StatResumed, 1)
+	if l.continued { // In its old place, it could keep all others waiting for ever.
+		return c.reschedule(b, l, l.Attempt-1, c.time(), l.LastError)
+	}
+	return c.putBack(b, l)
+}
+
+// countRun counts a run that has reached a wait. To forecasts, it is as good as a completed one.
+func (c stepper) countRun(l *heldLease) {
 	c.meter.Ran(c.ranFor(l))
 	c.history.finished(l.Identity, c.now, false)
 	c.stats.completedAt = c.now
 	c.stats.count(c.now, StatSuspended, 1)
-	c.wakeAwaits(l.ID, ForProgress)
 }
 
 // redrive runs a dead task again. With the name of a step, it does so from there, and also for any other task that CanRewind. That

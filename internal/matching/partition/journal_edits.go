@@ -90,6 +90,9 @@ func (c stepper) changeLease(b *Batch, l *heldLease, e *rows.JournalEdit) {
 	}
 	if e.FirstAttempt {
 		c.firstAttempt(b, l)
+		c.acquit(b, l.seq) // Its crashes count anew too.
+		l.advanced = true
+		l.continued = l.continued || e.Continued
 	}
 	if e.StepFailed && l.Attempt > 1 {
 		l.SetRestartsAttempts()

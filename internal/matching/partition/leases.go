@@ -14,6 +14,8 @@ type heldLease struct {
 	pos int32 // in the heap
 	// spared says that the task counts in rows.Spared again if it comes back. It is not stored.
 	spared bool
+	// advanced says that the task has got past a step, and continued that it has a fresh journal. They are not stored either.
+	advanced, continued bool
 	// ends is when the task is taken back, on the partition's clock: at the deadline, or up to leaseGrace later if the
 	// partition was loaded during the lease.
 	ends int64

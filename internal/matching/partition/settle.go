@@ -256,6 +256,9 @@ func (c *Partition) release(l *heldLease, snooze time.Duration) *upcomingTask {
 		c.stats.count(c.now, StatSnoozed, 1)
 		return c.reschedule(b, l, l.Attempt-1, c.time()+int64(snooze), l.LastError)
 	}
+	if l.advanced {
+		return c.stepper().goOn(b, l)
+	}
 	c.stats.count(c.now, StatReleased, 1)
 	return c.putBack(b, l)
 }

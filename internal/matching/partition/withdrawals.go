@@ -94,13 +94,25 @@ func (r *EndWithdrawals) step(c *Partition) {
 			continue
 		}
 		b := c.open()
+		if e.Waits != nil {
+			c.noteHandlerStarted(b, *e.Withdrawal, e.Waits.Held)
+			continue
+		}
 		b.Change(rows.Delete(c.m.UID, e.Withdrawal))
 		if e.Release != nil {
-			c.unhold(b, e.Release, rows.HeldByHandler)
+			c.unhold(b, e.Release, rows.HeldByHandler|rows.HeldByStartedHandler)
 		}
 	}
 	c.endLookup()
 	c.answerOnceDurable(r)
+}
+
+func (c *Partition) noteHandlerStarted(b *Batch, w rows.Withdrawal, held rows.Held) {
+	w.Started = true
+	b.Change(rows.Put(c.m.UID, &w))
+	held.Reasons |= rows.HeldByStartedHandler
+	b.PutRow(rows.SpaceHeld, c.m.UID, w.Seq, &held)
+	c.touch(w.Seq)
 }
 
 // WithdrawHandlers keeps failure handlers of this partition from starting.

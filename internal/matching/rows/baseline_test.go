@@ -155,7 +155,7 @@ var writes = map[string]func(*Batch){
 		link := HandlerLink{sampleID, "refunds", "orders", 3, 4}
 		b.PutRow(SpaceDead, 1, 2, &DeadRow{Cause: Cause{Kind: CauseFailed, Handler: &link}})
 		b.PutRow(SpaceHeld, 1, 2, &Held{Reasons: HeldByHandler})
-		b.Change(Put(1, &Withdrawal{2, link, 5}))
+		b.Change(Put(1, &Withdrawal{2, link, 5, true}))
 	},
 	"cancellation": func(b *Batch) {
 		b.KeepCancelled(inBacklog, 1, 2)

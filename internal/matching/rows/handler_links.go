@@ -32,6 +32,9 @@ const (
 // HeldByHandler holds a redriven task for as long as it has a Withdrawal.
 const HeldByHandler HoldReasons = 1 << 6
 
+// HeldByStartedHandler goes with it once that is Started. Cancelling the task then adds no second handler.
+const HeldByStartedHandler HoldReasons = 1 << 7
+
 // CauseCancelled occurs only in a Failure.
 const CauseCancelled CauseKind = 16
 
@@ -141,9 +144,11 @@ type Withdrawal struct {
 	Seq     uint64
 	Handler HandlerLink
 	Since   int64 // on the partition's clock
+	// Started says that the handler was seen to have started. If the task is removed, the handler is no longer withdrawn.
+	Started bool
 }
 
-func (w *Withdrawal) Fields() []any { return []any{&w.Seq, &w.Handler, &w.Since} }
+func (w *Withdrawal) Fields() []any { return []any{&w.Seq, &w.Handler, &w.Since, &w.Started} }
 
 func (w *Withdrawal) Key(uid uint64) (keyspace.Space, []byte) {
 	return SpaceJournals, append(waitsKey(uid, journalWithdrawals, w.Seq), w.Handler.ID[:]...)

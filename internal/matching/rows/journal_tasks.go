@@ -173,6 +173,8 @@ type JournalEdit struct {
 	WaitUntil    *int64
 	// StepFailed sets Lease.RestartsAttempts.
 	StepFailed bool
+	// Continued says that the task has a fresh journal.
+	Continued bool
 	// Resume is for a suspended task, and Redrive for a dead one.
 	Resume, Redrive bool
 

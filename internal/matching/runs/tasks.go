@@ -109,6 +109,10 @@ func (svc *Service) PartitionRedriveFromStep(ctx context.Context, preq *v1.Parti
 		if f.Gone {
 			return queues.GoneError(req.GetId(), f)
 		}
+		if req.GetKeepLater() {
+			resp.Discarded = 1
+			return r.RedriveOnly(req.GetStep())
+		}
 		resp.Discarded, err = r.RedriveFrom(req.GetStep())
 		return err
 	})

@@ -64,6 +64,15 @@ func (svc *Service) withdrawPage(ctx context.Context, p job.Partition, page []*r
 		links[i] = &w.Handler
 	}
 	found := svc.locate(ctx, p.ID().Namespace, links)
+	calledOff, err := job.View(ctx, p, func(v *storage.View) ([]bool, error) { return handling.CalledOff(v, p.UID(), page) })
+	if err != nil {
+		return page, err
+	}
+	for i, off := range calledOff {
+		if off {
+			found[i].state = handling.Finished
+		}
+	}
 	// This partition's own outbox sees the withdrawals by itself.
 	unsent := slices.DeleteFunc(inState(found, handling.Unsent), func(s *sighting) bool { return s.at == p.ID() })
 	withdrawn, problem := svc.ask(ctx, append(unsent, inState(found, handling.Unstarted, handling.Running)...), false)
@@ -79,7 +88,7 @@ func (svc *Service) withdrawPage(ctx context.Context, p job.Partition, page []*r
 		}
 	}
 	end := &partition.EndWithdrawals{}
-	_, err := job.Lookup(ctx, p, func(v *storage.View) ([]handling.Ended, error) {
+	_, err = job.Lookup(ctx, p, func(v *storage.View) ([]handling.Ended, error) {
 		return handling.End(v, p.UID(), page, states)
 	}, func(ended []handling.Ended, look uint64) partition.AnyRequest {
 		end.Look = look

@@ -207,6 +207,7 @@ func remedyText(m *v1.WaitReason_Remedy) string {
 		return ""
 	}
 	switch start := m.GetStart(); {
+	case start.GetNeverBecause() == v1.WaitCause_WAIT_CAUSE_DEAD && m.GetCommand() == "": // The advice is to leave it so.
 	case start.GetNeverBecause() != v1.WaitCause_WAIT_CAUSE_UNSPECIFIED:
 		line += " (it will still wait, because " + neverText(start.GetNeverBecause()) + ")"
 	case start != nil && !unknownStart(start):

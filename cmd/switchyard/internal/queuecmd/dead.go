@@ -103,7 +103,7 @@ func listDead(ctx context.Context, a *cli.App, conn *cli.Conn, queue string, lim
 
 func newQueueRedriveCommand(a *cli.App) *cobra.Command {
 	var limit int64
-	var all, yes bool
+	var all, yes, keepLater bool
 	var to, step string
 	var sparing taskcmd.Sparing
 	c := &cobra.Command{
@@ -143,11 +143,13 @@ To filter the tasks or limit the rate, use "task update --redrive".`,
 				return cli.UsageOf(c, fmt.Errorf("no tasks selected: specify IDs or --all"))
 			}
 			switch {
+			case keepLater && (step == "" || len(args) != 2 || sparing.SkipHandled):
+				return cli.UsageOf(c, fmt.Errorf("--keep-later needs --from-step and exactly one ID, without --skip-handled"))
 			case !c.Flags().Changed("from-step"):
 			case step == "" || to != "" || limit != 0:
 				return cli.UsageOf(c, fmt.Errorf("--from-step needs the name of a step, and cannot be combined with --to or --limit"))
 			case len(args) == 2 && !sparing.SkipHandled:
-				return redriveFromStep(c.Context(), a, args[0], args[1], step)
+				return redriveFromStep(c.Context(), a, args[0], args[1], step, keepLater)
 			default:
 				return taskcmd.RedriveFromStep(a, c, args, sparing, step)
 			}
@@ -194,16 +196,22 @@ To filter the tasks or limit the rate, use "task update --redrive".`,
 	c.Flags().StringVar(&step, "from-step", "", "run the step with this `NAME` and all later ones again")
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask before moving dead letters to a queue they did not come from")
 	c.Flags().BoolVar(&all, "all", false, "redrive all dead tasks")
+	c.Flags().BoolVar(&keepLater, "keep-later", false, "with --from-step, try only that failed step again, and keep the later ones")
 	sparing.AddSkipHandled(c)
 	c.Flags().Int64Var(&limit, "limit", 0, "maximum number of tasks; 0 for no limit")
 	return c
 }
 
-func redriveFromStep(ctx context.Context, a *cli.App, queue, id, step string) error {
+func redriveFromStep(ctx context.Context, a *cli.App, queue, id, step string, keepLater bool) error {
+	if keepLater { // An older server would discard them.
+		if err := a.Require(ctx, feature.StepOperations, "--keep-later"); err != nil {
+			return err
+		}
+	}
 	if err := a.Require(ctx, feature.Steps, "--from-step"); err != nil {
 		return err
 	}
-	resp, err := a.Steps().RedriveFromStep(ctx, &v1.RedriveFromStepRequest{Namespace: a.Namespace, Queue: queue, Id: id, Step: step})
+	resp, err := a.Steps().RedriveFromStep(ctx, &v1.RedriveFromStepRequest{Namespace: a.Namespace, Queue: queue, Id: id, Step: step, KeepLater: keepLater})
 	if err != nil {
 		return err
 	}

@@ -196,7 +196,7 @@ func printErrorGroups(a *cli.App, queue string, v *errorGroupsView) error {
 		t := a.NewTable("GROUP", "RETRYING", "DEAD", "STATUS", "FIRST SEEN", "LAST SEEN", "ERROR")
 		for i := range v.Groups {
 			g := &v.Groups[i]
-			t.Row(g.ID, text.Count(g.Retrying), text.Count(g.Dead), g.statusText(), cli.TimeText(g.FirstAt), cli.TimeText(g.NewestAt), errorText(g.typedText(), 120))
+			t.Row(g.ID, text.Count(g.Retrying), text.Count(g.Dead), g.statusText(), cli.TimeText(g.FirstAt), cli.TimeText(g.NewestAt), errorText(g.typedText(), 120)+g.stepText())
 		}
 		if err := t.Flush(); err != nil {
 			return err
@@ -213,6 +213,18 @@ func printErrorGroups(a *cli.App, queue string, v *errorGroupsView) error {
 		fmt.Fprintf(a.Stderr, "Not shown: %s in other groups. Raise --limit or add a filter.\n", text.Plural(v.OtherTasks, "task"))
 	}
 	return nil
+}
+
+// stepText names the step at which most tasks of a group have failed, if any has.
+func (g *errorGroupView) stepText() string {
+	switch top := g.Steps.Top; len(top) {
+	case 0:
+		return ""
+	case 1:
+		return fmt.Sprintf(" (at step %.40q)", top[0].Value)
+	default:
+		return fmt.Sprintf(" (at step %.40q and others)", top[0].Value)
+	}
 }
 
 func printErrorGroup(a *cli.App, queue string, g *errorGroupView) error {
