@@ -12,15 +12,13 @@ const sums = sum.handle((_, job) => job.parentResults(square));
 describe("options", () => {
   test("each reaches the server", async ({ client }) => {
     const id = crypto.randomUUID();
+    const runAt = new Date(Date.now() + 86_400_000);
     const cases: [AddOptions, object][] = [
       [{ id: id.toUpperCase() }, { id }],
       [{ queue: "other" }, { queue: "other" }],
       [{ delay: "1h" }, { state: "TASK_STATE_DELAYED" }],
       [{ delay: -5 }, { state: "TASK_STATE_READY" }],
-      [
-        { runAt: new Date(Date.UTC(new Date().getUTCFullYear() + 1, 0, 3)) },
-        { runAt: expect.stringContaining("-01-03T00:00:00") },
-      ],
+      [{ runAt }, { runAt: expect.stringContaining(runAt.toISOString().slice(0, 19)) }],
       [{ timeToLive: "1h" }, { expiresAt: expect.any(String) }],
       [{ maxAttempts: 3 }, { maxAttempts: 3 }],
       [{ maxAttempts: -1 }, { maxAttempts: -1 }],
