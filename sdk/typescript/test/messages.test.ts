@@ -1,8 +1,8 @@
 import { defineTask } from "@switchyard/sdk";
-import { followLog, listSteps, type Message, type WorkflowSteps } from "@switchyard/sdk/steps";
+import { listSteps, type Message, type WorkflowSteps } from "@switchyard/sdk/steps";
 import { expect } from "vitest";
 import { z } from "zod";
-import { all, file, test, work } from "./helpers.js";
+import { file, test, work } from "./helpers.js";
 
 const flow = defineTask({ kind: "flow", maxAttempts: 1 });
 const using = (run: (steps: WorkflowSteps) => unknown) => [flow.handle((_, { steps }) => run(steps))];
@@ -73,17 +73,6 @@ test("the loser of a race can still be awaited, and then keeps its message", asy
   for (const value of [1, 2]) await handle.send("say", value);
   await yard.drain(handlers);
   expect(await handle.result()).toMatchObject([{ value: 1 }, { value: 2 }]);
-});
-
-test("a loser inside an async function gets a warning", async ({ yard, client }) => {
-  const handle = await client.add(flow);
-  await yard.drain(
-    using(async ({ nextMessage, sleep }) => {
-      const listen = async (name: string) => await nextMessage(name, "say");
-      for (const i of [0, 1]) await Promise.race([listen(`m${i}`), sleep(`nap${i}`, 0)]);
-    }),
-  );
-  expect(await all(followLog(handle))).toMatchObject([{ text: expect.stringContaining('"m0" still waits') }]);
 });
 
 test("first cancels the children of a gather that has lost", async ({ yard, client }) => {

@@ -37,13 +37,15 @@ export class Call<T = unknown> {
   constructor(
     readonly name: string,
     readonly plan: Plan<T>,
-    used: () => void,
+    /** How many outcomes the handler had got when it made the call. */
+    readonly turnsAtStart: number,
+    used: (call: Call) => void,
   ) {
     this.promise = new StepPromise(
       (resolve, reject) => (this.settle = { resolve, reject }),
       () => {
         this.release();
-        used();
+        used(this);
       },
     );
   }
@@ -54,7 +56,7 @@ export class Call<T = unknown> {
 
   /** The handler's code has got the value. */
   get seen(): boolean {
-    return this.resolved && (this.promise.awaited || this.promise.hasCallbacks);
+    return this.resolved && this.promise.taken;
   }
 
   /** A message that nothing waits for is withheld, so that it can still go to another wait. */

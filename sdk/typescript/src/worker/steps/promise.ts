@@ -3,13 +3,12 @@
 // - `await` reads a promise's `constructor`, and does not call its `then`.
 // - A combinator such as Promise.race does both. It gives all members the same built-in function for settling its result.
 import { Suspended } from "../../steps/errors.js";
+import { Combinator, type Settler } from "./combinator.js";
+import { builtInCaller, type Resolver, waitersOf } from "./stacks.js";
 
 type Callback<T, R> = ((value: T) => R | PromiseLike<R>) | null;
 
-/** The member that has called a combinator's function first. */
-const winners = new WeakMap<object, object>();
-
-const isBuiltIn = (callback: unknown): callback is (value: unknown) => never =>
+const isBuiltIn = (callback: unknown): callback is Settler =>
   typeof callback === "function" && !callback.name && /\[native code\]\s*\}$/.test(String(callback));
 
 export const ignore = (): void => undefined;
@@ -26,23 +25,29 @@ export class StepPromise<T> extends Promise<T> {
   }
 
   readonly #used: () => void;
-  /** The two functions of each combinator that it is a member of. */
-  readonly #combinators: object[][] = [];
+  readonly #resolver: Resolver;
+  readonly #combinators: Combinator[] = [];
   readonly #derived: StepPromise<unknown>[] = [];
   #reads = 0;
   #internal = false;
 
   /** `used` is called whenever something begins to wait for it, or for a promise that is derived from it. */
   constructor(executor: (resolve: (value: T) => void, reject: (error: unknown) => void) => void, used: () => void) {
-    super(executor);
+    let resolver!: Resolver;
+    super((resolve, reject) => {
+      resolver = resolve;
+      executor(resolve, reject);
+    });
+    this.#resolver = resolver;
     this.#used = used;
   }
 
   /** Something waits for it, or has got its value. */
   get awaited(): boolean {
     if (this.#reads > this.#combinators.length) return true;
-    const mayWin = (callback: object): boolean => (winners.get(callback) ?? this) === this;
-    return !!(this.#combinators.findLast((pair) => pair.every(mayWin)) ?? this.#derived.findLast(({ lost }) => !lost));
+    return !!(
+      this.#combinators.findLast((one) => !one.endedWithout(this)) ?? this.#derived.findLast(({ lost }) => !lost)
+    );
   }
 
   /** Only combinators have waited for it, and all have ended without it. */
@@ -50,9 +55,23 @@ export class StepPromise<T> extends Promise<T> {
     return this.#combinators.length + this.#derived.length > 0 && !this.awaited;
   }
 
-  /** The program has passed a function of its own to `then`. */
-  get hasCallbacks(): boolean {
-    return this.#derived.length > 0;
+  /** Its value, if it has one, has reached the program: by `await`, a function passed to `then`, or a combinator. */
+  get taken(): boolean {
+    if (this.#reads > this.#combinators.length || this.#derived.length) return true;
+    return this.#combinators.some((one) => one.passedOn(this));
+  }
+
+  /** The races of this promise and of those that are derived from it. */
+  get races(): Combinator[] {
+    const races = this.#combinators.filter(({ isRace }) => isRace);
+    for (const derived of this.#derived) races.push(...derived.races);
+    return races;
+  }
+
+  /** Returns the longest chain of async functions that wait for it. */
+  async waiters(): Promise<NodeJS.CallSite[]> {
+    const chains = await Promise.all(this.#resolvers().map(waitersOf));
+    return chains.reduce((longest, chain) => (chain.length > longest.length ? chain : longest));
   }
 
   /** Keeps a rejection from being reported as unhandled. */
@@ -63,15 +82,24 @@ export class StepPromise<T> extends Promise<T> {
   override then<A = T, B = never>(fulfilled?: Callback<T, A>, rejected?: Callback<unknown, B>): Promise<A | B> {
     this.#used();
     if (!isBuiltIn(fulfilled) || !isBuiltIn(rejected)) return this.#derive(this.#subscribe(fulfilled, rejected));
-    this.#combinators.push([fulfilled, rejected]);
-    return this.#subscribe(this.#claiming(fulfilled), this.#claiming(rejected));
+    // eslint-disable-next-line @typescript-eslint/unbound-method -- It only marks a place in the stack.
+    const combinator = Combinator.join(fulfilled, rejected, () => builtInCaller(this.then));
+    this.#combinators.push(combinator);
+    return this.#subscribe(
+      (value) => combinator.fulfil(this, fulfilled, value) as A,
+      (error) => combinator.reject(this, rejected, error) as B,
+    );
   }
 
-  #claiming(callback: (value: unknown) => never): (value: unknown) => never {
-    return (value) => {
-      if (!winners.has(callback)) winners.set(callback, this);
-      return callback(value);
-    };
+  /** The built-in one would pass built-in functions to `then`, as a combinator does. */
+  override finally(callback?: (() => void) | null): Promise<T> {
+    this.#used();
+    return this.#derive(this.#subscribe<T, never>().finally(callback));
+  }
+
+  #resolvers(): Resolver[] {
+    const open = this.#combinators.flatMap(({ resolvers }) => resolvers);
+    return [this.#resolver, ...open, ...this.#derived.flatMap((derived) => derived.#resolvers())];
   }
 
   #derive<R>(source: Promise<R>): Promise<R> {

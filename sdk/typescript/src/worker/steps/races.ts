@@ -40,7 +40,7 @@ export class Races {
       const checked = this.run.require(["parallel_waits"]);
       if (checked) await this.run.scheduler.work("first", () => checked);
       // Some may have ended before this call.
-      if (calls.every(({ turn }) => turn === Infinity)) await Promise.race(promises).catch(ignore);
+      if (calls.length > 1 && calls.every(({ turn }) => turn === Infinity)) await Promise.race(promises).catch(ignore);
       if (this.run.ending) throw this.run.ending.error;
       const winner = calls.reduce((best, call) => (call.turn < best.turn ? call : best));
       for (const call of calls) if (call !== winner && !call.seen) this.abandon(call);
@@ -72,10 +72,10 @@ export class Races {
       else if (!later) return;
     }
     const [open] = earlier;
-    if (open) this.warnOfRival(open, next);
+    if (open?.turn === Infinity) this.warnOfRival(open, next);
   }
 
-  /** A race between async functions cannot be told from two branches that share the messages. */
+  /** A loser that HiddenLosers does not recognise looks like a branch that shares the messages. */
   private warnOfRival(open: Call, next: Call): void {
     if (this.warned || this.run.journal.step(next.name)) return;
     this.warned = true;

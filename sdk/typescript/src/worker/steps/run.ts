@@ -7,6 +7,7 @@ import * as wire from "../../wire.js";
 import type { RunningJob, Surroundings } from "../job.js";
 import { Call, type Plan } from "./call.js";
 import { failureIn, MAX_NAME, misfit, rank, verdictOf } from "./errors.js";
+import { HiddenLosers } from "./hidden-losers.js";
 import { type Entry, hasFailed, isAbandoned, isFinished, isWaiting, Journal } from "./journal.js";
 import { ignore } from "./promise.js";
 import { Races } from "./races.js";
@@ -15,6 +16,7 @@ import { Scheduler } from "./scheduler.js";
 import { currentStep } from "./scope.js";
 import { Starter } from "./starter.js";
 import { Suspension } from "./suspension.js";
+import { TimerRaces } from "./timer-races.js";
 
 /** How long a task pauses whose worker has yet to learn that the server was upgraded. */
 const UPGRADE_PAUSE = 2000;
@@ -32,6 +34,8 @@ export class Run {
   readonly starter: Starter = new Starter(this);
   readonly suspension: Suspension = new Suspension(this);
   readonly races: Races = new Races(this);
+  readonly timerRaces: TimerRaces = new TimerRaces(this);
+  private readonly hiddenLosers: HiddenLosers = new HiddenLosers(this);
   /** Those that have yet to get their outcome. */
   readonly calls = new Map<string, Call>();
   /** What has ended the run. It takes the place of whatever the handler returns or throws. */
@@ -84,7 +88,7 @@ export class Run {
   step<T>(name: string, plan: () => Plan<T>): Promise<T> {
     return this.admit(name, () => {
       this.checkName(name);
-      const call = new Call(name, plan(), this.scheduler.changed);
+      const call = new Call(name, plan(), this.scheduler.turns, this.awaited);
       this.checkEntry(call);
       this.calls.set(name, call);
       this.races.enter(call);
@@ -96,6 +100,7 @@ export class Run {
 
   /** Ends the run, and calls `record` when the running steps have finished, unless one of them fails. */
   continueAsNew(name: string, record: () => Promise<unknown>): Promise<never> {
+    this.hiddenLosers.checkContinuation();
     const suspended = this.end(new Suspended(name));
     this.races.abandonReaders();
     const afterOthers = async (action: () => unknown): Promise<void> => {
@@ -150,6 +155,11 @@ export class Run {
     if (this.ending) throw this.ending.error;
   }
 
+  private readonly awaited = (call: Call): void => {
+    if (call.plan.messages) this.hiddenLosers.awaited(call);
+    this.scheduler.changed();
+  };
+
   private interrupt(): void {
     this.scheduler.stop();
     this.starter.nextWait();
@@ -160,13 +170,21 @@ export class Run {
   private async perform(call: Call): Promise<void> {
     try {
       const entry = await this.finish(call);
+      const held = entry && this.timerRaces.hold(call);
+      if (held) await held;
       const turn = entry && !this.over && !call.abandoned && this.scheduler.waitForTurn(call, entry);
       if (turn) await turn;
       if (this.ending) throw this.ending.error;
-      if (entry && !call.abandoned && !(this.closed && call.isWait)) call.resolve(await this.outcomeOf(call, entry));
+      if (entry && !call.abandoned && !(this.closed && call.isWait)) {
+        const value = await this.outcomeOf(call, entry);
+        if (call.plan.messages) await this.hiddenLosers.deliver(call, value);
+        else call.resolve(value);
+      }
     } catch (error) {
       call.reject(error);
     }
+    this.timerRaces.settled(call);
+    this.hiddenLosers.leave(call);
     this.calls.delete(call.name);
     this.scheduler.leave(call);
   }

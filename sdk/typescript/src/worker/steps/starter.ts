@@ -9,6 +9,9 @@ import { hasFailed, isAbandoned, isFinished, isWaiting } from "./journal.js";
 import { ignore } from "./promise.js";
 import type { Run } from "./run.js";
 
+const abandonedFields = (type: string, elapsed: number): string =>
+  `"type":"STEP_TYPE_${type}","abandoned":true,"elapsed":"${seconds(elapsed)}"`;
+
 export class Starter {
   /** This run has recorded a step. */
   recorded = false;
@@ -16,6 +19,7 @@ export class Starter {
   failures = 0;
   private announcedFailures = 0;
   private readonly abandoned: { call: Call; elapsed: number }[] = [];
+  private readonly markers: { name: string; elapsed: number }[] = [];
   /** The records under way that no new step may overtake. */
   private barrier: Promise<unknown> | undefined;
   /** It resolves when the next wait may be recorded. */
@@ -25,7 +29,7 @@ export class Starter {
   constructor(private readonly run: Run) {}
 
   get abandons(): boolean {
-    return this.abandoned.length > 0;
+    return this.abandoned.length + this.markers.length > 0;
   }
 
   /** The server hears of it only if the handler goes on. */
@@ -33,11 +37,19 @@ export class Starter {
     if (!isAbandoned(this.run.journal.step(call.name))) this.abandoned.push({ call, elapsed: now() - call.startedAt });
   }
 
+  /** Adds an abandoned entry that belongs to no call, likewise only if the handler goes on. */
+  mark(name: string, elapsed: number): void {
+    this.markers.push({ name, elapsed });
+  }
+
   recordAbandoned(): void {
+    for (const { name, elapsed } of this.markers.splice(0)) {
+      this.beforeNextStep(name, () => this.run.record({ name, fields: abandonedFields("RUN", elapsed) }));
+    }
     const afterFailure = this.failures > 0;
     for (const { call, elapsed } of this.abandoned.splice(0)) {
       const { name, plan } = call;
-      const fields = `"type":"STEP_TYPE_${plan.type}","abandoned":true,"elapsed":"${seconds(elapsed)}"`;
+      const fields = abandonedFields(plan.type, elapsed);
       this.beforeNextStep(name, async () => {
         await call.begun;
         if (this.run.journal.step(name)) await this.run.record({ name, fields, afterFailure });
@@ -53,6 +65,7 @@ export class Starter {
   /** Carries out a step, unless the run ends first. */
   start(call: Call, afterFailure: boolean): Promise<void> {
     if (this.run.journal.ahead.size) this.run.journal.ahead.clear();
+    this.run.timerRaces.review();
     if (this.abandons) this.recordAbandoned();
     const store: Store = (fields, returned) => this.store(call, afterFailure, fields, returned);
     if (call.isWait) return this.startWait(call, store);

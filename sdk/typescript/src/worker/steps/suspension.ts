@@ -30,6 +30,7 @@ export class Suspension {
   }
 
   begin(step: string): void {
+    this.run.timerRaces.suspending();
     this.error = new Suspended(step);
     this.run.end(this.error);
     void afterMicrotasks().then(() => (this.reacted = true));
