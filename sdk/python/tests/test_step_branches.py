@@ -23,7 +23,7 @@ def patient(monkeypatch):
 
 
 def states(handle):
-    return {step.name: step.state for step in handle.steps()}
+    return {step.name: step.state for step in handle.steps() if step.type != "child"}
 
 
 async def with_wait_for(steps, fn, seconds):
@@ -117,18 +117,6 @@ def test_a_second_try_beside_a_slow_step_is_replayed(app, yard):
     start(app, body)
     yard.drain()
     assert seen == ["second"] * 2
-
-
-def test_a_timeout_of_asyncio_around_a_wait_works_if_short_and_warns_otherwise(app, yard, caplog):
-    async def body(steps):
-        with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(steps.receive_async("short"), 0.1)
-        await asyncio.wait_for(steps.receive_async("long"), 6000)
-
-    handle = start(app, body)
-    yard.drain()
-    assert states(handle) == {"short": "abandoned", "long": "waiting"}
-    assert 'step "long": a timeout of asyncio is lost' in caplog.text
 
 
 def test_a_branch_that_is_busy_outside_of_steps_delays_the_suspension(app, yard):

@@ -1,5 +1,6 @@
 import asyncio
 import contextlib
+import inspect
 import pickle
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -42,7 +43,7 @@ def start(app, body, **options):
     async def coroutine():
         return await body(current_job().steps)
 
-    fn = coroutine if asyncio.iscoroutinefunction(body) else lambda: body(current_job().steps)
+    fn = coroutine if inspect.iscoroutinefunction(body) else lambda: body(current_job().steps)
     return app.task(kind=f"run{len(app.tasks)}", **options)(fn).add()
 
 

@@ -22,7 +22,7 @@ from .app import App, apps
 from .errors import CancelReason, ServerError, Suspended
 from .job import Job, send_checkpoint
 from .queues import QueueInfo
-from .steps._journal import RUN, SLEEP, WAITING, WAITS
+from .steps._journal import RUN, SLEEP, TIMEOUT, WAITING, WAITS
 from .steps._stores import StepHost
 from .task import Task
 from .worker import hooks, reports
@@ -306,6 +306,8 @@ class Drain:
 
     def _may_skip(self, step: dict[str, Any]) -> bool:
         start, end = (datetime.fromisoformat(step["details"][name]) for name in ("startedAt", "deadline"))
+        if step["name"].startswith(TIMEOUT):
+            return self._time_out_waits
         return step["type"] in (SLEEP, RUN) or (self._time_out_waits and end - start < _NO_TIMEOUT)
 
     def _report(self, run: _Run, outcome: Outcome) -> None:

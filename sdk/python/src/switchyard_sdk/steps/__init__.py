@@ -10,6 +10,7 @@ Decisions, without I/O or a clock:
     _scheduler  which call goes on next, and when the run ends
     _journal    what is recorded, and what this run has used of it
     _order      the order of outcomes
+    _expiries   the entries for timeouts of asyncio
     _pace       how long to wait for a handler's branches
     _outbox     what to send next
     _digests    which entry belongs to which child
@@ -19,6 +20,7 @@ Carrying them out:
     _lone       the short path for a step with nothing beside it
     _stores     requests
     _branches   what the handler is doing, from _tasks and _timeouts for asyncio and from _pools for threads
+    _timers     control over the timers of those timeouts
     _wakeups    calls after a delay, or when an event loop has settled
 """
 

@@ -25,8 +25,8 @@ class Branches:
         self._job = job
         self._tasks = job._tasks = job._tasks or _tasks.Tasks(None)
         self.threads = Threads(job._thread)
-        self.timeouts = Timeouts(job, self._tasks)
-        self._calling: set[_tasks.Task] = set()
+        self._calling: dict[_tasks.Task, Call] = {}
+        self.timeouts = Timeouts(self._tasks, self._calling)
         self._loops: Counter[tuple[asyncio.AbstractEventLoop, threading.Thread]] = Counter()
         """The number of open calls on each."""
         self._suspended: dict[object, _tasks.State] | None = None
@@ -41,14 +41,15 @@ class Branches:
         if not self._tasks.root():
             _tasks.adopt(self._tasks, loop)
         self._tasks.add(call.task, None)
-        self._calling.add(call.task)
+        self._calling[call.task] = call
+        self.timeouts.entered(call)
         self._loops[loop, call.thread] += 1
 
     def leave(self, call: Call) -> None:
         if not call.task:
             self.threads.leave(call)
             return
-        self._calling.discard(call.task)
+        self._calling.pop(call.task, None)
         key = call.task.get_loop(), call.thread
         self._loops[key] -= 1
         if not self._loops[key]:

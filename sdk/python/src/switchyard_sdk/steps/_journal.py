@@ -17,6 +17,8 @@ COMPLETED, FAILED = FINISHED = "STEP_STATE_COMPLETED", "STEP_STATE_FAILED"
 NEXT_MESSAGE, CONTINUE = "STEP_TYPE_NEXT_MESSAGE", "STEP_TYPE_CONTINUE"
 WAITING, RETRYING, ABANDONED = "STEP_STATE_WAITING", "STEP_STATE_RETRYING", "STEP_STATE_ABANDONED"
 WAITS = SLEEP, RECEIVE, NEXT_MESSAGE, GATHER
+TIMEOUT = "switchyard:timeout "
+"""How the names of the SDK's own entries begin."""
 
 _NAME = re.compile(r"[^\x00-\x1f\x7f-\x9f\ud800-\udfff]+")
 
@@ -81,6 +83,8 @@ class Journal:
 
     def _put(self, step: _wire.Step) -> None:
         self.entries[step.name] = step
+        if step.type == SLEEP and step.name.startswith(TIMEOUT):
+            self.used.add(step.name)
         self.waiting.add(step.name) if step.state == WAITING else self.waiting.discard(step.name)
         if step.state in FINISHED and step.name not in self.used:
             self._unused.add(step.name)

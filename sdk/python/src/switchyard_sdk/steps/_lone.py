@@ -30,6 +30,8 @@ class LoneStep:
         with self._lock:
             if self._call or not self._branches.has_only_handler():
                 return None
+            if self._branches.timeouts.pending or self._scheduler.expiries.any_active():
+                return None
             call = Call([step], blocking, time.monotonic())
             if self._scheduler.begin_alone(call):
                 self._call = call

@@ -10,15 +10,15 @@ class _Heap:
     """Names by their order, and then by their arrival."""
 
     def __init__(self) -> None:
-        self.orders: dict[str, int] = {}
-        self._items: list[tuple[int, int, str]] = []
+        self.orders: dict[str, float] = {}
+        self._items: list[tuple[float, int, str]] = []
         self._arrivals = itertools.count()
 
-    def add(self, name: str, order: int) -> None:
+    def add(self, name: str, order: float) -> None:
         self.orders[name] = order
         heapq.heappush(self._items, (order, next(self._arrivals), name))
 
-    def first(self, at_most: int) -> str | None:
+    def first(self, at_most: float) -> str | None:
         while self._items:
             order, _, name = self._items[0]
             if self.orders.get(name) == order:
@@ -50,11 +50,11 @@ class Order:
     def learned_all(self, order: int) -> None:
         self.known = max(self.known, order)
 
-    def add_called(self, name: str, order: int) -> None:
+    def add_called(self, name: str, order: float) -> None:
         self._uncalled.orders.pop(name, None)
         self._called.add(name, order)
 
-    def add_uncalled(self, name: str, order: int) -> None:
+    def add_uncalled(self, name: str, order: float) -> None:
         if order:
             self._uncalled.add(name, order)
 
@@ -64,6 +64,11 @@ class Order:
     def next(self) -> str | None:
         """Return the first step that has been called and has an outcome."""
         return self._called.first(self.known)
+
+    def is_ready(self, at_most: int) -> bool:
+        """Report whether the next outcome has at most this order, and none is missing before it."""
+        name = self._called.first(at_most)
+        return name is not None and not self.missing_before(name)
 
     def missing_before(self, name: str) -> str | None:
         """Return the first step with an earlier outcome that has not been called."""

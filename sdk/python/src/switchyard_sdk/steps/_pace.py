@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 
 from ._branches import Branches
 from ._step import Call
+from ._timers import Timer
 
 MISSING_SECONDS = 1.0
 """For the call of a step whose outcome is next."""
@@ -52,9 +53,6 @@ class Pace:
         if self._branches.is_alone(call):
             return False
         busy = self._branches.busy()
-        if not busy and self._branches.timeouts.expire_wait(call):
-            self.wake_by(now)
-            return True
         if self._waits("missing", self._patience * (BUSY_SECONDS if busy else MISSING_SECONDS), now):
             return True
         self._patience /= 2
@@ -65,24 +63,23 @@ class Pace:
         """Report whether the handler may yet cancel a call again that it had abandoned after so long."""
         if call.blocking:
             return False
-        if self._branches.timeouts.expire_after(call, elapsed, self._branches.busy):
-            self.wake_by(now)
-            return True
         limit = elapsed + (CANCEL_SECONDS if self._branches.busy() else BUSY_SECONDS)
         return self._waits("cancellation", limit, now, share=0.9)
 
-    def awaits_idleness(self, calls: Iterable[Call], linger: float, now: float) -> bool:
+    def awaits_work_within(self, timer: Timer, now: float) -> bool:
+        """Report whether the code within a timeout has yet to get to where that has expired before."""
+        if timer.due or not self._branches.timeouts.is_around_busy_task(timer):
+            return False
+        return self._waits("timeout", BUSY_SECONDS, now)
+
+    def awaits_idleness(self, timeout_at: float, linger: float, now: float) -> bool:
         """Report whether a handler whose calls are all waits may still go on by itself."""
         limit = max(linger, THREAD_START_SECONDS if self._branches.threads.in_use else 0)
-        if self._branches.busy() or self._branches.timeouts.shortest(calls)[1] < self._allowed(
-            "idle", BUSY_SECONDS, now
-        ):
+        if self._branches.busy() or timeout_at - now < self._allowed("idle", BUSY_SECONDS, now):
             limit = max(limit, BUSY_SECONDS)
         return self._waits("idle", limit, now)
 
     def suspend(self, calls: list[Call]) -> None:
-        if timed := self._branches.timeouts.shortest(calls)[0]:
-            self._warn(f'step "{timed}": a timeout of asyncio is lost in a suspension; use the `timeout` of the step')
         if self._branches.busy():
             self._warn(f'step "{calls[0].name}" suspends the task while a branch is busy; put its work into a step')
         self._branches.suspend()

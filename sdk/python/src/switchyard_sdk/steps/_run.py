@@ -8,7 +8,7 @@ import threading
 import time
 from collections.abc import Sequence
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from .. import _threads, _wire
 from ..errors import Cancelled, StepFailed, Suspended
@@ -22,6 +22,10 @@ from ._pace import Pace
 from ._scheduler import Scheduler
 from ._step import Call, Step, Turn, nesting
 from ._stores import Answers, Server, StepHost
+from ._timers import Timer
+
+if TYPE_CHECKING:
+    import asyncio
 
 
 class Run:
@@ -42,6 +46,7 @@ class Run:
         """The event loop on which a decision is due."""
         self._alarm_at = math.inf
         self._concluding: _threads.Waiter[None] | None = None
+        self._branches.timeouts.timers.on_due = self._timer_due
         if not (self.journal.next_page or self._at_most_once) and self._server.knows_features():
             self._begin_loading()
 
@@ -93,6 +98,7 @@ class Run:
             raise
         finally:
             self._server.detached = True
+            self._branches.timeouts.timers.on_due = Timer.expire
         if self.ending is not None and self.ending is not error:
             raise self.ending
 
@@ -161,7 +167,12 @@ class Run:
             self._scheduler.performed(call, records)
 
     async def _turn(self, call: Call) -> Turn:
-        if call.turn is None or self.journal.waiting or self._branches.threads.in_use:
+        if (
+            call.turn is None
+            or self.journal.waiting
+            or self._branches.threads.in_use
+            or self._branches.timeouts.pending
+        ):
             self._decide(call)
         while True:
             with self._lock:
@@ -178,6 +189,8 @@ class Run:
             others = self._scheduler.has_calls or self._scheduler.closed
         if others:
             self._decide()
+        elif call.task and (self._scheduler.due or self._scheduler.expiries.open):
+            self._decide_when_settled(call.task.get_loop())
 
     def _decide(self, caller: Call | None = None, settled: bool = False) -> None:
         """Let the scheduler act on what has happened. `caller` is about to wait in this thread."""
@@ -187,10 +200,10 @@ class Run:
             loop = None if settled else self._branches.unsettled_loop(caller)
             if loop is None:
                 self._settling = None
-                scheduler.advance(now)
+                self._advance(now)
             elif loop is not self._settling:
                 self._settling = loop
-                _wakeups.when_settled(loop, self.job, partial(self._decide, settled=True))
+                self._decide_when_settled(loop)
             request = scheduler.request(loop is None, now)
             if loop is None and scheduler.pace.wake_at < self._alarm_at:
                 self._alarm_at = scheduler.pace.wake_at
@@ -203,6 +216,37 @@ class Run:
             self._server.record(request.records, partial(self._answered, request), here)
         elif request:
             self._server.in_background(partial(self._read, request))
+
+    def _decide_when_settled(self, loop: asyncio.AbstractEventLoop) -> None:
+        _wakeups.when_settled(loop, self.job, partial(self._decide, settled=True))
+
+    def _advance(self, now: float) -> None:
+        scheduler = self._scheduler
+        if scheduler.expiring and scheduler.expiring.owner.get_loop().is_running():
+            return
+        scheduler.expiring = None
+        if self._branches.timeouts.pending:
+            for timer, call in self._branches.timeouts.match():
+                scheduler.expiries.add(timer, call)
+        scheduler.advance(now)
+        self._begin_expiry()
+
+    def _timer_due(self, timer: Timer) -> None:
+        with self._lock:
+            if not (self._scheduler.has_calls or self._scheduler.expiries.open):
+                timer.expire()
+                return
+            self._scheduler.due[timer] = None
+        self._decide_when_settled(timer.owner.get_loop())
+
+    def _begin_expiry(self) -> None:
+        if timer := self._scheduler.expiring:
+            timer.expire_soon(partial(self._expired, timer))
+
+    def _expired(self, timer: Timer) -> None:
+        with self._lock:
+            self._scheduler.expiring = None
+        self._decide_when_settled(timer.owner.get_loop())
 
     def _ring(self, at: float) -> None:
         with self._lock:

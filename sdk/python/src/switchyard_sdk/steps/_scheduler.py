@@ -9,10 +9,12 @@ from typing import Any, Protocol
 from .. import _wire
 from ..errors import Cancelled, NotRetryable, Snooze, Suspended
 from . import _journal as j
+from ._expiries import Expiries, Timeout
 from ._order import Order
 from ._outbox import Outbox, Request
 from ._pace import Pace
 from ._step import Call, Step, Turn
+from ._timers import Timer
 
 _MAX_RECORDS = 1000
 _READ_SECONDS = 1
@@ -39,6 +41,11 @@ class Scheduler:
         self._worker = worker
         self._wake = wake
         self._order = Order(journal.first_order)
+        self.expiries = Expiries(journal, self._order)
+        self.due: dict[Timer, None] = {}
+        """The timers whose time is up."""
+        self.expiring: Timer | None = None
+        """The one that the run has to expire before the next decision."""
         self._outbox = Outbox()
         self._calls: dict[Call, None] = {}
         """Those that have not been given their outcome."""
@@ -118,7 +125,13 @@ class Scheduler:
 
     def _confirm_if_completing(self) -> None:
         if self._returned and self.ending is None:
-            self._outbox.confirm_abandoned()
+            self._confirm()
+
+    def _confirm(self) -> None:
+        """The handler goes on, so record what it has cancelled and which timeouts have expired."""
+        if self._worker.parallel:
+            self._outbox.abandoned += self.expiries.take_records()
+        self._outbox.confirm_abandoned()
 
     def end(self, error: BaseException) -> BaseException:
         if self.ending is None or _rank(error) > _rank(self.ending):
@@ -135,6 +148,8 @@ class Scheduler:
             return False
         if self._outbox.abandoned or not self._outbox.empty or (self._recorded and self._worker.stopping()):
             return False
+        if self.expiries.has_unrecorded:
+            return False
         call.after_failure = self._failed
         return not self._is_cancelled() and journal.use_if_new(call.name)
 
@@ -142,6 +157,7 @@ class Scheduler:
         if order != self._order.known + 1:
             return False
         self._order.known = order
+        self.expiries.delivered(order)
         self._recorded = True
         return True
 
@@ -154,6 +170,7 @@ class Scheduler:
 
     def load(self) -> None:
         self.loaded = True
+        self.expiries.load()
         self._learn(self._journal.entries.values())
 
     def read(self, request: Request, read: _wire.Journal | BaseException) -> None:
@@ -199,6 +216,8 @@ class Scheduler:
                 continue
             if entry.name in self._open:
                 self._order.add_called(entry.name, entry.order)
+            elif entry.name in self.expiries.open:
+                self.expiries.learned(entry)
             elif entry.name not in self._journal.used:
                 self._order.add_uncalled(entry.name, entry.order)
 
@@ -244,7 +263,7 @@ class Scheduler:
         if self._is_cancelled():
             return
         self._journal.go_on()
-        self._outbox.confirm_abandoned()
+        self._confirm()
         if self._recorded and self._worker.stopping():
             self._outbox.take_back_suspension(self._order.known)
             self.end(Suspended(call.name))
@@ -298,6 +317,10 @@ class Scheduler:
         self.pace.wake_at = math.inf
         if self._early and self.loaded:
             self._admit_early(now)
+        if self.due and not (self.expiring or self._returning):
+            self._expire_due()
+        if self.expiring:
+            return
         if self.ending is None and self.loaded:
             self._go_on(now)
         if self.ending is not None or (self.closed and self.loaded):
@@ -348,6 +371,8 @@ class Scheduler:
 
     def _offer(self, name: str, now: float) -> bool:
         """Act on the next outcome, unless that has to wait."""
+        if timeout := self.expiries.open.get(name):
+            return self._offer_expiry(timeout, now)
         call, step = self._open[name]
         entry = self._journal.entries[name]
         if call in self.performing:
@@ -366,8 +391,41 @@ class Scheduler:
                 if other is not step:
                     self._close(other, True, now)
             self._returning = call
+            self.expiries.delivered(entry.order)
             self._give(call, step)
         return True
+
+    def _offer_expiry(self, timeout: Timeout, now: float) -> bool:
+        if self.closed or not timeout.timer.active:
+            self.expiries.close(timeout)
+            return True
+        if not (self._is_early(timeout.call, timeout.name, now) or self.pace.awaits_work_within(timeout.timer, now)):
+            self.pace.progressed()
+            self._expire(timeout.timer)
+        return False
+
+    def _expire_due(self) -> None:
+        """Expire a timer whose time is up. What the journal says goes first, however slow the replay is."""
+        ordered = self.ending is None and not self.closed and bool(self._calls)
+        if ordered and self._replays_outcome():
+            return
+        for timer in list(self.due):
+            if not timer.active:
+                del self.due[timer]
+            elif not (ordered and self.expiries.follows_journal(timer)):
+                self._expire(timer)
+                return
+
+    def _replays_outcome(self) -> bool:
+        name = self._order.next()
+        if name not in self._open or self._journal.entries[name].state not in j.FINISHED:
+            return False
+        return self._order.is_ready(self._journal.first_order)
+
+    def _expire(self, timer: Timer) -> None:
+        self.due.pop(timer, None)
+        self.expiries.expire(timer)
+        self.expiring = timer
 
     def _stays_abandoned(self, call: Call, entry: _wire.Step, now: float) -> bool:
         if entry.state != j.ABANDONED or not all(self._journal.is_abandoned(step.name) for step in call.steps):
@@ -392,9 +450,11 @@ class Scheduler:
         return self._worker.parallel and all(record.type in j.WAITS or record.abandoned for record in outbox.queued)
 
     def _suspend_if_idle(self, now: float) -> None:
-        if self.pace.awaits_idleness(self._calls, self._journal.linger, now):
+        if self.pace.awaits_idleness(self.expiries.earliest(), self._journal.linger, now):
             return
-        self._outbox.confirm_abandoned()
+        self._confirm()
+        for record in self.expiries.begin_sleeps(now):
+            self._outbox.add(record)
         if self._outbox.suspends_after != self._order.known:
             self._outbox.suspend_after(self._order.known)
             return
@@ -414,7 +474,7 @@ class Scheduler:
         for _, step in list(self._open.values()):
             if step.type in (j.RECEIVE, j.NEXT_MESSAGE):
                 self._close(step, True, now)
-        self._outbox.confirm_abandoned()
+        self._confirm()
         if self._outbox.empty:
             self._outbox.add(record)
             self._continuation = None

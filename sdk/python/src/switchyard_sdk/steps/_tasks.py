@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import inspect
 import weakref
 from collections.abc import Iterator
 from types import FrameType
 from typing import TYPE_CHECKING, Any, Literal, TypeAlias
 
 from ..job import Job, current
+from . import _timers
 from ._step import inside
 
 if TYPE_CHECKING:
@@ -23,6 +25,7 @@ class Tasks:
         self.root = weakref.ref(root) if root else lambda: None
         self.creators: dict[Task, Task | None] = {}
         """The other tasks that have not ended, each with the one that has created it."""
+        self.timers = _timers.Timers()
 
     def all(self) -> list[Task]:
         return [task for task in (self.root(), *self.creators) if task and not task.done()]
@@ -31,6 +34,10 @@ class Tasks:
         if task not in self.creators and task is not self.root():
             self.creators[task] = creator
             task.add_done_callback(self.creators.pop)
+
+    def created_by(self, *creators: Task) -> list[Task]:
+        """Those whose creator is unknown count too."""
+        return [task for task, creator in self.creators.copy().items() if creator is None or creator in creators]
 
     def lineage(self, task: Task | None) -> Iterator[Task]:
         while task:
@@ -71,6 +78,7 @@ def adopt(tasks: Tasks, loop: asyncio.AbstractEventLoop) -> None:
     if _install(loop):
         for task in asyncio.all_tasks(loop):
             tasks.add(task, None)
+        _timers.adopt(loop, {awaited(task): task for task in tasks.all()})
 
 
 def _install(loop: asyncio.AbstractEventLoop) -> bool:
@@ -78,6 +86,7 @@ def _install(loop: asyncio.AbstractEventLoop) -> bool:
     if isinstance(factory, _Factory):
         return False
     loop.set_task_factory(_Factory(factory))
+    _timers.install(loop)
     return True
 
 
@@ -101,7 +110,7 @@ def state(task: Task) -> State:
     stack = frames(task)
     if future is None or future.done() or not stack:
         return "busy"
-    if isinstance(future, asyncio.Task) or hasattr(future, "_children") or _is_shield(future):
+    if isinstance(future, asyncio.Task) or hasattr(future, "_children") or _shielded(future):
         return "joining"
     modules = [frame.f_globals.get("__name__", "") for frame in stack]
     function = stack[-1].f_code.co_name
@@ -113,6 +122,26 @@ def state(task: Task) -> State:
     return "busy"
 
 
-def _is_shield(future: Any) -> bool:
+def joined(task: Task) -> list[Task]:
+    """Return the tasks that a task awaits, directly or through gather, shield, wait and wait_for."""
+    import asyncio
+
+    futures = [awaited(task)]
+    for frame in frames(task)[-1:]:
+        if frame.f_globals.get("__name__") == "asyncio.tasks":
+            futures += [frame.f_locals.get("fut"), *frame.f_locals.get("fs", ())]
+    tasks = []
+    while futures:
+        future = futures.pop()
+        if isinstance(future, asyncio.Task):
+            tasks.append(future)
+        else:
+            futures += getattr(future, "_children", None) or _shielded(future)
+    return tasks
+
+
+def _shielded(future: Any) -> list[Any]:
+    """Return the future that this one shields, if any."""
     callbacks = getattr(future, "_callbacks", None) or ()
-    return any(getattr(fn, "__qualname__", "").startswith("shield.") for fn, _ in callbacks)
+    own = (fn for fn, _ in callbacks if getattr(fn, "__qualname__", "") == "shield.<locals>._outer_done_callback")
+    return [inspect.getclosurevars(fn).nonlocals.get("inner") for fn in own]
