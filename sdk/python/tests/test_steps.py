@@ -2,6 +2,7 @@ import asyncio
 import contextlib
 import inspect
 import pickle
+import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
@@ -260,3 +261,13 @@ def test_a_direct_call_needs_no_server():
         whole(-1)
     with pytest.raises(NotRetryable, match="no signal can reach"):
         whole(2, None)
+
+
+@pytest.mark.skipif(sys.version_info < (3, 14), reason="annotations are evaluated at the definition")
+def test_a_function_can_name_types_that_only_a_type_checker_imports(app, yard):
+    def locate(x: Unknown) -> Point:  # noqa: F821
+        return Point(x)
+
+    handle = start(app, lambda steps: steps.run("locate", locate, 1).x)
+    yard.drain()
+    assert handle.result(0) == 1
