@@ -11,7 +11,7 @@ from test_steps import failure, point, start, verdicts
 
 from switchyard_sdk import StepFailed, current_job
 from switchyard_sdk._http import Transport
-from switchyard_sdk.steps import _pace, _pools
+from switchyard_sdk.steps import _pace, _pools, _wakeups
 
 
 @pytest.fixture(autouse=True)
@@ -302,3 +302,21 @@ def test_what_is_abandoned_just_before_the_completion_is_recorded(app, yard):
     handles = [start(app, body) for body in (function, coroutine)]
     yard.drain()
     assert [step.state for handle in handles for step in handle.steps() if step.type == "gather"] == ["abandoned"] * 2
+
+
+def test_the_steps_of_one_gather_return_without_a_turn_of_the_loop_for_each(app, yard, monkeypatch):
+    looks = []
+    look = _wakeups._jobs_with_callbacks
+    monkeypatch.setattr(_wakeups, "_jobs_with_callbacks", lambda loop: looks.append(1) or look(loop))
+
+    async def body(steps):
+        values = await asyncio.gather(*(steps.run_async(f"s{i}", int, i) for i in range(200)))
+        await steps.sleep_async("nap", 3600)
+        return values
+
+    handle = start(app, body)
+    yard.drain(skip_delays=False)
+    looks.clear()
+    yard.drain()
+    assert handle.result(0) == list(range(200))
+    assert len(looks) < 50

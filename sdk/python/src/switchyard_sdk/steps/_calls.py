@@ -101,7 +101,7 @@ class Functions:
     async def run_async(self, name: str, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
     async def run_async(self, name: str, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Like `run`. The function is called on the event loop, and its result is awaited if it can be."""
-        return await self._await(self._function(name, fn, args, kwargs))
+        return (await self._run.first([self._function(name, fn, args, kwargs)], False))[1]
 
     def _function(self, name: str, fn: Any, args: Any, kwargs: Any) -> Function:
         if self._fields:

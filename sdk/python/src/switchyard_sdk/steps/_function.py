@@ -22,6 +22,9 @@ from . import _failures, _types
 from ._journal import RUN, Journal, misuse
 from ._step import Step, inside
 
+# Their values skip inspect.isawaitable, which is slow to say no.
+_PLAIN = {type(None), bool, int, float, str, list, dict}
+
 
 class Function(Step[Any]):
     type = RUN
@@ -67,7 +70,9 @@ class Function(Step[Any]):
         """Return the value, or set `cause`: a coroutine cannot raise every exception."""
         try:
             value = self._fn(*self._args, **self._kwargs)
-            return await value if not blocking and inspect.isawaitable(value) else value
+            if blocking or type(value) in _PLAIN:
+                return value
+            return await value if inspect.isawaitable(value) else value
         except Exception as error:
             self._fail(error)
             return None

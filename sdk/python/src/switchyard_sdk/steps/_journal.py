@@ -35,6 +35,8 @@ def misfit(name: str, problem: str) -> InvalidStep:
 
 
 def _is_name(name: object) -> bool:
+    if isinstance(name, str) and name.isascii():
+        return 0 < len(name) <= 255 and name.isprintable()
     return isinstance(name, str) and _NAME.fullmatch(name) is not None and len(name.encode()) <= 255
 
 

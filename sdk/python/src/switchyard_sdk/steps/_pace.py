@@ -7,6 +7,7 @@ from collections.abc import Callable
 
 from ._branches import Branches
 from ._step import Call
+from ._tasks import sole_gather
 from ._timers import Timer
 
 MISSING_SECONDS = 1.0
@@ -47,6 +48,11 @@ class Pace:
             return True
         threads.give_up()
         return False
+
+    def share_reaction(self, first: Call, second: Call) -> bool:
+        """Report whether the handler cannot see the value of one call before it has that of the other."""
+        gather = sole_gather(first.task)
+        return gather is not None and gather is sole_gather(second.task)
 
     def awaits_missing(self, call: Call, missing: str, now: float) -> bool:
         """Report whether the call waits for that of a step with an earlier outcome."""

@@ -167,12 +167,8 @@ class Run:
             self._scheduler.performed(call, records)
 
     async def _turn(self, call: Call) -> Turn:
-        if (
-            call.turn is None
-            or self.journal.waiting
-            or self._branches.threads.in_use
-            or self._branches.timeouts.pending
-        ):
+        others = self.journal.waiting or self._branches.threads.in_use or self._branches.timeouts.pending
+        if (call.turn is None or others) and not self._is_decision_due(call):
             self._decide(call)
         while True:
             with self._lock:
@@ -187,10 +183,16 @@ class Run:
             self._branches.leave(call)
             self._scheduler.leave(call, cancelled, time.monotonic())
             others = self._scheduler.has_calls or self._scheduler.closed
+        if self._is_decision_due(call):
+            return
         if others:
             self._decide()
         elif call.task and (self._scheduler.due or self._scheduler.expiries.open):
             self._decide_when_settled(call.task.get_loop())
+
+    def _is_decision_due(self, call: Call) -> bool:
+        """Report whether one follows when the call's loop has settled, and nothing can be sent before."""
+        return call.task is not None and self._settling is call.task.get_loop() and not self._scheduler.can_send
 
     def _decide(self, caller: Call | None = None, settled: bool = False) -> None:
         """Let the scheduler act on what has happened. `caller` is about to wait in this thread."""

@@ -68,6 +68,10 @@ class Scheduler:
         return not self.performing and self._outbox.empty
 
     @property
+    def can_send(self) -> bool:
+        return bool(self._outbox.queued) and not self._outbox.sending
+
+    @property
     def has_calls(self) -> bool:
         return bool(self._calls)
 
@@ -124,7 +128,7 @@ class Scheduler:
         self._confirm_if_completing()
 
     def _confirm_if_completing(self) -> None:
-        if self._returned and self.ending is None:
+        if self._returned and self.ending is None and self._outbox.abandoned:
             self._confirm()
 
     def _confirm(self) -> None:
@@ -362,12 +366,22 @@ class Scheduler:
             for call in filter(self._calls.__contains__, self._held):
                 self._give(call, list(call.steps))
             self._held.clear()
-        while not self._returning and self.ending is None and (name := self._order.next()):
+        while self.ending is None and (name := self._order.next()) and self._may_follow(name):
             if not self._offer(name, now):
                 self._is_cancelled()
                 return
         if self._calls and self.ending is None and self._has_only_waits() and not self._is_cancelled():
             self._suspend_if_idle(now)
+
+    def _may_follow(self, name: str) -> bool:
+        """The handler reacts to each outcome before it gets the next, unless it has no way to react."""
+        last = self._returning
+        if not last:
+            return True
+        if name not in self._open or not self.pace.share_reaction(last, self._open[name][0]):
+            return False
+        entries = self._journal.entries
+        return entries[last.name].state == entries[name].state == j.COMPLETED
 
     def _offer(self, name: str, now: float) -> bool:
         """Act on the next outcome, unless that has to wait."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import abc
+import sys
 import threading
 from collections.abc import Callable, Coroutine, Sequence
 from contextvars import ContextVar
@@ -86,9 +87,7 @@ class Call:
         self.started = now
         self.thread = threading.current_thread()
         if not blocking:
-            import asyncio
-
-            self.task = asyncio.current_task()
+            self.task = sys.modules["asyncio"].current_task()  # Faster than an import statement.
 
 
 def block(work: Coroutine[Any, Any, T]) -> T:

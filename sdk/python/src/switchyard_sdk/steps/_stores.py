@@ -59,6 +59,7 @@ class Server:
         self._client = job._app.client
         self._context = contextvars.copy_context()  # A token can depend on it.
         self._info = _wire.ServerInfo()
+        self._partition = _wire.partition_of(job._task)
 
     def stopping(self) -> bool:
         return self._host.stopping()
@@ -150,7 +151,7 @@ class Server:
             return [error] * len(records)
 
     def _sender(self) -> Records:
-        return self._client.records(self._job.queue, _wire.partition_of(self._job._task))
+        return self._client.records(self._job.queue, self._partition)
 
     def _encode(self, records: list[_wire.Record]) -> list[bytes]:
         if self.detached:

@@ -140,6 +140,16 @@ def joined(task: Task) -> list[Task]:
     return tasks
 
 
+def sole_gather(task: Task | None) -> object:
+    """Identify the asyncio.gather that alone awaits a task, if the task is nothing but a call of `run_async`."""
+    if not task or getattr(task.get_coro(), "__qualname__", "") != "Functions.run_async":
+        return None
+    match getattr(task, "_callbacks", None):
+        case [(own, _), (fn, _)] if getattr(own, "__qualname__", "") == "dict.pop":  # That of `Tasks.add`.
+            return fn if getattr(fn, "__qualname__", "") == "gather.<locals>._done_callback" else None
+    return None
+
+
 def _shielded(future: Any) -> list[Any]:
     """Return the future that this one shields, if any."""
     callbacks = getattr(future, "_callbacks", None) or ()
