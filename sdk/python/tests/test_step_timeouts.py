@@ -167,3 +167,16 @@ def test_polling_a_wait_does_not_fill_the_journal(app, yard, monkeypatch, second
     yard.drain()
     assert handle.result(0) is None
     assert len(states(handle)) < 70
+
+
+def test_a_step_that_is_cancelled_after_a_timeout_is_abandoned_before_the_fallback_starts(app, yard):
+    async def body(steps):
+        await steps.run_async("first", int)
+        slow = asyncio.create_task(steps.run_async("slow", asyncio.Event().wait))
+        await asyncio.wait([slow], timeout=0.05)
+        slow.cancel()
+        return await steps.run_async("fallback", lambda: states(handle).get("slow"))
+
+    handle = start(app, body)
+    yard.drain()
+    assert handle.result(0) == "abandoned"

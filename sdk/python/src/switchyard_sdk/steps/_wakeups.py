@@ -13,7 +13,7 @@ import time
 import weakref
 from collections import deque
 from collections.abc import Callable
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from .. import _threads
 from ..job import Job, current
@@ -89,7 +89,15 @@ def _jobs_with_callbacks(loop: asyncio.AbstractEventLoop) -> set[Job | None] | N
     ready = getattr(loop, "_ready", None)
     if ready is None:
         return None
-    return {handle._context.get(current) for handle in ready.copy() if not handle._context.get(inside)}
+    return {handle._context.get(current) for handle in ready.copy() if _is_reaction(handle)}
+
+
+def _is_reaction(handle: Any) -> bool:
+    """The work of a step's function is none, unless that is being cancelled."""
+    if not handle._context.get(inside):
+        return True
+    cancelling = getattr(getattr(handle._callback, "__self__", None), "cancelling", None)
+    return bool(cancelling and cancelling())
 
 
 _watchers: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, _Watcher] = weakref.WeakKeyDictionary()
