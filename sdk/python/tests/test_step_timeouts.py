@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import itertools
 import time
 
 import pytest
@@ -43,7 +44,10 @@ async def expires(awaitable):
 
 @pytest.mark.parametrize("polls", [1, 50])
 @pytest.mark.parametrize("limit", [wait, wait_for, timeout, as_completed, sibling])
-def test_timeouts_expire_as_often_in_a_replay_and_share_an_entry(app, yard, limit, polls):
+def test_timeouts_expire_as_often_in_a_replay_and_share_an_entry(app, yard, limit, polls, monkeypatch):
+    # On a starved machine, a deadline could pass before its timeout begins. asyncio then sets no timer.
+    clock = itertools.count(time.monotonic(), 0.0002)
+    monkeypatch.setattr(asyncio.BaseEventLoop, "time", lambda loop: next(clock))
     seen = []
 
     async def body(steps):
