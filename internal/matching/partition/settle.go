@@ -115,8 +115,9 @@ func (c *Partition) settle(e *Settle) {
 			c.meter.Ran(c.ranFor(l))
 			c.measures.failed(l.taskKind())
 			c.history.finished(l.Identity, c.now, true)
-			c.acquit(c.open(), l.seq)
-			if u := c.failAttempt(l, it); !it.Dead {
+			b := c.open()
+			c.acquit(b, l.seq)
+			if u := c.failAttempt(b, l, it); !it.Dead {
 				back, it.Held = append(back, u), u == nil
 			}
 			failed++
@@ -179,12 +180,11 @@ func (c *Partition) complete(l *heldLease, result *rows.Value) {
 }
 
 // failAttempt ends a lease with a failure. It returns nil if the task is dead or held.
-func (c *Partition) failAttempt(l *heldLease, it *settleItem) *upcomingTask {
+func (c *Partition) failAttempt(b *Batch, l *heldLease, it *settleItem) *upcomingTask {
 	if c.disk.isFull() {
 		it.shortenError()
 	}
 	text := api.CutError(it.ErrorText, maxErrorText)
-	b := c.open()
 	if it.NotRetryable {
 		c.endLease(b, l)
 	} else {
@@ -325,15 +325,15 @@ func (c *Partition) expireLeases() {
 			c.leases.moved(l)
 			continue
 		}
-		c.suspect(l)
+		b := c.open()
+		c.suspect(b, l)
 		if l.TimesOutAt() <= l.Deadline {
-			c.timeOut(l)
+			c.timeOut(b, l)
 			continue
 		}
 		c.endStalePolls(l.Identity, d-c.ahead)
 		// Release 1c08e9f6 parses this text, so it must not change.
 		text := fmt.Sprintf("lease ran out: worker %q did not answer within %v", l.Identity, time.Duration(l.Duration)) + l.verdict()
-		b := c.open()
 		c.endAttempt(b, l)
 		if at := l.TimesOutAt(); at == rows.Never {
 			b.PutRow(rows.SpaceLate, c.m.UID, l.seq, rows.Late(l.Nonce))

@@ -78,7 +78,7 @@ func TestPartition_keeps_its_promises_with_steps_suspects_and_failure_handlers(t
 	}
 	for _, situation := range []string{
 		"a signal resumes a task", "a wait times out", "a suspect comes back without having begun",
-		"a task with a handler dies", "a task with a handler expires",
+		"a task with a handler dies", "a task with a handler expires", "a redriven task waits for its handler",
 	} {
 		require.True(t, reached[situation], "never reached: %s", situation)
 	}

@@ -2,9 +2,12 @@ package partition_test
 
 import (
 	"math"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/handling"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/partitiontest"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -57,4 +60,37 @@ func (s *sim) checkHandler(st *simTask, f *rows.Found, messages int) {
 	if messages < least || messages > most {
 		s.fatalf("the handler of task %v has %d messages, not %d to %d", st.id, messages, least, most)
 	}
+}
+
+// withdraw is a round of the job Withdraw. It finds each handler either running or finished.
+func (s *sim) withdraw(r *partitiontest.Runner, j partition.Job) {
+	owner := r.Partition
+	end := &partition.EndWithdrawals{}
+	var states []handling.State
+	r.Find(func(v rows.View, look uint64) partition.AnyRequest {
+		var all []*rows.Withdrawal
+		require.NoError(s.t, rows.EachWithdrawal(v, r.UID, &rows.Withdrawal{}, func(w *rows.Withdrawal) bool {
+			s.reached["a redriven task waits for its handler"] = true
+			all = append(all, w)
+			states = append(states, []handling.State{handling.Running, handling.Finished}[s.rng.IntN(2)])
+			return true
+		}))
+		ended, err := handling.End(v, r.UID, all, states)
+		require.NoError(s.t, err)
+		end.Look = look
+		end.Ended = ended
+		return end
+	}, func() {
+		s.Clock.After(50*time.Millisecond, func() {
+			if r.Partition != owner {
+				return
+			}
+			checkIn := &partition.CheckIn{Job: j, Idle: len(states) == 0}
+			r.Call(checkIn, func() {
+				if checkIn.Err == nil && !checkIn.Ended {
+					s.withdraw(r, j)
+				}
+			})
+		})
+	})
 }

@@ -125,9 +125,15 @@ func (s *sim) signal(st *simTask) {
 
 // startJob runs the job DoChores, and ignores the others.
 func (s *sim) startJob(r *partitiontest.Runner, j partition.Job) {
-	if j.Kind != partition.DoChores {
-		return
+	switch j.Kind {
+	case partition.DoChores:
+		s.doChores(r, j)
+	case partition.Withdraw:
+		s.withdraw(r, j)
 	}
+}
+
+func (s *sim) doChores(r *partitiontest.Runner, j partition.Job) {
 	owner := r.Partition
 	review, apply := &partition.ReviewChores{}, &partition.ApplyEdits{}
 	r.Call(review, func() {

@@ -19,12 +19,11 @@ type suspects struct {
 }
 
 // suspect notes that a lease is about to end without a word from its worker.
-func (c *Partition) suspect(l *heldLease) {
+func (c *Partition) suspect(b *Batch, l *heldLease) {
 	s := &c.suspects
 	if !s.enabled || len(s.bySeq) >= maxSuspects && s.bySeq[l.seq] == 0 {
 		return
 	}
-	b := c.open()
 	if s.bySeq == nil {
 		s.bySeq = map[uint64]rows.Suspicion{}
 	}

@@ -29,10 +29,10 @@ func (l *heldLease) endAt(at, grace int64) int64 { return min(at-grace, l.TimesO
 func (c *Partition) timeLeft(l *heldLease) int64 { return min(l.Deadline, l.TimesOutAt()) - c.time() }
 
 // timeOut fails an attempt whose worker has not answered by its timeout. Unlike an expired lease, that is final.
-func (c *Partition) timeOut(l *heldLease) {
+func (c *Partition) timeOut(b *Batch, l *heldLease) {
 	message := fmt.Sprintf("the attempt did not end within its timeout of %v", time.Duration(l.Extensions.Options().Timeout)) + l.verdict()
 	c.measures.failed(l.taskKind())
 	c.history.finished(l.Identity, c.now, true)
 	c.stats.count(c.now, StatFailed, 1)
-	c.failAttempt(l, &settleItem{ErrorText: api.ErrorTimeout + ": " + message, ErrorParts: rows.ErrorParts{Type: api.ErrorTimeout, Message: message}})
+	c.failAttempt(b, l, &settleItem{ErrorText: api.ErrorTimeout + ": " + message, ErrorParts: rows.ErrorParts{Type: api.ErrorTimeout, Message: message}})
 }
