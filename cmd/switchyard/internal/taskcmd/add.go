@@ -48,6 +48,7 @@ type addFlags struct {
 
 	timeout, keepResult, keepCompleted time.Duration
 	onFailure                          switchyard.FailureHandler
+	childrenInherit                    bool
 }
 
 func NewAddCommand(a *cli.App) *cobra.Command {
@@ -166,6 +167,7 @@ If TRACEPARENT is set, the tasks continue that trace.`,
 	fs.IntVar(&f.priority, "priority", 0, "1 (highest) to 5 (default: 3)")
 	fs.StringVar(&f.fairnessKey, "fairness-key", "", "tenant or group `NAME`; fairness keys take turns")
 	fs.Float64Var(&f.fairnessWeight, "fairness-weight", 0, "relative share of the fairness key, at least 0.001 (default: 1)")
+	fs.BoolVar(&f.childrenInherit, "children-inherit", false, "give the children of its steps the task's priority and fairness key")
 	fs.StringVar(&f.id, "id", "", "the task's `UUID`; adding it again within 10 minutes has no effect (default: a new one)")
 	fs.StringVar(&f.key, "key", "", "`NAME` of the resource the task works on; queues can limit or order tasks by key")
 	f.unique.add(c)
@@ -182,7 +184,7 @@ func (f *addFlags) task(c *cobra.Command) (switchyard.Task, error) {
 	given := c.Flags().Changed
 	t := switchyard.Task{ID: f.id, Kind: f.kind, Delay: f.delay, TTL: f.ttl, LeaseTime: f.leaseTime, MaxAttempts: int(f.maxAttempts),
 		Priority: f.priority, FairnessKey: f.fairnessKey, FairnessWeight: f.fairnessWeight, Key: f.key,
-		Timeout: f.timeout, KeepResult: f.keepResult, KeepCompleted: f.keepCompleted}
+		Timeout: f.timeout, KeepResult: f.keepResult, KeepCompleted: f.keepCompleted, ChildrenInherit: f.childrenInherit}
 	if given("keep-completed") && f.keepCompleted == 0 {
 		t.KeepCompleted = switchyard.DoNotKeep
 	}

@@ -39,6 +39,7 @@ type taskLine struct {
 	Priority       int32             `json:"priority,omitempty"`
 	FairnessKey    string            `json:"fairness_key,omitempty"`
 	FairnessWeight float32           `json:"fairness_weight,omitempty"`
+	Inherited      bool              `json:"children_inherit,omitempty"`
 	Key            string            `json:"key,omitempty"`
 	Unique         string            `json:"unique,omitempty"`
 	UniqueMode     string            `json:"unique_mode,omitempty"`
@@ -62,8 +63,8 @@ func lineOf(t *v1.Task) taskLine {
 	l := taskLine{
 		ID: t.GetId(), Kind: t.GetKind(), Headers: t.GetHeaders(), RunAt: cli.ViewTime(t.GetRunAt()),
 		LeaseTime: durationText(t.GetLeaseTime()), Priority: t.GetPriority(), OnFailure: t.GetOnFailure().GetKind(), OnFailureQueue: t.GetOnFailure().GetQueue(),
-		OnCancel: t.GetOnFailure().GetOnCancel(),
-		Timeout:  durationText(t.GetTimeout()), KeepResult: durationText(t.GetKeepResult()), KeepCompleted: durationText(t.GetKeepCompleted()),
+		OnCancel: t.GetOnFailure().GetOnCancel(), Inherited: t.GetChildrenInherit(),
+		Timeout: durationText(t.GetTimeout()), KeepResult: durationText(t.GetKeepResult()), KeepCompleted: durationText(t.GetKeepCompleted()),
 		FairnessKey: t.GetFairnessKey(), FairnessWeight: t.GetFairnessWeight(), Key: t.GetKey(), Unique: t.GetUnique(),
 		Backoff: durationText(retry.InitialBackoff), MaxBackoff: durationText(retry.MaxBackoff), Multiplier: retry.Multiplier, Jitter: retry.Jitter, NoBackoff: retry.NoBackoff,
 	}
