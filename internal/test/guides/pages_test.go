@@ -62,6 +62,8 @@ func (g guide) first(t *testing.T, language string) string {
 func fileName(block string) string { return strings.Fields(block)[1] }
 
 func TestGuides_openWithAnExampleInEachLanguage(t *testing.T) {
+	recipe, err := os.ReadFile(filepath.Join(root(t), "steps", "changing_code_test.go"))
+	require.NoError(t, err)
 	for _, g := range readAll(t) {
 		t.Run(g.name, func(t *testing.T) {
 			var tabs string
@@ -70,7 +72,7 @@ func TestGuides_openWithAnExampleInEachLanguage(t *testing.T) {
 				require.Regexp(t, `^(//|#) [\w.]+\.(go|py|ts)\n`, example, "a block names its file")
 				tabs += "\n```" + language + "\n" + example + "```\n"
 				for _, other := range g.blocks(language)[1:] {
-					require.Equal(t, sharedMain(t), other, "no test runs this block")
+					require.True(t, other == sharedMain(t) || strings.Contains(string(recipe), other), "no test runs this block:\n%s", other)
 				}
 			}
 			opening, _, _ := strings.Cut(g.text, "\n## ")

@@ -170,6 +170,9 @@ func (s *sagas) poll() {
 			g.journal[step.Name] = append(g.journal[step.Name], step)
 		}
 		for name, seen := range g.done {
+			if seen.Order == nil && g.journal[name] != nil { // A worker of journal version 1 learns it only now.
+				seen.Order = g.journal[name][0].Order
+			}
 			s.require(g.journal[name] != nil && proto.Equal(g.journal[name][0], seen), "step %s of %s was %v, and is %v", name, g.id, seen, g.journal[name])
 		}
 	}
