@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"maps"
 	"math/rand/v2"
@@ -142,8 +143,12 @@ func (r *replayed) completeChildren(w wait) {
 
 // work runs a worker until the returned function is called, or the test ends.
 func work(ctx context.Context, t testing.TB, client *switchyard.Client, queue string, handler switchyard.HandlerFunc) (stop func()) {
+	return workWithLog(ctx, t, client, queue, io.Discard, handler)
+}
+
+func workWithLog(ctx context.Context, t testing.TB, client *switchyard.Client, queue string, log io.Writer, handler switchyard.HandlerFunc) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	worker := switchyard.NewWorker(client, queue, handler, switchyard.WorkerOptions{TaskLogs: true, Logger: slog.New(slog.DiscardHandler)})
+	worker := switchyard.NewWorker(client, queue, handler, switchyard.WorkerOptions{TaskLogs: true, Logger: slog.New(slog.NewTextHandler(log, nil))})
 	var running sync.WaitGroup
 	running.Go(func() { assert.NoError(t, worker.Run(ctx)) })
 	stop = func() {

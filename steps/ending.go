@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
 // ending is how a run ends. run.mu guards it.
@@ -90,12 +91,31 @@ func (r *run) End(err error) error {
 	if ended != errOver {
 		err = ended
 	}
+	if err == nil {
+		r.warnOfSkippedStep()
+	}
 	if !r.parallel || err != nil && !errors.Is(err, switchyard.ErrRelease) {
 		return err
 	}
 	r.sending.Lock()
 	defer r.sending.Unlock()
 	return cmp.Or(r.recordEnd(err), err)
+}
+
+// warnOfSkippedStep names the last function that has had its effect on a path which the finished handler has not taken.
+func (r *run) warnOfSkippedStep() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var last *v1.Step
+	for s := range r.journal.Entries() {
+		completed := s.GetType() == v1.StepType_STEP_TYPE_RUN && s.GetState() == v1.StepState_STEP_STATE_COMPLETED
+		if completed && r.calls[s.GetName()] == nil && s.GetOrder() >= last.GetOrder() {
+			last = s
+		}
+	}
+	if last != nil {
+		r.Warn("the handler has finished without a step that an earlier run has completed; if that undid earlier work, check the task", "step", last.GetName())
+	}
 }
 
 // recordEnd prepares the completion or the release of the task.

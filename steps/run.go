@@ -48,6 +48,7 @@ type run struct {
 	// failures counts the *Failed that the handler has got. The server knows that it has gone on after failuresSent of them.
 	failures, failuresSent int
 	turns
+	timing
 	ending
 }
 
@@ -100,9 +101,10 @@ func newRun(a attempt.Attempt) *run {
 		Attempt: a, began: time.Now(), linger: stored.GetLinger().AsDuration(), parallel: stored != nil && stored.Order != nil,
 		journal: replay.New(stored), calls: map[string]*call{}, openWaits: map[*call]struct{}{},
 		turns: turns{waiters: map[*waiter]struct{}{}, patience: firstPatience}, ending: ending{ended: refused(err)},
+		timing: timing{lateCalls: replay.NewLateCalls(stored)},
 	}
 	for _, s := range stored.GetSteps() {
-		if attempt.Finished(s) {
+		if attempt.Finished(s) && !replay.IsMarker(s) {
 			r.ahead++
 		}
 	}
@@ -173,6 +175,7 @@ func (r *run) enter(w *waiter, plans []plan) error {
 	}
 	r.concurrent = r.concurrent || w.goroutine != handlerGoroutine
 	r.busy++
+	r.noteCalls(w)
 	return nil
 }
 

@@ -89,6 +89,7 @@ func (r *run) await(w *waiter) (*call, *v1.Step, error) {
 	}
 	c := r.calls[s.GetName()]
 	r.finish(c)
+	r.noteOutcome(s, time.Now())
 	r.abandon(w.calls...)
 	return c, s, nil
 }
@@ -160,6 +161,7 @@ func (r *run) awaitCancel(w *waiter) {
 	})
 	if w.ctx.Err() == nil {
 		r.patience /= 2
+		r.Warn("an earlier run has cancelled a step, and this one has not; to run it, redrive the task from that step", "step", w.calls[0].name)
 	}
 	r.abandon(w.calls...)
 }
@@ -185,7 +187,7 @@ func (r *run) advance() {
 	}
 	now := time.Now()
 	r.skipUncalled(now)
-	if c := r.calls[r.next().GetName()]; c != nil && c.waiter != nil {
+	if c := r.calls[r.next().GetName()]; !r.holdsOutcomes(now) && c != nil && c.waiter != nil {
 		r.holder = c.waiter
 		r.holder.signal()
 	}
@@ -215,7 +217,7 @@ func due(at *time.Time, condition bool, d time.Duration, now time.Time) bool {
 
 // skipUncalled passes over the outcomes of steps that the code no longer has, or that it calls in another order.
 func (r *run) skipUncalled(now time.Time) {
-	uncalled := func() bool { return r.next() != nil && r.calls[r.next().GetName()] == nil }
+	uncalled := func() bool { return !r.holdsOutcomes(now) && r.next() != nil && r.calls[r.next().GetName()] == nil }
 	patience := r.patience
 	if !r.concurrent && slices.ContainsFunc(slices.Collect(maps.Keys(r.waiters)), r.hasOutcome) {
 		patience = 0 // The handler's own goroutine is in no race.
@@ -267,7 +269,7 @@ func (r *run) setTimer(now time.Time) {
 	if r.timer != nil {
 		r.timer.Stop()
 	}
-	times := slices.DeleteFunc([]time.Time{r.skipAt, r.suspendAt, r.readAt}, time.Time.IsZero)
+	times := slices.DeleteFunc([]time.Time{r.skipAt, r.suspendAt, r.readAt, r.heldUntil}, time.Time.IsZero)
 	if len(times) == 0 || r.ended != nil {
 		return
 	}

@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"iter"
 	"maps"
 	"slices"
 
@@ -47,6 +48,18 @@ func (j *Journal) Entry(name string) *v1.Step { return j.entries[name] }
 
 // Children returns the entries of a gather's children.
 func (j *Journal) Children(name string) []*v1.Step { return j.children[name] }
+
+// size returns the number of entries that are known.
+func (j *Journal) size() int {
+	n := len(j.entries)
+	for _, children := range j.children {
+		n += len(children)
+	}
+	return n
+}
+
+// Entries returns all that is known of the steps, in no order.
+func (j *Journal) Entries() iter.Seq[*v1.Step] { return maps.Values(j.entries) }
 
 // Epoch returns the epoch that a step has, or will get.
 func (j *Journal) Epoch(name string) int32 {
@@ -101,6 +114,9 @@ func (j *Journal) enqueue(order int32) {
 	delete(j.early, order)
 	j.known = order
 	j.entries[s.GetName()] = s
+	if IsMarker(s) {
+		return
+	}
 	j.queue = append(j.queue, s)
 	j.queued[s.GetName()] = true
 }

@@ -23,11 +23,15 @@ func heedJournal(dead *v1.Task, r *forecast.Reason, m *forecast.Remedy) {
 // journalReasons returns what the journal of a waiting task adds to the reasons for its wait.
 func journalReasons(task *v1.Task) (reasons []forecast.Reason) {
 	run := task.GetRun()
-	if run.GetJournalVersion() > 0 && task.GetState() == v1.TaskState_TASK_STATE_READY {
+	if needsNewWorker(task) {
 		reasons = append(reasons, forecast.Reason{Cause: forecast.NoWorkerOfKind, Findings: []finding.Finding{{Cause: finding.NeedsNewWorker}}})
 	}
 	if run.GetWarning() != "" {
 		reasons = append(reasons, forecast.Reason{Findings: []finding.Finding{{Cause: finding.JournalNearLimit, Tasks: int64(run.GetSteps() - run.GetUnreadMessages()), Total: int(run.GetBytes() >> 20)}}})
 	}
 	return reasons
+}
+
+func needsNewWorker(task *v1.Task) bool {
+	return task.GetRun().GetJournalVersion() > 0 && task.GetState() == v1.TaskState_TASK_STATE_READY
 }

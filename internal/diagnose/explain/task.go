@@ -63,6 +63,7 @@ func (x *Explainer) ExplainTask(ctx context.Context, req *v1.ExplainTaskRequest)
 	defer done()
 	e := sc.Explain()
 	e.Reasons = append(e.Reasons, journalReasons(task)...)
+	e.Start.AtLeast = e.Start.AtLeast || needsNewWorker(task) // The forecast counts on all workers.
 	resp.Start, resp.Reasons, resp.Basis = estimateProto(e.Start), reasonsProto(row, x.heedHandling(ctx, task, e.Reasons)...), basisProto(sc.Basis())
 	resp.TasksAhead, resp.TasksAheadEstimated = int64(math.Round(t.Ahead)), t.AheadEstimated
 	if req.GetWhatIf() != nil {
