@@ -19,11 +19,17 @@ def patient(monkeypatch):
     """No limit runs out, however slow the machine is."""
     monkeypatch.setattr(_pace, "BUSY_SECONDS", 500)
     monkeypatch.setattr(_pace, "MISSING_SECONDS", 500)
+    monkeypatch.setattr(_pace, "LATE_SECONDS", 500)
     monkeypatch.setattr(_pools, "_POOL_REACTION_SECONDS", 500)
 
 
+def entries(handle):
+    """Whether a call gets a marker can depend on the speed of the machine."""
+    return [step for step in handle.steps() if not step.name.startswith("switchyard:late ")]
+
+
 def states(handle):
-    return {step.name: step.state for step in handle.steps() if step.type != "child"}
+    return {step.name: step.state for step in entries(handle) if step.type != "child"}
 
 
 async def with_wait_for(steps, fn, seconds):
@@ -75,6 +81,7 @@ def test_an_abandoned_step_that_is_not_cancelled_again_fails_the_attempt(app, ya
     handle = start(app, body, max_attempts=1)
     yard.drain(allow_dead=True)
     assert 'InvalidStep: step "primary"' in str(failure(handle))
+    assert "redrive the task from this step, or rename it" in str(failure(handle))
 
 
 def test_a_step_whose_cancellation_fails_the_attempt_is_tried_again(app, yard):
@@ -184,7 +191,7 @@ def test_a_thread_can_join_a_step_that_has_begun_alone(app, yard):
 
     handle = start(app, body)
     assert (verdicts(yard.drain()), ran) == (["completed"], ["other", "lone"])
-    assert [(step.name, step.order) for step in handle.steps()] == [("first", 1), ("other", 2), ("lone", 3)]
+    assert [step.name for step in sorted(entries(handle), key=lambda step: step.order)] == ["first", "other", "lone"]
 
 
 def test_a_wait_ends_while_a_step_is_running(app, yard):

@@ -146,7 +146,7 @@ def test_a_wait_lets_parallel_steps_finish_and_is_no_failure(app, yard):
         job = current_job()
         ran.append(job.id)
         begun.set()
-        while len(app.handle(job.queue, job.id).steps()) < 2:
+        while not {"a", "b"} <= {step.name for step in app.handle(job.queue, job.id).steps()}:
             job.sleep(0.01)
 
     def threads(steps):

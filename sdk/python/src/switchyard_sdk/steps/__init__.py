@@ -12,6 +12,8 @@ Decisions, without I/O or a clock:
     _order      the order of outcomes
     _expiries   the entries for timeouts of asyncio
     _pace       how long to wait for a handler's branches
+    _reactions  which calls follow directly from an outcome
+    _markers    the entries that make a replay wait for the other calls
     _outbox     what to send next
     _digests    which entry belongs to which child
 

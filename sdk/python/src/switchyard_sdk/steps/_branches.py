@@ -61,6 +61,13 @@ class Branches:
     def has_only_handler(self) -> bool:
         return not (self._tasks.creators or self.threads.in_use) and threading.current_thread() is self.threads.handler
 
+    def is_handler(self, call: Call) -> bool:
+        return call.task is self._tasks.root()
+
+    def any_open(self) -> bool:
+        """Report whether a task or thread other than the handler's own has yet to end."""
+        return self.threads.busy() or any(task is not self._tasks.root() for task in self._tasks.all())
+
     def is_alone(self, call: Call) -> bool:
         """Report whether no other branch is known that could run while the call waits."""
         if self.threads.in_use:

@@ -14,7 +14,6 @@ from __future__ import annotations
 import itertools
 import math
 import re
-import zlib
 from collections import deque
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -29,7 +28,6 @@ EXACT_SLEEPS = 10
 """After so many in one slot without the outcome of a step, each is twice as long, or polling would fill the journal."""
 _MIN_BACKOFF_SECONDS = 5
 _MAX_SLEEP_SECONDS = 364 * 86400
-_MAX_LABEL = 40
 _RANGE = re.compile(r"(.+) #(\d+)-(\d+) after (\d+)")
 
 
@@ -62,7 +60,8 @@ class Expiries:
         self._recorded: dict[str, deque[_Range]] = {}
         self._unrecorded: list[_Range] = []
         self._growing: dict[str, _Range] = {}
-        self._position = 0
+        self.position = 0
+        """The highest order that the handler has been given."""
 
     @property
     def has_unrecorded(self) -> bool:
@@ -71,19 +70,18 @@ class Expiries:
     def load(self) -> None:
         for entry in self._journal.entries.values():
             if entry.name.startswith(j.TIMEOUT) and (match := _RANGE.fullmatch(entry.name)):
-                # The fraction puts it between two outcomes, and behind the ranges that were recorded before it.
-                after = int(match[4]) + entry.order / (entry.order + 1)
+                after = j.place_after(int(match[4]), entry)
                 expired = _Range(match[1], int(match[2]), int(match[3]), after)
                 self._recorded.setdefault(expired.slot, deque()).append(expired)
                 self._order.add_uncalled(_name(expired.slot, expired.first), after)
 
     def delivered(self, order: int) -> None:
         """The handler has got the outcome of a step."""
-        self._position = max(self._position, order)
+        self.position = max(self.position, order)
         self._sleeps.clear()
 
     def add(self, timer: Timer, call: Call) -> None:
-        slots = (f"{j.TIMEOUT}{_label(str(call.name))}/{i}" for i in itertools.count(1))
+        slots = (f"{j.TIMEOUT}{j.label(str(call.name))}/{i}" for i in itertools.count(1))
         slot = next(one for one in slots if one not in self._latest or not self._latest[one].timer.active)
         number = self._latest[slot].number + 1 if slot in self._latest else 1
         timeout = Timeout(timer, call, slot, number, _name(slot, number))
@@ -109,6 +107,10 @@ class Expiries:
             self.close(timeout)
         return False
 
+    def keeps(self, timer: Timer) -> bool:
+        """Report whether its expiry goes into the journal."""
+        return timer in self._by_timer
+
     def follows_journal(self, timer: Timer) -> bool:
         """Report whether an entry says when it expires."""
         timeout = self._by_timer.get(timer)
@@ -122,7 +124,7 @@ class Expiries:
             if timeout.number < expired.last:
                 self._order.add_uncalled(_name(timeout.slot, timeout.number + 1), expired.after)
         elif entry and entry.state == j.COMPLETED:
-            self._position = max(self._position, entry.order)
+            self.position = max(self.position, entry.order)
             self._sleeps[timeout.slot] = self._sleeps.get(timeout.slot, 0) + 1
         else:
             self._note(timeout)
@@ -175,18 +177,12 @@ class Expiries:
 
     def _note(self, timeout: Timeout) -> None:
         last = self._growing.get(timeout.slot)
-        if last and last.after == self._position and last.last + 1 == timeout.number:
+        if last and last.after == self.position and last.last + 1 == timeout.number:
             last.last = timeout.number
         else:
-            self._growing[timeout.slot] = _Range(timeout.slot, timeout.number, timeout.number, self._position)
+            self._growing[timeout.slot] = _Range(timeout.slot, timeout.number, timeout.number, self.position)
             self._unrecorded.append(self._growing[timeout.slot])
 
 
 def _name(slot: str, number: int) -> str:
     return f"{slot} #{number}"
-
-
-def _label(step: str) -> str:
-    if len(step) <= _MAX_LABEL:
-        return step
-    return f"{step[:_MAX_LABEL]}~{zlib.crc32(step.encode(errors='replace')):08x}"

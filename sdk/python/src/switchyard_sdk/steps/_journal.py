@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import uuid
+import zlib
 from collections.abc import Iterable
 
 import msgspec
@@ -17,9 +18,10 @@ COMPLETED, FAILED = FINISHED = "STEP_STATE_COMPLETED", "STEP_STATE_FAILED"
 NEXT_MESSAGE, CONTINUE = "STEP_TYPE_NEXT_MESSAGE", "STEP_TYPE_CONTINUE"
 WAITING, RETRYING, ABANDONED = "STEP_STATE_WAITING", "STEP_STATE_RETRYING", "STEP_STATE_ABANDONED"
 WAITS = SLEEP, RECEIVE, NEXT_MESSAGE, GATHER
-TIMEOUT = "switchyard:timeout "
+TIMEOUT, LATE = _OWN = "switchyard:timeout ", "switchyard:late "
 """How the names of the SDK's own entries begin."""
 
+_MAX_LABEL = 40
 _NAME = re.compile(r"[^\x00-\x1f\x7f-\x9f\ud800-\udfff]+")
 
 
@@ -38,6 +40,18 @@ def _is_name(name: object) -> bool:
     if isinstance(name, str) and name.isascii():
         return 0 < len(name) <= 255 and name.isprintable()
     return isinstance(name, str) and _NAME.fullmatch(name) is not None and len(name.encode()) <= 255
+
+
+def label(step: str) -> str:
+    """Return what stands for a step in the names of the SDK's own entries."""
+    if len(step) <= _MAX_LABEL:
+        return step
+    return f"{step[:_MAX_LABEL]}~{zlib.crc32(step.encode(errors='replace')):08x}"
+
+
+def place_after(order: int, own: _wire.Step) -> float:
+    """The fraction puts an entry of the SDK between two outcomes, and behind those that were recorded before it."""
+    return order + own.order / (own.order + 1)
 
 
 def has_outcome(entry: _wire.Step) -> bool:
@@ -63,6 +77,17 @@ class Journal:
     def replaying(self) -> bool:
         return not self._gone_on and bool(self._unused or self.next_page)
 
+    @property
+    def size(self) -> int:
+        """A step that has taken the short path is only among the used ones."""
+        return len(self.used.union(self.entries)) + sum(map(len, self.children.values()))
+
+    def first_left_out(self) -> str | None:
+        """Return a function that an earlier run has completed, and that this one has not called."""
+        uncalled = (self.entries[name] for name in self._unused - self.used)
+        completed = [(one.order, one.name) for one in uncalled if one.type == RUN and one.state == COMPLETED]
+        return min(completed)[1] if completed else None
+
     def go_on(self) -> None:
         self._gone_on = True
 
@@ -85,7 +110,7 @@ class Journal:
 
     def _put(self, step: _wire.Step) -> None:
         self.entries[step.name] = step
-        if step.type == SLEEP and step.name.startswith(TIMEOUT):
+        if step.type == SLEEP and step.name.startswith(_OWN):
             self.used.add(step.name)
         self.waiting.add(step.name) if step.state == WAITING else self.waiting.discard(step.name)
         if step.state in FINISHED and step.name not in self.used:

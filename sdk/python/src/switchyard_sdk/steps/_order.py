@@ -65,6 +65,9 @@ class Order:
         """Return the first step that has been called and has an outcome."""
         return self._called.first(self.known)
 
+    def of(self, name: str) -> float:
+        return self._called.orders[name]
+
     def is_ready(self, at_most: int) -> bool:
         """Report whether the next outcome has at most this order, and none is missing before it."""
         name = self._called.first(at_most)

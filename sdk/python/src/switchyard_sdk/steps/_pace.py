@@ -6,6 +6,7 @@ import math
 from collections.abc import Callable
 
 from ._branches import Branches
+from ._markers import Marker
 from ._step import Call
 from ._tasks import sole_gather
 from ._timers import Timer
@@ -18,7 +19,10 @@ CANCEL_SECONDS = 600.0
 """For such a branch to cancel an abandoned step again."""
 THREAD_START_SECONDS = 0.05
 """For threads that have not called a step yet, in a handler that has threads."""
+LATE_SECONDS = 1.0
+"""For a late call, beyond the time that it took at first."""
 
+_MAX_LATE_SECONDS = 600.0
 _SHORTEST_PAUSE = 0.002
 _LONGEST_PAUSE = 0.25
 
@@ -32,6 +36,7 @@ class Pace:
         self._patience = 1.0
         self._deadline = deadline
         self._since: dict[str, float] = {}
+        self._holding_since: dict[Marker, float] = {}
 
     def progressed(self) -> None:
         self._since.clear()
@@ -65,6 +70,19 @@ class Pace:
         self._warn(f'step "{call.name}" goes on without "{missing}", which had ended before it but is not called')
         return False
 
+    def awaits_late_call(self, marker: Marker, now: float) -> bool:
+        """Report whether a marker still holds outcomes back. The progress of other branches does not prolong that."""
+        since = self._holding_since.setdefault(marker, now)
+        until = since + min(marker.elapsed + LATE_SECONDS, _MAX_LATE_SECONDS, (self._deadline - since) / 2)
+        if now < until:
+            self.wake_by(min(until, now + _LONGEST_PAUSE))
+            return True
+        self._warn(
+            f'step "{marker.label}": an earlier run has called it at this point, but this one has not done so in time; '
+            "a race may now end differently"
+        )
+        return False
+
     def awaits_cancellation(self, call: Call, elapsed: float, now: float) -> bool:
         """Report whether the handler may yet cancel a call again that it had abandoned after so long."""
         if call.blocking:
@@ -87,7 +105,10 @@ class Pace:
 
     def suspend(self, calls: list[Call]) -> None:
         if self._branches.busy():
-            self._warn(f'step "{calls[0].name}" suspends the task while a branch is busy; put its work into a step')
+            self._warn(
+                f'step "{calls[0].name}" suspends the task while a branch is busy; put its work into a step; '
+                "asyncio.sleep does not wake a suspended task, but steps.sleep_async does"
+            )
         self._branches.suspend()
 
     def _allowed(self, reason: str, limit: float, now: float, share: float = 0.5) -> float:

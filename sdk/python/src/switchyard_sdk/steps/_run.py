@@ -19,6 +19,7 @@ from ._journal import RUN, Journal, misuse
 from ._lone import LoneStep
 from ._outbox import Request
 from ._pace import Pace
+from ._reactions import Reactions
 from ._scheduler import Scheduler
 from ._step import Call, Step, Turn, nesting
 from ._stores import Answers, Server, StepHost
@@ -41,6 +42,7 @@ class Run:
         self._at_most_once = bool(task and task.at_most_once)
         self._lock = threading.Lock()
         self._lone = LoneStep(self._lock, self._scheduler, self._branches, self._server)
+        self._reactions = Reactions()
         self._loading = False
         self._settling: object = None
         """The event loop on which a decision is due."""
@@ -64,6 +66,9 @@ class Run:
             raise Cancelled("timeout")
         step = steps[0]
         call = self._lone.begin(step, blocking) if step.type == RUN and not step.own_attempts else None
+        if call and call.task and not self._branches.is_handler(call):  # It may have siblings that are not known yet.
+            with self._lock:
+                self._react_until_idle(call.task)
         if not call:
             call = Call(steps, blocking, time.monotonic())
             if self.ending is not None and self._branches.is_late(call.task):
@@ -85,6 +90,7 @@ class Run:
         with self._lock:
             self._lone.hand_over()
             self._scheduler.close(returned=error is None and not self.job._host.stop_reason(self.job))
+            has_branches = self._scheduler.has_calls or self._branches.any_open()
         if error is None and self._branches.handler_is_late():
             await self._resume("the handler has returned", blocking)
         try:
@@ -101,6 +107,11 @@ class Run:
             self._branches.timeouts.timers.on_due = Timer.expire
         if self.ending is not None and self.ending is not error:
             raise self.ending
+        if self._scheduler.completing and not has_branches and (name := self.journal.first_left_out()):
+            self._server.warn(
+                f'step "{name}": an earlier run has completed it, but this one has finished without it; '
+                "if it undid earlier work, check the task"
+            )
 
     def _enter(self, call: Call) -> None:
         scheduler = self._scheduler
@@ -120,7 +131,22 @@ class Run:
             if not self._loading:
                 self._begin_loading()
             self._branches.enter(call)
+            if oldest := scheduler.oldest_call:
+                call.direct = self._reactions.is_direct(call, oldest, self._branches.threads.in_use)
+            elif call.task and not (self._branches.is_handler(call) and self._branches.is_alone(call)):
+                self._react_until_idle(call.task)
             scheduler.enter(call)
+
+    def _note_outcome(self, task: asyncio.Task[Any] | None) -> None:
+        self._reactions.outcome_at = time.monotonic()
+        if task:
+            self._react_until_idle(task)
+
+    def _react_until_idle(self, task: asyncio.Task[Any]) -> None:
+        loop = task.get_loop()
+        if loop not in self._reactions.loops:
+            self._reactions.loops.add(loop)
+            _wakeups.when_settled(loop, self.job, partial(self._reactions.loops.discard, loop))
 
     def _begin_loading(self) -> None:
         self._loading = True
@@ -183,6 +209,8 @@ class Run:
             self._branches.leave(call)
             self._scheduler.leave(call, cancelled, time.monotonic())
             others = self._scheduler.has_calls or self._scheduler.closed
+            if others and not cancelled:
+                self._note_outcome(call.task)
         if self._is_decision_due(call):
             return
         if others:
@@ -248,6 +276,8 @@ class Run:
     def _expired(self, timer: Timer) -> None:
         with self._lock:
             self._scheduler.expiring = None
+            if self._scheduler.expiry_is_kept:
+                self._note_outcome(timer.owner)
         self._decide_when_settled(timer.owner.get_loop())
 
     def _ring(self, at: float) -> None:

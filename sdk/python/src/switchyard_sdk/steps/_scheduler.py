@@ -10,6 +10,7 @@ from .. import _wire
 from ..errors import Cancelled, NotRetryable, Snooze, Suspended
 from . import _journal as j
 from ._expiries import Expiries, Timeout
+from ._markers import Markers
 from ._order import Order
 from ._outbox import Outbox, Request
 from ._pace import Pace
@@ -46,6 +47,9 @@ class Scheduler:
         """The timers whose time is up."""
         self.expiring: Timer | None = None
         """The one that the run has to expire before the next decision."""
+        self.expiry_is_kept = False
+        """The journal has that expiry, or will have it."""
+        self._markers = Markers(journal)
         self._outbox = Outbox()
         self._calls: dict[Call, None] = {}
         """Those that have not been given their outcome."""
@@ -74,6 +78,14 @@ class Scheduler:
     @property
     def has_calls(self) -> bool:
         return bool(self._calls)
+
+    @property
+    def oldest_call(self) -> Call | None:
+        return next(iter(self._calls), None)
+
+    @property
+    def completing(self) -> bool:
+        return self._returned and self.ending is None
 
     # What the handler does
 
@@ -128,7 +140,7 @@ class Scheduler:
         self._confirm_if_completing()
 
     def _confirm_if_completing(self) -> None:
-        if self._returned and self.ending is None and self._outbox.abandoned:
+        if self.completing and self._outbox.abandoned:
             self._confirm()
 
     def _confirm(self) -> None:
@@ -152,7 +164,7 @@ class Scheduler:
             return False
         if self._outbox.abandoned or not self._outbox.empty or (self._recorded and self._worker.stopping()):
             return False
-        if self.expiries.has_unrecorded:
+        if self.expiries.has_unrecorded or self._markers.uncalled:
             return False
         call.after_failure = self._failed
         return not self._is_cancelled() and journal.use_if_new(call.name)
@@ -175,6 +187,7 @@ class Scheduler:
     def load(self) -> None:
         self.loaded = True
         self.expiries.load()
+        self._markers.load()
         self._learn(self._journal.entries.values())
 
     def read(self, request: Request, read: _wire.Journal | BaseException) -> None:
@@ -257,6 +270,7 @@ class Scheduler:
         if step.type == j.CONTINUE:
             return True
         entry = self._journal.use(step.name, step.type)
+        self._markers.called(step.name)
         self._open[step.name] = call, step
         if entry and j.has_outcome(entry):
             self._order.add_called(step.name, entry.order)
@@ -268,6 +282,8 @@ class Scheduler:
             return
         self._journal.go_on()
         self._confirm()
+        if not call.direct:
+            self._mark_if_late(call)
         if self._recorded and self._worker.stopping():
             self._outbox.take_back_suspension(self._order.known)
             self.end(Suspended(call.name))
@@ -278,6 +294,16 @@ class Scheduler:
             self._held.append(call)
         else:
             self._give(call, steps)
+
+    def _mark_if_late(self, call: Call) -> None:
+        is_new = not any(step.name in self._journal.entries for step in call.steps)
+        if not (is_new and self._worker.parallel) or call.steps[0].type == j.CONTINUE:
+            return
+        others = (other for other, _ in reversed(self._open.values()) if other is not call and other in self._calls)
+        if not (youngest := next(others, None)):
+            return
+        if record := self._markers.mark(call.name, self.expiries.position, max(call.started - youngest.started, 0)):
+            self._outbox.add(record)
 
     def _prepare_function(self, call: Call, step: Step[Any]) -> None:
         if step.own_attempts:
@@ -385,6 +411,8 @@ class Scheduler:
 
     def _offer(self, name: str, now: float) -> bool:
         """Act on the next outcome, unless that has to wait."""
+        if self._markers.uncalled and self._awaits_late_call(name, now):
+            return False
         if timeout := self.expiries.open.get(name):
             return self._offer_expiry(timeout, now)
         call, step = self._open[name]
@@ -409,6 +437,14 @@ class Scheduler:
             self._give(call, step)
         return True
 
+    def _awaits_late_call(self, name: str, now: float) -> bool:
+        if self.closed or not (marker := self._markers.holding(self._order.of(name))):
+            return False
+        if self.pace.awaits_late_call(marker, now):
+            return True
+        self._markers.give_up()
+        return False
+
     def _offer_expiry(self, timeout: Timeout, now: float) -> bool:
         if self.closed or not timeout.timer.active:
             self.expiries.close(timeout)
@@ -421,11 +457,15 @@ class Scheduler:
     def _expire_due(self) -> None:
         """Expire a timer whose time is up. What the journal says goes first, however slow the replay is."""
         ordered = self.ending is None and not self.closed and bool(self._calls)
-        if ordered and self._replays_outcome():
+        name = self._order.next()
+        held = ordered and name is not None and self._markers.holding(self._order.of(name)) is not None
+        if ordered and not held and self._replays_outcome():
             return
         for timer in list(self.due):
             if not timer.active:
                 del self.due[timer]
+            elif held and self.expiries.keeps(timer):
+                continue  # Only a timer that the journal knows nothing of can lead to the late call.
             elif not (ordered and self.expiries.follows_journal(timer)):
                 self._expire(timer)
                 return
@@ -438,6 +478,7 @@ class Scheduler:
 
     def _expire(self, timer: Timer) -> None:
         self.due.pop(timer, None)
+        self.expiry_is_kept = self.expiries.keeps(timer)
         self.expiries.expire(timer)
         self.expiring = timer
 
@@ -445,7 +486,8 @@ class Scheduler:
         if entry.state != j.ABANDONED or not all(self._journal.is_abandoned(step.name) for step in call.steps):
             return False
         if not self.pace.awaits_cancellation(call, _wire.seconds(entry.elapsed) or 0, now):
-            self.end(j.misfit(entry.name, "an earlier run has cancelled it, but this one waits for it; rename it"))
+            problem = "an earlier run has cancelled it, but this one waits for it"
+            self.end(j.misfit(entry.name, f"{problem}; redrive the task from this step, or rename it"))
         return True
 
     def _is_early(self, call: Call, name: str, now: float) -> bool:

@@ -75,6 +75,8 @@ class Call:
 
     task: asyncio.Task[Any] | None = None
     after_failure = False
+    direct = True
+    """It has begun alone, or as a reaction to something that a replay repeats."""
     performed: _wire.Record | BaseException | None = None
     """What came of its function before the scheduler took it over."""
     turn: Turn | None = None
