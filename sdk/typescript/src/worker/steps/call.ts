@@ -54,6 +54,11 @@ export class Call<T = unknown> {
     return this.plan.type !== "RUN" && this.plan.type !== "ADD";
   }
 
+  /** It is a function or a record, or a wait that something awaits. */
+  get active(): boolean {
+    return !this.abandoned && (!this.isWait || this.promise.awaited);
+  }
+
   /** The handler's code has got the value. */
   get seen(): boolean {
     return this.resolved && this.promise.taken;

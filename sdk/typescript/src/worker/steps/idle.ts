@@ -7,6 +7,8 @@ export interface Situation {
   pending: boolean;
   /** The next outcome belongs to a step that the handler has not called. */
   missing: boolean;
+  /** The next outcome has to wait for a late call. */
+  held: boolean;
   /** A function or a request is under way. */
   busy: boolean;
   /** What the handler waits for: an open wait, or else one that an earlier run has abandoned. */
@@ -20,14 +22,15 @@ export interface Situation {
 }
 
 /** "skip", "linger" and "fail" take effect only if they remain the action for some time. */
-export type Action = "nothing" | "read" | "skip" | "abandon" | "fail" | "linger" | "announce" | "suspend";
+export type Action = "nothing" | "read" | "hold" | "skip" | "abandon" | "fail" | "linger" | "announce" | "suspend";
 
 export function nextAction(now: Situation): Action {
   if (now.behind) return "read";
+  if (now.pending && now.held) return "hold";
   if (now.pending) return now.missing ? "skip" : "nothing";
   const awaited = !now.busy && now.awaits();
   if (!awaited) return "nothing";
-  if (now.missing) return "skip";
+  if (now.missing) return now.held ? "hold" : "skip";
   if (now.abandons) return "abandon";
   if (awaited === "abandoned") return "fail";
   if (now.lingers) return "linger";

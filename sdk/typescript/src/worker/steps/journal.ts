@@ -19,16 +19,24 @@ export class Journal {
   readonly ahead = new Set<string>();
   /** The order up to which all outcomes are known. */
   known = 0;
+  /** It rises when a redrive discards steps. */
+  epoch = 0;
   /** The highest order that the server has mentioned. */
   private highest = 0;
   private readonly byOrder = new Map<number, wire.Step>();
-  private epoch = 0;
 
   constructor(private readonly taskId: string) {}
 
   /** A step has ended whose outcome has to be read. */
   get behind(): boolean {
     return this.highest > this.known;
+  }
+
+  /** The number of entries, with those of children. */
+  get size(): number {
+    let size = this.entries.size;
+    for (const { children } of this.entries.values()) size += children.length;
+    return size;
   }
 
   /** Takes what earlier runs have recorded. */
@@ -61,6 +69,14 @@ export class Journal {
   finishedAt(order: number): string | undefined {
     const step = this.byOrder.get(order);
     return step && isFinished(step) ? step.name : undefined;
+  }
+
+  /** Returns the name of the first completed function that is not among these. */
+  completedBesides(names: Set<string>): string | undefined {
+    for (const [name, { step }] of this.entries) {
+      if (step.type === "STEP_TYPE_RUN" && step.state === "STEP_STATE_COMPLETED" && !names.has(name)) return name;
+    }
+    return undefined;
   }
 
   /** Returns a UUID of version 5. */

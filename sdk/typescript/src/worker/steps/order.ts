@@ -1,5 +1,6 @@
 // Decides which outcome the handler gets next. It does no I/O and reads no clock.
 import type { Entry, Journal } from "./journal.js";
+import type { LateMarkers } from "./late-markers.js";
 
 /** Entries without an order come first. */
 const compare = (a: Entry, b: Entry): number => (a.step.order ?? 0) - (b.step.order ?? 0) || a.position - b.position;
@@ -12,7 +13,10 @@ export class Order {
   /** The order up to which all outcomes were given, dropped or skipped. */
   private passed = 0;
 
-  constructor(private readonly journal: Journal) {}
+  constructor(
+    private readonly journal: Journal,
+    private readonly markers: LateMarkers,
+  ) {}
 
   /** A call waits for its turn. */
   get pending(): boolean {
@@ -23,6 +27,13 @@ export class Order {
   get missing(): boolean {
     const name = this.due();
     return name !== undefined && !this.called.has(name);
+  }
+
+  /** A marker holds back the first outcome that a call waits for, or else the missing one. */
+  get held(): boolean {
+    const step = this.first()?.step;
+    if (step) return (step.order ?? 0) > this.markers.limit;
+    return this.missing && this.passed >= this.markers.limit;
   }
 
   /** The call of this finished step waits for its turn. */
@@ -45,7 +56,7 @@ export class Order {
   /** Returns the name of the call whose turn it is, if any. */
   take(): string | undefined {
     const step = this.first()?.step;
-    if (!step) return undefined;
+    if (!step || this.held) return undefined;
     if (step.name === this.due()) this.passed++;
     if ((step.order ?? 0) > this.passed) return undefined;
     this.ready.pop();
@@ -54,7 +65,7 @@ export class Order {
 
   /** Gives up on the missing steps before the first that was called. */
   skip(): void {
-    while (this.missing) this.passed++;
+    while (this.missing && this.passed < this.markers.limit) this.passed++;
   }
 
   private due(): string | undefined {

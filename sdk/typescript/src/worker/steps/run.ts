@@ -9,6 +9,8 @@ import { Call, type Plan } from "./call.js";
 import { failureIn, MAX_NAME, misfit, rank, verdictOf } from "./errors.js";
 import { HiddenLosers } from "./hidden-losers.js";
 import { type Entry, hasFailed, isAbandoned, isFinished, isWaiting, Journal } from "./journal.js";
+import { LateCalls } from "./late-calls.js";
+import { LateMarkers } from "./late-markers.js";
 import { ignore } from "./promise.js";
 import { Races } from "./races.js";
 import { Recorder, type StepRecord } from "./recorder.js";
@@ -21,6 +23,9 @@ import { TimerRaces } from "./timer-races.js";
 /** How long a task pauses whose worker has yet to learn that the server was upgraded. */
 const UPGRADE_PAUSE = 2000;
 
+const LEFT_OUT =
+  "an earlier run has completed it, but this one has finished without it; if it undid earlier work, check the task";
+
 function rejected(error: unknown): Promise<never> {
   const promise = Promise.reject(error as Error);
   promise.catch(ignore);
@@ -29,11 +34,13 @@ function rejected(error: unknown): Promise<never> {
 
 export class Run {
   readonly journal: Journal;
+  readonly lateMarkers: LateMarkers;
   readonly recorder: Recorder;
   readonly scheduler: Scheduler;
   readonly starter: Starter = new Starter(this);
   readonly suspension: Suspension = new Suspension(this);
   readonly races: Races = new Races(this);
+  readonly lateCalls: LateCalls = new LateCalls(this);
   readonly timerRaces: TimerRaces = new TimerRaces(this);
   private readonly hiddenLosers: HiddenLosers = new HiddenLosers(this);
   /** Those that have yet to get their outcome. */
@@ -49,6 +56,7 @@ export class Run {
     readonly surroundings: Surroundings,
   ) {
     this.journal = new Journal(task.id);
+    this.lateMarkers = new LateMarkers(this.journal);
     this.scheduler = new Scheduler(this);
     this.recorder = new Recorder(job, task, !surroundings.test, (records) =>
       this.scheduler.idleWithout(records) ? this.journal.known : undefined,
@@ -60,9 +68,15 @@ export class Run {
     return this.closed || !!this.ending;
   }
 
+  /** Returns the calls to which a branch of the handler may yet react, the oldest first. */
+  openCalls(): Call[] {
+    return [...this.calls.values()].filter(({ active }) => active);
+  }
+
   async load(): Promise<void> {
     const journal = await this.recorder.load();
     this.journal.load(journal);
+    this.lateMarkers.load();
     this.suspension.linger = wire.ms(journal.linger);
   }
 
@@ -90,6 +104,7 @@ export class Run {
       this.checkName(name);
       const call = new Call(name, plan(), this.scheduler.turns, this.awaited);
       this.checkEntry(call);
+      this.lateCalls.enter(call);
       this.calls.set(name, call);
       this.races.enter(call);
       this.scheduler.enter(call);
@@ -139,9 +154,12 @@ export class Run {
   }
 
   /** Like `close`, for a handler that has returned. */
-  complete(): Promise<void> {
+  async complete(): Promise<void> {
     if (!this.ending) this.starter.recordAbandoned();
-    return this.close();
+    // An open branch may have been on its way to the step.
+    const leftOut = !this.openCalls().length && this.journal.completedBesides(this.scheduler.order.called);
+    await this.close();
+    if (leftOut) this.job.warn(about(leftOut, LEFT_OUT));
   }
 
   /** Takes no more steps, lets the running ones finish, and throws what has ended the run. */
@@ -162,6 +180,7 @@ export class Run {
 
   private interrupt(): void {
     this.scheduler.stop();
+    this.lateCalls.stop();
     this.starter.nextWait();
     for (const call of this.calls.values()) call.wake();
   }
@@ -177,6 +196,7 @@ export class Run {
       if (this.ending) throw this.ending.error;
       if (entry && !call.abandoned && !(this.closed && call.isWait)) {
         const value = await this.outcomeOf(call, entry);
+        this.lateCalls.giving(entry.step.order);
         if (call.plan.messages) await this.hiddenLosers.deliver(call, value);
         else call.resolve(value);
       }
@@ -209,6 +229,7 @@ export class Run {
     this.journal.ahead.delete(name);
     if (hasFailed(step)) {
       this.starter.failures++;
+      this.lateCalls.giving(step.order);
       throw failureIn(step);
     }
     const refuse = (error: unknown): never => {

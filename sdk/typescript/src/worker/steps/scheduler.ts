@@ -37,7 +37,7 @@ export class Scheduler {
   private refresh: NodeJS.Timeout | undefined;
 
   constructor(private readonly run: Run) {
-    this.order = new Order(run.journal);
+    this.order = new Order(run.journal, run.lateMarkers);
   }
 
   /** Looks for something to do, once the handler has got as far as it can. */
@@ -142,6 +142,7 @@ export class Scheduler {
       behind: journal.behind,
       pending: this.order.pending,
       missing: this.order.missing,
+      held: this.order.held,
       busy: this.working > 0,
       awaits: () => (this.awaited(false) ? "open" : this.awaited(true) && "abandoned"),
       abandons: starter.abandons,
@@ -163,6 +164,8 @@ export class Scheduler {
     switch (action) {
       case "read":
         return void this.read();
+      case "hold":
+        return run.lateCalls.hold();
       case "skip":
         return this.delay(action, Math.max(this.patience, run.suspension.timeToLinger()), () => this.skip());
       case "abandon":
@@ -184,7 +187,8 @@ export class Scheduler {
   }
 
   private giveUp(): void {
-    const problem = "an earlier run has abandoned it, and this one waits for it; give it another name";
+    const problem =
+      "an earlier run has abandoned it, and this one waits for it; redrive the task from this step, or rename it";
     const call = this.awaited(true);
     if (call) this.run.end(misfit(call.name, problem));
   }

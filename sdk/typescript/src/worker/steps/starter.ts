@@ -19,7 +19,7 @@ export class Starter {
   failures = 0;
   private announcedFailures = 0;
   private readonly abandoned: { call: Call; elapsed: number }[] = [];
-  private readonly markers: { name: string; elapsed: number }[] = [];
+  private readonly markers: { name: string; fields: string }[] = [];
   /** The records under way that no new step may overtake. */
   private barrier: Promise<unknown> | undefined;
   /** It resolves when the next wait may be recorded. */
@@ -38,13 +38,13 @@ export class Starter {
   }
 
   /** Adds an abandoned entry that belongs to no call, likewise only if the handler goes on. */
-  mark(name: string, elapsed: number): void {
-    this.markers.push({ name, elapsed });
+  mark(name: string, type: "RUN" | "SLEEP", elapsed: number): void {
+    this.markers.push({ name, fields: abandonedFields(type, elapsed) });
   }
 
   recordAbandoned(): void {
-    for (const { name, elapsed } of this.markers.splice(0)) {
-      this.beforeNextStep(name, () => this.run.record({ name, fields: abandonedFields("RUN", elapsed) }));
+    for (const { name, fields } of this.markers.splice(0)) {
+      this.beforeNextStep(name, () => this.run.record({ name, fields }));
     }
     const afterFailure = this.failures > 0;
     for (const { call, elapsed } of this.abandoned.splice(0)) {

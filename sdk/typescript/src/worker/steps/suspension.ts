@@ -24,9 +24,12 @@ export class Suspension {
     return this.run.recorder.suspendAfter === this.run.journal.known;
   }
 
+  timeLeft(): number {
+    return Math.max(this.startedAt + this.run.job.timeout - now(), 0);
+  }
+
   timeToLinger(): number {
-    const left = this.startedAt + this.run.job.timeout - now();
-    return Math.max(Math.min(this.linger, left / 2), 0);
+    return Math.min(this.linger, this.timeLeft() / 2);
   }
 
   begin(step: string): void {

@@ -1,5 +1,6 @@
 // Races between a step and something that the journal does not have, such as a timer. A replayed step ends at once, and
 // would always win. So one that has lost leaves a marker in the journal, and a replay holds it back until it loses again.
+// Unlike late-calls.ts, this covers a handler that calls its next step only after the loser has ended.
 import { setTimeout as sleep } from "node:timers/promises";
 import { about } from "../../steps/errors.js";
 import { now } from "../../transport.js";
@@ -82,7 +83,7 @@ export class TimerRaces {
     if (!call.begun) return;
     const won = call.promise.races.some((race) => !race.wonByOther && race.size === 1);
     const marks = !call.isWait && !won && run.recorder.parallel && !run.over;
-    if (marks) run.starter.mark(this.markerName(call), now() - call.startedAt);
+    if (marks) run.starter.mark(this.markerName(call), "RUN", now() - call.startedAt);
     if (marks && wentOn) run.starter.recordAbandoned();
     // After another outcome, the winner may be an async function with steps, which a replay repeats.
     if (call.turn > call.turnsAtStart && (marks || call.isWait || !won)) return;

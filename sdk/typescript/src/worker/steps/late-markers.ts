@@ -1,0 +1,95 @@
+// The markers of late calls: their names, their limits, and which of them a replay waits for. It reads no clock.
+import { createHash } from "node:crypto";
+import * as wire from "../../wire.js";
+import { isAbandoned, type Journal } from "./journal.js";
+
+const PATTERN = /^switchyard:late (.+) after (\d+)(?: in epoch \d+)?$/s;
+const MAX_MARKERS = 100;
+const MAX_ENTRIES = 9000;
+/** A name of more bytes is shortened to KEPT characters and a hash. */
+const MAX_LABEL = 220;
+const KEPT = 48;
+const MARGIN = 1000;
+const MAX_PATIENCE = 600_000;
+
+export interface Marker {
+  /** The name of the late call, perhaps shortened. */
+  label: string;
+  /** The highest order that the handler had been given. */
+  after: number;
+  elapsed: number;
+}
+
+function labelOf(name: string): string {
+  if (Buffer.byteLength(name) <= MAX_LABEL) return name;
+  const hash = createHash("sha256").update(name).digest("hex").slice(0, 16);
+  return `${Array.from(name).slice(0, KEPT).join("")}~${hash}`;
+}
+
+export const patienceFor = ({ elapsed }: Marker, timeLeft: number): number =>
+  Math.min(elapsed + MARGIN, MAX_PATIENCE, timeLeft / 2);
+
+export class LateMarkers {
+  private readonly labels = new Set<string>();
+  /** Those whose calls this run has yet to make, the earliest first. */
+  private expected: Marker[] = [];
+  private count = 0;
+
+  constructor(private readonly journal: Journal) {}
+
+  get next(): Marker | undefined {
+    return this.expected[0];
+  }
+
+  /** No outcome with a higher order may be given. */
+  get limit(): number {
+    return this.next?.after ?? Infinity;
+  }
+
+  /** Takes those of earlier runs. */
+  load(): void {
+    for (const { step } of this.journal.entries.values()) {
+      const match = isAbandoned(step) && PATTERN.exec(step.name);
+      if (!match) continue;
+      this.count++;
+      const after = Number(match[2]);
+      if (this.isObsolete(step.epoch ?? 0, after)) continue;
+      const label = match[1] as string;
+      this.labels.add(label);
+      this.expected.push({ label, after, elapsed: wire.ms(step.elapsed) });
+    }
+    this.expected.sort((a, b) => a.after - b.after);
+  }
+
+  has(name: string): boolean {
+    return this.labels.size > 0 && this.labels.has(labelOf(name));
+  }
+
+  release(name: string): void {
+    const label = labelOf(name);
+    this.expected = this.expected.filter((marker) => marker.label !== label);
+  }
+
+  releaseAll(): void {
+    this.expected = [];
+  }
+
+  /** Returns the name of a new marker, if the journal has room for it. */
+  add(name: string, after: number): string | undefined {
+    if (this.count >= MAX_MARKERS || this.journal.size >= MAX_ENTRIES) return undefined;
+    const label = labelOf(name);
+    this.labels.add(label);
+    this.count++;
+    const marker = `switchyard:late ${label} after ${after}`;
+    // An obsolete marker keeps its name.
+    return this.journal.step(marker) ? `${marker} in epoch ${this.journal.epoch}` : marker;
+  }
+
+  /** A redrive has discarded all that a marker could hold back, so the race is open again. */
+  private isObsolete(epoch: number, after: number): boolean {
+    if (epoch === this.journal.epoch) return false;
+    return ![...this.journal.entries.values()].some(
+      ({ step }) => !isAbandoned(step) && (step.epoch ?? 0) <= epoch && (!step.order || step.order > after),
+    );
+  }
+}
