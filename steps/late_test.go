@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -12,6 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/replay"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/steps"
 	"github.com/switchyard-dev/switchyard/switchyardtest"
@@ -105,4 +108,21 @@ func TestRun_goesOnWithWarningsIfNewCodeLacksALateCall(t *testing.T) {
 	require.Zero(t, repeats.Load())
 	require.Regexp(t, "both branches may run.*step=fallback", log.String())
 	require.Regexp(t, "has finished without.*step=fallback", log.String())
+}
+
+func TestRedriveFromStep_reopensARaceOnlyIfItDiscardsItsSteps(t *testing.T) {
+	for from, markers := range map[string]int{"primary": 0, "fallback": 1, "approved": 1} {
+		t.Run(from, func(t *testing.T) {
+			t.Parallel()
+			yard := switchyardtest.Start(t)
+			stop := work(t.Context(), t, yard.Client, "q", (&timerRace{fallback: "fallback"}).handle)
+			task := add(t, yard, retriedOnce)
+			awaitState(t, yard, task, switchyard.TaskHeld)
+			stop()
+			require.NoError(t, yard.Client.RedriveFromStep(t.Context(), task, from))
+			list, err := yard.Client.StepService().ListSteps(t.Context(), &v1.ListStepsRequest{Queue: task.Queue, Id: task.ID})
+			require.NoError(t, err)
+			require.Len(t, slices.DeleteFunc(list.Steps, func(s *v1.Step) bool { return !replay.IsMarker(s) }), markers)
+		})
+	}
 }

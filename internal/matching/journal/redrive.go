@@ -98,6 +98,7 @@ func (r *Run) discardFrom(first *entry) (discarded int32) {
 	if first.replay.Order > 0 {
 		r.reopenAbandoned(r.between(r.state.First, first.Number), first.replay.Order)
 	}
+	r.discardIdleMarkers(r.between(r.state.First, first.Number))
 	// Otherwise a wrong signal could never be corrected.
 	r.discardSignalOf(first)
 	for _, s := range later {
@@ -111,6 +112,21 @@ func (r *Run) discardFrom(first *entry) (discarded int32) {
 	r.head.Failed = false
 	r.noteFailure("")
 	return discarded
+}
+
+// latePrefix begins the name of an SDK's marker for a late call; see docs/reference/protocol-steps.md.
+const latePrefix = "switchyard:late "
+
+// discardIdleMarkers discards the markers that no step follows any more, so that their races are open again.
+func (r *Run) discardIdleMarkers(kept []*entry) {
+	for _, s := range slices.Backward(kept) {
+		if s.Type.Called() && s.State != rows.StepAbandoned {
+			return
+		}
+		if s.State == rows.StepAbandoned && strings.HasPrefix(s.Name, latePrefix) {
+			r.discard(s)
+		}
+	}
 }
 
 // standingFailure returns the step of whose error a task has died, if a redrive would only bring that error again.

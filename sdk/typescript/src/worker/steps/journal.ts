@@ -20,7 +20,7 @@ export class Journal {
   /** The order up to which all outcomes are known. */
   known = 0;
   /** It rises when a redrive discards steps. */
-  epoch = 0;
+  private epoch = 0;
   /** The highest order that the server has mentioned. */
   private highest = 0;
   private readonly byOrder = new Map<number, wire.Step>();

@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import * as wire from "../../wire.js";
 import { isAbandoned, type Journal } from "./journal.js";
 
-const PATTERN = /^switchyard:late (.+) after (\d+)(?: in epoch \d+)?$/s;
+const PATTERN = /^switchyard:late (.+) after (\d+)$/s;
 const MAX_MARKERS = 100;
 const MAX_ENTRIES = 9000;
 /** A name of more bytes is shortened to KEPT characters and a hash. */
@@ -33,7 +33,6 @@ export class LateMarkers {
   private readonly labels = new Set<string>();
   /** Those whose calls this run has yet to make, the earliest first. */
   private expected: Marker[] = [];
-  private count = 0;
 
   constructor(private readonly journal: Journal) {}
 
@@ -51,9 +50,7 @@ export class LateMarkers {
     for (const { step } of this.journal.entries.values()) {
       const match = isAbandoned(step) && PATTERN.exec(step.name);
       if (!match) continue;
-      this.count++;
       const after = Number(match[2]);
-      if (this.isObsolete(step.epoch ?? 0, after)) continue;
       const label = match[1] as string;
       this.labels.add(label);
       this.expected.push({ label, after, elapsed: wire.ms(step.elapsed) });
@@ -76,20 +73,9 @@ export class LateMarkers {
 
   /** Returns the name of a new marker, if the journal has room for it. */
   add(name: string, after: number): string | undefined {
-    if (this.count >= MAX_MARKERS || this.journal.size >= MAX_ENTRIES) return undefined;
+    if (this.labels.size >= MAX_MARKERS || this.journal.size >= MAX_ENTRIES) return undefined;
     const label = labelOf(name);
     this.labels.add(label);
-    this.count++;
-    const marker = `switchyard:late ${label} after ${after}`;
-    // An obsolete marker keeps its name.
-    return this.journal.step(marker) ? `${marker} in epoch ${this.journal.epoch}` : marker;
-  }
-
-  /** A redrive has discarded all that a marker could hold back, so the race is open again. */
-  private isObsolete(epoch: number, after: number): boolean {
-    if (epoch === this.journal.epoch) return false;
-    return ![...this.journal.entries.values()].some(
-      ({ step }) => !isAbandoned(step) && (step.epoch ?? 0) <= epoch && (!step.order || step.order > after),
-    );
+    return `switchyard:late ${label} after ${after}`;
   }
 }
