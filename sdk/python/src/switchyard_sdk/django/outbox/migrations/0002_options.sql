@@ -76,7 +76,7 @@ BEGIN
         ok := ok AND octet_length(convert_to(t, 'UTF8')) <= rule[2]::integer;
       WHEN 'name' THEN
         want := 'a name of letters, digits and . _ ~ - that does not start with an underscore';
-        ok := ok AND t ~ '^([A-Za-z0-9.~-][A-Za-z0-9._~-]*)?$' AND t NOT IN ('.', '..') AND length(t) <= 1024;
+        ok := ok AND t ~ '^([A-Za-z0-9.~-][A-Za-z0-9._~-]*){0,1}$' AND t NOT IN ('.', '..') AND length(t) <= 1024;
       WHEN 'label' THEN
         want := 'a name without control characters';
         ok := ok AND t COLLATE "C" ~ '^[^[:cntrl:]]+$';
@@ -106,7 +106,7 @@ BEGIN
         value := to_jsonb(trim_scale(round(extract(epoch FROM t::interval)::numeric, 6)) || 's');
       WHEN 'time' THEN
         want := 'a time with a zone, such as "2030-01-02T15:04:05Z"';
-        ok := ok AND t ~* '^[0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9:.]+ ?(Z|UTC|[+-][0-9:]+|[a-z]+/[a-z_/-]+)$'
+        ok := ok AND t ~* '^[0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9:.]+ {0,1}(Z|UTC|[+-][0-9:]+|[a-z]+/[a-z_/-]+)$'
           AND t::timestamptz < '9999-01-01Z';
         value := to_jsonb(to_char(t::timestamptz AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'));
       END CASE;
