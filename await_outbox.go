@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
-	"github.com/switchyard-dev/switchyard/internal/client/taskid"
+	"github.com/switchyard-dev/switchyard/internal/base/outboxid"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
@@ -16,11 +16,13 @@ const relayPatience = time.Minute
 // mayArrive reports whether the waiter's trouble may only mean that no relay has added its task yet.
 func (w *waiter) mayArrive() bool {
 	why := reason.Of(w.trouble)
-	if why != reason.TaskNotFound && why != reason.QueueNotFound || !taskid.FromOutbox(w.ref.ID) {
+	if why != reason.TaskNotFound && why != reason.QueueNotFound || !outboxid.Is(w.ref.ID) {
 		return false
 	}
 	e := reason.From(w.trouble)
-	w.trouble = reason.New(e.Code(), why, e.Meta(), `%s; if its transaction has committed, see "switchyard outbox status"`, e.Message())
+	if e.Meta()["outbox"] == "" {
+		w.trouble = reason.New(e.Code(), why, e.Meta(), `%s; if its transaction has committed, see "switchyard outbox status"`, e.Message())
+	}
 	w.missed = cmp.Or(w.missed, time.Now())
 	return time.Since(w.missed) < relayPatience
 }

@@ -35,7 +35,7 @@ func TestTask_everyFieldIsSentAndReadBackFromASchedule(t *testing.T) {
 	require.NoError(t, err)
 	for i, fields := 0, sent.ProtoReflect().Descriptor().Fields(); i < fields.Len(); i++ {
 		// Payloads of the SDK are bytes, and only the server sets a journal.
-		require.True(t, sent.ProtoReflect().Has(fields.Get(i)) || fields.Get(i).Name() == "payload_format" || fields.Get(i).Name() == "journal", fields.Get(i).Name())
+		require.True(t, sent.ProtoReflect().Has(fields.Get(i)) || fields.Get(i).Name() == "payload_format" || fields.Get(i).Name() == "journal" || fields.Get(i).Name() == "relayed", fields.Get(i).Name())
 	}
 
 	again, err := new(taskOf(sent)).spec("")

@@ -18,7 +18,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/client/taskid"
+	"github.com/switchyard-dev/switchyard/internal/base/outboxid"
 	"github.com/switchyard-dev/switchyard/internal/test/pgtest"
 	"github.com/switchyard-dev/switchyard/outbox"
 	"github.com/switchyard-dev/switchyard/switchyardtest"
@@ -65,7 +65,7 @@ func TestMigration_keepsTheRowsOfTheFirstVersion(t *testing.T) {
 func fill(m protoreflect.Message) {
 	for i := range m.Descriptor().Fields().Len() {
 		switch f := m.Descriptor().Fields().Get(i); {
-		case f.Name() == "nanos", f.Name() == "journal": // Only the server sets the latter.
+		case f.Name() == "nanos", f.Name() == "journal", f.Name() == "relayed": // Only the server and relays set the last two.
 		case f.IsMap():
 			m.Mutable(f).Map().Set(protoreflect.ValueOf("a_b").MapKey(), protoreflect.ValueOf("é"))
 		case f.IsList():
@@ -159,7 +159,7 @@ func TestAdd_worksInATriggerForARoleThatMayOnlyUseTheSchema(t *testing.T) {
 		"CREATE TRIGGER t AFTER INSERT ON users FOR EACH ROW EXECUTE FUNCTION pg_temp.f()", "INSERT INTO users VALUES (7)"))
 	var id, payload string
 	require.NoError(t, pgtest.Query(s.URL(), "SELECT id::text, payload::text FROM switchyard_outbox.tasks", &id, &payload))
-	require.Equal(t, []any{`{"id":7}`, uuid.Version(7), true}, []any{payload, uuid.MustParse(id).Version(), taskid.FromOutbox(id)})
+	require.Equal(t, []any{`{"id":7}`, uuid.Version(7), true}, []any{payload, uuid.MustParse(id).Version(), outboxid.Is(id)})
 }
 
 func TestAddSQL_runsMiddlewareAndFollowsTheTransaction(t *testing.T) {

@@ -209,6 +209,7 @@ func newServer(config Config, logger *slog.Logger, test serverhook.Options, open
 	}
 	if backups := core.Backups(); backups != nil {
 		registry.MustRegister(backups)
+		front.StoreID = backups.StoreID
 		if config.Restore.Wait {
 			backups.Wait()
 		}
@@ -216,6 +217,7 @@ func newServer(config Config, logger *slog.Logger, test serverhook.Options, open
 	if member, ok := core.(*node.Member); ok {
 		front.Node = member.Members.Self().Name
 	}
+	front.Development = test.Development
 	front.Reserved = func(ctx context.Context) bool { return gateway.OriginOf(ctx).Listener.Reserved }
 	if quotas := core.Namespaces(); quotas != nil {
 		front.Namespaces = quotas

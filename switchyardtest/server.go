@@ -54,7 +54,7 @@ func Start(t testing.TB, opts ...Option) *Server {
 		opt(&o)
 	}
 	s := &Server{}
-	made, err := serverhook.New(context.Background(), o.config, logger, serverhook.Options{Clock: &s.clock, Around: func(b frontend.Backend) frontend.Backend {
+	made, err := serverhook.New(context.Background(), o.config, logger, serverhook.Options{Development: true, Clock: &s.clock, Around: func(b frontend.Backend) frontend.Backend {
 		s.spy.Backend, s.spy.clock = b, &s.clock
 		return &s.spy
 	}})

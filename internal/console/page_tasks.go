@@ -16,6 +16,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/outboxid"
 	"github.com/switchyard-dev/switchyard/internal/console/show"
 	"github.com/switchyard-dev/switchyard/internal/console/taskquery"
 	"github.com/switchyard-dev/switchyard/internal/console/taskview"
@@ -213,6 +214,8 @@ func (r *request) queueOfTask(s scope, id string) (found string, failure error) 
 		return "", invalid("the task was not found; it may be in an unreachable queue: %s", s.Unreached.Names())
 	case s.Partial:
 		return "", invalid("none of the %d queues that were searched has this task; add its queue to the search", len(s.queues))
+	case outboxid.Is(id):
+		return "", invalid("no task has this ID; %s", outboxid.Hint)
 	}
 	return "", invalid("no task has this ID; tasks are forgotten 10 minutes after their end, unless they or their results are kept")
 }

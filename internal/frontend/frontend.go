@@ -32,6 +32,10 @@ type Options struct {
 	Limits api.Limits
 	// Node is the name of the node in its cluster, if it has one.
 	Node string
+	// StoreID returns the ID of the store, which may be empty unless assign is set. Optional.
+	StoreID func(ctx context.Context, assign bool) (string, error)
+	// Development is set for `switchyard dev`.
+	Development bool
 	// Level is the feature level, above which features are refused; nil for the newest.
 	Level *feature.Gate
 	// Identify returns who makes a call, access.Everybody when nobody has to say it, or an error.
@@ -64,6 +68,8 @@ type Frontend struct {
 	v1.UnimplementedServerServiceServer
 
 	node       string
+	storeID    func(context.Context, bool) (string, error)
+	dev        bool
 	level      *feature.Gate
 	clock      TestClock
 	namespaces v1.NamespaceServiceServer
@@ -106,7 +112,8 @@ func New(o Options) (*Frontend, error) {
 	if o.Registerer == nil {
 		o.Registerer = prometheus.NewRegistry()
 	}
-	f := &Frontend{backend: o.Backend, node: o.Node, level: o.Level, clock: o.Clock, identify: o.Identify, adminOnly: o.AdminOnly, reserved: o.Reserved, audit: o.Audit, logger: o.Logger}
+	f := &Frontend{backend: o.Backend, node: o.Node, storeID: o.StoreID, dev: o.Development, level: o.Level, clock: o.Clock,
+		identify: o.Identify, adminOnly: o.AdminOnly, reserved: o.Reserved, audit: o.Audit, logger: o.Logger}
 	f.laner, _ = o.Backend.(Laner)
 	f.lanes.busy = map[laneKey]*lane{}
 	f.SetLimits(o.Limits)

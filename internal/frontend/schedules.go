@@ -206,6 +206,8 @@ func (l *limits) checkTemplate(s *v1.ScheduleSpec) error {
 		return invalid(reason.InvalidSchedule, "task", "the schedule has no task")
 	case t.Id != "" || t.RunAt != nil || t.Delay != nil:
 		return invalid(reason.InvalidSchedule, "task", "a scheduled task gets its ID and time from each run; remove id, run_at and delay")
+	case t.Relayed != nil:
+		return invalid(reason.InvalidSchedule, "task", "a scheduled task has no age; remove relayed")
 	case len(t.After) > 0 || t.Batch != nil || t.BatchSize != 0:
 		return invalid(reason.InvalidSchedule, "task", "a scheduled task cannot have dependencies or a batch; let its handler add such tasks")
 	case t.Unique != nil && s.Overlap > v1.ScheduleSpec_OVERLAP_ALLOW:

@@ -46,11 +46,14 @@ func (f *Frontend) GetServerInfo(ctx context.Context, req *v1.GetServerInfoReque
 				return err
 			}
 		}
+		if req.Identify {
+			return f.require(feature.RelayedTasks)
+		}
 		return nil
 	})
 }
 
-func (f *Frontend) serverInfo(context.Context, *v1.GetServerInfoRequest) (*v1.GetServerInfoResponse, error) {
+func (f *Frontend) serverInfo(ctx context.Context, req *v1.GetServerInfoRequest) (*v1.GetServerInfoResponse, error) {
 	level, l := f.level.Level(), f.Limits()
 	resp := &v1.GetServerInfoResponse{Version: version.String(), Level: uint32(level), NewestLevel: uint32(feature.Newest), Limits: &v1.ServerLimits{
 		PayloadBytes: int32(l.PayloadBytes), BatchItems: int32(l.BatchItems), RequestBytes: int32(l.RequestBytes),
@@ -68,6 +71,19 @@ func (f *Frontend) serverInfo(context.Context, *v1.GetServerInfoRequest) (*v1.Ge
 			resp.Features = append(resp.Features, known.Name)
 		} else {
 			resp.PendingFeatures = append(resp.PendingFeatures, known.Name)
+		}
+	}
+	if f.dev {
+		resp.Development = new(true)
+	}
+	// At a lower level, some nodes would answer with an ID and others without.
+	if f.storeID != nil && level >= feature.Fifth {
+		id, err := f.storeID(ctx, req.Identify)
+		if err != nil {
+			return nil, err
+		}
+		if id != "" {
+			resp.StoreId = &id
 		}
 	}
 	return resp, nil

@@ -123,6 +123,11 @@ func (c *call) checkContinue(r *stepRecord) error {
 
 // checkStepFields checks that a step has what its type needs, and nothing of another type.
 func checkStepFields(r *stepRecord) error {
+	for _, child := range r.Children {
+		if child.GetTask().GetRelayed() != nil {
+			return invalid(reason.InvalidStep, "children", "a child has no age; remove relayed")
+		}
+	}
 	run, add := r.Type == v1.StepType_STEP_TYPE_RUN, r.Type == v1.StepType_STEP_TYPE_ADD
 	switch n := len(r.Children); {
 	case !run && (r.Value != nil || r.Error != nil), r.Value != nil && r.Error != nil:

@@ -80,6 +80,11 @@ func (l *limits) checkTask(t *v1.TaskSpec, now time.Time) error {
 	if t.Journal != nil {
 		return invalid(reason.InvalidRequest, "journal", "only the server can give a task a journal; see from_step of RerunTask")
 	}
+	if t.Relayed != nil {
+		if err := l.checkRelayed(t.Relayed); err != nil {
+			return err
+		}
+	}
 	if t.GetChildrenInherit() {
 		if err := Require(l.level, feature.ParallelWaits); err != nil {
 			return err
@@ -96,6 +101,16 @@ func (l *limits) checkTask(t *v1.TaskSpec, now time.Time) error {
 		}
 	}
 	return l.checkOptions(t.LeaseTime, t.MaxAttempts, t.Retry, t.TimeToLive)
+}
+
+func (l *limits) checkRelayed(r *v1.Relayed) error {
+	checkAge := func(field string, age *durationpb.Duration) error {
+		if age == nil {
+			return nil
+		}
+		return checkDuration(reason.InvalidDuration, field, age, 0, api.MaxRelayedAge)
+	}
+	return cmp.Or(Require(l.level, feature.RelayedTasks), checkAge("relayed.age", r.Age), checkAge("relayed.content_age", r.ContentAge))
 }
 
 // checkHandler checks a task's failure handler.

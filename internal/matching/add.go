@@ -32,6 +32,8 @@ import (
 const deadlineIgnored = "the time to live was ignored, because it ends before the task with the same unique value starts; " +
 	"choose a longer time_to_live, or the mode replace"
 
+var errTooLate = reason.New(codes.FailedPrecondition, reason.TaskExpired, nil, "its time to live ended before it reached the server")
+
 func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTasksRequest) (*v1.PartitionAddTasksResponse, error) {
 	req := preq.GetRequest()
 	id, err := job.PartitionOf(preq.GetHeader(), req.GetNamespace(), req.GetQueue())
@@ -126,6 +128,9 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 		if a.Items[i].Result == partition.DependencyRefused {
 			res.Error = reason.Item(queues.DependencyError(a.Items[i].Dependencies.Registration.Refusal))
 		}
+		if a.Items[i].Result == partition.TooLate {
+			res.Error = reason.Item(errTooLate)
+		}
 		if a.Items[i].Result == partition.Full {
 			res.Error = trim.QueueFull(r, a)
 			e.Activity.Refused(job.QueueOf(id))
@@ -164,6 +169,10 @@ func (e *Engine) encodeItems(a *partition.Add, queue string, tasks []*v1.TaskSpe
 		}
 		var b rows.Body
 		convert.Body(&b, it.ID, now, ttl, t)
+		if r := t.GetRelayed(); r != nil {
+			it.Relayed = relayedOf(r)
+			it.Relayed.Mark(b.Ties, now)
+		}
 		if it.Arrival != nil && it.Arrival.Moved && t.GetUnique() != nil {
 			convert.Returned(&b, t)
 		}
@@ -199,6 +208,16 @@ func (e *Engine) encodeItems(a *partition.Add, queue string, tasks []*v1.TaskSpe
 	return nil
 }
 
+func relayedOf(r *v1.Relayed) partition.Relayed {
+	age := r.GetAge().AsDuration()
+	return partition.Relayed{
+		Age:           int64(age),
+		ContentAge:    int64(max(age, r.GetContentAge().AsDuration())),
+		RefuseExpired: r.GetRefuseExpired(),
+		BlocksBatch:   r.GetBlocksBatch(),
+	}
+}
+
 // addRest adds the tasks that have no result yet.
 func (e *Engine) addRest(ctx context.Context, preq *v1.PartitionAddTasksRequest, results []*v1.AddTasksResponse_Result) (*v1.PartitionAddTasksResponse, error) {
 	req := preq.GetRequest()
@@ -231,6 +250,7 @@ func neverStarted(tasks []*v1.TaskSpec, now int64, ttl time.Duration) (refused [
 		if t.GetRunAt() == nil && t.GetDelay() == nil && t.GetUnique().GetDebounce() == nil {
 			continue
 		}
+		now := convert.CreatedAt(t, now)
 		start, field := t.GetRunAt().AsTime(), "run_at"
 		if at := time.Unix(0, now).Add(t.GetDelay().AsDuration()); t.GetDelay() != nil && at.After(start) {
 			start, field = at, "delay"

@@ -17,7 +17,7 @@ import (
 func fill(m protoreflect.Message) {
 	for i, fields := 0, m.Descriptor().Fields(); i < fields.Len(); i++ {
 		switch f := fields.Get(i); {
-		case f.Name() == "journal": // Only the server sets it.
+		case f.Name() == "journal", f.Name() == "relayed": // Only the server and relays set these.
 		case f.IsMap():
 			m.Mutable(f).Map().Set(protoreflect.ValueOfString("name").MapKey(), protoreflect.ValueOfString("value"))
 		case f.IsList():

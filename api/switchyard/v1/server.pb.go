@@ -27,7 +27,9 @@ type GetServerInfoRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Names of features without which the call is to fail: with FEATURE_NOT_ENABLED if the cluster's
 	// level is too low for one, with UNKNOWN_FEATURE if the node does not have it. At most 100.
-	Require       []string `protobuf:"bytes,1,rep,name=require,proto3" json:"require,omitempty"`
+	Require []string `protobuf:"bytes,1,rep,name=require,proto3" json:"require,omitempty"`
+	// Gives the store an ID if it has none yet. Needs the feature "relayed_tasks".
+	Identify      bool `protobuf:"varint,2,opt,name=identify,proto3" json:"identify,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -69,6 +71,13 @@ func (x *GetServerInfoRequest) GetRequire() []string {
 	return nil
 }
 
+func (x *GetServerInfoRequest) GetIdentify() bool {
+	if x != nil {
+		return x.Identify
+	}
+	return false
+}
+
 type GetServerInfoResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The tag or the commit from which the node was built.
@@ -87,7 +96,12 @@ type GetServerInfoResponse struct {
 	// The server accepts AdvanceClock.
 	TestClock bool `protobuf:"varint,8,opt,name=test_clock,json=testClock,proto3" json:"test_clock,omitempty"`
 	// The name of the node in its cluster, as a NodeHint has it. Empty for a single node.
-	Node          string `protobuf:"bytes,9,opt,name=node,proto3" json:"node,omitempty"`
+	Node string `protobuf:"bytes,9,opt,name=node,proto3" json:"node,omitempty"`
+	// A random ID that all nodes of a cluster share, and that a restore does not copy. It may be missing
+	// unless the request has set identify.
+	StoreId *string `protobuf:"bytes,10,opt,name=store_id,json=storeId,proto3,oneof" json:"store_id,omitempty"`
+	// Set if the server was started by "switchyard dev".
+	Development   *bool `protobuf:"varint,11,opt,name=development,proto3,oneof" json:"development,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -183,6 +197,20 @@ func (x *GetServerInfoResponse) GetNode() string {
 		return x.Node
 	}
 	return ""
+}
+
+func (x *GetServerInfoResponse) GetStoreId() string {
+	if x != nil && x.StoreId != nil {
+		return *x.StoreId
+	}
+	return ""
+}
+
+func (x *GetServerInfoResponse) GetDevelopment() bool {
+	if x != nil && x.Development != nil {
+		return *x.Development
+	}
+	return false
 }
 
 type AdvanceClockRequest struct {
@@ -770,9 +798,10 @@ var File_switchyard_v1_server_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_server_proto_rawDesc = "" +
 	"\n" +
-	"\x1aswitchyard/v1/server.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"0\n" +
+	"\x1aswitchyard/v1/server.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"L\n" +
 	"\x14GetServerInfoRequest\x12\x18\n" +
-	"\arequire\x18\x01 \x03(\tR\arequire\"\xc7\x02\n" +
+	"\arequire\x18\x01 \x03(\tR\arequire\x12\x1a\n" +
+	"\bidentify\x18\x02 \x01(\bR\bidentify\"\xab\x03\n" +
 	"\x15GetServerInfoResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x14\n" +
 	"\x05level\x18\x02 \x01(\rR\x05level\x12!\n" +
@@ -783,7 +812,12 @@ const file_switchyard_v1_server_proto_rawDesc = "" +
 	"\x03now\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x03now\x12\x1d\n" +
 	"\n" +
 	"test_clock\x18\b \x01(\bR\ttestClock\x12\x12\n" +
-	"\x04node\x18\t \x01(\tR\x04node\"@\n" +
+	"\x04node\x18\t \x01(\tR\x04node\x12\x1e\n" +
+	"\bstore_id\x18\n" +
+	" \x01(\tH\x00R\astoreId\x88\x01\x01\x12%\n" +
+	"\vdevelopment\x18\v \x01(\bH\x01R\vdevelopment\x88\x01\x01B\v\n" +
+	"\t_store_idB\x0e\n" +
+	"\f_development\"@\n" +
 	"\x13AdvanceClockRequest\x12)\n" +
 	"\x02by\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x02by\"D\n" +
 	"\x14AdvanceClockResponse\x12,\n" +
@@ -900,6 +934,7 @@ func file_switchyard_v1_server_proto_init() {
 	if File_switchyard_v1_server_proto != nil {
 		return
 	}
+	file_switchyard_v1_server_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -545,7 +545,7 @@ func (x Unique_Mode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Unique_Mode.Descriptor instead.
 func (Unique_Mode) EnumDescriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{8, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{9, 0}
 }
 
 type Attempt_Outcome int32
@@ -604,7 +604,7 @@ func (x Attempt_Outcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Attempt_Outcome.Descriptor instead.
 func (Attempt_Outcome) EnumDescriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{41, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{42, 0}
 }
 
 // RetryPolicy determines how long a failed task waits for its next attempt. Before attempt n+1, the
@@ -958,7 +958,9 @@ type TaskSpec struct {
 	// pass them on in turn. Needs the feature "parallel_waits".
 	ChildrenInherit *bool `protobuf:"varint,26,opt,name=children_inherit,json=childrenInherit,proto3,oneof" json:"children_inherit,omitempty"`
 	// Only for the server: the steps with which RerunTask adds a copy. A client must not set it.
-	Journal       *Journal `protobuf:"bytes,27,opt,name=journal,proto3,oneof" json:"journal,omitempty"`
+	Journal *Journal `protobuf:"bytes,27,opt,name=journal,proto3,oneof" json:"journal,omitempty"`
+	// For a relay: the task has waited elsewhere, such as in an outbox. Needs the feature "relayed_tasks".
+	Relayed       *Relayed `protobuf:"bytes,28,opt,name=relayed,proto3,oneof" json:"relayed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1182,6 +1184,89 @@ func (x *TaskSpec) GetJournal() *Journal {
 	return nil
 }
 
+func (x *TaskSpec) GetRelayed() *Relayed {
+	if x != nil {
+		return x.Relayed
+	}
+	return nil
+}
+
+// Relayed lets the server treat a task as if it had been added earlier, and no worker had taken it since.
+// The task's added_at and its place in the queue are still those of its arrival.
+type Relayed struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How long ago the application added the task; at most 10 years. Its delay, its own or the queue's
+	// time to live, and the times of its unique value count from then.
+	Age *durationpb.Duration `protobuf:"bytes,1,opt,name=age,proto3" json:"age,omitempty"`
+	// The age of its content, if that is greater. A unique task does not replace newer content that waits.
+	ContentAge *durationpb.Duration `protobuf:"bytes,2,opt,name=content_age,json=contentAge,proto3" json:"content_age,omitempty"`
+	// If its time to live is over, it is refused with TASK_EXPIRED. Otherwise it is added and expires at once.
+	RefuseExpired bool `protobuf:"varint,3,opt,name=refuse_expired,json=refuseExpired,proto3" json:"refuse_expired,omitempty"`
+	// A batch cannot be filled without this task, so it must not wait for room that only the end of that
+	// batch would make. It may exceed max_dependents by up to 100,000.
+	BlocksBatch   bool `protobuf:"varint,4,opt,name=blocks_batch,json=blocksBatch,proto3" json:"blocks_batch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Relayed) Reset() {
+	*x = Relayed{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Relayed) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Relayed) ProtoMessage() {}
+
+func (x *Relayed) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Relayed.ProtoReflect.Descriptor instead.
+func (*Relayed) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Relayed) GetAge() *durationpb.Duration {
+	if x != nil {
+		return x.Age
+	}
+	return nil
+}
+
+func (x *Relayed) GetContentAge() *durationpb.Duration {
+	if x != nil {
+		return x.ContentAge
+	}
+	return nil
+}
+
+func (x *Relayed) GetRefuseExpired() bool {
+	if x != nil {
+		return x.RefuseExpired
+	}
+	return false
+}
+
+func (x *Relayed) GetBlocksBatch() bool {
+	if x != nil {
+		return x.BlocksBatch
+	}
+	return false
+}
+
 // FailureHandler describes the task that is added, exactly once, each time another one becomes dead
 // or expires. It gets that task's payload, headers, priority and fairness key, and a FailedTask in the
 // header "switchyard-failure". It has no time to live.
@@ -1204,7 +1289,7 @@ type FailureHandler struct {
 
 func (x *FailureHandler) Reset() {
 	*x = FailureHandler{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[5]
+	mi := &file_switchyard_v1_task_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1216,7 +1301,7 @@ func (x *FailureHandler) String() string {
 func (*FailureHandler) ProtoMessage() {}
 
 func (x *FailureHandler) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[5]
+	mi := &file_switchyard_v1_task_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1229,7 +1314,7 @@ func (x *FailureHandler) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureHandler.ProtoReflect.Descriptor instead.
 func (*FailureHandler) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{5}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *FailureHandler) GetKind() string {
@@ -1306,7 +1391,7 @@ type FailedTask struct {
 
 func (x *FailedTask) Reset() {
 	*x = FailedTask{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[6]
+	mi := &file_switchyard_v1_task_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1318,7 +1403,7 @@ func (x *FailedTask) String() string {
 func (*FailedTask) ProtoMessage() {}
 
 func (x *FailedTask) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[6]
+	mi := &file_switchyard_v1_task_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1331,7 +1416,7 @@ func (x *FailedTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailedTask.ProtoReflect.Descriptor instead.
 func (*FailedTask) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{6}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *FailedTask) GetId() string {
@@ -1425,7 +1510,7 @@ type TaskRef struct {
 
 func (x *TaskRef) Reset() {
 	*x = TaskRef{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[7]
+	mi := &file_switchyard_v1_task_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1437,7 +1522,7 @@ func (x *TaskRef) String() string {
 func (*TaskRef) ProtoMessage() {}
 
 func (x *TaskRef) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[7]
+	mi := &file_switchyard_v1_task_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1450,7 +1535,7 @@ func (x *TaskRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskRef.ProtoReflect.Descriptor instead.
 func (*TaskRef) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{7}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TaskRef) GetId() string {
@@ -1496,7 +1581,7 @@ type Unique struct {
 
 func (x *Unique) Reset() {
 	*x = Unique{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[8]
+	mi := &file_switchyard_v1_task_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1508,7 +1593,7 @@ func (x *Unique) String() string {
 func (*Unique) ProtoMessage() {}
 
 func (x *Unique) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[8]
+	mi := &file_switchyard_v1_task_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1521,7 +1606,7 @@ func (x *Unique) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unique.ProtoReflect.Descriptor instead.
 func (*Unique) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{8}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Unique) GetValue() string {
@@ -1583,7 +1668,7 @@ type ItemError struct {
 
 func (x *ItemError) Reset() {
 	*x = ItemError{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[9]
+	mi := &file_switchyard_v1_task_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1595,7 +1680,7 @@ func (x *ItemError) String() string {
 func (*ItemError) ProtoMessage() {}
 
 func (x *ItemError) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[9]
+	mi := &file_switchyard_v1_task_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1608,7 +1693,7 @@ func (x *ItemError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemError.ProtoReflect.Descriptor instead.
 func (*ItemError) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{9}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ItemError) GetCode() int32 {
@@ -1657,7 +1742,7 @@ type AddTasksRequest struct {
 
 func (x *AddTasksRequest) Reset() {
 	*x = AddTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[10]
+	mi := &file_switchyard_v1_task_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1669,7 +1754,7 @@ func (x *AddTasksRequest) String() string {
 func (*AddTasksRequest) ProtoMessage() {}
 
 func (x *AddTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[10]
+	mi := &file_switchyard_v1_task_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1682,7 +1767,7 @@ func (x *AddTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddTasksRequest.ProtoReflect.Descriptor instead.
 func (*AddTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{10}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *AddTasksRequest) GetNamespace() string {
@@ -1730,7 +1815,7 @@ type AddTasksResponse struct {
 
 func (x *AddTasksResponse) Reset() {
 	*x = AddTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[11]
+	mi := &file_switchyard_v1_task_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1742,7 +1827,7 @@ func (x *AddTasksResponse) String() string {
 func (*AddTasksResponse) ProtoMessage() {}
 
 func (x *AddTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[11]
+	mi := &file_switchyard_v1_task_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1755,7 +1840,7 @@ func (x *AddTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddTasksResponse.ProtoReflect.Descriptor instead.
 func (*AddTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{11}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *AddTasksResponse) GetResults() []*AddTasksResponse_Result {
@@ -1785,7 +1870,7 @@ type NodeHint struct {
 
 func (x *NodeHint) Reset() {
 	*x = NodeHint{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[12]
+	mi := &file_switchyard_v1_task_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1797,7 +1882,7 @@ func (x *NodeHint) String() string {
 func (*NodeHint) ProtoMessage() {}
 
 func (x *NodeHint) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[12]
+	mi := &file_switchyard_v1_task_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1810,7 +1895,7 @@ func (x *NodeHint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHint.ProtoReflect.Descriptor instead.
 func (*NodeHint) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{12}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *NodeHint) GetOwners() []string {
@@ -1878,7 +1963,7 @@ type PollTasksRequest struct {
 
 func (x *PollTasksRequest) Reset() {
 	*x = PollTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[13]
+	mi := &file_switchyard_v1_task_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1890,7 +1975,7 @@ func (x *PollTasksRequest) String() string {
 func (*PollTasksRequest) ProtoMessage() {}
 
 func (x *PollTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[13]
+	mi := &file_switchyard_v1_task_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1903,7 +1988,7 @@ func (x *PollTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollTasksRequest.ProtoReflect.Descriptor instead.
 func (*PollTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{13}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PollTasksRequest) GetNamespace() string {
@@ -2081,7 +2166,7 @@ type LeasedTask struct {
 
 func (x *LeasedTask) Reset() {
 	*x = LeasedTask{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[14]
+	mi := &file_switchyard_v1_task_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2093,7 +2178,7 @@ func (x *LeasedTask) String() string {
 func (*LeasedTask) ProtoMessage() {}
 
 func (x *LeasedTask) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[14]
+	mi := &file_switchyard_v1_task_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2106,7 +2191,7 @@ func (x *LeasedTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeasedTask.ProtoReflect.Descriptor instead.
 func (*LeasedTask) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{14}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LeasedTask) GetId() string {
@@ -2288,7 +2373,7 @@ type Journal struct {
 
 func (x *Journal) Reset() {
 	*x = Journal{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[15]
+	mi := &file_switchyard_v1_task_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2300,7 +2385,7 @@ func (x *Journal) String() string {
 func (*Journal) ProtoMessage() {}
 
 func (x *Journal) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[15]
+	mi := &file_switchyard_v1_task_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2313,7 +2398,7 @@ func (x *Journal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Journal.ProtoReflect.Descriptor instead.
 func (*Journal) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{15}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Journal) GetSteps() []*Step {
@@ -2385,7 +2470,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[16]
+	mi := &file_switchyard_v1_task_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2397,7 +2482,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[16]
+	mi := &file_switchyard_v1_task_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2410,7 +2495,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{16}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Step) GetName() string {
@@ -2532,7 +2617,7 @@ type StepDetails struct {
 
 func (x *StepDetails) Reset() {
 	*x = StepDetails{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[17]
+	mi := &file_switchyard_v1_task_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2544,7 +2629,7 @@ func (x *StepDetails) String() string {
 func (*StepDetails) ProtoMessage() {}
 
 func (x *StepDetails) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[17]
+	mi := &file_switchyard_v1_task_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2557,7 +2642,7 @@ func (x *StepDetails) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepDetails.ProtoReflect.Descriptor instead.
 func (*StepDetails) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{17}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *StepDetails) GetStartedAt() *timestamppb.Timestamp {
@@ -2672,7 +2757,7 @@ type Run struct {
 
 func (x *Run) Reset() {
 	*x = Run{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[18]
+	mi := &file_switchyard_v1_task_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2684,7 +2769,7 @@ func (x *Run) String() string {
 func (*Run) ProtoMessage() {}
 
 func (x *Run) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[18]
+	mi := &file_switchyard_v1_task_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2697,7 +2782,7 @@ func (x *Run) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Run.ProtoReflect.Descriptor instead.
 func (*Run) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{18}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Run) GetSteps() int32 {
@@ -2788,7 +2873,7 @@ type PollTasksResponse struct {
 
 func (x *PollTasksResponse) Reset() {
 	*x = PollTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[19]
+	mi := &file_switchyard_v1_task_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2800,7 +2885,7 @@ func (x *PollTasksResponse) String() string {
 func (*PollTasksResponse) ProtoMessage() {}
 
 func (x *PollTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[19]
+	mi := &file_switchyard_v1_task_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2813,7 +2898,7 @@ func (x *PollTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollTasksResponse.ProtoReflect.Descriptor instead.
 func (*PollTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{19}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PollTasksResponse) GetTasks() []*LeasedTask {
@@ -2865,7 +2950,7 @@ type AbandonPollsRequest struct {
 
 func (x *AbandonPollsRequest) Reset() {
 	*x = AbandonPollsRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[20]
+	mi := &file_switchyard_v1_task_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2877,7 +2962,7 @@ func (x *AbandonPollsRequest) String() string {
 func (*AbandonPollsRequest) ProtoMessage() {}
 
 func (x *AbandonPollsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[20]
+	mi := &file_switchyard_v1_task_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2890,7 +2975,7 @@ func (x *AbandonPollsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbandonPollsRequest.ProtoReflect.Descriptor instead.
 func (*AbandonPollsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{20}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *AbandonPollsRequest) GetNamespace() string {
@@ -2931,7 +3016,7 @@ type AbandonPollsResponse struct {
 
 func (x *AbandonPollsResponse) Reset() {
 	*x = AbandonPollsResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[21]
+	mi := &file_switchyard_v1_task_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2943,7 +3028,7 @@ func (x *AbandonPollsResponse) String() string {
 func (*AbandonPollsResponse) ProtoMessage() {}
 
 func (x *AbandonPollsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[21]
+	mi := &file_switchyard_v1_task_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2956,7 +3041,7 @@ func (x *AbandonPollsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbandonPollsResponse.ProtoReflect.Descriptor instead.
 func (*AbandonPollsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{21}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *AbandonPollsResponse) GetReleased() int32 {
@@ -2976,7 +3061,7 @@ type ItemResult struct {
 
 func (x *ItemResult) Reset() {
 	*x = ItemResult{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[22]
+	mi := &file_switchyard_v1_task_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2988,7 +3073,7 @@ func (x *ItemResult) String() string {
 func (*ItemResult) ProtoMessage() {}
 
 func (x *ItemResult) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[22]
+	mi := &file_switchyard_v1_task_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3001,7 +3086,7 @@ func (x *ItemResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemResult.ProtoReflect.Descriptor instead.
 func (*ItemResult) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{22}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ItemResult) GetError() *ItemError {
@@ -3028,7 +3113,7 @@ type CompleteTasksRequest struct {
 
 func (x *CompleteTasksRequest) Reset() {
 	*x = CompleteTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	mi := &file_switchyard_v1_task_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3040,7 +3125,7 @@ func (x *CompleteTasksRequest) String() string {
 func (*CompleteTasksRequest) ProtoMessage() {}
 
 func (x *CompleteTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	mi := &file_switchyard_v1_task_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3053,7 +3138,7 @@ func (x *CompleteTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteTasksRequest.ProtoReflect.Descriptor instead.
 func (*CompleteTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{23}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CompleteTasksRequest) GetNamespace() string {
@@ -3100,7 +3185,7 @@ type CompleteTasksResponse struct {
 
 func (x *CompleteTasksResponse) Reset() {
 	*x = CompleteTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[24]
+	mi := &file_switchyard_v1_task_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3112,7 +3197,7 @@ func (x *CompleteTasksResponse) String() string {
 func (*CompleteTasksResponse) ProtoMessage() {}
 
 func (x *CompleteTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[24]
+	mi := &file_switchyard_v1_task_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3125,7 +3210,7 @@ func (x *CompleteTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteTasksResponse.ProtoReflect.Descriptor instead.
 func (*CompleteTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{24}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CompleteTasksResponse) GetResults() []*ItemResult {
@@ -3146,7 +3231,7 @@ type FailTasksRequest struct {
 
 func (x *FailTasksRequest) Reset() {
 	*x = FailTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	mi := &file_switchyard_v1_task_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3158,7 +3243,7 @@ func (x *FailTasksRequest) String() string {
 func (*FailTasksRequest) ProtoMessage() {}
 
 func (x *FailTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	mi := &file_switchyard_v1_task_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3171,7 +3256,7 @@ func (x *FailTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksRequest.ProtoReflect.Descriptor instead.
 func (*FailTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{25}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *FailTasksRequest) GetNamespace() string {
@@ -3204,7 +3289,7 @@ type FailTasksResponse struct {
 
 func (x *FailTasksResponse) Reset() {
 	*x = FailTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[26]
+	mi := &file_switchyard_v1_task_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3216,7 +3301,7 @@ func (x *FailTasksResponse) String() string {
 func (*FailTasksResponse) ProtoMessage() {}
 
 func (x *FailTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[26]
+	mi := &file_switchyard_v1_task_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3229,7 +3314,7 @@ func (x *FailTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksResponse.ProtoReflect.Descriptor instead.
 func (*FailTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *FailTasksResponse) GetResults() []*FailTasksResponse_Result {
@@ -3250,7 +3335,7 @@ type ExtendLeasesRequest struct {
 
 func (x *ExtendLeasesRequest) Reset() {
 	*x = ExtendLeasesRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	mi := &file_switchyard_v1_task_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3262,7 +3347,7 @@ func (x *ExtendLeasesRequest) String() string {
 func (*ExtendLeasesRequest) ProtoMessage() {}
 
 func (x *ExtendLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	mi := &file_switchyard_v1_task_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3275,7 +3360,7 @@ func (x *ExtendLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesRequest.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ExtendLeasesRequest) GetNamespace() string {
@@ -3308,7 +3393,7 @@ type ExtendLeasesResponse struct {
 
 func (x *ExtendLeasesResponse) Reset() {
 	*x = ExtendLeasesResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[28]
+	mi := &file_switchyard_v1_task_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3320,7 +3405,7 @@ func (x *ExtendLeasesResponse) String() string {
 func (*ExtendLeasesResponse) ProtoMessage() {}
 
 func (x *ExtendLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[28]
+	mi := &file_switchyard_v1_task_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3333,7 +3418,7 @@ func (x *ExtendLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesResponse.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{28}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ExtendLeasesResponse) GetResults() []*ExtendLeasesResponse_Result {
@@ -3356,7 +3441,7 @@ type ReleaseTasksRequest struct {
 
 func (x *ReleaseTasksRequest) Reset() {
 	*x = ReleaseTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[29]
+	mi := &file_switchyard_v1_task_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3368,7 +3453,7 @@ func (x *ReleaseTasksRequest) String() string {
 func (*ReleaseTasksRequest) ProtoMessage() {}
 
 func (x *ReleaseTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[29]
+	mi := &file_switchyard_v1_task_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3381,7 +3466,7 @@ func (x *ReleaseTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseTasksRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{29}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ReleaseTasksRequest) GetNamespace() string {
@@ -3421,7 +3506,7 @@ type ReleaseTasksResponse struct {
 
 func (x *ReleaseTasksResponse) Reset() {
 	*x = ReleaseTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[30]
+	mi := &file_switchyard_v1_task_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3433,7 +3518,7 @@ func (x *ReleaseTasksResponse) String() string {
 func (*ReleaseTasksResponse) ProtoMessage() {}
 
 func (x *ReleaseTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[30]
+	mi := &file_switchyard_v1_task_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3446,7 +3531,7 @@ func (x *ReleaseTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseTasksResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{30}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ReleaseTasksResponse) GetResults() []*ItemResult {
@@ -3467,7 +3552,7 @@ type ReportProgressRequest struct {
 
 func (x *ReportProgressRequest) Reset() {
 	*x = ReportProgressRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[31]
+	mi := &file_switchyard_v1_task_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3479,7 +3564,7 @@ func (x *ReportProgressRequest) String() string {
 func (*ReportProgressRequest) ProtoMessage() {}
 
 func (x *ReportProgressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[31]
+	mi := &file_switchyard_v1_task_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3492,7 +3577,7 @@ func (x *ReportProgressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportProgressRequest.ProtoReflect.Descriptor instead.
 func (*ReportProgressRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{31}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ReportProgressRequest) GetNamespace() string {
@@ -3525,7 +3610,7 @@ type ReportProgressResponse struct {
 
 func (x *ReportProgressResponse) Reset() {
 	*x = ReportProgressResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[32]
+	mi := &file_switchyard_v1_task_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3537,7 +3622,7 @@ func (x *ReportProgressResponse) String() string {
 func (*ReportProgressResponse) ProtoMessage() {}
 
 func (x *ReportProgressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[32]
+	mi := &file_switchyard_v1_task_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3550,7 +3635,7 @@ func (x *ReportProgressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportProgressResponse.ProtoReflect.Descriptor instead.
 func (*ReportProgressResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{32}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ReportProgressResponse) GetResults() []*ItemResult {
@@ -3573,7 +3658,7 @@ type WatchLeasesRequest struct {
 
 func (x *WatchLeasesRequest) Reset() {
 	*x = WatchLeasesRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[33]
+	mi := &file_switchyard_v1_task_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3585,7 +3670,7 @@ func (x *WatchLeasesRequest) String() string {
 func (*WatchLeasesRequest) ProtoMessage() {}
 
 func (x *WatchLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[33]
+	mi := &file_switchyard_v1_task_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3598,7 +3683,7 @@ func (x *WatchLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchLeasesRequest.ProtoReflect.Descriptor instead.
 func (*WatchLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{33}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *WatchLeasesRequest) GetNamespace() string {
@@ -3639,7 +3724,7 @@ type WatchLeasesResponse struct {
 
 func (x *WatchLeasesResponse) Reset() {
 	*x = WatchLeasesResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[34]
+	mi := &file_switchyard_v1_task_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3651,7 +3736,7 @@ func (x *WatchLeasesResponse) String() string {
 func (*WatchLeasesResponse) ProtoMessage() {}
 
 func (x *WatchLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[34]
+	mi := &file_switchyard_v1_task_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3664,7 +3749,7 @@ func (x *WatchLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchLeasesResponse.ProtoReflect.Descriptor instead.
 func (*WatchLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{34}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *WatchLeasesResponse) GetResults() []*ItemResult {
@@ -3691,7 +3776,7 @@ type AwaitTasksRequest struct {
 
 func (x *AwaitTasksRequest) Reset() {
 	*x = AwaitTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[35]
+	mi := &file_switchyard_v1_task_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3703,7 +3788,7 @@ func (x *AwaitTasksRequest) String() string {
 func (*AwaitTasksRequest) ProtoMessage() {}
 
 func (x *AwaitTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[35]
+	mi := &file_switchyard_v1_task_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3716,7 +3801,7 @@ func (x *AwaitTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitTasksRequest.ProtoReflect.Descriptor instead.
 func (*AwaitTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{35}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *AwaitTasksRequest) GetNamespace() string {
@@ -3770,7 +3855,7 @@ type AwaitTasksResponse struct {
 
 func (x *AwaitTasksResponse) Reset() {
 	*x = AwaitTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[36]
+	mi := &file_switchyard_v1_task_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3782,7 +3867,7 @@ func (x *AwaitTasksResponse) String() string {
 func (*AwaitTasksResponse) ProtoMessage() {}
 
 func (x *AwaitTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[36]
+	mi := &file_switchyard_v1_task_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3795,7 +3880,7 @@ func (x *AwaitTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitTasksResponse.ProtoReflect.Descriptor instead.
 func (*AwaitTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{36}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *AwaitTasksResponse) GetResults() []*AwaitTasksResponse_Result {
@@ -3818,7 +3903,7 @@ type AddAndAwaitRequest struct {
 
 func (x *AddAndAwaitRequest) Reset() {
 	*x = AddAndAwaitRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[37]
+	mi := &file_switchyard_v1_task_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3830,7 +3915,7 @@ func (x *AddAndAwaitRequest) String() string {
 func (*AddAndAwaitRequest) ProtoMessage() {}
 
 func (x *AddAndAwaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[37]
+	mi := &file_switchyard_v1_task_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3843,7 +3928,7 @@ func (x *AddAndAwaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddAndAwaitRequest.ProtoReflect.Descriptor instead.
 func (*AddAndAwaitRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{37}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *AddAndAwaitRequest) GetNamespace() string {
@@ -3889,7 +3974,7 @@ type AddAndAwaitResponse struct {
 
 func (x *AddAndAwaitResponse) Reset() {
 	*x = AddAndAwaitResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[38]
+	mi := &file_switchyard_v1_task_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3901,7 +3986,7 @@ func (x *AddAndAwaitResponse) String() string {
 func (*AddAndAwaitResponse) ProtoMessage() {}
 
 func (x *AddAndAwaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[38]
+	mi := &file_switchyard_v1_task_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3914,7 +3999,7 @@ func (x *AddAndAwaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddAndAwaitResponse.ProtoReflect.Descriptor instead.
 func (*AddAndAwaitResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{38}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *AddAndAwaitResponse) GetTask() *Task {
@@ -3969,7 +4054,7 @@ type RerunTaskRequest struct {
 
 func (x *RerunTaskRequest) Reset() {
 	*x = RerunTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[39]
+	mi := &file_switchyard_v1_task_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3981,7 +4066,7 @@ func (x *RerunTaskRequest) String() string {
 func (*RerunTaskRequest) ProtoMessage() {}
 
 func (x *RerunTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[39]
+	mi := &file_switchyard_v1_task_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3994,7 +4079,7 @@ func (x *RerunTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunTaskRequest.ProtoReflect.Descriptor instead.
 func (*RerunTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{39}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RerunTaskRequest) GetNamespace() string {
@@ -4049,7 +4134,7 @@ type RerunTaskResponse struct {
 
 func (x *RerunTaskResponse) Reset() {
 	*x = RerunTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[40]
+	mi := &file_switchyard_v1_task_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4061,7 +4146,7 @@ func (x *RerunTaskResponse) String() string {
 func (*RerunTaskResponse) ProtoMessage() {}
 
 func (x *RerunTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[40]
+	mi := &file_switchyard_v1_task_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4074,7 +4159,7 @@ func (x *RerunTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunTaskResponse.ProtoReflect.Descriptor instead.
 func (*RerunTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{40}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RerunTaskResponse) GetId() string {
@@ -4106,7 +4191,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[41]
+	mi := &file_switchyard_v1_task_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4118,7 +4203,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[41]
+	mi := &file_switchyard_v1_task_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4131,7 +4216,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{41}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Attempt) GetNumber() int32 {
@@ -4304,7 +4389,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[42]
+	mi := &file_switchyard_v1_task_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4316,7 +4401,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[42]
+	mi := &file_switchyard_v1_task_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4329,7 +4414,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{42}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Task) GetId() string {
@@ -4763,7 +4848,7 @@ type Death struct {
 
 func (x *Death) Reset() {
 	*x = Death{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[43]
+	mi := &file_switchyard_v1_task_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4775,7 +4860,7 @@ func (x *Death) String() string {
 func (*Death) ProtoMessage() {}
 
 func (x *Death) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[43]
+	mi := &file_switchyard_v1_task_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4788,7 +4873,7 @@ func (x *Death) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Death.ProtoReflect.Descriptor instead.
 func (*Death) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{43}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Death) GetQueue() string {
@@ -4841,7 +4926,7 @@ type GetTaskRequest struct {
 
 func (x *GetTaskRequest) Reset() {
 	*x = GetTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[44]
+	mi := &file_switchyard_v1_task_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4853,7 +4938,7 @@ func (x *GetTaskRequest) String() string {
 func (*GetTaskRequest) ProtoMessage() {}
 
 func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[44]
+	mi := &file_switchyard_v1_task_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4866,7 +4951,7 @@ func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskRequest.ProtoReflect.Descriptor instead.
 func (*GetTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{44}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *GetTaskRequest) GetNamespace() string {
@@ -4914,7 +4999,7 @@ type GetTaskResponse struct {
 
 func (x *GetTaskResponse) Reset() {
 	*x = GetTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[45]
+	mi := &file_switchyard_v1_task_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4926,7 +5011,7 @@ func (x *GetTaskResponse) String() string {
 func (*GetTaskResponse) ProtoMessage() {}
 
 func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[45]
+	mi := &file_switchyard_v1_task_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4939,7 +5024,7 @@ func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskResponse.ProtoReflect.Descriptor instead.
 func (*GetTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{45}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *GetTaskResponse) GetTask() *Task {
@@ -4973,7 +5058,7 @@ type Relatives struct {
 
 func (x *Relatives) Reset() {
 	*x = Relatives{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[46]
+	mi := &file_switchyard_v1_task_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4985,7 +5070,7 @@ func (x *Relatives) String() string {
 func (*Relatives) ProtoMessage() {}
 
 func (x *Relatives) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[46]
+	mi := &file_switchyard_v1_task_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4998,7 +5083,7 @@ func (x *Relatives) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Relatives.ProtoReflect.Descriptor instead.
 func (*Relatives) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{46}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Relatives) GetParents() []*TaskRef {
@@ -5075,7 +5160,7 @@ type TaskFilter struct {
 
 func (x *TaskFilter) Reset() {
 	*x = TaskFilter{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[47]
+	mi := &file_switchyard_v1_task_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5087,7 +5172,7 @@ func (x *TaskFilter) String() string {
 func (*TaskFilter) ProtoMessage() {}
 
 func (x *TaskFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[47]
+	mi := &file_switchyard_v1_task_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5100,7 +5185,7 @@ func (x *TaskFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskFilter.ProtoReflect.Descriptor instead.
 func (*TaskFilter) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{47}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *TaskFilter) GetStates() []TaskState {
@@ -5239,7 +5324,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[48]
+	mi := &file_switchyard_v1_task_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5251,7 +5336,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[48]
+	mi := &file_switchyard_v1_task_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5264,7 +5349,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{48}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ListTasksRequest) GetNamespace() string {
@@ -5341,7 +5426,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[49]
+	mi := &file_switchyard_v1_task_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5353,7 +5438,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[49]
+	mi := &file_switchyard_v1_task_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5366,7 +5451,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{49}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -5419,7 +5504,7 @@ type ExplainTaskRequest struct {
 
 func (x *ExplainTaskRequest) Reset() {
 	*x = ExplainTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[50]
+	mi := &file_switchyard_v1_task_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5431,7 +5516,7 @@ func (x *ExplainTaskRequest) String() string {
 func (*ExplainTaskRequest) ProtoMessage() {}
 
 func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[50]
+	mi := &file_switchyard_v1_task_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5444,7 +5529,7 @@ func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskRequest.ProtoReflect.Descriptor instead.
 func (*ExplainTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{50}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ExplainTaskRequest) GetNamespace() string {
@@ -5503,7 +5588,7 @@ type ExplainTaskResponse struct {
 
 func (x *ExplainTaskResponse) Reset() {
 	*x = ExplainTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[51]
+	mi := &file_switchyard_v1_task_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5515,7 +5600,7 @@ func (x *ExplainTaskResponse) String() string {
 func (*ExplainTaskResponse) ProtoMessage() {}
 
 func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[51]
+	mi := &file_switchyard_v1_task_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5528,7 +5613,7 @@ func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskResponse.ProtoReflect.Descriptor instead.
 func (*ExplainTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{51}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ExplainTaskResponse) GetState() TaskState {
@@ -5596,7 +5681,7 @@ type RescheduleTaskRequest struct {
 
 func (x *RescheduleTaskRequest) Reset() {
 	*x = RescheduleTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[52]
+	mi := &file_switchyard_v1_task_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5608,7 +5693,7 @@ func (x *RescheduleTaskRequest) String() string {
 func (*RescheduleTaskRequest) ProtoMessage() {}
 
 func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[52]
+	mi := &file_switchyard_v1_task_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5621,7 +5706,7 @@ func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskRequest.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{52}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RescheduleTaskRequest) GetNamespace() string {
@@ -5676,7 +5761,7 @@ type RescheduleTaskResponse struct {
 
 func (x *RescheduleTaskResponse) Reset() {
 	*x = RescheduleTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[53]
+	mi := &file_switchyard_v1_task_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5688,7 +5773,7 @@ func (x *RescheduleTaskResponse) String() string {
 func (*RescheduleTaskResponse) ProtoMessage() {}
 
 func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[53]
+	mi := &file_switchyard_v1_task_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5701,7 +5786,7 @@ func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskResponse.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{53}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *RescheduleTaskResponse) GetState() TaskState {
@@ -5724,7 +5809,7 @@ type CancelTaskRequest struct {
 
 func (x *CancelTaskRequest) Reset() {
 	*x = CancelTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[54]
+	mi := &file_switchyard_v1_task_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5736,7 +5821,7 @@ func (x *CancelTaskRequest) String() string {
 func (*CancelTaskRequest) ProtoMessage() {}
 
 func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[54]
+	mi := &file_switchyard_v1_task_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5749,7 +5834,7 @@ func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*CancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{54}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *CancelTaskRequest) GetNamespace() string {
@@ -5790,7 +5875,7 @@ type CancelTaskResponse struct {
 
 func (x *CancelTaskResponse) Reset() {
 	*x = CancelTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[55]
+	mi := &file_switchyard_v1_task_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5802,7 +5887,7 @@ func (x *CancelTaskResponse) String() string {
 func (*CancelTaskResponse) ProtoMessage() {}
 
 func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[55]
+	mi := &file_switchyard_v1_task_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5815,7 +5900,7 @@ func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*CancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{55}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *CancelTaskResponse) GetState() TaskState {
@@ -5840,7 +5925,7 @@ type CloseBatchRequest struct {
 
 func (x *CloseBatchRequest) Reset() {
 	*x = CloseBatchRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[56]
+	mi := &file_switchyard_v1_task_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5852,7 +5937,7 @@ func (x *CloseBatchRequest) String() string {
 func (*CloseBatchRequest) ProtoMessage() {}
 
 func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[56]
+	mi := &file_switchyard_v1_task_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5865,7 +5950,7 @@ func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchRequest.ProtoReflect.Descriptor instead.
 func (*CloseBatchRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{56}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *CloseBatchRequest) GetNamespace() string {
@@ -5911,7 +5996,7 @@ type CloseBatchResponse struct {
 
 func (x *CloseBatchResponse) Reset() {
 	*x = CloseBatchResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[57]
+	mi := &file_switchyard_v1_task_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5923,7 +6008,7 @@ func (x *CloseBatchResponse) String() string {
 func (*CloseBatchResponse) ProtoMessage() {}
 
 func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[57]
+	mi := &file_switchyard_v1_task_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5936,7 +6021,7 @@ func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchResponse.ProtoReflect.Descriptor instead.
 func (*CloseBatchResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{57}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{58}
 }
 
 type AddTasksResponse_Result struct {
@@ -5959,7 +6044,7 @@ type AddTasksResponse_Result struct {
 
 func (x *AddTasksResponse_Result) Reset() {
 	*x = AddTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[59]
+	mi := &file_switchyard_v1_task_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5971,7 +6056,7 @@ func (x *AddTasksResponse_Result) String() string {
 func (*AddTasksResponse_Result) ProtoMessage() {}
 
 func (x *AddTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[59]
+	mi := &file_switchyard_v1_task_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5984,7 +6069,7 @@ func (x *AddTasksResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddTasksResponse_Result.ProtoReflect.Descriptor instead.
 func (*AddTasksResponse_Result) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{11, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{12, 0}
 }
 
 func (x *AddTasksResponse_Result) GetId() string {
@@ -6047,7 +6132,7 @@ type FailTasksRequest_Failure struct {
 
 func (x *FailTasksRequest_Failure) Reset() {
 	*x = FailTasksRequest_Failure{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[61]
+	mi := &file_switchyard_v1_task_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6059,7 +6144,7 @@ func (x *FailTasksRequest_Failure) String() string {
 func (*FailTasksRequest_Failure) ProtoMessage() {}
 
 func (x *FailTasksRequest_Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[61]
+	mi := &file_switchyard_v1_task_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6072,7 +6157,7 @@ func (x *FailTasksRequest_Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksRequest_Failure.ProtoReflect.Descriptor instead.
 func (*FailTasksRequest_Failure) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{25, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26, 0}
 }
 
 func (x *FailTasksRequest_Failure) GetLeaseToken() []byte {
@@ -6123,7 +6208,7 @@ type FailTasksResponse_Result struct {
 
 func (x *FailTasksResponse_Result) Reset() {
 	*x = FailTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[62]
+	mi := &file_switchyard_v1_task_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6135,7 +6220,7 @@ func (x *FailTasksResponse_Result) String() string {
 func (*FailTasksResponse_Result) ProtoMessage() {}
 
 func (x *FailTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[62]
+	mi := &file_switchyard_v1_task_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6148,7 +6233,7 @@ func (x *FailTasksResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksResponse_Result.ProtoReflect.Descriptor instead.
 func (*FailTasksResponse_Result) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27, 0}
 }
 
 func (x *FailTasksResponse_Result) GetState() TaskState {
@@ -6185,7 +6270,7 @@ type ExtendLeasesRequest_Extension struct {
 
 func (x *ExtendLeasesRequest_Extension) Reset() {
 	*x = ExtendLeasesRequest_Extension{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[63]
+	mi := &file_switchyard_v1_task_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6197,7 +6282,7 @@ func (x *ExtendLeasesRequest_Extension) String() string {
 func (*ExtendLeasesRequest_Extension) ProtoMessage() {}
 
 func (x *ExtendLeasesRequest_Extension) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[63]
+	mi := &file_switchyard_v1_task_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6210,7 +6295,7 @@ func (x *ExtendLeasesRequest_Extension) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesRequest_Extension.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesRequest_Extension) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{28, 0}
 }
 
 func (x *ExtendLeasesRequest_Extension) GetLeaseToken() []byte {
@@ -6244,7 +6329,7 @@ type ExtendLeasesResponse_Result struct {
 
 func (x *ExtendLeasesResponse_Result) Reset() {
 	*x = ExtendLeasesResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[64]
+	mi := &file_switchyard_v1_task_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6256,7 +6341,7 @@ func (x *ExtendLeasesResponse_Result) String() string {
 func (*ExtendLeasesResponse_Result) ProtoMessage() {}
 
 func (x *ExtendLeasesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[64]
+	mi := &file_switchyard_v1_task_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6269,7 +6354,7 @@ func (x *ExtendLeasesResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesResponse_Result.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesResponse_Result) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{28, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{29, 0}
 }
 
 func (x *ExtendLeasesResponse_Result) GetLeaseDeadline() *timestamppb.Timestamp {
@@ -6300,7 +6385,7 @@ type ReportProgressRequest_Report struct {
 
 func (x *ReportProgressRequest_Report) Reset() {
 	*x = ReportProgressRequest_Report{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[65]
+	mi := &file_switchyard_v1_task_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6312,7 +6397,7 @@ func (x *ReportProgressRequest_Report) String() string {
 func (*ReportProgressRequest_Report) ProtoMessage() {}
 
 func (x *ReportProgressRequest_Report) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[65]
+	mi := &file_switchyard_v1_task_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6325,7 +6410,7 @@ func (x *ReportProgressRequest_Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportProgressRequest_Report.ProtoReflect.Descriptor instead.
 func (*ReportProgressRequest_Report) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{31, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{32, 0}
 }
 
 func (x *ReportProgressRequest_Report) GetLeaseToken() []byte {
@@ -6362,7 +6447,7 @@ type AwaitTasksRequest_Item struct {
 
 func (x *AwaitTasksRequest_Item) Reset() {
 	*x = AwaitTasksRequest_Item{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[66]
+	mi := &file_switchyard_v1_task_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6374,7 +6459,7 @@ func (x *AwaitTasksRequest_Item) String() string {
 func (*AwaitTasksRequest_Item) ProtoMessage() {}
 
 func (x *AwaitTasksRequest_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[66]
+	mi := &file_switchyard_v1_task_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6387,7 +6472,7 @@ func (x *AwaitTasksRequest_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitTasksRequest_Item.ProtoReflect.Descriptor instead.
 func (*AwaitTasksRequest_Item) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{35, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{36, 0}
 }
 
 func (x *AwaitTasksRequest_Item) GetId() string {
@@ -6427,7 +6512,7 @@ type AwaitTasksResponse_Result struct {
 
 func (x *AwaitTasksResponse_Result) Reset() {
 	*x = AwaitTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[67]
+	mi := &file_switchyard_v1_task_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6439,7 +6524,7 @@ func (x *AwaitTasksResponse_Result) String() string {
 func (*AwaitTasksResponse_Result) ProtoMessage() {}
 
 func (x *AwaitTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[67]
+	mi := &file_switchyard_v1_task_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6452,7 +6537,7 @@ func (x *AwaitTasksResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitTasksResponse_Result.ProtoReflect.Descriptor instead.
 func (*AwaitTasksResponse_Result) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{36, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{37, 0}
 }
 
 func (x *AwaitTasksResponse_Result) GetTask() *Task {
@@ -6506,8 +6591,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
 	"\x05stack\x18\x03 \x01(\tR\x05stack\x12.\n" +
-	"\adetails\x18\x04 \x01(\v2\x14.switchyard.v1.ValueR\adetails\"\xdf\n" +
-	"\n" +
+	"\adetails\x18\x04 \x01(\v2\x14.switchyard.v1.ValueR\adetails\"\xa2\v\n" +
 	"\bTaskSpec\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x18\n" +
@@ -6542,7 +6626,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"on_failure\x18\x19 \x01(\v2\x1d.switchyard.v1.FailureHandlerH\x01R\tonFailure\x88\x01\x01\x12.\n" +
 	"\x10children_inherit\x18\x1a \x01(\bH\x02R\x0fchildrenInherit\x88\x01\x01\x125\n" +
-	"\ajournal\x18\x1b \x01(\v2\x16.switchyard.v1.JournalH\x03R\ajournal\x88\x01\x01\x1a:\n" +
+	"\ajournal\x18\x1b \x01(\v2\x16.switchyard.v1.JournalH\x03R\ajournal\x88\x01\x01\x125\n" +
+	"\arelayed\x18\x1c \x01(\v2\x16.switchyard.v1.RelayedH\x04R\arelayed\x88\x01\x01\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
@@ -6550,7 +6635,15 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\v_on_failureB\x13\n" +
 	"\x11_children_inheritB\n" +
 	"\n" +
-	"\b_journal\"\xae\x02\n" +
+	"\b_journalB\n" +
+	"\n" +
+	"\b_relayed\"\xbc\x01\n" +
+	"\aRelayed\x12+\n" +
+	"\x03age\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x03age\x12:\n" +
+	"\vcontent_age\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\n" +
+	"contentAge\x12%\n" +
+	"\x0erefuse_expired\x18\x03 \x01(\bR\rrefuseExpired\x12!\n" +
+	"\fblocks_batch\x18\x04 \x01(\bR\vblocksBatch\"\xae\x02\n" +
 	"\x0eFailureHandler\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12!\n" +
@@ -7192,7 +7285,7 @@ func file_switchyard_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 70)
+var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
 var file_switchyard_v1_task_proto_goTypes = []any{
 	(PayloadFormat)(0),                    // 0: switchyard.v1.PayloadFormat
 	(StepType)(0),                         // 1: switchyard.v1.StepType
@@ -7208,271 +7301,275 @@ var file_switchyard_v1_task_proto_goTypes = []any{
 	(*Progress)(nil),                      // 11: switchyard.v1.Progress
 	(*TaskError)(nil),                     // 12: switchyard.v1.TaskError
 	(*TaskSpec)(nil),                      // 13: switchyard.v1.TaskSpec
-	(*FailureHandler)(nil),                // 14: switchyard.v1.FailureHandler
-	(*FailedTask)(nil),                    // 15: switchyard.v1.FailedTask
-	(*TaskRef)(nil),                       // 16: switchyard.v1.TaskRef
-	(*Unique)(nil),                        // 17: switchyard.v1.Unique
-	(*ItemError)(nil),                     // 18: switchyard.v1.ItemError
-	(*AddTasksRequest)(nil),               // 19: switchyard.v1.AddTasksRequest
-	(*AddTasksResponse)(nil),              // 20: switchyard.v1.AddTasksResponse
-	(*NodeHint)(nil),                      // 21: switchyard.v1.NodeHint
-	(*PollTasksRequest)(nil),              // 22: switchyard.v1.PollTasksRequest
-	(*LeasedTask)(nil),                    // 23: switchyard.v1.LeasedTask
-	(*Journal)(nil),                       // 24: switchyard.v1.Journal
-	(*Step)(nil),                          // 25: switchyard.v1.Step
-	(*StepDetails)(nil),                   // 26: switchyard.v1.StepDetails
-	(*Run)(nil),                           // 27: switchyard.v1.Run
-	(*PollTasksResponse)(nil),             // 28: switchyard.v1.PollTasksResponse
-	(*AbandonPollsRequest)(nil),           // 29: switchyard.v1.AbandonPollsRequest
-	(*AbandonPollsResponse)(nil),          // 30: switchyard.v1.AbandonPollsResponse
-	(*ItemResult)(nil),                    // 31: switchyard.v1.ItemResult
-	(*CompleteTasksRequest)(nil),          // 32: switchyard.v1.CompleteTasksRequest
-	(*CompleteTasksResponse)(nil),         // 33: switchyard.v1.CompleteTasksResponse
-	(*FailTasksRequest)(nil),              // 34: switchyard.v1.FailTasksRequest
-	(*FailTasksResponse)(nil),             // 35: switchyard.v1.FailTasksResponse
-	(*ExtendLeasesRequest)(nil),           // 36: switchyard.v1.ExtendLeasesRequest
-	(*ExtendLeasesResponse)(nil),          // 37: switchyard.v1.ExtendLeasesResponse
-	(*ReleaseTasksRequest)(nil),           // 38: switchyard.v1.ReleaseTasksRequest
-	(*ReleaseTasksResponse)(nil),          // 39: switchyard.v1.ReleaseTasksResponse
-	(*ReportProgressRequest)(nil),         // 40: switchyard.v1.ReportProgressRequest
-	(*ReportProgressResponse)(nil),        // 41: switchyard.v1.ReportProgressResponse
-	(*WatchLeasesRequest)(nil),            // 42: switchyard.v1.WatchLeasesRequest
-	(*WatchLeasesResponse)(nil),           // 43: switchyard.v1.WatchLeasesResponse
-	(*AwaitTasksRequest)(nil),             // 44: switchyard.v1.AwaitTasksRequest
-	(*AwaitTasksResponse)(nil),            // 45: switchyard.v1.AwaitTasksResponse
-	(*AddAndAwaitRequest)(nil),            // 46: switchyard.v1.AddAndAwaitRequest
-	(*AddAndAwaitResponse)(nil),           // 47: switchyard.v1.AddAndAwaitResponse
-	(*RerunTaskRequest)(nil),              // 48: switchyard.v1.RerunTaskRequest
-	(*RerunTaskResponse)(nil),             // 49: switchyard.v1.RerunTaskResponse
-	(*Attempt)(nil),                       // 50: switchyard.v1.Attempt
-	(*Task)(nil),                          // 51: switchyard.v1.Task
-	(*Death)(nil),                         // 52: switchyard.v1.Death
-	(*GetTaskRequest)(nil),                // 53: switchyard.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),               // 54: switchyard.v1.GetTaskResponse
-	(*Relatives)(nil),                     // 55: switchyard.v1.Relatives
-	(*TaskFilter)(nil),                    // 56: switchyard.v1.TaskFilter
-	(*ListTasksRequest)(nil),              // 57: switchyard.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),             // 58: switchyard.v1.ListTasksResponse
-	(*ExplainTaskRequest)(nil),            // 59: switchyard.v1.ExplainTaskRequest
-	(*ExplainTaskResponse)(nil),           // 60: switchyard.v1.ExplainTaskResponse
-	(*RescheduleTaskRequest)(nil),         // 61: switchyard.v1.RescheduleTaskRequest
-	(*RescheduleTaskResponse)(nil),        // 62: switchyard.v1.RescheduleTaskResponse
-	(*CancelTaskRequest)(nil),             // 63: switchyard.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),            // 64: switchyard.v1.CancelTaskResponse
-	(*CloseBatchRequest)(nil),             // 65: switchyard.v1.CloseBatchRequest
-	(*CloseBatchResponse)(nil),            // 66: switchyard.v1.CloseBatchResponse
-	nil,                                   // 67: switchyard.v1.TaskSpec.HeadersEntry
-	(*AddTasksResponse_Result)(nil),       // 68: switchyard.v1.AddTasksResponse.Result
-	nil,                                   // 69: switchyard.v1.LeasedTask.HeadersEntry
-	(*FailTasksRequest_Failure)(nil),      // 70: switchyard.v1.FailTasksRequest.Failure
-	(*FailTasksResponse_Result)(nil),      // 71: switchyard.v1.FailTasksResponse.Result
-	(*ExtendLeasesRequest_Extension)(nil), // 72: switchyard.v1.ExtendLeasesRequest.Extension
-	(*ExtendLeasesResponse_Result)(nil),   // 73: switchyard.v1.ExtendLeasesResponse.Result
-	(*ReportProgressRequest_Report)(nil),  // 74: switchyard.v1.ReportProgressRequest.Report
-	(*AwaitTasksRequest_Item)(nil),        // 75: switchyard.v1.AwaitTasksRequest.Item
-	(*AwaitTasksResponse_Result)(nil),     // 76: switchyard.v1.AwaitTasksResponse.Result
-	nil,                                   // 77: switchyard.v1.Task.HeadersEntry
-	nil,                                   // 78: switchyard.v1.TaskFilter.HeadersEntry
-	(*durationpb.Duration)(nil),           // 79: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 80: google.protobuf.Timestamp
-	(*WhatIf)(nil),                        // 81: switchyard.v1.WhatIf
-	(*WaitReason)(nil),                    // 82: switchyard.v1.WaitReason
-	(*Estimate)(nil),                      // 83: switchyard.v1.Estimate
-	(*ForecastBasis)(nil),                 // 84: switchyard.v1.ForecastBasis
+	(*Relayed)(nil),                       // 14: switchyard.v1.Relayed
+	(*FailureHandler)(nil),                // 15: switchyard.v1.FailureHandler
+	(*FailedTask)(nil),                    // 16: switchyard.v1.FailedTask
+	(*TaskRef)(nil),                       // 17: switchyard.v1.TaskRef
+	(*Unique)(nil),                        // 18: switchyard.v1.Unique
+	(*ItemError)(nil),                     // 19: switchyard.v1.ItemError
+	(*AddTasksRequest)(nil),               // 20: switchyard.v1.AddTasksRequest
+	(*AddTasksResponse)(nil),              // 21: switchyard.v1.AddTasksResponse
+	(*NodeHint)(nil),                      // 22: switchyard.v1.NodeHint
+	(*PollTasksRequest)(nil),              // 23: switchyard.v1.PollTasksRequest
+	(*LeasedTask)(nil),                    // 24: switchyard.v1.LeasedTask
+	(*Journal)(nil),                       // 25: switchyard.v1.Journal
+	(*Step)(nil),                          // 26: switchyard.v1.Step
+	(*StepDetails)(nil),                   // 27: switchyard.v1.StepDetails
+	(*Run)(nil),                           // 28: switchyard.v1.Run
+	(*PollTasksResponse)(nil),             // 29: switchyard.v1.PollTasksResponse
+	(*AbandonPollsRequest)(nil),           // 30: switchyard.v1.AbandonPollsRequest
+	(*AbandonPollsResponse)(nil),          // 31: switchyard.v1.AbandonPollsResponse
+	(*ItemResult)(nil),                    // 32: switchyard.v1.ItemResult
+	(*CompleteTasksRequest)(nil),          // 33: switchyard.v1.CompleteTasksRequest
+	(*CompleteTasksResponse)(nil),         // 34: switchyard.v1.CompleteTasksResponse
+	(*FailTasksRequest)(nil),              // 35: switchyard.v1.FailTasksRequest
+	(*FailTasksResponse)(nil),             // 36: switchyard.v1.FailTasksResponse
+	(*ExtendLeasesRequest)(nil),           // 37: switchyard.v1.ExtendLeasesRequest
+	(*ExtendLeasesResponse)(nil),          // 38: switchyard.v1.ExtendLeasesResponse
+	(*ReleaseTasksRequest)(nil),           // 39: switchyard.v1.ReleaseTasksRequest
+	(*ReleaseTasksResponse)(nil),          // 40: switchyard.v1.ReleaseTasksResponse
+	(*ReportProgressRequest)(nil),         // 41: switchyard.v1.ReportProgressRequest
+	(*ReportProgressResponse)(nil),        // 42: switchyard.v1.ReportProgressResponse
+	(*WatchLeasesRequest)(nil),            // 43: switchyard.v1.WatchLeasesRequest
+	(*WatchLeasesResponse)(nil),           // 44: switchyard.v1.WatchLeasesResponse
+	(*AwaitTasksRequest)(nil),             // 45: switchyard.v1.AwaitTasksRequest
+	(*AwaitTasksResponse)(nil),            // 46: switchyard.v1.AwaitTasksResponse
+	(*AddAndAwaitRequest)(nil),            // 47: switchyard.v1.AddAndAwaitRequest
+	(*AddAndAwaitResponse)(nil),           // 48: switchyard.v1.AddAndAwaitResponse
+	(*RerunTaskRequest)(nil),              // 49: switchyard.v1.RerunTaskRequest
+	(*RerunTaskResponse)(nil),             // 50: switchyard.v1.RerunTaskResponse
+	(*Attempt)(nil),                       // 51: switchyard.v1.Attempt
+	(*Task)(nil),                          // 52: switchyard.v1.Task
+	(*Death)(nil),                         // 53: switchyard.v1.Death
+	(*GetTaskRequest)(nil),                // 54: switchyard.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),               // 55: switchyard.v1.GetTaskResponse
+	(*Relatives)(nil),                     // 56: switchyard.v1.Relatives
+	(*TaskFilter)(nil),                    // 57: switchyard.v1.TaskFilter
+	(*ListTasksRequest)(nil),              // 58: switchyard.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),             // 59: switchyard.v1.ListTasksResponse
+	(*ExplainTaskRequest)(nil),            // 60: switchyard.v1.ExplainTaskRequest
+	(*ExplainTaskResponse)(nil),           // 61: switchyard.v1.ExplainTaskResponse
+	(*RescheduleTaskRequest)(nil),         // 62: switchyard.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),        // 63: switchyard.v1.RescheduleTaskResponse
+	(*CancelTaskRequest)(nil),             // 64: switchyard.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),            // 65: switchyard.v1.CancelTaskResponse
+	(*CloseBatchRequest)(nil),             // 66: switchyard.v1.CloseBatchRequest
+	(*CloseBatchResponse)(nil),            // 67: switchyard.v1.CloseBatchResponse
+	nil,                                   // 68: switchyard.v1.TaskSpec.HeadersEntry
+	(*AddTasksResponse_Result)(nil),       // 69: switchyard.v1.AddTasksResponse.Result
+	nil,                                   // 70: switchyard.v1.LeasedTask.HeadersEntry
+	(*FailTasksRequest_Failure)(nil),      // 71: switchyard.v1.FailTasksRequest.Failure
+	(*FailTasksResponse_Result)(nil),      // 72: switchyard.v1.FailTasksResponse.Result
+	(*ExtendLeasesRequest_Extension)(nil), // 73: switchyard.v1.ExtendLeasesRequest.Extension
+	(*ExtendLeasesResponse_Result)(nil),   // 74: switchyard.v1.ExtendLeasesResponse.Result
+	(*ReportProgressRequest_Report)(nil),  // 75: switchyard.v1.ReportProgressRequest.Report
+	(*AwaitTasksRequest_Item)(nil),        // 76: switchyard.v1.AwaitTasksRequest.Item
+	(*AwaitTasksResponse_Result)(nil),     // 77: switchyard.v1.AwaitTasksResponse.Result
+	nil,                                   // 78: switchyard.v1.Task.HeadersEntry
+	nil,                                   // 79: switchyard.v1.TaskFilter.HeadersEntry
+	(*durationpb.Duration)(nil),           // 80: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 81: google.protobuf.Timestamp
+	(*WhatIf)(nil),                        // 82: switchyard.v1.WhatIf
+	(*WaitReason)(nil),                    // 83: switchyard.v1.WaitReason
+	(*Estimate)(nil),                      // 84: switchyard.v1.Estimate
+	(*ForecastBasis)(nil),                 // 85: switchyard.v1.ForecastBasis
 }
 var file_switchyard_v1_task_proto_depIdxs = []int32{
-	79,  // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
-	79,  // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
+	80,  // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
+	80,  // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
 	0,   // 2: switchyard.v1.Value.payload_format:type_name -> switchyard.v1.PayloadFormat
-	80,  // 3: switchyard.v1.Progress.updated_at:type_name -> google.protobuf.Timestamp
+	81,  // 3: switchyard.v1.Progress.updated_at:type_name -> google.protobuf.Timestamp
 	10,  // 4: switchyard.v1.TaskError.details:type_name -> switchyard.v1.Value
-	67,  // 5: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
-	80,  // 6: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
-	79,  // 7: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
+	68,  // 5: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
+	81,  // 6: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
+	80,  // 7: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
 	9,   // 8: switchyard.v1.TaskSpec.retry:type_name -> switchyard.v1.RetryPolicy
-	79,  // 9: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
+	80,  // 9: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
 	0,   // 10: switchyard.v1.TaskSpec.payload_format:type_name -> switchyard.v1.PayloadFormat
-	79,  // 11: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
-	17,  // 12: switchyard.v1.TaskSpec.unique:type_name -> switchyard.v1.Unique
-	16,  // 13: switchyard.v1.TaskSpec.after:type_name -> switchyard.v1.TaskRef
-	16,  // 14: switchyard.v1.TaskSpec.batch:type_name -> switchyard.v1.TaskRef
-	79,  // 15: switchyard.v1.TaskSpec.timeout:type_name -> google.protobuf.Duration
-	79,  // 16: switchyard.v1.TaskSpec.keep_result:type_name -> google.protobuf.Duration
-	79,  // 17: switchyard.v1.TaskSpec.keep_completed:type_name -> google.protobuf.Duration
-	14,  // 18: switchyard.v1.TaskSpec.on_failure:type_name -> switchyard.v1.FailureHandler
-	24,  // 19: switchyard.v1.TaskSpec.journal:type_name -> switchyard.v1.Journal
-	9,   // 20: switchyard.v1.FailureHandler.retry:type_name -> switchyard.v1.RetryPolicy
-	79,  // 21: switchyard.v1.FailureHandler.timeout:type_name -> google.protobuf.Duration
-	79,  // 22: switchyard.v1.FailureHandler.lease_time:type_name -> google.protobuf.Duration
-	16,  // 23: switchyard.v1.FailedTask.dependency:type_name -> switchyard.v1.TaskRef
-	7,   // 24: switchyard.v1.Unique.mode:type_name -> switchyard.v1.Unique.Mode
-	79,  // 25: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
-	79,  // 26: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
-	79,  // 27: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
-	79,  // 28: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
-	13,  // 29: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
-	68,  // 30: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
-	21,  // 31: switchyard.v1.AddTasksResponse.hint:type_name -> switchyard.v1.NodeHint
-	79,  // 32: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
-	79,  // 33: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
-	32,  // 34: switchyard.v1.PollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
-	69,  // 35: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
-	80,  // 36: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
-	80,  // 37: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
-	0,   // 38: switchyard.v1.LeasedTask.payload_format:type_name -> switchyard.v1.PayloadFormat
-	79,  // 39: switchyard.v1.LeasedTask.timeout:type_name -> google.protobuf.Duration
-	10,  // 40: switchyard.v1.LeasedTask.checkpoint:type_name -> switchyard.v1.Value
-	16,  // 41: switchyard.v1.LeasedTask.after:type_name -> switchyard.v1.TaskRef
-	24,  // 42: switchyard.v1.LeasedTask.journal:type_name -> switchyard.v1.Journal
-	25,  // 43: switchyard.v1.Journal.steps:type_name -> switchyard.v1.Step
-	79,  // 44: switchyard.v1.Journal.linger:type_name -> google.protobuf.Duration
-	1,   // 45: switchyard.v1.Step.type:type_name -> switchyard.v1.StepType
-	2,   // 46: switchyard.v1.Step.state:type_name -> switchyard.v1.StepState
-	10,  // 47: switchyard.v1.Step.value:type_name -> switchyard.v1.Value
-	12,  // 48: switchyard.v1.Step.error:type_name -> switchyard.v1.TaskError
-	16,  // 49: switchyard.v1.Step.task:type_name -> switchyard.v1.TaskRef
-	26,  // 50: switchyard.v1.Step.details:type_name -> switchyard.v1.StepDetails
-	79,  // 51: switchyard.v1.Step.elapsed:type_name -> google.protobuf.Duration
-	80,  // 52: switchyard.v1.StepDetails.started_at:type_name -> google.protobuf.Timestamp
-	80,  // 53: switchyard.v1.StepDetails.ended_at:type_name -> google.protobuf.Timestamp
-	80,  // 54: switchyard.v1.StepDetails.deadline:type_name -> google.protobuf.Timestamp
-	25,  // 55: switchyard.v1.Run.waiting:type_name -> switchyard.v1.Step
-	23,  // 56: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
-	80,  // 57: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
-	33,  // 58: switchyard.v1.PollTasksResponse.completed:type_name -> switchyard.v1.CompleteTasksResponse
-	21,  // 59: switchyard.v1.PollTasksResponse.hint:type_name -> switchyard.v1.NodeHint
-	18,  // 60: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
-	10,  // 61: switchyard.v1.CompleteTasksRequest.results:type_name -> switchyard.v1.Value
-	31,  // 62: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	70,  // 63: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
-	71,  // 64: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
-	72,  // 65: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
-	73,  // 66: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
-	79,  // 67: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
-	31,  // 68: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	74,  // 69: switchyard.v1.ReportProgressRequest.reports:type_name -> switchyard.v1.ReportProgressRequest.Report
-	31,  // 70: switchyard.v1.ReportProgressResponse.results:type_name -> switchyard.v1.ItemResult
-	79,  // 71: switchyard.v1.WatchLeasesRequest.wait:type_name -> google.protobuf.Duration
-	31,  // 72: switchyard.v1.WatchLeasesResponse.results:type_name -> switchyard.v1.ItemResult
-	75,  // 73: switchyard.v1.AwaitTasksRequest.tasks:type_name -> switchyard.v1.AwaitTasksRequest.Item
-	79,  // 74: switchyard.v1.AwaitTasksRequest.wait:type_name -> google.protobuf.Duration
-	76,  // 75: switchyard.v1.AwaitTasksResponse.results:type_name -> switchyard.v1.AwaitTasksResponse.Result
-	13,  // 76: switchyard.v1.AddAndAwaitRequest.task:type_name -> switchyard.v1.TaskSpec
-	79,  // 77: switchyard.v1.AddAndAwaitRequest.wait:type_name -> google.protobuf.Duration
-	51,  // 78: switchyard.v1.AddAndAwaitResponse.task:type_name -> switchyard.v1.Task
-	80,  // 79: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	80,  // 80: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
-	8,   // 81: switchyard.v1.Attempt.outcome:type_name -> switchyard.v1.Attempt.Outcome
-	77,  // 82: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
-	4,   // 83: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
-	80,  // 84: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
-	80,  // 85: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	80,  // 86: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
-	80,  // 87: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
-	80,  // 88: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
-	0,   // 89: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
-	5,   // 90: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
-	50,  // 91: switchyard.v1.Task.attempts:type_name -> switchyard.v1.Attempt
-	79,  // 92: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
-	9,   // 93: switchyard.v1.Task.retry:type_name -> switchyard.v1.RetryPolicy
-	80,  // 94: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
-	80,  // 95: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
-	52,  // 96: switchyard.v1.Task.death:type_name -> switchyard.v1.Death
-	10,  // 97: switchyard.v1.Task.result:type_name -> switchyard.v1.Value
-	3,   // 98: switchyard.v1.Task.result_state:type_name -> switchyard.v1.ResultState
-	80,  // 99: switchyard.v1.Task.completed_at:type_name -> google.protobuf.Timestamp
-	80,  // 100: switchyard.v1.Task.result_kept_until:type_name -> google.protobuf.Timestamp
-	80,  // 101: switchyard.v1.Task.kept_until:type_name -> google.protobuf.Timestamp
-	11,  // 102: switchyard.v1.Task.progress:type_name -> switchyard.v1.Progress
-	10,  // 103: switchyard.v1.Task.checkpoint:type_name -> switchyard.v1.Value
-	12,  // 104: switchyard.v1.Task.error_parts:type_name -> switchyard.v1.TaskError
-	79,  // 105: switchyard.v1.Task.timeout:type_name -> google.protobuf.Duration
-	79,  // 106: switchyard.v1.Task.keep_result:type_name -> google.protobuf.Duration
-	79,  // 107: switchyard.v1.Task.keep_completed:type_name -> google.protobuf.Duration
-	14,  // 108: switchyard.v1.Task.on_failure:type_name -> switchyard.v1.FailureHandler
-	27,  // 109: switchyard.v1.Task.run:type_name -> switchyard.v1.Run
-	16,  // 110: switchyard.v1.Task.caller:type_name -> switchyard.v1.TaskRef
-	16,  // 111: switchyard.v1.Task.failure_handler:type_name -> switchyard.v1.TaskRef
-	16,  // 112: switchyard.v1.Task.failed_task:type_name -> switchyard.v1.TaskRef
-	6,   // 113: switchyard.v1.Death.cause:type_name -> switchyard.v1.DeathCause
-	16,  // 114: switchyard.v1.Death.dependency:type_name -> switchyard.v1.TaskRef
-	51,  // 115: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
-	55,  // 116: switchyard.v1.GetTaskResponse.relatives:type_name -> switchyard.v1.Relatives
-	16,  // 117: switchyard.v1.Relatives.parents:type_name -> switchyard.v1.TaskRef
-	16,  // 118: switchyard.v1.Relatives.members:type_name -> switchyard.v1.TaskRef
-	16,  // 119: switchyard.v1.Relatives.dependents:type_name -> switchyard.v1.TaskRef
-	4,   // 120: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
-	78,  // 121: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
-	80,  // 122: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
-	80,  // 123: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
-	79,  // 124: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
-	56,  // 125: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
-	51,  // 126: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
-	81,  // 127: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
-	4,   // 128: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
-	82,  // 129: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
-	83,  // 130: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
-	83,  // 131: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
-	84,  // 132: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
-	80,  // 133: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
-	79,  // 134: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
-	4,   // 135: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
-	4,   // 136: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
-	18,  // 137: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	79,  // 138: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
-	12,  // 139: switchyard.v1.FailTasksRequest.Failure.error_parts:type_name -> switchyard.v1.TaskError
-	4,   // 140: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
-	80,  // 141: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
-	18,  // 142: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	79,  // 143: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
-	80,  // 144: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
-	18,  // 145: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
-	11,  // 146: switchyard.v1.ReportProgressRequest.Report.progress:type_name -> switchyard.v1.Progress
-	10,  // 147: switchyard.v1.ReportProgressRequest.Report.checkpoint:type_name -> switchyard.v1.Value
-	80,  // 148: switchyard.v1.AwaitTasksRequest.Item.progress_after:type_name -> google.protobuf.Timestamp
-	51,  // 149: switchyard.v1.AwaitTasksResponse.Result.task:type_name -> switchyard.v1.Task
-	18,  // 150: switchyard.v1.AwaitTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	19,  // 151: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
-	22,  // 152: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
-	32,  // 153: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
-	34,  // 154: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
-	36,  // 155: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
-	38,  // 156: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
-	29,  // 157: switchyard.v1.TaskService.AbandonPolls:input_type -> switchyard.v1.AbandonPollsRequest
-	40,  // 158: switchyard.v1.TaskService.ReportProgress:input_type -> switchyard.v1.ReportProgressRequest
-	42,  // 159: switchyard.v1.TaskService.WatchLeases:input_type -> switchyard.v1.WatchLeasesRequest
-	44,  // 160: switchyard.v1.TaskService.AwaitTasks:input_type -> switchyard.v1.AwaitTasksRequest
-	46,  // 161: switchyard.v1.TaskService.AddAndAwait:input_type -> switchyard.v1.AddAndAwaitRequest
-	48,  // 162: switchyard.v1.TaskService.RerunTask:input_type -> switchyard.v1.RerunTaskRequest
-	53,  // 163: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
-	57,  // 164: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
-	59,  // 165: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
-	61,  // 166: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
-	63,  // 167: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
-	65,  // 168: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
-	20,  // 169: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
-	28,  // 170: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
-	33,  // 171: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
-	35,  // 172: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
-	37,  // 173: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
-	39,  // 174: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
-	30,  // 175: switchyard.v1.TaskService.AbandonPolls:output_type -> switchyard.v1.AbandonPollsResponse
-	41,  // 176: switchyard.v1.TaskService.ReportProgress:output_type -> switchyard.v1.ReportProgressResponse
-	43,  // 177: switchyard.v1.TaskService.WatchLeases:output_type -> switchyard.v1.WatchLeasesResponse
-	45,  // 178: switchyard.v1.TaskService.AwaitTasks:output_type -> switchyard.v1.AwaitTasksResponse
-	47,  // 179: switchyard.v1.TaskService.AddAndAwait:output_type -> switchyard.v1.AddAndAwaitResponse
-	49,  // 180: switchyard.v1.TaskService.RerunTask:output_type -> switchyard.v1.RerunTaskResponse
-	54,  // 181: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
-	58,  // 182: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
-	60,  // 183: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
-	62,  // 184: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
-	64,  // 185: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
-	66,  // 186: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
-	169, // [169:187] is the sub-list for method output_type
-	151, // [151:169] is the sub-list for method input_type
-	151, // [151:151] is the sub-list for extension type_name
-	151, // [151:151] is the sub-list for extension extendee
-	0,   // [0:151] is the sub-list for field type_name
+	80,  // 11: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
+	18,  // 12: switchyard.v1.TaskSpec.unique:type_name -> switchyard.v1.Unique
+	17,  // 13: switchyard.v1.TaskSpec.after:type_name -> switchyard.v1.TaskRef
+	17,  // 14: switchyard.v1.TaskSpec.batch:type_name -> switchyard.v1.TaskRef
+	80,  // 15: switchyard.v1.TaskSpec.timeout:type_name -> google.protobuf.Duration
+	80,  // 16: switchyard.v1.TaskSpec.keep_result:type_name -> google.protobuf.Duration
+	80,  // 17: switchyard.v1.TaskSpec.keep_completed:type_name -> google.protobuf.Duration
+	15,  // 18: switchyard.v1.TaskSpec.on_failure:type_name -> switchyard.v1.FailureHandler
+	25,  // 19: switchyard.v1.TaskSpec.journal:type_name -> switchyard.v1.Journal
+	14,  // 20: switchyard.v1.TaskSpec.relayed:type_name -> switchyard.v1.Relayed
+	80,  // 21: switchyard.v1.Relayed.age:type_name -> google.protobuf.Duration
+	80,  // 22: switchyard.v1.Relayed.content_age:type_name -> google.protobuf.Duration
+	9,   // 23: switchyard.v1.FailureHandler.retry:type_name -> switchyard.v1.RetryPolicy
+	80,  // 24: switchyard.v1.FailureHandler.timeout:type_name -> google.protobuf.Duration
+	80,  // 25: switchyard.v1.FailureHandler.lease_time:type_name -> google.protobuf.Duration
+	17,  // 26: switchyard.v1.FailedTask.dependency:type_name -> switchyard.v1.TaskRef
+	7,   // 27: switchyard.v1.Unique.mode:type_name -> switchyard.v1.Unique.Mode
+	80,  // 28: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
+	80,  // 29: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
+	80,  // 30: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
+	80,  // 31: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
+	13,  // 32: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
+	69,  // 33: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
+	22,  // 34: switchyard.v1.AddTasksResponse.hint:type_name -> switchyard.v1.NodeHint
+	80,  // 35: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
+	80,  // 36: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
+	33,  // 37: switchyard.v1.PollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
+	70,  // 38: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
+	81,  // 39: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
+	81,  // 40: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
+	0,   // 41: switchyard.v1.LeasedTask.payload_format:type_name -> switchyard.v1.PayloadFormat
+	80,  // 42: switchyard.v1.LeasedTask.timeout:type_name -> google.protobuf.Duration
+	10,  // 43: switchyard.v1.LeasedTask.checkpoint:type_name -> switchyard.v1.Value
+	17,  // 44: switchyard.v1.LeasedTask.after:type_name -> switchyard.v1.TaskRef
+	25,  // 45: switchyard.v1.LeasedTask.journal:type_name -> switchyard.v1.Journal
+	26,  // 46: switchyard.v1.Journal.steps:type_name -> switchyard.v1.Step
+	80,  // 47: switchyard.v1.Journal.linger:type_name -> google.protobuf.Duration
+	1,   // 48: switchyard.v1.Step.type:type_name -> switchyard.v1.StepType
+	2,   // 49: switchyard.v1.Step.state:type_name -> switchyard.v1.StepState
+	10,  // 50: switchyard.v1.Step.value:type_name -> switchyard.v1.Value
+	12,  // 51: switchyard.v1.Step.error:type_name -> switchyard.v1.TaskError
+	17,  // 52: switchyard.v1.Step.task:type_name -> switchyard.v1.TaskRef
+	27,  // 53: switchyard.v1.Step.details:type_name -> switchyard.v1.StepDetails
+	80,  // 54: switchyard.v1.Step.elapsed:type_name -> google.protobuf.Duration
+	81,  // 55: switchyard.v1.StepDetails.started_at:type_name -> google.protobuf.Timestamp
+	81,  // 56: switchyard.v1.StepDetails.ended_at:type_name -> google.protobuf.Timestamp
+	81,  // 57: switchyard.v1.StepDetails.deadline:type_name -> google.protobuf.Timestamp
+	26,  // 58: switchyard.v1.Run.waiting:type_name -> switchyard.v1.Step
+	24,  // 59: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
+	81,  // 60: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
+	34,  // 61: switchyard.v1.PollTasksResponse.completed:type_name -> switchyard.v1.CompleteTasksResponse
+	22,  // 62: switchyard.v1.PollTasksResponse.hint:type_name -> switchyard.v1.NodeHint
+	19,  // 63: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
+	10,  // 64: switchyard.v1.CompleteTasksRequest.results:type_name -> switchyard.v1.Value
+	32,  // 65: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
+	71,  // 66: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
+	72,  // 67: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
+	73,  // 68: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
+	74,  // 69: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
+	80,  // 70: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
+	32,  // 71: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
+	75,  // 72: switchyard.v1.ReportProgressRequest.reports:type_name -> switchyard.v1.ReportProgressRequest.Report
+	32,  // 73: switchyard.v1.ReportProgressResponse.results:type_name -> switchyard.v1.ItemResult
+	80,  // 74: switchyard.v1.WatchLeasesRequest.wait:type_name -> google.protobuf.Duration
+	32,  // 75: switchyard.v1.WatchLeasesResponse.results:type_name -> switchyard.v1.ItemResult
+	76,  // 76: switchyard.v1.AwaitTasksRequest.tasks:type_name -> switchyard.v1.AwaitTasksRequest.Item
+	80,  // 77: switchyard.v1.AwaitTasksRequest.wait:type_name -> google.protobuf.Duration
+	77,  // 78: switchyard.v1.AwaitTasksResponse.results:type_name -> switchyard.v1.AwaitTasksResponse.Result
+	13,  // 79: switchyard.v1.AddAndAwaitRequest.task:type_name -> switchyard.v1.TaskSpec
+	80,  // 80: switchyard.v1.AddAndAwaitRequest.wait:type_name -> google.protobuf.Duration
+	52,  // 81: switchyard.v1.AddAndAwaitResponse.task:type_name -> switchyard.v1.Task
+	81,  // 82: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	81,  // 83: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
+	8,   // 84: switchyard.v1.Attempt.outcome:type_name -> switchyard.v1.Attempt.Outcome
+	78,  // 85: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
+	4,   // 86: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
+	81,  // 87: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
+	81,  // 88: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	81,  // 89: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
+	81,  // 90: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
+	81,  // 91: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
+	0,   // 92: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
+	5,   // 93: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
+	51,  // 94: switchyard.v1.Task.attempts:type_name -> switchyard.v1.Attempt
+	80,  // 95: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
+	9,   // 96: switchyard.v1.Task.retry:type_name -> switchyard.v1.RetryPolicy
+	81,  // 97: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
+	81,  // 98: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
+	53,  // 99: switchyard.v1.Task.death:type_name -> switchyard.v1.Death
+	10,  // 100: switchyard.v1.Task.result:type_name -> switchyard.v1.Value
+	3,   // 101: switchyard.v1.Task.result_state:type_name -> switchyard.v1.ResultState
+	81,  // 102: switchyard.v1.Task.completed_at:type_name -> google.protobuf.Timestamp
+	81,  // 103: switchyard.v1.Task.result_kept_until:type_name -> google.protobuf.Timestamp
+	81,  // 104: switchyard.v1.Task.kept_until:type_name -> google.protobuf.Timestamp
+	11,  // 105: switchyard.v1.Task.progress:type_name -> switchyard.v1.Progress
+	10,  // 106: switchyard.v1.Task.checkpoint:type_name -> switchyard.v1.Value
+	12,  // 107: switchyard.v1.Task.error_parts:type_name -> switchyard.v1.TaskError
+	80,  // 108: switchyard.v1.Task.timeout:type_name -> google.protobuf.Duration
+	80,  // 109: switchyard.v1.Task.keep_result:type_name -> google.protobuf.Duration
+	80,  // 110: switchyard.v1.Task.keep_completed:type_name -> google.protobuf.Duration
+	15,  // 111: switchyard.v1.Task.on_failure:type_name -> switchyard.v1.FailureHandler
+	28,  // 112: switchyard.v1.Task.run:type_name -> switchyard.v1.Run
+	17,  // 113: switchyard.v1.Task.caller:type_name -> switchyard.v1.TaskRef
+	17,  // 114: switchyard.v1.Task.failure_handler:type_name -> switchyard.v1.TaskRef
+	17,  // 115: switchyard.v1.Task.failed_task:type_name -> switchyard.v1.TaskRef
+	6,   // 116: switchyard.v1.Death.cause:type_name -> switchyard.v1.DeathCause
+	17,  // 117: switchyard.v1.Death.dependency:type_name -> switchyard.v1.TaskRef
+	52,  // 118: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
+	56,  // 119: switchyard.v1.GetTaskResponse.relatives:type_name -> switchyard.v1.Relatives
+	17,  // 120: switchyard.v1.Relatives.parents:type_name -> switchyard.v1.TaskRef
+	17,  // 121: switchyard.v1.Relatives.members:type_name -> switchyard.v1.TaskRef
+	17,  // 122: switchyard.v1.Relatives.dependents:type_name -> switchyard.v1.TaskRef
+	4,   // 123: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
+	79,  // 124: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
+	81,  // 125: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
+	81,  // 126: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
+	80,  // 127: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
+	57,  // 128: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
+	52,  // 129: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
+	82,  // 130: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
+	4,   // 131: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
+	83,  // 132: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
+	84,  // 133: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
+	84,  // 134: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
+	85,  // 135: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
+	81,  // 136: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	80,  // 137: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	4,   // 138: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
+	4,   // 139: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
+	19,  // 140: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	80,  // 141: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
+	12,  // 142: switchyard.v1.FailTasksRequest.Failure.error_parts:type_name -> switchyard.v1.TaskError
+	4,   // 143: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
+	81,  // 144: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
+	19,  // 145: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	80,  // 146: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
+	81,  // 147: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
+	19,  // 148: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
+	11,  // 149: switchyard.v1.ReportProgressRequest.Report.progress:type_name -> switchyard.v1.Progress
+	10,  // 150: switchyard.v1.ReportProgressRequest.Report.checkpoint:type_name -> switchyard.v1.Value
+	81,  // 151: switchyard.v1.AwaitTasksRequest.Item.progress_after:type_name -> google.protobuf.Timestamp
+	52,  // 152: switchyard.v1.AwaitTasksResponse.Result.task:type_name -> switchyard.v1.Task
+	19,  // 153: switchyard.v1.AwaitTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	20,  // 154: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
+	23,  // 155: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
+	33,  // 156: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
+	35,  // 157: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
+	37,  // 158: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
+	39,  // 159: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
+	30,  // 160: switchyard.v1.TaskService.AbandonPolls:input_type -> switchyard.v1.AbandonPollsRequest
+	41,  // 161: switchyard.v1.TaskService.ReportProgress:input_type -> switchyard.v1.ReportProgressRequest
+	43,  // 162: switchyard.v1.TaskService.WatchLeases:input_type -> switchyard.v1.WatchLeasesRequest
+	45,  // 163: switchyard.v1.TaskService.AwaitTasks:input_type -> switchyard.v1.AwaitTasksRequest
+	47,  // 164: switchyard.v1.TaskService.AddAndAwait:input_type -> switchyard.v1.AddAndAwaitRequest
+	49,  // 165: switchyard.v1.TaskService.RerunTask:input_type -> switchyard.v1.RerunTaskRequest
+	54,  // 166: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
+	58,  // 167: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
+	60,  // 168: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
+	62,  // 169: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
+	64,  // 170: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
+	66,  // 171: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
+	21,  // 172: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
+	29,  // 173: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
+	34,  // 174: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
+	36,  // 175: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
+	38,  // 176: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
+	40,  // 177: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
+	31,  // 178: switchyard.v1.TaskService.AbandonPolls:output_type -> switchyard.v1.AbandonPollsResponse
+	42,  // 179: switchyard.v1.TaskService.ReportProgress:output_type -> switchyard.v1.ReportProgressResponse
+	44,  // 180: switchyard.v1.TaskService.WatchLeases:output_type -> switchyard.v1.WatchLeasesResponse
+	46,  // 181: switchyard.v1.TaskService.AwaitTasks:output_type -> switchyard.v1.AwaitTasksResponse
+	48,  // 182: switchyard.v1.TaskService.AddAndAwait:output_type -> switchyard.v1.AddAndAwaitResponse
+	50,  // 183: switchyard.v1.TaskService.RerunTask:output_type -> switchyard.v1.RerunTaskResponse
+	55,  // 184: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
+	59,  // 185: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
+	61,  // 186: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
+	63,  // 187: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
+	65,  // 188: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
+	67,  // 189: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
+	172, // [172:190] is the sub-list for method output_type
+	154, // [154:172] is the sub-list for method input_type
+	154, // [154:154] is the sub-list for extension type_name
+	154, // [154:154] is the sub-list for extension extendee
+	0,   // [0:154] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_task_proto_init() }
@@ -7485,26 +7582,26 @@ func file_switchyard_v1_task_proto_init() {
 	file_switchyard_v1_task_proto_msgTypes[1].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[2].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[4].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[5].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[11].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[13].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[6].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[12].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[14].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[15].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[16].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[18].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[17].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[19].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[38].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[42].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[45].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[47].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[59].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[20].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[39].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[43].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[46].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[48].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[60].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_task_proto_rawDesc), len(file_switchyard_v1_task_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   70,
+			NumMessages:   71,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

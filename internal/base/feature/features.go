@@ -34,6 +34,9 @@ const ResumedSnapshots = "resumed_snapshots"
 // ItemErrors is the feature that lets a batch succeed although some of its partitions are unavailable.
 const ItemErrors = "item_errors"
 
+// RelayedTasks is the feature that counts a task's times from before its arrival, and lets a relay tell servers apart.
+const RelayedTasks = "relayed_tasks"
+
 // The features that build on Steps.
 const (
 	// ParallelWaits is version 2 of journals: waits run together, and steps end in a recorded order.
@@ -138,6 +141,7 @@ var All = []Feature{
 	{Messages, Fifth},
 	{HandledFailures, Fifth},
 	{StepOperations, Fifth},
+	{RelayedTasks, Fifth},
 }
 
 // Named returns the feature of a name, if this program has it.

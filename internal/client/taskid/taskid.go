@@ -78,6 +78,3 @@ func Partition(id string, n int) int {
 	partition, _ := bits.Mul64((x^x>>32)*golden, uint64(n))
 	return int(partition)
 }
-
-// FromOutbox reports whether an id has the digits with which outbox/schema.sql marks a task that a relay has to bring to the server.
-func FromOutbox(id string) bool { return len(id) == Length && strings.EqualFold(id[19:26], "b0c5-0b") }

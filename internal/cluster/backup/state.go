@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +25,7 @@ const (
 	keyLast    = 'l' // format | v1.RecordedBackup
 	keyOrigin  = 'o' // format | v1.StoredOrigin
 	keyRestore = 'r' // format | v1.StoredRestore
-	keyStore   = 's' // format | the store's random ID, from its first backup on
+	keyStore   = 's' // format | the store's random ID, from its first backup or relay on
 )
 
 // state is what the rows say. Each may be missing.
@@ -92,6 +93,16 @@ func (s *Service) put(ctx context.Context, key byte, m proto.Message) error {
 		_, err = s.call(ctx, s.stateBucket(), fnPut, args)
 	}
 	return err
+}
+
+// StoreID returns the ID of the store. Unless assign is set, it does not ask the store, and may return "".
+func (s *Service) StoreID(ctx context.Context, assign bool) (string, error) {
+	st := cmp.Or(s.known.Load(), &state{})
+	if !assign {
+		return st.store, nil
+	}
+	id, err := s.identify(ctx, st)
+	return id, s.o.Queues.StoreError(err)
 }
 
 // identify returns the ID of the store, after giving it one if it can.

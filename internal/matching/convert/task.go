@@ -40,15 +40,26 @@ func BodySize(t *v1.TaskSpec) int {
 	return n
 }
 
+// CreatedAt returns when the application added a task that arrives now.
+func CreatedAt(s *v1.TaskSpec, now int64) int64 {
+	if r := s.GetRelayed(); r != nil {
+		return now - int64(r.GetAge().AsDuration())
+	}
+	return now
+}
+
 // Body makes the stored form of a task. ttl applies if the task has none of its own.
 func Body(t *rows.Body, id routing.TaskID, now int64, ttl time.Duration, s *v1.TaskSpec) {
 	t.ID, t.AddedAt, t.Kind, t.Payload, t.Format = id, now, s.GetKind(), s.GetPayload(), uint8(s.GetPayloadFormat())
-	t.RunAt = Start(s.GetRunAt(), s.GetDelay(), now)
+	created := CreatedAt(s, now)
+	if start := Start(s.GetRunAt(), s.GetDelay(), created); start > now {
+		t.RunAt = start
+	}
 	if d := s.GetTimeToLive(); d != nil {
 		ttl = d.AsDuration()
 	}
 	if ttl > 0 {
-		t.ExpiresAt = now + int64(ttl)
+		t.ExpiresAt = created + int64(ttl)
 	}
 	if p := s.GetPriority(); p != 0 {
 		t.Priority = uint8(min(max(p, 1), rows.MaxPriority))

@@ -42,6 +42,7 @@ type AddItem struct {
 	Into *rows.Original // result: the task that stands for one that was Merged
 	// Arrival is set if the task comes from an outbox.
 	Arrival *Arrival
+	Relayed Relayed
 	// Dependencies is set if the task names others, or begins a batch.
 	Dependencies *Dependencies
 	// Hold says what the task has to wait for, apart from its time and its key.
@@ -105,6 +106,8 @@ const (
 	DependencyRefused
 	// TooEarly means that a moved task has to be sent again, behind one of its key that needs another id.
 	TooEarly
+	// TooLate means that the task was refused because it has expired; see Relayed.RefuseExpired.
+	TooLate
 )
 
 func (c *Partition) add(a *Add) {
@@ -159,6 +162,10 @@ func (c *Partition) add(a *Add) {
 				behind, it.generation = !sure, c.ids.generation
 				continue
 			}
+		}
+		if c.tooLate(it) {
+			it.Result = TooLate
+			continue
 		}
 		if c.refuses(a, it) {
 			continue

@@ -84,11 +84,15 @@ func (c *Partition) refuses(a *Add, it *AddItem) bool {
 		if limit = c.bounds.Dependents; it.Dependencies.Needs.Batch != nil {
 			limit += min(limit, math.MaxInt64-limit)
 		}
+		if it.Relayed.BlocksBatch {
+			limit = withBatchReserve(limit)
+		}
 		a.Crowded = limit != 0 && c.m.Blocked >= limit-a.ReservedDependents
 	case c.takesPlace(it):
 	default:
 		// The tasks of a group may all be held behind the final task that waits for this member.
-		if it.Dependencies != nil && it.Dependencies.Needs.Batch != nil && c.queue.Ordered {
+		member := it.Dependencies != nil && it.Dependencies.Needs.Batch != nil
+		if (member || it.Relayed.BlocksBatch) && c.queue.Ordered {
 			limit += min(limit, c.m.Counts.Held-c.m.Dependents()+a.HeldElsewhere)
 		}
 		a.Refused = limit != 0 && c.m.Length() >= limit-a.Reserved

@@ -220,6 +220,7 @@ func (c *Partition) UseLevel(level feature.Level) {
 	c.m.Tagged = c.m.Tagged || level >= feature.ExtensibleRows
 	c.suspects.enabled = level >= feature.Fourth
 	c.withdrawals.enabled = level >= feature.Fifth
+	c.unique.datesContent = level >= feature.Fifth
 	c.shareKeyLimits(level)
 }
 

@@ -27,15 +27,26 @@ func (c *Partition) uniqueNow() unique.Now {
 // left to another round.
 func (c *Partition) merge(it *AddItem) (decided, sure bool) {
 	v, rule := c.unique.round.values[it.Ties.UniqueName()], it.rule()
-	claim := rule.Original(v.claims, c.uniqueNow())
+	claim := rule.Original(v.claims, c.uniqueNow(), c.waitOf(it))
+	// A task that comes from another queue is not merged: like a redriven one, it has old content.
+	if claim == nil || it.Ties.Origin != 0 {
+		return false, !v.outdated()
+	}
+	replaces := rule.Mode != unique.KeepFirst
+	if replaces && it.Relayed.ContentAge != 0 {
+		t := c.waitingTask(claim)
+		if t == nil {
+			return false, false
+		}
+		replaces = !it.outdatedBy(t)
+	}
 	// The parents of a task never change, so an add that has its own becomes a task, and supersedes the other one.
-	// Nor is a task merged that comes from another queue: like a redriven one, it has old content.
-	if claim == nil || it.Ties.Origin != 0 || it.blocked() && rule.Mode != unique.KeepFirst {
+	if replaces && (it.blocked() || c.tooLate(it)) {
 		return false, !v.outdated()
 	}
 	into, b := claim.Task, c.open()
 	it.DeadlineIgnored = false // An item is decided anew if its write fails.
-	if rule.Mode != unique.KeepFirst {
+	if replaces {
 		t := c.waitingTask(claim)
 		if t == nil {
 			// The task has changed since it was read, so its body may no longer be where the round would write it.
@@ -102,7 +113,8 @@ func (c *Partition) addUnique(it *AddItem) {
 	// The item is decided anew if this write fails, so what the rule changes must not stay in it.
 	defer func(at int64) { it.RunAt, it.Hold = at, it.Hold&^rows.HeldByValue }(it.RunAt)
 	if rule.Mode == unique.Debounce {
-		it.RunAt = max(it.RunAt, rule.Start(it.AddedAt, it.AddedAt))
+		created := it.AddedAt - it.Relayed.Age
+		it.RunAt = max(it.RunAt, rule.Start(created, created))
 	}
 	name := it.Ties.UniqueName()
 	others := len(u.round.values[name].claims.Live(c.uniqueNow())) > 0
@@ -124,6 +136,7 @@ func claimOf(t taskRef, kind rows.ClaimKind) rows.Claim {
 	return rows.Claim{
 		ClaimRef: rows.ClaimRef{Name: t.ties.UniqueName(), Kind: kind, Seq: t.seq},
 		Task:     rows.Original{ID: t.id, Sequence: t.ties.Sequence},
+		Age:      t.ties.Age,
 	}
 }
 
@@ -155,6 +168,9 @@ func (c *Partition) claimValue(b *Batch, t taskRef, it *AddItem) {
 		// The window outlasts the task, so it has a row of its own. Like a lease, it is a duration, and runs on the
 		// partition's clock.
 		claim.Kind, claim.Until = rows.ClaimWindow, c.time()+int64(window)
+		if claim.Age != 0 {
+			c.backdateWindow(b, &claim)
+		}
 		c.putClaim(b, claim)
 		c.putLapse(b, claim.WindowLapse())
 		c.countBytes(claim.Name.WindowBytes())

@@ -36,6 +36,8 @@ type uniques struct {
 	rounds uint64       // that have ended
 	// replaced has the new bodies of tasks for as long as a read may return an older one.
 	replaced map[uint64]replacedBody
+	// datesContent says that the feature level allows rows.Ties.ContentAt.
+	datesContent bool
 }
 
 type uniqueRound struct {

@@ -29,7 +29,7 @@ func (c *Partition) replace(b *Batch, t *waitingTask, it *AddItem) {
 	case unique.Debounce:
 		// The quiet time never makes a task start before the run_at of any of its adds.
 		runAt = max(runAt, newer.RunAt)
-		at = max(rule.Start(t.AddedAt, c.wall), runAt, c.wall)
+		at = max(rule.Start(t.AddedAt-t.Ties.Age, c.wall-it.Relayed.Age), runAt, c.wall)
 	default:
 		at = was
 	}
@@ -72,6 +72,9 @@ func (c *Partition) takeContent(b *Batch, t *waitingTask, newer *rows.Body) {
 	// An operation that is removing tasks has to tell that the content is newer than itself.
 	ties := *old.Ties
 	ties.Replaced, ties.Origin, ties.Flags = c.m.NextSeq, 0, ties.Flags&^rows.TieFirst|rows.TieLatest
+	if c.unique.datesContent {
+		ties.ContentAt = cmp.Or(newer.Ties.ContentAt, c.wall)
+	}
 	old.Ties = &ties
 	old.SetHandler(newer.Handler()) // It goes with the payload too.
 	t.Ties, t.whole = old.Ties, true

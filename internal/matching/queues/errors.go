@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/base/outboxid"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -81,8 +82,13 @@ var ErrInvalidToken = reason.New(codes.InvalidArgument, reason.InvalidLeaseToken
 	"the lease token is not from this queue; use it as PollTasks returned it")
 
 func TaskNotFound(queue, id string) error {
-	return reason.New(codes.NotFound, reason.TaskNotFound, map[string]string{"queue": queue, "task": id},
-		"task %s is not in queue %q; tasks are remembered for 10 minutes after their end, or while they or their results are kept", id, queue)
+	meta := map[string]string{"queue": queue, "task": id}
+	why := "tasks are remembered for 10 minutes after their end, or while they or their results are kept"
+	if outboxid.Is(id) {
+		meta["outbox"] = "true"
+		why = outboxid.Hint + "; otherwise, " + why
+	}
+	return reason.New(codes.NotFound, reason.TaskNotFound, meta, "task %s is not in queue %q; %s", id, queue, why)
 }
 
 var ErrInvalidCallToken = reason.New(codes.InvalidArgument, reason.InvalidLeaseToken, nil,

@@ -25,16 +25,20 @@ type Ties struct {
 	Origin int64
 	// Caller is set for a child; see GetCaller. It needs feature.Steps.
 	Caller string
+	// Age is how long a unique task had waited in an outbox when it arrived, in nanoseconds. ContentAt is when its content was
+	// made, in unix nanoseconds, or 0 if that was at its arrival. Both need feature.RelayedTasks.
+	Age, ContentAt int64
 }
 
 // TieFlags are options of a task's ties. Their bits are on disk.
 type TieFlags uint32
 
-// These are set only in the stored form, where they say that Ties.Replaced, Ties.Origin and Ties.Caller follow.
+// These are set only in the stored form, where they say that the fields of their names follow.
 const (
 	tieReplaced TieFlags = 1 << 0
 	tieOrigin   TieFlags = 1 << 4
 	tieCaller   TieFlags = 1 << 13
+	tieAge      TieFlags = 1 << 20 // with ContentAt
 )
 
 // The flags of a task with a unique value. Programs that do not know one keep it and ignore it.
@@ -90,6 +94,9 @@ func (t *Ties) Append(b []byte) []byte {
 	if t.Caller != "" {
 		flags |= tieCaller
 	}
+	if t.Age != 0 || t.ContentAt != 0 {
+		flags |= tieAge
+	}
 	if b = binary.AppendUvarint(b, uint64(flags)); t.Replaced != 0 {
 		b = binary.AppendUvarint(b, t.Replaced)
 	}
@@ -98,6 +105,10 @@ func (t *Ties) Append(b []byte) []byte {
 	}
 	if t.Caller != "" {
 		b = appendString(b, t.Caller)
+	}
+	if flags&tieAge != 0 {
+		b = binary.AppendVarint(b, t.Age)
+		b = binary.AppendVarint(b, t.ContentAt)
 	}
 	return b
 }
@@ -116,6 +127,11 @@ func readTies(r *Reader) *Ties {
 	if t.Has(tieCaller) {
 		t.Flags, t.Caller = t.Flags&^tieCaller, r.str()
 	}
+	if t.Has(tieAge) {
+		t.Flags &^= tieAge
+		t.Age = r.varint()
+		t.ContentAt = r.varint()
+	}
 	return t
 }
 
@@ -130,6 +146,10 @@ func skipTies(r *Reader) (key []byte) {
 	}
 	if flags&tieCaller != 0 {
 		r.strBytes()
+	}
+	if flags&tieAge != 0 {
+		r.varint()
+		r.varint()
 	}
 	return key
 }

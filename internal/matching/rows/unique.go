@@ -52,7 +52,16 @@ type Claim struct {
 	// Until is the end of a window, on the partition's clock. For a task that has not started, it is the end of the time
 	// to live in unix nanoseconds, or 0.
 	Until int64
+	// Age is Ties.Age. Grace is the last part of a window, in which it is closed, but kept for duplicates that are still in an
+	// outbox. Both need feature.RelayedTasks.
+	Age, Grace int64
 }
+
+// CreatedAt returns when the application added the task, in unix nanoseconds.
+func (c *Claim) CreatedAt() int64 { return c.AddedAt - c.Age }
+
+// ClosesAt returns when a window closes, on the partition's clock.
+func (c *Claim) ClosesAt() int64 { return c.Until - c.Grace }
 
 // Waiting reports whether the claim is that of a task that has not started.
 func (c *Claim) Waiting() bool { return c.Kind == ClaimLive && !c.Started }
@@ -95,7 +104,11 @@ func (c *Claim) value() []byte {
 	if c.Started {
 		b[1] = 1
 	}
-	return binary.AppendVarint(binary.AppendVarint(c.Task.append(b), c.AddedAt), c.Until)
+	b = binary.AppendVarint(binary.AppendVarint(c.Task.append(b), c.AddedAt), c.Until)
+	if c.Age != 0 {
+		b = binary.AppendVarint(binary.AppendVarint(b, c.Age), c.Grace)
+	}
+	return b
 }
 
 func (c *Claim) decode(key, value []byte) error {
@@ -108,6 +121,10 @@ func (c *Claim) decode(key, value []byte) error {
 	c.Started = r.Byte() != 0
 	c.Task.read(&r)
 	c.AddedAt, c.Until = r.varint(), r.varint()
+	if len(r.Rest) > 0 {
+		c.Age, c.Grace = r.varint(), r.varint()
+		r.Bad = r.Bad || c.Age <= 0
+	}
 	return cmp.Or(k.end("claim"), r.end("claim"))
 }
 
@@ -282,7 +299,7 @@ func (c *checker) claimOf(id routing.TaskID) (f Found, claim Claim, ok bool) {
 	if err != nil || !ok || f.Ties.GetUnique() == "" {
 		return f, claim, false
 	}
-	claim = Claim{ClaimRef: ClaimRef{f.Ties.UniqueName(), ClaimLive, f.Seq}, Task: Original{f.ID, f.Ties.Sequence}, Started: f.Started(), AddedAt: f.AddedAt}
+	claim = Claim{ClaimRef: ClaimRef{f.Ties.UniqueName(), ClaimLive, f.Seq}, Task: Original{f.ID, f.Ties.Sequence}, Started: f.Started(), AddedAt: f.AddedAt, Age: f.Ties.Age}
 	if f.State == StoredDead {
 		claim.Kind = ClaimDead
 	} else if !claim.Started {

@@ -39,24 +39,48 @@ type Now struct {
 // Claims are the live tasks and the windows of one value, in any order.
 type Claims []rows.Claim
 
+// Wait describes an add that has waited in an outbox. The zero value is any other add.
+type Wait struct {
+	Age int64 // nanoseconds
+	// ExpiredAt is the end of its time to live in unix nanoseconds, if that is over.
+	ExpiredAt int64
+}
+
 // Original returns the claim of the task that an add merges into, or nil if the add becomes a task of its own.
-func (r Rule) Original(claims Claims, now Now) (found *rows.Claim) {
+func (r Rule) Original(claims Claims, now Now, wait Wait) (found *rows.Claim) {
+	// The add is compared as of the time when it was made. But one that can still run is never dropped for a task that cannot.
+	now.Wall -= wait.Age
+	now.Own -= wait.Age
+	if wait.ExpiredAt != 0 || r.Mode != KeepFirst {
+		now.Early -= wait.Age
+	}
 	for i := range claims {
+		c := &claims[i]
+		if !r.counts(c, now) || claims.expired(c.Seq, now) || r.endedBefore(c, now, wait) {
+			continue
+		}
 		// Several count only after a redrive, or if modes are mixed. The newest has most of its work ahead of it.
-		if c := &claims[i]; r.counts(c, now) && !claims.expired(c.Seq, now) && (found == nil || c.Seq > found.Seq) {
+		if found == nil || c.Seq > found.Seq {
 			found = c
 		}
 	}
 	return found
 }
 
+// endedBefore reports whether the time to live or the window of an add was over when the task of a claim was made.
+func (r Rule) endedBefore(c *rows.Claim, then Now, wait Wait) bool {
+	expired := wait.ExpiredAt != 0 && wait.ExpiredAt <= c.CreatedAt()
+	closed := r.Window > 0 && wait.Age >= int64(r.Window) && then.Wall+int64(r.Window) <= c.CreatedAt()
+	return expired || closed
+}
+
 func (r Rule) counts(c *rows.Claim, now Now) bool {
 	switch {
 	case c.Kind == rows.ClaimWindow:
-		return r.Window > 0 && now.Own < c.Until
+		return r.Window > 0 && now.Own < c.ClosesAt()
 	case r.Window > 0:
 		// The task may have been added without a window of its own.
-		return now.Wall-c.AddedAt < int64(r.Window)
+		return now.Wall-c.CreatedAt() < int64(r.Window)
 	case r.Mode == KeepFirst && !r.UntilStarted:
 		return true
 	}

@@ -10,6 +10,8 @@ import (
 
 // Options are what a server for tests has beyond its configuration. The zero value is an ordinary server.
 type Options struct {
+	// Development keeps relays from giving it the outbox of a production server.
+	Development bool
 	// Clock needs a single node with its data in memory.
 	Clock *testclock.Clock
 	// Around, if set, sees the calls that the frontend has checked.

@@ -51,7 +51,7 @@ var Switchyard = Rules{
 	Client: ".",
 	ClientImports: []string{
 		"api", "balance", "retry", "clientmetrics", "internal/client", "internal/net/link",
-		"internal/base/certs", "internal/base/stack", "internal/base/redact",
+		"internal/base/certs", "internal/base/stack", "internal/base/redact", "internal/base/outboxid",
 	},
 }
 

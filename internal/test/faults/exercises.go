@@ -74,6 +74,7 @@ var exercises = map[string][]exercise{
 
 	feature.ItemErrors:       {{omitted: "it changes only the answer to a batch, while some of its partitions are down"}},
 	feature.ParallelWaits:    {{begin: (*exerciser).parallelWaits}},
+	feature.RelayedTasks:     {{begin: (*exerciser).relayedTasks}},
 	feature.Messages:         {{begin: (*exerciser).messages}},
 	feature.StepOperations:   {{begin: (*exerciser).stepOperations}},
 	feature.PollIDs:          {{begin: (*exerciser).abandonPoll, tooEarly: (*exerciser).abandonIsRefused}},

@@ -147,6 +147,12 @@ func (x *exerciser) onCancel() (check func()) {
 	}
 }
 
+func (x *exerciser) relayedTasks() (check func()) {
+	x.create("")
+	x.add(`"kind":"ship","timeToLive":"3600s","unique":{"value":"v"},"onFailure":{"kind":"refund"},"relayed":{"age":"7200s"}`)
+	return func() { x.expect(x.poll(""), `"kind":"refund"`) }
+}
+
 // loseLease leaves a task whose lease has expired, as if it had crashed its worker.
 func (x *exerciser) loseLease() (id string) {
 	x.create("")

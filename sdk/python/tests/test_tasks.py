@@ -47,7 +47,7 @@ def fields_of(file, message):
 
 
 def test_options_cover_the_protocol():
-    unset = {"kind", "payload", "payload_format", "json_bytes", "batch", "journal"}
+    unset = {"kind", "payload", "payload_format", "json_bytes", "batch", "journal", "relayed"}
     assert fields_of("task.proto", "TaskSpec") - unset <= set(Options.__annotations__)
     assert fields_of("queue.proto", "QueueConfig") == set(QueueSettings.__annotations__) - {"fairness_rate_limit"}
 

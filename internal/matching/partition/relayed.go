@@ -1,0 +1,79 @@
+package partition
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/unique"
+)
+
+// A task from an application's outbox is treated as if it had been here since the application added it, and no worker had taken it.
+// Its body has the start and the deadline that follow from that. Its AddedAt stays the time of its arrival, because ids are
+// remembered from then on.
+
+// Relayed is v1.Relayed, with the ages in nanoseconds. The zero value is any other task.
+type Relayed struct {
+	Age, ContentAge            int64
+	RefuseExpired, BlocksBatch bool
+}
+
+const (
+	// ageError bounds the time between a relay's measuring an age and the task's arrival.
+	ageError = int64(time.Minute)
+	// windowGrace is how long the closed window of a relayed task is kept.
+	windowGrace = rows.DedupWindow
+	// batchReserve is how far the tasks that block a batch may exceed Bounds.Dependents.
+	batchReserve = 100_000
+)
+
+// Mark records the ages in the ties of a unique task that arrives now. The content counts as no newer than it surely is. Otherwise
+// a slow request could make it seem newer than the next row of the same outbox.
+func (r Relayed) Mark(t *rows.Ties, now int64) {
+	if r.ContentAge != 0 && t.GetUnique() != "" {
+		t.Age = r.Age
+		t.ContentAt = now - r.ContentAge - ageError
+	}
+}
+
+func (c *Partition) waitOf(it *AddItem) unique.Wait {
+	wait := unique.Wait{Age: it.Relayed.Age}
+	if at := rows.BodyExpiresAt(it.Body); wait.Age != 0 && at <= c.early() {
+		wait.ExpiredAt = at
+	}
+	return wait
+}
+
+// tooLate reports whether an item has expired, and has asked to be refused then.
+func (c *Partition) tooLate(it *AddItem) bool {
+	return it.Relayed.RefuseExpired && c.waitOf(it).ExpiredAt != 0
+}
+
+// outdatedBy reports whether a waiting task would have replaced the item's content, had the item arrived in time.
+func (it *AddItem) outdatedBy(t *waitingTask) bool {
+	contentAt := cmp.Or(t.Ties.ContentAt, t.Ties.Origin, t.AddedAt)
+	return it.Relayed.ContentAge != 0 && t.Ties.Has(rows.TieLatest) && it.AddedAt-it.Relayed.ContentAge < contentAt
+}
+
+// backdateWindow makes the window of a relayed task begin when the application added it. Duplicates may still be in the outbox
+// when it closes, so it is kept for a while. They arrive in order, so the value's earlier windows are no longer needed.
+func (c *Partition) backdateWindow(b *Batch, window *rows.Claim) {
+	closes := window.Until - window.Age
+	window.Until = max(closes, c.time()) + windowGrace
+	window.Grace = window.Until - closes
+	for _, earlier := range slices.Clone(c.unique.round.values[window.Name].claims) {
+		if earlier.Kind == rows.ClaimWindow && earlier.ClosesAt() <= c.time()-window.Age {
+			c.deleteClaim(b, earlier)
+		}
+	}
+}
+
+// withBatchReserve raises a limit on dependents, unless there is none.
+func withBatchReserve(limit int64) int64 {
+	if limit == 0 {
+		return 0
+	}
+	return limit + min(batchReserve, math.MaxInt64-limit)
+}
