@@ -34,7 +34,8 @@ shop-audit: shop-programs test-server ## A stage of make ci: the shop without fa
 	@$(run-shop) all -program $(abspath $(BIN))/test/switchyard -time 5s none
 
 .PHONY: shop-faults
-shop-faults: ## A stage of make verify: the shop under all faults of the cluster, on both engines, and with bad releases
+shop-faults: ## A stage of make verify: the shop under all faults of the cluster, on both engines, and under those of the application
 	@$(MAKE) --no-print-directory shop FAULTS=cluster ENGINE=raft
 	@$(MAKE) --no-print-directory shop FAULTS=cluster ENGINE=postgres
 	@$(MAKE) --no-print-directory shop FAULTS=bad-release,worker-kills
+	@$(MAKE) --no-print-directory shop FAULTS=deploys,relay-outage,switchover

@@ -31,6 +31,7 @@ const (
 	lostAnswers = "lost-answers"
 	fullVolume  = "full-volume"
 	deploys     = "deploys"
+	switchover  = "switchover"
 	badRelease  = "bad-release"
 	workerKills = "worker-kills"
 )
@@ -44,6 +45,8 @@ var shopFaults = []shopFault{
 	{name: "replace", what: "a member is lost for good, and a new node takes its place", inject: (*shopRun).replaceMember, ofCluster: true},
 	{name: "resize", what: "a second replica set and more partitions are added, and removed again", inject: (*shopRun).resize, ofCluster: true},
 	{name: deploys, what: "all programs of the shop restart, and nginx answers 502 to pushed tasks for 8 to 14 s", inject: (*shopRun).deploy, repeats: true},
+	{name: "relay-outage", what: "the relay is stopped for 8 to 14 s, and the waiting rows are backdated by a day", inject: (*shopRun).stopRelay},
+	{name: switchover, what: "the shop's database becomes read-only, and its standby takes over", inject: (*shopRun).switchDatabase},
 	{name: badRelease, what: "shipping fails until orders have died; after the fix, the operator does what `explain` recommends", inject: (*shopRun).badRelease},
 	{name: workerKills, what: "`kill -9` of the worker, the relay and push", inject: (*shopRun).killWorkers},
 }

@@ -29,6 +29,34 @@ func (r *shopRun) deploy() error {
 	return err
 }
 
+func (r *shopRun) stopRelay() error {
+	if err := r.shop.Relay.Stop(); err != nil {
+		return err
+	}
+	r.sleep(r.between(8, 14))
+	rows, err := r.shop.BackdateOutbox()
+	if err == nil && rows == 0 {
+		err = errors.New("no row has waited for the relay")
+	}
+	r.say("the relay is back, and %d rows are a day old", rows)
+	return errors.Join(err, r.shop.Relay.Start(r.ctx))
+}
+
+// switchDatabase waits for the relay to follow, because a later fault may restart it.
+func (r *shopRun) switchDatabase() error {
+	if err := r.shop.SwitchOver(r.ctx); err != nil {
+		return err
+	}
+	r.say("the shop's database has moved")
+	r.sleep(r.between(3, 5))
+	return await.Poll(r.ctx, await.Limit, 100*time.Millisecond, func() error {
+		if !r.shop.OutboxIsEmpty() {
+			return errors.New("the relay has not followed the database")
+		}
+		return nil
+	})
+}
+
 // killWorkers kills each only twice, since a task with three attempts may rightly die of a third crash.
 func (r *shopRun) killWorkers() (err error) {
 	for range 2 {

@@ -103,7 +103,7 @@ func (r *shopRun) perform(each time.Duration) (report audit.Report, err error) {
 	defer supervisor.Wait()
 	defer endSupervision()
 
-	r.shop, err = shop.Start(r.ctx, r.plan.code, cluster, r.dir)
+	r.shop, err = shop.Start(r.ctx, r.plan.code, cluster, r.dir, r.plan.has(switchover))
 	if err != nil {
 		return report, fmt.Errorf("nothing was tested: %w", err)
 	}
@@ -134,7 +134,7 @@ func (r *shopRun) perform(each time.Duration) (report audit.Report, err error) {
 		return report, err
 	}
 	report = r.audit(ledger)
-	if report.Unreached > 0 && !r.plan.has(deploys) {
+	if report.Unreached > 0 && !r.plan.has(deploys) && !r.plan.has(switchover) {
 		r.blame("the web application was down without a deploy")
 	}
 	if report.FailedAdds > 0 && len(r.plan.faults) == 0 {

@@ -34,6 +34,7 @@ type Shop struct {
 	// Web serves customers, and Endpoint the tasks that Push sends. Both are behind nginx.
 	Web, Endpoint, Worker, Relay, Push *Part
 
+	standby  *pgtest.Server // nil if there is none
 	code     Code
 	cluster  Cluster
 	dir      string
@@ -41,18 +42,18 @@ type Shop struct {
 	releases []func()
 }
 
-// Start starts a shop whose logs are in dir. The caller must close it.
-func Start(ctx context.Context, code Code, cluster Cluster, dir string) (*Shop, error) {
+// Start starts a shop whose logs are in dir. The caller must close it. SwitchOver needs withStandby.
+func Start(ctx context.Context, code Code, cluster Cluster, dir string, withStandby bool) (*Shop, error) {
 	s := &Shop{code: code, cluster: cluster, dir: dir}
-	if err := s.start(ctx); err != nil {
+	if err := s.start(ctx, withStandby); err != nil {
 		s.Close()
 		return nil, err
 	}
 	return s, nil
 }
 
-func (s *Shop) start(ctx context.Context) error {
-	if err := s.createDatabase(); err != nil {
+func (s *Shop) start(ctx context.Context, withStandby bool) error {
+	if err := s.createDatabase(withStandby); err != nil {
 		return err
 	}
 	if _, err := s.cluster.Operate("queue", "create", "accounts", "--ordered"); err != nil {
@@ -75,23 +76,6 @@ func (s *Shop) start(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-func (s *Shop) createDatabase() error {
-	schema, err := s.code.shared("schema.sql")
-	if err != nil {
-		return err
-	}
-	outbox, err := s.cluster.Operate("outbox", "sql")
-	if err != nil {
-		return err
-	}
-	s.Database, err = pgtest.Start("")
-	if err != nil {
-		return err
-	}
-	s.releases = append(s.releases, s.Database.Close)
-	return pgtest.Exec(s.Database.URL(), outbox, schema)
 }
 
 func (s *Shop) addPart(name string, line ...string) *Part {
@@ -156,7 +140,7 @@ func (s *Shop) giveCredentials() error {
 			"SWITCHYARD_CA="+s.cluster.CA,
 			"SWITCHYARD_API_KEY="+key,
 			"SWITCHYARD_PUSH_SECRET="+secret,
-			"SWITCHYARD_OUTBOX_URL="+s.Database.URL(),
+			"SWITCHYARD_OUTBOX_URL="+s.outboxURL(),
 			"DATABASE_URL="+s.Database.URL())
 	}
 	return nil
