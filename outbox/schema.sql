@@ -1,7 +1,10 @@
 -- Creates or upgrades Switchyard's outbox. This is one statement, and running it again changes nothing.
+-- It has no question mark or percent sign, which some drivers take for parameters even in strings.
 DO $migration$
 DECLARE
   installed integer := 0;
+  table_owner regrole;
+  granted record;
 BEGIN
   PERFORM pg_advisory_xact_lock(1398361922, 0);
   -- A role that may not create schemas can be given an empty one.
@@ -10,7 +13,9 @@ BEGIN
   ELSIF EXISTS (SELECT FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace WHERE nspname = 'switchyard_outbox' AND proname = 'version') THEN
     installed := switchyard_outbox.version();
   END IF;
-  IF installed >= 2 THEN
+  -- The functions are replaced even in the current version, which repairs them.
+  SELECT relowner INTO table_owner FROM pg_class WHERE oid = to_regclass('switchyard_outbox.tasks');
+  IF installed > 2 OR installed = 2 AND NOT pg_has_role(table_owner, 'USAGE') THEN
     RETURN;
   END IF;
 
@@ -55,6 +60,71 @@ BEGIN
     );
     CREATE INDEX ON switchyard_outbox.marks (created_at);
   END IF;
+
+  -- This does not lock the table of tasks, so adds go on. It inserts no row, which would conflict with logical replication.
+  IF installed < 2 THEN
+    -- The server that this outbox feeds.
+    CREATE TABLE switchyard_outbox.owner (
+      single      boolean PRIMARY KEY DEFAULT true CHECK (single),
+      store_id    text NOT NULL,
+      namespace   text NOT NULL,
+      development boolean NOT NULL,
+      address     text NOT NULL,
+      relay_host  text NOT NULL,
+      seen_at     timestamptz NOT NULL,
+      -- It differs from that of this table in a copy of the database.
+      table_oid   oid NOT NULL
+    );
+
+    -- Why a relay leaves the rows of a queue, or all rows if that is empty.
+    CREATE TABLE switchyard_outbox.problems (
+      relay   text NOT NULL,
+      queue   text COLLATE "C" NOT NULL,
+      reason  text NOT NULL,
+      message text NOT NULL,
+      seen_at timestamptz NOT NULL DEFAULT now(),
+      PRIMARY KEY (relay, queue)
+    );
+
+    -- Newer content with the same unique value has reached the server.
+    ALTER TABLE switchyard_outbox.rejected ADD superseded boolean NOT NULL DEFAULT false;
+    CREATE INDEX ON switchyard_outbox.rejected ((options #>> '{unique,value}')) WHERE NOT superseded;
+
+    -- A role that can delete tasks is that of a relay.
+    FOR granted IN
+      SELECT coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC') AS who, privilege_type AS privilege
+      FROM pg_class, aclexplode(relacl) WHERE oid = 'switchyard_outbox.tasks'::regclass
+    LOOP
+      IF granted.privilege = 'SELECT' THEN
+        EXECUTE 'GRANT SELECT ON switchyard_outbox.owner, switchyard_outbox.problems TO ' || granted.who;
+      ELSIF granted.privilege = 'DELETE' THEN
+        EXECUTE 'GRANT INSERT, UPDATE, DELETE ON switchyard_outbox.owner, switchyard_outbox.problems TO ' || granted.who;
+        EXECUTE 'GRANT SELECT, UPDATE (superseded) ON switchyard_outbox.rejected TO ' || granted.who;
+      END IF;
+    END LOOP;
+  END IF;
+
+  -- USAGE on the schema lets a role add tasks, but pg_read_all_data includes USAGE on every schema. So its members need a grant
+  -- of their own. A session that can become a member counts too, since PostgreSQL checks USAGE only when it parses a statement.
+  CREATE OR REPLACE FUNCTION switchyard_outbox.check_reader() RETURNS void LANGUAGE plpgsql AS $$
+  DECLARE
+    caller name := coalesce(nullif(current_setting('role'), 'none'), session_user);
+    callers name[] := ARRAY[caller, CASE WHEN NOT pg_has_role(caller, 'pg_read_all_data', 'USAGE') THEN session_user END];
+  BEGIN
+    IF NOT EXISTS (
+      SELECT FROM unnest(callers) who, pg_namespace, aclexplode(coalesce(nspacl, acldefault('n', nspowner)))
+      WHERE nspname = 'switchyard_outbox' AND (has_table_privilege(who, 'switchyard_outbox.tasks', 'INSERT')
+        OR privilege_type = 'USAGE' AND (grantee = 0 OR pg_has_role(who, grantee, 'USAGE')))
+    ) THEN
+      RAISE insufficient_privilege USING MESSAGE = 'switchyard_outbox: role ' || quote_ident(caller) || ' may only read',
+        HINT = 'To let it add tasks: GRANT USAGE ON SCHEMA switchyard_outbox TO ' || quote_ident(caller);
+    END IF;
+  END $$;
+
+  -- Says cheaply whether check_reader is needed. PostgreSQL 13 has no such role.
+  CREATE OR REPLACE FUNCTION switchyard_outbox.may_be_reader() RETURNS boolean LANGUAGE sql STABLE AS $$
+    SELECT current_setting('is_superuser') = 'off' AND pg_has_role(session_user, to_regrole('pg_read_all_data'), 'MEMBER')
+  $$;
 
   CREATE OR REPLACE FUNCTION switchyard_outbox.refuse(what text, why text) RETURNS jsonb LANGUAGE plpgsql AS $$
   BEGIN
@@ -213,6 +283,9 @@ BEGIN
     bytes integer := octet_length(convert_to(concat(kind, payload, options), 'UTF8'));
     o jsonb;
   BEGIN
+    IF switchyard_outbox.may_be_reader() THEN
+      PERFORM switchyard_outbox.check_reader();
+    END IF;
     IF coalesce(queue, '') = '' THEN
       PERFORM switchyard_outbox.refuse('queue', 'is missing');
     ELSIF coalesce(kind, '') = '' OR kind COLLATE "C" ~ '[[:cntrl:]]' THEN
@@ -241,10 +314,24 @@ BEGIN
   CREATE OR REPLACE FUNCTION switchyard_outbox.first_time(key text) RETURNS boolean
   LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
   BEGIN
+    IF switchyard_outbox.may_be_reader() THEN
+      PERFORM switchyard_outbox.check_reader();
+    END IF;
     IF coalesce(octet_length(key), 0) NOT BETWEEN 1 AND 1024 THEN
       PERFORM switchyard_outbox.refuse('key', 'must have 1 to 1024 bytes');
     END IF;
     INSERT INTO switchyard_outbox.marks (key) VALUES (first_time.key) ON CONFLICT DO NOTHING;
     RETURN FOUND;
   END $$;
+
+  IF installed = 0 THEN
+    -- Some databases revoke this by default. An upgrade leaves these rights as they are.
+    GRANT EXECUTE ON FUNCTION switchyard_outbox.add, switchyard_outbox.first_time, switchyard_outbox.version TO PUBLIC;
+  ELSIF installed = 1 THEN
+    -- An administrator may be upgrading the outbox of another role.
+    EXECUTE 'ALTER TABLE switchyard_outbox.owner OWNER TO ' || table_owner;
+    EXECUTE 'ALTER TABLE switchyard_outbox.problems OWNER TO ' || table_owner;
+    EXECUTE 'ALTER FUNCTION switchyard_outbox.check_reader OWNER TO ' || table_owner;
+    EXECUTE 'ALTER FUNCTION switchyard_outbox.may_be_reader OWNER TO ' || table_owner;
+  END IF;
 END $migration$;

@@ -96,3 +96,8 @@ func (a *App) expandFiles() (err error) {
 	}
 	return nil
 }
+
+// NamesNamespace reports whether the user has chosen the namespace.
+func (a *App) NamesNamespace() bool {
+	return a.Namespace != switchyard.DefaultNamespace || a.globals.Changed("namespace") || a.Getenv("SWITCHYARD_NAMESPACE") != ""
+}

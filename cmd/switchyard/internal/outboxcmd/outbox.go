@@ -26,7 +26,7 @@ and a relay takes it to the server once that has committed.`,
 		Example: `  switchyard outbox sql | psql "$SWITCHYARD_OUTBOX_URL"
   switchyard outbox relay
   switchyard outbox status`,
-	}, newSQLCommand(a), newRelayCommand(a), newStatusCommand(a), newRetryCommand(a))
+	}, newSQLCommand(a), newRelayCommand(a), newStatusCommand(a), newRetryCommand(a), newTakeOverCommand(a))
 }
 
 type sqlView struct {
@@ -60,7 +60,7 @@ func (d *database) bind(c *cobra.Command) {
 	c.Flags().StringVar(&d.file, "outbox-url-file", "", "`FILE` with that URL (SWITCHYARD_OUTBOX_URL_FILE)")
 }
 
-func (d database) open(c *cobra.Command) (*relay.DB, error) {
+func (d database) open(c *cobra.Command, purpose relay.Purpose) (*relay.DB, error) {
 	if !c.Flags().Changed("outbox-url") && !c.Flags().Changed("outbox-url-file") {
 		d = database{os.Getenv("SWITCHYARD_OUTBOX_URL"), os.Getenv("SWITCHYARD_OUTBOX_URL_FILE")}
 	}
@@ -75,15 +75,15 @@ func (d database) open(c *cobra.Command) (*relay.DB, error) {
 			return nil, cli.Usagef("%s is empty, but must have the URL of the outbox", d.file)
 		}
 	}
-	return open(d.url)
+	return open(d.url, purpose)
 }
 
-func open(url string) (*relay.DB, error) {
+func open(url string, purpose relay.Purpose) (*relay.DB, error) {
 	// The driver would take an empty URL for the local default database.
 	if url = strings.TrimSpace(url); url == "" || strings.Contains(url, "\n") {
 		return nil, cli.Usagef("the URL of the outbox must be one line, such as postgres://user:password@host/database")
 	}
-	db, err := relay.Open(url)
+	db, err := relay.Open(url, purpose)
 	if err != nil {
 		return nil, cli.Usagef("the URL of the outbox is not valid: %v", err)
 	}

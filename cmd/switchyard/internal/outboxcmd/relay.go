@@ -14,9 +14,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/spf13/cobra"
 
+	"github.com/switchyard-dev/switchyard"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/relay"
-	"github.com/switchyard-dev/switchyard/outbox"
 )
 
 func newRelayCommand(a *cli.App) *cobra.Command {
@@ -31,7 +32,10 @@ The relay's API key needs the right "add", and limits which queues the database
 can reach. Run two relays, so that one can fail.
 
 A relay waits for a database or a server that is down. It keeps the rows of a
-full or forbidden queue, and serves the other queues meanwhile.`,
+full or forbidden queue, and serves the other queues meanwhile.
+
+An outbox feeds one server. A relay of another takes nothing until the first has
+been silent for 30 seconds, or you run "switchyard outbox take-over".`,
 		Example: `  switchyard outbox relay --outbox-url postgres://localhost/shop
   switchyard outbox relay -n shop --metrics-listen 127.0.0.1:7489`,
 		Args: cli.ExactArgs(),
@@ -39,7 +43,7 @@ full or forbidden queue, and serves the other queues meanwhile.`,
 			if r.KeepMarks < 0 {
 				return cli.UsageOf(c, errors.New("--keep-marks must not be negative"))
 			}
-			if r.DB, err = from.open(c); err != nil {
+			if r.DB, err = from.open(c, relay.ForRelay); err != nil {
 				return err
 			}
 			if r.Log = slog.New(slog.NewTextHandler(a.Stderr, nil)); a.JSON() {
@@ -65,19 +69,32 @@ full or forbidden queue, and serves the other queues meanwhile.`,
 		},
 	}
 	from.bind(c)
-	c.Flags().StringVar(&listen, "metrics-listen", "", "serve /metrics and /healthz at this `HOST:PORT`, without credentials")
+	c.Flags().StringVar(&listen, "metrics-listen", "", "serve /metrics, /healthz and /livez at this `HOST:PORT`, without credentials")
 	c.Flags().DurationVar(&r.KeepMarks, "keep-marks", relay.DefaultKeepMarks, "how long first_time remembers a key; 0 is for ever")
 	return c
 }
 
+// connect gives a relay the server and the namespace of the command line.
+func connect(ctx context.Context, a *cli.App, r *relay.Relay) (*switchyard.Client, error) {
+	client, err := a.ConnectWorker(ctx, false)
+	if err != nil {
+		return nil, err
+	}
+	r.Tasks = client.TaskService()
+	r.Server = v1.NewServerServiceClient(client.Conn())
+	r.Address = a.Address
+	r.Namespace = client.Namespace()
+	r.ImplicitNamespace = !a.NamesNamespace()
+	return client, nil
+}
+
 func run(ctx context.Context, a *cli.App, r *relay.Relay) error {
 	defer r.DB.Close()
-	client, err := a.ConnectWorker(ctx, false)
+	client, err := connect(ctx, a, r)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	r.Tasks, r.Namespace = client.TaskService(), client.Namespace()
 	r.Log.Info("relaying", "namespace", r.Namespace, "address", a.Address)
 	r.Run(ctx)
 	return nil
@@ -92,27 +109,19 @@ func serveMetrics(r *relay.Relay, address string) (stop func(), _ error) {
 	metrics.MustRegister(r, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	// Each scrape takes one of the relay's connections.
 	mux.Handle("GET /metrics", promhttp.HandlerFor(metrics, promhttp.HandlerOpts{MaxRequestsInFlight: 2}))
-	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
+	health := func(w http.ResponseWriter, _ *http.Request) {
+		// Anyone can ask, so the details stay in the log.
+		if problem := r.Health(); problem != nil {
+			http.Error(w, problem.Reason+"; the relay's log has the details", http.StatusServiceUnavailable)
+			return
+		}
+		fmt.Fprintln(w, "ok")
+	}
+	mux.HandleFunc("GET /healthz", health)
+	mux.HandleFunc("GET /readyz", health)
+	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	s := &http.Server{Handler: mux, ReadTimeout: 10 * time.Second, WriteTimeout: 30 * time.Second}
 	go func() { _ = s.Serve(l) }() // It ends with Close.
 	r.Log.Info("serving metrics", "address", l.Addr().String())
 	return func() { s.Close() }, nil
-}
-
-// ForDev creates or upgrades the outbox of a database, and returns a function that relays it to a development server.
-func ForDev(ctx context.Context, a *cli.App, url string) (func(ctx context.Context, address string, log *slog.Logger), error) {
-	db, err := open(url)
-	if err != nil {
-		return nil, err
-	}
-	if err := db.Exec(ctx, outbox.Migration()); err != nil {
-		db.Close()
-		return nil, fmt.Errorf("cannot create the outbox: %w", err)
-	}
-	return func(ctx context.Context, address string, log *slog.Logger) {
-		a.Address = address
-		if err := run(ctx, a, &relay.Relay{DB: db, KeepMarks: relay.DefaultKeepMarks, Log: log}); err != nil {
-			log.Error("cannot relay the outbox", "error", err)
-		}
-	}, nil
 }

@@ -12,28 +12,56 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// schemaVersion is the one that outbox.Migration installs.
-const schemaVersion = 2
+const (
+	// schemaVersion is the one that outbox.Migration installs. From ownerVersion on, an outbox records its owner and its relays' problems.
+	schemaVersion, ownerVersion = 2, 2
+	// connectionLife limits how long a relay can miss what only new sessions notice: a changed DNS name, or ALTER DATABASE.
+	connectionLife = 30 * time.Second
+)
+
+// A Purpose is what a database is opened for. It is the default application_name of the connections.
+type Purpose string
+
+const (
+	ForRelay       Purpose = "switchyard-outbox"
+	ForDevelopment Purpose = "switchyard-dev"
+	ForChanges     Purpose = "switchyard-command"
+	// ForReading is the only one that accepts a read-only database.
+	ForReading Purpose = "switchyard-status"
+)
+
+// ErrReadOnly says that a database takes no writes.
+var ErrReadOnly = errors.New("the database is read-only")
 
 // DB is a database with an outbox.
 type DB struct{ pool *pgxpool.Pool }
 
-// Open checks a URL, but does not connect yet.
-func Open(url string) (*DB, error) {
+// Open checks a URL, but does not connect yet. Of several hosts, it will use the first that is writable.
+func Open(url string, purpose Purpose) (*DB, error) {
 	c, err := pgxpool.ParseConfig(url)
 	if err != nil {
 		return nil, err
 	}
-	// PgBouncer may not keep prepared statements.
-	c.MaxConns, c.ConnConfig.DefaultQueryExecMode = 4, pgx.QueryExecModeExec
+	c.MaxConns = 4
+	c.MaxConnLifetime = min(c.MaxConnLifetime, connectionLife)
+	c.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeExec // PgBouncer may not keep prepared statements.
 	c.ConnConfig.ConnectTimeout = cmp.Or(c.ConnConfig.ConnectTimeout, 5*time.Second)
-	if c.ConnConfig.ValidateConnect == nil {
-		c.ConnConfig.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsPrimary
+	if purpose != ForReading {
+		c.ConnConfig.ValidateConnect = requireWritable
 	}
 	params := c.ConnConfig.RuntimeParams
-	params["client_encoding"], params["application_name"] = "UTF8", cmp.Or(params["application_name"], "switchyard-outbox")
+	params["client_encoding"] = "UTF8"
+	params["application_name"] = cmp.Or(params["application_name"], string(purpose))
 	pool, err := pgxpool.NewWithConfig(context.Background(), c)
 	return &DB{pool}, err
+}
+
+func requireWritable(ctx context.Context, conn *pgconn.PgConn) error {
+	results, err := conn.Exec(ctx, "SHOW transaction_read_only").ReadAll()
+	if err == nil && string(results[0].Rows[0][0]) == "on" {
+		return ErrReadOnly
+	}
+	return err
 }
 
 func (db *DB) Close() { db.pool.Close() }
@@ -51,16 +79,46 @@ func checkVersion(version int) error {
 	return nil
 }
 
-func (db *DB) check(ctx context.Context) error {
-	var version int
-	err := db.pool.QueryRow(ctx, "SELECT switchyard_outbox.version()").Scan(&version)
-	return cmp.Or(explain(err), checkVersion(version))
+// Version returns that of the schema.
+func (db *DB) Version(ctx context.Context) (version int, err error) {
+	err = db.pool.QueryRow(ctx, "SELECT switchyard_outbox.version()").Scan(&version)
+	return version, cmp.Or(explain(err), checkVersion(version))
 }
+
+// checkWritable returns the version of the schema if it is known, and an error unless a relay can delete its rows.
+func (db *DB) checkWritable(ctx context.Context) (version int, err error) {
+	if version, err = db.Version(ctx); err != nil {
+		return 0, err
+	}
+	// This changes nothing and takes no transaction ID.
+	_, err = db.pool.Exec(ctx, "DELETE FROM switchyard_outbox.tasks WHERE false RETURNING seq")
+	return version, db.afterFailure(err)
+}
+
+// afterFailure explains an error. If the database has become read-only, it closes the connections, so that new ones find another host.
+func (db *DB) afterFailure(err error) error {
+	const readOnly = "25006"
+	if sqlState(err) == readOnly {
+		db.pool.Reset()
+		return ErrReadOnly
+	}
+	return explain(err)
+}
+
+func sqlState(err error) string {
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
+		return e.Code
+	}
+	return ""
+}
+
+// ErrNoOutbox says that the schema, or a part of it, is missing.
+var ErrNoOutbox = errors.New(`run the migration that "switchyard outbox sql" prints`)
 
 func explain(err error) error {
 	const noSchema, noTable, noFunction = "3F000", "42P01", "42883"
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok && (e.Code == noSchema || e.Code == noTable || e.Code == noFunction) {
-		return fmt.Errorf(`%s; run the migration that "switchyard outbox sql" prints`, e.Message)
+		return fmt.Errorf("%s; %w", e.Message, ErrNoOutbox)
 	}
 	return err
 }
@@ -78,79 +136,4 @@ func (db *DB) removeMarks(ctx context.Context, keep time.Duration) error {
 		more = tag.RowsAffected() == atOnce
 	}
 	return nil
-}
-
-// Counts describes some rows.
-type Counts struct {
-	Waiting       int64   `json:"waiting"`
-	OldestSeconds float64 `json:"oldest_seconds"`
-	Rejected      int64   `json:"rejected"`
-}
-
-// QueueStatus counts the rows of a queue.
-type QueueStatus struct {
-	Queue string `json:"queue"`
-	Counts
-}
-
-// Sum counts the rows of several queues.
-func Sum(queues []QueueStatus) (all Counts) {
-	for _, q := range queues {
-		all = Counts{all.Waiting + q.Waiting, max(all.OldestSeconds, q.OldestSeconds), all.Rejected + q.Rejected}
-	}
-	return all
-}
-
-// Status returns the queues that have rows.
-func (db *DB) Status(ctx context.Context) ([]QueueStatus, error) {
-	if err := db.check(ctx); err != nil {
-		return nil, err
-	}
-	rows, _ := db.pool.Query(ctx, `SELECT queue, coalesce(w.n, 0), greatest(extract(epoch FROM now() - oldest), 0)::float8, coalesce(r.n, 0)
-		FROM (SELECT queue, count(*) n, min(created_at) oldest FROM switchyard_outbox.tasks GROUP BY queue) w
-		FULL JOIN (SELECT queue, count(*) n FROM switchyard_outbox.rejected GROUP BY queue) r USING (queue) ORDER BY queue`)
-	return pgx.CollectRows(rows, pgx.RowToStructByPos[QueueStatus])
-}
-
-// Rejection is a task that the server has not taken.
-type Rejection struct {
-	ID         string    `json:"id"`
-	Queue      string    `json:"queue"`
-	Kind       string    `json:"kind"`
-	RejectedAt time.Time `json:"rejected_at"`
-	Reason     string    `json:"reason"`
-	Message    string    `json:"message"`
-}
-
-// Rejections returns the newest ones.
-func (db *DB) Rejections(ctx context.Context, limit int) ([]Rejection, error) {
-	rows, _ := db.pool.Query(ctx, `SELECT id::text, queue, left(kind, 300), rejected_at, reason, message FROM switchyard_outbox.rejected ORDER BY seq DESC LIMIT $1`, limit)
-	return pgx.CollectRows(rows, pgx.RowToStructByPos[Rejection])
-}
-
-// Selection chooses rejected rows. An empty field matches all.
-type Selection struct {
-	IDs           []string
-	Queue, Reason string
-}
-
-const takeRejected = `DELETE FROM switchyard_outbox.rejected WHERE (coalesce(cardinality($1::uuid[]), 0) = 0 OR id = ANY ($1)) AND $2 IN ('', queue) AND $3 IN ('', reason)`
-
-// Retry puts rejected rows at the end of the outbox, as if they were added now, and returns their number.
-func (db *DB) Retry(ctx context.Context, s Selection) (int64, error) {
-	return db.change(ctx, s, `WITH r AS (`+takeRejected+` RETURNING *) INSERT INTO switchyard_outbox.tasks (id, bytes, lane, queue, kind, payload, options)
-		SELECT id, bytes, queue, queue, kind, payload, options FROM r ORDER BY seq`)
-}
-
-// Discard deletes rejected rows, and returns their number.
-func (db *DB) Discard(ctx context.Context, s Selection) (int64, error) {
-	return db.change(ctx, s, takeRejected)
-}
-
-func (db *DB) change(ctx context.Context, s Selection, statement string) (int64, error) {
-	if err := db.check(ctx); err != nil {
-		return 0, err
-	}
-	tag, err := db.pool.Exec(ctx, statement, s.IDs, s.Queue, s.Reason)
-	return tag.RowsAffected(), err
 }

@@ -1,6 +1,6 @@
 // Package relay takes tasks from the outbox in an application's PostgreSQL database to a server, as an ordinary client.
 //
-// A round is one short transaction: it reads a page of rows, adds their tasks, and deletes the rows that the server has acknowledged.
+// A round is one short transaction: it deletes a page of rows, adds their tasks, and puts back the rows that the server has not acknowledged.
 // It keeps nothing in the session, so it works through PgBouncer. An advisory lock saves a second relay from doing the same work. Nothing
 // depends on that lock: the server recognises IDs, and each relay sends a task only with or after all earlier ones of its key.
 //
@@ -10,6 +10,11 @@
 // would pass all deleted rows that a long transaction keeps from being vacuumed. A position therefore has a cursor and a snapshot,
 // and a page has the rows after the cursor, and those of transactions that the snapshot could not see. It is never stored, and is dropped after
 // an error and once a minute, in case the database was restored.
+//
+// # The owner
+//
+// An outbox feeds one namespace of one store, which its table "owner" records. Once a second, a relay checks the database and the server,
+// and claims or renews that record; owner.go has the rules. Each round compares the record with the server again before it sends anything.
 //
 // # Lanes
 //

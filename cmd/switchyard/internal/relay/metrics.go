@@ -43,12 +43,15 @@ func (t *tally) isNews(trouble ...string) bool {
 
 var troubles = map[fate]string{rejected: `a task is rejected; "switchyard outbox status" lists them`, left: "the tasks of a queue stay in the outbox for now"}
 
-// report counts and logs a round.
+// report counts and logs a round or a check.
 func (r *Relay) report(o outcome, err error) {
-	if err != nil {
-		if r.tally.failures.Add(1); r.tally.isNews() {
+	if ofDatabase(err) {
+		r.tally.failures.Add(1)
+		if r.tally.isNews() {
 			r.Log.Error("cannot use the database; trying again", "error", err)
 		}
+	} else if err != nil && r.tally.isNews(reason.Of(err)) {
+		r.Log.Warn("taking no rows for now", "reason", reason.Of(err), "error", reason.From(err).Message())
 	}
 	for _, row := range o.rows {
 		if r.tally.rows[row.fate].Add(1); row.fate != added && r.tally.isNews(troubles[row.fate], row.queue, reason.Of(row.why)) {
@@ -63,16 +66,17 @@ func describe(name, help string, labels ...string) *prometheus.Desc {
 
 var (
 	rowsDesc     = describe("relayed_rows_total", "Rows that this relay has sent, by outcome: added, rejected, or left for another try.", "outcome")
-	failuresDesc = describe("database_failures_total", "Rounds of this relay that the database has failed.")
+	failuresDesc = describe("database_failures_total", "Rounds and checks of this relay that the database has failed.")
 	heldDesc     = describe("held_queues", "Queues that this relay is retrying apart from the others.")
-	upDesc       = describe("database_up", "1 if the outbox could be read for this scrape.")
+	upDesc       = describe("database_up", "1 if the outbox could be read for this scrape, and the relay can change it.")
+	workingDesc  = describe("working", "1 if this relay can pass tasks on, as /healthz says.")
 	waitingDesc  = describe("waiting_rows", "Committed tasks that have not reached the server.")
 	oldestDesc   = describe("oldest_row_age_seconds", "Age of the oldest waiting row, or 0.")
 	rejectedDesc = describe("rejected_rows", "Rows that are kept because the server has refused them.")
 )
 
 func (r *Relay) Describe(to chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{rowsDesc, failuresDesc, heldDesc, upDesc, waitingDesc, oldestDesc, rejectedDesc} {
+	for _, d := range []*prometheus.Desc{rowsDesc, failuresDesc, heldDesc, upDesc, workingDesc, waitingDesc, oldestDesc, rejectedDesc} {
 		to <- d
 	}
 }
@@ -88,17 +92,25 @@ func (r *Relay) Collect(to chan<- prometheus.Metric) {
 	held := len(r.held)
 	r.mu.Unlock()
 	gauge(heldDesc, float64(held))
+	gauge(workingDesc, oneIf(r.Health() == nil))
 
 	ctx, cancel := context.WithTimeout(context.Background(), scrapeLimit)
 	defer cancel()
-	queues, err := r.DB.Status(ctx)
+	queues, err := r.DB.Queues(ctx)
 	if err != nil {
 		gauge(upDesc, 0)
 		return
 	}
 	all := Sum(queues)
-	gauge(upDesc, 1)
+	gauge(upDesc, oneIf(!ofDatabase(r.health.blocker())))
 	gauge(waitingDesc, float64(all.Waiting))
 	gauge(oldestDesc, all.OldestSeconds)
 	gauge(rejectedDesc, float64(all.Rejected))
+}
+
+func oneIf(b bool) float64 {
+	if b {
+		return 1
+	}
+	return 0
 }

@@ -2,7 +2,6 @@ package relay
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 	"time"
 
@@ -18,9 +17,16 @@ import (
 type row struct {
 	seq         int64
 	lane, queue string
-	age         time.Duration
-	task        *v1.TaskSpec
-	expired     bool
+	// namespace is empty for that of any relay. A foreign row stays where it is, for a relay of its namespace.
+	namespace string
+	foreign   bool
+	age       time.Duration
+	// These are set for a unique task. A retry does not make its content newer.
+	contentAt  time.Time
+	contentAge time.Duration
+	task       *v1.TaskSpec
+	// expired says that its time to live is known to be over.
+	expired bool
 	// parents are the earlier rows that it refers to, and previous is the last one of its group in the page.
 	parents  []*row
 	previous *row
@@ -43,7 +49,7 @@ const (
 func (r *row) reject(why error)                { r.fate, r.why = rejected, why }
 func (r *row) leave(blocker string, why error) { r.fate, r.blocker, r.why = left, blocker, why }
 
-// decode makes the row's task, as it would be now if the server had had it from the start.
+// decode makes the row's task.
 func (r *row) decode(id, kind string, payload, options []byte) {
 	t := new(v1.TaskSpec)
 	if options != nil {
@@ -56,11 +62,34 @@ func (r *row) decode(id, kind string, payload, options []byte) {
 			t.PayloadFormat = v1.PayloadFormat_PAYLOAD_FORMAT_JSON.Enum()
 		}
 	}
+}
+
+func errUnnamedNamespace(meant string) error {
+	return reason.New(codes.InvalidArgument, reason.InvalidNamespace, nil,
+		"a task is for namespace %q, but the relay was started without --namespace; name that one, or another to have such rows rejected", meant)
+}
+
+// checkNamespace decides a row that is meant for another namespace.
+func (r *row) checkNamespace(served string, implicit bool) {
+	switch {
+	case r.namespace == "" || r.namespace == served:
+	case implicit:
+		r.foreign = true
+		r.leave(r.lane, errUnnamedNamespace(r.namespace))
+	default:
+		r.reject(reason.New(codes.InvalidArgument, reason.InvalidNamespace, nil, "the task is for namespace %q, but the relay serves %q", r.namespace, served))
+	}
+}
+
+// subtractAge shortens the task's own times, which is all that can be done for a server that takes no ages.
+func (r *row) subtractAge() {
+	t := r.task
 	if t.Delay != nil {
 		t.Delay = durationpb.New(max(t.Delay.AsDuration()-r.age, 0))
 	}
 	if ttl := t.TimeToLive.AsDuration(); ttl > 0 {
-		t.TimeToLive, r.expired = durationpb.New(ttl-r.age), ttl-r.age < time.Millisecond
+		t.TimeToLive = durationpb.New(ttl - r.age)
+		r.expired = ttl-r.age < time.Millisecond
 	}
 }
 
@@ -77,13 +106,13 @@ func (r *row) refs() (names []taskName) {
 	return names
 }
 
-// refusedAsDependent reports whether the row's queue has no room for another task that waits for others.
-func (r *row) refusedAsDependent() bool {
-	return reason.Of(r.why) == reason.QueueFull && (r.task.BatchSize != 0 || len(r.task.After) > 0)
-}
-
 // group is shared by the rows of a queue whose order matters, and empty for the others.
-func (r *row) group() string { return cmp.Or(r.task.Key, r.task.Unique.GetValue()) }
+func (r *row) group() string {
+	if r.foreign {
+		return ""
+	}
+	return cmp.Or(r.task.Key, r.task.Unique.GetValue())
+}
 
 // waves links the rows of a page, and divides them into requests by queue. Those of one wave can be sent at once. outside has the
 // parents that are in the outbox, but not in the page.
@@ -117,7 +146,7 @@ func waves(page, outside []*row) (all []map[string][]*row) {
 	return all
 }
 
-var errParentWaits = errors.New("a task's parent is still in the outbox")
+var errParentWaits = reason.New(codes.FailedPrecondition, reasonParentWaits, nil, "a task's parent is still in the outbox")
 
 // sideLane can be no queue's name.
 func (r *row) sideLane() string { return r.queue + "/" }
@@ -176,7 +205,12 @@ func judge(rows []*row, results []*v1.AddTasksResponse_Result) {
 			continue
 		}
 		code, key := codes.Code(e.Code), r.task.Key
-		alone := code == codes.InvalidArgument || code == codes.PermissionDenied || e.Reason == reason.FeatureNotEnabled
+		alone := code == codes.InvalidArgument || code == codes.PermissionDenied || e.Reason == reason.TaskExpired ||
+			e.Reason == reason.FeatureNotEnabled
+		// Right after an upgrade has finished, one node may offer ages while another refuses them.
+		if e.Reason == reason.FeatureNotEnabled && r.task.Relayed != nil {
+			alone = false
+		}
 		if alone || !stopped[key] && (e.Reason == reason.BatchClosed || code == codes.NotFound && len(r.refs()) > 0) {
 			r.reject(reason.FromItem(e))
 		} else {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
@@ -26,19 +27,31 @@ const (
 // DefaultKeepMarks is how long first_time remembers a key.
 const DefaultKeepMarks = 30 * 24 * time.Hour
 
-// A Relay serves one database and one namespace. All its exported fields must be set.
+// A Relay serves one database and one namespace.
 type Relay struct {
-	DB        *DB
-	Tasks     v1.TaskServiceClient
+	DB     *DB
+	Tasks  v1.TaskServiceClient
+	Server v1.ServerServiceClient
+	// Address is that of the server.
+	Address   string
 	Namespace string
+	// ImplicitNamespace says that nobody has chosen it, so it may be the wrong one. Rows for another then wait instead of being rejected.
+	ImplicitNamespace bool
+	// OnlyIfAsked keeps the relay from claiming an outbox without an owner.
+	OnlyIfAsked bool
+	// StopsWithServer is set for the relay within a development server.
+	StopsWithServer bool
 	// KeepMarks is 0 to keep them for ever.
 	KeepMarks time.Duration
 	Log       *slog.Logger
 
-	tally tally
+	tally  tally
+	health health
 
 	mu sync.Mutex
 	at position
+	// database identifies the one to which at applies.
+	database string
 	// rewinds counts how often at was set back.
 	rewinds int
 	held    map[string]*heldLane
@@ -46,17 +59,28 @@ type Relay struct {
 
 type heldLane struct {
 	pause pace.Pause
-	due   time.Time
+	// due is the time of the next round, and searchDue that of the next search for rows that block batches.
+	due, searchDue time.Time
+	// why says for each queue why its rows in the lane were last left.
+	why map[string]*reason.Error
 }
 
 // Run relays until ctx ends. It outlasts all failures of the database and the server.
 func (r *Relay) Run(ctx context.Context) {
+	checks := newChecker(r)
+	checks.check(ctx)
+	defer checks.leave()
 	var loops sync.WaitGroup
+	loops.Go(func() { checks.run(ctx) })
 	loops.Go(func() { r.retryHeld(ctx) })
 	loops.Go(func() { r.keepUp(ctx) })
 	defer loops.Wait()
 	idle, failing := pace.Doubling(busyPause, idlePause), pace.Jittered(idlePause, longestPause)
 	for ctx.Err() == nil {
+		if !r.health.mayRelay() {
+			idle.Sleep(ctx)
+			continue
+		}
 		o, err := r.mainRound(ctx)
 		if err != nil {
 			failing.Sleep(ctx)
@@ -75,7 +99,7 @@ func (r *Relay) mainRound(ctx context.Context) (outcome, error) {
 	r.mu.Lock()
 	at, rewinds, held := r.at, r.rewinds, slices.AppendSeq([]string{}, maps.Keys(r.held))
 	r.mu.Unlock()
-	o, err := r.round(ctx, mainLock, mainPatience, mainPage, at.cursor, at.snapshot, held)
+	o, err := r.round(ctx, nextRound, at.cursor, at.snapshot, held)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.hold(o.rows); err != nil {
@@ -86,6 +110,19 @@ func (r *Relay) mainRound(ctx context.Context) (outcome, error) {
 	return o, err
 }
 
+// sameDatabase reports whether the position applies to a database, and otherwise drops it.
+func (r *Relay) sameDatabase(database string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	same := r.database == database || r.database == ""
+	r.database = database
+	if !same {
+		r.rewind(position{})
+		r.DB.pool.Reset() // Other connections may still lead to the old one.
+	}
+	return same
+}
+
 // rewind and hold need mu.
 func (r *Relay) rewind(to position) { r.at, r.rewinds = to, r.rewinds+1 }
 
@@ -93,10 +130,15 @@ func (r *Relay) hold(rows []*row) {
 	if r.held == nil {
 		r.held = map[string]*heldLane{}
 	}
-	for _, row := range rows {
-		if row.fate == left && r.held[row.blocker] == nil {
-			r.held[row.blocker] = &heldLane{pause: pace.Jittered(idlePause, longestPause)}
+	// The first row of a queue has the cause, and the others may only wait for it.
+	for _, row := range slices.Backward(rows) {
+		if row.fate != left || row.foreign {
+			continue
 		}
+		if r.held[row.blocker] == nil {
+			r.held[row.blocker] = &heldLane{pause: pace.Jittered(idlePause, longestPause), why: map[string]*reason.Error{}}
+		}
+		r.held[row.blocker].why[row.queue] = reason.From(row.why)
 	}
 }
 
@@ -107,7 +149,7 @@ func (r *Relay) retryHeld(ctx context.Context) {
 		r.mu.Unlock()
 		more = false
 		for name, lane := range lanes {
-			if ctx.Err() == nil && !time.Now().Before(lane.due) {
+			if ctx.Err() == nil && r.health.mayRelay() && !time.Now().Before(lane.due) {
 				more = r.laneRound(ctx, name, lane) || more
 			}
 		}
@@ -119,11 +161,9 @@ func (r *Relay) laneRound(ctx context.Context, name string, lane *heldLane) (mor
 	r.mu.Lock()
 	before, rewinds := r.at, r.rewinds
 	r.mu.Unlock()
-	o, _ := r.round(ctx, heldLock, heldPatience, lanePage, name) // It has reported its error.
-	// Only members make room for tasks that wait for batches, and they may be on a later page.
-	if o.full && slices.ContainsFunc(o.rows, (*row).refusedAsDependent) {
-		members, _ := r.round(ctx, heldLock, heldPatience, memberPage, name)
-		o.rows = append(o.rows, members.rows...)
+	o, _ := r.round(ctx, heldRound, name, r.ImplicitNamespace, r.Namespace) // It has reported its error.
+	if i := slices.IndexFunc(o.rows, func(r *row) bool { return reason.Of(r.why) == reason.QueueFull }); i >= 0 {
+		o.rows = append(o.rows, r.unblockBatches(ctx, o.rows[i].queue, lane)...)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -137,6 +177,7 @@ func (r *Relay) laneRound(ctx context.Context, name string, lane *heldLane) (mor
 	// The lane's rows up to the earlier position are gone. The main loop may have passed newer ones since.
 	if !o.full && rewinds == r.rewinds {
 		delete(r.held, name)
+		r.health.noteReleased()
 		r.rewind(before)
 	}
 	return o.full
@@ -147,6 +188,10 @@ func (r *Relay) keepUp(ctx context.Context) {
 		r.mu.Lock()
 		r.rewind(position{})
 		r.mu.Unlock()
+		// Only the owner says how long marks are kept.
+		if !r.health.mayRelay() {
+			continue
+		}
 		if err := r.DB.removeMarks(ctx, r.KeepMarks); err != nil && ctx.Err() == nil {
 			r.Log.Warn("cannot remove old marks of first_time", "error", explain(err))
 		}

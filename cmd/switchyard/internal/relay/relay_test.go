@@ -20,6 +20,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/pgtest"
 	"github.com/switchyard-dev/switchyard/outbox"
@@ -69,17 +70,30 @@ func (r *rig) add(queue, options string, args ...any) (id string) {
 }
 
 func (r *rig) relay() *Relay {
-	db, err := Open(r.url)
+	db, err := Open(r.url, ForRelay)
 	require.NoError(r, err)
 	r.Cleanup(db.Close)
-	return &Relay{DB: db, Tasks: r.yard.Client.TaskService(), Namespace: "default", KeepMarks: time.Hour, Log: slog.New(slog.NewTextHandler(r.Output(), nil))}
+	client := r.yard.Client
+	return &Relay{DB: db, Tasks: client.TaskService(), Server: v1.NewServerServiceClient(client.Conn()), Address: fmt.Sprintf("%p", client),
+		Namespace: "default", KeepMarks: time.Hour, Log: slog.New(slog.NewTextHandler(r.Output(), nil))}
 }
 
 func (r *rig) start() *Relay {
-	relay, running := r.relay(), new(sync.WaitGroup)
-	running.Go(func() { relay.Run(r.Context()) })
-	r.Cleanup(running.Wait)
+	relay := r.relay()
+	r.run(relay)
 	return relay
+}
+
+func (r *rig) run(relay *Relay) (stop func()) {
+	ctx, cancel := context.WithCancel(r.Context())
+	var running sync.WaitGroup
+	running.Go(func() { relay.Run(ctx) })
+	stop = func() {
+		cancel()
+		running.Wait()
+	}
+	r.Cleanup(stop)
+	return stop
 }
 
 func (r *rig) awaitRows(table string, want int) {
@@ -110,9 +124,10 @@ func TestRounds_findEachCommittedRowInOrderHoweverTransactionsOverlap(t *testing
 	for seed := range uint64(3) {
 		r, rng := newRig(t), rand.New(rand.NewPCG(seed, 0))
 		relays := []*Relay{r.relay(), r.relay()}
+		newChecker(relays[0]).check(t.Context())
 		round := func() {
 			relay := relays[rng.IntN(2)]
-			o, err := relay.round(t.Context(), mainLock, roundLimit, mainPage, relay.at.cursor, relay.at.snapshot, []string{})
+			o, err := relay.round(t.Context(), roundKind{lock: mainLock, patience: roundLimit, query: mainPage}, relay.at.cursor, relay.at.snapshot, []string{})
 			require.NoError(t, err)
 			relay.at = o.next
 		}
@@ -211,7 +226,7 @@ func TestRelay_keepsWhatTheServerRefusesAndSendsTheRestOfItsKey(t *testing.T) {
 	require.NoError(t, err)
 	require.Regexp(t, `switchyard_outbox_rejected_rows"[^{]*\{gauge:\s*\{value:\s*6\}`, fmt.Sprint(families))
 
-	n, err := relay.DB.Retry(t.Context(), Selection{Reason: reason.TaskExpired})
+	n, _, err := relay.DB.Retry(t.Context(), Selection{Reason: reason.TaskExpired})
 	require.Equal(t, []any{int64(1), nil}, []any{n, err})
 	r.awaitRows("tasks", 0)
 	require.Len(t, r.arrived("q"), 11)
@@ -233,8 +248,7 @@ func TestRelay_countsTimesFromTheAddAndSkipsOldRowsThatTheServerKnows(t *testing
 	r.awaitRows("rejected", 0)
 	r.awaitRows("marks", 1)
 	require.Empty(t, r.yard.Drain(t, succeed))
-	task := r.yard.RequireAdded(t, "q", switchyard.Task{ID: delayed})
-	require.Equal(t, []time.Duration{2 * time.Hour, 4 * time.Hour}, []time.Duration{task.Delay.Round(time.Hour), task.TTL.Round(time.Hour)})
+	r.requireTimes(delayed, 2*time.Hour, 4*time.Hour)
 }
 
 func TestRelay_worksThroughPgBouncerAndACrashWhileACallerWaits(t *testing.T) {
@@ -317,10 +331,10 @@ func TestRelay_fillsABatchWhileTheNextOneWaitsForRoom(t *testing.T) {
 func TestRelay_findsMembersBehindMoreThanAPageOfRefusedBatches(t *testing.T) {
 	r := newRig(t)
 	r.create("q", switchyard.QueueConfig{MaxLength: 2})
-	first := r.add("q", `"batchSize": 3`)
+	first := r.add("q", `"batchSize": 4`)
 	r.exec(`SELECT switchyard_outbox.add('q', 'k', NULL, '{"batchSize": 1, "key": "busy"}') FROM generate_series(1, $1::int)`, pageRows+100)
-	r.add("q", `"key": "busy", "batch": {"id": %q}`, first)
-	want := []string{r.add("q", `"key": "a", "batch": {"id": %q}`, first), r.add("q", `"key": "a", "batch": {"id": %q}`, first), r.add("q", `"batch": {"id": %q}`, first), first}
+	behindKey := r.add("q", `"key": "busy", "batch": {"id": %q}`, first)
+	want := []string{r.add("q", `"key": "a", "batch": {"id": %q}`, first), r.add("q", `"key": "a", "batch": {"id": %q}`, first), r.add("q", `"batch": {"id": %q}`, first), behindKey, first}
 	r.start()
 	var ran []string
 	await.True(t, "the first batch has run", func() bool {
@@ -331,4 +345,43 @@ func TestRelay_findsMembersBehindMoreThanAPageOfRefusedBatches(t *testing.T) {
 	})
 	require.ElementsMatch(t, want, ran)
 	require.Less(t, slices.Index(ran, want[0]), slices.Index(ran, want[1]))
+}
+
+func TestRelay_fillsABatchWhateverItsMemberWaitsBehind(t *testing.T) {
+	// Each adds a member that has to follow the final task of a second batch, for which the queue has no room.
+	for name, addMember := range map[string]func(r *rig, batch, second string){
+		"its key": func(r *rig, batch, _ string) { r.add("q", `"key": "a", `+batch) },
+		"its parent": func(r *rig, batch, _ string) {
+			r.add("other", `"after": [{"queue": "q", "id": %q}], `+batch, r.add("q", `"key": "a"`))
+		},
+		"a dependent of its key": func(r *rig, batch, second string) {
+			r.add("other", `"key": "b", "after": [{"queue": "q", "id": %q}]`, second)
+			r.add("other", `"key": "b", `+batch)
+		},
+	} {
+		for _, ordered := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", ordered: ", ordered), func(t *testing.T) {
+				r := newRig(t)
+				r.create("q", switchyard.QueueConfig{MaxLength: 1, Ordered: ordered})
+				first := r.add("q", `"batchSize": 1`)
+				r.start()
+				r.awaitRows("tasks", 0)
+				second := r.add("q", `"batchSize": 1, "key": "a"`)
+				addMember(r, fmt.Sprintf(`"batch": {"queue": "q", "id": %q}`, first), second)
+				r.add("q", `"batch": {"id": %q}`, second)
+				r.awaitRuns(first, second)
+				r.awaitRows("rejected", 0)
+			})
+		}
+	}
+}
+
+func (r *rig) awaitRuns(ids ...string) {
+	r.Helper()
+	await.True(r, "the tasks have run", func() bool {
+		for _, run := range r.yard.Drain(r, succeed) {
+			ids = slices.DeleteFunc(ids, func(id string) bool { return id == run.ID })
+		}
+		return len(ids) == 0
+	})
 }

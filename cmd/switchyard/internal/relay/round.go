@@ -3,195 +3,204 @@ package relay
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"google.golang.org/grpc/codes"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
-	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
-// A page ends at either limit.
-const pageRows, pageBytes = 1000, 4 << 20
-
-// The advisory locks of the two loops. The migration has the same first number.
-const lockSpace, mainLock, heldLock = 1398361922, 1, 2
+// The advisory locks of the two loops, and of a change of owner. The migration has the same first number.
+const lockSpace, mainLock, heldLock, ownerLock = 1398361922, 1, 2, 3
 
 // roundLimit is how long a round may take, and how long a frozen relay keeps its lock.
 const roundLimit = 20 * time.Second
 
 // The table's statistics are nearly always wrong, so the planner is left no choice.
-var begin = pgx.TxOptions{BeginQuery: fmt.Sprintf(`BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE; SET LOCAL idle_in_transaction_session_timeout = %d;
+var begin = pgx.TxOptions{BeginQuery: fmt.Sprintf(`BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = %d;
 	SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; SET LOCAL jit = off`, roundLimit.Milliseconds())}
 
-// A position says that all rows up to cursor that the snapshot can see are gone or in a held lane. The zero value is the start.
-type position struct {
-	cursor   int64
-	snapshot *string
-}
-
-// pageOf makes the query for a page. Its first row has the position that follows a page that is not full.
-func pageOf(candidates, cursor string) string {
-	return fmt.Sprintf(`SELECT true AS head, (%s)::bigint AS seq, 0::bigint, pg_current_snapshot()::text, '', 0::float8, '', '', NULL, NULL, ''
-	UNION ALL (SELECT false, seq, total, lane, queue, extract(epoch FROM statement_timestamp() - created_at)::float8, id::text, kind, payload::text,
-		nullif(options - 'namespace', '{}')::text, coalesce(options ->> 'namespace', '')
-		FROM (SELECT *, sum(bytes) OVER (ORDER BY seq) AS total FROM (%s ORDER BY seq LIMIT %d) c) p WHERE total - bytes < %d ORDER BY seq)`,
-		cursor, candidates, pageRows, pageBytes)
+// A roundKind says which page a round relays, and how much time the server gets for it.
+type roundKind struct {
+	lock        int
+	patience    time.Duration
+	query       string
+	blocksBatch bool
 }
 
 var (
-	// "seq + 0" keeps the search for late commits on the index of transactions.
-	mainPage = pageOf(fmt.Sprintf(`
-		(SELECT * FROM switchyard_outbox.tasks WHERE seq > $1 AND lane <> ALL ($3) ORDER BY seq LIMIT %d)
-		UNION ALL SELECT * FROM switchyard_outbox.tasks WHERE seq + 0 <= $1 AND lane <> ALL ($3)
-			AND xact >= pg_snapshot_xmax($2::pg_snapshot) AND xact < pg_snapshot_xmax(pg_current_snapshot())
-		UNION ALL SELECT * FROM switchyard_outbox.tasks WHERE seq + 0 <= $1 AND lane <> ALL ($3)
-			AND xact = ANY (ARRAY(SELECT x FROM pg_snapshot_xip($2::pg_snapshot) x WHERE pg_visible_in_snapshot(x, pg_current_snapshot())))`, pageRows),
-		`coalesce((SELECT seq FROM switchyard_outbox.tasks WHERE seq > $1 ORDER BY seq DESC LIMIT 1), $1)`)
-	lanePage = pageOf(`SELECT * FROM switchyard_outbox.tasks WHERE lane = $1`, "0")
-	// memberPage has the rows of a lane whose batches have reached the server, and which overtake no row of their group.
-	memberPage = pageOf(`SELECT t.* FROM switchyard_outbox.tasks t JOIN (
-			SELECT min(seq) AS seq FROM switchyard_outbox.tasks WHERE lane = $1
-			GROUP BY coalesce('/' || coalesce(nullif(options ->> 'key', ''), options #>> '{unique,value}'), seq::text) HAVING bool_or(options ? 'batch')
-		) heads USING (seq)
-		WHERE options ? 'batch' AND NOT EXISTS (SELECT FROM switchyard_outbox.tasks f WHERE f.id = (t.options #>> '{batch,id}')::uuid)`, "0")
+	nextRound    = roundKind{lock: mainLock, patience: mainPatience, query: mainPage}
+	heldRound    = roundKind{lock: heldLock, patience: heldPatience, query: lanePage}
+	blockerRound = roundKind{lock: heldLock, patience: heldPatience, query: chosenPage, blocksBatch: true}
 )
 
 // An outcome is what a round has done.
 type outcome struct {
-	// locked is false if another relay was at work.
+	// locked is false if the round had to give way, usually to another relay.
 	locked, full bool
 	rows         []*row
 	next         position
+	// readAt is when the ages of the rows were measured.
+	readAt time.Time
+	// unsettled is why only the fates of the added rows could be stored.
+	unsettled error
 }
 
-// round relays one page, and gives the server that much time for it.
-func (r *Relay) round(ctx context.Context, lock int, patience time.Duration, query string, args ...any) (o outcome, err error) {
+// errGaveWay ends a round that is simply to be repeated.
+var errGaveWay = errors.New("the round has given way")
+
+// round relays one page.
+func (r *Relay) round(ctx context.Context, kind roundKind, args ...any) (o outcome, err error) {
 	// A relay that is told to stop finishes its round, so that no added task keeps its row.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), roundLimit)
 	defer cancel()
 	err = pgx.BeginTxFunc(ctx, r.DB.pool, begin, func(tx pgx.Tx) error {
 		var version int
-		err := tx.QueryRow(ctx, "SELECT pg_try_advisory_xact_lock($1, $2), switchyard_outbox.version()", lockSpace, lock).Scan(&o.locked, &version)
+		var database string
+		err := tx.QueryRow(ctx, "SELECT pg_try_advisory_xact_lock($1, $2), switchyard_outbox.version(), pg_postmaster_start_time() || current_database()",
+			lockSpace, kind.lock).Scan(&o.locked, &version, &database)
 		if err = cmp.Or(err, checkVersion(version)); err != nil || !o.locked {
 			return err
 		}
-		if err := o.read(ctx, tx, r.Namespace, query, args); err != nil || len(o.rows) == 0 {
+		if kind.lock == mainLock && !r.sameDatabase(database) {
+			return errGaveWay
+		}
+		if err := o.read(ctx, tx, kind.query, args); err != nil || len(o.rows) == 0 {
 			return err
 		}
-		outside, err := parentsOutside(ctx, tx, o.rows)
-		if err = cmp.Or(err, followGroups(ctx, tx, o.rows)); err != nil {
-			return err
-		}
-		sending, cancel := context.WithTimeout(ctx, patience)
-		defer cancel()
-		r.send(sending, o.rows, outside)
-		return settle(ctx, tx, o.rows)
+		return r.relayPage(ctx, tx, kind, version, &o)
 	})
-	if err != nil {
+	if err = cmp.Or(err, o.unsettled); err != nil {
 		o = outcome{}
 	}
-	r.report(o, explain(err))
+	if errors.Is(err, errGaveWay) {
+		return o, nil
+	}
+	err = r.DB.afterFailure(err)
+	r.health.noteRound(kind.lock, o, err)
+	r.report(o, err)
 	return o, err
 }
 
-func (o *outcome) read(ctx context.Context, tx pgx.Tx, namespace, query string, args []any) error {
-	var (
-		head                         bool
-		seq, total                   int64
-		age                          float64
-		lane, queue, id, kind, meant string
-		payload, options             []byte
-	)
-	rows, _ := tx.Query(ctx, query, args...) // ForEachRow returns its error.
-	_, err := pgx.ForEachRow(rows, []any{&head, &seq, &total, &lane, &queue, &age, &id, &kind, &payload, &options, &meant}, func() error {
-		if head {
-			o.next = position{seq, new(lane)}
-			return nil
-		}
-		r := &row{seq: seq, lane: lane, queue: queue, age: time.Duration(max(age, 0) * float64(time.Second))}
-		if r.decode(id, kind, payload, options); meant != "" && meant != namespace {
-			r.reject(reason.New(codes.InvalidArgument, reason.InvalidNamespace, nil, "the task is for namespace %q, but the relay serves %q", meant, namespace))
-		}
-		o.rows = append(o.rows, r)
-		o.full = o.full || len(o.rows) == pageRows || total >= pageBytes
+func (r *Relay) relayPage(ctx context.Context, tx pgx.Tx, kind roundKind, version int, o *outcome) error {
+	for _, row := range o.rows {
+		row.checkNamespace(r.Namespace, r.ImplicitNamespace)
+	}
+	outside, err := parentsOutside(ctx, tx, o.rows)
+	if err = cmp.Or(err, followGroups(ctx, tx, o.rows)); err != nil {
+		return err
+	}
+	owner, err := take(ctx, tx, o.rows, version)
+	if err != nil {
+		return err
+	}
+	// Since the last check, the outbox may have got another owner, or the address another server.
+	target, err := r.identify(ctx)
+	if err != nil {
+		return err
+	}
+	if version >= ownerVersion && !owner.is(target) {
+		return errGaveWay
+	}
+	s := sender{
+		tasks: r.Tasks, target: target, readAt: o.readAt, blocksBatch: kind.blocksBatch,
+		referenced: sync.OnceValues(func() (map[string]bool, error) { return lookUpReferences(ctx, tx, o.rows) }),
+	}
+	sending, cancel := context.WithTimeout(ctx, kind.patience)
+	defer cancel()
+	s.send(sending, o.rows, outside)
+
+	if err := keepUnadded(ctx, tx, o.rows); err != nil {
+		return err
+	}
+	changes := changesOf(o.rows)
+	if version >= ownerVersion {
+		markSuperseded(changes, o.rows, r.Namespace)
+	}
+	// From the first add on, each statement that may fail has a savepoint. Otherwise the added rows would be sent again and again.
+	if changes.Len() > 0 {
+		o.unsettled = pgx.BeginFunc(ctx, tx, func(tx pgx.Tx) error { return tx.SendBatch(ctx, changes).Close() })
+	}
+	return nil
+}
+
+func lookUpReferences(ctx context.Context, tx pgx.Tx, page []*row) (ids map[string]bool, err error) {
+	err = pgx.BeginFunc(ctx, tx, func(tx pgx.Tx) (err error) {
+		ids, err = referencedIDs(ctx, tx, page)
+		return err
+	})
+	return ids, err
+}
+
+const deleteRows = "DELETE FROM switchyard_outbox.tasks WHERE seq = ANY ($1)"
+
+// take deletes the rows of a page before they are sent, which proves that it can. It returns the owner, which cannot change until
+// the round ends.
+func take(ctx context.Context, tx pgx.Tx, page []*row, version int) (owner *Owner, err error) {
+	seqs := make([]int64, len(page))
+	for i, r := range page {
+		seqs[i] = r.seq
+	}
+	var b pgx.Batch
+	var deleted int64
+	b.Queue("SELECT pg_advisory_xact_lock_shared($1, $2)", lockSpace, ownerLock)
+	b.Queue("SAVEPOINT page")
+	b.Queue(deleteRows, seqs).Exec(func(tag pgconn.CommandTag) error {
+		deleted = tag.RowsAffected()
 		return nil
 	})
-	slices.SortFunc(o.rows, func(a, b *row) int { return cmp.Compare(a.seq, b.seq) })
-	if o.full {
-		o.next.cursor = o.rows[len(o.rows)-1].seq
+	if version >= ownerVersion {
+		b.Queue(selectOwner).QueryRow(func(row pgx.Row) (err error) {
+			owner, err = scanOwner(row)
+			return err
+		})
 	}
-	return err
+	if err := tx.SendBatch(ctx, &b).Close(); err != nil || deleted == int64(len(seqs)) {
+		return owner, err
+	}
+	var kept bool
+	if err := tx.QueryRow(ctx, "SELECT EXISTS (SELECT FROM switchyard_outbox.tasks WHERE seq = ANY ($1))", seqs).Scan(&kept); err != nil || !kept {
+		return nil, cmp.Or(err, errGaveWay)
+	}
+	return nil, errors.New("a policy, rule or trigger keeps the rows of switchyard_outbox.tasks from being deleted")
 }
 
-// parentsOutside returns the rows to which a page refers, and which it does not have.
-func parentsOutside(ctx context.Context, tx pgx.Tx, page []*row) ([]*row, error) {
-	var ids []string
-	var seqs []int64
-	for _, r := range page {
-		for _, name := range r.refs() {
-			ids = append(ids, name.id)
-		}
-		seqs = append(seqs, r.seq)
-	}
-	if len(ids) == 0 {
-		return nil, nil
-	}
-	rows, _ := tx.Query(ctx, "SELECT seq, lane, queue, id::text FROM switchyard_outbox.tasks WHERE id = ANY ($1::uuid[]) AND seq <> ALL ($2)", ids, seqs)
-	return pgx.CollectRows(rows, func(stored pgx.CollectableRow) (*row, error) {
-		r := &row{fate: left, task: new(v1.TaskSpec)}
-		return r, stored.Scan(&r.seq, &r.blocker, &r.queue, &r.task.Id)
-	})
-}
-
-// followGroups leaves the rows whose groups have rows in a side lane.
-func followGroups(ctx context.Context, tx pgx.Tx, page []*row) error {
-	groups := map[string][]*row{}
-	for _, r := range page {
-		if name := r.sideLane() + r.group(); r.lane == r.queue && r.group() != "" && r.fate == undecided {
-			groups[name] = append(groups[name], r)
-		}
-	}
-	if len(groups) == 0 {
-		return nil
-	}
-	rows, _ := tx.Query(ctx, `SELECT name FROM unnest($1::text[]) name, LATERAL (SELECT FROM switchyard_outbox.tasks WHERE lane <> queue
-		AND lane || coalesce(nullif(options ->> 'key', ''), options #>> '{unique,value}') = name LIMIT 1) t`,
-		slices.Collect(maps.Keys(groups)))
-	names, err := pgx.CollectRows(rows, pgx.RowTo[string])
-	for _, name := range names {
-		for _, r := range groups[name] {
-			r.leave(r.sideLane(), errParentWaits)
-		}
-	}
-	return err
-}
-
-// settle stores the fate of each row.
-func settle(ctx context.Context, tx pgx.Tx, page []*row) error {
+// keepUnadded undoes take for the rows that the server does not have.
+func keepUnadded(ctx context.Context, tx pgx.Tx, page []*row) error {
 	var gone []int64
+	for _, r := range page {
+		if r.fate == added {
+			gone = append(gone, r.seq)
+		}
+	}
+	if len(gone) == len(page) {
+		return nil
+	}
+	var b pgx.Batch
+	b.Queue("ROLLBACK TO page")
+	b.Queue(deleteRows, gone)
+	return tx.SendBatch(ctx, &b).Close()
+}
+
+// changesOf returns the statements that reject rows, and move them to other lanes.
+func changesOf(page []*row) *pgx.Batch {
 	var b pgx.Batch
 	for _, r := range page {
 		if r.fate == rejected {
 			why := reason.From(r.why)
-			b.Queue(`WITH r AS (DELETE FROM switchyard_outbox.tasks WHERE seq = $1 RETURNING *)
-				INSERT INTO switchyard_outbox.rejected (seq, created_at, id, bytes, queue, kind, payload, options, reason, message)
-				SELECT seq, created_at, id, bytes, queue, kind, payload, options, $2, $3 FROM r`, r.seq, cmp.Or(why.Reason(), reason.RequestTooLarge), ascii(why.Message()))
-		} else if r.fate == added {
-			gone = append(gone, r.seq)
-		} else if r.blocker != r.lane {
+			b.Queue(rejectWhere("seq = $3"), cmp.Or(why.Reason(), reason.RequestTooLarge), ascii(why.Message()), r.seq)
+		} else if r.fate == left && r.blocker != r.lane {
 			// With a new transaction ID, other relays find it again.
 			b.Queue("UPDATE switchyard_outbox.tasks SET lane = $2, xact = DEFAULT WHERE seq = $1", r.seq, r.blocker)
 		}
 	}
-	b.Queue("DELETE FROM switchyard_outbox.tasks WHERE seq = ANY ($1)", gone)
-	return tx.SendBatch(ctx, &b).Close()
+	return &b
 }
 
 // ascii makes a message fit for a database in any encoding.

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
@@ -24,30 +25,51 @@ const (
 
 var errExpired = reason.New(codes.FailedPrecondition, reason.TaskExpired, nil, "its time to live ended before it reached the server")
 
+var errRemembered = reason.New(codes.FailedPrecondition, reason.TaskExpired, nil,
+	"its time to live has ended; it can be retried once the server has forgotten that, which takes about 10 minutes")
+
+// A sender passes one page to the server.
+type sender struct {
+	tasks  v1.TaskServiceClient
+	target Target
+	// readAt is when the ages of the rows were measured.
+	readAt      time.Time
+	blocksBatch bool
+	// referenced returns the IDs that other rows name.
+	referenced func() (map[string]bool, error)
+}
+
 // send decides each row of a page.
-func (r *Relay) send(ctx context.Context, page, outside []*row) {
+func (s *sender) send(ctx context.Context, page, outside []*row) {
+	if !s.target.takesAges() {
+		for _, r := range page {
+			r.subtractAge()
+		}
+	}
 	for _, wave := range waves(page, outside) {
 		var requests errgroup.Group
 		requests.SetLimit(parallelRequests)
 		for _, rows := range wave {
-			requests.Go(func() error { r.sendToQueue(ctx, rows); return nil })
+			requests.Go(func() error { s.sendToQueue(ctx, rows); return nil })
 		}
 		_ = requests.Wait() // The errors are in the rows.
 	}
 	keepGroupsTogether(page)
 }
 
-func (r *Relay) sendToQueue(ctx context.Context, rows []*row) {
-	err := r.skipKnown(ctx, unblocked(rows))
-	if rows = unblocked(rows); err == nil {
-		err = r.add(ctx, rows)
+func (s *sender) sendToQueue(ctx context.Context, rows []*row) {
+	// An interrupted round may have added the old ones.
+	err := s.lookUp(ctx, slices.DeleteFunc(unblocked(rows), func(r *row) bool { return r.age < lookUpAfter && !r.expired }))
+	rows = unblocked(rows)
+	if err == nil {
+		err = s.add(ctx, rows)
 	}
 	why := reason.Of(err)
 	// gRPC itself refuses a message that is too large without a reason.
 	tooLarge := why == reason.BatchTooLarge || why == reason.RequestTooLarge || why == "" && status.Code(err) == codes.ResourceExhausted
 	if tooLarge && len(rows) > 1 {
-		r.sendToQueue(ctx, rows[:len(rows)/2])
-		r.sendToQueue(ctx, rows[len(rows)/2:])
+		s.sendToQueue(ctx, rows[:len(rows)/2])
+		s.sendToQueue(ctx, rows[len(rows)/2:])
 		return
 	}
 	for _, row := range rows {
@@ -61,17 +83,16 @@ func (r *Relay) sendToQueue(ctx context.Context, rows []*row) {
 
 var errResultCount = errors.New("the server has not answered for each task")
 
-// skipKnown finds the old rows that an interrupted round has added, and rejects the others if they have expired.
-func (r *Relay) skipKnown(ctx context.Context, rows []*row) error {
-	rows = slices.DeleteFunc(rows, func(r *row) bool { return r.age < lookUpAfter && !r.expired })
+// lookUp decides the rows whose tasks the server knows, and those that have expired.
+func (s *sender) lookUp(ctx context.Context, rows []*row) error {
 	if len(rows) == 0 {
 		return nil
 	}
-	req := &v1.AwaitTasksRequest{Namespace: r.Namespace, Queue: rows[0].queue, Wait: durationpb.New(0)}
+	req := &v1.AwaitTasksRequest{Namespace: s.target.Namespace, Queue: rows[0].queue, Wait: durationpb.New(0)}
 	for _, row := range rows {
 		req.Tasks = append(req.Tasks, &v1.AwaitTasksRequest_Item{Id: row.task.Id, Key: row.task.Key})
 	}
-	resp, err := r.Tasks.AwaitTasks(ctx, req)
+	resp, err := s.tasks.AwaitTasks(ctx, req)
 	noQueue := reason.Of(err) == reason.QueueNotFound
 	if !noQueue && len(resp.GetResults()) != len(rows) {
 		return cmp.Or(err, errResultCount)
@@ -84,6 +105,8 @@ func (r *Relay) skipKnown(ctx context.Context, rows []*row) error {
 			}
 		case resp.Results[i].GetError() != nil:
 			return reason.FromItem(resp.Results[i].Error)
+		case resp.Results[i].GetTask().GetState() == v1.TaskState_TASK_STATE_EXPIRED && row.task.OnFailure == nil:
+			row.reject(errRemembered)
 		default:
 			row.fate = added
 		}
@@ -91,18 +114,94 @@ func (r *Relay) skipKnown(ctx context.Context, rows []*row) error {
 	return nil
 }
 
-func (r *Relay) add(ctx context.Context, rows []*row) error {
-	if len(rows) == 0 {
+// add decides rows of one queue. With an error, it decides none.
+func (s *sender) add(ctx context.Context, rows []*row) error {
+	results, err := s.request(ctx, rows)
+	if err != nil {
+		return err
+	}
+	judge(rows, results)
+	var expired, repeated []*row
+	for i, r := range rows {
+		if r.fate == rejected && reason.Of(r.why) == reason.TaskExpired {
+			expired = append(expired, r)
+		} else if results[i].GetAlreadyAdded() {
+			repeated = append(repeated, r)
+		}
+	}
+	// A retried row counts as added if the server still remembers its expiry.
+	if err := s.lookUp(ctx, repeated); err != nil {
+		leaveAll(repeated, err)
+	}
+	if err := s.announceExpiries(ctx, expired); err != nil {
+		leaveAll(expired, err)
+	}
+	return nil
+}
+
+func leaveAll(rows []*row, why error) {
+	for _, r := range rows {
+		r.leave(r.queue, why)
+	}
+}
+
+// announceExpiries adds those of some expired rows that a batch or a dependent waits for, so that these learn of it. The rows stay rejected.
+func (s *sender) announceExpiries(ctx context.Context, expired []*row) error {
+	if len(expired) == 0 {
 		return nil
 	}
-	req := &v1.AddTasksRequest{Namespace: r.Namespace, Queue: rows[0].queue, ItemErrors: true}
-	for _, row := range rows {
-		req.Tasks = append(req.Tasks, row.task)
+	referenced, err := s.referenced()
+	if err != nil {
+		return err
 	}
-	resp, err := r.Tasks.AddTasks(ctx, req)
-	if len(resp.GetResults()) != len(rows) {
-		return cmp.Or(err, errResultCount)
+	var awaited []*row
+	for _, r := range expired {
+		if r.task.Batch != nil || referenced[r.task.Id] {
+			r.expired = true
+			awaited = append(awaited, r)
+		}
 	}
-	judge(rows, resp.Results)
+	results, err := s.request(ctx, awaited)
+	if err != nil {
+		return err
+	}
+	judge(awaited, results)
+	for _, r := range awaited {
+		if r.fate == added {
+			r.reject(errRemembered)
+		}
+	}
 	return nil
+}
+
+// request sends rows of one queue, and returns a result for each.
+func (s *sender) request(ctx context.Context, rows []*row) ([]*v1.AddTasksResponse_Result, error) {
+	if len(rows) == 0 {
+		return nil, nil
+	}
+	req := &v1.AddTasksRequest{Namespace: s.target.Namespace, Queue: rows[0].queue, ItemErrors: true}
+	elapsed := time.Since(s.readAt)
+	for _, r := range rows {
+		if s.target.takesAges() {
+			r.task.Relayed = s.relayed(r, elapsed)
+		}
+		req.Tasks = append(req.Tasks, r.task)
+	}
+	resp, err := s.tasks.AddTasks(ctx, req)
+	if len(resp.GetResults()) != len(rows) {
+		return nil, cmp.Or(err, errResultCount)
+	}
+	return resp.Results, nil
+}
+
+func (s *sender) relayed(r *row, elapsed time.Duration) *v1.Relayed {
+	relayed := &v1.Relayed{
+		Age:           durationpb.New(min(r.age+elapsed, api.MaxRelayedAge)),
+		RefuseExpired: r.task.OnFailure == nil && !r.expired,
+		BlocksBatch:   s.blocksBatch,
+	}
+	if r.contentAge > r.age {
+		relayed.ContentAge = durationpb.New(r.contentAge)
+	}
+	return relayed
 }

@@ -69,7 +69,7 @@ when the suite is killed.`,
 					set()
 				}
 			}
-			var test serverhook.Options
+			test := serverhook.Options{Development: true}
 			if testClock {
 				if c.Flags().Changed("data") || c.Flags().Changed("memory") && !flags.Memory {
 					return cli.UsageOf(c, errors.New("--test-clock keeps all data in memory, because the clock would go back at a restart"))
@@ -260,7 +260,24 @@ func serve(parent context.Context, a *cli.App, cfg server.Config, how serving) e
 			how.banner(a, cfg, addr, console)
 		}
 		if how.beside != nil {
-			go how.beside(ctx, addr, logger)
+			defer runBeside(ctx, func(ctx context.Context) { how.beside(ctx, addr, logger) })()
+		}
+	}
+}
+
+// runBeside starts a function. stop cancels it, and gives it a second to return.
+func runBeside(ctx context.Context, run func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		run(ctx)
+	}()
+	return func() {
+		cancel()
+		select {
+		case <-done:
+		case <-time.After(time.Second):
 		}
 	}
 }

@@ -228,7 +228,7 @@ func updateTasks(a *cli.App, c *cobra.Command, args []string, f *updateFlags, re
 		}
 	}
 	if missing := int64(op.GetIdCount()) - op.GetExamined(); err == nil && missing > 0 {
-		return cli.Exitf(cli.ExitPartly, "%s not found; the tasks may have ended", text.Plural(missing, "ID"))
+		return cli.Exitf(cli.ExitPartly, "%s not found; the tasks may have ended, or still be in an outbox", text.Plural(missing, "ID"))
 	}
 	return err
 }

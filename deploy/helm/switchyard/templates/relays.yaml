@@ -34,7 +34,7 @@ spec:
           env:
             - {name: SWITCHYARD_OUTBOX_URL_FILE, value: /outbox/url}
             - {name: SWITCHYARD_ADDRESS, value: "{{ $name }}.{{ $.Release.Namespace }}.svc:7480"}
-            - {name: SWITCHYARD_NAMESPACE, value: {{ $relay.namespace | default "default" | toJson }}}
+            - {name: SWITCHYARD_NAMESPACE, value: {{ $relay.namespace | default "" | toJson }}}
             - {name: SWITCHYARD_API_KEY, valueFrom: {secretKeyRef: {{ toJson $relay.apiKey }}}}
             {{- include "switchyard.tlsEnv" $ | nindent 12 }}
             {{- range $relay.extraEnv }}
@@ -43,7 +43,7 @@ spec:
           ports:
             - {name: metrics, containerPort: 7489}
           # These pass while the database or the server is down, which a restart would not change.
-          livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
+          livenessProbe: {httpGet: {path: /livez, port: metrics}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
           readinessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 5, timeoutSeconds: 5}
           resources: {{ dig "resources" (dict "requests" (dict "cpu" "100m" "memory" "128Mi") "limits" (dict "memory" "512Mi")) $relay | toJson }}
           volumeMounts:
