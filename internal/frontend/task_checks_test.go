@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/google/uuid"
+	"github.com/stretchr/testify/assert"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/switchyard-dev/switchyard/api"
@@ -170,6 +171,15 @@ func TestCheckTask_thePayloadHasItsFormat(t *testing.T) {
 		err := l.checkTask(&v1.TaskSpec{Kind: "k", Payload: []byte(c.payload), PayloadFormat: &c.format}, time.Now())
 		if (err == nil) != c.ok {
 			t.Errorf("%v %q: %v", c.format, c.payload, err)
+		}
+	}
+}
+
+func TestCheckTask_limitsTheAgesOfARelayedTask(t *testing.T) {
+	l := limits{Limits: api.DefaultLimits()}
+	for age, want := range map[time.Duration]string{0: "", api.MaxRelayedAge: "", -1: reason.InvalidDuration, api.MaxRelayedAge + time.Second: reason.InvalidDuration} {
+		for _, relayed := range []*v1.Relayed{{Age: durationpb.New(age)}, {ContentAge: durationpb.New(age)}} {
+			assert.Equal(t, want, reason.Of(l.checkTask(&v1.TaskSpec{Kind: "k", Relayed: relayed}, time.Now())), relayed)
 		}
 	}
 }

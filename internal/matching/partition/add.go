@@ -163,6 +163,7 @@ func (c *Partition) add(a *Add) {
 				continue
 			}
 		}
+		c.noteRelayed(it)
 		if c.tooLate(it) {
 			it.Result = TooLate
 			continue

@@ -23,8 +23,8 @@ type Relayed struct {
 const (
 	// ageError bounds the time between a relay's measuring an age and the task's arrival.
 	ageError = int64(time.Minute)
-	// windowGrace is how long the closed window of a relayed task is kept.
-	windowGrace = rows.DedupWindow
+	// The closed window of a relayed task is kept for minGrace, and then until a later task has been relayed, but only for maxGrace.
+	minGrace, maxGrace = rows.DedupWindow, int64(72 * time.Hour)
 	// batchReserve is how far the tasks that block a batch may exceed Bounds.Dependents.
 	batchReserve = 100_000
 )
@@ -61,13 +61,39 @@ func (it *AddItem) outdatedBy(t *waitingTask) bool {
 // when it closes, so it is kept for a while. They arrive in order, so the value's earlier windows are no longer needed.
 func (c *Partition) backdateWindow(b *Batch, window *rows.Claim) {
 	closes := window.Until - window.Age
-	window.Until = max(closes, c.time()) + windowGrace
+	window.Until = max(closes, c.time()) + minGrace
 	window.Grace = window.Until - closes
 	for _, earlier := range slices.Clone(c.unique.round.values[window.Name].claims) {
 		if earlier.Kind == rows.ClaimWindow && earlier.ClosesAt() <= c.time()-window.Age {
 			c.deleteClaim(b, earlier)
 		}
 	}
+}
+
+func (c *Partition) noteRelayed(it *AddItem) {
+	if it.Relayed.Age != 0 {
+		c.unique.relayedUpTo = c.time() - it.Relayed.Age
+	}
+}
+
+// extendGrace doubles the grace of a window if the outbox may still have rows from its time, and reports whether it has.
+func (c *Partition) extendGrace(b *Batch, l rows.Lapse) bool {
+	claims := c.unique.round.values[l.Name].claims
+	i := slices.IndexFunc(claims, func(claim rows.Claim) bool { return claim.ClaimRef == l.ClaimRef })
+	if i < 0 {
+		return false
+	}
+	window := claims[i]
+	closed := window.ClosesAt()
+	kept := c.time() - closed - window.Age
+	if c.unique.relayedUpTo > closed+ageError || kept >= maxGrace {
+		return false
+	}
+	window.Until = c.time() + min(max(kept, minGrace), maxGrace-kept)
+	window.Grace = window.Until - closed
+	c.putClaim(b, window)
+	c.putLapse(b, window.WindowLapse())
+	return true
 }
 
 // withBatchReserve raises a limit on dependents, unless there is none.

@@ -260,6 +260,9 @@ func (c *Partition) finishLapses(lapses []rows.Lapse) {
 		}
 		b := c.open()
 		b.DeleteLapse(c.m.UID, l)
+		if l.EndsGrace() && c.extendGrace(b, l) {
+			continue
+		}
 		b.DeleteClaim(c.m.UID, l.ClaimRef)
 		c.countBytes(-l.Name.WindowBytes())
 	}

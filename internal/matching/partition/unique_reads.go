@@ -38,6 +38,8 @@ type uniques struct {
 	replaced map[uint64]replacedBody
 	// datesContent says that the feature level allows rows.Ties.ContentAt.
 	datesContent bool
+	// relayedUpTo is when the last task that came from an outbox was made, on the partition's clock, or 0.
+	relayedUpTo int64
 }
 
 type uniqueRound struct {
@@ -222,6 +224,9 @@ func (r readValues) Run(v rows.View, uid uint64) (_ Event, err error) {
 		// Releasing a successor needs its state, while a window can be deleted unread.
 		if l.Kind == rows.ClaimLive {
 			names[l.Name] = true
+		}
+		if _, read := names[l.Name]; l.EndsGrace() && !read {
+			names[l.Name] = false
 		}
 		if _, read := out.dead[l.Name]; l.Kind == rows.ClaimCompleted && !read {
 			if out.dead[l.Name], err = rows.DeadOfValue(v, uid, l.Name, valueClaims); err != nil {

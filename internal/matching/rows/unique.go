@@ -134,8 +134,8 @@ func (b *Batch) PutClaim(uid uint64, c *Claim) { b.Change(Change{SpaceClaims, c.
 // DeleteClaim deletes a row of the index, if it exists.
 func (b *Batch) DeleteClaim(uid uint64, c ClaimRef) { b.Change(Change{SpaceClaims, c.key(uid), nil}) }
 
-// ReadClaims returns the windows of a value that are open at now, on the partition's clock, and up to limit each of its
-// newest and its oldest live tasks. more says that there are others between them.
+// ReadClaims returns the windows of a value that have a grace or are open at now, on the partition's clock, and up to limit
+// each of its newest and its oldest live tasks. more says that there are others between them.
 func ReadClaims(v View, uid uint64, name UniqueName, now int64, limit int) (claims []Claim, more bool, err error) {
 	var bad error
 	// The range leaves out dead tasks, of which one value can have any number.
@@ -149,7 +149,7 @@ func ReadClaims(v View, uid uint64, name UniqueName, now int64, limit int) (clai
 				left--
 			}
 			// A closed window keeps its row until its lapse has been handled.
-			if more = left < 0; !more && (c.Kind == ClaimLive || c.Until > now) {
+			if more = left < 0; !more && (c.Kind == ClaimLive || c.Until > now || c.Grace != 0) {
 				claims = append(claims, c)
 			}
 			return bad == nil && !more
@@ -218,8 +218,15 @@ var RunAgainMark = Lapse{At: math.MaxInt64}
 
 // WindowLapse returns the lapse of a window. The windows that close within one second are deleted together.
 func (c *Claim) WindowLapse() Lapse {
-	return Lapse{At: c.Until - c.Until%1e9 + 1e9, ClaimRef: c.ClaimRef}
+	l := Lapse{At: c.Until - c.Until%1e9 + 1e9, ClaimRef: c.ClaimRef}
+	if c.Grace != 0 {
+		l.At++ // This marks it, so that all other windows can be deleted unread.
+	}
+	return l
 }
+
+// EndsGrace reports whether the lapse is that of a window with a Claim.Grace, which may be extended.
+func (l Lapse) EndsGrace() bool { return l.Kind == ClaimWindow && l.At%1e9 == 1 }
 
 // WindowBytes returns about how much the two rows of a window take. They are part of Meta.Bytes for as long as the lapse
 // is stored, which is until the window closes, however its task has ended.

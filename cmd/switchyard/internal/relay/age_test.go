@@ -127,6 +127,34 @@ func TestRelay_dropsALateDuplicateOfATaskThatHasRun(t *testing.T) {
 	}
 }
 
+func TestRelay_dropsADuplicateFromBeforeAnOutageUntilTheWindowIsForgotten(t *testing.T) {
+	const unique = `"unique": {"value": "v", "window": "1h"}`
+	for name, c := range map[string]struct {
+		hours     int
+		overtaken bool
+		runs      int
+	}{"after a day": {24, false, 0}, "after four days": {96, false, 1}, "after later rows": {4, true, 1}} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t)
+			r.create("q", switchyard.QueueConfig{Partitions: 1})
+			r.add("q", unique)
+			r.flush()
+			require.Len(t, r.texts(), 1)
+			for hour := range c.hours {
+				r.yard.Advance(t, time.Hour)
+				if c.overtaken {
+					r.add("q", `"delay": "999h", "unique": {"value": "%d"}`, hour)
+					r.flush()
+				}
+			}
+			r.add("q", unique)
+			r.wait(time.Duration(c.hours)*time.Hour - 30*time.Minute)
+			r.flush()
+			require.Len(t, r.texts(), c.runs)
+		})
+	}
+}
+
 func TestRelay_tellsDependentsAndBatchesOfAnExpiredRow(t *testing.T) {
 	r := newRig(t)
 	parent := r.add("q", `"text": "parent", "timeToLive": "1h"`)
