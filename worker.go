@@ -236,6 +236,8 @@ type Worker struct {
 	batches  batches
 	suspects suspects
 	limit    *hardLimit // nil without EnforceConcurrency
+	// kept counts the handlers in jobLease.Keep.
+	kept atomic.Int64
 	// ended and stuck are for Alive.
 	ended, stuck atomic.Bool
 	// jobsCtx is the parent of the handlers' contexts.

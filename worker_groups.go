@@ -78,6 +78,7 @@ func (w *Worker) serveGroup(s *seat, head *Job) {
 	for head != nil {
 		job, g := head, &groupSeat{}
 		head, job.next, g.inGroup = job.next, nil, true
+		g.groupHost = s
 		g.ctx = g.begin(job)
 		group = append(group, g)
 	}

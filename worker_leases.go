@@ -1,6 +1,7 @@
 package switchyard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,6 +27,8 @@ type extension struct {
 	seat  *seat
 	job   *Job
 	lease time.Duration
+	// asked is the lease time in the request, or 0 for the same as before.
+	asked time.Duration
 }
 
 // startRenewer starts the lease renewer and the watcher, and returns the function that ends them.
@@ -132,7 +135,7 @@ func (w *Worker) dueExtensions(now time.Time) map[extensionGroup][]extension {
 			if s.extensionFailed {
 				to.partition = partitionOf(s.job.token)
 			}
-			due[to] = append(due[to], extension{s, s.job, s.job.lease})
+			due[to] = append(due[to], extension{s, s.job, s.job.lease, cmp.Or(s.leaseTime, w.opts.LeaseTime)})
 		}
 	})
 	return due
@@ -149,7 +152,7 @@ func (w *Worker) extend(ctx context.Context, queue string, batch []extension) {
 	for i, e := range batch {
 		request.Extensions[i] = &v1.ExtendLeasesRequest_Extension{
 			LeaseToken: e.job.token,
-			LeaseTime:  durationProto(w.opts.LeaseTime),
+			LeaseTime:  durationProto(e.asked),
 		}
 		timeout = min(timeout, e.lease)
 	}
@@ -223,6 +226,10 @@ type seat struct {
 	group atomic.Pointer[[]*groupSeat]
 	// inGroup marks the seat of a group's member.
 	inGroup bool
+	// groupHost is then the seat that runs the group.
+	groupHost *seat
+	// leaseTime, unless 0, replaces that of the worker for this job.
+	leaseTime time.Duration
 	// begun is false while a suspect waits for its turn.
 	begun bool
 	// resume lets other tasks go on after one that runs alone.

@@ -58,6 +58,7 @@ func (s *seat) begin(job *Job) context.Context {
 	job.origin, job.seat = job, s
 	s.extendAt = job.deadline.Add(untilExtension(job.lease) - job.lease)
 	s.extending, s.lost, s.begun, s.resume = false, nil, !job.suspect, nil
+	s.leaseTime = 0
 	s.unrenewed = false
 	s.extensionFailed = false
 	return ctx

@@ -38,6 +38,8 @@ func (j *jobContext) Value(key any) any {
 		if !j.seat.inGroup {
 			return j.seat
 		}
+	case attempt.LeaseKey:
+		return (*jobLease)(j)
 	case attempt.Key:
 		if r := (*Job)(j).recorder(); r != nil {
 			return r
