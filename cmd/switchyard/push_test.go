@@ -30,11 +30,16 @@ type pushRig struct {
 	t      *testing.T
 	client *switchyard.Client
 	log    string
+	server *switchyardtest.Server
+	worker *os.Process
 }
 
 func startPush(t *testing.T, url string, flags ...string) pushRig {
 	tier.Declare(t, tier.Slow)
-	server := switchyardtest.Start(t)
+	return startPushAt(t, switchyardtest.Start(t), url, flags...)
+}
+
+func startPushAt(t *testing.T, server *switchyardtest.Server, url string, flags ...string) pushRig {
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	require.NoError(t, err)
 	defer log.Close()
@@ -42,7 +47,7 @@ func startPush(t *testing.T, url string, flags ...string) pushRig {
 	c.Stdout, c.Stderr, c.Env = log, log, append(os.Environ(), "SWITCHYARD_PUSH_SECRET=whsec_"+strings.Repeat("A", 32))
 	require.NoError(t, c.Start())
 	t.Cleanup(func() { _ = c.Wait() })
-	return pushRig{t, server.Client, log.Name()}
+	return pushRig{t, server.Client, log.Name(), server, c.Process}
 }
 
 // add adds a task that has a single attempt.
@@ -91,6 +96,15 @@ func pushApp(w http.ResponseWriter, r *http.Request) {
 	case "busy":
 		w.Header().Set("Retry-After", "3000")
 		w.WriteHeader(http.StatusTooManyRequests)
+	case "short":
+		w.Header().Set("Content-Length", "5")
+	case "endless":
+		_ = http.NewResponseController(w).Flush()
+		<-r.Context().Done()
+	case "504":
+		w.WriteHeader(http.StatusGatewayTimeout)
+	case "broken":
+		panic(http.ErrAbortHandler)
 	case "hang":
 		<-r.Context().Done()
 	default:
@@ -115,7 +129,10 @@ func TestPush_theAnswerDecides(t *testing.T) {
 	}
 	assert.NotContains(t, result.String(), "Cookie")
 	assert.Equal(t, switchyard.FormatText, r.reaches(r.add(switchyard.Task{Kind: "text"}), switchyard.TaskCompleted).Result.Format)
-	assert.Equal(t, switchyard.FailureResultTooLarge, r.reaches(r.add(switchyard.Task{Kind: "large"}), switchyard.TaskDead).Failure.Type)
+	assert.Contains(t, r.reaches(r.add(switchyard.Task{Kind: "large"}), switchyard.TaskCompleted).Result.String(), switchyard.FailureResultTooLarge)
+	r.says("completed without its result")
+	assert.Contains(t, r.reaches(r.add(switchyard.Task{Kind: "short"}), switchyard.TaskCompleted).Result.String(), "incomplete")
+	r.reaches(r.add(switchyard.Task{Kind: "endless", Timeout: 2 * time.Second}), switchyard.TaskCompleted)
 
 	for kind, c := range map[string]struct {
 		attempts int
@@ -137,6 +154,8 @@ func TestPush_canDropOrCheckResults(t *testing.T) {
 	r := startPush(t, url, "--no-result")
 	assert.Empty(t, r.reaches(r.add(switchyard.Task{Kind: "large"}), switchyard.TaskCompleted).Result.Data)
 	r = startPush(t, url, "--result", "json")
+	r.reaches(r.add(switchyard.Task{Kind: "large"}), switchyard.TaskCompleted)
+	r.reaches(r.add(switchyard.Task{Kind: "short"}), switchyard.TaskDead)
 	assert.Equal(t, switchyard.FailureInvalidResult, r.reaches(r.add(switchyard.Task{Kind: "text"}), switchyard.TaskDead).Failure.Type)
 }
 
@@ -193,4 +212,45 @@ func TestPush_aTimeoutFailsTheAttempt(t *testing.T) {
 		require.NotNil(t, info.Failure, info.LastError)
 		assert.Equal(t, switchyard.FailureTimeout, info.Failure.Type)
 	}
+}
+
+func TestPush_namesParentsAndWhatHasFailed(t *testing.T) {
+	bodies := make(chan string, 4)
+	r := startPush(t, servePush(t, func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		bodies <- string(body)
+		r.Body = io.NopCloser(strings.NewReader(string(body)))
+		pushApp(w, r)
+	}))
+	parent := r.add(switchyard.Task{Kind: "text"})
+	child := r.add(switchyard.Task{Kind: "dead", After: []switchyard.TaskRef{{ID: parent}}, OnFailure: &switchyard.FailureHandler{Kind: "text"}})
+	await.True(t, "the failure handler has run", func() bool { return len(bodies) == 3 })
+	assert.NotRegexp(t, "after|failed", <-bodies)
+	assert.Contains(t, <-bodies, `"after":[{"id":"`+parent+`","queue":"q"}]`)
+	assert.Regexp(t, `"failed":{"id":"`+child+`".*"errorMessage":"HTTP 422`, <-bodies)
+}
+
+func TestPush_followsAndHidesItsBearerToken(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "token")
+	require.NoError(t, os.WriteFile(file, []byte("hunter2\n"), 0o600))
+	r := startPush(t, servePush(t, func(w http.ResponseWriter, r *http.Request) {
+		if got := r.Header.Get("Authorization"); got != "Bearer hunter3" {
+			http.Error(w, got, http.StatusUnauthorized)
+		}
+	}), "--url-token-file", file)
+	assert.Equal(t, "HTTP 401 Unauthorized: Bearer [hidden]", r.reaches(r.add(switchyard.Task{Kind: "text"}), switchyard.TaskDead).LastError)
+	require.NoError(t, os.WriteFile(file, []byte("\uFEFFhunter3\r\n"), 0o600))
+	r.says("reloaded the token")
+	require.NoError(t, os.WriteFile(file, []byte("hunter4 hunter5"), 0o600))
+	assert.NotContains(t, r.says("must have only the token"), "hunter")
+	r.reaches(r.add(switchyard.Task{Kind: "text"}), switchyard.TaskCompleted)
+}
+
+func TestPush_aHandshakeThatHangsCostsNoAttempt(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer l.Close()
+	r := startPush(t, "https://"+l.Addr().String())
+	r.add(switchyard.Task{Kind: "text", Timeout: 3 * time.Second})
+	assert.Contains(t, r.says(`"outcome":`), `"outcome":"snoozed"`)
 }

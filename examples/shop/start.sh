@@ -149,7 +149,7 @@ SWITCHYARD_API_KEY=$relay_key start relay switchyard outbox relay
 await test -s "$temp/nginx.pid"
 await curl -sS --max-time 5 --noproxy '*' "http://127.0.0.1:$web_port"
 await curl -sS --max-time 5 --noproxy '*' "http://127.0.0.1:$push_port"
-SWITCHYARD_API_KEY=$push_key start push switchyard work invoices --url "$url/tasks/invoice" --concurrency 8
+SWITCHYARD_API_KEY=$push_key start push switchyard work invoices --url "$url/tasks/invoice" --concurrency 8 --task-timeout 20s
 check
 
 cat <<EOF

@@ -66,7 +66,7 @@ func (s *Shop) start(ctx context.Context, withStandby bool) error {
 	}
 	s.Worker = s.addPart("worker", s.code.worker...)
 	s.Relay = s.addPart("relay", s.cluster.Program, "outbox", "relay")
-	s.Push = s.addPart("push", s.cluster.Program, "work", "invoices", "--url", s.URL+"/tasks/invoice", "--concurrency", "8")
+	s.Push = s.addPart("push", s.cluster.Program, "work", "invoices", "--url", s.URL+"/tasks/invoice", "--concurrency", "8", "--task-timeout", "20s")
 	if err := s.giveCredentials(); err != nil {
 		return err
 	}

@@ -55,7 +55,8 @@ func TestJudge_followsTheStatusAndTheHeaders(t *testing.T) {
 		wait          time.Duration
 	}{
 		{status: 200}, {status: 204}, {status: 404, verdict: Failed}, {status: 410, verdict: Failed}, {status: 429, verdict: Failed},
-		{200, "Content-Length", "5", Failed, 0},
+		{200, "Content-Length", "5", Completed, 0},
+		{status: 502, verdict: Failed}, {status: 504, verdict: Unknown}, {status: 524, verdict: Unknown},
 		{422, outcomeHeader, "Dead", Dead, 0},
 		{200, outcomeHeader, "dead", Dead, 0},
 		{500, "Switchyard-Retry", "never", Failed, 0},

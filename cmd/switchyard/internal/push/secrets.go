@@ -7,14 +7,11 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
-	"time"
 	"unicode"
 
 	"github.com/switchyard-dev/switchyard/internal/base/textfile"
-	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 const (
@@ -77,18 +74,11 @@ func (s Secrets) sign(id, timestamp string, body []byte) string {
 
 // FollowSecrets takes the secrets from a file every second, until ctx ends. It tells say of changes and problems.
 func (s *Sender) FollowSecrets(ctx context.Context, path string, say func(string)) {
-	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
-		return // A pipe can be read only once.
-	}
-	for broken := false; pace.Sleep(ctx, time.Second); {
+	follow(ctx, path, "secrets", say, func() (bool, error) {
 		next, err := ReadSecrets(path)
-		switch {
-		case err != nil && !broken:
-			say("keeping the previous secrets: " + err.Error())
-		case err == nil && (broken || !slices.Equal(next, *s.secrets.Load())):
-			s.secrets.Store(&next)
-			say("reloaded the secrets from " + path)
+		if err != nil {
+			return false, err
 		}
-		broken = err != nil
-	}
+		return !slices.Equal(*s.secrets.Swap(&next), next), nil
+	})
 }

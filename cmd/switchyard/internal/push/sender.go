@@ -1,25 +1,24 @@
 package push
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"io"
+	"errors"
+	"fmt"
 	"net"
 	"net/http"
-	"strconv"
+	"net/url"
 	"sync/atomic"
 	"time"
 
-	"go.opentelemetry.io/otel/propagation"
-
 	"github.com/switchyard-dev/switchyard"
-	"github.com/switchyard-dev/switchyard/httpclient"
-	"github.com/switchyard-dev/switchyard/retry"
 )
 
 const (
+	// DefaultTimeout limits a request if neither the worker nor the task has a timeout.
+	DefaultTimeout = 5 * time.Minute
 	connectTimeout = 5 * time.Second
 	// idleTimeout is below those of common servers. A request that crosses the server's close would cost an attempt.
 	idleTimeout    = time.Second
@@ -31,111 +30,123 @@ type Config struct {
 	URLs        []string
 	Namespace   string
 	Secrets     Secrets        // nil for unsigned requests
+	Token       string         // a bearer token, or empty
 	Roots       *x509.CertPool // nil for those of the system
 	Concurrency int
+	Timeout     time.Duration // 0 for the task's own, or else the default
+	HealthPath  string        // empty for no health checks
+	// CheckBody, if not nil, makes a success depend on its body, unless that is too large to be read.
+	CheckBody func([]byte) error
 }
 
 // Sender posts tasks. It is safe for concurrent use.
 type Sender struct {
 	target
-	namespace string
-	transport *httpclient.Transport
-	secrets   atomic.Pointer[Secrets]
+	namespace  string
+	timeout    time.Duration
+	healthPath *url.URL
+	checkBody  func([]byte) error
+	transport  *http.Transport
+	router     router
+	metrics    *metrics // nil unless they are registered
+	say        func(string)
+	lifetime   context.Context // ends with Close
+	stop       context.CancelFunc
+
+	secrets atomic.Pointer[Secrets]
+	token   atomic.Pointer[string]
+	// lastFailure tells waiting tasks why they wait.
+	lastFailure atomic.Pointer[string]
 }
 
 // New checks the URLs, but does not contact them.
 func New(c Config) (_ *Sender, err error) {
-	s := &Sender{namespace: c.Namespace}
+	s := &Sender{namespace: c.Namespace, timeout: c.Timeout, checkBody: c.CheckBody, say: func(string) {}}
 	s.secrets.Store(&c.Secrets)
+	s.token.Store(&c.Token)
+	s.lastFailure.Store(new("no URL is available"))
 	if s.target, err = parseTarget(c.URLs); err != nil {
 		return nil, err
 	}
-	s.transport, err = httpclient.New(httpclient.Config{
-		Endpoints: s.endpoints, Classify: classify, Policy: &retry.Policy{MaxConnects: len(s.endpoints) - 1},
-		// This speaks only HTTP/1.1, where net/http repeats a POST only if it has written none of it.
-		Base: &http.Transport{
-			DialContext:     (&net.Dialer{Timeout: connectTimeout}).DialContext,
-			TLSClientConfig: &tls.Config{RootCAs: c.Roots}, TLSHandshakeTimeout: connectTimeout,
-			MaxIdleConnsPerHost: c.Concurrency, IdleConnTimeout: idleTimeout, MaxResponseHeaderBytes: maxHeaderBytes,
-		},
-	})
-	if err != nil {
-		return nil, err
+	if c.Token != "" && s.authorization != "" {
+		return nil, errors.New("use a bearer token or USER:PASSWORD@ in the URL, not both")
 	}
+	if c.HealthPath != "" {
+		if s.healthPath, err = parseHealthPath(c.HealthPath); err != nil {
+			return nil, err
+		}
+	}
+	s.router = router{origin: time.Now(), breaker: newBreaker(len(s.hosts), c.Concurrency, s.healthPath != nil)}
+	// This speaks only HTTP/1.1, where net/http repeats a POST only if it has written none of it.
+	s.transport = &http.Transport{
+		DialContext:     (&net.Dialer{Timeout: connectTimeout}).DialContext,
+		TLSClientConfig: &tls.Config{RootCAs: c.Roots}, TLSHandshakeTimeout: connectTimeout,
+		MaxIdleConnsPerHost: c.Concurrency, IdleConnTimeout: idleTimeout, MaxResponseHeaderBytes: maxHeaderBytes,
+	}
+	s.lifetime, s.stop = context.WithCancel(context.Background())
 	return s, nil
 }
 
-// Close closes the connections.
-func (s *Sender) Close() { s.transport.Close() }
+// LogTo tells say when URLs fail and recover. Call it before the first Post.
+func (s *Sender) LogTo(say func(string)) { s.say = say }
 
-// sentKey holds a pointer to Answer.Sent.
-type sentKey struct{}
-
-// classify lets a request go on to another URL only if none of it was sent. The default also believes a 503.
-func classify(r httpclient.Result) retry.Class {
-	if r.Unsent || r.Unconnected {
-		if r.CallerGone {
-			return retry.Failed
-		}
-		return retry.Unconnected
-	}
-	*r.Request.Context().Value(sentKey{}).(*bool) = true
-	if r.Err != nil {
-		return retry.Failed
-	}
-	return retry.Success
+// Close ends the health checks and closes the connections.
+func (s *Sender) Close() {
+	s.stop()
+	s.transport.CloseIdleConnections()
 }
 
-// Post sends a task at most once, and reads up to limit bytes of the answer.
-func (s *Sender) Post(ctx context.Context, job *switchyard.Job, limit int) (a Answer) {
-	request, err := s.request(context.WithValue(ctx, sentKey{}, &a.Sent), job)
-	if err != nil {
-		return Answer{Err: err}
-	}
-	// An http.Client would follow redirects, and put the URL into its errors.
-	response, err := s.transport.RoundTrip(request)
-	if err != nil {
-		return Answer{Sent: a.Sent, Err: err}
-	}
-	defer response.Body.Close()
-	a.Status, a.Header = response.StatusCode, response.Header
-	if header := a.Header.Get("Retry-After"); header != "" {
-		if wait, ok := switchyard.ParseRetryAfter(header); ok {
-			a.RetryAfter = &wait
-		}
-	}
-	if a.Status == http.StatusSwitchingProtocols {
-		return a // Its body is the connection, which ctx does not end.
-	}
-	a.Body, a.Err = io.ReadAll(io.LimitReader(response.Body, int64(limit)+1))
-	if len(a.Body) > limit {
-		a.Body, a.Cut = a.Body[:limit], true
-	}
-	return a
+// Available reports whether some URL is not failing.
+func (s *Sender) Available() bool { return s.router.anyHealthy() }
+
+// TimeLimit returns how long the request for a task may take.
+func (s *Sender) TimeLimit(job *switchyard.Job) time.Duration {
+	limit := cmp.Or(s.timeout, job.Timeout, DefaultTimeout)
+	return min(limit, cmp.Or(job.Timeout, limit))
 }
 
-func (s *Sender) request(ctx context.Context, job *switchyard.Job) (*http.Request, error) {
-	body, err := envelope(s.namespace, job)
-	if err != nil {
-		return nil, err
+// Post sends a task at most once, and reads up to limit bytes of the answer. While all URLs fail, it waits for a moment, and then
+// usually returns without having sent it.
+func (s *Sender) Post(ctx context.Context, job *switchyard.Job, limit int) Answer {
+	start := time.Now()
+	c := s.router.candidate(job)
+	// The turn after the last URL is for waiting.
+	for range len(s.hosts) + 1 {
+		p, ok := s.router.await(ctx, c, start)
+		if !ok {
+			break
+		}
+		a := s.exchange(ctx, p.url, job, limit)
+		s.record(p, c, a, outcomeOf(a, s.TimeLimit(job)))
+		if a.Sent {
+			return a
+		}
+		if deadline, ok := ctx.Deadline(); ok && time.Since(start) > deadline.Sub(start)/waitShare {
+			break
+		}
 	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "", bytes.NewReader(body))
-	if err != nil {
-		return nil, err
+	if s.metrics != nil {
+		s.metrics.putBack.Inc()
 	}
-	*r.URL = s.resource // Without a host, each endpoint is addressed by its own name.
-	timestamp := strconv.FormatInt(time.Now().Unix(), 10)
-	r.Header = http.Header{
-		"Content-Type": {"application/json"}, "Accept": {"application/json, */*;q=0.5"}, "User-Agent": {"switchyard"},
-		"Webhook-Id": {job.ID}, "Webhook-Timestamp": {timestamp},
+	return Answer{Err: errors.New(*s.lastFailure.Load()), Deferred: s.router.putBack(c)}
+}
+
+func (s *Sender) record(p permit, c candidate, a Answer, o outcome) {
+	if s.metrics != nil {
+		s.metrics.observe(s.origin(p.url), a, s.router.now()-p.start)
 	}
-	if secrets := *s.secrets.Load(); secrets != nil {
-		r.Header.Set("Webhook-Signature", secrets.sign(job.ID, timestamp, body))
+	if o != succeeded && o != inconclusive {
+		s.lastFailure.Store(new(s.Describe(a)))
 	}
-	if s.authorization != "" {
-		r.Header.Set("Authorization", s.authorization)
+	if !s.router.done(p, c, o) {
+		return
 	}
-	propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(r.Header))
-	r.Header.Del("Tracestate") // It is text that the producer has chosen.
-	return r, nil
+	if o == succeeded {
+		s.say(s.origin(p.url) + " works again")
+		return
+	}
+	s.say(fmt.Sprintf("%s is failing, and gets only probes: %.300s", s.origin(p.url), s.Describe(a)))
+	if s.healthPath != nil {
+		go s.checkHealth(p.url, p.epoch+1)
+	}
 }

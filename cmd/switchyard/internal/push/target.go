@@ -8,15 +8,14 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/switchyard-dev/switchyard/httpclient"
 )
 
 const maxURLs = 100
 
-// target is where requests go. The endpoints have only a scheme and a host, so errors of the transport cannot show more.
+// target is where requests go.
 type target struct {
-	endpoints     []httpclient.Endpoint
+	scheme        string
+	hosts         []string
 	resource      url.URL // the path and the query
 	authorization string
 	// credentials are what may be secret. Error pages often repeat the request.
@@ -40,10 +39,11 @@ func parseTarget(urls []string) (t target, err error) {
 		if u.RequestURI() != first.RequestURI() || u.User.String() != first.User.String() || u.Scheme != first.Scheme {
 			return t, fmt.Errorf("URL %d may differ from the first only in its host and port", i+1)
 		}
-		if e := (httpclient.Endpoint{URL: (&url.URL{Scheme: u.Scheme, Host: u.Host}).String()}); !slices.Contains(t.endpoints, e) {
-			t.endpoints = append(t.endpoints, e)
+		if !slices.Contains(t.hosts, u.Host) {
+			t.hosts = append(t.hosts, u.Host)
 		}
 	}
+	t.scheme = first.Scheme
 	t.resource = url.URL{Path: first.Path, RawPath: first.RawPath, RawQuery: first.RawQuery}
 	t.credentials = []string{first.RawQuery}
 	if first.User != nil {
@@ -75,12 +75,5 @@ func parseURL(text string) (*url.URL, error) {
 	return u, nil
 }
 
-// Redact hides the credentials of the URL in what the application has answered.
-func (t target) Redact(text string) string {
-	for _, c := range t.credentials {
-		if c != "" {
-			text = strings.ReplaceAll(text, c, "[hidden]")
-		}
-	}
-	return text
-}
+// origin names a URL in logs and metrics, without the parts that may be secret.
+func (t *target) origin(host int) string { return t.scheme + "://" + t.hosts[host] }

@@ -31,16 +31,27 @@ type Answer struct {
 	Cut  bool
 	// RetryAfter is nil without a valid header of that name.
 	RetryAfter *time.Duration
+	// BadBody says why a 2xx lacks the body that Config.CheckBody requires.
+	BadBody error
+	// Deferred is how long the task is to wait if no URL has taken it.
+	Deferred time.Duration
+	// Deadline is the end of the request's time limit. TimedOut says that it has passed without a status.
+	Deadline time.Time
+	TimedOut bool
+
+	interrupted bool   // the worker has hung up before the deadline
+	token       string // of this request, which may have been replaced since
 }
 
 // Verdict is what an answer means for its task.
 type Verdict int
 
-// Only the first three count as an attempt.
+// Only the first four count as an attempt.
 const (
 	Completed Verdict = iota
 	Failed
 	Dead
+	Unknown     // it has failed, but the application may still be working
 	Unavailable // the task waits
 	Throttled   // its whole queue waits
 )
@@ -49,7 +60,7 @@ const (
 func Judge(a Answer) (Verdict, time.Duration) {
 	switch {
 	case !a.Sent:
-		return Unavailable, MinWait
+		return Unavailable, a.Deferred
 	case strings.EqualFold(a.Header.Get(outcomeHeader), "dead"):
 		return Dead, 0
 	case a.RetryAfter != nil && a.Status == http.StatusTooManyRequests:
@@ -57,10 +68,47 @@ func Judge(a Answer) (Verdict, time.Duration) {
 	case a.RetryAfter != nil && a.Status == http.StatusServiceUnavailable:
 		// This is about one server. Others may still take the queue's tasks.
 		return Unavailable, min(max(*a.RetryAfter, MinWait), maxWait)
-	case a.Err == nil && a.Status/100 == 2:
+	case a.BadBody == nil && a.Status/100 == 2:
 		return Completed, 0
+	case a.Status == 0, proxyGaveUp(a.Status):
+		return Unknown, 0
 	}
 	return Failed, 0
+}
+
+// proxyGaveUp reports whether a status says that a proxy has stopped waiting for the application. 524 is Cloudflare's, and others
+// use 598 and 599. A 502 means that the application is down or has crashed, so no work goes on.
+func proxyGaveUp(status int) bool {
+	return status == http.StatusGatewayTimeout || status == 524 || status == 598 || status == 599
+}
+
+// minConclusiveTimeout is the shortest time limit that a working application can be expected to meet.
+const minConclusiveTimeout = time.Second
+
+// outcomeOf returns what an answer says about its URL.
+func outcomeOf(a Answer, timeLimit time.Duration) outcome {
+	verdict, _ := Judge(a)
+	switch {
+	case a.interrupted, verdict == Throttled:
+		return inconclusive
+	case !a.Sent:
+		return unreachable
+	case verdict == Completed, verdict == Dead:
+		return succeeded
+	case verdict == Unavailable:
+		return declined
+	case a.TimedOut && timeLimit < minConclusiveTimeout:
+		return inconclusive
+	case verdict == Unknown, a.Status/100 == 3:
+		return routeError
+	}
+	switch a.Status {
+	case http.StatusBadGateway, http.StatusServiceUnavailable, 520, 521, 522, 523, 525, 526, 530: // The numbers are Cloudflare's.
+		return gatewayError
+	case http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusTooManyRequests:
+		return routeError
+	}
+	return handlerError
 }
 
 // Format returns "json", "text" or "bytes". The body is always valid in that format.

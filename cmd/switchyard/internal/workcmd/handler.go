@@ -45,6 +45,8 @@ type taskHandler struct {
 	stats func() switchyard.WorkerStats
 
 	started, running, failed, dead, stopped, left atomic.Int64
+	// leftLeased counts the stopped tasks that were not released.
+	leftLeased atomic.Int64
 
 	mu sync.Mutex
 	// began and ended are the first command's start and the last one's end.
@@ -131,6 +133,11 @@ func (h *taskHandler) HandleTask(ctx context.Context, job *switchyard.Job) error
 	}
 	start := time.Now()
 	err := h.run(ctx, job, stdout)
+	unknown, isUnknown := errors.AsType[*unknownOutcome](err)
+	if isUnknown {
+		err = unknown.error
+		defer unknown.wait() // The outcome is printed first.
+	}
 
 	var failure *attemptError
 	outcome := outcomeCompleted
@@ -141,6 +148,9 @@ func (h *taskHandler) HandleTask(ctx context.Context, job *switchyard.Job) error
 	case !errors.As(err, &failure): // it was ended
 		outcome = outcomeStopped
 		h.stopped.Add(1)
+		if isUnknown {
+			h.leftLeased.Add(1)
+		}
 		err = switchyard.ErrRelease
 	case failure.permanent:
 		outcome = outcomeDead
@@ -166,7 +176,7 @@ func (h *taskHandler) HandleTask(ctx context.Context, job *switchyard.Job) error
 	return err
 }
 
-// run makes the attempt, and sets the job's result. Its error is an *attemptError, or that of ctx.
+// run makes the attempt, and sets the job's result. Its error is an *attemptError, or that of ctx, perhaps in an *unknownOutcome.
 func (h *taskHandler) run(ctx context.Context, job *switchyard.Job, stdout io.Writer) error {
 	// An older server delivers all kinds.
 	if h.onlyKinds != nil && !slices.Contains(h.onlyKinds, job.Kind) {
@@ -271,8 +281,12 @@ func (h *taskHandler) summary(a *cli.App, queue string, left *v1.QueueCounts) er
 	if v.Dead > 0 {
 		msg += fmt.Sprintf("; %s died", text.Plural(v.Dead, "task"))
 	}
-	if v.Stopped > 0 {
-		msg += fmt.Sprintf("; %s released", text.Plural(v.Stopped, "task"))
+	leased := h.leftLeased.Load()
+	if v.Stopped > leased {
+		msg += fmt.Sprintf("; %s released", text.Plural(v.Stopped-leased, "task"))
+	}
+	if leased > 0 {
+		msg += fmt.Sprintf("; %s left leased until the time limit", text.Plural(leased, "task"))
 	}
 	if v.Cancelled > 0 {
 		msg += fmt.Sprintf("; %s cancelled", text.Plural(v.Cancelled, "task"))

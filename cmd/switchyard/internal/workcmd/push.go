@@ -1,43 +1,65 @@
 package workcmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/switchyard-dev/switchyard"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/push"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
-const (
-	// maxErrorBody is how many characters of an answer go into the task's error.
-	maxErrorBody = 1000
-	// waitLogInterval is the time between log lines about tasks that have to wait.
-	waitLogInterval = 10 * time.Second
-)
+// rareLogInterval is the time between log lines on a topic that can concern every task.
+const rareLogInterval = 10 * time.Second
 
 // pusher makes attempts by posting tasks.
 type pusher struct {
 	sender  *push.Sender
-	timeout time.Duration // 0 for the task's own, or else the default
-	results *results      // nil if answers are not stored
+	results *results // nil if answers are not stored
 	json    bool
 	log     io.Writer
+	// leaseTime is that of polls, or 0 if the user has chosen it.
+	leaseTime time.Duration
+	limits    *v1.ServerLimits
+	// unknown counts the tasks that wait for their time limit.
+	unknown atomic.Int64
 
 	mu     sync.Mutex
-	logged time.Time
+	logged map[string]time.Time // by topic
+}
+
+// startPusher follows the files with credentials until ctx ends.
+func startPusher(ctx context.Context, sender *push.Sender, f pushFlags, kept *results, h *taskHandler) *pusher {
+	p := &pusher{sender: sender, results: kept, json: h.json, log: h.stderr, logged: map[string]time.Time{}}
+	sender.LogTo(p.say)
+	if f.secretFile != "" {
+		go sender.FollowSecrets(ctx, f.secretFile, p.say)
+	}
+	if f.tokenFile != "" {
+		go sender.FollowToken(ctx, f.tokenFile, p.say)
+	}
+	return p
 }
 
 func (p *pusher) say(line string) {
 	fmt.Fprintf(p.log, "switchyard: %s\n", cli.Printable(line, cli.Unlimited))
+}
+
+func (p *pusher) sayRarely(topic, line string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if time.Since(p.logged[topic]) >= rareLogInterval {
+		p.logged[topic] = time.Now()
+		p.say(line)
+	}
 }
 
 func (p *pusher) attempt(ctx context.Context, job *switchyard.Job, output io.Writer) error {
@@ -45,37 +67,48 @@ func (p *pusher) attempt(ctx context.Context, job *switchyard.Job, output io.Wri
 	if p.results != nil {
 		limit = p.results.maxBytes(ctx)
 	}
-	timeout := cmp.Or(p.timeout, job.Timeout, defaultPushTimeout)
-	limited, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	answer := p.sender.Post(limited, job, limit)
+	p.lengthenLease(ctx, job)
+	answer := p.sender.Post(ctx, job, limit)
+	if p.json && answer.Status/100 == 2 && answer.Err == nil && !answer.Cut {
+		_, _ = output.Write(answer.Body) // a buffer
+	}
 	verdict, wait := push.Judge(answer)
-	// httpclient has its own timer for the deadline, which can fire before the context's.
-	late := limited.Err() != nil || errors.Is(answer.Err, context.DeadlineExceeded)
+	if verdict == push.Completed {
+		return p.keep(job, answer, limit)
+	}
+	err := p.failure(ctx, job, answer, verdict, wait)
+	if verdict == push.Unknown {
+		why := p.sender.Describe(answer)
+		deadline := answer.Deadline
+		return &unknownOutcome{err, func() { p.awaitTimeLimit(ctx, job, deadline, why) }}
+	}
+	return err
+}
+
+// failure returns the error for an answer that does not complete its task.
+func (p *pusher) failure(ctx context.Context, job *switchyard.Job, a push.Answer, verdict push.Verdict, wait time.Duration) error {
+	if invalid, ok := errors.AsType[*attemptError](a.BadBody); ok && verdict == push.Failed {
+		invalid.permanent = false // It may be the page of a proxy.
+		return invalid
+	}
 	switch {
-	case verdict == push.Completed:
-		if p.json && !answer.Cut {
-			_, _ = output.Write(answer.Body) // a buffer
-		}
-		err := p.keep(job, answer)
-		if failure, ok := errors.AsType[*attemptError](err); ok {
-			failure.permanent = false // It may be the page of a proxy.
-		}
-		return err
-	case answer.Err != nil && errors.Is(ctx.Err(), context.Canceled):
+	case a.Status == 0 && errors.Is(ctx.Err(), context.Canceled):
 		return ctx.Err()
-	case answer.Err != nil && late && (verdict == push.Failed || ctx.Err() != nil):
-		text := fmt.Sprintf("the request timed out after %v", min(timeout, cmp.Or(job.Timeout, timeout)))
+	case a.TimedOut, a.Status == 0 && ctx.Err() != nil:
+		text := fmt.Sprintf("the request timed out after %v", p.sender.TimeLimit(job))
 		return &attemptError{text: text, brief: text, parts: switchyard.Failure{Type: switchyard.FailureTimeout, Message: text}}
 	}
-	text := p.describe(answer)
+	text := p.sender.Describe(a)
 	failure := &attemptError{text: text, brief: text, permanent: verdict == push.Dead}
-	switch verdict {
-	case push.Throttled:
-		p.logWait("queue "+job.Queue+" waits", wait, text)
+	switch {
+	case a.Deferred > 0:
+		p.logWait("tasks wait for a URL that works", text)
+		failure.later = switchyard.Snooze(wait)
+	case verdict == push.Throttled:
+		p.logWait(fmt.Sprintf("queue %s waits for %v", job.Queue, wait.Round(time.Second)), text)
 		failure.later = switchyard.HoldQueue(wait)
-	case push.Unavailable:
-		p.logWait("tasks wait", wait, text)
+	case verdict == push.Unavailable:
+		p.logWait(fmt.Sprintf("tasks wait for %v", wait.Round(time.Second)), text)
 		failure.later = switchyard.Snooze(wait - rest(ctx))
 	}
 	return failure
@@ -91,43 +124,31 @@ func rest(ctx context.Context) time.Duration {
 	return d
 }
 
-func (p *pusher) logWait(who string, wait time.Duration, why string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if time.Since(p.logged) >= waitLogInterval {
-		p.logged = time.Now()
-		p.say(fmt.Sprintf("%s for %v, which costs no attempt: %.300s", who, wait.Round(time.Second), why))
-	}
+func (p *pusher) logWait(what, why string) {
+	p.sayRarely("wait", fmt.Sprintf("%s, which costs no attempt: %.300s", what, why))
 }
 
 // keep makes a successful answer the job's result.
-func (p *pusher) keep(job *switchyard.Job, a push.Answer) error {
+func (p *pusher) keep(job *switchyard.Job, a push.Answer, limit int) error {
 	switch {
-	case p.results == nil || len(a.Body) == 0:
-		return nil
+	case p.results == nil:
 	case a.Cut:
-		return refuse(switchyard.FailureResultTooLarge, fmt.Sprintf("the answer has more than the %d bytes that a result can have; shorten it, or use --no-result", len(a.Body)))
+		why := fmt.Sprintf("the answer is too large for a result, which can have %d bytes; shorten it, or use --no-result", limit)
+		p.replaceResult(job, switchyard.FailureResultTooLarge, why, limit)
+	case a.Err != nil:
+		p.replaceResult(job, switchyard.FailureInvalidResult, p.sender.Describe(a), limit)
+	case len(a.Body) == 0:
 	case p.results.format == cli.None:
 		return setResult(job, a.Format(), a.Body)
+	default:
+		storeResult(job, p.results.format, a.Body) // The sender has checked it.
 	}
-	return setResult(job, p.results.format, a.Body)
+	return nil
 }
 
-// describe says what went wrong.
-func (p *pusher) describe(a push.Answer) string {
-	status := strings.TrimSpace(fmt.Sprintf("HTTP %d %s", a.Status, http.StatusText(a.Status)))
-	detail := strings.TrimSpace(string(a.Body))
-	switch {
-	case !a.Sent:
-		status, detail = "cannot reach the application", a.Err.Error()
-	case a.Status == 0:
-		status, detail = "no valid answer", a.Err.Error()
-	case a.Err != nil:
-		detail = "the answer is incomplete: " + a.Err.Error()
-	case a.Status/100 == 3:
-		detail = "redirects are not followed"
-	case detail == "":
-		return status
-	}
-	return strings.ToValidUTF8(fmt.Sprintf("%s: %.*s", status, maxErrorBody, p.sender.Redact(detail)), "\uFFFD")
+// replaceResult stores why the body is missing. As text, that cannot be decoded as if it were the expected JSON.
+func (p *pusher) replaceResult(job *switchyard.Job, errorType, why string, limit int) {
+	text := errorType + ": " + why
+	p.sayRarely(errorType, fmt.Sprintf("task %s is completed without its result: %s", job.ID, text))
+	job.SetResult(switchyard.TextValue(strings.ToValidUTF8(text[:min(len(text), limit)], "")))
 }

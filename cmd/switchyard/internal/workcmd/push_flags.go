@@ -14,10 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/base/textfile"
 )
 
-const (
-	secretVariable     = "SWITCHYARD_PUSH_SECRET"
-	defaultPushTimeout = 5 * time.Minute
-)
+const secretVariable = "SWITCHYARD_PUSH_SECRET"
 
 const pushHelp = `
 
@@ -25,11 +22,17 @@ With --url instead of CMD, each task is posted to your application as JSON, and
 signed according to Standard Webhooks with ` + secretVariable + ` or
 --secret-file. A 2xx completes the task, and its body is the result. The header
 "Switchyard-Outcome: dead" makes it dead. A refused connection, and a 429 or 503
-with Retry-After, cost no attempt. Any other answer fails the attempt.`
+with Retry-After, cost no attempt. Any other answer fails the attempt. A URL that
+fails for task after task gets only probes, while the other tasks wait. After a
+504, a broken connection or a stop, the application may still be working, so the
+task stays leased until the request's time limit is over.`
 
 type pushFlags struct {
 	urls               []string
 	secretFile, ca     string
+	tokenFile          string
+	healthPath         string
+	metricsListen      string
 	unsigned, noResult bool
 }
 
@@ -39,11 +42,14 @@ func (f *pushFlags) bind(c *cobra.Command) {
 	fs.StringVar(&f.secretFile, "secret-file", "", "with --url: `FILE` with the secrets that sign requests, reloaded when it changes (default: those in "+secretVariable+")")
 	fs.BoolVar(&f.unsigned, "unsigned", false, "with --url: do not sign requests")
 	fs.StringVar(&f.ca, "url-ca", "", "with --url: `FILE` with the CA certificates that verify the application (default: those of the system)")
+	fs.StringVar(&f.tokenFile, "url-token-file", "", "with --url: `FILE` with a bearer token for the application, reloaded when it changes")
+	fs.StringVar(&f.healthPath, "url-health-path", "", "with --url: send a failing URL no task until a GET of this `PATH` on its host succeeds")
+	fs.StringVar(&f.metricsListen, "metrics-listen", "", "with --url: serve /metrics, /healthz and /readyz at this `HOST:PORT`, without credentials")
 	fs.BoolVar(&f.noResult, "no-result", false, "with --url: do not store the answer as the task's result")
 }
 
 func (f *pushFlags) check(given func(string) bool) error {
-	refused, why := []string{"secret-file", "unsigned", "url-ca", "no-result"}, "needs --url"
+	refused, why := []string{"secret-file", "unsigned", "url-ca", "url-token-file", "url-health-path", "metrics-listen", "no-result"}, "needs --url"
 	if f.urls != nil {
 		refused, why = []string{"dead-exit-code", "snooze", "task-logs"}, "is for a command, not for --url"
 	}
@@ -63,8 +69,16 @@ func (f *pushFlags) check(given func(string) bool) error {
 	return nil
 }
 
-func (f *pushFlags) sender(a *cli.App, concurrency int) (_ *push.Sender, err error) {
-	c := push.Config{URLs: f.urls, Namespace: a.Namespace, Concurrency: concurrency}
+func (f *pushFlags) sender(a *cli.App, concurrency int, timeout time.Duration, result string) (_ *push.Sender, err error) {
+	c := push.Config{URLs: f.urls, Namespace: a.Namespace, Concurrency: concurrency, Timeout: timeout, HealthPath: f.healthPath}
+	if result != cli.None {
+		c.CheckBody = func(body []byte) error { return checkResult(result, body) }
+	}
+	if f.tokenFile != "" {
+		if c.Token, err = push.ReadToken(f.tokenFile); err != nil {
+			return nil, fmt.Errorf("--url-token-file: %w", err)
+		}
+	}
 	switch {
 	case f.unsigned:
 	case f.secretFile != "":

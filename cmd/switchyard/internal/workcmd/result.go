@@ -65,17 +65,31 @@ func (r *results) set(job *switchyard.Job, output *cappedBuffer) error {
 }
 
 func setResult(job *switchyard.Job, formatName string, data []byte) error {
+	if err := checkResult(formatName, data); err != nil {
+		return err
+	}
+	storeResult(job, formatName, data)
+	return nil
+}
+
+func checkResult(formatName string, data []byte) error {
 	format := resultFormats[formatName]
 	switch {
-	case len(data) == 0 && format == switchyard.FormatJSON:
-		return nil // No result reads as null.
+	case len(data) == 0:
 	case format != switchyard.FormatBytes && !utf8.Valid(data):
 		return refuse(switchyard.FailureInvalidResult, "the output is not UTF-8; use --result bytes")
 	case format == switchyard.FormatJSON && !json.Valid(data):
 		return refuse(switchyard.FailureInvalidResult, "the output is not one JSON value: "+cli.Printable(json.Unmarshal(data, new(json.RawMessage)).Error(), 200))
 	}
+	return nil
+}
+
+func storeResult(job *switchyard.Job, formatName string, data []byte) {
+	format := resultFormats[formatName]
+	if len(data) == 0 && format == switchyard.FormatJSON {
+		return // No result reads as null.
+	}
 	value := switchyard.BytesValue(data)
 	value.Format = format
 	job.SetResult(value)
-	return nil
 }

@@ -127,7 +127,7 @@ attempts failed whose tasks still wait for a retry.`, subprocess.DefaultDeadExit
 				return cli.UsageOf(c, err)
 			}
 			if f.push.urls != nil {
-				sender, err := f.push.sender(a, f.concurrency)
+				sender, err := f.push.sender(a, f.concurrency, f.taskTimeout, f.result)
 				if err != nil {
 					return cli.UsageOf(c, err)
 				}
@@ -149,7 +149,7 @@ attempts failed whose tasks still wait for a retry.`, subprocess.DefaultDeadExit
 	fs.IntVarP(&f.concurrency, "concurrency", "c", runtime.GOMAXPROCS(0), "number of commands or requests to run at a time; the default follows the CPUs, or a container's CPU limit")
 	fs.BoolVar(&f.exitWhenEmpty, "exit-when-empty", false, `exit when no task is ready or leased; needs the "read" right`)
 	fs.BoolVar(&f.waitForRetries, "wait-for-retries", false, "with --exit-when-empty: also wait for delayed tasks and retries")
-	fs.DurationVar(&f.leaseTime, "lease-time", 0, "lease time; leases are extended while the command runs (default: the task's own)")
+	fs.DurationVar(&f.leaseTime, "lease-time", 0, "lease time; leases are extended while the command runs (default: the task's own; with --url the time limit of a request)")
 	fs.DurationVar(&f.taskTimeout, "task-timeout", 0, "stop a command or request that takes longer and fail the attempt (default: never; with --url the task's timeout, or else 5m)")
 	fs.DurationVar(&f.stopTimeout, "stop-timeout", 30*time.Second, "how long running commands can continue after Ctrl-C")
 	fs.DurationVar(&f.pollWait, "poll-wait", 20*time.Second, "how long a poll waits for a task; keep it below the timeout of a proxy")
@@ -222,10 +222,17 @@ func work(parent context.Context, a *cli.App, queues []switchyard.WorkerQueue, c
 	kill := func() {}
 	if sender != nil {
 		cli.PaceCollections()
-		posts := &pusher{sender: sender, timeout: f.taskTimeout, results: kept, json: h.json, log: h.stderr}
+		posts := startPusher(ctx, sender, f.push, kept, h)
 		h.attempt = posts.attempt
-		if f.push.secretFile != "" {
-			go sender.FollowSecrets(ctx, f.push.secretFile, posts.say)
+		if f.push.metricsListen != "" {
+			stopMetrics, err := posts.serveMetrics(ctx, f.push.metricsListen, client)
+			if err != nil {
+				return err
+			}
+			defer stopMetrics()
+		}
+		if f.leaseTime == 0 {
+			f.leaseTime = posts.chooseLeaseTime(ctx, client, a.Timeout, f.taskTimeout, !f.exitWhenEmpty)
 		}
 	} else {
 		defer subprocess.ReapOrphans()()

@@ -1,0 +1,95 @@
+package push
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/retry/pace"
+)
+
+const (
+	// pickInterval is how often a waiting task asks for a URL.
+	pickInterval = 50 * time.Millisecond
+	// waitShare is the share of its timeout that a task may lose while it waits.
+	waitShare = 10
+)
+
+// router gives the breaker a clock and a lock.
+type router struct {
+	origin  time.Time
+	mu      sync.Mutex
+	breaker *breaker
+}
+
+func (r *router) now() time.Duration { return time.Since(r.origin) }
+
+func (r *router) candidate(job *switchyard.Job) candidate {
+	return candidate{
+		id:          job.ID,
+		kind:        queueKind{job.Queue, job.Kind},
+		addedAt:     job.AddedAt.Sub(r.origin),
+		retry:       job.Attempt > 1,
+		lastAttempt: job.LastAttempt(),
+	}
+}
+
+// await waits a short while for a URL, for a task that has had its slot since start.
+func (r *router) await(ctx context.Context, c candidate, start time.Time) (permit, bool) {
+	for ctx.Err() == nil {
+		r.mu.Lock()
+		p, ok := r.breaker.pick(r.now(), c)
+		wait := r.breaker.maxWait()
+		r.mu.Unlock()
+		if ok {
+			return p, true
+		}
+		if deadline, ok := ctx.Deadline(); ok {
+			wait = min(wait, deadline.Sub(start)/waitShare)
+		}
+		left := wait - time.Since(start)
+		if left <= 0 {
+			break
+		}
+		pace.Sleep(ctx, min(left, pickInterval))
+	}
+	return permit{}, false
+}
+
+func (r *router) done(p permit, c candidate, o outcome) (changed bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.breaker.done(r.now(), p, c, o)
+}
+
+func (r *router) putBack(c candidate) time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.breaker.putBack(r.now(), c)
+}
+
+func (r *router) status(url int) (up bool, open int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	u := r.breaker.urls[url]
+	return u.ejection == nil, u.open
+}
+
+func (r *router) anyHealthy() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.breaker.anyHealthy(nil)
+}
+
+// setHealth reports whether the ejection of that epoch still lasts.
+func (r *router) setHealth(url, epoch int, h health) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	u := r.breaker.urls[url]
+	if u.epoch != epoch {
+		return false
+	}
+	u.ejection.health = h
+	return true
+}
