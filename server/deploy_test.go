@@ -151,6 +151,11 @@ func TestDeploy_usesOnlyWhatANodeExports(t *testing.T) {
 				labels = append(labels, "job")
 				continue
 			}
+			if strings.HasPrefix(s[1], "switchyard_push_") { // So are those of a push worker.
+				require.Empty(t, s[2], "nothing checks the labels in %s", r.Expr)
+				labels = append(labels, "job", "url")
+				continue
+			}
 			has := metrics[s[1]]
 			require.NotNil(t, has, "no metric %s, in %s", s[1], r.Expr)
 			labels = slices.AppendSeq(labels, maps.Keys(has))

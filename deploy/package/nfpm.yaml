@@ -10,6 +10,7 @@ description: |-
 recommends: [ca-certificates]
 contents:
   - {dst: /etc/switchyard, type: dir, file_info: {mode: 0755}}
+  - {dst: /etc/switchyard/push, type: dir, file_info: {mode: 0700}} # its files hold secrets and keys
   - {dst: /etc/switchyard/relays, type: dir, file_info: {mode: 0700}} # its files hold passwords and keys
   - src: deploy/package/switchyard.yaml
     dst: /etc/switchyard/switchyard.yaml
@@ -22,6 +23,7 @@ contents:
   - {src: deploy/systemd/switchyard.service, dst: /usr/lib/systemd/system/switchyard.service, file_info: {mode: 0644}}
   - {src: deploy/systemd/switchyard-backup.service, dst: /usr/lib/systemd/system/switchyard-backup.service, file_info: {mode: 0644}}
   - {src: deploy/systemd/switchyard-backup.timer, dst: /usr/lib/systemd/system/switchyard-backup.timer, file_info: {mode: 0644}}
+  - {src: deploy/systemd/switchyard-push@.service, dst: /usr/lib/systemd/system/switchyard-push@.service, file_info: {mode: 0644}}
   - {src: deploy/systemd/switchyard-relay@.service, dst: /usr/lib/systemd/system/switchyard-relay@.service, file_info: {mode: 0644}}
   - {dst: /usr/share/doc/switchyard, type: dir, file_info: {mode: 0755}}
   - {dst: /usr/share/doc/switchyard/docs, type: dir, file_info: {mode: 0755}}

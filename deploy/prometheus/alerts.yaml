@@ -179,9 +179,10 @@ groups:
       # A node whose store fails exits, so this is also how such a failure shows.
       - alert: SwitchyardNodeDown
         expr: |
-          up{job=~".*switchyard.*", job!~".*outbox-relay.*"} == 0
-            # A relay is no node, whatever its job is called.
+          up{job=~".*switchyard.*", job!~".*(outbox-relay|push-worker).*"} == 0
+            # A relay or a push worker is no node, whatever its job is called.
             unless on (job, instance) last_over_time(switchyard_outbox_database_up[1d])
+            unless on (job, instance) last_over_time(switchyard_push_url_up[1d])
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -395,6 +396,20 @@ groups:
           summary: '{{ $labels.job }} has never been backed up.'
           description: Replicas do not protect against a mistake or the loss of all machines.
           runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#no-backup
+
+  - name: switchyard-push
+    rules:
+      # Only a task can show that a URL works again, so an idle worker does not count.
+      - alert: SwitchyardPushURLFailing
+        expr: |
+          max by (job, url) (switchyard_push_url_up) == 0
+            and on (job) (rate(switchyard_push_requests_total[3m]) > 0 or rate(switchyard_push_deferred_total[3m]) > 0)
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.url }} fails for task after task of {{ $labels.job }}.'
+          description: The log of a push worker has the response.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#push-url-failing
 
   # The relays of each database are expected to be a job of their own. They all report the same rows.
   - name: switchyard-relays

@@ -315,6 +315,26 @@ tests:
           - {labels: '{alertname="SwitchyardNoRelay",job="switchyard-misnamed"}', value: 1}
           - {labels: '{alertname="SwitchyardNoRelay",job="outbox-relay-no-pods"}', value: 1}
 
+  - name: a URL fails for long, and push workers are not taken for nodes
+    interval: 1m
+    input_series:
+      - {series: 'up{job="switchyard",instance="n1"}', values: 1x20}
+      - {series: 'up{job="switchyard-push-worker",instance="p1"}', values: 0x20}
+      - {series: 'switchyard_push_url_up{job="down",url="a"}', values: 0x20}
+      - {series: 'switchyard_push_deferred_total{job="down"}', values: 0+9x20}
+      - {series: 'switchyard_push_url_up{job="one-of-two",url="a"}', values: 0x20}
+      - {series: 'switchyard_push_requests_total{job="one-of-two",url="b"}', values: 0+9x20}
+      - {series: 'switchyard_push_url_up{job="deploy",url="a"}', values: 1x7 0x3 1x9}
+      - {series: 'switchyard_push_deferred_total{job="deploy"}', values: 0+9x20}
+      - {series: 'switchyard_push_url_up{job="idle",url="a"}', values: 0x20}
+      - {series: 'switchyard_push_requests_total{job="idle",url="a"}', values: 5x20}
+    promql_expr_test:
+      - expr: *jobs
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="SwitchyardPushURLFailing",job="down"}', value: 1}
+          - {labels: '{alertname="SwitchyardPushURLFailing",job="one-of-two"}', value: 1}
+
   - name: masters change often, syncs are slow, or a member stays without a vote
     interval: 1m
     input_series:

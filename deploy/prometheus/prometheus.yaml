@@ -18,3 +18,8 @@ scrape_configs:
   # - job_name: outbox-relay-shop
   #   static_configs:
   #     - targets: ["127.0.0.1:7489"]
+
+  # So are the push workers of each application, with push-worker in its name:
+  # - job_name: push-worker-mail
+  #   static_configs:
+  #     - targets: ["127.0.0.1:7490"]

@@ -49,6 +49,19 @@ relays: {}
 #     extraVolumes: []                  # such as the authority that the URL names in sslrootcert
 #     extraVolumeMounts: []
 
+# Workers that post tasks to an application; see docs/guides/push.md. Each entry is a Deployment.
+push: {}
+#   mail:                               # at most 16 lowercase letters, digits and hyphens
+#     urls: [http://shop/tasks]         # required
+#     secret: {name: SECRET, key: KEY}  # has the secrets that sign requests; required
+#     apiKey: {name: SECRET, key: KEY}  # has a key with the right "work"; required
+#     token: {name: SECRET, key: KEY}   # has a bearer token for the application
+#     queues: [mail]                    # defaults to the entry's name
+#     concurrency: 10                   # of each replica
+#     stopSeconds: 30                   # how long a pod that is told to stop waits for its requests
+#     extraArgs: []                     # such as [--task-timeout, 50s, --url-health-path, /up]
+#     # As for relays: namespace, replicas, metricsFrom, resources, podAnnotations, podLabels, extraEnv, extraVolumes, extraVolumeMounts
+
 # A Secret with the keys cluster-secret and root-key. Without one, the chart generates it and keeps it across upgrades.
 # Tools that only render the chart, such as Argo CD, need it.
 existingSecret: ""
@@ -68,7 +81,7 @@ resources:
 
 # "required" gives each member of a replica set its own machine. "preferred" is for trials on fewer machines.
 antiAffinity: required
-# A podAntiAffinity in it replaces the chart's. Jobs and relays get only its nodeAffinity.
+# A podAntiAffinity in it replaces the chart's. Jobs, relays and push workers get only its nodeAffinity.
 affinity: {}
 # The labelSelector defaults to the members of the pod's replica set.
 topologySpreadConstraints: []
@@ -113,7 +126,7 @@ tls:
   # Encrypts the traffic of clients, and that between nodes with mutual TLS.
   enabled: false
   requireClientCertificates: false
-  # Secrets with tls.crt, tls.key and ca.crt: one for the nodes, and one for backups, relays and Prometheus.
+  # Secrets with tls.crt, tls.key and ca.crt: one for the nodes, and one for backups, relays, push and Prometheus.
   # They default to NAME-tls and NAME-client-tls.
   nodeSecret: ""
   clientSecret: ""

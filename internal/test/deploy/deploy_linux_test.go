@@ -138,7 +138,7 @@ func checkCluster(t *testing.T, desk *machine, nodes []*machine) {
 	require.Contains(t, passed, "backup")
 	for _, n := range nodes {
 		require.Equal(t, "enabled", n.run("systemctl is-enabled switchyard"))
-		require.Equal(t, "backup.env\nca.pem\nnode-key.pem\nnode.pem\nrelays\nroot.key\nswitchyard.yaml", n.run("LC_ALL=C ls /etc/switchyard"))
+		require.Equal(t, "backup.env\nca.pem\nnode-key.pem\nnode.pem\npush\nrelays\nroot.key\nswitchyard.yaml", n.run("LC_ALL=C ls /etc/switchyard"))
 		require.Equal(t, "ca.pem\nnode.pem", n.run("cd /etc/switchyard; runuser -u nobody -- find . -type d ! -executable -prune -o -type f -readable -printf '%f\\n' | sort"))
 		require.Empty(t, n.run("cd /; runuser -u switchyard -- find /etc/switchyard -writable -print -o -type d ! -executable -prune"))
 		n.run("runuser -u switchyard switchyard config check /etc/switchyard/switchyard.yaml")

@@ -43,6 +43,7 @@ func TestChart_refusesBadValues(t *testing.T) {
 		"postgres[0].url=a,postgres[0].replicaSets={s2},replicaSets=2,members=2": "must be odd", "removedSets={s1}": "no replica set",
 		"relays.shop.secret.name=db,relays.shop.secret.key=uri": "apiKey", shopRelay + ",relays.shop.secret.name=": "secret",
 		shopRelay + ",relays.shop.url=a": "url", strings.ReplaceAll(shopRelay, "shop", "my_shop"): "my_shop",
+		mailPush: "urls", mailPush + ",push.mail.urls={shop}": "urls", mailPush + ",push.mail.urls={http://a},push.mail.concurrency=0": "concurrency",
 	} {
 		_, err := try("", "helm", "template", "sy", chart, "--set", values)
 		require.Error(t, err, values)

@@ -85,7 +85,7 @@ func (b *box) property(unit, name string) string {
 func TestDeb_startsNothingAndRunsTheQuickStart(t *testing.T) {
 	m := machineWithDeb(t)
 	assert.Contains(t, artifact(t, ".deb"), "_"+strings.ReplaceAll(m.run("dpkg-query", "-Wf", "${Version}", "switchyard"), "~", "-")+"_")
-	for _, unit := range []string{"switchyard.service", "switchyard-backup.timer", "switchyard-relay@shop.service"} {
+	for _, unit := range []string{"switchyard.service", "switchyard-backup.timer", "switchyard-relay@shop.service", "switchyard-push@mail.service"} {
 		assert.Equal(t, "inactive", m.property(unit, "ActiveState"))
 		assert.Equal(t, "disabled", m.property(unit, "UnitFileState"))
 	}
@@ -96,7 +96,7 @@ func TestDeb_startsNothingAndRunsTheQuickStart(t *testing.T) {
 func TestUnits_areValidAndHardened(t *testing.T) {
 	m := machineWithDeb(t)
 	assert.Empty(t, m.shell("systemd-analyze verify /usr/lib/systemd/system/switchyard* 2>&1"))
-	for _, unit := range []string{"switchyard.service", "switchyard-backup.service", "switchyard-relay@shop.service"} {
+	for _, unit := range []string{"switchyard.service", "switchyard-backup.service", "switchyard-relay@shop.service", "switchyard-push@mail.service"} {
 		report := m.run("systemd-analyze", "security", "--threshold=29", unit)
 		t.Log(report[strings.LastIndex(report, "\n")+1:])
 	}
@@ -216,12 +216,14 @@ func TestRPM_hasTheFilesAndOwnsNoSystemDirectory(t *testing.T) {
 	}
 	assert.ElementsMatch(t, []string{
 		"drwxr-xr-x /etc/switchyard ()",
+		"drwx------ /etc/switchyard/push ()",
 		"drwx------ /etc/switchyard/relays ()",
 		"-rw------- /etc/switchyard/backup.env (cn)", // configuration, not to be replaced
 		"-rw-r----- /etc/switchyard/switchyard.yaml (cn)",
 		"-rwxr-xr-x /usr/bin/switchyard ()",
 		"-rw-r--r-- /usr/lib/systemd/system/switchyard-backup.service ()",
 		"-rw-r--r-- /usr/lib/systemd/system/switchyard-backup.timer ()",
+		"-rw-r--r-- /usr/lib/systemd/system/switchyard-push@.service ()",
 		"-rw-r--r-- /usr/lib/systemd/system/switchyard-relay@.service ()",
 		"-rw-r--r-- /usr/lib/systemd/system/switchyard.service ()",
 		"-rw-r--r-- /usr/share/bash-completion/completions/switchyard ()",

@@ -46,6 +46,16 @@ backup:
   extraEnv: [{name: AWS_CA_BUNDLE, value: /authority/ca.crt}]
   extraVolumes: [{name: authority, configMap: {name: authority}}]
   extraVolumeMounts: [{name: authority, mountPath: /authority}]
+push:
+  mail: {urls: [http://shop/tasks], secret: {name: push, key: secret}, apiKey: {name: push, key: key}}
+  "123":
+    urls: [https://a/tasks, https://b/tasks]
+    queues: [high=3, low]
+    secret: {name: "123", key: "no"}
+    token: {name: "123", key: "1"}
+    apiKey: {name: "123", key: "1e3"}
+    concurrency: 10000
+    stopSeconds: 0
 relays:
   shop: {secret: {name: db, key: uri}, apiKey: {name: relay, key: key}}
   "123":
