@@ -153,7 +153,9 @@ func (b *breaker) putBack(now time.Duration, c candidate) time.Duration {
 	// The others make way for tasks of a lower priority, but are back in time for a recovery.
 	snooze := longSnooze
 	for _, u := range b.urls {
-		if e := u.ejection; e != nil {
+		if e := u.ejection; e != nil && e.pending {
+			return shortSnooze
+		} else if e != nil {
 			snooze = min(snooze, e.lastProbe+longestProbeInterval-now)
 		}
 	}
