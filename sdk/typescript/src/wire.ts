@@ -31,7 +31,9 @@ export interface Attempt {
   startedAt?: string;
   endedAt?: string;
   workerIdentity: string;
+  outcome?: string;
   error: string;
+  errorType?: string;
 }
 
 interface Common extends Value {

@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { once } from "node:events";
-import { createServer } from "node:http";
+import { createServer, request } from "node:http";
 import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 import { createGunzip } from "node:zlib";
@@ -34,6 +34,24 @@ test("a timeout does not count while a neighbour blocks the event loop", async (
   await expect(bad.result()).rejects.toMatchObject({ type: "Timeout" });
 });
 
+/** Collects the error type, the kind and the task ID of each event. */
+async function startSentry(): Promise<{ events: unknown[]; dsn: string }> {
+  const events: unknown[] = [];
+  const sentry = createServer(async (request, response) => {
+    const body = await text(request.headers["content-encoding"] ? request.pipe(createGunzip()) : request);
+    for (const { exception, tags } of body
+      .trim()
+      .split("\n")
+      .map((line) => JSON.parse(line))) {
+      if (exception) events.push([exception.values[0].type, tags?.["task.kind"], tags?.["task.id"]]);
+    }
+    response.end();
+  }).listen(0, "127.0.0.1");
+  onTestFinished(() => void sentry.close());
+  await once(sentry, "listening");
+  return { events, dsn: `http://key@127.0.0.1:${(sentry.address() as AddressInfo).port}/1` };
+}
+
 test.for([
   ["process", "dies", "WorkerCrashed"],
   ["none", "forgets", "SyntaxError"],
@@ -41,20 +59,8 @@ test.for([
   "Sentry gets an exception, a timeout and a crash, with isolation %s",
   { timeout: 180_000 },
   async ([isolation, crash, crashType], { yard, client }) => {
-    const events: unknown[] = [];
-    const sentry = createServer(async (request, response) => {
-      const body = await text(request.headers["content-encoding"] ? request.pipe(createGunzip()) : request);
-      for (const { exception, tags } of body
-        .trim()
-        .split("\n")
-        .map((line) => JSON.parse(line))) {
-        if (exception) events.push([exception.values[0].type, tags?.["task.kind"], tags?.["task.id"]]);
-      }
-      response.end();
-    }).listen(0, "127.0.0.1");
-    onTestFinished(() => void sentry.close());
-    await once(sentry, "listening");
-    const env = { ...yard.env, SENTRY_DSN: `http://key@127.0.0.1:${(sentry.address() as AddressInfo).port}/1` };
+    const { events, dsn } = await startSentry();
+    const env = { ...yard.env, SENTRY_DSN: dsn };
     background({ cwd: SDK, env }, process.execPath, file("programs/sentry.js"), isolation);
     for (const [how, type] of [
       ["throws", "RangeError"],
@@ -66,6 +72,57 @@ test.for([
       await expect.poll(() => events.at(-1), { timeout: 120_000 }).toEqual([type, "task", id]);
     }
     expect(events).toHaveLength(4);
+  },
+);
+
+test("Sentry gets only a timeout for a handler that runs on until its last attempt", async ({ yard, client }) => {
+  const { events, dsn } = await startSentry();
+  const env = { ...yard.env, SENTRY_DSN: dsn };
+  const stop = background({ cwd: SDK, env }, process.execPath, file("programs/sentry.js"), "none");
+  const handle = await client.add(defineTask({ kind: "late" }), null, {
+    timeout: "2s",
+    maxAttempts: 2,
+    retry: { initial: 1 },
+  });
+  await handle.result();
+  await stop();
+  expect(events).toEqual([["Timeout", "late", handle.id]]);
+});
+
+test.for([
+  { type: "Timeout", options: { timeout: "2s" }, readable: true },
+  { type: "WorkerCrashed", options: { timeout: "1h", leaseTime: "2s" }, readable: true },
+  { type: "WorkerCrashed", options: { leaseTime: "2s" }, readable: false },
+  { type: "AttemptLost", options: { timeout: "2s" }, readable: false },
+] as const)(
+  "Sentry gets $type for another worker's lost attempt with $options",
+  async ({ type, options, readable }, { yard, client }) => {
+    const server = `http://${yard.env.SWITCHYARD_ADDRESS!.replace("http://", "")}`;
+    const proxy = createServer((incoming, response) => {
+      const { method, url = "", headers } = incoming;
+      if (!readable && method === "GET" && url.includes("/tasks/")) return void response.writeHead(403).end();
+      const outgoing = request(server + url, { method, headers }, (answer) =>
+        answer.pipe(response.writeHead(answer.statusCode!, answer.headers)),
+      );
+      incoming.pipe(outgoing).on("error", () => response.destroy());
+    }).listen(0, "127.0.0.1");
+    onTestFinished(() => void proxy.close());
+    await once(proxy, "listening");
+
+    const { events, dsn } = await startSentry();
+    const handle = await client.add(defineTask({ kind: "late" }), "dies", {
+      ...options,
+      maxAttempts: 2,
+      retry: { initial: 1 },
+    });
+    const args = [file("programs/sentry.js"), "none"];
+    const env = { ...yard.env, SENTRY_DSN: dsn };
+    await expect(exec(process.execPath, args, { env })).rejects.toMatchObject({ signal: "SIGKILL" });
+    const address = `127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+    const stop = background({ cwd: SDK, env: { ...env, SWITCHYARD_ADDRESS: address } }, process.execPath, ...args);
+    await handle.result();
+    await stop();
+    expect(events).toEqual([[type, "late", handle.id]]);
   },
 );
 

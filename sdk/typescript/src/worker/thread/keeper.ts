@@ -9,6 +9,7 @@ import type { Outcome } from "../messages.js";
 import { partitionOf } from "../requests.js";
 import { isBlocked, type Lease, nextStep, settled, type Timing, timingOf } from "./leases.js";
 import { log, logFailure } from "./log.js";
+import type { LostAttempts } from "./lost-attempts.js";
 import type { Reports } from "./reports.js";
 
 export const TICK = 100;
@@ -28,6 +29,7 @@ export class Keeper {
   constructor(
     private readonly transport: Transport,
     private readonly reports: Reports,
+    private readonly lost: LostAttempts,
     private readonly killAfter: number,
     private readonly maxItems: number,
   ) {}
@@ -49,6 +51,7 @@ export class Keeper {
     if (lease.stop || lease.reported) return;
     lease.stop = code;
     lease.stoppedAt = now();
+    if (code === "timeout") this.lost.timedOut(lease);
     log(code === "cancelled" ? "info" : "warn", `stopping ${String(lease)}: ${code}`);
     if (!lease.host?.started(lease)) this.recall(lease);
     if (this.held.has(lease)) lease.host?.send({ type: "stop", slot: lease.slot, code });

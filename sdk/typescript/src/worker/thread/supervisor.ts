@@ -15,6 +15,7 @@ import { Keeper, TICK } from "./keeper.js";
 import { HEARTBEAT, Lease } from "./leases.js";
 import { HardLimit } from "./limit.js";
 import { log } from "./log.js";
+import { LostAttempts } from "./lost-attempts.js";
 import { PollSender } from "./poll-sender.js";
 import { Reports } from "./reports.js";
 import { Suspects } from "./suspects.js";
@@ -79,7 +80,8 @@ export class Supervisor implements Events {
     this.demand = new Demand(lanesOf([...this.kinds.keys()], plan.queues), plan.strictOrder, limits.pollTasks);
     this.polls = new PollSender(transport, features, plan.stickyWorker);
     this.reports = new Reports(transport, limits.batchItems, plan.hears, () => this.changed());
-    this.keeper = new Keeper(transport, this.reports, plan.killAfter, limits.batchItems);
+    const lost = new LostAttempts(transport, plan.hears.fail);
+    this.keeper = new Keeper(transport, this.reports, lost, plan.killAfter, limits.batchItems);
     this.hosts = hosts(this);
     this.holds = new Holds(transport, this.keeper);
     const slots = plan.concurrency * (plan.isolation?.processes ?? 1);
@@ -88,6 +90,7 @@ export class Supervisor implements Events {
       this.hosts,
       this.keeper,
       this.reports,
+      lost,
       plan.concurrency,
       limits.resultBytes,
       this.limit,

@@ -1,10 +1,10 @@
 // Starts the tasks that may have crashed a process: a few at a time, or alone. See "Crashes" in docs/reference/protocol.md.
-import type { Outcome } from "../messages.js";
 import type { Host, Hosts } from "./host.js";
 import type { Keeper } from "./keeper.js";
 import type { Lease } from "./leases.js";
 import type { HardLimit } from "./limit.js";
-import { log, post } from "./log.js";
+import { log } from "./log.js";
+import type { LostAttempts } from "./lost-attempts.js";
 import { Ramp } from "./ramp.js";
 import type { Reports } from "./reports.js";
 
@@ -19,12 +19,13 @@ export class Suspects {
   /** The IDs of tasks that were in a child when it died. The server does not know of that. */
   private readonly remembered = new Set<string>();
   /** The one task that the server wants alone. */
-  private turn: { lease: Lease; ends: number } | undefined;
+  private turn: { lease: Lease; ends: number; announced?: Promise<void> } | undefined;
 
   constructor(
     private readonly hosts: Hosts,
     private readonly keeper: Keeper,
     private readonly reports: Reports,
+    private readonly lost: LostAttempts,
     private readonly concurrency: number,
     private readonly resultBytes: number,
     private readonly limit: HardLimit | undefined,
@@ -83,11 +84,7 @@ export class Suspects {
     const message = "was never reported on, so it may hang or crash its worker; it runs alone now";
     log("warn", `${String(lease)} ${message}`);
     if (this.remembered.has(lease.task.id)) return; // This worker has reported what it really was.
-    const outcome: Outcome = { verdict: "failed", imposed: true, error: { type: "WorkerCrashed", message } };
-    post({
-      type: "suspected",
-      attempt: { queue: lease.lane.queue, task: { ...lease.task, json: undefined }, outcome },
-    });
+    this.turn.announced = this.lost.announce(lease, message);
   }
 
   private sharedHost(lease: Lease, now: number): Host | undefined {
@@ -105,6 +102,7 @@ export class Suspects {
   private async start(lease: Lease, host: Host): Promise<void> {
     this.waiting.delete(lease);
     host.reserved++;
+    if (this.turn?.lease === lease) await this.turn.announced; // The task may end this process.
     const begun = lease.began < Infinity || (await this.keeper.begin(lease));
     host.reserved--;
     if (begun && !lease.reported && !host.retired) host.give([lease], this.resultBytes);
