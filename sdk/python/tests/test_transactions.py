@@ -13,9 +13,9 @@ import django
 import psycopg
 import pytest
 import snippets
-from sqlalchemy import create_engine
+from sqlalchemy import MetaData, NullPool, Table, create_engine, event
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
-from sqlalchemy.orm import Session
+from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, scoped_session, sessionmaker
 
 from switchyard_sdk import (
     App,
@@ -24,6 +24,7 @@ from switchyard_sdk import (
     ServerError,
     Unique,
     _awaits,
+    _strict,
     current_job,
     first_time,
     first_time_async,
@@ -31,6 +32,8 @@ from switchyard_sdk import (
 from switchyard_sdk.testing import server_program
 
 SCHEMA = (snippets.REPOSITORY / "outbox/schema.sql").read_text()
+MIGRATIONS = snippets.REPOSITORY / "sdk/python/src/switchyard_sdk/django/outbox/migrations"
+SCHEMAS = {"current": SCHEMA, "first": (MIGRATIONS / "0001_initial.sql").read_text()}
 ODD = "'\"\\ %s :name $1 \0 é😀"
 
 
@@ -62,10 +65,10 @@ def url(postgres, eventually):
     return url
 
 
-@pytest.fixture
-def db(url):
+@pytest.fixture(params=SCHEMAS)
+def db(url, request):
     with psycopg.connect(url, autocommit=True, row_factory=psycopg.rows.dict_row) as db:
-        db.execute(SCHEMA)
+        db.execute(SCHEMAS[request.param])
         yield db
 
 
@@ -131,6 +134,83 @@ def test_so_they_do_in_coroutines(yard, app, db, url, driver):
             await engine.dispose()
 
     asyncio.run(main())
+
+
+@pytest.mark.parametrize("driver", ["psycopg", "psycopg2"])
+@pytest.mark.parametrize(("count", "size", "queries"), [(2500, 1, 3), (4, 800_000, 2)])
+def test_many_tasks_keep_their_order_in_few_queries(app, db, url, driver, count, size, queries):
+    wanted = [f"{i}{ODD}".ljust(size) for i in range(count)]
+    tasks = [app.task(echo), app.task(queue="other", kind="other")(echo)]
+    sent = []
+    with create_engine(with_driver(url, driver), poolclass=NullPool).begin() as tx:
+        event.listen(tx, "before_cursor_execute", lambda *call: sent.append(call))
+        handles = app.add_many(tasks[i % 2].using(transaction=tx).prepare(text) for i, text in enumerate(wanted))
+    assert len(sent) == queries
+    assert texts(db) == wanted
+    rows = db.execute("SELECT queue, id::text FROM switchyard_outbox.tasks ORDER BY seq").fetchall()
+    assert rows == [{"queue": handle.queue, "id": handle.id} for handle in handles]
+
+
+def binds(*engines):
+    return {Table(f"t{i}", MetaData()): engine for i, engine in enumerate(engines)}
+
+
+@pytest.mark.parametrize("level", ["AUTOCOMMIT", "READ COMMITTED"])
+@pytest.mark.parametrize("target", ["connection", "session", "binds"])
+@pytest.mark.parametrize(
+    ("driver", "is_async"), [("psycopg", False), ("psycopg2", False), ("psycopg", True), ("asyncpg", True)]
+)
+@pytest.mark.usefixtures("db")
+def test_first_time_warns_if_sqlalchemy_commits_at_once(url, caplog, level, target, driver, is_async):
+    _strict.warn.cache_clear()
+    create = create_async_engine if is_async else create_engine
+    engine = create(with_driver(url, driver), poolclass=NullPool).execution_options(isolation_level=level)
+    session = AsyncSession if is_async else Session
+    opener = {
+        "connection": engine.connect,
+        "session": lambda: session(engine),
+        "binds": lambda: session(binds=binds(engine)),
+    }[target]
+
+    async def main():
+        async with opener() as tx, tx.begin():
+            assert await first_time_async(tx, "key")
+
+    if is_async:
+        asyncio.run(main())
+    else:
+        with opener() as tx, tx.begin():
+            assert first_time(tx, "key")
+    assert ("outside a transaction" in caplog.text) == (level == "AUTOCOMMIT")
+
+
+@pytest.mark.parametrize("scoped", [False, True])
+def test_a_session_with_binds_uses_its_postgresql(app, db, url, scoped):
+    engine = create_engine(with_driver(url, "psycopg"), poolclass=NullPool)
+    factory = sessionmaker(binds=binds(create_engine("sqlite://"), engine, engine))
+    session = scoped_session(factory) if scoped else factory()
+    task = app.task(echo).using(transaction=session)
+    for text, end in ("dropped", session.rollback), ("kept", session.commit):
+        task.add(text)
+        assert first_time(session, "key")
+        end()
+    assert texts(db) == ["kept"]
+
+
+def test_a_session_with_several_databases_must_name_one(db, url):
+    class Base(DeclarativeBase): ...
+
+    class Order(Base):
+        __tablename__ = "orders"
+        id: Mapped[int] = mapped_column(primary_key=True)
+
+    one, other = (create_engine(with_driver(url, "psycopg"), poolclass=NullPool) for _ in range(2))
+    with Session(binds={Base: one} | binds(other)) as session:
+        with pytest.raises(InvalidArguments, match="several PostgreSQL binds"):
+            first_time(session, "key")
+        assert first_time(session.connection(bind_arguments={"mapper": Order}), "key")
+    with pytest.raises(InvalidArguments, match="not sqlite"):
+        first_time(Session(binds=binds(create_engine("sqlite://"))), "key")
 
 
 @pytest.mark.usefixtures("relay")

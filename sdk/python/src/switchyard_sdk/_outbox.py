@@ -3,16 +3,31 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
-from . import _sql, _wire
+from . import _sql, _strict, _wire
+from ._adds import fitting
 from .errors import InvalidArguments
 
 if TYPE_CHECKING:
     from .task import Prepared
 
 ADD = "SELECT switchyard_outbox.add(%(queue)s, %(kind)s, %(payload)s::text::json, %(options)s::text::json)::text"
+# Payloads travel as strings, so that they keep their bytes. PostgreSQL calls a volatile function after it has sorted.
+_ADD_MANY = """
+SELECT array_to_string(ARRAY(
+    SELECT switchyard_outbox.add(t ->> 'queue', t ->> 'kind', (t ->> 'payload')::json, (t ->> 'options')::json)
+    FROM jsonb_array_elements(%(tasks)s::text::jsonb) WITH ORDINALITY AS tasks(t, n) ORDER BY n
+), ',')
+"""
 _FIRST_TIME = "SELECT switchyard_outbox.first_time(%(key)s)"
+# A write gives its transaction an ID, which only a query in the same transaction sees.
+_HAS_COMMITTED = "SELECT pg_current_xact_id_if_assigned() IS NULL"
+_NO_TRANSACTION = (
+    "first_time was called outside a transaction, as with AUTOCOMMIT, so its mark has committed without your changes. "
+    "If they fail, a retry skips them."
+)
 _MARK = "b0c5-0b"
 
 
@@ -34,13 +49,46 @@ def values(prepared: Prepared[Any]) -> dict[str, str]:
     return {"queue": task.queue, "kind": task.kind, "payload": payload, "options": _wire.encode(options).decode()}
 
 
+def add_many(tasks: list[Prepared[Any]]) -> None:
+    """Add tasks that have the same transaction, in their order."""
+    for chunk, parameters in _chunks(tasks):
+        _added(chunk, _sql.scalar(chunk[0].task.transaction, _ADD_MANY, parameters))
+
+
+async def add_many_async(tasks: list[Prepared[Any]]) -> None:
+    for chunk, parameters in _chunks(tasks):
+        _added(chunk, await _sql.scalar_async(chunk[0].task.transaction, _ADD_MANY, parameters))
+
+
+def _chunks(tasks: list[Prepared[Any]]) -> Iterator[tuple[list[Prepared[Any]], dict[str, str]]]:
+    """Yield the tasks and the parameters of each query, which has the limits of a request to the server."""
+    rows = []
+    for prepared in tasks:
+        with prepared._middleware():
+            rows.append(_wire.encode(values(prepared)))
+    start = 0
+    while start < len(rows):
+        end = start + fitting(rows[i] for i in range(start, len(rows)))
+        yield tasks[start:end], {"tasks": f"[{b','.join(rows[start:end]).decode()}]"}
+        start = end
+
+
+def _added(tasks: list[Prepared[Any]], ids: str) -> None:
+    for prepared, id in zip(tasks, ids.split(","), strict=True):
+        prepared._added(_wire.Item(id=id))
+
+
 def first_time(transaction: object, key: str) -> bool:
     """Return whether no committed transaction has passed this key, such as a task's ID or the key of a step.
 
     Call it first in the transaction, and make your changes only if it is true. It waits for another transaction
     that has passed the key and is still open. `transaction` is what the option of that name takes.
     """
-    return bool(_sql.scalar(_open(transaction), _FIRST_TIME, {"key": key}))
+    target = _open(transaction)
+    first = bool(_sql.scalar(target, _FIRST_TIME, {"key": key}))
+    if first and _sql.is_alchemy(target) and _sql.scalar(target, _HAS_COMMITTED, {}):
+        _strict.warn(_NO_TRANSACTION)
+    return first
 
 
 async def first_time_async(transaction: object, key: str) -> bool:
@@ -49,7 +97,11 @@ async def first_time_async(transaction: object, key: str) -> bool:
         from asgiref.sync import sync_to_async
 
         return await sync_to_async(first_time)(transaction, key)
-    return bool(await _sql.scalar_async(_open(transaction), _FIRST_TIME, {"key": key}))
+    target = _open(transaction)
+    first = bool(await _sql.scalar_async(target, _FIRST_TIME, {"key": key}))
+    if first and _sql.is_alchemy(target) and await _sql.scalar_async(target, _HAS_COMMITTED, {}):
+        _strict.warn(_NO_TRANSACTION)
+    return first
 
 
 def _open(transaction: object) -> object:

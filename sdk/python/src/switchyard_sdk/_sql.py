@@ -41,7 +41,12 @@ def checked(target: object) -> object:
     raise InvalidArguments(f"expected {wanted}, got {type(target).__name__}")
 
 
+def is_alchemy(target: object) -> bool:
+    return not is_django(target) and not _is(target, "psycopg", "Connection", "AsyncConnection")
+
+
 def commits_at_once(target: Any) -> bool:
+    """Return whether the library says so. SQLAlchemy reports a transaction even with AUTOCOMMIT."""
     if is_django(target):
         from django.db import connections
 
@@ -64,7 +69,7 @@ def scalar(target: Any, query: str, values: dict[str, str]) -> Any:
         if _is(target, "psycopg", "Connection"):
             with _cursor(target, "Cursor") as cursor:
                 return cursor.execute(query, values, prepare=False).fetchone()[0]
-        return target.scalar(_statement(target, query, values), values)
+        return _alchemy_scalar(target, query, values)
 
 
 async def scalar_async(target: Any, query: str, values: dict[str, str]) -> Any:
@@ -76,7 +81,7 @@ async def scalar_async(target: Any, query: str, values: dict[str, str]) -> Any:
         raise InvalidArguments(f"{type(target).__name__} blocks, so it needs the call without _async")
     with _explained(target):
         if _is(target, *_ASYNC_ALCHEMY):
-            return await target.scalar(_statement(target, query, values), values)
+            return await _alchemy_scalar(target, query, values)
         async with _cursor(target, "AsyncCursor") as cursor:
             await cursor.execute(query, values, prepare=False)
             return (await cursor.fetchone())[0]
@@ -88,10 +93,39 @@ def _cursor(connection: object, kind: str) -> Any:
     return getattr(psycopg, kind)(connection, row_factory=psycopg.rows.tuple_row)
 
 
-def _statement(target: Any, query: str, values: dict[str, str]) -> Any:
+def _alchemy_scalar(target: Any, query: str, values: dict[str, str]) -> Any:
+    """An asynchronous target returns an awaitable."""
     statement = sys.modules["sqlalchemy"].text(query % {name: f"(:{name})" for name in values})
-    _need_postgresql((target if hasattr(target, "dialect") else target.get_bind(clause=statement)).dialect.name)
-    return statement
+    if hasattr(target, "dialect"):
+        _need_postgresql(target.dialect.name)
+        return target.scalar(statement, values)
+    try:
+        bind = target.get_bind(clause=statement)
+    except sys.modules["sqlalchemy.exc"].UnboundExecutionError:
+        if (bind := _postgresql_bind(target)) is None:
+            raise
+        return target.scalar(statement, values, bind_arguments={"bind": bind})
+    _need_postgresql(bind.dialect.name)
+    return target.scalar(statement, values)
+
+
+def _postgresql_bind(session: Any) -> Any:
+    """Return the one PostgreSQL engine or connection among a session's `binds`, or None if it has no binds."""
+    if hasattr(session, "registry"):  # A scoped session.
+        session = session()
+    session = getattr(session, "sync_session", session)
+    binds = session.binds if hasattr(session, "binds") else session._Session__binds  # Public since SQLAlchemy 2.1.
+    if not binds:
+        return None
+    candidates = {bind for bind in binds.values() if bind.dialect.name == "postgresql"}
+    if len(candidates) > 1:
+        raise InvalidArguments(
+            "the session has several PostgreSQL binds; choose the one with the outbox, "
+            'by passing session.connection(bind_arguments={"mapper": Model})'
+        )
+    bind = next(iter(candidates or binds.values()))
+    _need_postgresql(bind.dialect.name)
+    return bind
 
 
 def _need_postgresql(vendor: str) -> None:

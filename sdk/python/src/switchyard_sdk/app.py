@@ -13,7 +13,7 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Protocol, TypeVar, Unpack, overload
 from uuid import UUID
 
-from . import _strict, _threads, _wire, schedules
+from . import _outbox, _strict, _threads, _wire, schedules
 from ._client import Client
 from ._config import Settings
 from .errors import BatchError, InvalidArguments, ServerError
@@ -250,7 +250,8 @@ class App:
         """Add tasks in their order and in few requests. If any is refused, raise BatchError; the others are added."""
         tasks = _prepared(tasks)
         if _in_transaction(tasks):
-            return [prepared.add() for prepared in tasks]
+            _outbox.add_many(tasks)
+            return [prepared.handle for prepared in tasks]
         for prepared in tasks:
             if prepared.task.on_commit not in (None, False):
                 prepared.add()
@@ -261,7 +262,8 @@ class App:
         """The asynchronous form of `add_many`."""
         tasks, context = _prepared(tasks), contextvars.copy_context()
         if _in_transaction(tasks):
-            return [await prepared.add_async() for prepared in tasks]
+            await _outbox.add_many_async(tasks)
+            return [prepared.handle for prepared in tasks]
         for prepared in tasks:
             if prepared.task.on_commit not in (None, False):
                 raise InvalidArguments("with `on_commit`, use add_many, which then does not block")
