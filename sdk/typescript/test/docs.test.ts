@@ -57,6 +57,7 @@ async function runAll(page: string, files: string[], env: NodeJS.ProcessEnv): Pr
 }
 
 // The guides are only compiled here. internal/test/guides runs them, and compares their output in all languages.
+// internal/test/recipes runs the recipes.
 const runHere = pages.filter((page) => !page.startsWith("docs/guides/"));
 
 test.for(runHere)("every snippet of %s compiles and runs", { timeout: 300_000 }, async (page) => {

@@ -2,19 +2,22 @@ import { Client, defineTask, InvalidInput, WaitTimeout } from "@switchyard/sdk";
 import { firstTime, inTransaction, type Transaction } from "@switchyard/sdk/outbox";
 import { sql } from "drizzle-orm";
 import { drizzle } from "drizzle-orm/node-postgres";
+import knex from "knex";
 import pg from "pg";
+import postgres from "postgres";
 import { beforeAll, beforeEach, describe, expect, onTestFinished, vi } from "vitest";
-import { test, work } from "./helpers.js";
-import { SCHEMA, skipPostgres, startPostgres } from "./postgres.js";
+import { exec, file, test, work } from "./helpers.js";
+import { SCHEMAS, skipPostgres, startPostgres } from "./postgres.js";
 import { background, SDK } from "./snippets.js";
 
 const echo = defineTask({ kind: "echo" });
 const handlers = [echo.handle((input) => input)];
-const ODD = { z: "'\"\\ $1 \0 é😀", json: 1 };
+const ODD = { z: "'\"\\ $1 ? :a \0 é😀", json: 1 };
 
-describe.skipIf(skipPostgres)("in a transaction", () => {
+describe.skipIf(skipPostgres).each(Object.entries(SCHEMAS))("in a transaction, with the %s schema", (_, schema) => {
   let url: string, db: pg.Client, transaction: Transaction;
-  const rows = async () => (await db.query("SELECT payload::text, options FROM switchyard_outbox.tasks")).rows;
+  const rows = async () =>
+    (await db.query("SELECT payload::text, options FROM switchyard_outbox.tasks ORDER BY seq")).rows;
 
   beforeAll(async () => {
     const server = await startPostgres();
@@ -25,7 +28,7 @@ describe.skipIf(skipPostgres)("in a transaction", () => {
   beforeEach(async () => {
     db = new pg.Client(url);
     await db.connect();
-    await db.query(`DROP SCHEMA IF EXISTS switchyard_outbox CASCADE; ${SCHEMA}`);
+    await db.query(`DROP SCHEMA IF EXISTS switchyard_outbox CASCADE; ${schema}`);
     transaction = inTransaction(db);
     return () => db.end();
   });
@@ -54,6 +57,62 @@ describe.skipIf(skipPostgres)("in a transaction", () => {
     ]);
     expect(fetch).not.toHaveBeenCalled();
   });
+
+  const libraries: Record<string, (action: (transaction: Transaction) => Promise<unknown>) => Promise<unknown>> = {
+    Knex: (action) => {
+      const pool = knex({ client: "pg", connection: { connectionString: url } });
+      return pool.transaction((tx) => action(inTransaction(tx))).finally(() => pool.destroy());
+    },
+    "postgres.js": (action) => {
+      const pool = postgres({ host: db.host, user: "postgres", transform: postgres.camel });
+      return pool.begin((tx) => action(inTransaction(tx))).finally(() => pool.end());
+    },
+    Drizzle: (action) =>
+      drizzle(db).transaction((tx) => action(inTransaction((...query) => tx.execute(sql(...query))))),
+  };
+
+  test.for(Object.keys(libraries))("tasks and marks commit and roll back with %s", async (name, { yard, client }) => {
+    const transact = libraries[name];
+    const write = async (transaction: Transaction) => {
+      expect(await firstTime(transaction, "key?")).toBe(true);
+      await client.add(echo, ODD, { transaction });
+      await client.addMany([ODD, null].map((input) => echo.prepare(input, { transaction })));
+    };
+    const undo = new Error("undo");
+    await expect(transact((tx) => write(tx).then(() => Promise.reject(undo)))).rejects.toBe(undo);
+    await transact(write);
+    expect(await transact((tx) => firstTime(tx, "key?"))).toBe(false);
+    expect((await rows()).map(({ payload }) => payload)).toEqual(
+      [ODD, ODD, null].map((input) => JSON.stringify(input)),
+    );
+    expect(await transact((tx) => yard.relay(tx))).toBe(3);
+
+    await db.query("DROP SCHEMA switchyard_outbox CASCADE");
+    await expect(transact(write)).rejects.toThrow("outbox sql");
+  });
+
+  test.for(["pg", "pool", "knex", "postgres"])("firstTime warns only outside one, with %s", async (name) => {
+    const env = { ...process.env, PGHOST: db.host, PGUSER: "postgres" };
+    const { stdout } = await exec(process.execPath, [file("programs/first-time.js"), name], { env });
+    expect(JSON.parse(stdout)).toEqual([
+      { first: true, warnings: [] },
+      { first: true, warnings: [expect.stringContaining("outside a transaction")] },
+    ]);
+  });
+
+  test.for([
+    { count: 2500, size: 1, queries: 3 },
+    { count: 4, size: 400_000, queries: 2 },
+  ])(
+    "$count tasks of $size bytes keep their order in $queries queries",
+    async ({ count, size, queries }, { client }) => {
+      const inputs = Array.from({ length: count }, (_, i) => String(i).padEnd(size));
+      const query = vi.spyOn(db, "query");
+      await client.addMany(inputs.map((input) => echo.prepare(input, { transaction, key: "k" })));
+      expect(query).toHaveBeenCalledTimes(queries);
+      expect((await rows()).map(({ payload }) => JSON.parse(payload))).toEqual(inputs);
+    },
+  );
 
   test("a batch with options is awaited before a relay brings it", async ({ yard, client }) => {
     const options = { transaction, key: "k", delay: 1, retry: { initial: 1500 }, priority: 1, onFailure: echo };

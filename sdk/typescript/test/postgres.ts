@@ -12,7 +12,11 @@ const versions = existsSync(DEBIAN) ? readdirSync(DEBIAN).map((version) => join(
 const bin = [...process.env.PATH!.split(delimiter), ...versions].find((path) => existsSync(join(path, "initdb")));
 
 export const skipPostgres = !bin && !process.env.CI;
-export const SCHEMA = readFileSync(join(REPOSITORY, "outbox/schema.sql"), "utf8");
+const read = (path: string) => readFileSync(join(REPOSITORY, path), "utf8");
+export const SCHEMAS = {
+  current: read("outbox/schema.sql"),
+  first: read("sdk/python/src/switchyard_sdk/django/outbox/migrations/0001_initial.sql"),
+};
 
 /** Starts a server that listens only on a socket in its own directory. */
 export async function startPostgres(): Promise<{ url: string; stop: () => Promise<void> }> {

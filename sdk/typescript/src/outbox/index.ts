@@ -4,4 +4,5 @@
  * @module @switchyard/sdk/outbox
  */
 
-export { firstTime, inTransaction, type PgClient, type SqlTag, type Transaction } from "./transaction.js";
+export type { KnexTransaction, PgClient, RowsTag, SqlTag } from "./drivers.js";
+export { firstTime, inTransaction, type Transaction } from "./transaction.js";

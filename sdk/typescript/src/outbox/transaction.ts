@@ -5,21 +5,29 @@ import { transaction as checked } from "../options.js";
 import * as r from "../rules.js";
 import { newId, type Prepared } from "../task.js";
 import type { Answer } from "../transport.js";
+import { warn } from "../warnings.js";
+import {
+  type KnexTransaction,
+  knownToBeOpen,
+  type PgClient,
+  query,
+  type RowsTag,
+  type Source,
+  type SqlTag,
+} from "./drivers.js";
 
 const NO_SCHEMA = "3F000";
 
-/** A `Client` of `pg`, or what `pool.connect()` gives. */
-export interface PgClient {
-  query(text: string, values: string[]): PromiseLike<{ rows: unknown[] }>;
-}
-
-/** Runs a tagged template in a transaction, with its values as parameters. */
-export type SqlTag = (strings: TemplateStringsArray, ...values: string[]) => PromiseLike<{ rows: unknown[] }>;
+type Row = [kind: string, payload: string, options: string];
 
 /** Returns a value for the option `transaction` and for `firstTime`. You begin and end the transaction yourself. */
-export function inTransaction(source: PgClient | SqlTag): Transaction {
+export function inTransaction(source: PgClient | KnexTransaction | SqlTag | RowsTag): Transaction {
   if (typeof source !== "function") {
-    r.expect(typeof (source as Partial<PgClient> | null)?.query === "function", "a client of pg or a function", source);
+    r.expect(
+      typeof (source as Partial<PgClient> | null)?.query === "function",
+      "a client of pg, a transaction of Knex or postgres.js, or a function",
+      source,
+    );
     if ("totalCount" in source) throw new InvalidInput("a pool has no transaction; pass what pool.connect() gives");
   }
   return new Transaction(source);
@@ -28,9 +36,23 @@ export function inTransaction(source: PgClient | SqlTag): Transaction {
 /**
  * Returns whether no committed transaction has passed this key, such as a task's ID or the key of a step. Call it
  * first, and make your changes only if it is true. It waits for an open transaction that has passed the key.
+ * It warns if it has stored its mark outside a transaction.
  */
 export async function firstTime(transaction: Transaction, key: string): Promise<boolean> {
-  return (await checked(transaction).rows`SELECT 1 WHERE switchyard_outbox.first_time(${r.text(key)})`).length > 0;
+  const marked = await checked(transaction).rows`SELECT 1 WHERE switchyard_outbox.first_time(${r.text(key)})`;
+  if (!marked.length) return false;
+  if (await hasCommitted(transaction)) {
+    warn(
+      "firstTime was called outside a transaction, so its mark has committed without your changes; if they fail, a retry skips them",
+    );
+  }
+  return true;
+}
+
+/** Call it after a write. That has given its transaction an ID, which only a query in the same transaction sees. */
+async function hasCommitted(transaction: Transaction): Promise<boolean> {
+  if (knownToBeOpen(transaction.source)) return false;
+  return (await transaction.rows`SELECT 1 WHERE pg_current_xact_id_if_assigned() IS NULL`).length > 0;
 }
 
 export class Transaction {
@@ -38,10 +60,10 @@ export class Transaction {
   declare readonly "~transaction": true;
 
   /** @internal */
-  readonly source: PgClient | SqlTag;
+  readonly source: Source;
 
   /** @internal */
-  constructor(source: PgClient | SqlTag) {
+  constructor(source: Source) {
     this.source = source;
   }
 
@@ -64,32 +86,42 @@ export class Transaction {
     // As on the server, the first task with an ID counts.
     const payloads = new Map(tasks.map(({ queue, id, payload }) => [queue + id, payload] as const).reverse());
     const addMany = async (queue: string, specs: string[]): Promise<Answer[]> => {
-      for (const spec of specs) {
+      const rows = specs.map((spec): Row => {
         const { kind, ...fields } = JSON.parse(spec) as { kind: string; id: string };
         const payload = payloads.get(queue + fields.id) as string;
         const options = JSON.stringify({ ...fields, json: undefined, namespace });
-        await this
-          .rows`SELECT switchyard_outbox.add(${queue}, ${kind}, ${payload}::text::json, ${options}::text::json)`;
-      }
+        return [kind, payload, options];
+      });
+      await this.insert(queue, rows);
       return specs.map(() => ({}));
     };
     return { adds: (queue) => ({ addMany: (specs) => addMany(queue, specs) }) };
   }
 
+  /** @internal Makes one query. `Batch` has limited the rows to what fits into a request. */
+  private insert(queue: string, rows: Row[]): Promise<unknown> {
+    if (rows.length === 1) {
+      const [[kind, payload, options]] = rows as [Row];
+      return this.rows`SELECT switchyard_outbox.add(${queue}, ${kind}, ${payload}::text::json, ${options}::text::json)`;
+    }
+    // Payloads travel as strings, so that they keep their bytes. PostgreSQL calls a volatile function after it has sorted.
+    return this.rows`
+      SELECT switchyard_outbox.add(${queue}, task ->> 0, (task ->> 1)::json, (task ->> 2)::json)
+      FROM jsonb_array_elements(${JSON.stringify(rows)}::text::jsonb) WITH ORDINALITY AS tasks(task, n) ORDER BY n`;
+  }
+
   /** @internal An error stays that of the driver, by which callers decide to repeat their transaction. */
   async rows(strings: TemplateStringsArray, ...values: string[]): Promise<unknown[]> {
-    const { source } = this;
     try {
-      if (typeof source === "function") return (await source(strings, ...values)).rows;
-      const text = strings.reduce((text, next, i) => `${text}$${i}${next}`);
-      return (await source.query(text, values)).rows;
+      return await query(this.source, strings, values);
     } catch (error) {
       if (
         error instanceof Error &&
         [error, error.cause].some((e) => (e as { code?: unknown } | null)?.code === NO_SCHEMA)
       ) {
         const message = `${error.message}; run the migration that \`switchyard outbox sql\` prints`;
-        error.stack = error.stack?.replace(error.message, () => message);
+        // postgres.js redefines the stack, which may leave it read-only.
+        Reflect.defineProperty(error, "stack", { value: error.stack?.replace(error.message, () => message) });
         error.message = message;
       }
       throw error;
