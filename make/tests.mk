@@ -4,7 +4,7 @@
 TEST_STAGES   := check-format go-tests python-tests typescript-tests
 CI_STAGES     := check-modules check-proto check-vulnerabilities vet lint shell-lint python-lint typescript-lint docs-lint docs \
 	long-tests simulations race process shop-audit python-long typescript-long modules
-VERIFY_STAGES := deep python-deep django6 typescript-deep runtimes attacks backups proxies browser chaos postgres model mutants \
+VERIFY_STAGES := deep python-deep django6 typescript-deep runtimes attacks backups proxies recipes browser chaos postgres model mutants \
 	shop-faults schedules old-clients upgrades packages kubernetes deployment
 stages = $(filter-out $(WITHOUT),$(or $(STAGES),$(1)))
 
@@ -29,7 +29,7 @@ LONG_PACKAGES += $(addprefix internal/shard/,engine/% membership rebalancer/% ro
 LONG_PACKAGES += examples examples/% internal/test/guides outbox cmd/switchyard/internal/relay
 # The harnesses of later stages:
 LONG_PACKAGES += $(addprefix internal/test/,chaos conformance crashtest deploy faults harness hotpath kubernetes oldclients packages \
-	pgtest proxies runner shop shop/%)
+	pgtest proxies recipes runner shop shop/%)
 long-packages   = $(addprefix github.com/switchyard-dev/switchyard/,$(LONG_PACKAGES))
 listed-packages = $(or $(shell $(GO) list -e $(PACKAGES)),$(error there are no packages in $(PACKAGES)))
 

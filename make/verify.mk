@@ -82,6 +82,11 @@ upgrades: ## The releases, built from git history: their data, and ten rolling u
 proxies: ## Producers and workers through nginx, HAProxy and Caddy, which must be installed, as docs/proxies.md configures them
 	$(GO) test -count=1 -timeout 30m ./internal/test/proxies -proxies
 
+.PHONY: recipes
+recipes: $(TYPESCRIPT)/dist/cjs/index.js ## The pages of docs/guides/recipes, with Knex, postgres.js, and Debian's Rails and Laravel
+	@scripts/prerequisites.sh recipes
+	TEST_TIER=verify $(GO) test -count=1 -timeout 30m ./internal/test/recipes -recipes
+
 .PHONY: packages
 packages: ## The packages, archive, image and compose files, installed and run; needs root and the programs in its doc.go
 	cd tools/release && $(GO) vet . && $(GO) test .

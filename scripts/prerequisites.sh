@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Usage: prerequisites.sh test|ci
-# Says in one message what a tier of tests needs and this machine lacks.
+# Usage: prerequisites.sh test|ci|recipes
+# Says in one message what a tier or stage of tests needs and this machine lacks.
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit
 
@@ -16,9 +16,10 @@ need 'Python 3.11 or newer, with venv (python3-venv on Debian); PYTHON=... choos
 need 'Node.js 20.19 or newer' node -e 'const [a, b] = process.versions.node.split("."); process.exit(a * 1000 + +b < 20019 ? 1 : 0)'
 need 'npm, which comes with Node.js' command -v npm
 
+# Debian keeps PostgreSQL, PgBouncer and nginx off the path.
+PATH="$PATH:/usr/sbin$(printf ':%s' /usr/lib/postgresql/*/bin)"
+
 if [ "$1" = ci ]; then
-	# Debian keeps PostgreSQL, PgBouncer and nginx off the path.
-	PATH="$PATH:/usr/sbin$(printf ':%s' /usr/lib/postgresql/*/bin)"
 	need 'a C compiler, for the race detector' command -v "${CC:-cc}"
 	need git command -v git
 	need ShellCheck command -v shellcheck
@@ -30,7 +31,17 @@ if [ "$1" = ci ]; then
 	need nginx command -v nginx
 fi
 
+if [ "$1" = recipes ]; then
+	need 'PostgreSQL (postgresql on Debian)' hash initdb
+	need 'Rails (ruby-railties on Debian)' command -v rails
+	need 'Active Record (ruby-activerecord on Debian)' ruby -e 'gem "activerecord"'
+	need "Ruby's PostgreSQL driver (ruby-pg on Debian)" ruby -e 'gem "pg"'
+	need 'Puma (puma on Debian)' command -v puma
+	need 'PHP with pdo_pgsql (php-cli and php-pgsql on Debian)' php --ri pdo_pgsql
+	need "Laravel on PHP's include path (php-laravel-framework on Debian)" php -r 'require "Illuminate/autoload.php";'
+fi
+
 [ -z "$missing" ] && exit
 echo "make $1 needs what this machine lacks:$missing" >&2
-[ "$1" = test ] || echo 'On Debian and Ubuntu, .ci/install installs all but Go.' >&2
+[ "$1" != ci ] || echo 'On Debian and Ubuntu, .ci/install installs all but Go.' >&2
 exit 1

@@ -32,6 +32,7 @@ jobs:
           - { stage: runtimes, conda: bun deno }
           - { stage: backups, conda: seaweedfs }
           - { stage: proxies, apt: nginx haproxy caddy }
+          - { stage: recipes, apt: ruby-railties ruby-activerecord ruby-pg puma php-laravel-framework }
           - { stage: packages, apt: systemd-container rpm skopeo umoci iproute2, conda: docker-compose actionlint kubernetes-helm }
           - { stage: kubernetes, apt: iproute2, conda: kubernetes-helm kubernetes-client kubernetes-server etcd }
           - { stage: deployment, apt: debootstrap debian-archive-keyring systemd-container iproute2 }

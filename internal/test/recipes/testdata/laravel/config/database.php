@@ -1,0 +1,14 @@
+<?php
+
+return [
+    'default' => 'pgsql',
+    'migrations' => 'migrations',
+    'connections' => [
+        'pgsql' => [
+            'url' => env('DATABASE_URL'),
+            'schema' => 'public',
+            'read' => ['username' => 'reader', 'password' => 'reader'],
+            'write' => [],
+        ],
+    ],
+];
