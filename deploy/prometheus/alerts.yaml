@@ -442,6 +442,15 @@ groups:
           description: Its log has the error of the database.
           runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#relay-cannot-read
 
+      - alert: SwitchyardRelayNotWorking
+        expr: switchyard_outbox_working == 0 and switchyard_outbox_database_up == 1
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: Relay {{ $labels.instance }} takes no rows from the outbox of {{ $labels.job }}.
+          description: It cannot use its server, or the outbox feeds another. `switchyard outbox status` says which.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#relay-not-working
+
       # Pods that are gone leave no target, so a job is also remembered for a day.
       - alert: SwitchyardNoRelay
         expr: |

@@ -286,6 +286,9 @@ tests:
       - {series: 'switchyard_outbox_rejected_rows{job="rejected"}', values: 0 2 2 2 2 stale 2 0x9}
       - {series: 'switchyard_outbox_database_up{job="password"}', values: 1 0x5 1x9}
       - {series: 'switchyard_outbox_database_up{job="failover"}', values: 1x3 0 0 1x9}
+      - {series: 'switchyard_outbox_working{job="password"}', values: 1 0x5 1x9}
+      - {series: 'switchyard_outbox_database_up{job="other-server"}', values: 1x15}
+      - {series: 'switchyard_outbox_working{job="other-server"}', values: 1 0x5 1x9}
     promql_expr_test:
       - expr: *jobs
         eval_time: 5m
@@ -293,6 +296,7 @@ tests:
           - {labels: '{alertname="SwitchyardRelayBehind",job="behind"}', value: 1}
           - {labels: '{alertname="SwitchyardRelayRejectedRows",job="rejected"}', value: 1}
           - {labels: '{alertname="SwitchyardRelayCannotRead",job="password"}', value: 1}
+          - {labels: '{alertname="SwitchyardRelayNotWorking",job="other-server"}', value: 1}
       - {expr: *jobs, eval_time: 8m}
 
   - name: relays are missing, and are not taken for nodes
