@@ -31,17 +31,17 @@ func TestRuns_thatAReleaseHasSuspendedFinishWithOldAndNewWorkers(t *testing.T) {
 		return cmd
 	}
 	work := func(version string, args ...string) {
-		start := []string{"-c", "from switchyard_sdk.worker.cli import main; main()", "work", "suspended:app", "--processes", "1"}
+		start := []string{"-m", "switchyard_sdk", "work", "suspended:app", "--processes", "1"}
 		harness.StartProcess(t, python(version, append(start, args...)...))
 	}
-	work("old", "--queue", "default")
+	work("old", "-Q", "default")
 	ids, err := harness.Output(python("old", "suspended.py", "suspend"))
 	require.NoError(t, err)
 
 	node.Kill()
 	node.Program = harness.Program(t)
 	require.NoError(t, node.Start(t.Context()))
-	_, err = node.Run(t.Context(), "cluster", "upgrade", "finish", "--yes")
+	_, err = node.Run(t.Context(), "cluster", "upgrade", "finish")
 	require.NoError(t, err)
 	work("new")
 	_, err = harness.Output(python("new", append([]string{"suspended.py", "finish"}, strings.Fields(ids)...)...))
