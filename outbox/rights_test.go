@@ -33,6 +33,7 @@ func TestFunctions_needAnExplicitGrant(t *testing.T) {
 	for name, setUp := range map[string][]string{
 		"granted before an administrator's upgrade": {asOwner, string(first), grant, "RESET ROLE", revoke, outbox.Migration()},
 		"granted after an upgrade":                  {asOwner, string(first), outbox.Migration(), grant},
+		"upgraded where they are private":           {asOwner, revoke, string(first), grant, outbox.Migration()},
 		"where functions are private":               {asOwner, revoke, outbox.Migration(), grant},
 	} {
 		t.Run(name, func(t *testing.T) {

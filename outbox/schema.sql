@@ -324,10 +324,16 @@ BEGIN
     RETURN FOUND;
   END $$;
 
-  IF installed = 0 THEN
-    -- Some databases revoke this by default. An upgrade leaves these rights as they are.
-    GRANT EXECUTE ON FUNCTION switchyard_outbox.add, switchyard_outbox.first_time, switchyard_outbox.version TO PUBLIC;
-  ELSIF installed = 1 THEN
+  -- Some databases revoke this by default. Where chosen roles have been granted a function instead, that choice stays.
+  FOR granted IN
+    SELECT oid::regprocedure AS name FROM pg_proc
+    WHERE installed < 2 AND pronamespace = 'switchyard_outbox'::regnamespace AND proname IN ('add', 'first_time', 'version')
+      AND (installed = 0 OR NOT EXISTS (SELECT FROM aclexplode(proacl) WHERE grantee <> proowner))
+  LOOP
+    EXECUTE 'GRANT EXECUTE ON FUNCTION ' || granted.name || ' TO PUBLIC';
+  END LOOP;
+
+  IF installed = 1 THEN
     -- An administrator may be upgrading the outbox of another role.
     EXECUTE 'ALTER TABLE switchyard_outbox.owner OWNER TO ' || table_owner;
     EXECUTE 'ALTER TABLE switchyard_outbox.problems OWNER TO ' || table_owner;

@@ -42,7 +42,8 @@ func newRetryCommand(a *cli.App) *cobra.Command {
 delays and times to live count from now. Remove the cause first, or correct the
 rows in the table switchyard_outbox.rejected.
 
-A unique task never replaces newer content: it is superseded instead.`,
+A unique task never replaces newer content: it is superseded instead. An expired
+task whose dependents or batch were told is rejected again for about 10 minutes.`,
 		Example: `  switchyard outbox retry --all
   switchyard outbox retry --queue mail --reason PAYLOAD_TOO_LARGE
   switchyard outbox retry --reason TASK_EXPIRED --discard`,
@@ -70,6 +71,9 @@ A unique task never replaces newer content: it is superseded instead.`,
 				}
 				v.Rows, err = db.Discard(c.Context(), s)
 			} else {
+				if version, _ := db.Version(c.Context()); version == 1 { // Retry reports any error.
+					fmt.Fprintf(a.Stderr, "warning: in version 1 of the outbox, a retried unique task can replace newer content; to prevent that, %v\n", relay.ErrNoOutbox)
+				}
 				v.Rows, v.Superseded, err = db.Retry(c.Context(), s)
 			}
 			if err != nil {

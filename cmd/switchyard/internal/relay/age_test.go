@@ -178,6 +178,18 @@ func TestRelay_tellsDependentsAndBatchesOfAnExpiredRow(t *testing.T) {
 	require.Contains(t, r.texts(), "parent")
 }
 
+func TestRelay_runsTheMembersOfABatchThatHasExpired(t *testing.T) {
+	r := newRig(t)
+	for _, handler := range []string{`null`, `{"kind": "undo"}`} {
+		final := r.add("q", `"text": "final", "batchSize": 1, "timeToLive": "1h", "onFailure": %s`, handler)
+		r.add("other", `"text": "member", "batch": {"queue": "q", "id": %q}`, final)
+	}
+	r.wait(2 * time.Hour)
+	r.flush()
+	r.awaitTexts("undo final", "member", "member")
+	r.awaitRows("rejected", 1)
+}
+
 func TestRelay_neverReplacesNewerContentWithOlder(t *testing.T) {
 	const replace = `"text": %q, "timeToLive": "2h", "unique": {"value": "v", "mode": "replace"}`
 	addDirectly := func(r *rig, text string) {

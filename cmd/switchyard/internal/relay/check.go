@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/retry/pace"
@@ -27,9 +28,13 @@ type checker struct {
 	target  Target
 	// connectedAt is since when the database has been usable, or zero.
 	connectedAt time.Time
-	failing     bool
-	stored      map[string]Problem
-	storedAt    time.Time
+	// targetSince is when the relay first reached that server.
+	targetSince time.Time
+	// sawOthers stays set once seemsUsed has said so, since the other relay may only be restarting.
+	sawOthers bool
+	failing   bool
+	stored    map[string]Problem
+	storedAt  time.Time
 }
 
 func newChecker(r *Relay) *checker {
@@ -75,8 +80,8 @@ func (c *checker) claim(ctx context.Context) error {
 		c.version = version
 		return err
 	}
-	if version < ownerVersion && version != c.version && !c.OnlyIfAsked {
-		c.Log.Warn("this version of the outbox cannot keep out the relays of other servers; once all relays are upgraded, " + ErrNoOutbox.Error())
+	if version < ownerVersion && version != c.version {
+		c.Log.Warn("this version of the outbox lacks some options, and cannot keep out the relays of other servers; once all relays are upgraded, " + ErrNoOutbox.Error())
 	}
 	c.version = version
 	if c.connectedAt.IsZero() {
@@ -86,9 +91,14 @@ func (c *checker) claim(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c.target = target
-	self := candidate{Target: target, implicitNamespace: c.ImplicitNamespace, onlyIfAsked: c.OnlyIfAsked, connected: time.Since(c.connectedAt)}
+	self, err := c.candidate(ctx, target)
+	if err != nil {
+		return err
+	}
 	if version < ownerVersion {
+		if !target.Development && target.StoreID != "" { // An older server does not say whether it is for development.
+			_ = c.DB.markProduction(ctx) // A relay does not need the right to that.
+		}
 		return self.mayClaim(nil)
 	}
 	h, err := c.DB.claim(ctx, target, self.mayClaim)
@@ -100,6 +110,32 @@ func (c *checker) claim(ctx context.Context) error {
 		c.Log.Log(ctx, level, "took the outbox over", "from", h.From.String(), "to", target.String(), "copied_rows_rejected", h.Copied)
 	}
 	return c.DB.afterFailure(err)
+}
+
+// candidate gathers what decides whether the relay may have the outbox.
+func (c *checker) candidate(ctx context.Context, target Target) (self candidate, err error) {
+	if target.Development && !c.sawOthers {
+		if c.sawOthers, err = c.seemsUsed(ctx); err != nil {
+			return self, err
+		}
+	}
+	if target != c.target {
+		c.target = target
+		c.targetSince = time.Now()
+	}
+	self = candidate{
+		Target:            target,
+		implicitNamespace: c.ImplicitNamespace,
+		sawOthers:         c.sawOthers && target.Development,
+		connected:         time.Since(c.connectedAt),
+		waited:            time.Since(c.targetSince),
+	}
+	if c.failing && c.version >= ownerVersion {
+		var problems []Problem
+		problems, err = c.DB.problems(ctx)
+		self.othersWait = slices.ContainsFunc(problems, func(p Problem) bool { return p.Relay != c.name && p.Queue == "" && p.Reason != reasonOtherServer })
+	}
+	return self, err
 }
 
 // publish stores the relay's problems for `outbox status`. If that fails, they are still in the log, and the next check tries again.

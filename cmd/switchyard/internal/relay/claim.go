@@ -106,19 +106,6 @@ func (db *DB) release(ctx context.Context, t Target) error {
 	return err
 }
 
-// InUse reports whether an outbox may feed a production server. A relay that has recorded no owner is recognised by its connection.
-func (db *DB) InUse(ctx context.Context, version int) (used bool, err error) {
-	if version >= ownerVersion {
-		owner, err := scanOwner(db.pool.QueryRow(ctx, selectOwner))
-		if owner != nil || err != nil {
-			return err == nil && !owner.Development, err
-		}
-	}
-	err = db.pool.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_stat_activity WHERE datname = current_database() AND application_name = $1 AND pid <> pg_backend_pid())`,
-		string(ForRelay)).Scan(&used)
-	return used, err
-}
-
 // TakeOver makes the relay's server and namespace the owner. If there is another one, it asks confirm first.
 func (r *Relay) TakeOver(ctx context.Context, confirm func(from *Owner, to Target) error) (Handover, error) {
 	version, err := r.DB.checkWritable(ctx)

@@ -15,7 +15,7 @@ import (
 const (
 	// schemaVersion is the one that outbox.Migration installs. From ownerVersion on, an outbox records its owner and its relays' problems.
 	schemaVersion, ownerVersion = 2, 2
-	// connectionLife limits how long a relay can miss what only new sessions notice: a changed DNS name, or ALTER DATABASE.
+	// connectionLife limits how long a relay can miss a change of its host's address.
 	connectionLife = 30 * time.Second
 )
 
@@ -56,9 +56,22 @@ func Open(url string, purpose Purpose) (*DB, error) {
 	return &DB{pool}, err
 }
 
+// selectReadOnly also sees an ALTER DATABASE or ALTER ROLE that is newer than the session, which a pooler can keep for an hour.
+const selectReadOnly = `SELECT current_setting('transaction_read_only')::boolean OR coalesce((
+		SELECT split_part(setting, '=', 2)::boolean FROM pg_db_role_setting, unnest(setconfig) setting
+		WHERE split_part(setting, '=', 1) = 'default_transaction_read_only' AND setrole IN (0, quote_ident(session_user)::regrole::oid)
+			AND setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))
+		ORDER BY setrole DESC, setdatabase DESC LIMIT 1), false)
+	AND (SELECT source <> 'client' FROM pg_settings WHERE name = 'default_transaction_read_only')`
+
+// selectHidden says whether row-level security hides all tasks, so that the outbox would seem empty.
+const selectHidden = `SELECT row_security_active('switchyard_outbox.tasks') AND NOT EXISTS (
+	SELECT FROM pg_policy, unnest(polroles) who WHERE polrelid = 'switchyard_outbox.tasks'::regclass AND polpermissive AND polcmd IN ('r', '*')
+		AND (who = 0 OR pg_has_role(who, 'USAGE')))`
+
 func requireWritable(ctx context.Context, conn *pgconn.PgConn) error {
-	results, err := conn.Exec(ctx, "SHOW transaction_read_only").ReadAll()
-	if err == nil && string(results[0].Rows[0][0]) == "on" {
+	results, err := conn.Exec(ctx, selectReadOnly).ReadAll()
+	if err == nil && string(results[0].Rows[0][0]) == "t" {
 		return ErrReadOnly
 	}
 	return err
@@ -90,20 +103,33 @@ func (db *DB) checkWritable(ctx context.Context) (version int, err error) {
 	if version, err = db.Version(ctx); err != nil {
 		return 0, err
 	}
-	// This changes nothing and takes no transaction ID.
-	_, err = db.pool.Exec(ctx, "DELETE FROM switchyard_outbox.tasks WHERE false RETURNING seq")
+	var readOnly, hidden bool
+	err = db.pool.QueryRow(ctx, "SELECT ("+selectReadOnly+"), ("+selectHidden+")").Scan(&readOnly, &hidden)
+	switch {
+	case err != nil:
+	case readOnly:
+		err = ErrReadOnly
+	case hidden:
+		err = errors.New("row-level security hides the rows of switchyard_outbox.tasks from this role")
+	default:
+		// This changes nothing and takes no transaction ID.
+		_, err = db.pool.Exec(ctx, "DELETE FROM switchyard_outbox.tasks WHERE false RETURNING seq")
+	}
 	return version, db.afterFailure(err)
 }
 
 // afterFailure explains an error. If the database has become read-only, it closes the connections, so that new ones find another host.
 func (db *DB) afterFailure(err error) error {
 	const readOnly = "25006"
-	if sqlState(err) == readOnly {
+	if err == ErrReadOnly || sqlState(err) == readOnly {
 		db.pool.Reset()
 		return ErrReadOnly
 	}
 	return explain(err)
 }
+
+// Codes of PostgreSQL's errors.
+const forbidden, inUse = "42501", "55006"
 
 func sqlState(err error) string {
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {

@@ -59,11 +59,39 @@ func TestRelay_deletesAddedRowsEvenIfItCannotRejectOthers(t *testing.T) {
 	r.awaitRows("tasks", 1)
 }
 
-func TestRelay_withOnlyTableRightsGoesOnThroughTheMigration(t *testing.T) {
+func firstMigration(t *testing.T) string {
 	first, err := os.ReadFile("../../../../sdk/python/src/switchyard_sdk/django/outbox/migrations/0001_initial.sql")
 	require.NoError(t, err)
+	return string(first)
+}
+
+func TestRelay_noticesBehindPgBouncerThatItsDatabaseWasMadeReadOnly(t *testing.T) {
+	r := rigAt(t, pgtest.NewPooler(t, pgtest.New(t)).URL())
+	db := r.relay().DB
+	_, err := db.checkWritable(t.Context())
+	require.NoError(t, err)
+	r.exec("ALTER DATABASE " + pgtest.Role + " SET default_transaction_read_only = on")
+	for range 2 { // The second has a new connection.
+		_, err = db.checkWritable(t.Context())
+		require.ErrorIs(t, err, ErrReadOnly)
+	}
+	r.exec("BEGIN READ WRITE; ALTER ROLE CURRENT_USER SET default_transaction_read_only = off; COMMIT")
+	_, err = db.checkWritable(t.Context())
+	require.NoError(t, err)
+}
+
+func TestRelay_isUnhealthyWhileItCanSeeNoRows(t *testing.T) {
+	r := newRig(t)
+	r.exec("ALTER TABLE switchyard_outbox.tasks ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY")
+	relay := r.start()
+	r.awaitHealth(relay, reasonDatabase)
+	r.exec("CREATE POLICY everything ON switchyard_outbox.tasks USING (true)")
+	r.awaitHealth(relay, "ok")
+}
+
+func TestRelay_withOnlyTableRightsGoesOnThroughTheMigration(t *testing.T) {
 	db := pgtest.New(t)
-	require.NoError(t, pgtest.Exec(db.AdminURL(), string(first), "GRANT USAGE ON SCHEMA switchyard_outbox TO "+pgtest.Role,
+	require.NoError(t, pgtest.Exec(db.AdminURL(), firstMigration(t), "GRANT USAGE ON SCHEMA switchyard_outbox TO "+pgtest.Role,
 		"GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA switchyard_outbox TO "+pgtest.Role))
 	r := &rig{T: t, yard: switchyardtest.Start(t), url: db.URL()}
 	r.conn = r.connect()

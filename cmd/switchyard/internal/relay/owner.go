@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/base/text"
 )
 
 const (
@@ -14,6 +15,9 @@ const (
 	renewInterval = 5 * time.Second
 	// After so long a silence, another server may take over.
 	productionTimeout, developmentTimeout = 30 * time.Second, 5 * time.Second
+	// outageTimeout replaces productionTimeout for a server that has run beside the owner, while the owner's relays wait for it. Such a
+	// server is more likely a mistake than a replacement.
+	outageTimeout = 15 * time.Minute
 	// reconnectTime is how long the owner's relays get to come back after an outage of the database.
 	reconnectTime = 15 * time.Second
 )
@@ -64,22 +68,26 @@ func (o *Owner) is(t Target) bool {
 // A candidate is a relay that wants an outbox.
 type candidate struct {
 	Target
-	// These are the fields of Relay.
-	implicitNamespace, onlyIfAsked bool
-	// connected is for how long it has been able to use the database.
-	connected time.Duration
+	implicitNamespace bool
+	// sawOthers says that an outbox without an owner seems to feed a production server.
+	sawOthers bool
+	// othersWait says that some relay is running, but cannot use its server.
+	othersWait bool
+	// connected is for how long it has been able to use the database, and waited for how long it has known its server.
+	connected, waited time.Duration
 }
 
 // mayClaim returns nil if the candidate may become or stay the owner, and otherwise why not. owner is nil if there is none.
 func (c candidate) mayClaim(owner *Owner) error {
+	command := fmt.Sprintf(`"switchyard outbox take-over --address %s -n %s"`, text.ShellWord(c.Address), text.ShellWord(c.Namespace))
 	refuse := func(why string) error {
 		return reason.New(codes.FailedPrecondition, reasonOtherServer, nil,
-			`the outbox feeds %v (relay on %s), %s; to feed %v instead, run "switchyard outbox take-over"`, owner.Target, owner.RelayHost, why, c.Target)
+			"the outbox feeds %v (relay on %s), %s; to feed %v now, run %s", owner.Target, owner.RelayHost, why, c.Target, command)
 	}
 	switch {
-	case owner == nil && c.onlyIfAsked:
+	case owner == nil && c.sawOthers:
 		return reason.New(codes.FailedPrecondition, reasonOtherServer, nil,
-			`another relay was serving the outbox at the start; to feed %v instead, run "switchyard outbox take-over"`, c.Target)
+			"the outbox has had a relay of another server; if this database is yours alone, %v, and then %s", ErrNoOutbox, command)
 	case owner == nil || owner.is(c.Target):
 		return nil
 	case owner.Development:
@@ -90,10 +98,15 @@ func (c candidate) mayClaim(owner *Owner) error {
 		}
 	case c.Development:
 		return refuse("and a development server does not take over by itself")
+	case c.StoreID == "" && owner.StoreID != "":
+		// It cannot have the owner's data, and may be a development server that does not say so.
+		return refuse("and a server below feature level 5 does not take over by itself")
 	case c.implicitNamespace && c.Namespace != owner.Namespace:
 		return refuse("and this relay was started without --namespace")
 	case owner.silence() < productionTimeout:
-		return refuse(fmt.Sprintf("which was alive within the last %v", productionTimeout))
+		return refuse(fmt.Sprintf("which is alive; this relay takes over if that one's relays are gone for %v, so stop it if it is a mistake", productionTimeout))
+	case c.othersWait && owner.silence() < min(c.waited, outageTimeout):
+		return refuse(fmt.Sprintf("whose relays are waiting for it; this relay takes over when they stop, or after %v", outageTimeout))
 	case c.connected < reconnectTime:
 		return refuse(fmt.Sprintf("which gets %v to come back", reconnectTime))
 	}

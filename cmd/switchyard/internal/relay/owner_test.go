@@ -15,6 +15,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/pgtest"
+	"github.com/switchyard-dev/switchyard/outbox"
 	"github.com/switchyard-dev/switchyard/server"
 	"github.com/switchyard-dev/switchyard/switchyardtest"
 )
@@ -29,6 +30,7 @@ func TestCandidate_takesOverOnlyFromAServerThatIsGone(t *testing.T) {
 	}
 	alive := func(t Target) *Owner { return &Owner{Target: t, SilentSeconds: 1} }
 	silent := func(t Target) *Owner { return &Owner{Target: t, SilentSeconds: 1e6} }
+	down := &Owner{Target: first, SilentSeconds: 60}
 	settled := func(t Target) candidate { return candidate{Target: t, connected: time.Hour} }
 	for name, c := range map[string]struct {
 		owner     *Owner
@@ -36,11 +38,15 @@ func TestCandidate_takesOverOnlyFromAServerThatIsGone(t *testing.T) {
 		want      bool
 	}{
 		"no owner":                          {nil, candidate{Target: first}, true},
-		"an unrecorded relay":               {nil, candidate{Target: dev("1", "a"), onlyIfAsked: true}, false},
+		"an unrecorded relay":               {nil, candidate{Target: dev("1", "a"), sawOthers: true}, false},
 		"another node of the owner":         {alive(first), candidate{Target: Target{StoreID: "1", Namespace: "shop", Address: "b"}}, true},
 		"the owner after its upgrade":       {alive(old), candidate{Target: first}, true},
 		"an old server at that address":     {alive(first), settled(old), false},
 		"another server at that address":    {alive(first), settled(second), false},
+		"an old server after a new one":     {silent(first), settled(old), false},
+		"a stray relay in an outage":        {down, candidate{Target: second, connected: time.Hour, waited: time.Hour, othersWait: true}, false},
+		"a server that was restored in it":  {down, candidate{Target: second, connected: time.Hour, waited: time.Second, othersWait: true}, true},
+		"a planned replacement":             {down, candidate{Target: second, connected: time.Hour, waited: time.Hour}, true},
 		"a replacement":                     {silent(first), settled(second), true},
 		"after an outage of the database":   {silent(first), candidate{Target: second, connected: time.Second}, false},
 		"another namespace":                 {alive(first), settled(unnamed), false},
@@ -160,4 +166,37 @@ func TestStatus_saysWhyRowsWait(t *testing.T) {
 	relay := r.start()
 	r.awaitReasons(map[string]string{"full": reason.QueueFull, "missing": reason.QueueNotFound, "child": reasonParentWaits})
 	r.awaitHealth(relay, "ok")
+}
+
+func TestRelay_ofADevelopmentServerStaysOutOfAFirstVersionThatOthersUse(t *testing.T) {
+	for name, use := range map[string]func(*rig){
+		"a relay has marked it": func(r *rig) {
+			relay := r.productionRelay()
+			newChecker(relay).check(r.Context())
+			relay.DB.Close()
+		},
+		"a relay is connected":  func(r *rig) { r.exec("SET application_name = 'switchyard-outbox'") },
+		"a relay is in a round": func(r *rig) { r.exec("SELECT pg_advisory_lock($1, $2)", lockSpace, mainLock) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t)
+			r.exec("DROP SCHEMA switchyard_outbox CASCADE")
+			r.exec(firstMigration(t))
+			db, err := Open(r.url, ForDevelopment)
+			require.NoError(t, err)
+			defer db.Close()
+			relay := r.relay()
+			relay.DB = db
+			relay.StopsWithServer = true
+			require.NoError(t, newChecker(relay).claim(t.Context()))
+			use(r)
+			checks := newChecker(relay)
+			require.Equal(t, reasonOtherServer, reason.Of(checks.claim(t.Context())))
+			r.exec(outbox.Migration())
+			require.Equal(t, reasonOtherServer, reason.Of(checks.claim(t.Context())))
+			_, err = relay.TakeOver(t.Context(), agree)
+			require.NoError(t, err)
+			require.NoError(t, checks.claim(t.Context()))
+		})
+	}
 }

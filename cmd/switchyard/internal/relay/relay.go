@@ -37,8 +37,6 @@ type Relay struct {
 	Namespace string
 	// ImplicitNamespace says that nobody has chosen it, so it may be the wrong one. Rows for another then wait instead of being rejected.
 	ImplicitNamespace bool
-	// OnlyIfAsked keeps the relay from claiming an outbox without an owner.
-	OnlyIfAsked bool
 	// StopsWithServer is set for the relay within a development server.
 	StopsWithServer bool
 	// KeepMarks is 0 to keep them for ever.

@@ -105,7 +105,7 @@ func (s *sender) lookUp(ctx context.Context, rows []*row) error {
 			}
 		case resp.Results[i].GetError() != nil:
 			return reason.FromItem(resp.Results[i].Error)
-		case resp.Results[i].GetTask().GetState() == v1.TaskState_TASK_STATE_EXPIRED && row.task.OnFailure == nil:
+		case hasExpired(resp.Results[i].GetTask()) && row.task.OnFailure == nil:
 			row.reject(errRemembered)
 		default:
 			row.fate = added
@@ -116,6 +116,7 @@ func (s *sender) lookUp(ctx context.Context, rows []*row) error {
 
 // add decides rows of one queue. With an error, it decides none.
 func (s *sender) add(ctx context.Context, rows []*row) error {
+	s.leaveExpiredBatches(ctx, rows)
 	results, err := s.request(ctx, rows)
 	if err != nil {
 		return err
@@ -143,35 +144,6 @@ func leaveAll(rows []*row, why error) {
 	for _, r := range rows {
 		r.leave(r.queue, why)
 	}
-}
-
-// announceExpiries adds those of some expired rows that a batch or a dependent waits for, so that these learn of it. The rows stay rejected.
-func (s *sender) announceExpiries(ctx context.Context, expired []*row) error {
-	if len(expired) == 0 {
-		return nil
-	}
-	referenced, err := s.referenced()
-	if err != nil {
-		return err
-	}
-	var awaited []*row
-	for _, r := range expired {
-		if r.task.Batch != nil || referenced[r.task.Id] {
-			r.expired = true
-			awaited = append(awaited, r)
-		}
-	}
-	results, err := s.request(ctx, awaited)
-	if err != nil {
-		return err
-	}
-	judge(awaited, results)
-	for _, r := range awaited {
-		if r.fate == added {
-			r.reject(errRemembered)
-		}
-	}
-	return nil
 }
 
 // request sends rows of one queue, and returns a result for each.

@@ -77,7 +77,6 @@ func (db *DB) Status(ctx context.Context) (s Status, err error) {
 		s.explain(append(foreign, problems...))
 	}
 	// A role for monitoring may have been granted only the tables of rows.
-	const forbidden = "42501"
 	if sqlState(err) == forbidden {
 		return s, nil
 	}
