@@ -46,7 +46,9 @@ type Job struct {
 	removed bool
 	// These are as in LeasedTask.
 	suspect, alone, afterIncomplete bool
-	source                          *source
+	// unstarted is set by jobLease.MarkUnstarted.
+	unstarted bool
+	source    *source
 	// origin is the job itself, and seat its place, from its start on.
 	origin *Job
 	seat   *seat

@@ -112,11 +112,14 @@ func (w *Worker) serveGroup(s *seat, head *Job) {
 	handlers.Wait()
 
 	w.completeGroup(group[:succeeded])
+	unstarted := false
 	for i, g := range group[succeeded:] {
 		if i > 0 || err == nil {
 			err = ErrRelease
 		}
 		if g.claim() {
+			unstarted = unstarted || g.job.unstarted
+			g.job.unstarted = unstarted
 			w.settle(&g.seat, g.job, err)
 		}
 	}

@@ -31,6 +31,8 @@ func (j *jobLease) SetTime(d time.Duration) {
 	s.extendAt = time.Time{}
 }
 
+func (j *jobLease) MarkUnstarted() { j.unstarted = true }
+
 func (j *jobLease) Keep(d time.Duration) {
 	w := j.source.worker
 	end := time.Now().Add(d)
@@ -80,7 +82,7 @@ func (j *jobLease) expireAt(end time.Time) {
 		_, err := c.tasks.ExtendLeases(ctx, &v1.ExtendLeasesRequest{
 			Namespace:  c.opts.namespace,
 			Queue:      j.source.queue,
-			Extensions: []*v1.ExtendLeasesRequest_Extension{{LeaseToken: j.token, LeaseTime: durationProto(left)}},
+			Extensions: []*v1.ExtendLeasesRequest_Extension{{LeaseToken: j.token, LeaseTime: durationProto(left), Last: true}},
 		})
 		return err
 	})

@@ -37,6 +37,8 @@ type ack struct {
 	delay   time.Duration                // of a snoozed one
 	// stopped marks the release of a cancelled task. The server refuses it, but frees the task's slot.
 	stopped bool
+	// unstarted marks the release of a task on which no work has begun.
+	unstarted bool
 	// tried marks a completion that a poll may have delivered.
 	tried bool
 	// ordered marks a completion that later ones of its group must not overtake.
@@ -173,7 +175,7 @@ func (r *results) release(job *Job) {
 }
 
 func (r *results) snooze(job *Job, delay time.Duration) {
-	r.take(&job.source.releases, ack{token: job.token, job: job, delay: delay}, delay > 0)
+	r.take(&job.source.releases, ack{token: job.token, job: job, delay: delay, unstarted: job.unstarted}, delay > 0)
 }
 
 // stopped confirms that the work on a cancelled task has ended.
@@ -318,14 +320,19 @@ func (r *results) lost(q *resultQueue, a ack, err error) {
 	r.worker.report(q.op, a.job, err)
 }
 
-// sendReleases sends a request for each delay, since a request has only one.
+// sendReleases sends a request for each set of options, since a request has only one.
 func (s *source) sendReleases(acks []ack) {
-	byDelay := map[time.Duration][]ack{}
+	type options struct {
+		delay     time.Duration
+		unstarted bool
+	}
+	byOptions := map[options][]ack{}
 	for _, a := range acks {
-		byDelay[a.delay] = append(byDelay[a.delay], a)
+		o := options{a.delay, a.unstarted}
+		byOptions[o] = append(byOptions[o], a)
 	}
 	var requests sync.WaitGroup
-	for _, same := range byDelay {
+	for _, same := range byOptions {
 		requests.Go(func() { s.worker.results.sendInParts(&s.releases, same) })
 	}
 	requests.Wait()
@@ -335,6 +342,9 @@ func (s *source) callRelease(ctx context.Context, acks []ack) ([]error, error) {
 	prefix := s.prefix
 	if delay := acks[0].delay; delay > 0 {
 		prefix = durationSpan(delay).appendField(slices.Clip(prefix), 4)
+	}
+	if acks[0].unstarted {
+		prefix = protowire.AppendVarint(protowire.AppendTag(slices.Clip(prefix), 5, protowire.VarintType), 1)
 	}
 	return s.callTokens(ctx, v1.TaskService_ReleaseTasks_FullMethodName, &tokensRequest{prefix: prefix, acks: acks})
 }

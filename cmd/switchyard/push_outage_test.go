@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net"
@@ -18,9 +19,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
 	"github.com/switchyard-dev/switchyard/internal/test/tier"
+	"github.com/switchyard-dev/switchyard/switchyardtest"
 )
 
 // startNginx returns the URL of a proxy for the address.
@@ -140,4 +143,59 @@ func TestPush_exportsTheMetricsOfTheManualAndTheAlerts(t *testing.T) {
 	}
 	assert.Subset(t, exported, namedIn("../../deploy/prometheus/alerts.yaml"))
 	assert.ElementsMatch(t, exported, namedIn("../../docs/monitoring.md"))
+}
+
+func TestPush_ignoresAHealthPathThatHasNeverWorked(t *testing.T) {
+	url := servePush(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet {
+			http.NotFound(w, r)
+			return
+		}
+		pushApp(w, r)
+	})
+	r := startPush(t, url, "--url-health-path=/up")
+	r.says("seems to be wrong")
+	r.addMany(10, 3, "lost")
+	r.says("is failing")
+	r.reaches(r.addMany(1, 3, "text")[0], switchyard.TaskCompleted)
+}
+
+func TestPush_tasksThatItCouldNotSendHaveNotStarted(t *testing.T) {
+	tier.Declare(t, tier.Slow)
+	s := switchyardtest.Start(t)
+	_, err := s.Client.Queues().Create(t.Context(), "q", switchyard.QueueConfig{Ordered: true})
+	require.NoError(t, err)
+	r := pushRig{t: t, client: s.Client}
+	unique := switchyard.Task{Kind: "text", Key: "u", Unique: switchyard.KeepFirstUntilStarted("v")}
+	first := r.add(unique)
+	var ordered []string
+	for range 3 {
+		ordered = append(ordered, r.add(switchyard.Task{Kind: "text", Key: "k"}))
+		r.add(switchyard.Task{Kind: "stale", Key: "k", TTL: time.Hour})
+	}
+	r.add(switchyard.Task{Kind: "stale", TTL: time.Hour})
+	metrics := ports.Address(t)
+	r = startPushAt(t, s, "http://"+ports.Address(t), "--concurrency=4", "--tasks-per-key=4", "--metrics-listen", metrics)
+	awaitPage(t, "http://"+metrics+"/metrics", `deferred_total ([6-9]|\d\d)`)
+	_, err = s.Client.Queues().Pause(t.Context(), "q")
+	require.NoError(t, err)
+	await.True(t, "no task is leased", func() bool {
+		resp, err := s.Client.QueueService().DescribeQueue(t.Context(), &v1.DescribeQueueRequest{Queue: "q"})
+		return err == nil && resp.GetCounts().GetLeased() == 0
+	})
+	require.NoError(t, r.worker.Signal(os.Interrupt))
+	_, err = r.worker.Wait()
+	require.NoError(t, err)
+
+	require.Equal(t, first, r.add(unique))
+	s.Advance(t, 2*time.Hour)
+	_, err = s.Client.Queues().Resume(t.Context(), "q")
+	require.NoError(t, err)
+	var ran []string
+	for _, run := range s.Drain(t, switchyard.HandlerFunc(func(context.Context, *switchyard.Job) error { return nil })) {
+		if run.ID != first {
+			ran = append(ran, run.ID)
+		}
+	}
+	require.Equal(t, ordered, ran)
 }

@@ -40,7 +40,13 @@ func TestPush_anUnknownOutcomeKeepsTheKeyButNotTheSlot(t *testing.T) {
 			r.says("may still be running")
 			r.reaches(r.add(switchyard.Task{Kind: "text", Key: "other"}), switchyard.TaskCompleted)
 			if c.kind == "hang" {
+				require.NoError(t, r.worker.Signal(syscall.SIGTERM))
+				_, err = r.worker.Wait()
+				require.NoError(t, err)
+				s.Advance(t, 2*time.Minute)
 				r.reaches(second, switchyard.TaskHeld)
+				s.Advance(t, 5*time.Minute)
+				r.reaches(second, switchyard.TaskReady)
 			} else {
 				r.reaches(first, switchyard.TaskLeased)
 			}

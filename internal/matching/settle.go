@@ -218,7 +218,7 @@ func (e *Engine) PartitionCompleteTasks(ctx context.Context, preq *v1.PartitionC
 func (e *Engine) PartitionReleaseTasks(ctx context.Context, preq *v1.PartitionReleaseTasksRequest) (*v1.PartitionReleaseTasksResponse, error) {
 	req := preq.GetRequest()
 	tokens := req.GetLeaseTokens()
-	c := &partition.Settle{Kind: partition.SettleRelease}
+	c := &partition.Settle{Kind: partition.SettleRelease, Unstarted: req.GetUnstarted()}
 	c.Make(len(tokens))
 	for i := range c.Items {
 		c.Items[i].RetryDelay = req.GetDelay().AsDuration()
@@ -278,6 +278,7 @@ func (e *Engine) PartitionExtendLeases(ctx context.Context, preq *v1.PartitionEx
 	c.Make(len(xs))
 	for i, x := range xs {
 		c.Items[i].LeaseTime, c.Items[i].Begin = x.GetLeaseTime().AsDuration(), x.GetBegin()
+		c.Items[i].Last = x.GetLast()
 	}
 	errs, err := e.end(ctx, preq.GetHeader(), req.GetNamespace(), req.GetQueue(), c, func(i int) []byte { return xs[i].GetLeaseToken() })
 	if err != nil {

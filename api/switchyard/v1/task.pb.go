@@ -3434,7 +3434,11 @@ type ReleaseTasksRequest struct {
 	Queue       string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
 	LeaseTokens [][]byte               `protobuf:"bytes,3,rep,name=lease_tokens,json=leaseTokens,proto3" json:"lease_tokens,omitempty"`
 	// Snoozes the tasks: they are ready again after this time.
-	Delay         *durationpb.Duration `protobuf:"bytes,4,opt,name=delay,proto3" json:"delay,omitempty"`
+	Delay *durationpb.Duration `protobuf:"bytes,4,opt,name=delay,proto3" json:"delay,omitempty"`
+	// No work on these tasks has begun. If this was a task's first lease, it counts as never started: it can
+	// expire, and unique adds merge into it. Ignored without the feature "remote_handlers", and if the
+	// partition's owner has changed during the lease.
+	Unstarted     bool `protobuf:"varint,5,opt,name=unstarted,proto3" json:"unstarted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3495,6 +3499,13 @@ func (x *ReleaseTasksRequest) GetDelay() *durationpb.Duration {
 		return x.Delay
 	}
 	return nil
+}
+
+func (x *ReleaseTasksRequest) GetUnstarted() bool {
+	if x != nil {
+		return x.Unstarted
+	}
+	return false
 }
 
 type ReleaseTasksResponse struct {
@@ -6263,7 +6274,10 @@ type ExtendLeasesRequest_Extension struct {
 	// Starts now. Empty: the lease time with which the task was leased.
 	LeaseTime *durationpb.Duration `protobuf:"bytes,2,opt,name=lease_time,json=leaseTime,proto3" json:"lease_time,omitempty"`
 	// The attempt of a suspect begins now. For any other lease, this has no effect.
-	Begin         bool `protobuf:"varint,3,opt,name=begin,proto3" json:"begin,omitempty"`
+	Begin bool `protobuf:"varint,3,opt,name=begin,proto3" json:"begin,omitempty"`
+	// The worker exits, but the work may go on. If the task is cancelled, it keeps its key until this
+	// lease_time is over. Ignored without the feature "remote_handlers".
+	Last          bool `protobuf:"varint,4,opt,name=last,proto3" json:"last,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6315,6 +6329,13 @@ func (x *ExtendLeasesRequest_Extension) GetLeaseTime() *durationpb.Duration {
 func (x *ExtendLeasesRequest_Extension) GetBegin() bool {
 	if x != nil {
 		return x.Begin
+	}
+	return false
+}
+
+func (x *ExtendLeasesRequest_Extension) GetLast() bool {
+	if x != nil {
+		return x.Last
 	}
 	return false
 }
@@ -6895,29 +6916,31 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x06Result\x12.\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x18.switchyard.v1.TaskStateR\x05state\x125\n" +
 	"\bretry_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\aretryAt\x12.\n" +
-	"\x05error\x18\x03 \x01(\v2\x18.switchyard.v1.ItemErrorR\x05error\"\x95\x02\n" +
+	"\x05error\x18\x03 \x01(\v2\x18.switchyard.v1.ItemErrorR\x05error\"\xaa\x02\n" +
 	"\x13ExtendLeasesRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12L\n" +
 	"\n" +
 	"extensions\x18\x03 \x03(\v2,.switchyard.v1.ExtendLeasesRequest.ExtensionR\n" +
-	"extensions\x1a|\n" +
+	"extensions\x1a\x90\x01\n" +
 	"\tExtension\x12\x1f\n" +
 	"\vlease_token\x18\x01 \x01(\fR\n" +
 	"leaseToken\x128\n" +
 	"\n" +
 	"lease_time\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\tleaseTime\x12\x14\n" +
-	"\x05begin\x18\x03 \x01(\bR\x05begin\"\xd9\x01\n" +
+	"\x05begin\x18\x03 \x01(\bR\x05begin\x12\x12\n" +
+	"\x04last\x18\x04 \x01(\bR\x04last\"\xd9\x01\n" +
 	"\x14ExtendLeasesResponse\x12D\n" +
 	"\aresults\x18\x01 \x03(\v2*.switchyard.v1.ExtendLeasesResponse.ResultR\aresults\x1a{\n" +
 	"\x06Result\x12A\n" +
 	"\x0elease_deadline\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\rleaseDeadline\x12.\n" +
-	"\x05error\x18\x02 \x01(\v2\x18.switchyard.v1.ItemErrorR\x05error\"\x9d\x01\n" +
+	"\x05error\x18\x02 \x01(\v2\x18.switchyard.v1.ItemErrorR\x05error\"\xbb\x01\n" +
 	"\x13ReleaseTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12!\n" +
 	"\flease_tokens\x18\x03 \x03(\fR\vleaseTokens\x12/\n" +
-	"\x05delay\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x05delay\"K\n" +
+	"\x05delay\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x05delay\x12\x1c\n" +
+	"\tunstarted\x18\x05 \x01(\bR\tunstarted\"K\n" +
 	"\x14ReleaseTasksResponse\x123\n" +
 	"\aresults\x18\x01 \x03(\v2\x19.switchyard.v1.ItemResultR\aresults\"\xa9\x02\n" +
 	"\x15ReportProgressRequest\x12\x1c\n" +

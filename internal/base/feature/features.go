@@ -37,6 +37,9 @@ const ItemErrors = "item_errors"
 // RelayedTasks is the feature that counts a task's times from before its arrival, and lets a relay tell servers apart.
 const RelayedTasks = "relayed_tasks"
 
+// RemoteHandlers is the feature that lets a push worker say that it has not sent a task, or that the work outlasts it.
+const RemoteHandlers = "remote_handlers"
+
 // The features that build on Steps.
 const (
 	// ParallelWaits is version 2 of journals: waits run together, and steps end in a recorded order.
@@ -142,6 +145,8 @@ var All = []Feature{
 	{HandledFailures, Fifth},
 	{StepOperations, Fifth},
 	{RelayedTasks, Fifth},
+	// Its fields need no new rows, so this version honours them at any level.
+	{RemoteHandlers, Fifth},
 }
 
 // Named returns the feature of a name, if this program has it.

@@ -351,7 +351,7 @@ func (r Remedy) Advice(namespace, queue string) Advice {
 	case ListLeased:
 		return run("check the running tasks", "task list", "", "--state", "leased")
 	case ListReleased:
-		return run("check the running and snoozed tasks", "task list", "", "--state", "leased,delayed")
+		return run("check the running and snoozed tasks, and with push, whether the application is up", "task list", "", "--state", "leased,delayed")
 	case ListUnheard:
 		return run("check whether their workers are alive", "task list", "", "--silent-for", silence)
 	case ListHeld:

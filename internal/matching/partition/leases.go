@@ -16,6 +16,9 @@ type heldLease struct {
 	spared bool
 	// advanced says that the task has got past a step, and continued that it has a fresh journal. They are not stored either.
 	advanced, continued bool
+	// first says that the task had not started before, and expiresAt is then the end of its time to live. Nor are these stored.
+	first     bool
+	expiresAt int64
 	// ends is when the task is taken back, on the partition's clock: at the deadline, or up to leaseGrace later if the
 	// partition was loaded during the lease.
 	ends int64

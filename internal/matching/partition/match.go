@@ -164,6 +164,8 @@ func (c *Partition) lease(b *Batch, t *task, ties *rows.Ties, p *Poll) {
 		Identity: p.Identity, LastError: t.lastError, Size: int32(len(t.body)), Ties: ties, Heartbeat: p.Heartbeat,
 		Extensions: c.leaseExtensions(p),
 	}}
+	l.first = t.attempt == 0 && t.dueAt >= 0
+	l.expiresAt = rows.BodyExpiresAt(t.body)
 	// The poll's lease time comes first, then the task's, then the queue's. Most tasks have no settings of their own,
 	// and the flags show that without decoding the body.
 	d := p.LeaseTime

@@ -27,8 +27,10 @@ type Settle struct {
 	Kind settleKind
 	// AcceptExpired is for the caller, which then completes the tasks of Lost items with Remove if it can.
 	AcceptExpired bool
-	Items         []settleItem
-	one           [1]settleItem // memory for Items, since most calls have one
+	// Unstarted is for SettleRelease: no work on the tasks has begun.
+	Unstarted bool
+	Items     []settleItem
+	one       [1]settleItem // memory for Items, since most calls have one
 }
 
 func (e *Settle) step(c *Partition) { c.settle(e) }
@@ -54,6 +56,7 @@ type settleItem struct {
 	NotRetryable bool          // for SettleFail: the task becomes dead, whatever attempts are left
 	LeaseTime    time.Duration // for SettleExtend; 0: as long as before
 	Begin        bool          // for SettleExtend: a suspect starts now
+	Last         bool          // for SettleExtend: the worker exits, but the work may go on
 	Value        *rows.Value   // the result for SettleComplete, or the checkpoint for SettleReport
 	Progress     *Progress     // for SettleReport
 	Bytes        int64         // for SettleAdmit
@@ -122,6 +125,10 @@ func (c *Partition) settle(e *Settle) {
 			}
 			failed++
 		case SettleRelease:
+			if e.Unstarted && c.mayUnstart(l) {
+				c.unstart(l, it.RetryDelay)
+				continue
+			}
 			back = append(back, c.release(l, it.RetryDelay))
 		case SettleExtend:
 			l.Confirm()

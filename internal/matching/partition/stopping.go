@@ -85,6 +85,10 @@ func (c *Partition) settleStopping(kind settleKind, it *settleItem) {
 		return
 	}
 	l.Deadline = c.time() + heartbeatOf(l)
+	if it.Last && it.LeaseTime > 0 {
+		l.Duration = int64(it.LeaseTime)
+		l.Deadline = c.time() + l.Duration
+	}
 	l.ends = l.Deadline
 	c.stopping.moved(l)
 	c.open().PutRow(rows.SpaceStopping, c.m.UID, l.seq, &l.Lease)

@@ -281,7 +281,8 @@ func (q *Queues) ReleaseTasks(ctx context.Context, req *v1.ReleaseTasksRequest) 
 	all := req.GetLeaseTokens()
 	results, err := ends(ctx, q, req.GetNamespace(), req.GetQueue(), len(all), func(i int) []byte { return all[i] },
 		func(peer v1.MatchingServiceServer, h *v1.PartitionHeader, items []int) ([]*v1.ItemResult, error) {
-			part := &v1.ReleaseTasksRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), LeaseTokens: pick(all, items), Delay: req.GetDelay()}
+			part := &v1.ReleaseTasksRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), LeaseTokens: pick(all, items), Delay: req.GetDelay(),
+				Unstarted: req.GetUnstarted()}
 			resp, err := peer.PartitionReleaseTasks(ctx, &v1.PartitionReleaseTasksRequest{Header: h, Request: part})
 			return resp.GetResponse().GetResults(), err
 		}, refusedItem, repeatedRelease)

@@ -124,7 +124,7 @@ var writes = map[string]func(*Batch){
 		b.Change(Change{SpaceKeys, nil, (&KeyRow{Tasks: 3, Epoch: 4, Lanes: Lane{Number: 2, Flow: 1, Waiting: 2, Last: 7, Low: 5, Next: second}}).Append(nil)})
 	},
 	"claim": func(b *Batch) {
-		c := &Claim{ClaimRef{UniqueName{Key: "key", Value: "value"}, ClaimDead, 2}, Original{sampleID, 3}, true, 4, 5e9}
+		c := &Claim{ClaimRef{UniqueName{Key: "key", Value: "value"}, ClaimDead, 2}, Original{sampleID, 3}, true, 4, 5e9, 0, 0}
 		b.PutClaim(1, c)
 		b.PutLapse(1, c.WindowLapse())
 	},

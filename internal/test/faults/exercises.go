@@ -75,6 +75,7 @@ var exercises = map[string][]exercise{
 	feature.ItemErrors:       {{omitted: "it changes only the answer to a batch, while some of its partitions are down"}},
 	feature.ParallelWaits:    {{begin: (*exerciser).parallelWaits}},
 	feature.RelayedTasks:     {{begin: (*exerciser).relayedTasks}},
+	feature.RemoteHandlers:   {{omitted: "older nodes ignore its fields, and it stores nothing new"}},
 	feature.Messages:         {{begin: (*exerciser).messages}},
 	feature.StepOperations:   {{begin: (*exerciser).stepOperations}},
 	feature.PollIDs:          {{begin: (*exerciser).abandonPoll, tooEarly: (*exerciser).abandonIsRefused}},

@@ -25,20 +25,38 @@ func parseHealthPath(path string) (*url.URL, error) {
 	return u, nil
 }
 
+var errNoHealthPath = errors.New("--url-health-path seems to be wrong, and is ignored until it works")
+
+// VerifyHealthPath warns of a wrong path before it is needed.
+func (s *Sender) VerifyHealthPath() {
+	if s.healthPath == nil {
+		return
+	}
+	if err := s.checkOnce(0); errors.Is(err, errNoHealthPath) {
+		s.say(err.Error())
+	}
+}
+
 // checkHealth checks a URL's host for as long as the ejection of that epoch lasts.
 func (s *Sender) checkHealth(host, epoch int) {
-	previous := unchecked
+	previous := checkPassed
 	for {
 		result := checkPassed
 		err := s.checkOnce(host)
-		if err != nil {
+		if errors.Is(err, errNoHealthPath) {
+			result = unchecked
+		} else if err != nil {
 			result = checkFailed
 		}
 		if s.lifetime.Err() != nil || !s.router.setHealth(host, epoch, result) {
 			return
 		}
+		if result == checkFailed {
+			err = fmt.Errorf("%s gets no tasks until its health check passes: %s", s.origin(host), s.Redact(err.Error()))
+			s.lastFailure.Store(new(err.Error()))
+		}
 		if err != nil && result != previous {
-			s.say(fmt.Sprintf("%s gets no tasks until its health check passes: %s", s.origin(host), s.Redact(err.Error())))
+			s.say(err.Error())
 		}
 		previous = result
 		pace.Sleep(s.lifetime, checkInterval)
@@ -57,8 +75,13 @@ func (s *Sender) checkOnce(host int) error {
 		return err
 	}
 	defer response.Body.Close()
-	if response.StatusCode/100 != 2 {
-		return fmt.Errorf("HTTP %d", response.StatusCode)
+	switch status := response.StatusCode; {
+	case status/100 == 2:
+		s.healthPathWorks.Store(true)
+		return nil
+	case status < 500 && !s.healthPathWorks.Load():
+		return fmt.Errorf("%w: HTTP %d", errNoHealthPath, status)
+	default:
+		return fmt.Errorf("HTTP %d", status)
 	}
-	return nil
 }

@@ -55,6 +55,8 @@ type Sender struct {
 
 	secrets atomic.Pointer[Secrets]
 	token   atomic.Pointer[string]
+	// healthPathWorks is set once a check has passed.
+	healthPathWorks atomic.Bool
 	// lastFailure tells waiting tasks why they wait.
 	lastFailure atomic.Pointer[string]
 }

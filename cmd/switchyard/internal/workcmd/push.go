@@ -40,6 +40,7 @@ type pusher struct {
 func startPusher(ctx context.Context, sender *push.Sender, f pushFlags, kept *results, h *taskHandler) *pusher {
 	p := &pusher{sender: sender, results: kept, json: h.json, log: h.stderr, logged: map[string]time.Time{}}
 	sender.LogTo(p.say)
+	go sender.VerifyHealthPath()
 	if f.secretFile != "" {
 		go sender.FollowSecrets(ctx, f.secretFile, p.say)
 	}
@@ -50,7 +51,7 @@ func startPusher(ctx context.Context, sender *push.Sender, f pushFlags, kept *re
 }
 
 func (p *pusher) say(line string) {
-	fmt.Fprintf(p.log, "switchyard: %s\n", cli.Printable(line, cli.Unlimited))
+	fmt.Fprintf(p.log, "switchyard: %s\n", cli.Printable(strings.Join(strings.Fields(line), " "), cli.Unlimited))
 }
 
 func (p *pusher) sayRarely(topic, line string) {
@@ -71,6 +72,9 @@ func (p *pusher) attempt(ctx context.Context, job *switchyard.Job, output io.Wri
 	answer := p.sender.Post(ctx, job, limit)
 	if p.json && answer.Status/100 == 2 && answer.Err == nil && !answer.Cut {
 		_, _ = output.Write(answer.Body) // a buffer
+	}
+	if !answer.Sent {
+		leaseOf(ctx).MarkUnstarted()
 	}
 	verdict, wait := push.Judge(answer)
 	if verdict == push.Completed {
