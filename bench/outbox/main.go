@@ -19,7 +19,6 @@ import (
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/internal/test/harness"
 	"github.com/switchyard-dev/switchyard/internal/test/pgtest"
-	"github.com/switchyard-dev/switchyard/outbox"
 )
 
 var (
@@ -72,7 +71,11 @@ func measure(ctx context.Context, row func(*rig, context.Context) error) error {
 		return err
 	}
 	defer r.node.Close()
-	if err := errors.Join(r.node.Start(ctx), pgtest.Exec(r.db.URL(), outbox.Migration(), "CREATE TABLE orders (id bigserial PRIMARY KEY)")); err != nil {
+	migration, err := r.node.Run(ctx, "outbox", "sql")
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(r.node.Start(ctx), pgtest.Exec(r.db.URL(), migration, "CREATE TABLE orders (id bigserial PRIMARY KEY)")); err != nil {
 		return err
 	}
 	if r.pool, err = pgxpool.New(ctx, r.db.URL()+"&pool_max_conns=20"); err != nil {
