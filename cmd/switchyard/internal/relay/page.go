@@ -30,6 +30,8 @@ type row struct {
 	// parents are the earlier rows that it refers to, and previous is the last one of its group in the page.
 	parents  []*row
 	previous *row
+	// wave is the index of its request among the results of waves.
+	wave int
 
 	fate fate
 	// why is set for a row that is rejected or left, and blocker is the lane for which a left one waits.
@@ -52,7 +54,10 @@ func (r *row) leave(blocker string, why error) { r.fate, r.blocker, r.why = left
 // decode makes the row's task.
 func (r *row) decode(id, kind string, payload, options []byte) {
 	t := new(v1.TaskSpec)
-	if options != nil {
+	// This is all that the SDKs give most tasks, and protojson is slow.
+	if string(options) == `{"jsonBytes": true}` {
+		t.JsonBytes = true
+	} else if options != nil {
 		if err := protojson.Unmarshal(options, t); err != nil {
 			r.reject(reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "the options cannot be read: %v", err))
 		}
@@ -117,7 +122,8 @@ func (r *row) group() string {
 // waves links the rows of a page, and divides them into requests by queue. Those of one wave can be sent at once. outside has the
 // parents that are in the outbox, but not in the page.
 func waves(page, outside []*row) (all []map[string][]*row) {
-	byName, last, wave := map[taskName]*row{}, map[[2]string]*row{}, map[*row]int{}
+	byName := make(map[taskName]*row, len(page)+len(outside))
+	last := map[[2]string]*row{}
 	for _, r := range outside {
 		byName[r.name()] = r
 	}
@@ -128,20 +134,25 @@ func waves(page, outside []*row) (all []map[string][]*row) {
 		if g := [2]string{r.queue, r.group()}; g[1] != "" {
 			r.previous, last[g] = last[g], r
 		}
-		n := wave[r.previous]
+		n := 0
+		if r.previous != nil {
+			n = r.previous.wave
+		}
 		// A full queue that refuses one task of a request refuses the later ones that refer to others. But members are what makes room.
 		if r.task.Batch != nil {
 			n = max(n, 1)
 		}
 		for _, name := range r.refs() {
 			if parent := byName[name]; parent != nil && parent.seq < r.seq {
-				r.parents, n = append(r.parents, parent), max(n, wave[parent]+1)
+				r.parents, n = append(r.parents, parent), max(n, parent.wave+1)
 			}
 		}
 		for len(all) <= n {
 			all = append(all, map[string][]*row{})
 		}
-		byName[r.name()], wave[r], all[n][r.queue] = r, n, append(all[n][r.queue], r)
+		byName[r.name()] = r
+		r.wave = n
+		all[n][r.queue] = append(all[n][r.queue], r)
 	}
 	return all
 }

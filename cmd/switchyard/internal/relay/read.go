@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -26,9 +27,10 @@ type position struct {
 
 // pageOf makes the query for a page. Its first row has the position that follows a page that is not full, and the time.
 func pageOf(candidates, cursor string) string {
-	return fmt.Sprintf(`SELECT true AS head, (%s)::bigint AS seq, 0::bigint, pg_current_snapshot()::text, '', 0::float8, '', '', NULL, NULL, '', statement_timestamp()
-	UNION ALL (SELECT false, seq, total, lane, queue, extract(epoch FROM statement_timestamp() - created_at)::float8, id::text, kind, payload::text,
-		nullif(options - '{namespace,firstAddedAt}'::text[], '{}')::text, coalesce(options ->> 'namespace', ''), CASE WHEN options ? 'unique' THEN `+contentTime+` END
+	return fmt.Sprintf(`SELECT true AS head, (%s)::bigint AS seq, 0::bigint, pg_current_snapshot()::text, '', 0::bigint, '', '', NULL, NULL, '', statement_timestamp()
+	UNION ALL (SELECT false, seq, total, lane, queue, (date_part('epoch', statement_timestamp() - created_at) * 1e6)::bigint, id::text, kind, payload::text,
+		nullif(CASE WHEN options ? 'firstAddedAt' THEN options - 'firstAddedAt' ELSE options END - 'namespace', '{}')::text,
+		coalesce(options ->> 'namespace', ''), CASE WHEN options ? 'unique' THEN `+contentTime+` END
 		FROM (SELECT *, sum(bytes) OVER (ORDER BY seq) AS total FROM (%s ORDER BY seq LIMIT %d) c) p WHERE total - bytes < %d ORDER BY seq)`,
 		cursor, candidates, pageRows, pageBytes)
 }
@@ -55,24 +57,21 @@ func (o *outcome) read(ctx context.Context, tx pgx.Tx, query string, args []any)
 	var (
 		head                         bool
 		seq, total                   int64
-		age                          float64
+		ageMicros                    int64
 		lane, queue, id, kind, meant string
 		payload, options             []byte
-		at                           *time.Time
+		at                           pgtype.Timestamptz
 		now                          time.Time
 	)
 	o.readAt = time.Now()
 	rows, _ := tx.Query(ctx, query, args...) // ForEachRow returns its error.
-	_, err := pgx.ForEachRow(rows, []any{&head, &seq, &total, &lane, &queue, &age, &id, &kind, &payload, &options, &meant, &at}, func() error {
+	_, err := pgx.ForEachRow(rows, []any{&head, &seq, &total, &lane, &queue, &ageMicros, &id, &kind, &payload, &options, &meant, &at}, func() error {
 		if head {
 			o.next = position{seq, new(lane)}
-			now = *at
+			now = at.Time
 			return nil
 		}
-		r := &row{seq: seq, lane: lane, queue: queue, namespace: meant, age: seconds(age)}
-		if at != nil {
-			r.contentAt = *at
-		}
+		r := &row{seq: seq, lane: lane, queue: queue, namespace: meant, age: seconds(float64(ageMicros) / 1e6), contentAt: at.Time}
 		r.decode(id, kind, payload, options)
 		o.rows = append(o.rows, r)
 		o.full = o.full || len(o.rows) == pageRows || total >= pageBytes
