@@ -70,6 +70,7 @@ type Frontend struct {
 	node       string
 	storeID    func(context.Context, bool) (string, error)
 	dev        bool
+	startedAt  time.Time
 	level      *feature.Gate
 	clock      TestClock
 	namespaces v1.NamespaceServiceServer
@@ -112,7 +113,7 @@ func New(o Options) (*Frontend, error) {
 	if o.Registerer == nil {
 		o.Registerer = prometheus.NewRegistry()
 	}
-	f := &Frontend{backend: o.Backend, node: o.Node, storeID: o.StoreID, dev: o.Development, level: o.Level, clock: o.Clock,
+	f := &Frontend{backend: o.Backend, node: o.Node, storeID: o.StoreID, dev: o.Development, startedAt: time.Now(), level: o.Level, clock: o.Clock,
 		identify: o.Identify, adminOnly: o.AdminOnly, reserved: o.Reserved, audit: o.Audit, logger: o.Logger}
 	f.laner, _ = o.Backend.(Laner)
 	f.lanes.busy = map[laneKey]*lane{}

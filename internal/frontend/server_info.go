@@ -3,6 +3,7 @@ package frontend
 import (
 	"context"
 	"strconv"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -72,6 +73,9 @@ func (f *Frontend) serverInfo(ctx context.Context, req *v1.GetServerInfoRequest)
 		} else {
 			resp.PendingFeatures = append(resp.PendingFeatures, known.Name)
 		}
+	}
+	if req.Identify {
+		resp.Uptime = durationpb.New(time.Since(f.startedAt))
 	}
 	if f.dev {
 		resp.Development = new(true)

@@ -101,7 +101,9 @@ type GetServerInfoResponse struct {
 	// unless the request has set identify.
 	StoreId *string `protobuf:"bytes,10,opt,name=store_id,json=storeId,proto3,oneof" json:"store_id,omitempty"`
 	// Set if the server was started by "switchyard dev".
-	Development   *bool `protobuf:"varint,11,opt,name=development,proto3,oneof" json:"development,omitempty"`
+	Development *bool `protobuf:"varint,11,opt,name=development,proto3,oneof" json:"development,omitempty"`
+	// For how long the node has run. Only if the request has set identify.
+	Uptime        *durationpb.Duration `protobuf:"bytes,12,opt,name=uptime,proto3,oneof" json:"uptime,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -211,6 +213,13 @@ func (x *GetServerInfoResponse) GetDevelopment() bool {
 		return *x.Development
 	}
 	return false
+}
+
+func (x *GetServerInfoResponse) GetUptime() *durationpb.Duration {
+	if x != nil {
+		return x.Uptime
+	}
+	return nil
 }
 
 type AdvanceClockRequest struct {
@@ -801,7 +810,7 @@ const file_switchyard_v1_server_proto_rawDesc = "" +
 	"\x1aswitchyard/v1/server.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"L\n" +
 	"\x14GetServerInfoRequest\x12\x18\n" +
 	"\arequire\x18\x01 \x03(\tR\arequire\x12\x1a\n" +
-	"\bidentify\x18\x02 \x01(\bR\bidentify\"\xab\x03\n" +
+	"\bidentify\x18\x02 \x01(\bR\bidentify\"\xee\x03\n" +
 	"\x15GetServerInfoResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x14\n" +
 	"\x05level\x18\x02 \x01(\rR\x05level\x12!\n" +
@@ -815,9 +824,11 @@ const file_switchyard_v1_server_proto_rawDesc = "" +
 	"\x04node\x18\t \x01(\tR\x04node\x12\x1e\n" +
 	"\bstore_id\x18\n" +
 	" \x01(\tH\x00R\astoreId\x88\x01\x01\x12%\n" +
-	"\vdevelopment\x18\v \x01(\bH\x01R\vdevelopment\x88\x01\x01B\v\n" +
+	"\vdevelopment\x18\v \x01(\bH\x01R\vdevelopment\x88\x01\x01\x126\n" +
+	"\x06uptime\x18\f \x01(\v2\x19.google.protobuf.DurationH\x02R\x06uptime\x88\x01\x01B\v\n" +
 	"\t_store_idB\x0e\n" +
-	"\f_development\"@\n" +
+	"\f_developmentB\t\n" +
+	"\a_uptime\"@\n" +
 	"\x13AdvanceClockRequest\x12)\n" +
 	"\x02by\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x02by\"D\n" +
 	"\x14AdvanceClockResponse\x12,\n" +
@@ -905,28 +916,29 @@ var file_switchyard_v1_server_proto_goTypes = []any{
 var file_switchyard_v1_server_proto_depIdxs = []int32{
 	4,  // 0: switchyard.v1.GetServerInfoResponse.limits:type_name -> switchyard.v1.ServerLimits
 	10, // 1: switchyard.v1.GetServerInfoResponse.now:type_name -> google.protobuf.Timestamp
-	11, // 2: switchyard.v1.AdvanceClockRequest.by:type_name -> google.protobuf.Duration
-	10, // 3: switchyard.v1.AdvanceClockResponse.now:type_name -> google.protobuf.Timestamp
-	11, // 4: switchyard.v1.ServerLimits.poll_wait:type_name -> google.protobuf.Duration
-	11, // 5: switchyard.v1.ServerLimits.min_lease_time:type_name -> google.protobuf.Duration
-	11, // 6: switchyard.v1.ServerLimits.max_lease_time:type_name -> google.protobuf.Duration
-	11, // 7: switchyard.v1.ServerLimits.delay:type_name -> google.protobuf.Duration
-	11, // 8: switchyard.v1.ServerLimits.time_to_live:type_name -> google.protobuf.Duration
-	7,  // 9: switchyard.v1.DescribeUpgradeResponse.nodes:type_name -> switchyard.v1.NodeVersion
-	10, // 10: switchyard.v1.NodeVersion.last_seen:type_name -> google.protobuf.Timestamp
-	0,  // 11: switchyard.v1.ServerService.GetServerInfo:input_type -> switchyard.v1.GetServerInfoRequest
-	2,  // 12: switchyard.v1.ServerService.AdvanceClock:input_type -> switchyard.v1.AdvanceClockRequest
-	5,  // 13: switchyard.v1.UpgradeService.DescribeUpgrade:input_type -> switchyard.v1.DescribeUpgradeRequest
-	8,  // 14: switchyard.v1.UpgradeService.FinishUpgrade:input_type -> switchyard.v1.FinishUpgradeRequest
-	1,  // 15: switchyard.v1.ServerService.GetServerInfo:output_type -> switchyard.v1.GetServerInfoResponse
-	3,  // 16: switchyard.v1.ServerService.AdvanceClock:output_type -> switchyard.v1.AdvanceClockResponse
-	6,  // 17: switchyard.v1.UpgradeService.DescribeUpgrade:output_type -> switchyard.v1.DescribeUpgradeResponse
-	9,  // 18: switchyard.v1.UpgradeService.FinishUpgrade:output_type -> switchyard.v1.FinishUpgradeResponse
-	15, // [15:19] is the sub-list for method output_type
-	11, // [11:15] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	11, // 2: switchyard.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
+	11, // 3: switchyard.v1.AdvanceClockRequest.by:type_name -> google.protobuf.Duration
+	10, // 4: switchyard.v1.AdvanceClockResponse.now:type_name -> google.protobuf.Timestamp
+	11, // 5: switchyard.v1.ServerLimits.poll_wait:type_name -> google.protobuf.Duration
+	11, // 6: switchyard.v1.ServerLimits.min_lease_time:type_name -> google.protobuf.Duration
+	11, // 7: switchyard.v1.ServerLimits.max_lease_time:type_name -> google.protobuf.Duration
+	11, // 8: switchyard.v1.ServerLimits.delay:type_name -> google.protobuf.Duration
+	11, // 9: switchyard.v1.ServerLimits.time_to_live:type_name -> google.protobuf.Duration
+	7,  // 10: switchyard.v1.DescribeUpgradeResponse.nodes:type_name -> switchyard.v1.NodeVersion
+	10, // 11: switchyard.v1.NodeVersion.last_seen:type_name -> google.protobuf.Timestamp
+	0,  // 12: switchyard.v1.ServerService.GetServerInfo:input_type -> switchyard.v1.GetServerInfoRequest
+	2,  // 13: switchyard.v1.ServerService.AdvanceClock:input_type -> switchyard.v1.AdvanceClockRequest
+	5,  // 14: switchyard.v1.UpgradeService.DescribeUpgrade:input_type -> switchyard.v1.DescribeUpgradeRequest
+	8,  // 15: switchyard.v1.UpgradeService.FinishUpgrade:input_type -> switchyard.v1.FinishUpgradeRequest
+	1,  // 16: switchyard.v1.ServerService.GetServerInfo:output_type -> switchyard.v1.GetServerInfoResponse
+	3,  // 17: switchyard.v1.ServerService.AdvanceClock:output_type -> switchyard.v1.AdvanceClockResponse
+	6,  // 18: switchyard.v1.UpgradeService.DescribeUpgrade:output_type -> switchyard.v1.DescribeUpgradeResponse
+	9,  // 19: switchyard.v1.UpgradeService.FinishUpgrade:output_type -> switchyard.v1.FinishUpgradeResponse
+	16, // [16:20] is the sub-list for method output_type
+	12, // [12:16] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_server_proto_init() }

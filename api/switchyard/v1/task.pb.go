@@ -1200,7 +1200,8 @@ type Relayed struct {
 	Age *durationpb.Duration `protobuf:"bytes,1,opt,name=age,proto3" json:"age,omitempty"`
 	// The age of its content, if that is greater. A unique task does not replace newer content that waits.
 	ContentAge *durationpb.Duration `protobuf:"bytes,2,opt,name=content_age,json=contentAge,proto3" json:"content_age,omitempty"`
-	// If its time to live is over, it is refused with TASK_EXPIRED. Otherwise it is added and expires at once.
+	// If its time to live is over, it is refused with TASK_EXPIRED unless it is merged. Otherwise it is added and
+	// expires at once.
 	RefuseExpired bool `protobuf:"varint,3,opt,name=refuse_expired,json=refuseExpired,proto3" json:"refuse_expired,omitempty"`
 	// A batch cannot be filled without this task, so it must not wait for room that only the end of that
 	// batch would make. It may exceed max_dependents by up to 100,000.

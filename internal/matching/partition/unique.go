@@ -41,7 +41,7 @@ func (c *Partition) merge(it *AddItem) (decided, sure bool) {
 		replaces = !it.outdatedBy(t)
 	}
 	// The parents of a task never change, so an add that has its own becomes a task, and supersedes the other one.
-	if replaces && (it.blocked() || c.tooLate(it)) {
+	if replaces && it.blocked() {
 		return false, !v.outdated()
 	}
 	into, b := claim.Task, c.open()

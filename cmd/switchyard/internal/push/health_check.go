@@ -34,6 +34,8 @@ func (s *Sender) VerifyHealthPath() {
 	}
 	if err := s.checkOnce(0); errors.Is(err, errNoHealthPath) {
 		s.say(err.Error())
+	} else if err != nil && s.lifetime.Err() == nil {
+		s.say("the health check fails, which keeps a failing URL from getting tasks: " + s.Redact(err.Error()))
 	}
 }
 

@@ -14,6 +14,9 @@ const (
 	pickInterval = 50 * time.Millisecond
 	// waitShare is the share of its timeout that a task may lose while it waits.
 	waitShare = 10
+	// promptPerSecond is how many tasks go back without waiting. Nothing merges into a leased task, and otherwise a short backlog would
+	// be leased nearly all the time.
+	promptPerSecond = 50
 )
 
 // router gives the breaker a clock and a lock.
@@ -21,6 +24,9 @@ type router struct {
 	origin  time.Time
 	mu      sync.Mutex
 	breaker *breaker
+	// prompt counts the tasks that have not waited in the second since promptSince.
+	prompt      int
+	promptSince time.Duration
 }
 
 func (r *router) now() time.Duration { return time.Since(r.origin) }
@@ -41,6 +47,9 @@ func (r *router) await(ctx context.Context, c candidate, start time.Time) (permi
 		r.mu.Lock()
 		p, ok := r.breaker.pick(r.now(), c)
 		wait := r.breaker.maxWait()
+		if !ok && r.skipsWait() {
+			wait = 0
+		}
 		r.mu.Unlock()
 		if ok {
 			return p, true
@@ -55,6 +64,16 @@ func (r *router) await(ctx context.Context, c candidate, start time.Time) (permi
 		pace.Sleep(ctx, min(left, pickInterval))
 	}
 	return permit{}, false
+}
+
+// skipsWait needs mu.
+func (r *router) skipsWait() bool {
+	if now := r.now(); now-r.promptSince >= time.Second {
+		r.promptSince = now
+		r.prompt = 0
+	}
+	r.prompt++
+	return r.prompt <= promptPerSecond
 }
 
 func (r *router) done(p permit, c candidate, o outcome) (changed bool) {

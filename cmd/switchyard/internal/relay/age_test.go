@@ -190,6 +190,17 @@ func TestRelay_runsTheMembersOfABatchThatHasExpired(t *testing.T) {
 	r.awaitRows("rejected", 1)
 }
 
+func TestRelay_runsNoContentThatAnExpiredRowHasReplaced(t *testing.T) {
+	r := newRig(t)
+	for _, timeToLive := range []string{"9h", "1h"} {
+		r.add("q", `"timeToLive": %q, "unique": {"value": "v", "mode": "replace"}`, timeToLive)
+	}
+	r.wait(2 * time.Hour)
+	r.flush()
+	require.Empty(t, r.texts())
+	r.awaitRows("rejected", 1)
+}
+
 func TestRelay_neverReplacesNewerContentWithOlder(t *testing.T) {
 	const replace = `"text": %q, "timeToLive": "2h", "unique": {"value": "v", "mode": "replace"}`
 	addDirectly := func(r *rig, text string) {

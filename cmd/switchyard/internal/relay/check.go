@@ -28,7 +28,7 @@ type checker struct {
 	target  Target
 	// connectedAt is since when the database has been usable, or zero.
 	connectedAt time.Time
-	// targetSince is when the relay first reached that server.
+	// targetSince is since when that server is known to run.
 	targetSince time.Time
 	// sawOthers stays set once seemsUsed has said so, since the other relay may only be restarting.
 	sawOthers bool
@@ -121,16 +121,16 @@ func (c *checker) candidate(ctx context.Context, target Target) (self candidate,
 	}
 	if target != c.target {
 		c.target = target
-		c.targetSince = time.Now()
+		c.targetSince = time.Now().Add(-c.uptime(ctx))
 	}
 	self = candidate{
 		Target:            target,
 		implicitNamespace: c.ImplicitNamespace,
 		sawOthers:         c.sawOthers && target.Development,
 		connected:         time.Since(c.connectedAt),
-		waited:            time.Since(c.targetSince),
+		uptime:            time.Since(c.targetSince),
 	}
-	if c.failing && c.version >= ownerVersion {
+	if c.version >= ownerVersion {
 		var problems []Problem
 		problems, err = c.DB.problems(ctx)
 		self.othersWait = slices.ContainsFunc(problems, func(p Problem) bool { return p.Relay != c.name && p.Queue == "" && p.Reason != reasonOtherServer })

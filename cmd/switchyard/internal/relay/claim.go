@@ -151,5 +151,13 @@ func (r *Relay) identify(ctx context.Context) (Target, error) {
 	return Target{StoreID: info.GetStoreId(), Namespace: r.Namespace, Development: info.GetDevelopment(), Address: ascii(r.Address), RelayHost: hostName()}, nil
 }
 
+// uptime returns for how long the server has run, or 0 if it does not say.
+func (r *Relay) uptime(ctx context.Context) time.Duration {
+	ctx, cancel := context.WithTimeout(ctx, identifyLimit)
+	defer cancel()
+	info, _ := r.Server.GetServerInfo(ctx, &v1.GetServerInfoRequest{Identify: true})
+	return info.GetUptime().AsDuration()
+}
+
 // takesAges reports whether the server has feature.RelayedTasks, which its ID is a part of.
 func (t Target) takesAges() bool { return t.StoreID != "" }

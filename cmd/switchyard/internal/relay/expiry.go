@@ -10,6 +10,9 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
+// shortWait is an age below which a row is not worth asking the server about expiries.
+const shortWait = time.Second
+
 // hasExpired includes a task that has arrived after its deadline, which the server takes a moment to end.
 func hasExpired(t *v1.Task) bool {
 	return t.GetState() == v1.TaskState_TASK_STATE_EXPIRED || t.GetExpiresAt() != nil && t.ExpiresAt.AsTime().Before(t.AddedAt.AsTime())
@@ -47,7 +50,6 @@ func (s *sender) announceExpiries(ctx context.Context, expired []*row) error {
 // leaveExpiredBatches makes members plain tasks if their final task has expired while they waited. They would have joined in time, and
 // run all the same. Without an answer they stay members, and are rejected at worst.
 func (s *sender) leaveExpiredBatches(ctx context.Context, rows []*row) {
-	const shortWait = time.Second
 	byQueue := map[string]map[string][]*row{}
 	for _, r := range rows {
 		if final := r.task.Batch; final != nil && r.age >= shortWait {

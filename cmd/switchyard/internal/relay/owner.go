@@ -73,8 +73,8 @@ type candidate struct {
 	sawOthers bool
 	// othersWait says that some relay is running, but cannot use its server.
 	othersWait bool
-	// connected is for how long it has been able to use the database, and waited for how long it has known its server.
-	connected, waited time.Duration
+	// connected is for how long it has been able to use the database, and uptime for how long its server has run.
+	connected, uptime time.Duration
 }
 
 // mayClaim returns nil if the candidate may become or stay the owner, and otherwise why not. owner is nil if there is none.
@@ -82,7 +82,7 @@ func (c candidate) mayClaim(owner *Owner) error {
 	command := fmt.Sprintf(`"switchyard outbox take-over --address %s -n %s"`, text.ShellWord(c.Address), text.ShellWord(c.Namespace))
 	refuse := func(why string) error {
 		return reason.New(codes.FailedPrecondition, reasonOtherServer, nil,
-			"the outbox feeds %v (relay on %s), %s; to feed %v now, run %s", owner.Target, owner.RelayHost, why, c.Target, command)
+			"the outbox feeds %v (relay on %s), %s; to feed %v now, run %s with that server's credentials", owner.Target, owner.RelayHost, why, c.Target, command)
 	}
 	switch {
 	case owner == nil && c.sawOthers:
@@ -104,8 +104,8 @@ func (c candidate) mayClaim(owner *Owner) error {
 	case c.implicitNamespace && c.Namespace != owner.Namespace:
 		return refuse("and this relay was started without --namespace")
 	case owner.silence() < productionTimeout:
-		return refuse(fmt.Sprintf("which is alive; this relay takes over if that one's relays are gone for %v, so stop it if it is a mistake", productionTimeout))
-	case c.othersWait && owner.silence() < min(c.waited, outageTimeout):
+		return refuse(fmt.Sprintf("which is alive; this relay may take over once that is silent for %v, so stop whichever is wrong", productionTimeout))
+	case c.othersWait && owner.silence() < min(c.uptime, outageTimeout):
 		return refuse(fmt.Sprintf("whose relays are waiting for it; this relay takes over when they stop, or after %v", outageTimeout))
 	case c.connected < reconnectTime:
 		return refuse(fmt.Sprintf("which gets %v to come back", reconnectTime))

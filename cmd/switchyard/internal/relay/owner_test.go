@@ -44,9 +44,9 @@ func TestCandidate_takesOverOnlyFromAServerThatIsGone(t *testing.T) {
 		"an old server at that address":     {alive(first), settled(old), false},
 		"another server at that address":    {alive(first), settled(second), false},
 		"an old server after a new one":     {silent(first), settled(old), false},
-		"a stray relay in an outage":        {down, candidate{Target: second, connected: time.Hour, waited: time.Hour, othersWait: true}, false},
-		"a server that was restored in it":  {down, candidate{Target: second, connected: time.Hour, waited: time.Second, othersWait: true}, true},
-		"a planned replacement":             {down, candidate{Target: second, connected: time.Hour, waited: time.Hour}, true},
+		"a stray relay in an outage":        {down, candidate{Target: second, connected: time.Hour, uptime: time.Hour, othersWait: true}, false},
+		"a server that was restored in it":  {down, candidate{Target: second, connected: time.Hour, uptime: time.Second, othersWait: true}, true},
+		"a planned replacement":             {down, candidate{Target: second, connected: time.Hour, uptime: time.Hour}, true},
 		"a replacement":                     {silent(first), settled(second), true},
 		"after an outage of the database":   {silent(first), candidate{Target: second, connected: time.Second}, false},
 		"another namespace":                 {alive(first), settled(unnamed), false},
@@ -199,4 +199,23 @@ func TestRelay_ofADevelopmentServerStaysOutOfAFirstVersionThatOthersUse(t *testi
 			require.NoError(t, checks.claim(t.Context()))
 		})
 	}
+}
+
+func TestRelay_thatStartsInAnOutageKnowsThatItsServerIsOlder(t *testing.T) {
+	r := newRig(t)
+	relay := r.relay()
+	relay.Server = edited{relay.Server, func(info *v1.GetServerInfoResponse) {
+		info.Development = nil
+		if info.Uptime != nil {
+			info.Uptime.Seconds += 3600
+		}
+	}}
+	r.exec("INSERT INTO switchyard_outbox.owner VALUES (true, 'first', 'default', false, '', '', now() - interval '5m', 0)")
+	r.exec("INSERT INTO switchyard_outbox.problems VALUES ('of the first', '', 'NOT_READY', '', now() + interval '1h')")
+	checks := newChecker(relay)
+	checks.check(t.Context())
+	checks.connectedAt = checks.connectedAt.Add(-time.Hour)
+	require.ErrorContains(t, checks.claim(t.Context()), "whose relays are waiting")
+	r.exec("DELETE FROM switchyard_outbox.problems")
+	require.NoError(t, checks.claim(t.Context()))
 }

@@ -350,13 +350,13 @@ func TestRelay_findsMembersBehindMoreThanAPageOfRefusedBatches(t *testing.T) {
 func TestRelay_fillsABatchWhateverItsMemberWaitsBehind(t *testing.T) {
 	// Each adds a member that has to follow the final task of a second batch, for which the queue has no room.
 	for name, addMember := range map[string]func(r *rig, batch, second string){
-		"its key": func(r *rig, batch, _ string) { r.add("q", `"key": "a", `+batch) },
+		"its key": func(r *rig, batch, _ string) { r.add("q", `"key": "a", %s`, batch) },
 		"its parent": func(r *rig, batch, _ string) {
-			r.add("other", `"after": [{"queue": "q", "id": %q}], `+batch, r.add("q", `"key": "a"`))
+			r.add("other", `"after": [{"queue": "q", "id": %q}], %s`, r.add("q", `"key": "a"`), batch)
 		},
 		"a dependent of its key": func(r *rig, batch, second string) {
 			r.add("other", `"key": "b", "after": [{"queue": "q", "id": %q}]`, second)
-			r.add("other", `"key": "b", `+batch)
+			r.add("other", `"key": "b", %s`, batch)
 		},
 	} {
 		for _, ordered := range []bool{false, true} {

@@ -122,17 +122,17 @@ func (s *sender) add(ctx context.Context, rows []*row) error {
 		return err
 	}
 	judge(rows, results)
-	var expired, repeated []*row
+	var expired, doubtful []*row
 	for i, r := range rows {
 		if r.fate == rejected && reason.Of(r.why) == reason.TaskExpired {
 			expired = append(expired, r)
-		} else if results[i].GetAlreadyAdded() {
-			repeated = append(repeated, r)
+		} else if results[i].GetAlreadyAdded() || results[i].GetMerged() && r.age >= shortWait {
+			doubtful = append(doubtful, r)
 		}
 	}
-	// A retried row counts as added if the server still remembers its expiry.
-	if err := s.lookUp(ctx, repeated); err != nil {
-		leaveAll(repeated, err)
+	// A retried row counts as added if the server still remembers its expiry. So does an expired one that has replaced older content.
+	if err := s.lookUp(ctx, doubtful); err != nil {
+		leaveAll(doubtful, err)
 	}
 	if err := s.announceExpiries(ctx, expired); err != nil {
 		leaveAll(expired, err)
