@@ -162,3 +162,13 @@ func TestBreaker_aNewTaskPassesBadOnes(t *testing.T) {
 	s.add(1, 3, "", false)
 	require.LessOrEqual(t, s.until(func() bool { return s.completed == 1 }), 10*time.Second)
 }
+
+func TestBreaker_singleAttemptsPassBadTasksWithAttemptsToSpare(t *testing.T) {
+	for seed := range uint64(10) {
+		s := newSimulation(seed, 1, handlerError, false)
+		s.add(40, 25, "", true)
+		s.run(5 * time.Second)
+		s.add(30, 1, "", false)
+		require.LessOrEqual(t, s.until(func() bool { return s.completed == 30 }), 10*time.Second)
+	}
+}

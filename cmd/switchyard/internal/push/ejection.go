@@ -44,6 +44,9 @@ type ejection struct {
 	lastWasRetry bool
 	// lastEarlyProbe is when a task has last gone out of turn.
 	lastEarlyProbe time.Duration
+	// lastAttemptPause is how long after lastAttemptProbe a last attempt may go although other tasks have attempts to spare. Those may
+	// all be bad. It doubles, because each such probe kills a task if the URL is at fault.
+	lastAttemptProbe, lastAttemptPause time.Duration
 	// pending says that nothing has failed since the probe at pendingSince.
 	pending      bool
 	pendingSince time.Duration
@@ -59,6 +62,8 @@ type offer struct {
 
 func newEjection(now time.Duration, cause outcome, run *failureRun, healthChecks bool) *ejection {
 	e := &ejection{cause: cause, since: now, lastFailure: now, lastProbe: now, lastEarlyProbe: now, kinds: run.kinds, slowest: run.slowest}
+	e.lastAttemptProbe = now
+	e.lastAttemptPause = longestProbeInterval
 	if healthChecks {
 		e.health = checkFailed // until the first one
 	}
@@ -94,6 +99,10 @@ func (e *ejection) startProbe(now time.Duration, o offer) bool {
 		}
 	case now-e.lastProbe < e.interval(now, o):
 		return false
+	}
+	if o.lastAttempt && !o.retry {
+		e.lastAttemptProbe = now
+		e.lastAttemptPause = min(2*e.lastAttemptPause, rareProbeInterval)
 	}
 	e.probes++
 	e.openProbes++
@@ -156,8 +165,10 @@ func (e *ejection) goesEarly(now time.Duration, o offer) bool {
 		return true
 	case !e.mayBeTasks():
 		return false
+	case protected && e.cause == handlerError:
+		return now-e.lastAttemptProbe >= e.lastAttemptPause
 	case protected:
-		return now-e.lastEarlyProbe >= rareProbeInterval
+		return now-e.lastAttemptProbe >= rareProbeInterval
 	}
 	return o.addedAt > e.since && now-e.lastEarlyProbe >= e.interval(now, o)
 }

@@ -87,7 +87,7 @@ func (c candidate) mayClaim(owner *Owner) error {
 	switch {
 	case owner == nil && c.sawOthers:
 		return reason.New(codes.FailedPrecondition, reasonOtherServer, nil,
-			"the outbox has had a relay of another server; if this database is yours alone, %v, and then %s", ErrNoOutbox, command)
+			"the outbox has had another relay, which may feed a production server; if this database is yours alone, %v, and then %s", ErrNoOutbox, command)
 	case owner == nil || owner.is(c.Target):
 		return nil
 	case owner.Development:
