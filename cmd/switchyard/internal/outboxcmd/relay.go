@@ -56,6 +56,7 @@ been silent for 30 seconds, or you run "switchyard outbox take-over".`,
 				}
 				defer stop()
 			}
+			cli.PaceCollections()
 			ctx, now, stop := cli.Interrupts(c.Context())
 			defer stop()
 			done := make(chan error, 1)
