@@ -118,3 +118,12 @@ func TestRelay_withOnlyTableRightsGoesOnThroughTheMigration(t *testing.T) {
 	r.awaitRows("rejected", 1)
 	require.ElementsMatch(t, want, r.arrived("q"))
 }
+
+func TestRelay_worksWhateverTheDefaultsOfItsSession(t *testing.T) {
+	r := newRig(t)
+	r.url += "&datestyle=German&timezone=Asia/Kolkata&intervalstyle=iso_8601&default_transaction_isolation=serializable&search_path="
+	relay := r.start()
+	r.awaitRuns(r.add("q", `"unique": {"value": "v", "mode": "replace"}`))
+	r.awaitRows("tasks", 0)
+	require.Zero(t, relay.tally.failures.Load())
+}

@@ -22,9 +22,9 @@ const lockSpace, mainLock, heldLock, ownerLock = 1398361922, 1, 2, 3
 // roundLimit is how long a round may take, and how long a frozen relay keeps its lock.
 const roundLimit = 20 * time.Second
 
-// The table's statistics are nearly always wrong, so the planner is left no choice.
+// The table's statistics are nearly always wrong, so the planner is left no choice. The driver reads times only in one style.
 var begin = pgx.TxOptions{BeginQuery: fmt.Sprintf(`BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = %d;
-	SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; SET LOCAL jit = off`, roundLimit.Milliseconds())}
+	SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; SET LOCAL jit = off; SET LOCAL DateStyle = ISO`, roundLimit.Milliseconds())}
 
 // A roundKind says which page a round relays, and how much time the server gets for it.
 type roundKind struct {
