@@ -15,7 +15,6 @@ const detectionCost = 25
 
 // simulate runs a scenario with several seeds for each failure that costs attempts.
 func simulate(t *testing.T, name string, urls int, healthChecks bool, scenario func(*testing.T, *simulation)) {
-	tier.Declare(t, tier.Slow)
 	for status, failure := range map[int]outcome{502: gatewayError, 404: routeError, 500: handlerError} {
 		t.Run(fmt.Sprint(name, "/", status), func(t *testing.T) {
 			var seed uint64
@@ -37,6 +36,7 @@ func outage(t *testing.T, s *simulation, d time.Duration) {
 }
 
 func TestBreaker_anOutageCostsOnlyProbes(t *testing.T) {
+	tier.Declare(t, tier.Simulation)
 	simulate(t, "three attempts", 1, false, func(t *testing.T, s *simulation) {
 		s.add(1000, 3, "", false)
 		outage(t, s, 5*time.Minute)
@@ -81,6 +81,7 @@ func TestBreaker_anOutageCostsOnlyProbes(t *testing.T) {
 }
 
 func TestBreaker_avoidsOneFailingURL(t *testing.T) {
+	tier.Declare(t, tier.Simulation)
 	for attempts, deaths := range map[int]int{1: detectionCost, 2: 0} {
 		simulate(t, fmt.Sprint(attempts), 2, false, func(t *testing.T, s *simulation) {
 			s.down[0] = true
@@ -95,6 +96,7 @@ func TestBreaker_avoidsOneFailingURL(t *testing.T) {
 }
 
 func TestBreaker_oneBadTaskEjectsNothing(t *testing.T) {
+	tier.Declare(t, tier.Simulation)
 	simulate(t, "alone", 2, false, func(t *testing.T, s *simulation) {
 		s.add(1, 12, "", true)
 		s.until(func() bool { return s.dead == 1 })
@@ -104,6 +106,7 @@ func TestBreaker_oneBadTaskEjectsNothing(t *testing.T) {
 }
 
 func TestBreaker_badTasksDoNotStopGoodOnes(t *testing.T) {
+	tier.Declare(t, tier.Simulation)
 	for name, fill := range map[string]func(s *simulation, attempts int){
 		"in front": func(s *simulation, attempts int) {
 			s.add(500, attempts, "", true)
@@ -144,6 +147,7 @@ func TestBreaker_badTasksDoNotStopGoodOnes(t *testing.T) {
 }
 
 func TestBreaker_aQueueOfOnlyBadTasksEmpties(t *testing.T) {
+	tier.Declare(t, tier.Simulation)
 	for _, c := range []struct {
 		tasks        int
 		healthChecks bool
