@@ -195,6 +195,7 @@ func (e *Engine) encodeItems(a *partition.Add, queue string, tasks []*v1.TaskSpe
 		}
 		it.QueueTTL = ttl > 0 && t.GetTimeToLive() == nil
 		if it.QueueTTL && convert.Waits(t) {
+			// For a dependent it starts when the parents end. If they have, that counts as now, whatever the task's age.
 			b.ExpiresAt = max(b.RunAt, now) + int64(ttl)
 		}
 		if b.ExpiresAt != 0 {
