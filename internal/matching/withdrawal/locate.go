@@ -99,6 +99,21 @@ func (svc *Service) locate(ctx context.Context, namespace string, links []*rows.
 	return all
 }
 
+// findStarted corrects the sightings of handlers that are in an outbox, but have already started. A message stays there until its
+// delivery is acknowledged.
+func (svc *Service) findStarted(ctx context.Context, namespace string, unsent []*sighting) {
+	delivered := make([]*sighting, len(unsent))
+	for i, s := range unsent {
+		delivered[i] = &sighting{link: s.link}
+	}
+	svc.searchHomes(ctx, namespace, delivered)
+	for i, s := range delivered {
+		if s.state.Located() && s.state.Verdict() == handling.Handled {
+			*unsent[i] = *s
+		}
+	}
+}
+
 func (svc *Service) searchHomes(ctx context.Context, namespace string, all []*sighting) {
 	for queue, some := range groupBy(all, func(s *sighting) string { return s.link.Queue }) {
 		// A handler that has died may have gone down a chain of dead-letter queues.

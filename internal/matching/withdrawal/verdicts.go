@@ -57,7 +57,9 @@ func (svc *Service) judgeByHandlers(ctx context.Context, namespace string, all [
 			links = append(links, in.Handler)
 		}
 	}
-	for i, s := range svc.locate(ctx, namespace, links) {
+	found := svc.locate(ctx, namespace, links)
+	svc.findStarted(ctx, namespace, inState(found, handling.Unsent))
+	for i, s := range found {
 		linked[i].handler = s
 		linked[i].raise(s.state.Verdict())
 		problem = cmp.Or(problem, s.err)
