@@ -157,13 +157,13 @@ func (c *Partition) add(a *Add) {
 			it.Result = DependencyRefused
 			continue
 		}
+		c.noteRelayed(it)
 		if it.Ties.GetUnique() != "" {
 			if decided, sure := c.merge(it); decided || !sure {
 				behind, it.generation = !sure, c.ids.generation
 				continue
 			}
 		}
-		c.noteRelayed(it)
 		if c.tooLate(it) {
 			it.Result = TooLate
 			continue
@@ -239,7 +239,9 @@ func (c *Partition) addOne(it *AddItem) {
 	// A delayed task gets its turn when it comes due. A pass from today would put it ahead of everything that was added
 	// in the meantime.
 	loc := rows.Location{Deferred: true}
-	delayed := it.RunAt > c.wall
+	expiresAt := rows.BodyExpiresAt(it.Body)
+	start := c.startOf(it.Ties, it.RunAt, expiresAt)
+	delayed := start > c.wall
 	hold := it.Hold | c.beginWithdrawal(b, seq, it.formerHandler())
 	couldStart := !delayed && hold == 0 && !it.arrivesDead()
 	blocked := it.Ties.GetKey() != "" && c.joinKey(b, it, priority, couldStart)
@@ -247,7 +249,7 @@ func (c *Partition) addOne(it *AddItem) {
 		loc = rows.Location{Priority: priority, Pass: c.assignPass(b, priority, key, weight)}
 	}
 	// Nobody knows when a dependent will add to the work, and a task for tomorrow does not add to today's.
-	if it.Hold == 0 && it.RunAt < c.wall+arrivesWithin {
+	if it.Hold == 0 && start < c.wall+arrivesWithin {
 		c.meter.Added(c.now, priority, key, weight, blocked)
 	}
 	c.stamp(it)
@@ -257,8 +259,8 @@ func (c *Partition) addOne(it *AddItem) {
 	rows.SetBodyAddedAt(it.Body, it.AddedAt) // this copy goes to the worker
 	b.PutID(c.m.UID, it.ID, &rows.IDRow{Seq: seq, AddedAt: it.AddedAt, Loc: loc, Sequence: it.Ties.GetSequence()})
 	c.ids.add(it.ID, it.AddedAt)
-	if at := rows.BodyExpiresAt(it.Body); at != 0 {
-		c.expires(b, at, it.ID, seq)
+	if expiresAt != 0 {
+		c.expires(b, expiresAt, it.ID, seq)
 	}
 	c.onAdded(b, taskRef{seq, it.ID, it.Ties}, it)
 	c.received(b, it.receipt())
@@ -279,7 +281,7 @@ func (c *Partition) addOne(it *AddItem) {
 		return
 	}
 	if hold != 0 {
-		c.hold(b, seq, &rows.Held{Reasons: hold, At: it.RunAt})
+		c.hold(b, seq, &rows.Held{Reasons: hold, At: start})
 		return
 	}
 	if blocked {
@@ -287,7 +289,7 @@ func (c *Partition) addOne(it *AddItem) {
 		return
 	}
 	if delayed {
-		c.schedule(b, seq, it.RunAt, rows.Scheduled{})
+		c.schedule(b, seq, start, rows.Scheduled{})
 		return
 	}
 	c.m.Count(priority, 1)

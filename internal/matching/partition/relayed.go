@@ -25,6 +25,8 @@ const (
 	ageError = int64(time.Minute)
 	// The closed window of a relayed task is kept for minGrace, and then until a later task has been relayed, but only for maxGrace.
 	minGrace, maxGrace = rows.DedupWindow, int64(72 * time.Hour)
+	// An outbox counts as drained once nothing has come from it for relayPause. An expiry waits for that for at most maxExpiryWait.
+	relayPause, maxExpiryWait = int64(5 * time.Second), int64(time.Hour)
 	// batchReserve is how far the tasks that block a batch may exceed Bounds.Dependents.
 	batchReserve = 100_000
 )
@@ -39,7 +41,7 @@ func (r Relayed) Mark(t *rows.Ties, now int64) {
 }
 
 func (c *Partition) waitOf(it *AddItem) unique.Wait {
-	wait := unique.Wait{Age: it.Relayed.Age}
+	wait := unique.Wait{Age: it.Relayed.Age, Handled: it.Ties.Has(rows.TieHandled)}
 	if at := rows.BodyExpiresAt(it.Body); wait.Age != 0 && at <= c.early() {
 		wait.ExpiredAt = at
 	}
@@ -73,7 +75,26 @@ func (c *Partition) backdateWindow(b *Batch, window *rows.Claim) {
 func (c *Partition) noteRelayed(it *AddItem) {
 	if it.Relayed.Age != 0 {
 		c.unique.relayedUpTo = c.time() - it.Relayed.Age
+		c.unique.relayedAt = c.time()
 	}
+}
+
+// awaitsDuplicates reports whether a unique task has expired, but the outbox may still have rows that would have been merged into it in
+// time. If it ended now, each of them would run the failure handler again, or run after it. So it is scheduled for
+// maxExpiryWait later, out of the reach of polls, and sweeps pass it over.
+func (c *Partition) awaitsDuplicates(ties *rows.Ties, expiresAt int64) bool {
+	if ties.GetUnique() == "" || !ties.Has(rows.TieHandled) || expiresAt == 0 || expiresAt > c.early() {
+		return false
+	}
+	return c.time()-c.unique.relayedAt < relayPause && c.unique.relayedUpTo+c.drift < expiresAt
+}
+
+// startOf returns the time for which a task is scheduled, given the one that its adds ask for.
+func (c *Partition) startOf(ties *rows.Ties, at, expiresAt int64) int64 {
+	if c.awaitsDuplicates(ties, expiresAt) {
+		return c.wall + maxExpiryWait
+	}
+	return at
 }
 
 // extendGrace doubles the grace of a window if the outbox may still have rows from its time, and reports whether it has.

@@ -11,7 +11,7 @@ import (
 // it begins a lookup, reads, and ends those that have not changed since.
 //
 // Some milliseconds pass until a sweep has ended a task. Whoever asks for the tasks of the partition in the meantime
-// waits for the sweep, and so never sees a task that has expired.
+// waits for the sweep, and so never sees a task that has expired, except one that awaitsDuplicates.
 
 // expiry is the state of the sweeps.
 type expiry struct {
@@ -85,12 +85,15 @@ func (c *Partition) gotExpired(r rows.Expired) {
 	}
 	e := &c.expiry
 	for i := range r.Tasks {
-		if t := &r.Tasks[i]; !c.changedSince(e.look, t.Seq) {
-			c.endStored(t, rows.EndingExpired)
-			c.stats.countExpired(c.now)
-		} else {
+		switch t := &r.Tasks[i]; {
+		case c.changedSince(e.look, t.Seq):
 			// It may only have moved from one kind of waiting to another, so the next sweep looks at it again.
 			c.expires(c.open(), e.swept, t.ID, t.Seq)
+		case max(t.At, t.Held.At) > c.wall && c.awaitsDuplicates(t.Ties, t.ExpiresAt):
+			c.expires(c.open(), e.swept+relayPause, t.ID, t.Seq)
+		default:
+			c.endStored(&t.StoredTask, rows.EndingExpired)
+			c.stats.countExpired(c.now)
 		}
 	}
 	if r.End != nil {

@@ -38,8 +38,8 @@ type uniques struct {
 	replaced map[uint64]replacedBody
 	// datesContent says that the feature level allows rows.Ties.ContentAt.
 	datesContent bool
-	// relayedUpTo is when the last task that came from an outbox was made, on the partition's clock, or 0.
-	relayedUpTo int64
+	// relayedUpTo is when the last task that came from an outbox was made, on the partition's clock, or 0. It arrived at relayedAt.
+	relayedUpTo, relayedAt int64
 }
 
 type uniqueRound struct {

@@ -23,6 +23,10 @@ func (c *Partition) replace(b *Batch, t *waitingTask, it *AddItem) {
 	}
 	// The task could start at was, and will start at at. runAt is the earliest start that its adds have asked for.
 	was, at, runAt := max(t.At, t.Held.At, c.wall), int64(0), t.Body.RunAt
+	scheduled := was
+	if t.Body.ExpiresAt != 0 && t.Body.ExpiresAt <= c.early() {
+		was = max(runAt, c.wall) // See awaitsDuplicates.
+	}
 	switch rule := it.rule(); rule.Mode {
 	case unique.Replace:
 		at, runAt = max(newer.RunAt, c.wall), newer.RunAt
@@ -50,8 +54,9 @@ func (c *Partition) replace(b *Batch, t *waitingTask, it *AddItem) {
 	}
 	t.Body.RunAt = runAt
 	c.takeContent(b, t, &newer)
+	at = c.startOf(t.Ties, at, t.Body.ExpiresAt)
 	// A task that is due, and stays so, keeps its place.
-	if at != was {
+	if at != scheduled {
 		c.startAt(b, &t.StoredTask, at, rows.Scheduled{})
 	}
 	// t describes the task as it is now, so further adds of this round can build on it.

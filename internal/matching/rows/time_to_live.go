@@ -43,9 +43,15 @@ func (t *StoredTask) Started() bool {
 
 // Expired are the tasks whose time to live is over.
 type Expired struct {
-	Tasks []StoredTask // those that no worker has started
-	End   []byte       // the key behind the last row that was read; nil if there was none
-	Next  int64        // the time of the first row that was not read, or math.MaxInt64
+	Tasks []ExpiredTask // those that no worker has started
+	End   []byte        // the key behind the last row that was read; nil if there was none
+	Next  int64         // the time of the first row that was not read, or math.MaxInt64
+}
+
+// ExpiredTask is a task with the end of its time to live, in unix nanoseconds.
+type ExpiredTask struct {
+	StoredTask
+	ExpiresAt int64
 }
 
 // ExpiredTasks reads up to limit rows whose time has come by now, in unix nanoseconds.
@@ -80,7 +86,7 @@ func ExpiredTasks(v View, uid uint64, now int64, limit int) (Expired, error) {
 		}
 		// Another task may have the id by now, and a merged add may have moved the deadline.
 		if at := f.Body.ExpiresAt; ok && !f.Gone && f.Seq == r.seq && !f.Started() && at != 0 && at <= now {
-			e.Tasks = append(e.Tasks, f.StoredTask)
+			e.Tasks = append(e.Tasks, ExpiredTask{f.StoredTask, at})
 		}
 	}
 	return e, nil

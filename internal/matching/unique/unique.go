@@ -44,14 +44,17 @@ type Wait struct {
 	Age int64 // nanoseconds
 	// ExpiredAt is the end of its time to live in unix nanoseconds, if that is over.
 	ExpiredAt int64
+	// Handled says that it has a failure handler.
+	Handled bool
 }
 
 // Original returns the claim of the task that an add merges into, or nil if the add becomes a task of its own.
 func (r Rule) Original(claims Claims, now Now, wait Wait) (found *rows.Claim) {
-	// The add is compared as of the time when it was made. But one that can still run is never dropped for a task that cannot.
+	// The add is compared as of the time when it was made. But one that can still run is never dropped for a task that cannot,
+	// unless they have a failure handler, which its run would contradict.
 	now.Wall -= wait.Age
 	now.Own -= wait.Age
-	if wait.ExpiredAt != 0 || r.Mode != KeepFirst {
+	if wait.ExpiredAt != 0 || wait.Handled || r.Mode != KeepFirst {
 		now.Early -= wait.Age
 	}
 	for i := range claims {

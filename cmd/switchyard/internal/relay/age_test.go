@@ -83,6 +83,23 @@ func TestRelay_givesTheSameRunsAfterAnOutageAsWithout(t *testing.T) {
 		`"unique": {"value": "first"}, "timeToLive": "99h"`, `"unique": {"value": "replace", "mode": "replace"}, "delay": "90m"`,
 		`"unique": {"value": "debounce", "mode": "debounce", "debounce": "150m", "maxDelay": "450m"}, "timeToLive": "99h"`,
 	}
+	requireSameRuns(t, options)
+}
+
+func TestRelay_mergesExpiredRowsBeforeTheirFailureHandlersRun(t *testing.T) {
+	var options []string
+	for i, rule := range []string{
+		`"mode": "keep_first"`, `"window": "90m"`, `"mode": "replace"`, `"mode": "run_again"`, `"mode": "debounce", "debounce": "30m"`,
+	} {
+		for _, minutes := range []int{90, 210} {
+			options = append(options, fmt.Sprintf(`"unique": {"value": "%d", %s}, "timeToLive": "%dm", "onFailure": {"kind": "undo"}`, i, rule, minutes))
+		}
+	}
+	requireSameRuns(t, options)
+}
+
+// requireSameRuns adds rows with random options for eight hours, with and without a relay. Even seeds send one row per request.
+func requireSameRuns(t *testing.T, options []string) {
 	runs := func(t *testing.T, seed uint64, outage bool) (byHour [][]string) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		r := newRig(t, switchyardtest.WithConfig(func(c *server.Config) { c.Limits.BatchItems = 1 + 99*int(seed%2) }))
@@ -99,7 +116,7 @@ func TestRelay_givesTheSameRunsAfterAnOutageAsWithout(t *testing.T) {
 		}
 		r.flush()
 		for range 3 {
-			r.yard.Advance(t, time.Second)
+			r.yard.Advance(t, time.Minute)
 			byHour = append(byHour, slices.Sorted(slices.Values(r.texts())))
 			r.yard.Advance(t, time.Hour)
 		}
