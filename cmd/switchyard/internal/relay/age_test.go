@@ -16,6 +16,7 @@ import (
 	"github.com/switchyard-dev/switchyard"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 	"github.com/switchyard-dev/switchyard/server"
 	"github.com/switchyard-dev/switchyard/switchyardtest"
 )
@@ -87,6 +88,7 @@ func TestRelay_givesTheSameRunsAfterAnOutageAsWithout(t *testing.T) {
 }
 
 func TestRelay_mergesExpiredRowsBeforeTheirFailureHandlersRun(t *testing.T) {
+	tier.Declare(t, tier.Simulation)
 	var options []string
 	for i, rule := range []string{
 		`"mode": "keep_first"`, `"window": "90m"`, `"mode": "replace"`, `"mode": "run_again"`, `"mode": "debounce", "debounce": "30m"`,
