@@ -166,7 +166,7 @@ func (c *Partition) dismiss(ev Event) {
 		for _, r := range ev.Batch.Requests {
 			c.answerNow(r, ev.Err)
 		}
-	case ReadFailed, freshTasks, aheadTasks, timerRows, countedDue, fetchedBodies, foundLines, sweptIDs, foundValues, expiredTasks, OfferReturned, SchedulesFired, ForwardCancelled, ShareSlots, AllowanceAnswered, AllowanceReturned, TokensLent:
+	case ReadFailed, freshTasks, aheadTasks, timerRows, countedDue, fetchedBodies, foundLines, sweptIDs, foundValues, scannedValues, expiredTasks, OfferReturned, SchedulesFired, ForwardCancelled, ShareSlots, AllowanceAnswered, AllowanceReturned, TokensLent:
 		c.underWay--
 	case PollReturned:
 		c.underWay--

@@ -243,5 +243,8 @@ func (s *keySim) drain() {
 	}
 	s.Queue.Pass(time.Second)
 	require.Zero(s.t, s.Waiting())
+	if s.Queue.Store.Count(rows.SpaceStopping, s.UID) > 0 {
+		s.Queue.Pass(time.Duration(partition.LeaseGrace)) // After a crash, a cancelled task keeps its key for that much longer.
+	}
 	require.Zero(s.t, s.Queue.Store.Count(rows.SpaceKeys, s.UID)+s.Queue.Store.Count(rows.SpaceLines, s.UID))
 }

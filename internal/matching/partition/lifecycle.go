@@ -123,6 +123,7 @@ func (c *Partition) leaveState(b *Batch, t *rows.StoredTask) {
 		}
 	case rows.StoredDead:
 		b.DeleteRow(rows.SpaceDead, c.m.UID, t.Seq)
+		c.deleteDeadClaim(b, refOf(t))
 		c.m.Counts.Dead--
 	}
 }

@@ -30,7 +30,7 @@ type Limits struct {
 	// ScheduleBytes bounds the schedules of a queue, which its root keeps in memory. Default 32 MiB.
 	ScheduleBytes int
 	// RecentIDs is how many of the latest task ids are kept in memory, so that a repeated add is recognised without
-	// reading the store. Default 131,072.
+	// reading the store. It also scales the filter of unique values. Default 131,072.
 	RecentIDs int
 	// Pollers is the maximum number of pollers in the history that Describe returns, and of workers whose expired
 	// leases are remembered. Default 1000.

@@ -28,6 +28,7 @@ func (c *Partition) Ready(w *Work) {
 	if c.failure == nil {
 		// Each step builds on the one before. Tasks that come due take part in matching; what matching leaves over is
 		// forwarded; and forwarding may hold the writes back for a moment, until a poll arrives that can share them.
+		c.addNewValues()
 		c.tick()
 		c.match()
 		c.forward()
@@ -61,6 +62,7 @@ func (c *Partition) plan() {
 	c.planFresh()
 	c.planUnfetched()
 	c.planValues()
+	c.planFilter()
 	c.planLines()
 	c.planExpiry()
 	c.planCount()

@@ -125,6 +125,7 @@ func (c *Partition) addUnique(it *AddItem) {
 	}
 	from := len(b.Args)
 	c.addHeld(it)
+	u.filters.added++
 	// The next item may have the same value, and then needs to know which state the task has got.
 	u.round.waiting[it.Seq] = &waitingTask{look: c.lookAnew(), added: b.Args[from:], whole: true}
 	if others && exclusive {
@@ -142,6 +143,7 @@ func claimOf(t taskRef, kind rows.ClaimKind) rows.Claim {
 
 func (c *Partition) putClaim(b *Batch, claim rows.Claim) {
 	b.PutClaim(c.m.UID, &claim)
+	c.unique.filters.add(claim.Name)
 	c.unique.round.note(claimChange{claim, false})
 }
 
@@ -205,6 +207,13 @@ func (c *Partition) buryClaim(b *Batch, t taskRef) {
 	}
 }
 
+// deleteDeadClaim undoes buryClaim, for a task that is about to be revived or removed.
+func (c *Partition) deleteDeadClaim(b *Batch, t taskRef) {
+	if t.ties.GetUnique() != "" {
+		c.deleteClaim(b, claimOf(t, rows.ClaimDead))
+	}
+}
+
 // reviveClaim makes the claim of a task live again. A task that has taken the value in between keeps its own.
 func (c *Partition) reviveClaim(b *Batch, t taskRef, addedAt int64, r *depend.Revival) {
 	if t.ties.GetUnique() == "" {
@@ -228,7 +237,6 @@ func (c *Partition) releaseValue(b *Batch, t taskRef, completed bool) {
 	}
 	// Deleting a row that does not exist is cheaper than finding out which ones do.
 	c.deleteClaim(b, claimOf(t, rows.ClaimLive))
-	c.deleteClaim(b, claimOf(t, rows.ClaimDead))
 	// The work was not done, so the next add must not be dropped as a duplicate of it.
 	if !completed {
 		c.deleteClaim(b, claimOf(t, rows.ClaimWindow))

@@ -16,7 +16,7 @@ import (
 //  2. When all earlier batches are durable, it reads the values of the adds that are parked by then.
 //  3. It corrects what it has read by the recorded changes, and decides these adds in order, within one event.
 //
-// So racing adds see each other and share a read and a write, and nothing about a value stays in memory afterwards.
+// So racing adds see each other and share a read and a write. unique_filter.go spares new values the read.
 
 const (
 	// roundValues bounds the values of a round, give or take one request, and its lapses.
@@ -29,11 +29,12 @@ const (
 
 // uniques is the state of the unique values.
 type uniques struct {
-	lapses rows.Lapses
+	lapses  rows.Lapses
+	filters valueFilters
 	// parked are the adds that wait for a round, and the barriers that must not overtake them.
 	parked []AnyRequest
 	round  *uniqueRound // nil between rounds
-	rounds uint64       // that have ended
+	rounds uint64       // that have read and ended
 	// replaced has the new bodies of tasks for as long as a read may return an older one.
 	replaced map[uint64]replacedBody
 	// datesContent says that the feature level allows rows.Ties.ContentAt.
@@ -162,7 +163,7 @@ func (c *Partition) planValues() {
 		if len(u.parked) == 0 && !c.lapsesDue() {
 			return
 		}
-		u.round = &uniqueRound{look: c.newLookup(), after: c.batches, lapsesFrom: math.MaxInt64, foundValues: noValues()}
+		c.beginRound()
 		if c.lapsesDue() {
 			// The read sees all lapses up to now. Later ones set the time anew.
 			u.round.lapsesFrom, u.lapses.Next = u.lapses.Next, math.MaxInt64
@@ -181,22 +182,39 @@ func (c *Partition) lapseWake() int64 {
 	return c.unique.lapses.Next - c.time()
 }
 
-func (c *Partition) readForRound(r *uniqueRound) {
-	var names []rows.UniqueName // in a repeatable order
-	withTasks := map[rows.UniqueName]bool{}
-	for ; r.requests < len(c.unique.parked) && len(names) < roundValues; r.requests++ {
+func (c *Partition) beginRound() {
+	c.unique.round = &uniqueRound{look: c.newLookup(), after: c.batches, lapsesFrom: math.MaxInt64, foundValues: noValues()}
+}
+
+// takeRequests makes up to limit parked requests part of a round. It returns the values to read in a repeatable order, and whether
+// their live tasks are needed.
+func (c *Partition) takeRequests(r *uniqueRound, limit int) (names []rows.UniqueName, withTasks map[rows.UniqueName]bool) {
+	withTasks = map[rows.UniqueName]bool{}
+	for ; r.requests < limit && len(names)+len(r.values) < roundValues; r.requests++ {
 		a, ok := c.unique.parked[r.requests].(*Add)
 		for i := 0; ok && i < len(a.Items); i++ {
-			if it := &a.Items[i]; it.needsValue() {
-				name := it.Ties.UniqueName()
-				tasks, seen := withTasks[name]
-				// KeepFirst changes no task, so the claims are all that it needs.
-				if withTasks[name] = tasks || it.rule().Mode != unique.KeepFirst; !seen {
-					names = append(names, name)
-				}
+			it := &a.Items[i]
+			if !it.needsValue() {
+				continue
+			}
+			name := it.Ties.UniqueName()
+			if c.unique.filters.isNew(name) {
+				r.values[name] = &uniqueValue{}
+				continue
+			}
+			tasks, seen := withTasks[name]
+			// KeepFirst changes no task, so the claims are all that it needs.
+			withTasks[name] = tasks || it.rule().Mode != unique.KeepFirst
+			if !seen {
+				names = append(names, name)
 			}
 		}
 	}
+	return names, withTasks
+}
+
+func (c *Partition) readForRound(r *uniqueRound) {
+	names, withTasks := c.takeRequests(r, len(c.unique.parked))
 	// There is at least one read, and the first one also brings the lapses.
 	r.reads = min(1+len(names)/16, roundReads)
 	for n, from := 0, r.lapsesFrom; n < r.reads; n, from = n+1, math.MaxInt64 {
@@ -279,9 +297,17 @@ func (c *Partition) gotValues(found foundValues) {
 	maps.Copy(r.dead, found.dead)
 	r.lapses = append(r.lapses, found.lapses...)
 	u.lapses.Next = min(u.lapses.Next, found.nextLapse)
-	if r.reads--; r.reads > 0 {
-		return
+	r.reads--
+	if r.reads == 0 {
+		c.decideRound()
+		u.rounds++
 	}
+}
+
+// decideRound ends a round that knows all its values.
+func (c *Partition) decideRound() {
+	u := &c.unique
+	r := u.round
 	// A read may have seen some of the changes. Repeating all of them in order gives the same result either way.
 	r.deciding = true
 	for _, change := range r.changes {
@@ -302,7 +328,6 @@ func (c *Partition) gotValues(found foundValues) {
 	// Lapses come last, because a task that they release has changed, and adds would have to look for it again.
 	c.finishLapses(r.lapses)
 	u.round = nil
-	u.rounds++
 	c.endLookup()
 }
 

@@ -201,6 +201,23 @@ func ClaimedName(key []byte) UniqueName {
 	return c.Name
 }
 
+// ClaimedNames calls fn with the names of up to limit claims. from is nil for the first page, and next is nil after the last.
+func ClaimedNames(v View, uid uint64, from []byte, limit int, fn func(UniqueName)) (next []byte, err error) {
+	if from == nil {
+		from = binary.BigEndian.AppendUint64(nil, uid)
+	}
+	err = v.Scan(SpaceClaims, from, UIDEnd(uid), false, func(key, _ []byte) bool {
+		if limit == 0 {
+			next = bytes.Clone(key)
+			return false
+		}
+		limit--
+		fn(ClaimedName(key))
+		return true
+	})
+	return next, err
+}
+
 // Lapse is a row of the space lapses: work that the end of a claim leaves to do. A window has to be deleted, and a live
 // task may have others of its value that are held for it. With ClaimCompleted, which needs feature.Superseding, a task
 // was completed, and supersedes the dead ones that have older content.
