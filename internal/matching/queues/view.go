@@ -18,7 +18,21 @@ import (
 // when the bucket moves or its member is lost meanwhile; so fn returns all that it finds,
 // made anew, and changes nothing outside of itself. This is the package's only way to a view.
 func ViewRows[T any](ctx context.Context, r *router.Router, b shard.BucketID, mode router.Mode, fn func(*storage.View) (T, error)) (found T, err error) {
-	err = r.View(ctx, b, mode, func(v *storage.View) (err error) {
+	if err := r.View(ctx, b, mode, keepResult(&found, fn)); err != nil {
+		var none T
+		return none, err
+	}
+	return found, nil
+}
+
+// ViewLocalRows is ViewRows with router.ViewLocalMaster. Unless ok is set, the caller has to use ViewRows, which reports any error.
+func ViewLocalRows[T any](ctx context.Context, r *router.Router, b shard.BucketID, fn func(*storage.View) (T, error)) (found T, ok bool) {
+	ok = r.ViewLocalMaster(ctx, b, keepResult(&found, fn))
+	return found, ok
+}
+
+func keepResult[T any](found *T, fn func(*storage.View) (T, error)) func(*storage.View) error {
+	return func(v *storage.View) (err error) {
 		defer func() {
 			if p := recover(); p != nil { // the store has things to give back
 				err = Caught(p)
@@ -29,14 +43,9 @@ func ViewRows[T any](ctx context.Context, r *router.Router, b shard.BucketID, mo
 				return err
 			}
 		}
-		found, err = fn(v)
+		*found, err = fn(v)
 		return err
-	})
-	if err != nil {
-		var none T
-		return none, err
 	}
-	return found, nil
 }
 
 // ViewsRunTwice has every view run a second time. Tests set it, so that a function that

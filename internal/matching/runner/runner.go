@@ -52,7 +52,7 @@ func NewEnv(n *job.Node) *Env {
 			n.Router.CallRWAsync(b, fence.Write, args, done)
 		},
 		Read: func(ctx context.Context, r *Runner, read partition.Read) (partition.Event, error) {
-			return job.View(ctx, r, func(v *storage.View) (partition.Event, error) { return read.Run(v, r.uid) })
+			return r.read(ctx, read)
 		},
 		batchOps: job.Metric(n, prometheus.NewHistogram(prometheus.HistogramOpts{Name: "switchyard_matching_write_rows",
 			Help: "Rows written or deleted per write.", Buckets: prometheus.ExponentialBuckets(1, 4, 9)})),

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/base/stack"
 	"github.com/switchyard-dev/switchyard/internal/matching/fence"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
@@ -55,6 +56,7 @@ func (r *Runner) wrote(b *partition.Batch, err error) {
 
 func (r *Runner) startRead(read partition.Read) {
 	r.Go(func() partition.Event {
+		stack.Grow()
 		ctx, cancel := context.WithTimeout(context.Background(), job.StoreTimeout)
 		defer cancel()
 		result, err := r.env.Read(ctx, r, read)
@@ -65,21 +67,49 @@ func (r *Runner) startRead(read partition.Read) {
 	}, func(err error) partition.Event { return partition.ReadFailed{Err: err} })
 }
 
+// read serves the partition's own reads. They only need to see its writes, and whatever it decides from them is fenced by the next
+// one. So a master in this process is not made to confirm that it still is, which would take a round trip.
+func (r *Runner) read(ctx context.Context, read partition.Read) (partition.Event, error) {
+	run := func(v *storage.View) (partition.Event, error) { return read.Run(v, r.uid) }
+	written := r.written.Load()
+	result, ok := queues.ViewLocalRows(ctx, r.env.Router, r.bucket, func(v *storage.View) (partition.Event, error) {
+		if err := r.checkView(v, written); err != nil {
+			return nil, err
+		}
+		return run(v)
+	})
+	if ok {
+		return result, nil
+	}
+	return job.View(ctx, r, run)
+}
+
 func (r *Runner) View(ctx context.Context, fn func(*storage.View) error) error {
-	// Rows that were restored from a backup can have this runner's range ID, but lack its later writes.
 	written := r.written.Load()
 	_, err := queues.ViewRows(ctx, r.env.Router, r.bucket, router.CallMR, func(v *storage.View) (none struct{}, _ error) {
-		row, ok, err := v.Get(rows.SpaceMeta, []byte(r.key))
-		if err != nil {
-			return none, err
-		}
-		if uid, rangeID, batch, known := rows.MetaIdentity(row); ok && known && uid == r.uid && rangeID == r.rangeID && batch >= written {
+		err := r.checkView(v, written)
+		if err == nil {
 			return none, fn(v)
 		}
-		r.Post(partition.Fail{Err: fence.ErrMoved})
-		return none, fence.ErrMoved
+		if err == fence.ErrMoved {
+			r.Post(partition.Fail{Err: err})
+		}
+		return none, err
 	})
 	return err
+}
+
+// checkView returns fence.ErrMoved unless a view has this runner's range ID, and so many of its batches. Rows that were restored from
+// a backup can have the one without the other.
+func (r *Runner) checkView(v *storage.View, written uint64) error {
+	row, ok, err := v.Get(rows.SpaceMeta, []byte(r.key))
+	if err != nil {
+		return err
+	}
+	if uid, rangeID, batch, known := rows.MetaIdentity(row); ok && known && uid == r.uid && rangeID == r.rangeID && batch >= written {
+		return nil
+	}
+	return fence.ErrMoved
 }
 
 func (r *Runner) Lookup(ctx context.Context, look func(*storage.View) error, do func(look uint64) partition.AnyRequest) error {
@@ -115,7 +145,7 @@ func (r *Runner) Lookup(ctx context.Context, look func(*storage.View) error, do 
 }
 
 // Confirm makes sure that the partition has been neither taken by another node nor restored from a backup since it was
-// loaded. Writes and reads find that out by themselves; this is for answers that rest on memory alone. If it has, the
+// loaded. Writes and views find that out by themselves; this is for answers that rest on memory alone. If it has, the
 // partition is unloaded, and the error is job.ErrUnloaded.
 func (r *Runner) Confirm(ctx context.Context) error {
 	err := r.View(ctx, func(*storage.View) error { return nil })

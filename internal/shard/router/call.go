@@ -89,6 +89,20 @@ func (r *Router) View(ctx context.Context, b shard.BucketID, mode Mode, fn func(
 	return err
 }
 
+// ViewLocalMaster calls fn with a view of a bucket's rows if the presumed master is in this process, and reports whether that has
+// succeeded. The member does not confirm that it is the master, so fn has to tell from the rows whether they are recent enough.
+func (r *Router) ViewLocalMaster(ctx context.Context, b shard.BucketID, fn func(*storage.View) error) bool {
+	if r.check(b) != nil {
+		return false
+	}
+	s := r.routes[b].Load()
+	if s == nil {
+		return false
+	}
+	m := s.master.Load()
+	return m != nil && m.local != nil && m.local.ViewAny(ctx, b, fn) == nil
+}
+
 // CallRWAsync runs a write function and calls done with its outcome. It does not wait, and done
 // never runs inside it, but on a goroutine of the engine or the connection, so it must be quick.
 // Calls of one goroutine are applied in their order as long as they go to the same master over the
