@@ -13,7 +13,12 @@ import (
 
 // tied reports whether a task has a field that relates it to other tasks.
 func tied(t *v1.TaskSpec) bool {
-	return t.Key != "" || t.Unique != nil || len(t.After) > 0 || t.Batch != nil || t.BatchSize != 0 || t.IgnoreFailedDependencies
+	return t.Key != "" || t.Unique != nil || dependent(t)
+}
+
+// dependent reports whether a task has any option of dependencies or batches.
+func dependent(t *v1.TaskSpec) bool {
+	return len(t.After) > 0 || t.Batch != nil || t.BatchSize != 0 || t.IgnoreFailedDependencies
 }
 
 // errTiedSticky exists because a sticky queue is a partition of its own, which knows nothing about the queue's other tasks.

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/stack"
 )
@@ -19,7 +20,7 @@ import (
 // Laner is implemented by backends that let the tasks of different callers share a request.
 type Laner interface {
 	// Lane returns the partition to which a task will probably go, or false if it must not share a request. It does not block.
-	Lane(namespace, queue, taskID string) (partition int32, ok bool)
+	Lane(namespace, queue string, task *v1.TaskSpec) (partition int32, ok bool)
 }
 
 const (
@@ -38,6 +39,8 @@ const (
 type laneKey struct {
 	namespace, queue string
 	partition        int32
+	// An add with a unique value may wait for a read, which the others must not.
+	unique bool
 }
 
 // lanes has a lane for each partition with a request in progress.
@@ -67,15 +70,22 @@ type rider struct {
 	}
 }
 
-// laneOf returns the lane of a checked request. Tasks with ties have none, because they can delay or fail a whole request.
+// laneOf returns the lane of a checked request. Tasks that name others have none, because they can delay or fail a whole request.
 // Nor do those that need a right on another queue.
 func (f *Frontend) laneOf(req *v1.AddTasksRequest) (laneKey, bool) {
-	if f.laner == nil || len(req.Tasks) != 1 || req.StickyWorker != "" || tied(req.Tasks[0]) || req.Tasks[0].OnFailure.GetQueue() != "" ||
-		taskBytes(req.Tasks[0]) > sharedTaskBytes || req.Tasks[0].Journal != nil {
+	if f.laner == nil || len(req.Tasks) != 1 || req.StickyWorker != "" {
 		return laneKey{}, false
 	}
-	partition, ok := f.laner.Lane(req.Namespace, req.Queue, req.Tasks[0].Id)
-	return laneKey{req.Namespace, req.Queue, partition}, ok
+	t := req.Tasks[0]
+	if dependent(t) || t.OnFailure.GetQueue() != "" || taskBytes(t) > sharedTaskBytes || t.Journal != nil {
+		return laneKey{}, false
+	}
+	// A full queue has room for a task that supersedes another, but not after it has refused an earlier task of the request.
+	if t.Unique.GetMode() > v1.Unique_MODE_KEEP_FIRST {
+		return laneKey{}, false
+	}
+	partition, ok := f.laner.Lane(req.Namespace, req.Queue, t)
+	return laneKey{req.Namespace, req.Queue, partition, t.Unique != nil}, ok
 }
 
 // join puts a task into its lane.
@@ -155,6 +165,25 @@ func (f *Frontend) carry(l *lane) {
 	if len(riders) > manyTasks || time.Since(now) > slowStore {
 		leave()
 	}
+	// A partition at its limit of keys refuses a whole request for one new key.
+	if len(riders) > 1 && reason.Of(err) == reason.Overloaded && slices.ContainsFunc(riders, (*rider).hasKey) {
+		for _, r := range riders {
+			go f.addAlone(l.key, r)
+		}
+		return
+	}
+	answerAll(riders, resp, err)
+}
+
+func (r *rider) hasKey() bool { return r.task.Key != "" }
+
+func (f *Frontend) addAlone(key laneKey, r *rider) {
+	alone := []*rider{r}
+	resp, err := f.addTogether(key, alone, func() {})
+	answerAll(alone, resp, err)
+}
+
+func answerAll(riders []*rider, resp *v1.AddTasksResponse, err error) {
 	for i, r := range riders {
 		if err != nil {
 			r.arrived.arrive(nil, nil, err)

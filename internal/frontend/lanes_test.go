@@ -28,7 +28,7 @@ type heldAdd struct {
 	end chan error
 }
 
-func (*turnstile) Lane(_, queue, _ string) (int32, bool) { return 0, queue != "apart" }
+func (*turnstile) Lane(_, queue string, _ *v1.TaskSpec) (int32, bool) { return 0, queue != "apart" }
 
 func (b *turnstile) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (*v1.AddTasksResponse, error) {
 	held := &heldAdd{req, ctx, make(chan error)}
@@ -149,14 +149,38 @@ func TestLanes_whatCouldHarmOthersGoesAlone(t *testing.T) {
 		add(ctx, "other", plain())
 		add(ctx, "apart", plain())
 		add(ctx, "apart", plain())
-		add(ctx, "q", &v1.TaskSpec{Kind: "k", Key: "a"})
+		add(ctx, "q", &v1.TaskSpec{Kind: "k", BatchSize: 1})
+		add(ctx, "q", &v1.TaskSpec{Kind: "k", Unique: &v1.Unique{Value: "u"}})
 		add(ctx, "q", &v1.TaskSpec{Kind: "k", Payload: make([]byte, 100<<10)})
 		invalid := add(ctx, "q", &v1.TaskSpec{Kind: "k", Priority: 9})
 		require.Equal(t, reason.InvalidPriority, reason.Of(invalid.err))
 		all := b.arrived()
-		require.Len(t, all, 6)
+		require.Len(t, all, 7)
 		for _, req := range all {
 			req.end <- nil
+		}
+	})
+}
+
+func TestLanes_aRefusedKeyFailsOnlyItsOwnAdd(t *testing.T) {
+	tooManyKeys := reason.New(codes.ResourceExhausted, reason.Overloaded, nil, "too many keys")
+	withLanes(t, nil, func(t *testing.T, b *turnstile, add beginAdd) {
+		add(t.Context(), "q", plain())
+		outcomes := map[string]error{"": nil, "known": nil, "new": tooManyKeys}
+		var adds []*pendingAdd
+		for key := range outcomes {
+			adds = append(adds, add(t.Context(), "q", &v1.TaskSpec{Kind: "k", Key: key}))
+		}
+		b.arrived()[0].end <- nil
+		shared := b.arrived()[0]
+		require.Len(t, shared.Tasks, 3)
+		shared.end <- tooManyKeys
+		for _, alone := range b.arrived() {
+			alone.end <- outcomes[alone.Tasks[0].Key]
+		}
+		for _, p := range adds {
+			<-p.done
+			require.Equal(t, reason.Of(outcomes[p.task.Key]), reason.Of(p.err))
 		}
 	})
 }

@@ -83,6 +83,21 @@ func TestKey_staysWhereItIs_untilItsLastTaskHasEnded(t *testing.T) {
 	addsAt(1, "after its former homes are gone")
 }
 
+func TestKey_sharesALane_onlyIfNoOtherPartitionHasToBeAsked(t *testing.T) {
+	f := newFixture(t, newStore(t, ""), nil)
+	key := wanderers(1)[0]
+	f.makeQueue("q", 4)
+	f.add("q", tasksOfKeys(key)...)
+	lane, shares := f.Lane("default", "q", tasksOfKeys(key)[0])
+	require.True(t, shares)
+	require.EqualValues(t, 3, lane)
+
+	f.setPartitionCount("q", 16)
+	f.add("q", tasksOfKeys(key)...)
+	_, shares = f.Lane("default", "q", tasksOfKeys(key)[0])
+	require.False(t, shares)
+}
+
 func TestUniqueWindow_keepsItsKeyAndItsPartition_untilItHasClosed(t *testing.T) {
 	name := wanderers(1)[0]
 	for key, value := range map[string]string{"": name, name: "value"} {

@@ -141,7 +141,7 @@ func (svc *Service) addHere(ctx context.Context, r *runner.Runner, h *placement,
 		}
 		if key := Key(it); key != "" {
 			// Nearly always there is nobody to ask, and then a key costs no more than its hash.
-			if action, _ := h.keys.Decide(r.ID().Number, key, func(int32) keyhome.Holding { return keyhome.Unknown }); action != keyhome.Accept {
+			if !h.onlyHome(r.ID().Number, key) {
 				open = addIndex(open, key, i)
 			}
 		} else if home := h.Home(it.ID); home != r.ID().Number {

@@ -44,6 +44,21 @@ func (h *formerKeyHomes) heard(n int32) (listed bool, highest routing.TaskID) {
 // Key returns what decides the home of an item, or "" if its id does.
 func Key(it *partition.AddItem) string { return keyhome.Of(it.Ties.GetKey(), it.Ties.GetUnique()) }
 
+// OnlyHome reports whether a partition is loaded here, is the home of a key, and no other one can have tasks of it. It does not block.
+func (svc *Service) OnlyHome(id routing.Partition, key string) bool {
+	r := svc.Loaded(id)
+	if r == nil {
+		return false
+	}
+	h := current(r).Load()
+	return h != nil && h.onlyHome(id.Number, key)
+}
+
+func (h *placement) onlyHome(self int32, key string) bool {
+	action, _ := h.keys.Decide(self, key, func(int32) keyhome.Holding { return keyhome.Unknown })
+	return action == keyhome.Accept
+}
+
 // keyRoute routes the keys of one add. Each key is decided once, so its tasks stay together and in order.
 type keyRoute struct {
 	here  *runner.Runner

@@ -155,6 +155,24 @@ func (t *Table) Present(id routing.Partition) *runner.Runner {
 	return e.Runner
 }
 
+// Loaded is Present for callers that must not block. It returns nil while the partition is being loaded.
+func (t *Table) Loaded(id routing.Partition) *runner.Runner {
+	t.mu.Lock()
+	e := t.entries[id]
+	t.mu.Unlock()
+	if e == nil {
+		return nil
+	}
+	select {
+	case <-e.loaded:
+		if e.err == nil {
+			return e.Runner
+		}
+	default:
+	}
+	return nil
+}
+
 // All returns the partitions in memory, including those that are being loaded.
 func (t *Table) All() (all []*runner.Runner) {
 	for _, e := range t.snapshot() {

@@ -46,6 +46,8 @@ type Options struct {
 	Now func() int64
 	// Restored is called by StoreRestored. It may be nil.
 	Restored func()
+	// OnlyHome is homes.Service.OnlyHome, or nil on a node without partitions.
+	OnlyHome func(id routing.Partition, key string) bool
 }
 
 // Queues does what concerns a queue as a whole, on any node: it chooses partitions
@@ -60,6 +62,7 @@ type Queues struct {
 	autoCreate atomic.Bool
 	quota      Quota
 	partitions int
+	onlyHome   func(routing.Partition, string) bool
 	now        func() int64 // wall clock, unix nanoseconds
 	table      queueTable
 	searches   searchPacer
@@ -92,7 +95,7 @@ func New(o Options) (*Queues, error) {
 	if o.Now == nil {
 		o.Now = func() int64 { return time.Now().UnixNano() }
 	}
-	q := &Queues{router: o.Router, peers: o.Peers, log: o.Logger, quota: o.Quota, partitions: o.Partitions, now: o.Now, restored: o.Restored}
+	q := &Queues{router: o.Router, peers: o.Peers, log: o.Logger, quota: o.Quota, partitions: o.Partitions, now: o.Now, restored: o.Restored, onlyHome: o.OnlyHome}
 	q.namer, _ = o.Peers.(OwnerNamer)
 	var retries pace.Group
 	if o.Router != nil {

@@ -67,13 +67,26 @@ func (q *Queues) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (*v1.Add
 	return q.addTogether(ctx, req)
 }
 
-// Lane implements frontend.Laner. A task has a lane once the counts of its queue are known.
-func (q *Queues) Lane(namespace, queue, taskID string) (int32, bool) {
+// homeKey returns what decides the home of a task, or "" if its id does.
+func homeKey(task *v1.TaskSpec) string {
+	return keyhome.Of(task.GetKey(), task.GetUnique().GetValue())
+}
+
+// Lane implements frontend.Laner. A task has a lane once the counts of its queue are known. With a key or a unique value, it has one
+// only if this node can add it without waiting for another partition.
+func (q *Queues) Lane(namespace, queue string, task *v1.TaskSpec) (int32, bool) {
 	k := q.table.get(QueueName{namespace, queue}).known.Load()
-	if k == nil || k.counts.GetWrite() <= 1 {
-		return 0, k != nil
+	if k == nil {
+		return 0, false
 	}
-	id, err := ParseUUID(taskID)
+	if key := homeKey(task); key != "" {
+		home := routing.Root(namespace, queue).Sibling(keyhome.Home(key, k.counts.GetWrite()))
+		return home.Number, q.onlyHome != nil && q.onlyHome(home, key)
+	}
+	if k.counts.GetWrite() <= 1 {
+		return 0, true
+	}
+	id, err := ParseUUID(task.GetId())
 	return k.writeTo(id), err == nil
 }
 
@@ -99,7 +112,7 @@ func (q *Queues) addSplit(ctx context.Context, e *queueEntry, k *known, req *v1.
 	at := make([]int32, len(tasks))
 	same := true
 	for i, t := range tasks {
-		if key := keyhome.Of(t.GetKey(), t.GetUnique().GetValue()); key != "" {
+		if key := homeKey(t); key != "" {
 			at[i] = keyhome.Home(key, n)
 		} else if n > 1 {
 			id, err := ParseUUID(t.GetId())
