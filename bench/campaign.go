@@ -98,7 +98,7 @@ func (c *campaign) run(ctx context.Context, steps []step) error {
 // measureUndisturbed repeats a comparison while the host disturbs it, and returns the least disturbed. The figures play no part in that.
 func (c *campaign) measureUndisturbed(ctx context.Context, s step, number int) report.Measurement {
 	best := c.measure(ctx, s, fmt.Sprint("bench-", number))
-	for try := 1; try < c.tries && s.row.Compares() && best.Disturbed() && best.Error == ""; try++ {
+	for try := 1; try < c.tries && s.row.Short() && best.Disturbed() && best.Error == ""; try++ {
 		fmt.Fprintf(os.Stderr, "(%.0f %% stolen) ", best.Stolen)
 		if !s.sys.SlowStart {
 			c.stop()
@@ -141,12 +141,12 @@ func (c *campaign) measure(ctx context.Context, s step, queue string) report.Mea
 
 // setup is what a server must have in common with a step to serve it.
 type setup struct {
-	system                              string
-	slowSync, slowNetwork, tls, relaxed bool
+	system                                      string
+	slowSync, slowNetwork, tls, apiKey, relaxed bool
 }
 
 func setupOf(s step) setup {
-	return setup{s.sys.Name, s.row.SlowSync, s.row.SlowNetwork, s.row.TLS, s.row.Relaxed}
+	return setup{s.sys.Name, s.row.SlowSync, s.row.SlowNetwork, s.row.TLS, s.row.APIKey, s.row.Relaxed}
 }
 
 // liveServer is a running server with its directory.
@@ -170,6 +170,7 @@ func (c *campaign) start(ctx context.Context, s step) (err error) {
 		}
 	}()
 	env := system.Env{Dir: filepath.Join(l.dir, "data"), Durability: system.Fsync, Programs: c.programs, Network: &l.network, Pprof: c.profile != "" || c.trace != ""}
+	env.APIKey = s.row.APIKey
 	// Some servers run as another user.
 	if err := errors.Join(os.Chmod(l.dir, 0o755), os.Mkdir(env.Dir, 0o755)); err != nil {
 		return err
@@ -257,7 +258,7 @@ func progress(r scenario.Result) string {
 		{scenario.BusiestCPU, "busiest "}, {scenario.DiskBytes, "disk "}, {scenario.NetworkBytes, "network "},
 		{scenario.TasksPerSync, "per sync "}, {scenario.ResidentMB, ""}, {scenario.IdleCPU, "idle "}, {scenario.ListPage, "list "},
 		{scenario.ConsolePage, "console "}, {scenario.RestartSmall, "small "}, {scenario.RestartLarge, "large "}, {scenario.Duplicates, "duplicates "},
-		{scenario.PeakMB, "peak "}, {scenario.RestartedMB, "restarted "},
+		{scenario.PeakMB, "peak "}, {scenario.RestartedMB, "restarted "}, {scenario.Cores, ""}, {scenario.Elections, "elections "},
 	} {
 		if v, ok := r.Figures[f.figure]; ok {
 			b.WriteString(f.label + report.Format(f.figure, v) + "  ")

@@ -79,7 +79,13 @@ func fullPlan(systems []system.System, rounds int) []step {
 	once(own, "more-queues")
 	once(peers, "open-loop", "handler", "batch", "drain", "slow")
 	once(peers, "add-shared", "drain-shared", "tls", "memory")
-	once(func(s system.System) bool { return current(s) && s.Name != system.Postgres }, scenario.Names()...)
+	var small []string
+	for _, row := range scenario.Rows() {
+		if !row.Large {
+			small = append(small, row.Name)
+		}
+	}
+	once(current, small...)
 	once(current, scenario.Names()...) // the large rows are last
 	return steps
 }

@@ -51,6 +51,10 @@ func TestClusterPlan_hasEachCellOfTheSectionAndNoOther(t *testing.T) {
 		}
 	}
 	delete(want, report.Cell{Row: "delay", System: system.Switchyard})
+	for _, row := range []string{"tls-key", "add-unique"} {
+		delete(want, report.Cell{Row: row, System: system.Switchyard})
+		delete(want, report.Cell{Row: row, System: system.RabbitMQ3})
+	}
 	if !maps.Equal(times, want) {
 		t.Errorf("measures %v, want %v", times, want)
 	}

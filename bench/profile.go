@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"runtime/pprof"
 	"runtime/trace"
-	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -25,23 +24,30 @@ type recording struct {
 }
 
 // recorder returns what begins the recordings that the flags ask for, and what waits until they are saved.
-func (c *campaign) recorder(ctx context.Context, s step) (begin func(time.Duration), wait func() error) {
+func (c *campaign) recorder(ctx context.Context, s step) (begin func(string, time.Duration), wait func() error) {
 	var (
-		once sync.Once
+		last string // the name of the latest recordings
 		g    errgroup.Group
 	)
 	server, ours := c.live.server.(*system.SwitchyardServer)
-	return func(length time.Duration) {
-		once.Do(func() {
-			for _, r := range []recording{
-				{c.profile, "profile", "pprof", pprof.StartCPUProfile, pprof.StopCPUProfile},
-				{c.trace, "trace", "trace", trace.Start, trace.Stop},
-			} {
-				if ours && r.dir != "" {
-					g.Go(func() error { return r.save(ctx, server, s.row.Name+"-"+s.sys.Name, length) })
-				}
+	return func(phase string, length time.Duration) {
+		name := s.row.Name + "-" + s.sys.Name
+		if phase != "" {
+			name += "-" + phase
+		}
+		if name == last {
+			return
+		}
+		last = name
+		_ = g.Wait() // A process makes one recording at a time. The last Wait returns the error.
+		for _, r := range []recording{
+			{c.profile, "profile", "pprof", pprof.StartCPUProfile, pprof.StopCPUProfile},
+			{c.trace, "trace", "trace", trace.Start, trace.Stop},
+		} {
+			if ours && r.dir != "" {
+				g.Go(func() error { return r.save(ctx, server, name, length) })
 			}
-		})
+		}
 	}, g.Wait
 }
 

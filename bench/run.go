@@ -55,14 +55,16 @@ func parseFlags(args []string) (*flags, error) {
 	s.DurationVar(&o.Duration, "duration", o.Duration, "length of a measurement")
 	s.DurationVar(&o.WarmUp, "warm-up", o.WarmUp, "length of the same work before it")
 	s.IntVar(&o.Drain, "drain", o.Drain, "most tasks of a drain")
+	s.IntVar(&o.Backlog, "backlog", o.Backlog, "tasks of the rows backlog and backlog-full")
+	s.IntVar(&o.LargeBacklog, "large-backlog", o.LargeBacklog, "tasks of the row large-backlog, which also measures a tenth of them")
 	s.IntVar(&o.Waiting, "waiting", o.Waiting, "tasks of the row memory")
 	s.IntVar(&o.Queues, "queues", o.Queues, "queues of the row queues")
 	s.IntVar(&o.MoreQueues, "more-queues", o.MoreQueues, "queues of the row more-queues")
 	s.DurationVar(&o.Idle, "idle", o.Idle, "how long a server with many queues is watched")
 	s.IntVar(&o.Restart, "restart", o.Restart, "tasks of the rows peak-memory and restart, which also measures a tenth of them")
-	s.DurationVar(&o.Limit, "limit", o.Limit, "stop making queues or a backlog after this time")
+	s.DurationVar(&o.Limit, "limit", o.Limit, "stop making queues or a backlog after this time; the backlog rows get it again for each million tasks")
 	s.DurationVar(&o.Pin, "pin", o.Pin, "how long the row pinned holds a transaction open")
-	s.Float64Var(&f.keepFree, "keep-free", 10, "stop the rows pinned and peak-memory before the disk has fewer `GB` free")
+	s.Float64Var(&f.keepFree, "keep-free", 10, "stop pinned, peak-memory and the backlog rows before the disk has fewer `GB` free")
 	if err := s.Parse(args); err != nil {
 		return nil, err
 	}
@@ -73,6 +75,8 @@ func parseFlags(args []string) (*flags, error) {
 		return nil, errors.New("counts must be at least 1")
 	case min(o.Duration, o.WarmUp, o.Idle, o.Limit, o.Pin) <= 0:
 		return nil, errors.New("durations must be positive")
+	case min(o.Backlog, o.LargeBacklog) < scenario.MinBacklog || max(o.Backlog, o.LargeBacklog) > scenario.MaxBacklog:
+		return nil, fmt.Errorf("--backlog and --large-backlog must be from %d to %d", scenario.MinBacklog, scenario.MaxBacklog)
 	case f.update && f.out == "":
 		return nil, errors.New("--update needs --out FILE")
 	}

@@ -23,12 +23,22 @@ type clusterLine struct {
 var clusterLines = []clusterLine{
 	{"64 adders", "add-64", scenario.Rate, 2.5, system.NATS3},
 	{"8 producers, 8 workers of 8 handlers", "workers", scenario.Rate, 2.5, system.NATS3},
+	{"64 adders, TLS; Switchyard by HTTP with an API key", "tls-key", scenario.Rate, 1.3, system.NATS3},
+	{"64 adders, unique values or message IDs", "add-unique", scenario.Rate, 1.3, system.NATS3},
 	{"servers' CPU per add", "add-64", scenario.ServerCPU, 0.4, system.NATS3},
 	{"one caller, p50", "add-1", scenario.P50, 0.8, system.NATS3},
 	{"add to handler at 500/s, p50", "handler", scenario.P50, 2.5, system.Switchyard},
 	{"the same, p99", "handler", scenario.P99, 0, ""},
 	{"idle and empty, share of a core", "idle", scenario.IdleCPU, 6, ""},
 	{"64 adders, 1 ms between nodes", "delay", scenario.Rate, 0, ""},
+}
+
+// systemIn returns the system that the line shows in a column.
+func (l clusterLine) systemIn(column string) string {
+	if l.row == "tls-key" && column == system.Replicas {
+		return system.ReplicasHTTP
+	}
+	return column
 }
 
 // furtherTargets are judged below the replicated table.
@@ -41,6 +51,7 @@ func furtherTargets() []target {
 		{"three nodes, to NATS with all clients at its leader: adders, workers", 0, []bound{
 			ratio("add-64", system.Replicas, system.NATS3Leader, rate, 1), ratio("workers", system.Replicas, system.NATS3Leader, rate, 1),
 		}},
+		{"the same, unique adds", 0, []bound{ratio("add-unique", system.Replicas, system.NATS3Leader, rate, 1)}},
 		{"three nodes over HTTP without hints, to NATS: adders, workers", 0, []bound{
 			ratio("add-64", system.ReplicasHTTP, system.NATS3, rate, 1.3), ratio("workers", system.ReplicasHTTP, system.NATS3, rate, 1.3),
 		}},
@@ -59,7 +70,7 @@ func ClusterCells() []Cell {
 	cells := cellsOf(furtherTargets())
 	for _, l := range clusterLines {
 		for _, sys := range clusterColumns {
-			cells = append(cells, Cell{l.row, sys})
+			cells = append(cells, Cell{l.row, l.systemIn(sys)})
 		}
 	}
 	return cells
@@ -71,7 +82,7 @@ func (f *File) cluster(w io.Writer, withTargets bool) {
 	for _, l := range clusterLines {
 		line := []string{l.title}
 		for _, sys := range clusterColumns {
-			line = append(line, f.text(l.row, sys, l.figure))
+			line = append(line, f.text(l.row, l.systemIn(sys), l.figure))
 		}
 		if withTargets {
 			line = append(line, l.verdict(f)...)
@@ -94,7 +105,7 @@ func (l clusterLine) verdict(f *File) []string {
 	if l.limit == 0 {
 		return make([]string, 3)
 	}
-	b := ratio(l.row, system.Replicas, l.base, l.figure, l.limit)
+	b := ratio(l.row, l.systemIn(system.Replicas), l.base, l.figure, l.limit)
 	if l.base == "" {
 		b.base = operand{}
 	}
@@ -107,7 +118,7 @@ func (l clusterLine) verdict(f *File) []string {
 func (f *File) costs(w io.Writer) {
 	var lines [][]string
 	for _, row := range scenario.Rows() {
-		if !slices.Contains([]string{"add-64", "add-queues", "add-large", "workers", "batch", "drain"}, row.Name) {
+		if !slices.Contains([]string{"add-64", "add-queues", "add-large", "tls-key", "add-unique", "add-full", "workers", "fleet", "fleet-full", "batch", "drain"}, row.Name) {
 			continue
 		}
 		for _, s := range f.systems() {

@@ -18,13 +18,15 @@ func Format(figure scenario.Figure, v float64) string {
 			v = math.Round(v/unit) * unit
 		}
 		return count(v) + "/s"
-	case scenario.ResidentMB, scenario.PeakMB, scenario.RestartedMB, scenario.TablesMB, scenario.LiveMB:
+	case scenario.ResidentMB, scenario.PeakMB, scenario.RestartedMB, scenario.TablesMB, scenario.LiveMB, scenario.BudgetMB:
 		return count(v) + " MB"
 	case scenario.DiskBytes, scenario.NetworkBytes:
 		return count(v) + " B"
+	case scenario.Cores, scenario.BusiestCores:
+		return fmt.Sprintf("%.3f cores", v)
 	case scenario.IdleCPU:
 		return fmt.Sprintf("%.1f %%", v)
-	case scenario.Size, scenario.Duplicates, scenario.TasksPerSync:
+	case scenario.Size, scenario.Duplicates, scenario.TasksPerSync, scenario.Elections, scenario.Unserved:
 		return count(v)
 	}
 	return duration(v)

@@ -70,6 +70,16 @@ func (f *File) median(row, system string, figure scenario.Figure) (float64, bool
 	return (values[(len(values)-1)/2] + values[len(values)/2]) / 2, true
 }
 
+// highest returns a figure's highest value in any round.
+func (f *File) highest(row, system string, figure scenario.Figure) (v float64) {
+	for _, m := range f.Measurements {
+		if m.Row == row && m.System == system {
+			v = max(v, m.Figures[figure])
+		}
+	}
+	return v
+}
+
 func (f *File) failed(row, system string) bool {
 	return slices.ContainsFunc(f.Measurements, func(m Measurement) bool { return m.Row == row && m.System == system && m.Error != "" })
 }

@@ -101,6 +101,7 @@ func (f *File) Tables(w io.Writer) {
 		scenario.Size, scenario.Rate, scenario.ResidentMB, scenario.IdleCPU, scenario.ListPage, scenario.ConsolePage)
 	f.growth(w, []string{"restart"}, []string{"tasks", "restart to first add", "with a tenth of the tasks"},
 		scenario.Size, scenario.RestartLarge, scenario.RestartSmall)
+	f.fullTasks(w)
 	f.postgres(w)
 	fmt.Fprint(w, "\n## Versions and settings\n")
 	f.versions(w)

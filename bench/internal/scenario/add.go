@@ -72,6 +72,23 @@ func (r *run) add(ctx context.Context, c callers, length time.Duration) ([]time.
 	})
 }
 
+// addOnSchedule makes payloads at an even rate, and lets the next free caller add each.
+func (r *run) addOnSchedule(ctx context.Context, c callers, perSecond float64, length time.Duration) error {
+	due, err := schedule(perSecond, length, func(time.Time) []byte { return r.l.Payload() })
+	if err != nil {
+		return err
+	}
+	_, err = c.each(func(a system.Adder, _ *[]time.Duration) error {
+		for p := range due {
+			if err := a.Add(ctx, p); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return err
+}
+
 // capacity warms up, and then measures callers that add as fast as they can.
 func (r *run) capacity(ctx context.Context, c callers, length time.Duration) error {
 	if _, err := r.add(ctx, c, r.o.WarmUp); err != nil {

@@ -16,12 +16,13 @@ type Instruments struct {
 	Dir     string
 	Network *system.Network
 	// Begin is called when the warm-up is over, with the time that the measurement should take. It may be called again.
-	Begin func(length time.Duration)
+	// The phase is empty in a row that measures one thing.
+	Begin func(phase string, length time.Duration)
 }
 
 // meter starts to measure. What it returns records the rate and the cost of so many tasks.
 func (r *run) meter() func(tasks int64) error {
-	r.Begin(r.o.Duration)
+	r.Begin(r.phase, r.o.Duration)
 	sent, sentErr := r.Network.Bytes()
 	written, nodes, client := system.DiskBytes(r.Dir), r.server.Usage().NodeCPU(), system.OwnUsage().CPU()
 	var syncs int64
@@ -66,8 +67,16 @@ func (r *run) recordNodes(before []time.Duration, tasks float64) {
 
 // watchIdle records the share of a core that the server uses while nobody calls it.
 func (r *run) watchIdle(length time.Duration) {
-	r.Begin(length)
-	cpu, start := r.server.Usage().CPU(), time.Now()
+	r.Begin(r.phase, length)
+	before := r.server.Usage().NodeCPU()
+	start := time.Now()
 	time.Sleep(length)
-	r.Figures[IdleCPU] = 100 * (r.server.Usage().CPU() - cpu).Seconds() / time.Since(start).Seconds()
+	after := r.server.Usage().NodeCPU()
+	elapsed := time.Since(start)
+	for i := range after {
+		cores := (after[i] - before[i]).Seconds() / elapsed.Seconds()
+		r.Figures[Cores] += cores
+		r.Figures[BusiestCores] = max(r.Figures[BusiestCores], cores)
+	}
+	r.Figures[IdleCPU] = 100 * r.Figures[Cores]
 }

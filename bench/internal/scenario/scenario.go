@@ -24,6 +24,9 @@ type Options struct {
 	Restart    int           // tasks of the large backlog; the small one has a tenth
 	Limit      time.Duration // for making queues or a backlog
 	Pin        time.Duration // how long a transaction pins the horizon
+
+	Backlog      int // tasks of the rows backlog and backlog-full
+	LargeBacklog int
 }
 
 // Defaults are the sizes that the published tables are made with.
@@ -31,7 +34,7 @@ func Defaults() Options {
 	return Options{
 		Duration: 2 * time.Second, WarmUp: 250 * time.Millisecond, Drain: 500_000, Waiting: 100_000,
 		Queues: 200_000, MoreQueues: 1_000_000, Idle: 30 * time.Second, Restart: 5_000_000, Limit: 10 * time.Minute,
-		Pin: 10 * time.Minute,
+		Pin: 10 * time.Minute, Backlog: 1_000_000, LargeBacklog: 10_000_000,
 	}
 }
 
@@ -62,6 +65,12 @@ const (
 	RestartedMB  Figure = "restarted_peak_mb"
 	TablesMB     Figure = "tables_mb"
 	LiveMB       Figure = "live_mb"
+	BudgetMB     Figure = "budget_mb" // the memory that a node's settings allow
+	Cores        Figure = "cores"     // that all nodes keep busy
+	BusiestCores Figure = "busiest_node_cores"
+	Elections    Figure = "elections"
+	Longest      Figure = "longest_us"
+	Unserved     Figure = "unserved" // tasks that reached no handler in time
 )
 
 // The phases of the row pinned. Each has a Rate, TablesMB and LiveMB.
@@ -76,7 +85,7 @@ const (
 func (f Figure) In(phase string) Figure { return Figure(phase+":") + f }
 
 // Kind returns the figure without its phase.
-func (f Figure) Kind() Figure { return f[strings.IndexByte(string(f), ':')+1:] }
+func (f Figure) Kind() Figure { return f[strings.LastIndexByte(string(f), ':')+1:] }
 
 // Result is what one row measured on one system. With an Error, its figures do not count.
 type Result struct {
@@ -93,6 +102,7 @@ type run struct {
 	q      system.Queue
 	l      *load.Ledger
 	row    Row
+	phase  string // empty outside inPhase
 }
 
 // Run does the row's work on a new queue of the server. With reuse, the queue is deleted afterwards.
@@ -104,6 +114,9 @@ func (row Row) Run(ctx context.Context, server system.Server, queue string, o Op
 	}
 	if row.Large {
 		limit += o.WarmUp + 2*o.Pin
+	}
+	if row.backlog != nil {
+		limit += o.Limit * time.Duration(row.backlog(o)/1_000_000)
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("not finished within %v", limit))
 	defer cancel()

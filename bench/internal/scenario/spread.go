@@ -18,6 +18,9 @@ type spread struct {
 
 // open makes the queues of the row.
 func (row Row) open(ctx context.Context, server system.Server, name string) (system.Queue, error) {
+	if row.workload != system.Bare {
+		return server.(system.WorkloadServer).QueueFor(ctx, name, row.workload)
+	}
 	first, err := server.Queue(ctx, name, row.shared)
 	if err != nil || row.queues == 0 {
 		return first, err

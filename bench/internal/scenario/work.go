@@ -11,7 +11,13 @@ import (
 
 // work runs f while workers work, and then checks that no task is missing.
 func (r *run) work(ctx context.Context, handle func([]byte), f func(system.Workers) error) error {
-	w, err := r.q.Work(ctx, workers, max(r.row.perClient, 1), handle)
+	handlers := workers
+	perClient := max(r.row.perClient, 1)
+	if r.row.fleet {
+		handlers = fleetWorkers * fleetHandlers
+		perClient = fleetHandlers
+	}
+	w, err := r.q.Work(ctx, handlers, perClient, handle)
 	if err != nil {
 		return err
 	}
@@ -74,7 +80,11 @@ func drain(ctx context.Context, r *run) error {
 
 // together counts completions while producers add, and for up to half as long
 // afterwards. So neither side makes a system look fast by starving the other.
-func together(ctx context.Context, r *run) error {
+func together(producers int) func(context.Context, *run) error {
+	return func(ctx context.Context, r *run) error { return r.produceAndWork(ctx, producers) }
+}
+
+func (r *run) produceAndWork(ctx context.Context, producers int) error {
 	return r.work(ctx, r.handle, func(w system.Workers) error {
 		c, err := r.connect(ctx, producers)
 		if err != nil {
@@ -124,23 +134,12 @@ func addToHandler(ctx context.Context, r *run) error {
 		defer c.close()
 		for i, length := range []time.Duration{r.o.WarmUp, r.o.Duration} {
 			if i > 0 {
-				r.Begin(length)
+				r.Begin(r.phase, length)
 			}
 			mu.Lock()
 			ages = nil
 			mu.Unlock()
-			due, err := schedule(handlerRate, length, func(time.Time) []byte { return r.l.Payload() })
-			if err != nil {
-				return err
-			}
-			_, err = c.each(func(a system.Adder, _ *[]time.Duration) error {
-				for p := range due {
-					if err := a.Add(ctx, p); err != nil {
-						return err
-					}
-				}
-				return nil
-			})
+			err := r.addOnSchedule(ctx, c, handlerRate, length)
 			if err == nil {
 				_, err = r.completed(ctx, w, 10*time.Second)
 			}

@@ -56,12 +56,26 @@ func (s *natsServer) Queue(ctx context.Context, name string, shared bool) (Queue
 	return q, err
 }
 
+// QueueFor implements WorkloadServer. A stream remembers message IDs for two minutes by default.
+func (s *natsServer) QueueFor(ctx context.Context, name string, w Workload) (Queue, error) {
+	if w > Unique {
+		return nil, errors.New("nats has no full tasks")
+	}
+	q, err := s.Queue(ctx, name, false)
+	if err != nil {
+		return nil, err
+	}
+	q.(*natsQueue).withIDs = w == Unique
+	return q, nil
+}
+
 type natsQueue struct {
-	server *natsServer
-	name   string
-	js     []jetstream.JetStream
-	shared bool
-	adders atomic.Int64
+	server  *natsServer
+	name    string
+	js      []jetstream.JetStream
+	shared  bool
+	withIDs bool
+	adders  atomic.Int64
 }
 
 func (q *natsQueue) Adder(context.Context) (Adder, error) {
@@ -92,7 +106,11 @@ type natsAdder struct {
 }
 
 func (a *natsAdder) Add(ctx context.Context, payload []byte) error {
-	_, err := a.js.Publish(ctx, a.q.name, payload)
+	var options []jetstream.PublishOpt
+	if a.q.withIDs {
+		options = append(options, jetstream.WithMsgID(uniqueValue()))
+	}
+	_, err := a.js.Publish(ctx, a.q.name, payload, options...)
 	return err
 }
 
@@ -116,6 +134,9 @@ func (a *natsAdder) publishAtomic(ctx context.Context, payloads [][]byte) error 
 			"Nats-Batch-Id":       {id},
 			"Nats-Batch-Sequence": {strconv.Itoa(i + 1)},
 		}}
+		if a.q.withIDs {
+			m.Header.Set(jetstream.MsgIDHeader, uniqueValue())
+		}
 		if i < len(payloads)-1 {
 			if err := a.conn.PublishMsg(m); err != nil {
 				return err

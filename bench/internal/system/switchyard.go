@@ -46,14 +46,15 @@ func switchyardSystems() []System {
 
 // SwitchyardServer is one node or a cluster.
 type SwitchyardServer struct {
-	form             form
-	program, version string
-	env              Env
-	cluster          harness.Cluster
-	nodes            processes // while they run
-	db               *Database // nil with the embedded engine
-	client           *switchyard.Client
-	dialled          atomic.Int64
+	form               form
+	program, version   string
+	env                Env
+	cluster            harness.Cluster
+	nodes              processes // while they run
+	db                 *Database // nil with the embedded engine
+	client             *switchyard.Client
+	rootKey, clientKey string // empty without Env.APIKey
+	dialled            atomic.Int64
 }
 
 func startSwitchyard(ctx context.Context, env Env, form form) (Server, error) {
@@ -72,7 +73,7 @@ func startSwitchyard(ctx context.Context, env Env, form form) (Server, error) {
 		}
 		s.version += " on " + s.db.version
 	}
-	if err = s.prepare(); err == nil {
+	if err = s.prepare(ctx); err == nil {
 		err = s.start(ctx)
 	}
 	if err != nil {
@@ -82,7 +83,7 @@ func startSwitchyard(ctx context.Context, env Env, form form) (Server, error) {
 	return s, nil
 }
 
-func (s *SwitchyardServer) prepare() (err error) {
+func (s *SwitchyardServer) prepare(ctx context.Context) (err error) {
 	layout := s.form.layout
 	if s.db != nil {
 		layout.Postgres = s.db.url
@@ -106,6 +107,11 @@ func (s *SwitchyardServer) prepare() (err error) {
 		}
 		if s.env.Pprof {
 			n.Set("PPROF=true")
+		}
+	}
+	if s.env.APIKey {
+		if err := s.requireKeys(ctx); err != nil {
+			return err
 		}
 	}
 	if layout.Sets == 0 {
@@ -153,7 +159,12 @@ func (s *SwitchyardServer) start(ctx context.Context) (err error) {
 	if len(s.nodes) > 1 {
 		time.Sleep(2 * time.Second) // partitions change owners for cluster.align_changes after the last node has joined
 	}
-	s.client, err = s.NewClient()
+	if s.env.APIKey {
+		if err := s.addClientKey(ctx); err != nil {
+			return err
+		}
+	}
+	s.client, err = s.dial(s.rootKey)
 	return err
 }
 
@@ -163,7 +174,9 @@ func (s *SwitchyardServer) address() string {
 }
 
 // NewClient returns another client, which the caller must close.
-func (s *SwitchyardServer) NewClient() (*switchyard.Client, error) {
+func (s *SwitchyardServer) NewClient() (*switchyard.Client, error) { return s.dial(s.clientKey) }
+
+func (s *SwitchyardServer) dial(key string) (*switchyard.Client, error) {
 	// Separate processes would have different names too.
 	options := []switchyard.DialOption{switchyard.WithIdentity(fmt.Sprint("bench-", s.dialled.Add(1)))}
 	if s.form.grpc {
@@ -171,6 +184,9 @@ func (s *SwitchyardServer) NewClient() (*switchyard.Client, error) {
 	}
 	if s.env.TLS != nil {
 		options = append(options, switchyard.WithTLS(s.env.TLS.client()))
+	}
+	if key != "" {
+		options = append(options, switchyard.WithAPIKey(key))
 	}
 	var addrs []string
 	for _, n := range s.cluster {
@@ -188,11 +204,6 @@ func (s *SwitchyardServer) Usage() Usage {
 		return usageOf(append([]*process{s.db.process}, s.nodes...)...)
 	}
 	return usageOf(s.nodes...)
-}
-
-// PeakMB returns the most resident memory that the first node has had since it started.
-func (s *SwitchyardServer) PeakMB() float64 {
-	return float64(procNumber(s.nodes[0].Pid(), "status", "VmHWM:")) * 1024 / 1e6
 }
 
 // Database returns the PostgreSQL under the server, or nil.
@@ -228,7 +239,7 @@ func (s *SwitchyardServer) Client() *switchyard.Client { return s.client }
 func (s *SwitchyardServer) Get(ctx context.Context, path string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	c, err := dialHTTP(ctx, s.cluster[0].Addr, s.env.TLS)
+	c, err := dialHTTP(ctx, s.cluster[0].Addr, s.env.TLS, s.rootKey)
 	if err != nil {
 		return err
 	}
@@ -245,4 +256,13 @@ func (s *SwitchyardServer) Queue(ctx context.Context, name string, shared bool) 
 		return httpQueue{q}, err
 	}
 	return q, err
+}
+
+// QueueFor implements WorkloadServer.
+func (s *SwitchyardServer) QueueFor(ctx context.Context, name string, w Workload) (Queue, error) {
+	if s.form.http {
+		return nil, errors.New("the HTTP client has only bare tasks")
+	}
+	_, err := s.client.Queues().Create(ctx, name, w.queueConfig())
+	return &switchyardQueue{server: s, name: name, workload: w}, err
 }

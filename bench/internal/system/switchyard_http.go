@@ -25,7 +25,7 @@ func (q httpQueue) path(verb string) string {
 }
 
 func (q httpQueue) Adder(ctx context.Context) (Adder, error) {
-	c, err := dialHTTP(ctx, q.server.address(), q.server.env.TLS)
+	c, err := dialHTTP(ctx, q.server.address(), q.server.env.TLS, q.server.clientKey)
 	return &httpAdder{httpConn: c, path: q.path("add")}, err
 }
 
@@ -56,7 +56,7 @@ func (q httpQueue) Work(ctx context.Context, workers, perClient int, handle func
 	w := &httpWorkers{}
 	ctx, w.cancel = context.WithCancel(ctx)
 	for i := range workers {
-		c, err := dialHTTP(ctx, q.server.address(), q.server.env.TLS)
+		c, err := dialHTTP(ctx, q.server.address(), q.server.env.TLS, q.server.clientKey)
 		if err != nil {
 			return nil, errors.Join(err, w.Stop(ctx))
 		}
@@ -124,18 +124,22 @@ func jsonStrings(json []byte, key string) iter.Seq[[]byte] {
 // httpConn is one keep-alive HTTP/1.1 connection.
 type httpConn struct {
 	net.Conn
-	host    string
+	common  string // the headers of every request
 	r       *bufio.Reader
 	request []byte
 	body    []byte
 }
 
-func dialHTTP(ctx context.Context, addr string, cert *Certificate) (*httpConn, error) {
+func dialHTTP(ctx context.Context, addr string, cert *Certificate, key string) (*httpConn, error) {
 	c, err := dial(ctx, addr, cert)
 	if err != nil {
 		return nil, err
 	}
-	return &httpConn{Conn: c, host: addr, r: bufio.NewReader(c)}, nil
+	common := "Host: " + addr
+	if key != "" {
+		common += "\r\nAuthorization: Bearer " + key
+	}
+	return &httpConn{Conn: c, common: common, r: bufio.NewReader(c)}, nil
 }
 
 // batch posts a request whose items can fail one by one.
@@ -150,7 +154,7 @@ func (c *httpConn) batch(path string, json []byte) error {
 // do returns the body of the answer, which is valid until the next call.
 func (c *httpConn) do(method, path string, json []byte) ([]byte, error) {
 	b := c.request[:0]
-	for _, s := range [...]string{method, " ", path, " HTTP/1.1\r\nHost: ", c.host, "\r\nContent-Type: application/json\r\nContent-Length: "} {
+	for _, s := range [...]string{method, " ", path, " HTTP/1.1\r\n", c.common, "\r\nContent-Type: application/json\r\nContent-Length: "} {
 		b = append(b, s...)
 	}
 	c.request = append(append(strconv.AppendInt(b, int64(len(json)), 10), "\r\n\r\n"...), json...)

@@ -14,9 +14,10 @@ const switchyardKind = "bench"
 
 // switchyardQueue is a queue as the Go SDK reaches it.
 type switchyardQueue struct {
-	server *SwitchyardServer
-	name   string
-	shared bool
+	server   *SwitchyardServer
+	name     string
+	shared   bool
+	workload Workload
 }
 
 func (q *switchyardQueue) Remaining(ctx context.Context) (int64, error) {
@@ -27,7 +28,7 @@ func (q *switchyardQueue) Remaining(ctx context.Context) (int64, error) {
 	if d.Counts.Dead > 0 {
 		return 0, fmt.Errorf("switchyard: %d tasks are dead", d.Counts.Dead)
 	}
-	return d.Counts.Ready + d.Counts.Delayed + d.Counts.Retrying + d.Counts.Leased, nil
+	return d.Counts.Ready + d.Counts.Delayed + d.Counts.Retrying + d.Counts.Leased + d.Counts.Held, nil
 }
 
 func (q *switchyardQueue) Close(ctx context.Context) error {
@@ -48,24 +49,25 @@ func (q *switchyardQueue) connect() (*switchyard.Client, func() error, error) {
 
 func (q *switchyardQueue) Adder(context.Context) (Adder, error) {
 	c, release, err := q.connect()
-	return switchyardAdder{c, q.name, release}, err
+	return switchyardAdder{c, q.name, q.workload, release}, err
 }
 
 type switchyardAdder struct {
-	client  *switchyard.Client
-	queue   string
-	release func() error
+	client   *switchyard.Client
+	queue    string
+	workload Workload
+	release  func() error
 }
 
 func (a switchyardAdder) Add(ctx context.Context, payload []byte) error {
-	_, err := a.client.Add(ctx, a.queue, switchyard.Task{Kind: switchyardKind, Payload: payload})
+	_, err := a.client.Add(ctx, a.queue, a.workload.task(payload))
 	return err
 }
 
 func (a switchyardAdder) AddBatch(ctx context.Context, payloads [][]byte) error {
 	tasks := make([]switchyard.Task, len(payloads))
 	for i, p := range payloads {
-		tasks[i] = switchyard.Task{Kind: switchyardKind, Payload: p}
+		tasks[i] = a.workload.task(p)
 	}
 	_, err := a.client.AddMany(ctx, a.queue, tasks)
 	return err
@@ -76,6 +78,7 @@ func (a switchyardAdder) Close() error { return a.release() }
 func (q *switchyardQueue) Work(ctx context.Context, workers, perClient int, handle func([]byte)) (Workers, error) {
 	handler := switchyard.HandlerFunc(func(_ context.Context, job *switchyard.Job) error {
 		handle(job.Payload)
+		q.workload.setResult(job)
 		return nil
 	})
 	clients := workers / perClient

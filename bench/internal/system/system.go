@@ -89,6 +89,8 @@ type Env struct {
 	Durability Durability
 	// TLS, when set, is what the server must be reached with.
 	TLS *Certificate
+	// APIKey makes Switchyard require a key of its clients.
+	APIKey bool
 	// Supervise, when set, is put before the server's command, to slow its syncs.
 	Supervise []string
 	Programs  Programs
