@@ -44,7 +44,18 @@ var scenarios = []scenario{
 	{"batches-3", "three nodes, batches of 1,000", 150_000},
 	{"drain-3", "three nodes, drain", 50_000},
 	{"http-3", "three nodes, HTTP, 64 adders", 10_000},
+	{"full-adders", "full tasks, 64 adders", 15_000},
+	{"full-workers", "full tasks, 8 producers, 64 workers", 5_000},
+	{"full-batches", "full tasks, batches of 1,000", 60_000},
+	{"full-drain", "full tasks, drain", 30_000},
+	{"full-adders-3", "three nodes, full tasks, 64 adders", 8_000},
+	{"full-workers-3", "three nodes, full tasks, 8 producers, 64 workers", 2_000},
+	{"full-batches-3", "three nodes, full tasks, batches of 1,000", 30_000},
+	{"full-drain-3", "three nodes, full tasks, drain", 15_000},
 }
+
+// full reports whether the tasks have keys, unique values, fairness keys and results.
+func (s scenario) full() bool { return strings.HasPrefix(s.name, "full-") }
 
 // load returns the load program's name for the scenario, and the number of nodes.
 func (s scenario) load() (name string, nodes int) {
@@ -90,7 +101,18 @@ func compare(ctx context.Context, base, only string, pairs int, tolerance float6
 	if pairs < 1 {
 		return nil, errors.New("-pairs must be at least 1")
 	}
-	chosen, err := choose(only)
+	commit, err := resolve(ctx, base)
+	if err != nil {
+		return nil, err
+	}
+	withFull, err := hasFullTasks(ctx, commit)
+	if err != nil {
+		return nil, err
+	}
+	if !withFull {
+		log.Printf("%s is too old for full tasks", base)
+	}
+	chosen, err := choose(only, withFull)
 	if err != nil {
 		return nil, err
 	}
@@ -100,7 +122,7 @@ func compare(ctx context.Context, base, only string, pairs int, tolerance float6
 	}
 	defer os.RemoveAll(scratch)
 	log.Printf("building %s and the working tree", base)
-	sides, err := build(ctx, base, scratch)
+	sides, err := build(ctx, commit, scratch, withFull)
 	if err != nil {
 		return nil, err
 	}
@@ -120,15 +142,18 @@ func compare(ctx context.Context, base, only string, pairs int, tolerance float6
 	return figures, nil
 }
 
-func choose(names string) ([]scenario, error) {
+func choose(names string, withFull bool) ([]scenario, error) {
 	if names == "" {
-		return scenarios, nil
+		return slices.DeleteFunc(slices.Clone(scenarios), func(s scenario) bool { return s.full() && !withFull }), nil
 	}
 	var chosen []scenario
 	for name := range strings.SplitSeq(names, ",") {
 		i := slices.IndexFunc(scenarios, func(s scenario) bool { return s.name == name })
 		if i < 0 {
 			return nil, fmt.Errorf("unknown scenario %q; -h lists them", name)
+		}
+		if scenarios[i].full() && !withFull {
+			return nil, fmt.Errorf("%s needs a base that includes release %s", name, firstWithFullTasks)
 		}
 		chosen = append(chosen, scenarios[i])
 	}

@@ -1,5 +1,5 @@
-// Command load is the client side of `make cost`. It is built against the SDK of each commit that is compared, so it
-// is one file and uses only what the first release had.
+// Command load is the client side of `make cost`. It is built against the SDK of each commit that is compared, so
+// this file uses only what the first release had.
 //
 //	load ADDRESS[,ADDRESS...] SCENARIO TASKS
 //
@@ -47,7 +47,24 @@ type scenario struct {
 	spread               bool // Each task goes to a queue of its own.
 	// dial connects an adder or a worker without the SDK. Such a worker polls and completes batch tasks at a time.
 	dial func(address string) (caller, error)
+	// workload is that of the SDK's callers. The default is bare.
+	workload workload
 }
+
+// workload says which features the tasks use.
+type workload interface {
+	// queueConfig returns nil if the first add is to create the queue.
+	queueConfig() *switchyard.QueueConfig
+	newTask() switchyard.Task
+	handle(*switchyard.Job)
+}
+
+// bare tasks have only a kind and a payload.
+type bare struct{}
+
+func (bare) queueConfig() *switchyard.QueueConfig { return nil }
+func (bare) newTask() switchyard.Task             { return task }
+func (bare) handle(*switchyard.Job)               {}
 
 var scenarios = map[string]scenario{
 	"caller":  {adders: 1, batch: 1},
@@ -73,6 +90,9 @@ func main() {
 	if !ok || err != nil {
 		log.Fatalf("no scenario %q with %q tasks", os.Args[2], os.Args[3])
 	}
+	if s.workload == nil {
+		s.workload = bare{}
+	}
 	if err := s.run(os.Args[1], tasks); err != nil {
 		log.Fatal(err)
 	}
@@ -81,17 +101,22 @@ func main() {
 func (s scenario) run(address string, tasks int64) error {
 	ctx := context.Background()
 	// The SDK waits for the server to start.
-	first, err := dialSDK(address)
+	first, err := s.dialSDK(address)
 	if err != nil {
 		return err
 	}
 	if err := first.add(ctx, "connect", 1); err != nil {
 		return err
 	}
+	if config := s.workload.queueConfig(); config != nil {
+		if _, err := first.(*sdkCaller).client.Queues().Create(ctx, queue, *config); err != nil {
+			return err
+		}
+	}
 	// The SDK gets all addresses. Other callers are spread over them.
 	dial, targets := s.dial, strings.Split(address, ",")
 	if dial == nil {
-		dial, targets = dialSDK, []string{address}
+		dial, targets = s.dialSDK, []string{address}
 	}
 	callers := make([]caller, s.adders+s.workers)
 	for i := range callers {
@@ -169,22 +194,23 @@ type worker interface {
 }
 
 type sdkCaller struct {
-	client *switchyard.Client
-	tasks  []switchyard.Task
+	client   *switchyard.Client
+	workload workload
+	tasks    []switchyard.Task
 }
 
-func dialSDK(address string) (caller, error) {
+func (s scenario) dialSDK(address string) (caller, error) {
 	client, err := switchyard.Dial(address)
-	return &sdkCaller{client: client}, err
+	return &sdkCaller{client: client, workload: s.workload}, err
 }
 
 func (c *sdkCaller) add(ctx context.Context, queue string, tasks int) (err error) {
 	if tasks == 1 {
-		_, err = c.client.Add(ctx, queue, task)
+		_, err = c.client.Add(ctx, queue, c.workload.newTask())
 		return err
 	}
 	for c.tasks = c.tasks[:0]; len(c.tasks) < tasks; {
-		c.tasks = append(c.tasks, task)
+		c.tasks = append(c.tasks, c.workload.newTask())
 	}
 	_, err = c.client.AddMany(ctx, queue, c.tasks)
 	return err
@@ -192,7 +218,8 @@ func (c *sdkCaller) add(ctx context.Context, queue string, tasks int) (err error
 
 func (c *sdkCaller) work(ctx context.Context, s scenario, completed func(int)) error {
 	mux := switchyard.NewMux()
-	mux.HandleFunc(task.Kind, func(context.Context, *switchyard.Job) error {
+	mux.HandleFunc(task.Kind, func(_ context.Context, job *switchyard.Job) error {
+		c.workload.handle(job)
 		completed(1)
 		return nil
 	})
