@@ -2963,7 +2963,10 @@ type DescribeRebalancingResponse struct {
 	// Batches of buckets that did not move completely.
 	Failed uint64 `protobuf:"varint,11,opt,name=failed,proto3" json:"failed,omitempty"`
 	// Largest difference of a replica set from its target, in percent; negative if it is unknown.
-	Imbalance     float64 `protobuf:"fixed64,12,opt,name=imbalance,proto3" json:"imbalance,omitempty"`
+	Imbalance float64 `protobuf:"fixed64,12,opt,name=imbalance,proto3" json:"imbalance,omitempty"`
+	// Recent adds and deliveries per second in busy queues, by replica set. Idle sets are left out.
+	// Empty with a single replica set, below feature level 5, and while a matching node does not answer.
+	Load          map[string]float64 `protobuf:"bytes,13,rep,name=load,proto3" json:"load,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3080,6 +3083,13 @@ func (x *DescribeRebalancingResponse) GetImbalance() float64 {
 		return x.Imbalance
 	}
 	return 0
+}
+
+func (x *DescribeRebalancingResponse) GetLoad() map[string]float64 {
+	if x != nil {
+		return x.Load
+	}
+	return nil
 }
 
 type CallFunctionRequest struct {
@@ -4747,7 +4757,7 @@ type MapFunctionResponse_Result struct {
 
 func (x *MapFunctionResponse_Result) Reset() {
 	*x = MapFunctionResponse_Result{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[73]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4759,7 +4769,7 @@ func (x *MapFunctionResponse_Result) String() string {
 func (*MapFunctionResponse_Result) ProtoMessage() {}
 
 func (x *MapFunctionResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[73]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4808,7 +4818,7 @@ type DescribeBucketSplitResponse_Member struct {
 
 func (x *DescribeBucketSplitResponse_Member) Reset() {
 	*x = DescribeBucketSplitResponse_Member{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[74]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4820,7 +4830,7 @@ func (x *DescribeBucketSplitResponse_Member) String() string {
 func (*DescribeBucketSplitResponse_Member) ProtoMessage() {}
 
 func (x *DescribeBucketSplitResponse_Member) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[74]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4900,7 +4910,7 @@ type DescribeDoublingResponse_Member struct {
 
 func (x *DescribeDoublingResponse_Member) Reset() {
 	*x = DescribeDoublingResponse_Member{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[75]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4912,7 +4922,7 @@ func (x *DescribeDoublingResponse_Member) String() string {
 func (*DescribeDoublingResponse_Member) ProtoMessage() {}
 
 func (x *DescribeDoublingResponse_Member) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[75]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5203,7 +5213,7 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\x02on\x18\x01 \x01(\bR\x02on\"0\n" +
 	"\x16SetRebalancingResponse\x12\x16\n" +
 	"\x06untold\x18\x01 \x03(\tR\x06untold\"\x1c\n" +
-	"\x1aDescribeRebalancingRequest\"\xe5\x02\n" +
+	"\x1aDescribeRebalancingRequest\"\xe8\x03\n" +
 	"\x1bDescribeRebalancingResponse\x12\x0e\n" +
 	"\x02on\x18\x01 \x01(\bR\x02on\x12\x1f\n" +
 	"\vreplica_set\x18\x02 \x01(\tR\n" +
@@ -5218,7 +5228,11 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\x04rate\x18\n" +
 	" \x01(\x01R\x04rate\x12\x16\n" +
 	"\x06failed\x18\v \x01(\x04R\x06failed\x12\x1c\n" +
-	"\timbalance\x18\f \x01(\x01R\timbalance\"\xb8\x01\n" +
+	"\timbalance\x18\f \x01(\x01R\timbalance\x12H\n" +
+	"\x04load\x18\r \x03(\v24.switchyard.v1.DescribeRebalancingResponse.LoadEntryR\x04load\x1a7\n" +
+	"\tLoadEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\xb8\x01\n" +
 	"\x13CallFunctionRequest\x12\x1a\n" +
 	"\bfunction\x18\x01 \x01(\tR\bfunction\x12\x12\n" +
 	"\x04args\x18\x02 \x01(\fR\x04args\x12+\n" +
@@ -5415,7 +5429,7 @@ func file_switchyard_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_switchyard_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 76)
+var file_switchyard_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 77)
 var file_switchyard_v1_cluster_proto_goTypes = []any{
 	(KeyHash)(0),                               // 0: switchyard.v1.KeyHash
 	(CallMode)(0),                              // 1: switchyard.v1.CallMode
@@ -5492,38 +5506,39 @@ var file_switchyard_v1_cluster_proto_goTypes = []any{
 	nil,                                        // 72: switchyard.v1.BootstrapClusterRequest.WeightsEntry
 	nil,                                        // 73: switchyard.v1.ReplicaSetStatus.BucketsEntry
 	(*ShardingKey_Part)(nil),                   // 74: switchyard.v1.ShardingKey.Part
-	(*MapFunctionResponse_Result)(nil),         // 75: switchyard.v1.MapFunctionResponse.Result
-	(*DescribeBucketSplitResponse_Member)(nil), // 76: switchyard.v1.DescribeBucketSplitResponse.Member
-	(*DescribeDoublingResponse_Member)(nil),    // 77: switchyard.v1.DescribeDoublingResponse.Member
-	(*timestamppb.Timestamp)(nil),              // 78: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),                // 79: google.protobuf.Duration
-	(*StorageMember)(nil),                      // 80: switchyard.v1.StorageMember
-	(*BucketMove)(nil),                         // 81: switchyard.v1.BucketMove
-	(*MemberRebuild)(nil),                      // 82: switchyard.v1.MemberRebuild
-	(BucketChange)(0),                          // 83: switchyard.v1.BucketChange
-	(*RepairReport)(nil),                       // 84: switchyard.v1.RepairReport
+	nil,                                        // 75: switchyard.v1.DescribeRebalancingResponse.LoadEntry
+	(*MapFunctionResponse_Result)(nil),         // 76: switchyard.v1.MapFunctionResponse.Result
+	(*DescribeBucketSplitResponse_Member)(nil), // 77: switchyard.v1.DescribeBucketSplitResponse.Member
+	(*DescribeDoublingResponse_Member)(nil),    // 78: switchyard.v1.DescribeDoublingResponse.Member
+	(*timestamppb.Timestamp)(nil),              // 79: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),                // 80: google.protobuf.Duration
+	(*StorageMember)(nil),                      // 81: switchyard.v1.StorageMember
+	(*BucketMove)(nil),                         // 82: switchyard.v1.BucketMove
+	(*MemberRebuild)(nil),                      // 83: switchyard.v1.MemberRebuild
+	(BucketChange)(0),                          // 84: switchyard.v1.BucketChange
+	(*RepairReport)(nil),                       // 85: switchyard.v1.RepairReport
 }
 var file_switchyard_v1_cluster_proto_depIdxs = []int32{
-	78, // 0: switchyard.v1.ClusterNode.start:type_name -> google.protobuf.Timestamp
-	78, // 1: switchyard.v1.ClusterNode.stop:type_name -> google.protobuf.Timestamp
-	79, // 2: switchyard.v1.ClusterNode.uptime:type_name -> google.protobuf.Duration
-	79, // 3: switchyard.v1.ClusterNode.sync_time:type_name -> google.protobuf.Duration
-	78, // 4: switchyard.v1.ClusterEvent.time:type_name -> google.protobuf.Timestamp
+	79, // 0: switchyard.v1.ClusterNode.start:type_name -> google.protobuf.Timestamp
+	79, // 1: switchyard.v1.ClusterNode.stop:type_name -> google.protobuf.Timestamp
+	80, // 2: switchyard.v1.ClusterNode.uptime:type_name -> google.protobuf.Duration
+	80, // 3: switchyard.v1.ClusterNode.sync_time:type_name -> google.protobuf.Duration
+	79, // 4: switchyard.v1.ClusterEvent.time:type_name -> google.protobuf.Timestamp
 	3,  // 5: switchyard.v1.DescribeClusterResponse.nodes:type_name -> switchyard.v1.ClusterNode
 	4,  // 6: switchyard.v1.DescribeClusterResponse.events:type_name -> switchyard.v1.ClusterEvent
 	6,  // 7: switchyard.v1.DescribeClusterResponse.placement:type_name -> switchyard.v1.ClusterPlacement
-	78, // 8: switchyard.v1.ClusterPlacement.switch_end:type_name -> google.protobuf.Timestamp
-	79, // 9: switchyard.v1.SetPlacementRequest.over:type_name -> google.protobuf.Duration
+	79, // 8: switchyard.v1.ClusterPlacement.switch_end:type_name -> google.protobuf.Timestamp
+	80, // 9: switchyard.v1.SetPlacementRequest.over:type_name -> google.protobuf.Duration
 	6,  // 10: switchyard.v1.SetPlacementResponse.placement:type_name -> switchyard.v1.ClusterPlacement
-	80, // 11: switchyard.v1.PlannedReplicaSet.members:type_name -> switchyard.v1.StorageMember
+	81, // 11: switchyard.v1.PlannedReplicaSet.members:type_name -> switchyard.v1.StorageMember
 	10, // 12: switchyard.v1.PlannedReplicaSet.buckets:type_name -> switchyard.v1.BucketSpan
 	72, // 13: switchyard.v1.BootstrapClusterRequest.weights:type_name -> switchyard.v1.BootstrapClusterRequest.WeightsEntry
 	9,  // 14: switchyard.v1.BootstrapClusterResponse.replica_sets:type_name -> switchyard.v1.PlannedReplicaSet
 	9,  // 15: switchyard.v1.AddReplicaSetResponse.replica_set:type_name -> switchyard.v1.PlannedReplicaSet
 	73, // 16: switchyard.v1.ReplicaSetStatus.buckets:type_name -> switchyard.v1.ReplicaSetStatus.BucketsEntry
 	20, // 17: switchyard.v1.ReplicaSetStatus.members:type_name -> switchyard.v1.ReplicaStatus
-	81, // 18: switchyard.v1.ReplicaSetStatus.moves:type_name -> switchyard.v1.BucketMove
-	82, // 19: switchyard.v1.ReplicaStatus.rebuild:type_name -> switchyard.v1.MemberRebuild
+	82, // 18: switchyard.v1.ReplicaSetStatus.moves:type_name -> switchyard.v1.BucketMove
+	83, // 19: switchyard.v1.ReplicaStatus.rebuild:type_name -> switchyard.v1.MemberRebuild
 	18, // 20: switchyard.v1.DescribeStoreResponse.alerts:type_name -> switchyard.v1.StoreAlert
 	19, // 21: switchyard.v1.DescribeStoreResponse.replica_sets:type_name -> switchyard.v1.ReplicaSetStatus
 	10, // 22: switchyard.v1.DescribeBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
@@ -5533,88 +5548,89 @@ var file_switchyard_v1_cluster_proto_depIdxs = []int32{
 	25, // 26: switchyard.v1.LocateKeyRequest.key:type_name -> switchyard.v1.ShardingKey
 	10, // 27: switchyard.v1.MoveBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
 	29, // 28: switchyard.v1.MoveBucketsResponse.failed:type_name -> switchyard.v1.BucketFailure
-	81, // 29: switchyard.v1.MoveBucketsResponse.moves:type_name -> switchyard.v1.BucketMove
+	82, // 29: switchyard.v1.MoveBucketsResponse.moves:type_name -> switchyard.v1.BucketMove
 	10, // 30: switchyard.v1.CancelMovesRequest.buckets:type_name -> switchyard.v1.BucketSpan
 	10, // 31: switchyard.v1.UpdateBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	83, // 32: switchyard.v1.UpdateBucketsRequest.change:type_name -> switchyard.v1.BucketChange
-	79, // 33: switchyard.v1.DescribeRebalancingResponse.eta:type_name -> google.protobuf.Duration
-	79, // 34: switchyard.v1.DescribeRebalancingResponse.took:type_name -> google.protobuf.Duration
-	1,  // 35: switchyard.v1.CallFunctionRequest.mode:type_name -> switchyard.v1.CallMode
-	25, // 36: switchyard.v1.CallFunctionRequest.key:type_name -> switchyard.v1.ShardingKey
-	1,  // 37: switchyard.v1.MapFunctionRequest.mode:type_name -> switchyard.v1.CallMode
-	10, // 38: switchyard.v1.MapFunctionRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	75, // 39: switchyard.v1.MapFunctionResponse.results:type_name -> switchyard.v1.MapFunctionResponse.Result
-	29, // 40: switchyard.v1.MapFunctionResponse.failed:type_name -> switchyard.v1.BucketFailure
-	10, // 41: switchyard.v1.CheckStoreRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	10, // 42: switchyard.v1.StoreFinding.buckets:type_name -> switchyard.v1.BucketSpan
-	52, // 43: switchyard.v1.CheckStoreResponse.findings:type_name -> switchyard.v1.StoreFinding
-	54, // 44: switchyard.v1.CheckStoreResponse.summary:type_name -> switchyard.v1.CheckStoreSummary
-	79, // 45: switchyard.v1.CheckStoreSummary.took:type_name -> google.protobuf.Duration
-	76, // 46: switchyard.v1.DescribeBucketSplitResponse.members:type_name -> switchyard.v1.DescribeBucketSplitResponse.Member
-	77, // 47: switchyard.v1.DescribeDoublingResponse.members:type_name -> switchyard.v1.DescribeDoublingResponse.Member
-	84, // 48: switchyard.v1.RepairQueueResponse.report:type_name -> switchyard.v1.RepairReport
-	71, // 49: switchyard.v1.ReloadConfigResponse.changes:type_name -> switchyard.v1.SettingChange
-	2,  // 50: switchyard.v1.ClusterService.DescribeCluster:input_type -> switchyard.v1.DescribeClusterRequest
-	11, // 51: switchyard.v1.ClusterService.BootstrapCluster:input_type -> switchyard.v1.BootstrapClusterRequest
-	13, // 52: switchyard.v1.ClusterService.AddReplicaSet:input_type -> switchyard.v1.AddReplicaSetRequest
-	15, // 53: switchyard.v1.ClusterService.RemoveReplicaSet:input_type -> switchyard.v1.RemoveReplicaSetRequest
-	17, // 54: switchyard.v1.ClusterService.DescribeStore:input_type -> switchyard.v1.DescribeStoreRequest
-	22, // 55: switchyard.v1.ClusterService.DescribeBuckets:input_type -> switchyard.v1.DescribeBucketsRequest
-	26, // 56: switchyard.v1.ClusterService.LocateKey:input_type -> switchyard.v1.LocateKeyRequest
-	28, // 57: switchyard.v1.ClusterService.MoveBuckets:input_type -> switchyard.v1.MoveBucketsRequest
-	31, // 58: switchyard.v1.ClusterService.CancelMoves:input_type -> switchyard.v1.CancelMovesRequest
-	33, // 59: switchyard.v1.ClusterService.UpdateBuckets:input_type -> switchyard.v1.UpdateBucketsRequest
-	35, // 60: switchyard.v1.ClusterService.UpdateReplicaSet:input_type -> switchyard.v1.UpdateReplicaSetRequest
-	37, // 61: switchyard.v1.ClusterService.AddReplica:input_type -> switchyard.v1.AddReplicaRequest
-	39, // 62: switchyard.v1.ClusterService.RemoveReplica:input_type -> switchyard.v1.RemoveReplicaRequest
-	41, // 63: switchyard.v1.ClusterService.ChangeMaster:input_type -> switchyard.v1.ChangeMasterRequest
-	69, // 64: switchyard.v1.ClusterService.ReloadConfig:input_type -> switchyard.v1.ReloadConfigRequest
-	43, // 65: switchyard.v1.ClusterService.SetRebalancing:input_type -> switchyard.v1.SetRebalancingRequest
-	45, // 66: switchyard.v1.ClusterService.DescribeRebalancing:input_type -> switchyard.v1.DescribeRebalancingRequest
-	7,  // 67: switchyard.v1.ClusterService.SetPlacement:input_type -> switchyard.v1.SetPlacementRequest
-	55, // 68: switchyard.v1.ClusterService.StartBucketSplit:input_type -> switchyard.v1.StartBucketSplitRequest
-	57, // 69: switchyard.v1.ClusterService.DescribeBucketSplit:input_type -> switchyard.v1.DescribeBucketSplitRequest
-	59, // 70: switchyard.v1.ClusterService.FinishBucketSplit:input_type -> switchyard.v1.FinishBucketSplitRequest
-	61, // 71: switchyard.v1.ClusterService.StartDoubling:input_type -> switchyard.v1.StartDoublingRequest
-	63, // 72: switchyard.v1.ClusterService.DescribeDoubling:input_type -> switchyard.v1.DescribeDoublingRequest
-	65, // 73: switchyard.v1.ClusterService.FinishDoubling:input_type -> switchyard.v1.FinishDoublingRequest
-	47, // 74: switchyard.v1.ClusterService.CallFunction:input_type -> switchyard.v1.CallFunctionRequest
-	49, // 75: switchyard.v1.ClusterService.MapFunction:input_type -> switchyard.v1.MapFunctionRequest
-	51, // 76: switchyard.v1.ClusterService.CheckStore:input_type -> switchyard.v1.CheckStoreRequest
-	67, // 77: switchyard.v1.ClusterService.RepairQueue:input_type -> switchyard.v1.RepairQueueRequest
-	5,  // 78: switchyard.v1.ClusterService.DescribeCluster:output_type -> switchyard.v1.DescribeClusterResponse
-	12, // 79: switchyard.v1.ClusterService.BootstrapCluster:output_type -> switchyard.v1.BootstrapClusterResponse
-	14, // 80: switchyard.v1.ClusterService.AddReplicaSet:output_type -> switchyard.v1.AddReplicaSetResponse
-	16, // 81: switchyard.v1.ClusterService.RemoveReplicaSet:output_type -> switchyard.v1.RemoveReplicaSetResponse
-	21, // 82: switchyard.v1.ClusterService.DescribeStore:output_type -> switchyard.v1.DescribeStoreResponse
-	24, // 83: switchyard.v1.ClusterService.DescribeBuckets:output_type -> switchyard.v1.DescribeBucketsResponse
-	27, // 84: switchyard.v1.ClusterService.LocateKey:output_type -> switchyard.v1.LocateKeyResponse
-	30, // 85: switchyard.v1.ClusterService.MoveBuckets:output_type -> switchyard.v1.MoveBucketsResponse
-	32, // 86: switchyard.v1.ClusterService.CancelMoves:output_type -> switchyard.v1.CancelMovesResponse
-	34, // 87: switchyard.v1.ClusterService.UpdateBuckets:output_type -> switchyard.v1.UpdateBucketsResponse
-	36, // 88: switchyard.v1.ClusterService.UpdateReplicaSet:output_type -> switchyard.v1.UpdateReplicaSetResponse
-	38, // 89: switchyard.v1.ClusterService.AddReplica:output_type -> switchyard.v1.AddReplicaResponse
-	40, // 90: switchyard.v1.ClusterService.RemoveReplica:output_type -> switchyard.v1.RemoveReplicaResponse
-	42, // 91: switchyard.v1.ClusterService.ChangeMaster:output_type -> switchyard.v1.ChangeMasterResponse
-	70, // 92: switchyard.v1.ClusterService.ReloadConfig:output_type -> switchyard.v1.ReloadConfigResponse
-	44, // 93: switchyard.v1.ClusterService.SetRebalancing:output_type -> switchyard.v1.SetRebalancingResponse
-	46, // 94: switchyard.v1.ClusterService.DescribeRebalancing:output_type -> switchyard.v1.DescribeRebalancingResponse
-	8,  // 95: switchyard.v1.ClusterService.SetPlacement:output_type -> switchyard.v1.SetPlacementResponse
-	56, // 96: switchyard.v1.ClusterService.StartBucketSplit:output_type -> switchyard.v1.StartBucketSplitResponse
-	58, // 97: switchyard.v1.ClusterService.DescribeBucketSplit:output_type -> switchyard.v1.DescribeBucketSplitResponse
-	60, // 98: switchyard.v1.ClusterService.FinishBucketSplit:output_type -> switchyard.v1.FinishBucketSplitResponse
-	62, // 99: switchyard.v1.ClusterService.StartDoubling:output_type -> switchyard.v1.StartDoublingResponse
-	64, // 100: switchyard.v1.ClusterService.DescribeDoubling:output_type -> switchyard.v1.DescribeDoublingResponse
-	66, // 101: switchyard.v1.ClusterService.FinishDoubling:output_type -> switchyard.v1.FinishDoublingResponse
-	48, // 102: switchyard.v1.ClusterService.CallFunction:output_type -> switchyard.v1.CallFunctionResponse
-	50, // 103: switchyard.v1.ClusterService.MapFunction:output_type -> switchyard.v1.MapFunctionResponse
-	53, // 104: switchyard.v1.ClusterService.CheckStore:output_type -> switchyard.v1.CheckStoreResponse
-	68, // 105: switchyard.v1.ClusterService.RepairQueue:output_type -> switchyard.v1.RepairQueueResponse
-	78, // [78:106] is the sub-list for method output_type
-	50, // [50:78] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	84, // 32: switchyard.v1.UpdateBucketsRequest.change:type_name -> switchyard.v1.BucketChange
+	80, // 33: switchyard.v1.DescribeRebalancingResponse.eta:type_name -> google.protobuf.Duration
+	80, // 34: switchyard.v1.DescribeRebalancingResponse.took:type_name -> google.protobuf.Duration
+	75, // 35: switchyard.v1.DescribeRebalancingResponse.load:type_name -> switchyard.v1.DescribeRebalancingResponse.LoadEntry
+	1,  // 36: switchyard.v1.CallFunctionRequest.mode:type_name -> switchyard.v1.CallMode
+	25, // 37: switchyard.v1.CallFunctionRequest.key:type_name -> switchyard.v1.ShardingKey
+	1,  // 38: switchyard.v1.MapFunctionRequest.mode:type_name -> switchyard.v1.CallMode
+	10, // 39: switchyard.v1.MapFunctionRequest.buckets:type_name -> switchyard.v1.BucketSpan
+	76, // 40: switchyard.v1.MapFunctionResponse.results:type_name -> switchyard.v1.MapFunctionResponse.Result
+	29, // 41: switchyard.v1.MapFunctionResponse.failed:type_name -> switchyard.v1.BucketFailure
+	10, // 42: switchyard.v1.CheckStoreRequest.buckets:type_name -> switchyard.v1.BucketSpan
+	10, // 43: switchyard.v1.StoreFinding.buckets:type_name -> switchyard.v1.BucketSpan
+	52, // 44: switchyard.v1.CheckStoreResponse.findings:type_name -> switchyard.v1.StoreFinding
+	54, // 45: switchyard.v1.CheckStoreResponse.summary:type_name -> switchyard.v1.CheckStoreSummary
+	80, // 46: switchyard.v1.CheckStoreSummary.took:type_name -> google.protobuf.Duration
+	77, // 47: switchyard.v1.DescribeBucketSplitResponse.members:type_name -> switchyard.v1.DescribeBucketSplitResponse.Member
+	78, // 48: switchyard.v1.DescribeDoublingResponse.members:type_name -> switchyard.v1.DescribeDoublingResponse.Member
+	85, // 49: switchyard.v1.RepairQueueResponse.report:type_name -> switchyard.v1.RepairReport
+	71, // 50: switchyard.v1.ReloadConfigResponse.changes:type_name -> switchyard.v1.SettingChange
+	2,  // 51: switchyard.v1.ClusterService.DescribeCluster:input_type -> switchyard.v1.DescribeClusterRequest
+	11, // 52: switchyard.v1.ClusterService.BootstrapCluster:input_type -> switchyard.v1.BootstrapClusterRequest
+	13, // 53: switchyard.v1.ClusterService.AddReplicaSet:input_type -> switchyard.v1.AddReplicaSetRequest
+	15, // 54: switchyard.v1.ClusterService.RemoveReplicaSet:input_type -> switchyard.v1.RemoveReplicaSetRequest
+	17, // 55: switchyard.v1.ClusterService.DescribeStore:input_type -> switchyard.v1.DescribeStoreRequest
+	22, // 56: switchyard.v1.ClusterService.DescribeBuckets:input_type -> switchyard.v1.DescribeBucketsRequest
+	26, // 57: switchyard.v1.ClusterService.LocateKey:input_type -> switchyard.v1.LocateKeyRequest
+	28, // 58: switchyard.v1.ClusterService.MoveBuckets:input_type -> switchyard.v1.MoveBucketsRequest
+	31, // 59: switchyard.v1.ClusterService.CancelMoves:input_type -> switchyard.v1.CancelMovesRequest
+	33, // 60: switchyard.v1.ClusterService.UpdateBuckets:input_type -> switchyard.v1.UpdateBucketsRequest
+	35, // 61: switchyard.v1.ClusterService.UpdateReplicaSet:input_type -> switchyard.v1.UpdateReplicaSetRequest
+	37, // 62: switchyard.v1.ClusterService.AddReplica:input_type -> switchyard.v1.AddReplicaRequest
+	39, // 63: switchyard.v1.ClusterService.RemoveReplica:input_type -> switchyard.v1.RemoveReplicaRequest
+	41, // 64: switchyard.v1.ClusterService.ChangeMaster:input_type -> switchyard.v1.ChangeMasterRequest
+	69, // 65: switchyard.v1.ClusterService.ReloadConfig:input_type -> switchyard.v1.ReloadConfigRequest
+	43, // 66: switchyard.v1.ClusterService.SetRebalancing:input_type -> switchyard.v1.SetRebalancingRequest
+	45, // 67: switchyard.v1.ClusterService.DescribeRebalancing:input_type -> switchyard.v1.DescribeRebalancingRequest
+	7,  // 68: switchyard.v1.ClusterService.SetPlacement:input_type -> switchyard.v1.SetPlacementRequest
+	55, // 69: switchyard.v1.ClusterService.StartBucketSplit:input_type -> switchyard.v1.StartBucketSplitRequest
+	57, // 70: switchyard.v1.ClusterService.DescribeBucketSplit:input_type -> switchyard.v1.DescribeBucketSplitRequest
+	59, // 71: switchyard.v1.ClusterService.FinishBucketSplit:input_type -> switchyard.v1.FinishBucketSplitRequest
+	61, // 72: switchyard.v1.ClusterService.StartDoubling:input_type -> switchyard.v1.StartDoublingRequest
+	63, // 73: switchyard.v1.ClusterService.DescribeDoubling:input_type -> switchyard.v1.DescribeDoublingRequest
+	65, // 74: switchyard.v1.ClusterService.FinishDoubling:input_type -> switchyard.v1.FinishDoublingRequest
+	47, // 75: switchyard.v1.ClusterService.CallFunction:input_type -> switchyard.v1.CallFunctionRequest
+	49, // 76: switchyard.v1.ClusterService.MapFunction:input_type -> switchyard.v1.MapFunctionRequest
+	51, // 77: switchyard.v1.ClusterService.CheckStore:input_type -> switchyard.v1.CheckStoreRequest
+	67, // 78: switchyard.v1.ClusterService.RepairQueue:input_type -> switchyard.v1.RepairQueueRequest
+	5,  // 79: switchyard.v1.ClusterService.DescribeCluster:output_type -> switchyard.v1.DescribeClusterResponse
+	12, // 80: switchyard.v1.ClusterService.BootstrapCluster:output_type -> switchyard.v1.BootstrapClusterResponse
+	14, // 81: switchyard.v1.ClusterService.AddReplicaSet:output_type -> switchyard.v1.AddReplicaSetResponse
+	16, // 82: switchyard.v1.ClusterService.RemoveReplicaSet:output_type -> switchyard.v1.RemoveReplicaSetResponse
+	21, // 83: switchyard.v1.ClusterService.DescribeStore:output_type -> switchyard.v1.DescribeStoreResponse
+	24, // 84: switchyard.v1.ClusterService.DescribeBuckets:output_type -> switchyard.v1.DescribeBucketsResponse
+	27, // 85: switchyard.v1.ClusterService.LocateKey:output_type -> switchyard.v1.LocateKeyResponse
+	30, // 86: switchyard.v1.ClusterService.MoveBuckets:output_type -> switchyard.v1.MoveBucketsResponse
+	32, // 87: switchyard.v1.ClusterService.CancelMoves:output_type -> switchyard.v1.CancelMovesResponse
+	34, // 88: switchyard.v1.ClusterService.UpdateBuckets:output_type -> switchyard.v1.UpdateBucketsResponse
+	36, // 89: switchyard.v1.ClusterService.UpdateReplicaSet:output_type -> switchyard.v1.UpdateReplicaSetResponse
+	38, // 90: switchyard.v1.ClusterService.AddReplica:output_type -> switchyard.v1.AddReplicaResponse
+	40, // 91: switchyard.v1.ClusterService.RemoveReplica:output_type -> switchyard.v1.RemoveReplicaResponse
+	42, // 92: switchyard.v1.ClusterService.ChangeMaster:output_type -> switchyard.v1.ChangeMasterResponse
+	70, // 93: switchyard.v1.ClusterService.ReloadConfig:output_type -> switchyard.v1.ReloadConfigResponse
+	44, // 94: switchyard.v1.ClusterService.SetRebalancing:output_type -> switchyard.v1.SetRebalancingResponse
+	46, // 95: switchyard.v1.ClusterService.DescribeRebalancing:output_type -> switchyard.v1.DescribeRebalancingResponse
+	8,  // 96: switchyard.v1.ClusterService.SetPlacement:output_type -> switchyard.v1.SetPlacementResponse
+	56, // 97: switchyard.v1.ClusterService.StartBucketSplit:output_type -> switchyard.v1.StartBucketSplitResponse
+	58, // 98: switchyard.v1.ClusterService.DescribeBucketSplit:output_type -> switchyard.v1.DescribeBucketSplitResponse
+	60, // 99: switchyard.v1.ClusterService.FinishBucketSplit:output_type -> switchyard.v1.FinishBucketSplitResponse
+	62, // 100: switchyard.v1.ClusterService.StartDoubling:output_type -> switchyard.v1.StartDoublingResponse
+	64, // 101: switchyard.v1.ClusterService.DescribeDoubling:output_type -> switchyard.v1.DescribeDoublingResponse
+	66, // 102: switchyard.v1.ClusterService.FinishDoubling:output_type -> switchyard.v1.FinishDoublingResponse
+	48, // 103: switchyard.v1.ClusterService.CallFunction:output_type -> switchyard.v1.CallFunctionResponse
+	50, // 104: switchyard.v1.ClusterService.MapFunction:output_type -> switchyard.v1.MapFunctionResponse
+	53, // 105: switchyard.v1.ClusterService.CheckStore:output_type -> switchyard.v1.CheckStoreResponse
+	68, // 106: switchyard.v1.ClusterService.RepairQueue:output_type -> switchyard.v1.RepairQueueResponse
+	79, // [79:107] is the sub-list for method output_type
+	51, // [51:79] is the sub-list for method input_type
+	51, // [51:51] is the sub-list for extension type_name
+	51, // [51:51] is the sub-list for extension extendee
+	0,  // [0:51] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_cluster_proto_init() }
@@ -5640,7 +5656,7 @@ func file_switchyard_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_cluster_proto_rawDesc), len(file_switchyard_v1_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   76,
+			NumMessages:   77,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

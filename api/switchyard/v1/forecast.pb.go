@@ -375,7 +375,9 @@ type Finding struct {
 	Rate     float64              `protobuf:"fixed64,5,opt,name=rate,proto3" json:"rate,omitempty"`
 	Duration *durationpb.Duration `protobuf:"bytes,6,opt,name=duration,proto3" json:"duration,omitempty"`
 	// What to do about a finding of a queue, best first. Their start is unset.
-	Remedies      []*WaitReason_Remedy `protobuf:"bytes,7,rep,name=remedies,proto3" json:"remedies,omitempty"`
+	Remedies []*WaitReason_Remedy `protobuf:"bytes,7,rep,name=remedies,proto3" json:"remedies,omitempty"`
+	// The number of keys in text, if it has one.
+	Keys          *int64 `protobuf:"varint,8,opt,name=keys,proto3,oneof" json:"keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -457,6 +459,13 @@ func (x *Finding) GetRemedies() []*WaitReason_Remedy {
 		return x.Remedies
 	}
 	return nil
+}
+
+func (x *Finding) GetKeys() int64 {
+	if x != nil && x.Keys != nil {
+		return *x.Keys
+	}
+	return 0
 }
 
 // ForecastBasis has the measurements behind a forecast.
@@ -770,7 +779,7 @@ const file_switchyard_v1_forecast_proto_rawDesc = "" +
 	"\acommand\x18\x02 \x01(\tR\acommand\x12-\n" +
 	"\x05start\x18\x03 \x01(\v2\x17.switchyard.v1.EstimateR\x05start\x12\x16\n" +
 	"\x06action\x18\x04 \x01(\tR\x06action\x12\x18\n" +
-	"\acaution\x18\x05 \x01(\tR\acaution\"\xec\x01\n" +
+	"\acaution\x18\x05 \x01(\tR\acaution\"\x8e\x02\n" +
 	"\aFinding\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x14\n" +
@@ -778,7 +787,9 @@ const file_switchyard_v1_forecast_proto_rawDesc = "" +
 	"\aworkers\x18\x04 \x01(\x05R\aworkers\x12\x12\n" +
 	"\x04rate\x18\x05 \x01(\x01R\x04rate\x125\n" +
 	"\bduration\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\bduration\x12<\n" +
-	"\bremedies\x18\a \x03(\v2 .switchyard.v1.WaitReason.RemedyR\bremedies\"\x96\x01\n" +
+	"\bremedies\x18\a \x03(\v2 .switchyard.v1.WaitReason.RemedyR\bremedies\x12\x17\n" +
+	"\x04keys\x18\b \x01(\x03H\x00R\x04keys\x88\x01\x01B\a\n" +
+	"\x05_keys\"\x96\x01\n" +
 	"\rForecastBasis\x12\x18\n" +
 	"\aworkers\x18\x01 \x01(\x05R\aworkers\x12\x1a\n" +
 	"\bcapacity\x18\x02 \x01(\x03R\bcapacity\x124\n" +
@@ -871,6 +882,7 @@ func file_switchyard_v1_forecast_proto_init() {
 		return
 	}
 	file_switchyard_v1_forecast_proto_msgTypes[0].OneofWrappers = []any{}
+	file_switchyard_v1_forecast_proto_msgTypes[3].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

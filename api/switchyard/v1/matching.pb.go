@@ -5997,6 +5997,87 @@ func (*ReportActivityResponse) Descriptor() ([]byte, []int) {
 	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{93}
 }
 
+type SampleLoadRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SampleLoadRequest) Reset() {
+	*x = SampleLoadRequest{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[94]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SampleLoadRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SampleLoadRequest) ProtoMessage() {}
+
+func (x *SampleLoadRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[94]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SampleLoadRequest.ProtoReflect.Descriptor instead.
+func (*SampleLoadRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{94}
+}
+
+type SampleLoadResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The busiest 4096 of those that are not idle.
+	Partitions    []*SampleLoadResponse_Partition `protobuf:"bytes,1,rep,name=partitions,proto3" json:"partitions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SampleLoadResponse) Reset() {
+	*x = SampleLoadResponse{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[95]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SampleLoadResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SampleLoadResponse) ProtoMessage() {}
+
+func (x *SampleLoadResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[95]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SampleLoadResponse.ProtoReflect.Descriptor instead.
+func (*SampleLoadResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{95}
+}
+
+func (x *SampleLoadResponse) GetPartitions() []*SampleLoadResponse_Partition {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
 type RankQueuesRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -6011,7 +6092,7 @@ type RankQueuesRequest struct {
 
 func (x *RankQueuesRequest) Reset() {
 	*x = RankQueuesRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[94]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6023,7 +6104,7 @@ func (x *RankQueuesRequest) String() string {
 func (*RankQueuesRequest) ProtoMessage() {}
 
 func (x *RankQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[94]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6036,7 +6117,7 @@ func (x *RankQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankQueuesRequest.ProtoReflect.Descriptor instead.
 func (*RankQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{94}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *RankQueuesRequest) GetNamespace() string {
@@ -6084,7 +6165,7 @@ type RankQueuesResponse struct {
 
 func (x *RankQueuesResponse) Reset() {
 	*x = RankQueuesResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[95]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6096,7 +6177,7 @@ func (x *RankQueuesResponse) String() string {
 func (*RankQueuesResponse) ProtoMessage() {}
 
 func (x *RankQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[95]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6109,7 +6190,7 @@ func (x *RankQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankQueuesResponse.ProtoReflect.Descriptor instead.
 func (*RankQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{95}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *RankQueuesResponse) GetQueues() []string {
@@ -6144,7 +6225,7 @@ type ReadTrendsRequest struct {
 
 func (x *ReadTrendsRequest) Reset() {
 	*x = ReadTrendsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[96]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6156,7 +6237,7 @@ func (x *ReadTrendsRequest) String() string {
 func (*ReadTrendsRequest) ProtoMessage() {}
 
 func (x *ReadTrendsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[96]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6169,7 +6250,7 @@ func (x *ReadTrendsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTrendsRequest.ProtoReflect.Descriptor instead.
 func (*ReadTrendsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{96}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ReadTrendsRequest) GetMinutes() int32 {
@@ -6232,7 +6313,7 @@ type ReadTrendsResponse struct {
 
 func (x *ReadTrendsResponse) Reset() {
 	*x = ReadTrendsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[97]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6244,7 +6325,7 @@ func (x *ReadTrendsResponse) String() string {
 func (*ReadTrendsResponse) ProtoMessage() {}
 
 func (x *ReadTrendsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[97]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6257,7 +6338,7 @@ func (x *ReadTrendsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTrendsResponse.ProtoReflect.Descriptor instead.
 func (*ReadTrendsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{97}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ReadTrendsResponse) GetFirstMinute() int32 {
@@ -6318,7 +6399,7 @@ type QueueTrend struct {
 
 func (x *QueueTrend) Reset() {
 	*x = QueueTrend{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[98]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6330,7 +6411,7 @@ func (x *QueueTrend) String() string {
 func (*QueueTrend) ProtoMessage() {}
 
 func (x *QueueTrend) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[98]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6343,7 +6424,7 @@ func (x *QueueTrend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueTrend.ProtoReflect.Descriptor instead.
 func (*QueueTrend) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{98}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *QueueTrend) GetNamespace() string {
@@ -6398,7 +6479,7 @@ type SurveyPartitionRequest struct {
 
 func (x *SurveyPartitionRequest) Reset() {
 	*x = SurveyPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[99]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6410,7 +6491,7 @@ func (x *SurveyPartitionRequest) String() string {
 func (*SurveyPartitionRequest) ProtoMessage() {}
 
 func (x *SurveyPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[99]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6423,7 +6504,7 @@ func (x *SurveyPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SurveyPartitionRequest.ProtoReflect.Descriptor instead.
 func (*SurveyPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{99}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *SurveyPartitionRequest) GetNamespace() string {
@@ -6478,7 +6559,7 @@ type SurveyPartitionResponse struct {
 
 func (x *SurveyPartitionResponse) Reset() {
 	*x = SurveyPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[100]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6490,7 +6571,7 @@ func (x *SurveyPartitionResponse) String() string {
 func (*SurveyPartitionResponse) ProtoMessage() {}
 
 func (x *SurveyPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[100]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6503,7 +6584,7 @@ func (x *SurveyPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SurveyPartitionResponse.ProtoReflect.Descriptor instead.
 func (*SurveyPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{100}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *SurveyPartitionResponse) GetSurvey() []byte {
@@ -6528,7 +6609,7 @@ type PurgePartitionRequest struct {
 
 func (x *PurgePartitionRequest) Reset() {
 	*x = PurgePartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[101]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6540,7 +6621,7 @@ func (x *PurgePartitionRequest) String() string {
 func (*PurgePartitionRequest) ProtoMessage() {}
 
 func (x *PurgePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[101]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6553,7 +6634,7 @@ func (x *PurgePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgePartitionRequest.ProtoReflect.Descriptor instead.
 func (*PurgePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{101}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *PurgePartitionRequest) GetNamespace() string {
@@ -6609,7 +6690,7 @@ type PurgePartitionResponse struct {
 
 func (x *PurgePartitionResponse) Reset() {
 	*x = PurgePartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[102]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6621,7 +6702,7 @@ func (x *PurgePartitionResponse) String() string {
 func (*PurgePartitionResponse) ProtoMessage() {}
 
 func (x *PurgePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[102]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6634,7 +6715,7 @@ func (x *PurgePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgePartitionResponse.ProtoReflect.Descriptor instead.
 func (*PurgePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{102}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *PurgePartitionResponse) GetPurged() int64 {
@@ -6662,7 +6743,7 @@ type ListPartitionDeadTasksRequest struct {
 
 func (x *ListPartitionDeadTasksRequest) Reset() {
 	*x = ListPartitionDeadTasksRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[103]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6674,7 +6755,7 @@ func (x *ListPartitionDeadTasksRequest) String() string {
 func (*ListPartitionDeadTasksRequest) ProtoMessage() {}
 
 func (x *ListPartitionDeadTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[103]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6687,7 +6768,7 @@ func (x *ListPartitionDeadTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionDeadTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListPartitionDeadTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{103}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *ListPartitionDeadTasksRequest) GetPartition() int32 {
@@ -6713,7 +6794,7 @@ type ListPartitionDeadTasksResponse struct {
 
 func (x *ListPartitionDeadTasksResponse) Reset() {
 	*x = ListPartitionDeadTasksResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[104]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6725,7 +6806,7 @@ func (x *ListPartitionDeadTasksResponse) String() string {
 func (*ListPartitionDeadTasksResponse) ProtoMessage() {}
 
 func (x *ListPartitionDeadTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[104]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6738,7 +6819,7 @@ func (x *ListPartitionDeadTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionDeadTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListPartitionDeadTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{104}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ListPartitionDeadTasksResponse) GetResponse() *ListDeadTasksResponse {
@@ -6761,7 +6842,7 @@ type RedrivePartitionRequest struct {
 
 func (x *RedrivePartitionRequest) Reset() {
 	*x = RedrivePartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[105]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6773,7 +6854,7 @@ func (x *RedrivePartitionRequest) String() string {
 func (*RedrivePartitionRequest) ProtoMessage() {}
 
 func (x *RedrivePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[105]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6786,7 +6867,7 @@ func (x *RedrivePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedrivePartitionRequest.ProtoReflect.Descriptor instead.
 func (*RedrivePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{105}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *RedrivePartitionRequest) GetPartition() int32 {
@@ -6829,7 +6910,7 @@ type RedrivePartitionResponse struct {
 
 func (x *RedrivePartitionResponse) Reset() {
 	*x = RedrivePartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[106]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6841,7 +6922,7 @@ func (x *RedrivePartitionResponse) String() string {
 func (*RedrivePartitionResponse) ProtoMessage() {}
 
 func (x *RedrivePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[106]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6854,7 +6935,7 @@ func (x *RedrivePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedrivePartitionResponse.ProtoReflect.Descriptor instead.
 func (*RedrivePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{106}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *RedrivePartitionResponse) GetRedriven() int64 {
@@ -6909,7 +6990,7 @@ type WithdrawHandlersRequest struct {
 
 func (x *WithdrawHandlersRequest) Reset() {
 	*x = WithdrawHandlersRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[107]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6921,7 +7002,7 @@ func (x *WithdrawHandlersRequest) String() string {
 func (*WithdrawHandlersRequest) ProtoMessage() {}
 
 func (x *WithdrawHandlersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[107]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6934,7 +7015,7 @@ func (x *WithdrawHandlersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WithdrawHandlersRequest.ProtoReflect.Descriptor instead.
 func (*WithdrawHandlersRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{107}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *WithdrawHandlersRequest) GetNamespace() string {
@@ -6989,7 +7070,7 @@ type WithdrawHandlersResponse struct {
 
 func (x *WithdrawHandlersResponse) Reset() {
 	*x = WithdrawHandlersResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[108]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7001,7 +7082,7 @@ func (x *WithdrawHandlersResponse) String() string {
 func (*WithdrawHandlersResponse) ProtoMessage() {}
 
 func (x *WithdrawHandlersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[108]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7014,7 +7095,7 @@ func (x *WithdrawHandlersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WithdrawHandlersResponse.ProtoReflect.Descriptor instead.
 func (*WithdrawHandlersResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{108}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *WithdrawHandlersResponse) GetIds() []string {
@@ -7034,7 +7115,7 @@ type PartitionCallRequest struct {
 
 func (x *PartitionCallRequest) Reset() {
 	*x = PartitionCallRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[109]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7046,7 +7127,7 @@ func (x *PartitionCallRequest) String() string {
 func (*PartitionCallRequest) ProtoMessage() {}
 
 func (x *PartitionCallRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[109]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7059,7 +7140,7 @@ func (x *PartitionCallRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCallRequest.ProtoReflect.Descriptor instead.
 func (*PartitionCallRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{109}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *PartitionCallRequest) GetHeader() *PartitionHeader {
@@ -7086,7 +7167,7 @@ type PartitionCallResponse struct {
 
 func (x *PartitionCallResponse) Reset() {
 	*x = PartitionCallResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[110]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7098,7 +7179,7 @@ func (x *PartitionCallResponse) String() string {
 func (*PartitionCallResponse) ProtoMessage() {}
 
 func (x *PartitionCallResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[110]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7111,7 +7192,7 @@ func (x *PartitionCallResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCallResponse.ProtoReflect.Descriptor instead.
 func (*PartitionCallResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{110}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *PartitionCallResponse) GetResponse() *CallResponse {
@@ -7139,7 +7220,7 @@ type PartitionPollCallsRequest struct {
 
 func (x *PartitionPollCallsRequest) Reset() {
 	*x = PartitionPollCallsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[111]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7151,7 +7232,7 @@ func (x *PartitionPollCallsRequest) String() string {
 func (*PartitionPollCallsRequest) ProtoMessage() {}
 
 func (x *PartitionPollCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[111]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7164,7 +7245,7 @@ func (x *PartitionPollCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionPollCallsRequest.ProtoReflect.Descriptor instead.
 func (*PartitionPollCallsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{111}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *PartitionPollCallsRequest) GetHeader() *PartitionHeader {
@@ -7198,7 +7279,7 @@ type PartitionPollCallsResponse struct {
 
 func (x *PartitionPollCallsResponse) Reset() {
 	*x = PartitionPollCallsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[112]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7210,7 +7291,7 @@ func (x *PartitionPollCallsResponse) String() string {
 func (*PartitionPollCallsResponse) ProtoMessage() {}
 
 func (x *PartitionPollCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[112]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7223,7 +7304,7 @@ func (x *PartitionPollCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionPollCallsResponse.ProtoReflect.Descriptor instead.
 func (*PartitionPollCallsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{112}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *PartitionPollCallsResponse) GetResponse() *PollCallsResponse {
@@ -7250,7 +7331,7 @@ type PartitionAnswerCallsRequest struct {
 
 func (x *PartitionAnswerCallsRequest) Reset() {
 	*x = PartitionAnswerCallsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[113]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7262,7 +7343,7 @@ func (x *PartitionAnswerCallsRequest) String() string {
 func (*PartitionAnswerCallsRequest) ProtoMessage() {}
 
 func (x *PartitionAnswerCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[113]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7275,7 +7356,7 @@ func (x *PartitionAnswerCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAnswerCallsRequest.ProtoReflect.Descriptor instead.
 func (*PartitionAnswerCallsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{113}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *PartitionAnswerCallsRequest) GetHeader() *PartitionHeader {
@@ -7301,7 +7382,7 @@ type PartitionAnswerCallsResponse struct {
 
 func (x *PartitionAnswerCallsResponse) Reset() {
 	*x = PartitionAnswerCallsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[114]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7313,7 +7394,7 @@ func (x *PartitionAnswerCallsResponse) String() string {
 func (*PartitionAnswerCallsResponse) ProtoMessage() {}
 
 func (x *PartitionAnswerCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[114]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7326,7 +7407,7 @@ func (x *PartitionAnswerCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAnswerCallsResponse.ProtoReflect.Descriptor instead.
 func (*PartitionAnswerCallsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{114}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *PartitionAnswerCallsResponse) GetResponse() *AnswerCallsResponse {
@@ -7385,7 +7466,7 @@ type StoredQueue struct {
 
 func (x *StoredQueue) Reset() {
 	*x = StoredQueue{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[115]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7397,7 +7478,7 @@ func (x *StoredQueue) String() string {
 func (*StoredQueue) ProtoMessage() {}
 
 func (x *StoredQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[115]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7410,7 +7491,7 @@ func (x *StoredQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredQueue.ProtoReflect.Descriptor instead.
 func (*StoredQueue) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{115}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *StoredQueue) GetNamespace() string {
@@ -7594,7 +7675,7 @@ type StoredErrorMark struct {
 
 func (x *StoredErrorMark) Reset() {
 	*x = StoredErrorMark{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[116]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7606,7 +7687,7 @@ func (x *StoredErrorMark) String() string {
 func (*StoredErrorMark) ProtoMessage() {}
 
 func (x *StoredErrorMark) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[116]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7619,7 +7700,7 @@ func (x *StoredErrorMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredErrorMark.ProtoReflect.Descriptor instead.
 func (*StoredErrorMark) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{116}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *StoredErrorMark) GetGroup() string {
@@ -7657,7 +7738,7 @@ type StoredPlacement struct {
 
 func (x *StoredPlacement) Reset() {
 	*x = StoredPlacement{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[117]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7669,7 +7750,7 @@ func (x *StoredPlacement) String() string {
 func (*StoredPlacement) ProtoMessage() {}
 
 func (x *StoredPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[117]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7682,7 +7763,7 @@ func (x *StoredPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredPlacement.ProtoReflect.Descriptor instead.
 func (*StoredPlacement) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{117}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *StoredPlacement) GetVersion() int64 {
@@ -7724,7 +7805,7 @@ type StoredKeyPlacement struct {
 
 func (x *StoredKeyPlacement) Reset() {
 	*x = StoredKeyPlacement{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[118]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7736,7 +7817,7 @@ func (x *StoredKeyPlacement) String() string {
 func (*StoredKeyPlacement) ProtoMessage() {}
 
 func (x *StoredKeyPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[118]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7749,7 +7830,7 @@ func (x *StoredKeyPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredKeyPlacement.ProtoReflect.Descriptor instead.
 func (*StoredKeyPlacement) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{118}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *StoredKeyPlacement) GetVersion() int64 {
@@ -7801,7 +7882,7 @@ type PastPartitions struct {
 
 func (x *PastPartitions) Reset() {
 	*x = PastPartitions{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[119]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7813,7 +7894,7 @@ func (x *PastPartitions) String() string {
 func (*PastPartitions) ProtoMessage() {}
 
 func (x *PastPartitions) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[119]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7826,7 +7907,7 @@ func (x *PastPartitions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastPartitions.ProtoReflect.Descriptor instead.
 func (*PastPartitions) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{119}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *PastPartitions) GetWritePartitions() int32 {
@@ -7863,7 +7944,7 @@ type RepairPartitionRequest struct {
 
 func (x *RepairPartitionRequest) Reset() {
 	*x = RepairPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[120]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7875,7 +7956,7 @@ func (x *RepairPartitionRequest) String() string {
 func (*RepairPartitionRequest) ProtoMessage() {}
 
 func (x *RepairPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[120]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7888,7 +7969,7 @@ func (x *RepairPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairPartitionRequest.ProtoReflect.Descriptor instead.
 func (*RepairPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{120}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *RepairPartitionRequest) GetNamespace() string {
@@ -7935,7 +8016,7 @@ type RepairPartitionResponse struct {
 
 func (x *RepairPartitionResponse) Reset() {
 	*x = RepairPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[121]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7947,7 +8028,7 @@ func (x *RepairPartitionResponse) String() string {
 func (*RepairPartitionResponse) ProtoMessage() {}
 
 func (x *RepairPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[121]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7960,7 +8041,7 @@ func (x *RepairPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairPartitionResponse.ProtoReflect.Descriptor instead.
 func (*RepairPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{121}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *RepairPartitionResponse) GetReport() *RepairReport {
@@ -7987,7 +8068,7 @@ type StoredOperation struct {
 
 func (x *StoredOperation) Reset() {
 	*x = StoredOperation{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[122]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7999,7 +8080,7 @@ func (x *StoredOperation) String() string {
 func (*StoredOperation) ProtoMessage() {}
 
 func (x *StoredOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[122]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8012,7 +8093,7 @@ func (x *StoredOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredOperation.ProtoReflect.Descriptor instead.
 func (*StoredOperation) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{122}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *StoredOperation) GetOperation() *Operation {
@@ -8066,7 +8147,7 @@ type OperationPart struct {
 
 func (x *OperationPart) Reset() {
 	*x = OperationPart{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[123]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8078,7 +8159,7 @@ func (x *OperationPart) String() string {
 func (*OperationPart) ProtoMessage() {}
 
 func (x *OperationPart) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[123]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8091,7 +8172,7 @@ func (x *OperationPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationPart.ProtoReflect.Descriptor instead.
 func (*OperationPart) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{123}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *OperationPart) GetPartition() int32 {
@@ -8179,7 +8260,7 @@ type ChangeOperationRequest struct {
 
 func (x *ChangeOperationRequest) Reset() {
 	*x = ChangeOperationRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[124]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8191,7 +8272,7 @@ func (x *ChangeOperationRequest) String() string {
 func (*ChangeOperationRequest) ProtoMessage() {}
 
 func (x *ChangeOperationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[124]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8204,7 +8285,7 @@ func (x *ChangeOperationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOperationRequest.ProtoReflect.Descriptor instead.
 func (*ChangeOperationRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{124}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *ChangeOperationRequest) GetChange() isChangeOperationRequest_Change {
@@ -8264,7 +8345,7 @@ type ChangeOperationResponse struct {
 
 func (x *ChangeOperationResponse) Reset() {
 	*x = ChangeOperationResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[125]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8276,7 +8357,7 @@ func (x *ChangeOperationResponse) String() string {
 func (*ChangeOperationResponse) ProtoMessage() {}
 
 func (x *ChangeOperationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[125]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8289,7 +8370,7 @@ func (x *ChangeOperationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOperationResponse.ProtoReflect.Descriptor instead.
 func (*ChangeOperationResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{125}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *ChangeOperationResponse) GetOperation() *Operation {
@@ -8315,7 +8396,7 @@ type StepOperationRequest struct {
 
 func (x *StepOperationRequest) Reset() {
 	*x = StepOperationRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[126]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8327,7 +8408,7 @@ func (x *StepOperationRequest) String() string {
 func (*StepOperationRequest) ProtoMessage() {}
 
 func (x *StepOperationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[126]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8340,7 +8421,7 @@ func (x *StepOperationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepOperationRequest.ProtoReflect.Descriptor instead.
 func (*StepOperationRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{126}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *StepOperationRequest) GetOperation() *Operation {
@@ -8387,7 +8468,7 @@ type StepOperationResponse struct {
 
 func (x *StepOperationResponse) Reset() {
 	*x = StepOperationResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[127]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8399,7 +8480,7 @@ func (x *StepOperationResponse) String() string {
 func (*StepOperationResponse) ProtoMessage() {}
 
 func (x *StepOperationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[127]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8412,7 +8493,7 @@ func (x *StepOperationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepOperationResponse.ProtoReflect.Descriptor instead.
 func (*StepOperationResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{127}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *StepOperationResponse) GetPart() *OperationPart {
@@ -8435,7 +8516,7 @@ type LendTokensRequest_Want struct {
 
 func (x *LendTokensRequest_Want) Reset() {
 	*x = LendTokensRequest_Want{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[128]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8447,7 +8528,7 @@ func (x *LendTokensRequest_Want) String() string {
 func (*LendTokensRequest_Want) ProtoMessage() {}
 
 func (x *LendTokensRequest_Want) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[128]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8496,7 +8577,7 @@ type LendTokensRequest_Repayment struct {
 
 func (x *LendTokensRequest_Repayment) Reset() {
 	*x = LendTokensRequest_Repayment{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[129]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8508,7 +8589,7 @@ func (x *LendTokensRequest_Repayment) String() string {
 func (*LendTokensRequest_Repayment) ProtoMessage() {}
 
 func (x *LendTokensRequest_Repayment) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[129]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8557,7 +8638,7 @@ type LendTokensResponse_Loan struct {
 
 func (x *LendTokensResponse_Loan) Reset() {
 	*x = LendTokensResponse_Loan{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[130]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8569,7 +8650,7 @@ func (x *LendTokensResponse_Loan) String() string {
 func (*LendTokensResponse_Loan) ProtoMessage() {}
 
 func (x *LendTokensResponse_Loan) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[130]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8611,7 +8692,7 @@ type DeliverMessagesRequest_Message struct {
 
 func (x *DeliverMessagesRequest_Message) Reset() {
 	*x = DeliverMessagesRequest_Message{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[131]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8623,7 +8704,7 @@ func (x *DeliverMessagesRequest_Message) String() string {
 func (*DeliverMessagesRequest_Message) ProtoMessage() {}
 
 func (x *DeliverMessagesRequest_Message) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[131]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8667,7 +8748,7 @@ type DeliverMessagesResponse_Refusal struct {
 
 func (x *DeliverMessagesResponse_Refusal) Reset() {
 	*x = DeliverMessagesResponse_Refusal{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[132]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8679,7 +8760,7 @@ func (x *DeliverMessagesResponse_Refusal) String() string {
 func (*DeliverMessagesResponse_Refusal) ProtoMessage() {}
 
 func (x *DeliverMessagesResponse_Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[132]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8721,6 +8802,84 @@ func (x *DeliverMessagesResponse_Refusal) GetError() *ItemError {
 		return x.Error
 	}
 	return nil
+}
+
+type SampleLoadResponse_Partition struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Partition int32                  `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
+	// Of its queue.
+	WritePartitions int32 `protobuf:"varint,4,opt,name=write_partitions,json=writePartitions,proto3" json:"write_partitions,omitempty"`
+	// Adds and deliveries per second.
+	Rate          float64 `protobuf:"fixed64,5,opt,name=rate,proto3" json:"rate,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SampleLoadResponse_Partition) Reset() {
+	*x = SampleLoadResponse_Partition{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[136]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SampleLoadResponse_Partition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SampleLoadResponse_Partition) ProtoMessage() {}
+
+func (x *SampleLoadResponse_Partition) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[136]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SampleLoadResponse_Partition.ProtoReflect.Descriptor instead.
+func (*SampleLoadResponse_Partition) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{95, 0}
+}
+
+func (x *SampleLoadResponse_Partition) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *SampleLoadResponse_Partition) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *SampleLoadResponse_Partition) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *SampleLoadResponse_Partition) GetWritePartitions() int32 {
+	if x != nil {
+		return x.WritePartitions
+	}
+	return 0
+}
+
+func (x *SampleLoadResponse_Partition) GetRate() float64 {
+	if x != nil {
+		return x.Rate
+	}
+	return 0
 }
 
 var File_switchyard_v1_matching_proto protoreflect.FileDescriptor
@@ -9159,7 +9318,18 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\fleft_seconds\x18\x05 \x01(\x01R\vleftSeconds\"M\n" +
 	"\x15ReportActivityRequest\x124\n" +
 	"\x06queues\x18\x01 \x03(\v2\x1c.switchyard.v1.QueueActivityR\x06queues\"\x18\n" +
-	"\x16ReportActivityResponse\"\xb3\x01\n" +
+	"\x16ReportActivityResponse\"\x13\n" +
+	"\x11SampleLoadRequest\"\x80\x02\n" +
+	"\x12SampleLoadResponse\x12K\n" +
+	"\n" +
+	"partitions\x18\x01 \x03(\v2+.switchyard.v1.SampleLoadResponse.PartitionR\n" +
+	"partitions\x1a\x9c\x01\n" +
+	"\tPartition\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1c\n" +
+	"\tpartition\x18\x03 \x01(\x05R\tpartition\x12)\n" +
+	"\x10write_partitions\x18\x04 \x01(\x05R\x0fwritePartitions\x12\x12\n" +
+	"\x04rate\x18\x05 \x01(\x01R\x04rate\"\xb3\x01\n" +
 	"\x11RankQueuesRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\tR\x06prefix\x128\n" +
@@ -9346,7 +9516,7 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\aForward\x12\x17\n" +
 	"\x13FORWARD_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11FORWARD_TO_PARENT\x10\x01\x12\x14\n" +
-	"\x10FORWARD_TO_CHILD\x10\x022\xb5-\n" +
+	"\x10FORWARD_TO_CHILD\x10\x022\x88.\n" +
 	"\x0fMatchingService\x12f\n" +
 	"\x11PartitionAddTasks\x12'.switchyard.v1.PartitionAddTasksRequest\x1a(.switchyard.v1.PartitionAddTasksResponse\x12i\n" +
 	"\x12PartitionPollTasks\x12(.switchyard.v1.PartitionPollTasksRequest\x1a).switchyard.v1.PartitionPollTasksResponse\x12u\n" +
@@ -9386,7 +9556,9 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\n" +
 	"RankQueues\x12 .switchyard.v1.RankQueuesRequest\x1a!.switchyard.v1.RankQueuesResponse\x12Q\n" +
 	"\n" +
-	"ReadTrends\x12 .switchyard.v1.ReadTrendsRequest\x1a!.switchyard.v1.ReadTrendsResponse\x12]\n" +
+	"ReadTrends\x12 .switchyard.v1.ReadTrendsRequest\x1a!.switchyard.v1.ReadTrendsResponse\x12Q\n" +
+	"\n" +
+	"SampleLoad\x12 .switchyard.v1.SampleLoadRequest\x1a!.switchyard.v1.SampleLoadResponse\x12]\n" +
 	"\x0eChangeSchedule\x12$.switchyard.v1.ChangeScheduleRequest\x1a%.switchyard.v1.ChangeScheduleResponse\x12`\n" +
 	"\x0fChangeOperation\x12%.switchyard.v1.ChangeOperationRequest\x1a&.switchyard.v1.ChangeOperationResponse\x12Z\n" +
 	"\rStepOperation\x12#.switchyard.v1.StepOperationRequest\x1a$.switchyard.v1.StepOperationResponse\x12`\n" +
@@ -9426,7 +9598,7 @@ func file_switchyard_v1_matching_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_matching_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_switchyard_v1_matching_proto_msgTypes = make([]protoimpl.MessageInfo, 134)
+var file_switchyard_v1_matching_proto_msgTypes = make([]protoimpl.MessageInfo, 137)
 var file_switchyard_v1_matching_proto_goTypes = []any{
 	(Forward)(0),                             // 0: switchyard.v1.Forward
 	(*PartitionCounts)(nil),                  // 1: switchyard.v1.PartitionCounts
@@ -9523,375 +9695,381 @@ var file_switchyard_v1_matching_proto_goTypes = []any{
 	(*SilentActivity)(nil),                   // 92: switchyard.v1.SilentActivity
 	(*ReportActivityRequest)(nil),            // 93: switchyard.v1.ReportActivityRequest
 	(*ReportActivityResponse)(nil),           // 94: switchyard.v1.ReportActivityResponse
-	(*RankQueuesRequest)(nil),                // 95: switchyard.v1.RankQueuesRequest
-	(*RankQueuesResponse)(nil),               // 96: switchyard.v1.RankQueuesResponse
-	(*ReadTrendsRequest)(nil),                // 97: switchyard.v1.ReadTrendsRequest
-	(*ReadTrendsResponse)(nil),               // 98: switchyard.v1.ReadTrendsResponse
-	(*QueueTrend)(nil),                       // 99: switchyard.v1.QueueTrend
-	(*SurveyPartitionRequest)(nil),           // 100: switchyard.v1.SurveyPartitionRequest
-	(*SurveyPartitionResponse)(nil),          // 101: switchyard.v1.SurveyPartitionResponse
-	(*PurgePartitionRequest)(nil),            // 102: switchyard.v1.PurgePartitionRequest
-	(*PurgePartitionResponse)(nil),           // 103: switchyard.v1.PurgePartitionResponse
-	(*ListPartitionDeadTasksRequest)(nil),    // 104: switchyard.v1.ListPartitionDeadTasksRequest
-	(*ListPartitionDeadTasksResponse)(nil),   // 105: switchyard.v1.ListPartitionDeadTasksResponse
-	(*RedrivePartitionRequest)(nil),          // 106: switchyard.v1.RedrivePartitionRequest
-	(*RedrivePartitionResponse)(nil),         // 107: switchyard.v1.RedrivePartitionResponse
-	(*WithdrawHandlersRequest)(nil),          // 108: switchyard.v1.WithdrawHandlersRequest
-	(*WithdrawHandlersResponse)(nil),         // 109: switchyard.v1.WithdrawHandlersResponse
-	(*PartitionCallRequest)(nil),             // 110: switchyard.v1.PartitionCallRequest
-	(*PartitionCallResponse)(nil),            // 111: switchyard.v1.PartitionCallResponse
-	(*PartitionPollCallsRequest)(nil),        // 112: switchyard.v1.PartitionPollCallsRequest
-	(*PartitionPollCallsResponse)(nil),       // 113: switchyard.v1.PartitionPollCallsResponse
-	(*PartitionAnswerCallsRequest)(nil),      // 114: switchyard.v1.PartitionAnswerCallsRequest
-	(*PartitionAnswerCallsResponse)(nil),     // 115: switchyard.v1.PartitionAnswerCallsResponse
-	(*StoredQueue)(nil),                      // 116: switchyard.v1.StoredQueue
-	(*StoredErrorMark)(nil),                  // 117: switchyard.v1.StoredErrorMark
-	(*StoredPlacement)(nil),                  // 118: switchyard.v1.StoredPlacement
-	(*StoredKeyPlacement)(nil),               // 119: switchyard.v1.StoredKeyPlacement
-	(*PastPartitions)(nil),                   // 120: switchyard.v1.PastPartitions
-	(*RepairPartitionRequest)(nil),           // 121: switchyard.v1.RepairPartitionRequest
-	(*RepairPartitionResponse)(nil),          // 122: switchyard.v1.RepairPartitionResponse
-	(*StoredOperation)(nil),                  // 123: switchyard.v1.StoredOperation
-	(*OperationPart)(nil),                    // 124: switchyard.v1.OperationPart
-	(*ChangeOperationRequest)(nil),           // 125: switchyard.v1.ChangeOperationRequest
-	(*ChangeOperationResponse)(nil),          // 126: switchyard.v1.ChangeOperationResponse
-	(*StepOperationRequest)(nil),             // 127: switchyard.v1.StepOperationRequest
-	(*StepOperationResponse)(nil),            // 128: switchyard.v1.StepOperationResponse
-	(*LendTokensRequest_Want)(nil),           // 129: switchyard.v1.LendTokensRequest.Want
-	(*LendTokensRequest_Repayment)(nil),      // 130: switchyard.v1.LendTokensRequest.Repayment
-	(*LendTokensResponse_Loan)(nil),          // 131: switchyard.v1.LendTokensResponse.Loan
-	(*DeliverMessagesRequest_Message)(nil),   // 132: switchyard.v1.DeliverMessagesRequest.Message
-	(*DeliverMessagesResponse_Refusal)(nil),  // 133: switchyard.v1.DeliverMessagesResponse.Refusal
-	nil,                                      // 134: switchyard.v1.KindActivity.WaitingEntry
-	(*AddTasksRequest)(nil),                  // 135: switchyard.v1.AddTasksRequest
-	(*AddTasksResponse)(nil),                 // 136: switchyard.v1.AddTasksResponse
-	(*PollTasksRequest)(nil),                 // 137: switchyard.v1.PollTasksRequest
-	(*CompleteTasksRequest)(nil),             // 138: switchyard.v1.CompleteTasksRequest
-	(*PollTasksResponse)(nil),                // 139: switchyard.v1.PollTasksResponse
-	(*CompleteTasksResponse)(nil),            // 140: switchyard.v1.CompleteTasksResponse
-	(*FailTasksRequest)(nil),                 // 141: switchyard.v1.FailTasksRequest
-	(*FailTasksResponse)(nil),                // 142: switchyard.v1.FailTasksResponse
-	(*ExtendLeasesRequest)(nil),              // 143: switchyard.v1.ExtendLeasesRequest
-	(*ExtendLeasesResponse)(nil),             // 144: switchyard.v1.ExtendLeasesResponse
-	(*ReleaseTasksRequest)(nil),              // 145: switchyard.v1.ReleaseTasksRequest
-	(*ReleaseTasksResponse)(nil),             // 146: switchyard.v1.ReleaseTasksResponse
-	(*AbandonPollsRequest)(nil),              // 147: switchyard.v1.AbandonPollsRequest
-	(*AbandonPollsResponse)(nil),             // 148: switchyard.v1.AbandonPollsResponse
-	(*GetTaskRequest)(nil),                   // 149: switchyard.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),                  // 150: switchyard.v1.GetTaskResponse
-	(*ReportProgressRequest)(nil),            // 151: switchyard.v1.ReportProgressRequest
-	(*ReportProgressResponse)(nil),           // 152: switchyard.v1.ReportProgressResponse
-	(*RecordStepsRequest)(nil),               // 153: switchyard.v1.RecordStepsRequest
-	(*RecordStepsResponse)(nil),              // 154: switchyard.v1.RecordStepsResponse
-	(*ReadJournalRequest)(nil),               // 155: switchyard.v1.ReadJournalRequest
-	(*ReadJournalResponse)(nil),              // 156: switchyard.v1.ReadJournalResponse
-	(*ListStepsRequest)(nil),                 // 157: switchyard.v1.ListStepsRequest
-	(*ListStepsResponse)(nil),                // 158: switchyard.v1.ListStepsResponse
-	(*Task)(nil),                             // 159: switchyard.v1.Task
-	(*SignalTaskRequest)(nil),                // 160: switchyard.v1.SignalTaskRequest
-	(*SignalTaskResponse)(nil),               // 161: switchyard.v1.SignalTaskResponse
-	(*SendMessageRequest)(nil),               // 162: switchyard.v1.SendMessageRequest
-	(*SendMessageResponse)(nil),              // 163: switchyard.v1.SendMessageResponse
-	(*ResumeTaskRequest)(nil),                // 164: switchyard.v1.ResumeTaskRequest
-	(*RedriveFromStepRequest)(nil),           // 165: switchyard.v1.RedriveFromStepRequest
-	(*RedriveFromStepResponse)(nil),          // 166: switchyard.v1.RedriveFromStepResponse
-	(*AppendLogsRequest)(nil),                // 167: switchyard.v1.AppendLogsRequest
-	(*AppendLogsResponse)(nil),               // 168: switchyard.v1.AppendLogsResponse
-	(*ReadLogRequest)(nil),                   // 169: switchyard.v1.ReadLogRequest
-	(*ReadLogResponse)(nil),                  // 170: switchyard.v1.ReadLogResponse
-	(*WatchLeasesRequest)(nil),               // 171: switchyard.v1.WatchLeasesRequest
-	(*WatchLeasesResponse)(nil),              // 172: switchyard.v1.WatchLeasesResponse
-	(*AwaitTasksRequest)(nil),                // 173: switchyard.v1.AwaitTasksRequest
-	(*AwaitTasksResponse)(nil),               // 174: switchyard.v1.AwaitTasksResponse
-	(*RescheduleTaskRequest)(nil),            // 175: switchyard.v1.RescheduleTaskRequest
-	(*RescheduleTaskResponse)(nil),           // 176: switchyard.v1.RescheduleTaskResponse
-	(*CancelTaskRequest)(nil),                // 177: switchyard.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),               // 178: switchyard.v1.CancelTaskResponse
-	(*durationpb.Duration)(nil),              // 179: google.protobuf.Duration
-	(*ScheduleSpec)(nil),                     // 180: switchyard.v1.ScheduleSpec
-	(*Schedule)(nil),                         // 181: switchyard.v1.Schedule
-	(*PartitionDescription)(nil),             // 182: switchyard.v1.PartitionDescription
-	(*QueueStats)(nil),                       // 183: switchyard.v1.QueueStats
-	(*Poller)(nil),                           // 184: switchyard.v1.Poller
-	(*QueueScalingStatus)(nil),               // 185: switchyard.v1.QueueScalingStatus
-	(*ListDeadTasksRequest)(nil),             // 186: switchyard.v1.ListDeadTasksRequest
-	(*ListDeadTasksResponse)(nil),            // 187: switchyard.v1.ListDeadTasksResponse
-	(*RedriveDeadTasksRequest)(nil),          // 188: switchyard.v1.RedriveDeadTasksRequest
-	(*CallRequest)(nil),                      // 189: switchyard.v1.CallRequest
-	(*CallResponse)(nil),                     // 190: switchyard.v1.CallResponse
-	(*PollCallsRequest)(nil),                 // 191: switchyard.v1.PollCallsRequest
-	(*PollCallsResponse)(nil),                // 192: switchyard.v1.PollCallsResponse
-	(*AnswerCallsRequest)(nil),               // 193: switchyard.v1.AnswerCallsRequest
-	(*AnswerCallsResponse)(nil),              // 194: switchyard.v1.AnswerCallsResponse
-	(*QueueConfig)(nil),                      // 195: switchyard.v1.QueueConfig
-	(*timestamppb.Timestamp)(nil),            // 196: google.protobuf.Timestamp
-	(*SettingsChange)(nil),                   // 197: switchyard.v1.SettingsChange
-	(*QueueHold)(nil),                        // 198: switchyard.v1.QueueHold
-	(*RepairReport)(nil),                     // 199: switchyard.v1.RepairReport
-	(*Operation)(nil),                        // 200: switchyard.v1.Operation
-	(*UpdateTasksRequest)(nil),               // 201: switchyard.v1.UpdateTasksRequest
-	(*StopOperationRequest)(nil),             // 202: switchyard.v1.StopOperationRequest
-	(*ItemError)(nil),                        // 203: switchyard.v1.ItemError
+	(*SampleLoadRequest)(nil),                // 95: switchyard.v1.SampleLoadRequest
+	(*SampleLoadResponse)(nil),               // 96: switchyard.v1.SampleLoadResponse
+	(*RankQueuesRequest)(nil),                // 97: switchyard.v1.RankQueuesRequest
+	(*RankQueuesResponse)(nil),               // 98: switchyard.v1.RankQueuesResponse
+	(*ReadTrendsRequest)(nil),                // 99: switchyard.v1.ReadTrendsRequest
+	(*ReadTrendsResponse)(nil),               // 100: switchyard.v1.ReadTrendsResponse
+	(*QueueTrend)(nil),                       // 101: switchyard.v1.QueueTrend
+	(*SurveyPartitionRequest)(nil),           // 102: switchyard.v1.SurveyPartitionRequest
+	(*SurveyPartitionResponse)(nil),          // 103: switchyard.v1.SurveyPartitionResponse
+	(*PurgePartitionRequest)(nil),            // 104: switchyard.v1.PurgePartitionRequest
+	(*PurgePartitionResponse)(nil),           // 105: switchyard.v1.PurgePartitionResponse
+	(*ListPartitionDeadTasksRequest)(nil),    // 106: switchyard.v1.ListPartitionDeadTasksRequest
+	(*ListPartitionDeadTasksResponse)(nil),   // 107: switchyard.v1.ListPartitionDeadTasksResponse
+	(*RedrivePartitionRequest)(nil),          // 108: switchyard.v1.RedrivePartitionRequest
+	(*RedrivePartitionResponse)(nil),         // 109: switchyard.v1.RedrivePartitionResponse
+	(*WithdrawHandlersRequest)(nil),          // 110: switchyard.v1.WithdrawHandlersRequest
+	(*WithdrawHandlersResponse)(nil),         // 111: switchyard.v1.WithdrawHandlersResponse
+	(*PartitionCallRequest)(nil),             // 112: switchyard.v1.PartitionCallRequest
+	(*PartitionCallResponse)(nil),            // 113: switchyard.v1.PartitionCallResponse
+	(*PartitionPollCallsRequest)(nil),        // 114: switchyard.v1.PartitionPollCallsRequest
+	(*PartitionPollCallsResponse)(nil),       // 115: switchyard.v1.PartitionPollCallsResponse
+	(*PartitionAnswerCallsRequest)(nil),      // 116: switchyard.v1.PartitionAnswerCallsRequest
+	(*PartitionAnswerCallsResponse)(nil),     // 117: switchyard.v1.PartitionAnswerCallsResponse
+	(*StoredQueue)(nil),                      // 118: switchyard.v1.StoredQueue
+	(*StoredErrorMark)(nil),                  // 119: switchyard.v1.StoredErrorMark
+	(*StoredPlacement)(nil),                  // 120: switchyard.v1.StoredPlacement
+	(*StoredKeyPlacement)(nil),               // 121: switchyard.v1.StoredKeyPlacement
+	(*PastPartitions)(nil),                   // 122: switchyard.v1.PastPartitions
+	(*RepairPartitionRequest)(nil),           // 123: switchyard.v1.RepairPartitionRequest
+	(*RepairPartitionResponse)(nil),          // 124: switchyard.v1.RepairPartitionResponse
+	(*StoredOperation)(nil),                  // 125: switchyard.v1.StoredOperation
+	(*OperationPart)(nil),                    // 126: switchyard.v1.OperationPart
+	(*ChangeOperationRequest)(nil),           // 127: switchyard.v1.ChangeOperationRequest
+	(*ChangeOperationResponse)(nil),          // 128: switchyard.v1.ChangeOperationResponse
+	(*StepOperationRequest)(nil),             // 129: switchyard.v1.StepOperationRequest
+	(*StepOperationResponse)(nil),            // 130: switchyard.v1.StepOperationResponse
+	(*LendTokensRequest_Want)(nil),           // 131: switchyard.v1.LendTokensRequest.Want
+	(*LendTokensRequest_Repayment)(nil),      // 132: switchyard.v1.LendTokensRequest.Repayment
+	(*LendTokensResponse_Loan)(nil),          // 133: switchyard.v1.LendTokensResponse.Loan
+	(*DeliverMessagesRequest_Message)(nil),   // 134: switchyard.v1.DeliverMessagesRequest.Message
+	(*DeliverMessagesResponse_Refusal)(nil),  // 135: switchyard.v1.DeliverMessagesResponse.Refusal
+	nil,                                      // 136: switchyard.v1.KindActivity.WaitingEntry
+	(*SampleLoadResponse_Partition)(nil),     // 137: switchyard.v1.SampleLoadResponse.Partition
+	(*AddTasksRequest)(nil),                  // 138: switchyard.v1.AddTasksRequest
+	(*AddTasksResponse)(nil),                 // 139: switchyard.v1.AddTasksResponse
+	(*PollTasksRequest)(nil),                 // 140: switchyard.v1.PollTasksRequest
+	(*CompleteTasksRequest)(nil),             // 141: switchyard.v1.CompleteTasksRequest
+	(*PollTasksResponse)(nil),                // 142: switchyard.v1.PollTasksResponse
+	(*CompleteTasksResponse)(nil),            // 143: switchyard.v1.CompleteTasksResponse
+	(*FailTasksRequest)(nil),                 // 144: switchyard.v1.FailTasksRequest
+	(*FailTasksResponse)(nil),                // 145: switchyard.v1.FailTasksResponse
+	(*ExtendLeasesRequest)(nil),              // 146: switchyard.v1.ExtendLeasesRequest
+	(*ExtendLeasesResponse)(nil),             // 147: switchyard.v1.ExtendLeasesResponse
+	(*ReleaseTasksRequest)(nil),              // 148: switchyard.v1.ReleaseTasksRequest
+	(*ReleaseTasksResponse)(nil),             // 149: switchyard.v1.ReleaseTasksResponse
+	(*AbandonPollsRequest)(nil),              // 150: switchyard.v1.AbandonPollsRequest
+	(*AbandonPollsResponse)(nil),             // 151: switchyard.v1.AbandonPollsResponse
+	(*GetTaskRequest)(nil),                   // 152: switchyard.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),                  // 153: switchyard.v1.GetTaskResponse
+	(*ReportProgressRequest)(nil),            // 154: switchyard.v1.ReportProgressRequest
+	(*ReportProgressResponse)(nil),           // 155: switchyard.v1.ReportProgressResponse
+	(*RecordStepsRequest)(nil),               // 156: switchyard.v1.RecordStepsRequest
+	(*RecordStepsResponse)(nil),              // 157: switchyard.v1.RecordStepsResponse
+	(*ReadJournalRequest)(nil),               // 158: switchyard.v1.ReadJournalRequest
+	(*ReadJournalResponse)(nil),              // 159: switchyard.v1.ReadJournalResponse
+	(*ListStepsRequest)(nil),                 // 160: switchyard.v1.ListStepsRequest
+	(*ListStepsResponse)(nil),                // 161: switchyard.v1.ListStepsResponse
+	(*Task)(nil),                             // 162: switchyard.v1.Task
+	(*SignalTaskRequest)(nil),                // 163: switchyard.v1.SignalTaskRequest
+	(*SignalTaskResponse)(nil),               // 164: switchyard.v1.SignalTaskResponse
+	(*SendMessageRequest)(nil),               // 165: switchyard.v1.SendMessageRequest
+	(*SendMessageResponse)(nil),              // 166: switchyard.v1.SendMessageResponse
+	(*ResumeTaskRequest)(nil),                // 167: switchyard.v1.ResumeTaskRequest
+	(*RedriveFromStepRequest)(nil),           // 168: switchyard.v1.RedriveFromStepRequest
+	(*RedriveFromStepResponse)(nil),          // 169: switchyard.v1.RedriveFromStepResponse
+	(*AppendLogsRequest)(nil),                // 170: switchyard.v1.AppendLogsRequest
+	(*AppendLogsResponse)(nil),               // 171: switchyard.v1.AppendLogsResponse
+	(*ReadLogRequest)(nil),                   // 172: switchyard.v1.ReadLogRequest
+	(*ReadLogResponse)(nil),                  // 173: switchyard.v1.ReadLogResponse
+	(*WatchLeasesRequest)(nil),               // 174: switchyard.v1.WatchLeasesRequest
+	(*WatchLeasesResponse)(nil),              // 175: switchyard.v1.WatchLeasesResponse
+	(*AwaitTasksRequest)(nil),                // 176: switchyard.v1.AwaitTasksRequest
+	(*AwaitTasksResponse)(nil),               // 177: switchyard.v1.AwaitTasksResponse
+	(*RescheduleTaskRequest)(nil),            // 178: switchyard.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),           // 179: switchyard.v1.RescheduleTaskResponse
+	(*CancelTaskRequest)(nil),                // 180: switchyard.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),               // 181: switchyard.v1.CancelTaskResponse
+	(*durationpb.Duration)(nil),              // 182: google.protobuf.Duration
+	(*ScheduleSpec)(nil),                     // 183: switchyard.v1.ScheduleSpec
+	(*Schedule)(nil),                         // 184: switchyard.v1.Schedule
+	(*PartitionDescription)(nil),             // 185: switchyard.v1.PartitionDescription
+	(*QueueStats)(nil),                       // 186: switchyard.v1.QueueStats
+	(*Poller)(nil),                           // 187: switchyard.v1.Poller
+	(*QueueScalingStatus)(nil),               // 188: switchyard.v1.QueueScalingStatus
+	(*ListDeadTasksRequest)(nil),             // 189: switchyard.v1.ListDeadTasksRequest
+	(*ListDeadTasksResponse)(nil),            // 190: switchyard.v1.ListDeadTasksResponse
+	(*RedriveDeadTasksRequest)(nil),          // 191: switchyard.v1.RedriveDeadTasksRequest
+	(*CallRequest)(nil),                      // 192: switchyard.v1.CallRequest
+	(*CallResponse)(nil),                     // 193: switchyard.v1.CallResponse
+	(*PollCallsRequest)(nil),                 // 194: switchyard.v1.PollCallsRequest
+	(*PollCallsResponse)(nil),                // 195: switchyard.v1.PollCallsResponse
+	(*AnswerCallsRequest)(nil),               // 196: switchyard.v1.AnswerCallsRequest
+	(*AnswerCallsResponse)(nil),              // 197: switchyard.v1.AnswerCallsResponse
+	(*QueueConfig)(nil),                      // 198: switchyard.v1.QueueConfig
+	(*timestamppb.Timestamp)(nil),            // 199: google.protobuf.Timestamp
+	(*SettingsChange)(nil),                   // 200: switchyard.v1.SettingsChange
+	(*QueueHold)(nil),                        // 201: switchyard.v1.QueueHold
+	(*RepairReport)(nil),                     // 202: switchyard.v1.RepairReport
+	(*Operation)(nil),                        // 203: switchyard.v1.Operation
+	(*UpdateTasksRequest)(nil),               // 204: switchyard.v1.UpdateTasksRequest
+	(*StopOperationRequest)(nil),             // 205: switchyard.v1.StopOperationRequest
+	(*ItemError)(nil),                        // 206: switchyard.v1.ItemError
 }
 var file_switchyard_v1_matching_proto_depIdxs = []int32{
 	1,   // 0: switchyard.v1.PartitionHeader.counts:type_name -> switchyard.v1.PartitionCounts
 	0,   // 1: switchyard.v1.PartitionHeader.forward:type_name -> switchyard.v1.Forward
 	2,   // 2: switchyard.v1.PartitionAddTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	135, // 3: switchyard.v1.PartitionAddTasksRequest.request:type_name -> switchyard.v1.AddTasksRequest
-	136, // 4: switchyard.v1.PartitionAddTasksResponse.response:type_name -> switchyard.v1.AddTasksResponse
+	138, // 3: switchyard.v1.PartitionAddTasksRequest.request:type_name -> switchyard.v1.AddTasksRequest
+	139, // 4: switchyard.v1.PartitionAddTasksResponse.response:type_name -> switchyard.v1.AddTasksResponse
 	1,   // 5: switchyard.v1.PartitionAddTasksResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 6: switchyard.v1.PartitionPollTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	137, // 7: switchyard.v1.PartitionPollTasksRequest.request:type_name -> switchyard.v1.PollTasksRequest
-	138, // 8: switchyard.v1.PartitionPollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
-	139, // 9: switchyard.v1.PartitionPollTasksResponse.response:type_name -> switchyard.v1.PollTasksResponse
+	140, // 7: switchyard.v1.PartitionPollTasksRequest.request:type_name -> switchyard.v1.PollTasksRequest
+	141, // 8: switchyard.v1.PartitionPollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
+	142, // 9: switchyard.v1.PartitionPollTasksResponse.response:type_name -> switchyard.v1.PollTasksResponse
 	1,   // 10: switchyard.v1.PartitionPollTasksResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 11: switchyard.v1.PartitionCompleteTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	138, // 12: switchyard.v1.PartitionCompleteTasksRequest.request:type_name -> switchyard.v1.CompleteTasksRequest
-	140, // 13: switchyard.v1.PartitionCompleteTasksResponse.response:type_name -> switchyard.v1.CompleteTasksResponse
+	141, // 12: switchyard.v1.PartitionCompleteTasksRequest.request:type_name -> switchyard.v1.CompleteTasksRequest
+	143, // 13: switchyard.v1.PartitionCompleteTasksResponse.response:type_name -> switchyard.v1.CompleteTasksResponse
 	2,   // 14: switchyard.v1.PartitionFailTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	141, // 15: switchyard.v1.PartitionFailTasksRequest.request:type_name -> switchyard.v1.FailTasksRequest
-	142, // 16: switchyard.v1.PartitionFailTasksResponse.response:type_name -> switchyard.v1.FailTasksResponse
+	144, // 15: switchyard.v1.PartitionFailTasksRequest.request:type_name -> switchyard.v1.FailTasksRequest
+	145, // 16: switchyard.v1.PartitionFailTasksResponse.response:type_name -> switchyard.v1.FailTasksResponse
 	2,   // 17: switchyard.v1.PartitionExtendLeasesRequest.header:type_name -> switchyard.v1.PartitionHeader
-	143, // 18: switchyard.v1.PartitionExtendLeasesRequest.request:type_name -> switchyard.v1.ExtendLeasesRequest
-	144, // 19: switchyard.v1.PartitionExtendLeasesResponse.response:type_name -> switchyard.v1.ExtendLeasesResponse
+	146, // 18: switchyard.v1.PartitionExtendLeasesRequest.request:type_name -> switchyard.v1.ExtendLeasesRequest
+	147, // 19: switchyard.v1.PartitionExtendLeasesResponse.response:type_name -> switchyard.v1.ExtendLeasesResponse
 	2,   // 20: switchyard.v1.PartitionReleaseTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	145, // 21: switchyard.v1.PartitionReleaseTasksRequest.request:type_name -> switchyard.v1.ReleaseTasksRequest
-	146, // 22: switchyard.v1.PartitionReleaseTasksResponse.response:type_name -> switchyard.v1.ReleaseTasksResponse
+	148, // 21: switchyard.v1.PartitionReleaseTasksRequest.request:type_name -> switchyard.v1.ReleaseTasksRequest
+	149, // 22: switchyard.v1.PartitionReleaseTasksResponse.response:type_name -> switchyard.v1.ReleaseTasksResponse
 	2,   // 23: switchyard.v1.PartitionAbandonPollsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	147, // 24: switchyard.v1.PartitionAbandonPollsRequest.request:type_name -> switchyard.v1.AbandonPollsRequest
-	148, // 25: switchyard.v1.PartitionAbandonPollsResponse.response:type_name -> switchyard.v1.AbandonPollsResponse
+	150, // 24: switchyard.v1.PartitionAbandonPollsRequest.request:type_name -> switchyard.v1.AbandonPollsRequest
+	151, // 25: switchyard.v1.PartitionAbandonPollsResponse.response:type_name -> switchyard.v1.AbandonPollsResponse
 	1,   // 26: switchyard.v1.PartitionAbandonPollsResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 27: switchyard.v1.PartitionGetTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	149, // 28: switchyard.v1.PartitionGetTaskRequest.request:type_name -> switchyard.v1.GetTaskRequest
-	150, // 29: switchyard.v1.PartitionGetTaskResponse.response:type_name -> switchyard.v1.GetTaskResponse
+	152, // 28: switchyard.v1.PartitionGetTaskRequest.request:type_name -> switchyard.v1.GetTaskRequest
+	153, // 29: switchyard.v1.PartitionGetTaskResponse.response:type_name -> switchyard.v1.GetTaskResponse
 	2,   // 30: switchyard.v1.PartitionReportProgressRequest.header:type_name -> switchyard.v1.PartitionHeader
-	151, // 31: switchyard.v1.PartitionReportProgressRequest.request:type_name -> switchyard.v1.ReportProgressRequest
-	152, // 32: switchyard.v1.PartitionReportProgressResponse.response:type_name -> switchyard.v1.ReportProgressResponse
+	154, // 31: switchyard.v1.PartitionReportProgressRequest.request:type_name -> switchyard.v1.ReportProgressRequest
+	155, // 32: switchyard.v1.PartitionReportProgressResponse.response:type_name -> switchyard.v1.ReportProgressResponse
 	2,   // 33: switchyard.v1.PartitionRecordStepsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	153, // 34: switchyard.v1.PartitionRecordStepsRequest.request:type_name -> switchyard.v1.RecordStepsRequest
-	154, // 35: switchyard.v1.PartitionRecordStepsResponse.response:type_name -> switchyard.v1.RecordStepsResponse
+	156, // 34: switchyard.v1.PartitionRecordStepsRequest.request:type_name -> switchyard.v1.RecordStepsRequest
+	157, // 35: switchyard.v1.PartitionRecordStepsResponse.response:type_name -> switchyard.v1.RecordStepsResponse
 	2,   // 36: switchyard.v1.PartitionReadJournalRequest.header:type_name -> switchyard.v1.PartitionHeader
-	155, // 37: switchyard.v1.PartitionReadJournalRequest.request:type_name -> switchyard.v1.ReadJournalRequest
-	156, // 38: switchyard.v1.PartitionReadJournalResponse.response:type_name -> switchyard.v1.ReadJournalResponse
+	158, // 37: switchyard.v1.PartitionReadJournalRequest.request:type_name -> switchyard.v1.ReadJournalRequest
+	159, // 38: switchyard.v1.PartitionReadJournalResponse.response:type_name -> switchyard.v1.ReadJournalResponse
 	2,   // 39: switchyard.v1.PartitionListStepsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	157, // 40: switchyard.v1.PartitionListStepsRequest.request:type_name -> switchyard.v1.ListStepsRequest
-	158, // 41: switchyard.v1.PartitionListStepsResponse.response:type_name -> switchyard.v1.ListStepsResponse
-	159, // 42: switchyard.v1.PartitionListStepsResponse.ended:type_name -> switchyard.v1.Task
+	160, // 40: switchyard.v1.PartitionListStepsRequest.request:type_name -> switchyard.v1.ListStepsRequest
+	161, // 41: switchyard.v1.PartitionListStepsResponse.response:type_name -> switchyard.v1.ListStepsResponse
+	162, // 42: switchyard.v1.PartitionListStepsResponse.ended:type_name -> switchyard.v1.Task
 	2,   // 43: switchyard.v1.PartitionSignalTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	160, // 44: switchyard.v1.PartitionSignalTaskRequest.request:type_name -> switchyard.v1.SignalTaskRequest
-	161, // 45: switchyard.v1.PartitionSignalTaskResponse.response:type_name -> switchyard.v1.SignalTaskResponse
-	159, // 46: switchyard.v1.PartitionSignalTaskResponse.ended:type_name -> switchyard.v1.Task
+	163, // 44: switchyard.v1.PartitionSignalTaskRequest.request:type_name -> switchyard.v1.SignalTaskRequest
+	164, // 45: switchyard.v1.PartitionSignalTaskResponse.response:type_name -> switchyard.v1.SignalTaskResponse
+	162, // 46: switchyard.v1.PartitionSignalTaskResponse.ended:type_name -> switchyard.v1.Task
 	2,   // 47: switchyard.v1.PartitionSendMessageRequest.header:type_name -> switchyard.v1.PartitionHeader
-	162, // 48: switchyard.v1.PartitionSendMessageRequest.request:type_name -> switchyard.v1.SendMessageRequest
-	163, // 49: switchyard.v1.PartitionSendMessageResponse.response:type_name -> switchyard.v1.SendMessageResponse
-	159, // 50: switchyard.v1.PartitionSendMessageResponse.ended:type_name -> switchyard.v1.Task
+	165, // 48: switchyard.v1.PartitionSendMessageRequest.request:type_name -> switchyard.v1.SendMessageRequest
+	166, // 49: switchyard.v1.PartitionSendMessageResponse.response:type_name -> switchyard.v1.SendMessageResponse
+	162, // 50: switchyard.v1.PartitionSendMessageResponse.ended:type_name -> switchyard.v1.Task
 	2,   // 51: switchyard.v1.PartitionResumeTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	164, // 52: switchyard.v1.PartitionResumeTaskRequest.request:type_name -> switchyard.v1.ResumeTaskRequest
+	167, // 52: switchyard.v1.PartitionResumeTaskRequest.request:type_name -> switchyard.v1.ResumeTaskRequest
 	2,   // 53: switchyard.v1.PartitionRedriveFromStepRequest.header:type_name -> switchyard.v1.PartitionHeader
-	165, // 54: switchyard.v1.PartitionRedriveFromStepRequest.request:type_name -> switchyard.v1.RedriveFromStepRequest
-	166, // 55: switchyard.v1.PartitionRedriveFromStepResponse.response:type_name -> switchyard.v1.RedriveFromStepResponse
+	168, // 54: switchyard.v1.PartitionRedriveFromStepRequest.request:type_name -> switchyard.v1.RedriveFromStepRequest
+	169, // 55: switchyard.v1.PartitionRedriveFromStepResponse.response:type_name -> switchyard.v1.RedriveFromStepResponse
 	2,   // 56: switchyard.v1.PartitionAppendLogsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	167, // 57: switchyard.v1.PartitionAppendLogsRequest.request:type_name -> switchyard.v1.AppendLogsRequest
-	168, // 58: switchyard.v1.PartitionAppendLogsResponse.response:type_name -> switchyard.v1.AppendLogsResponse
+	170, // 57: switchyard.v1.PartitionAppendLogsRequest.request:type_name -> switchyard.v1.AppendLogsRequest
+	171, // 58: switchyard.v1.PartitionAppendLogsResponse.response:type_name -> switchyard.v1.AppendLogsResponse
 	2,   // 59: switchyard.v1.PartitionReadLogRequest.header:type_name -> switchyard.v1.PartitionHeader
-	169, // 60: switchyard.v1.PartitionReadLogRequest.request:type_name -> switchyard.v1.ReadLogRequest
-	170, // 61: switchyard.v1.PartitionReadLogResponse.response:type_name -> switchyard.v1.ReadLogResponse
-	159, // 62: switchyard.v1.PartitionReadLogResponse.ended:type_name -> switchyard.v1.Task
+	172, // 60: switchyard.v1.PartitionReadLogRequest.request:type_name -> switchyard.v1.ReadLogRequest
+	173, // 61: switchyard.v1.PartitionReadLogResponse.response:type_name -> switchyard.v1.ReadLogResponse
+	162, // 62: switchyard.v1.PartitionReadLogResponse.ended:type_name -> switchyard.v1.Task
 	2,   // 63: switchyard.v1.PartitionWatchLeasesRequest.header:type_name -> switchyard.v1.PartitionHeader
-	171, // 64: switchyard.v1.PartitionWatchLeasesRequest.request:type_name -> switchyard.v1.WatchLeasesRequest
-	172, // 65: switchyard.v1.PartitionWatchLeasesResponse.response:type_name -> switchyard.v1.WatchLeasesResponse
+	174, // 64: switchyard.v1.PartitionWatchLeasesRequest.request:type_name -> switchyard.v1.WatchLeasesRequest
+	175, // 65: switchyard.v1.PartitionWatchLeasesResponse.response:type_name -> switchyard.v1.WatchLeasesResponse
 	2,   // 66: switchyard.v1.PartitionAwaitTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	173, // 67: switchyard.v1.PartitionAwaitTasksRequest.request:type_name -> switchyard.v1.AwaitTasksRequest
-	174, // 68: switchyard.v1.PartitionAwaitTasksResponse.response:type_name -> switchyard.v1.AwaitTasksResponse
+	176, // 67: switchyard.v1.PartitionAwaitTasksRequest.request:type_name -> switchyard.v1.AwaitTasksRequest
+	177, // 68: switchyard.v1.PartitionAwaitTasksResponse.response:type_name -> switchyard.v1.AwaitTasksResponse
 	2,   // 69: switchyard.v1.PartitionRescheduleTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	175, // 70: switchyard.v1.PartitionRescheduleTaskRequest.request:type_name -> switchyard.v1.RescheduleTaskRequest
-	176, // 71: switchyard.v1.PartitionRescheduleTaskResponse.response:type_name -> switchyard.v1.RescheduleTaskResponse
+	178, // 70: switchyard.v1.PartitionRescheduleTaskRequest.request:type_name -> switchyard.v1.RescheduleTaskRequest
+	179, // 71: switchyard.v1.PartitionRescheduleTaskResponse.response:type_name -> switchyard.v1.RescheduleTaskResponse
 	2,   // 72: switchyard.v1.PartitionCancelTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	177, // 73: switchyard.v1.PartitionCancelTaskRequest.request:type_name -> switchyard.v1.CancelTaskRequest
-	178, // 74: switchyard.v1.PartitionCancelTaskResponse.response:type_name -> switchyard.v1.CancelTaskResponse
-	179, // 75: switchyard.v1.OfferTasksRequest.age:type_name -> google.protobuf.Duration
-	179, // 76: switchyard.v1.OfferTasksRequest.hold:type_name -> google.protobuf.Duration
+	180, // 73: switchyard.v1.PartitionCancelTaskRequest.request:type_name -> switchyard.v1.CancelTaskRequest
+	181, // 74: switchyard.v1.PartitionCancelTaskResponse.response:type_name -> switchyard.v1.CancelTaskResponse
+	182, // 75: switchyard.v1.OfferTasksRequest.age:type_name -> google.protobuf.Duration
+	182, // 76: switchyard.v1.OfferTasksRequest.hold:type_name -> google.protobuf.Duration
 	53,  // 77: switchyard.v1.TakeAllowanceRequest.report:type_name -> switchyard.v1.AllowanceReport
-	179, // 78: switchyard.v1.TakeAllowanceResponse.wait:type_name -> google.protobuf.Duration
+	182, // 78: switchyard.v1.TakeAllowanceResponse.wait:type_name -> google.protobuf.Duration
 	53,  // 79: switchyard.v1.ReturnAllowanceResponse.report:type_name -> switchyard.v1.AllowanceReport
-	130, // 80: switchyard.v1.LendTokensRequest.repayments:type_name -> switchyard.v1.LendTokensRequest.Repayment
-	129, // 81: switchyard.v1.LendTokensRequest.wants:type_name -> switchyard.v1.LendTokensRequest.Want
-	131, // 82: switchyard.v1.LendTokensResponse.loans:type_name -> switchyard.v1.LendTokensResponse.Loan
-	180, // 83: switchyard.v1.ChangeScheduleRequest.put:type_name -> switchyard.v1.ScheduleSpec
-	179, // 84: switchyard.v1.ChangeScheduleRequest.omit:type_name -> google.protobuf.Duration
-	181, // 85: switchyard.v1.ChangeScheduleResponse.schedule:type_name -> switchyard.v1.Schedule
-	132, // 86: switchyard.v1.DeliverMessagesRequest.messages:type_name -> switchyard.v1.DeliverMessagesRequest.Message
-	133, // 87: switchyard.v1.DeliverMessagesResponse.refusals:type_name -> switchyard.v1.DeliverMessagesResponse.Refusal
+	132, // 80: switchyard.v1.LendTokensRequest.repayments:type_name -> switchyard.v1.LendTokensRequest.Repayment
+	131, // 81: switchyard.v1.LendTokensRequest.wants:type_name -> switchyard.v1.LendTokensRequest.Want
+	133, // 82: switchyard.v1.LendTokensResponse.loans:type_name -> switchyard.v1.LendTokensResponse.Loan
+	183, // 83: switchyard.v1.ChangeScheduleRequest.put:type_name -> switchyard.v1.ScheduleSpec
+	182, // 84: switchyard.v1.ChangeScheduleRequest.omit:type_name -> google.protobuf.Duration
+	184, // 85: switchyard.v1.ChangeScheduleResponse.schedule:type_name -> switchyard.v1.Schedule
+	134, // 86: switchyard.v1.DeliverMessagesRequest.messages:type_name -> switchyard.v1.DeliverMessagesRequest.Message
+	135, // 87: switchyard.v1.DeliverMessagesResponse.refusals:type_name -> switchyard.v1.DeliverMessagesResponse.Refusal
 	1,   // 88: switchyard.v1.PublishCountsRequest.counts:type_name -> switchyard.v1.PartitionCounts
-	182, // 89: switchyard.v1.DescribePartitionResponse.partition:type_name -> switchyard.v1.PartitionDescription
-	183, // 90: switchyard.v1.DescribePartitionResponse.stats:type_name -> switchyard.v1.QueueStats
-	184, // 91: switchyard.v1.DescribePartitionResponse.pollers:type_name -> switchyard.v1.Poller
+	185, // 89: switchyard.v1.DescribePartitionResponse.partition:type_name -> switchyard.v1.PartitionDescription
+	186, // 90: switchyard.v1.DescribePartitionResponse.stats:type_name -> switchyard.v1.QueueStats
+	187, // 91: switchyard.v1.DescribePartitionResponse.pollers:type_name -> switchyard.v1.Poller
 	1,   // 92: switchyard.v1.DescribePartitionResponse.counts:type_name -> switchyard.v1.PartitionCounts
-	185, // 93: switchyard.v1.DescribePartitionResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
+	188, // 93: switchyard.v1.DescribePartitionResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
 	90,  // 94: switchyard.v1.DescribePartitionResponse.activity:type_name -> switchyard.v1.QueueActivity
 	92,  // 95: switchyard.v1.QueueActivity.silent:type_name -> switchyard.v1.SilentActivity
 	91,  // 96: switchyard.v1.QueueActivity.kinds:type_name -> switchyard.v1.KindActivity
-	134, // 97: switchyard.v1.KindActivity.waiting:type_name -> switchyard.v1.KindActivity.WaitingEntry
+	136, // 97: switchyard.v1.KindActivity.waiting:type_name -> switchyard.v1.KindActivity.WaitingEntry
 	90,  // 98: switchyard.v1.ReportActivityRequest.queues:type_name -> switchyard.v1.QueueActivity
-	179, // 99: switchyard.v1.RankQueuesRequest.late_after:type_name -> google.protobuf.Duration
-	99,  // 100: switchyard.v1.ReadTrendsResponse.queues:type_name -> switchyard.v1.QueueTrend
-	186, // 101: switchyard.v1.ListPartitionDeadTasksRequest.request:type_name -> switchyard.v1.ListDeadTasksRequest
-	187, // 102: switchyard.v1.ListPartitionDeadTasksResponse.response:type_name -> switchyard.v1.ListDeadTasksResponse
-	188, // 103: switchyard.v1.RedrivePartitionRequest.request:type_name -> switchyard.v1.RedriveDeadTasksRequest
-	2,   // 104: switchyard.v1.PartitionCallRequest.header:type_name -> switchyard.v1.PartitionHeader
-	189, // 105: switchyard.v1.PartitionCallRequest.request:type_name -> switchyard.v1.CallRequest
-	190, // 106: switchyard.v1.PartitionCallResponse.response:type_name -> switchyard.v1.CallResponse
-	1,   // 107: switchyard.v1.PartitionCallResponse.counts:type_name -> switchyard.v1.PartitionCounts
-	2,   // 108: switchyard.v1.PartitionPollCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	191, // 109: switchyard.v1.PartitionPollCallsRequest.request:type_name -> switchyard.v1.PollCallsRequest
-	192, // 110: switchyard.v1.PartitionPollCallsResponse.response:type_name -> switchyard.v1.PollCallsResponse
-	1,   // 111: switchyard.v1.PartitionPollCallsResponse.counts:type_name -> switchyard.v1.PartitionCounts
-	2,   // 112: switchyard.v1.PartitionAnswerCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	193, // 113: switchyard.v1.PartitionAnswerCallsRequest.request:type_name -> switchyard.v1.AnswerCallsRequest
-	194, // 114: switchyard.v1.PartitionAnswerCallsResponse.response:type_name -> switchyard.v1.AnswerCallsResponse
-	195, // 115: switchyard.v1.StoredQueue.config:type_name -> switchyard.v1.QueueConfig
-	196, // 116: switchyard.v1.StoredQueue.created_at:type_name -> google.protobuf.Timestamp
-	196, // 117: switchyard.v1.StoredQueue.updated_at:type_name -> google.protobuf.Timestamp
-	120, // 118: switchyard.v1.StoredQueue.past_partitions:type_name -> switchyard.v1.PastPartitions
-	118, // 119: switchyard.v1.StoredQueue.placement:type_name -> switchyard.v1.StoredPlacement
-	119, // 120: switchyard.v1.StoredQueue.key_placement:type_name -> switchyard.v1.StoredKeyPlacement
-	117, // 121: switchyard.v1.StoredQueue.error_marks:type_name -> switchyard.v1.StoredErrorMark
-	196, // 122: switchyard.v1.StoredQueue.paused_at:type_name -> google.protobuf.Timestamp
-	197, // 123: switchyard.v1.StoredQueue.last_change:type_name -> switchyard.v1.SettingsChange
-	198, // 124: switchyard.v1.StoredQueue.holds:type_name -> switchyard.v1.QueueHold
-	196, // 125: switchyard.v1.StoredKeyPlacement.settled:type_name -> google.protobuf.Timestamp
-	196, // 126: switchyard.v1.PastPartitions.until:type_name -> google.protobuf.Timestamp
-	199, // 127: switchyard.v1.RepairPartitionResponse.report:type_name -> switchyard.v1.RepairReport
-	200, // 128: switchyard.v1.StoredOperation.operation:type_name -> switchyard.v1.Operation
-	124, // 129: switchyard.v1.StoredOperation.parts:type_name -> switchyard.v1.OperationPart
-	201, // 130: switchyard.v1.ChangeOperationRequest.start:type_name -> switchyard.v1.UpdateTasksRequest
-	202, // 131: switchyard.v1.ChangeOperationRequest.stop:type_name -> switchyard.v1.StopOperationRequest
-	200, // 132: switchyard.v1.ChangeOperationResponse.operation:type_name -> switchyard.v1.Operation
-	200, // 133: switchyard.v1.StepOperationRequest.operation:type_name -> switchyard.v1.Operation
-	124, // 134: switchyard.v1.StepOperationRequest.part:type_name -> switchyard.v1.OperationPart
-	179, // 135: switchyard.v1.StepOperationRequest.time_to_live:type_name -> google.protobuf.Duration
-	124, // 136: switchyard.v1.StepOperationResponse.part:type_name -> switchyard.v1.OperationPart
-	179, // 137: switchyard.v1.LendTokensResponse.Loan.wait:type_name -> google.protobuf.Duration
-	203, // 138: switchyard.v1.DeliverMessagesResponse.Refusal.error:type_name -> switchyard.v1.ItemError
-	3,   // 139: switchyard.v1.MatchingService.PartitionAddTasks:input_type -> switchyard.v1.PartitionAddTasksRequest
-	5,   // 140: switchyard.v1.MatchingService.PartitionPollTasks:input_type -> switchyard.v1.PartitionPollTasksRequest
-	7,   // 141: switchyard.v1.MatchingService.PartitionCompleteTasks:input_type -> switchyard.v1.PartitionCompleteTasksRequest
-	9,   // 142: switchyard.v1.MatchingService.PartitionFailTasks:input_type -> switchyard.v1.PartitionFailTasksRequest
-	11,  // 143: switchyard.v1.MatchingService.PartitionExtendLeases:input_type -> switchyard.v1.PartitionExtendLeasesRequest
-	13,  // 144: switchyard.v1.MatchingService.PartitionReleaseTasks:input_type -> switchyard.v1.PartitionReleaseTasksRequest
-	17,  // 145: switchyard.v1.MatchingService.PartitionGetTask:input_type -> switchyard.v1.PartitionGetTaskRequest
-	47,  // 146: switchyard.v1.MatchingService.PartitionRescheduleTask:input_type -> switchyard.v1.PartitionRescheduleTaskRequest
-	49,  // 147: switchyard.v1.MatchingService.PartitionCancelTask:input_type -> switchyard.v1.PartitionCancelTaskRequest
-	19,  // 148: switchyard.v1.MatchingService.PartitionReportProgress:input_type -> switchyard.v1.PartitionReportProgressRequest
-	39,  // 149: switchyard.v1.MatchingService.PartitionWatchLeases:input_type -> switchyard.v1.PartitionWatchLeasesRequest
-	41,  // 150: switchyard.v1.MatchingService.PartitionAwaitTasks:input_type -> switchyard.v1.PartitionAwaitTasksRequest
-	15,  // 151: switchyard.v1.MatchingService.PartitionAbandonPolls:input_type -> switchyard.v1.PartitionAbandonPollsRequest
-	21,  // 152: switchyard.v1.MatchingService.PartitionRecordSteps:input_type -> switchyard.v1.PartitionRecordStepsRequest
-	23,  // 153: switchyard.v1.MatchingService.PartitionReadJournal:input_type -> switchyard.v1.PartitionReadJournalRequest
-	25,  // 154: switchyard.v1.MatchingService.PartitionListSteps:input_type -> switchyard.v1.PartitionListStepsRequest
-	27,  // 155: switchyard.v1.MatchingService.PartitionSignalTask:input_type -> switchyard.v1.PartitionSignalTaskRequest
-	29,  // 156: switchyard.v1.MatchingService.PartitionSendMessage:input_type -> switchyard.v1.PartitionSendMessageRequest
-	31,  // 157: switchyard.v1.MatchingService.PartitionResumeTask:input_type -> switchyard.v1.PartitionResumeTaskRequest
-	33,  // 158: switchyard.v1.MatchingService.PartitionRedriveFromStep:input_type -> switchyard.v1.PartitionRedriveFromStepRequest
-	35,  // 159: switchyard.v1.MatchingService.PartitionAppendLogs:input_type -> switchyard.v1.PartitionAppendLogsRequest
-	37,  // 160: switchyard.v1.MatchingService.PartitionReadLog:input_type -> switchyard.v1.PartitionReadLogRequest
-	43,  // 161: switchyard.v1.MatchingService.LinkTasks:input_type -> switchyard.v1.LinkTasksRequest
-	51,  // 162: switchyard.v1.MatchingService.OfferTasks:input_type -> switchyard.v1.OfferTasksRequest
-	54,  // 163: switchyard.v1.MatchingService.TakeAllowance:input_type -> switchyard.v1.TakeAllowanceRequest
-	56,  // 164: switchyard.v1.MatchingService.ReturnAllowance:input_type -> switchyard.v1.ReturnAllowanceRequest
-	58,  // 165: switchyard.v1.MatchingService.LendTokens:input_type -> switchyard.v1.LendTokensRequest
-	64,  // 166: switchyard.v1.MatchingService.ShareSlots:input_type -> switchyard.v1.ShareSlotsRequest
-	66,  // 167: switchyard.v1.MatchingService.CollectSlots:input_type -> switchyard.v1.CollectSlotsRequest
-	68,  // 168: switchyard.v1.MatchingService.GrantSlots:input_type -> switchyard.v1.GrantSlotsRequest
-	93,  // 169: switchyard.v1.MatchingService.ReportActivity:input_type -> switchyard.v1.ReportActivityRequest
-	95,  // 170: switchyard.v1.MatchingService.RankQueues:input_type -> switchyard.v1.RankQueuesRequest
-	97,  // 171: switchyard.v1.MatchingService.ReadTrends:input_type -> switchyard.v1.ReadTrendsRequest
-	60,  // 172: switchyard.v1.MatchingService.ChangeSchedule:input_type -> switchyard.v1.ChangeScheduleRequest
-	125, // 173: switchyard.v1.MatchingService.ChangeOperation:input_type -> switchyard.v1.ChangeOperationRequest
-	127, // 174: switchyard.v1.MatchingService.StepOperation:input_type -> switchyard.v1.StepOperationRequest
-	62,  // 175: switchyard.v1.MatchingService.DeliverMessages:input_type -> switchyard.v1.DeliverMessagesRequest
-	70,  // 176: switchyard.v1.MatchingService.CancelPoll:input_type -> switchyard.v1.CancelPollRequest
-	72,  // 177: switchyard.v1.MatchingService.CancelWorkerPolls:input_type -> switchyard.v1.CancelWorkerPollsRequest
-	74,  // 178: switchyard.v1.MatchingService.ForceLoadPartition:input_type -> switchyard.v1.ForceLoadPartitionRequest
-	76,  // 179: switchyard.v1.MatchingService.ForceUnloadPartition:input_type -> switchyard.v1.ForceUnloadPartitionRequest
-	78,  // 180: switchyard.v1.MatchingService.ConfigurePartition:input_type -> switchyard.v1.ConfigurePartitionRequest
-	80,  // 181: switchyard.v1.MatchingService.ConfirmPlacement:input_type -> switchyard.v1.ConfirmPlacementRequest
-	82,  // 182: switchyard.v1.MatchingService.FindKeys:input_type -> switchyard.v1.FindKeysRequest
-	84,  // 183: switchyard.v1.MatchingService.PublishCounts:input_type -> switchyard.v1.PublishCountsRequest
-	86,  // 184: switchyard.v1.MatchingService.DropPartition:input_type -> switchyard.v1.DropPartitionRequest
-	121, // 185: switchyard.v1.MatchingService.RepairPartition:input_type -> switchyard.v1.RepairPartitionRequest
-	88,  // 186: switchyard.v1.MatchingService.DescribePartition:input_type -> switchyard.v1.DescribePartitionRequest
-	100, // 187: switchyard.v1.MatchingService.SurveyPartition:input_type -> switchyard.v1.SurveyPartitionRequest
-	102, // 188: switchyard.v1.MatchingService.PurgePartition:input_type -> switchyard.v1.PurgePartitionRequest
-	45,  // 189: switchyard.v1.MatchingService.TrimPartition:input_type -> switchyard.v1.TrimPartitionRequest
-	104, // 190: switchyard.v1.MatchingService.ListPartitionDeadTasks:input_type -> switchyard.v1.ListPartitionDeadTasksRequest
-	106, // 191: switchyard.v1.MatchingService.RedrivePartition:input_type -> switchyard.v1.RedrivePartitionRequest
-	108, // 192: switchyard.v1.MatchingService.WithdrawHandlers:input_type -> switchyard.v1.WithdrawHandlersRequest
-	110, // 193: switchyard.v1.MatchingService.PartitionCall:input_type -> switchyard.v1.PartitionCallRequest
-	112, // 194: switchyard.v1.MatchingService.PartitionPollCalls:input_type -> switchyard.v1.PartitionPollCallsRequest
-	114, // 195: switchyard.v1.MatchingService.PartitionAnswerCalls:input_type -> switchyard.v1.PartitionAnswerCallsRequest
-	4,   // 196: switchyard.v1.MatchingService.PartitionAddTasks:output_type -> switchyard.v1.PartitionAddTasksResponse
-	6,   // 197: switchyard.v1.MatchingService.PartitionPollTasks:output_type -> switchyard.v1.PartitionPollTasksResponse
-	8,   // 198: switchyard.v1.MatchingService.PartitionCompleteTasks:output_type -> switchyard.v1.PartitionCompleteTasksResponse
-	10,  // 199: switchyard.v1.MatchingService.PartitionFailTasks:output_type -> switchyard.v1.PartitionFailTasksResponse
-	12,  // 200: switchyard.v1.MatchingService.PartitionExtendLeases:output_type -> switchyard.v1.PartitionExtendLeasesResponse
-	14,  // 201: switchyard.v1.MatchingService.PartitionReleaseTasks:output_type -> switchyard.v1.PartitionReleaseTasksResponse
-	18,  // 202: switchyard.v1.MatchingService.PartitionGetTask:output_type -> switchyard.v1.PartitionGetTaskResponse
-	48,  // 203: switchyard.v1.MatchingService.PartitionRescheduleTask:output_type -> switchyard.v1.PartitionRescheduleTaskResponse
-	50,  // 204: switchyard.v1.MatchingService.PartitionCancelTask:output_type -> switchyard.v1.PartitionCancelTaskResponse
-	20,  // 205: switchyard.v1.MatchingService.PartitionReportProgress:output_type -> switchyard.v1.PartitionReportProgressResponse
-	40,  // 206: switchyard.v1.MatchingService.PartitionWatchLeases:output_type -> switchyard.v1.PartitionWatchLeasesResponse
-	42,  // 207: switchyard.v1.MatchingService.PartitionAwaitTasks:output_type -> switchyard.v1.PartitionAwaitTasksResponse
-	16,  // 208: switchyard.v1.MatchingService.PartitionAbandonPolls:output_type -> switchyard.v1.PartitionAbandonPollsResponse
-	22,  // 209: switchyard.v1.MatchingService.PartitionRecordSteps:output_type -> switchyard.v1.PartitionRecordStepsResponse
-	24,  // 210: switchyard.v1.MatchingService.PartitionReadJournal:output_type -> switchyard.v1.PartitionReadJournalResponse
-	26,  // 211: switchyard.v1.MatchingService.PartitionListSteps:output_type -> switchyard.v1.PartitionListStepsResponse
-	28,  // 212: switchyard.v1.MatchingService.PartitionSignalTask:output_type -> switchyard.v1.PartitionSignalTaskResponse
-	30,  // 213: switchyard.v1.MatchingService.PartitionSendMessage:output_type -> switchyard.v1.PartitionSendMessageResponse
-	32,  // 214: switchyard.v1.MatchingService.PartitionResumeTask:output_type -> switchyard.v1.PartitionResumeTaskResponse
-	34,  // 215: switchyard.v1.MatchingService.PartitionRedriveFromStep:output_type -> switchyard.v1.PartitionRedriveFromStepResponse
-	36,  // 216: switchyard.v1.MatchingService.PartitionAppendLogs:output_type -> switchyard.v1.PartitionAppendLogsResponse
-	38,  // 217: switchyard.v1.MatchingService.PartitionReadLog:output_type -> switchyard.v1.PartitionReadLogResponse
-	44,  // 218: switchyard.v1.MatchingService.LinkTasks:output_type -> switchyard.v1.LinkTasksResponse
-	52,  // 219: switchyard.v1.MatchingService.OfferTasks:output_type -> switchyard.v1.OfferTasksResponse
-	55,  // 220: switchyard.v1.MatchingService.TakeAllowance:output_type -> switchyard.v1.TakeAllowanceResponse
-	57,  // 221: switchyard.v1.MatchingService.ReturnAllowance:output_type -> switchyard.v1.ReturnAllowanceResponse
-	59,  // 222: switchyard.v1.MatchingService.LendTokens:output_type -> switchyard.v1.LendTokensResponse
-	65,  // 223: switchyard.v1.MatchingService.ShareSlots:output_type -> switchyard.v1.ShareSlotsResponse
-	67,  // 224: switchyard.v1.MatchingService.CollectSlots:output_type -> switchyard.v1.CollectSlotsResponse
-	69,  // 225: switchyard.v1.MatchingService.GrantSlots:output_type -> switchyard.v1.GrantSlotsResponse
-	94,  // 226: switchyard.v1.MatchingService.ReportActivity:output_type -> switchyard.v1.ReportActivityResponse
-	96,  // 227: switchyard.v1.MatchingService.RankQueues:output_type -> switchyard.v1.RankQueuesResponse
-	98,  // 228: switchyard.v1.MatchingService.ReadTrends:output_type -> switchyard.v1.ReadTrendsResponse
-	61,  // 229: switchyard.v1.MatchingService.ChangeSchedule:output_type -> switchyard.v1.ChangeScheduleResponse
-	126, // 230: switchyard.v1.MatchingService.ChangeOperation:output_type -> switchyard.v1.ChangeOperationResponse
-	128, // 231: switchyard.v1.MatchingService.StepOperation:output_type -> switchyard.v1.StepOperationResponse
-	63,  // 232: switchyard.v1.MatchingService.DeliverMessages:output_type -> switchyard.v1.DeliverMessagesResponse
-	71,  // 233: switchyard.v1.MatchingService.CancelPoll:output_type -> switchyard.v1.CancelPollResponse
-	73,  // 234: switchyard.v1.MatchingService.CancelWorkerPolls:output_type -> switchyard.v1.CancelWorkerPollsResponse
-	75,  // 235: switchyard.v1.MatchingService.ForceLoadPartition:output_type -> switchyard.v1.ForceLoadPartitionResponse
-	77,  // 236: switchyard.v1.MatchingService.ForceUnloadPartition:output_type -> switchyard.v1.ForceUnloadPartitionResponse
-	79,  // 237: switchyard.v1.MatchingService.ConfigurePartition:output_type -> switchyard.v1.ConfigurePartitionResponse
-	81,  // 238: switchyard.v1.MatchingService.ConfirmPlacement:output_type -> switchyard.v1.ConfirmPlacementResponse
-	83,  // 239: switchyard.v1.MatchingService.FindKeys:output_type -> switchyard.v1.FindKeysResponse
-	85,  // 240: switchyard.v1.MatchingService.PublishCounts:output_type -> switchyard.v1.PublishCountsResponse
-	87,  // 241: switchyard.v1.MatchingService.DropPartition:output_type -> switchyard.v1.DropPartitionResponse
-	122, // 242: switchyard.v1.MatchingService.RepairPartition:output_type -> switchyard.v1.RepairPartitionResponse
-	89,  // 243: switchyard.v1.MatchingService.DescribePartition:output_type -> switchyard.v1.DescribePartitionResponse
-	101, // 244: switchyard.v1.MatchingService.SurveyPartition:output_type -> switchyard.v1.SurveyPartitionResponse
-	103, // 245: switchyard.v1.MatchingService.PurgePartition:output_type -> switchyard.v1.PurgePartitionResponse
-	46,  // 246: switchyard.v1.MatchingService.TrimPartition:output_type -> switchyard.v1.TrimPartitionResponse
-	105, // 247: switchyard.v1.MatchingService.ListPartitionDeadTasks:output_type -> switchyard.v1.ListPartitionDeadTasksResponse
-	107, // 248: switchyard.v1.MatchingService.RedrivePartition:output_type -> switchyard.v1.RedrivePartitionResponse
-	109, // 249: switchyard.v1.MatchingService.WithdrawHandlers:output_type -> switchyard.v1.WithdrawHandlersResponse
-	111, // 250: switchyard.v1.MatchingService.PartitionCall:output_type -> switchyard.v1.PartitionCallResponse
-	113, // 251: switchyard.v1.MatchingService.PartitionPollCalls:output_type -> switchyard.v1.PartitionPollCallsResponse
-	115, // 252: switchyard.v1.MatchingService.PartitionAnswerCalls:output_type -> switchyard.v1.PartitionAnswerCallsResponse
-	196, // [196:253] is the sub-list for method output_type
-	139, // [139:196] is the sub-list for method input_type
-	139, // [139:139] is the sub-list for extension type_name
-	139, // [139:139] is the sub-list for extension extendee
-	0,   // [0:139] is the sub-list for field type_name
+	137, // 99: switchyard.v1.SampleLoadResponse.partitions:type_name -> switchyard.v1.SampleLoadResponse.Partition
+	182, // 100: switchyard.v1.RankQueuesRequest.late_after:type_name -> google.protobuf.Duration
+	101, // 101: switchyard.v1.ReadTrendsResponse.queues:type_name -> switchyard.v1.QueueTrend
+	189, // 102: switchyard.v1.ListPartitionDeadTasksRequest.request:type_name -> switchyard.v1.ListDeadTasksRequest
+	190, // 103: switchyard.v1.ListPartitionDeadTasksResponse.response:type_name -> switchyard.v1.ListDeadTasksResponse
+	191, // 104: switchyard.v1.RedrivePartitionRequest.request:type_name -> switchyard.v1.RedriveDeadTasksRequest
+	2,   // 105: switchyard.v1.PartitionCallRequest.header:type_name -> switchyard.v1.PartitionHeader
+	192, // 106: switchyard.v1.PartitionCallRequest.request:type_name -> switchyard.v1.CallRequest
+	193, // 107: switchyard.v1.PartitionCallResponse.response:type_name -> switchyard.v1.CallResponse
+	1,   // 108: switchyard.v1.PartitionCallResponse.counts:type_name -> switchyard.v1.PartitionCounts
+	2,   // 109: switchyard.v1.PartitionPollCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
+	194, // 110: switchyard.v1.PartitionPollCallsRequest.request:type_name -> switchyard.v1.PollCallsRequest
+	195, // 111: switchyard.v1.PartitionPollCallsResponse.response:type_name -> switchyard.v1.PollCallsResponse
+	1,   // 112: switchyard.v1.PartitionPollCallsResponse.counts:type_name -> switchyard.v1.PartitionCounts
+	2,   // 113: switchyard.v1.PartitionAnswerCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
+	196, // 114: switchyard.v1.PartitionAnswerCallsRequest.request:type_name -> switchyard.v1.AnswerCallsRequest
+	197, // 115: switchyard.v1.PartitionAnswerCallsResponse.response:type_name -> switchyard.v1.AnswerCallsResponse
+	198, // 116: switchyard.v1.StoredQueue.config:type_name -> switchyard.v1.QueueConfig
+	199, // 117: switchyard.v1.StoredQueue.created_at:type_name -> google.protobuf.Timestamp
+	199, // 118: switchyard.v1.StoredQueue.updated_at:type_name -> google.protobuf.Timestamp
+	122, // 119: switchyard.v1.StoredQueue.past_partitions:type_name -> switchyard.v1.PastPartitions
+	120, // 120: switchyard.v1.StoredQueue.placement:type_name -> switchyard.v1.StoredPlacement
+	121, // 121: switchyard.v1.StoredQueue.key_placement:type_name -> switchyard.v1.StoredKeyPlacement
+	119, // 122: switchyard.v1.StoredQueue.error_marks:type_name -> switchyard.v1.StoredErrorMark
+	199, // 123: switchyard.v1.StoredQueue.paused_at:type_name -> google.protobuf.Timestamp
+	200, // 124: switchyard.v1.StoredQueue.last_change:type_name -> switchyard.v1.SettingsChange
+	201, // 125: switchyard.v1.StoredQueue.holds:type_name -> switchyard.v1.QueueHold
+	199, // 126: switchyard.v1.StoredKeyPlacement.settled:type_name -> google.protobuf.Timestamp
+	199, // 127: switchyard.v1.PastPartitions.until:type_name -> google.protobuf.Timestamp
+	202, // 128: switchyard.v1.RepairPartitionResponse.report:type_name -> switchyard.v1.RepairReport
+	203, // 129: switchyard.v1.StoredOperation.operation:type_name -> switchyard.v1.Operation
+	126, // 130: switchyard.v1.StoredOperation.parts:type_name -> switchyard.v1.OperationPart
+	204, // 131: switchyard.v1.ChangeOperationRequest.start:type_name -> switchyard.v1.UpdateTasksRequest
+	205, // 132: switchyard.v1.ChangeOperationRequest.stop:type_name -> switchyard.v1.StopOperationRequest
+	203, // 133: switchyard.v1.ChangeOperationResponse.operation:type_name -> switchyard.v1.Operation
+	203, // 134: switchyard.v1.StepOperationRequest.operation:type_name -> switchyard.v1.Operation
+	126, // 135: switchyard.v1.StepOperationRequest.part:type_name -> switchyard.v1.OperationPart
+	182, // 136: switchyard.v1.StepOperationRequest.time_to_live:type_name -> google.protobuf.Duration
+	126, // 137: switchyard.v1.StepOperationResponse.part:type_name -> switchyard.v1.OperationPart
+	182, // 138: switchyard.v1.LendTokensResponse.Loan.wait:type_name -> google.protobuf.Duration
+	206, // 139: switchyard.v1.DeliverMessagesResponse.Refusal.error:type_name -> switchyard.v1.ItemError
+	3,   // 140: switchyard.v1.MatchingService.PartitionAddTasks:input_type -> switchyard.v1.PartitionAddTasksRequest
+	5,   // 141: switchyard.v1.MatchingService.PartitionPollTasks:input_type -> switchyard.v1.PartitionPollTasksRequest
+	7,   // 142: switchyard.v1.MatchingService.PartitionCompleteTasks:input_type -> switchyard.v1.PartitionCompleteTasksRequest
+	9,   // 143: switchyard.v1.MatchingService.PartitionFailTasks:input_type -> switchyard.v1.PartitionFailTasksRequest
+	11,  // 144: switchyard.v1.MatchingService.PartitionExtendLeases:input_type -> switchyard.v1.PartitionExtendLeasesRequest
+	13,  // 145: switchyard.v1.MatchingService.PartitionReleaseTasks:input_type -> switchyard.v1.PartitionReleaseTasksRequest
+	17,  // 146: switchyard.v1.MatchingService.PartitionGetTask:input_type -> switchyard.v1.PartitionGetTaskRequest
+	47,  // 147: switchyard.v1.MatchingService.PartitionRescheduleTask:input_type -> switchyard.v1.PartitionRescheduleTaskRequest
+	49,  // 148: switchyard.v1.MatchingService.PartitionCancelTask:input_type -> switchyard.v1.PartitionCancelTaskRequest
+	19,  // 149: switchyard.v1.MatchingService.PartitionReportProgress:input_type -> switchyard.v1.PartitionReportProgressRequest
+	39,  // 150: switchyard.v1.MatchingService.PartitionWatchLeases:input_type -> switchyard.v1.PartitionWatchLeasesRequest
+	41,  // 151: switchyard.v1.MatchingService.PartitionAwaitTasks:input_type -> switchyard.v1.PartitionAwaitTasksRequest
+	15,  // 152: switchyard.v1.MatchingService.PartitionAbandonPolls:input_type -> switchyard.v1.PartitionAbandonPollsRequest
+	21,  // 153: switchyard.v1.MatchingService.PartitionRecordSteps:input_type -> switchyard.v1.PartitionRecordStepsRequest
+	23,  // 154: switchyard.v1.MatchingService.PartitionReadJournal:input_type -> switchyard.v1.PartitionReadJournalRequest
+	25,  // 155: switchyard.v1.MatchingService.PartitionListSteps:input_type -> switchyard.v1.PartitionListStepsRequest
+	27,  // 156: switchyard.v1.MatchingService.PartitionSignalTask:input_type -> switchyard.v1.PartitionSignalTaskRequest
+	29,  // 157: switchyard.v1.MatchingService.PartitionSendMessage:input_type -> switchyard.v1.PartitionSendMessageRequest
+	31,  // 158: switchyard.v1.MatchingService.PartitionResumeTask:input_type -> switchyard.v1.PartitionResumeTaskRequest
+	33,  // 159: switchyard.v1.MatchingService.PartitionRedriveFromStep:input_type -> switchyard.v1.PartitionRedriveFromStepRequest
+	35,  // 160: switchyard.v1.MatchingService.PartitionAppendLogs:input_type -> switchyard.v1.PartitionAppendLogsRequest
+	37,  // 161: switchyard.v1.MatchingService.PartitionReadLog:input_type -> switchyard.v1.PartitionReadLogRequest
+	43,  // 162: switchyard.v1.MatchingService.LinkTasks:input_type -> switchyard.v1.LinkTasksRequest
+	51,  // 163: switchyard.v1.MatchingService.OfferTasks:input_type -> switchyard.v1.OfferTasksRequest
+	54,  // 164: switchyard.v1.MatchingService.TakeAllowance:input_type -> switchyard.v1.TakeAllowanceRequest
+	56,  // 165: switchyard.v1.MatchingService.ReturnAllowance:input_type -> switchyard.v1.ReturnAllowanceRequest
+	58,  // 166: switchyard.v1.MatchingService.LendTokens:input_type -> switchyard.v1.LendTokensRequest
+	64,  // 167: switchyard.v1.MatchingService.ShareSlots:input_type -> switchyard.v1.ShareSlotsRequest
+	66,  // 168: switchyard.v1.MatchingService.CollectSlots:input_type -> switchyard.v1.CollectSlotsRequest
+	68,  // 169: switchyard.v1.MatchingService.GrantSlots:input_type -> switchyard.v1.GrantSlotsRequest
+	93,  // 170: switchyard.v1.MatchingService.ReportActivity:input_type -> switchyard.v1.ReportActivityRequest
+	97,  // 171: switchyard.v1.MatchingService.RankQueues:input_type -> switchyard.v1.RankQueuesRequest
+	99,  // 172: switchyard.v1.MatchingService.ReadTrends:input_type -> switchyard.v1.ReadTrendsRequest
+	95,  // 173: switchyard.v1.MatchingService.SampleLoad:input_type -> switchyard.v1.SampleLoadRequest
+	60,  // 174: switchyard.v1.MatchingService.ChangeSchedule:input_type -> switchyard.v1.ChangeScheduleRequest
+	127, // 175: switchyard.v1.MatchingService.ChangeOperation:input_type -> switchyard.v1.ChangeOperationRequest
+	129, // 176: switchyard.v1.MatchingService.StepOperation:input_type -> switchyard.v1.StepOperationRequest
+	62,  // 177: switchyard.v1.MatchingService.DeliverMessages:input_type -> switchyard.v1.DeliverMessagesRequest
+	70,  // 178: switchyard.v1.MatchingService.CancelPoll:input_type -> switchyard.v1.CancelPollRequest
+	72,  // 179: switchyard.v1.MatchingService.CancelWorkerPolls:input_type -> switchyard.v1.CancelWorkerPollsRequest
+	74,  // 180: switchyard.v1.MatchingService.ForceLoadPartition:input_type -> switchyard.v1.ForceLoadPartitionRequest
+	76,  // 181: switchyard.v1.MatchingService.ForceUnloadPartition:input_type -> switchyard.v1.ForceUnloadPartitionRequest
+	78,  // 182: switchyard.v1.MatchingService.ConfigurePartition:input_type -> switchyard.v1.ConfigurePartitionRequest
+	80,  // 183: switchyard.v1.MatchingService.ConfirmPlacement:input_type -> switchyard.v1.ConfirmPlacementRequest
+	82,  // 184: switchyard.v1.MatchingService.FindKeys:input_type -> switchyard.v1.FindKeysRequest
+	84,  // 185: switchyard.v1.MatchingService.PublishCounts:input_type -> switchyard.v1.PublishCountsRequest
+	86,  // 186: switchyard.v1.MatchingService.DropPartition:input_type -> switchyard.v1.DropPartitionRequest
+	123, // 187: switchyard.v1.MatchingService.RepairPartition:input_type -> switchyard.v1.RepairPartitionRequest
+	88,  // 188: switchyard.v1.MatchingService.DescribePartition:input_type -> switchyard.v1.DescribePartitionRequest
+	102, // 189: switchyard.v1.MatchingService.SurveyPartition:input_type -> switchyard.v1.SurveyPartitionRequest
+	104, // 190: switchyard.v1.MatchingService.PurgePartition:input_type -> switchyard.v1.PurgePartitionRequest
+	45,  // 191: switchyard.v1.MatchingService.TrimPartition:input_type -> switchyard.v1.TrimPartitionRequest
+	106, // 192: switchyard.v1.MatchingService.ListPartitionDeadTasks:input_type -> switchyard.v1.ListPartitionDeadTasksRequest
+	108, // 193: switchyard.v1.MatchingService.RedrivePartition:input_type -> switchyard.v1.RedrivePartitionRequest
+	110, // 194: switchyard.v1.MatchingService.WithdrawHandlers:input_type -> switchyard.v1.WithdrawHandlersRequest
+	112, // 195: switchyard.v1.MatchingService.PartitionCall:input_type -> switchyard.v1.PartitionCallRequest
+	114, // 196: switchyard.v1.MatchingService.PartitionPollCalls:input_type -> switchyard.v1.PartitionPollCallsRequest
+	116, // 197: switchyard.v1.MatchingService.PartitionAnswerCalls:input_type -> switchyard.v1.PartitionAnswerCallsRequest
+	4,   // 198: switchyard.v1.MatchingService.PartitionAddTasks:output_type -> switchyard.v1.PartitionAddTasksResponse
+	6,   // 199: switchyard.v1.MatchingService.PartitionPollTasks:output_type -> switchyard.v1.PartitionPollTasksResponse
+	8,   // 200: switchyard.v1.MatchingService.PartitionCompleteTasks:output_type -> switchyard.v1.PartitionCompleteTasksResponse
+	10,  // 201: switchyard.v1.MatchingService.PartitionFailTasks:output_type -> switchyard.v1.PartitionFailTasksResponse
+	12,  // 202: switchyard.v1.MatchingService.PartitionExtendLeases:output_type -> switchyard.v1.PartitionExtendLeasesResponse
+	14,  // 203: switchyard.v1.MatchingService.PartitionReleaseTasks:output_type -> switchyard.v1.PartitionReleaseTasksResponse
+	18,  // 204: switchyard.v1.MatchingService.PartitionGetTask:output_type -> switchyard.v1.PartitionGetTaskResponse
+	48,  // 205: switchyard.v1.MatchingService.PartitionRescheduleTask:output_type -> switchyard.v1.PartitionRescheduleTaskResponse
+	50,  // 206: switchyard.v1.MatchingService.PartitionCancelTask:output_type -> switchyard.v1.PartitionCancelTaskResponse
+	20,  // 207: switchyard.v1.MatchingService.PartitionReportProgress:output_type -> switchyard.v1.PartitionReportProgressResponse
+	40,  // 208: switchyard.v1.MatchingService.PartitionWatchLeases:output_type -> switchyard.v1.PartitionWatchLeasesResponse
+	42,  // 209: switchyard.v1.MatchingService.PartitionAwaitTasks:output_type -> switchyard.v1.PartitionAwaitTasksResponse
+	16,  // 210: switchyard.v1.MatchingService.PartitionAbandonPolls:output_type -> switchyard.v1.PartitionAbandonPollsResponse
+	22,  // 211: switchyard.v1.MatchingService.PartitionRecordSteps:output_type -> switchyard.v1.PartitionRecordStepsResponse
+	24,  // 212: switchyard.v1.MatchingService.PartitionReadJournal:output_type -> switchyard.v1.PartitionReadJournalResponse
+	26,  // 213: switchyard.v1.MatchingService.PartitionListSteps:output_type -> switchyard.v1.PartitionListStepsResponse
+	28,  // 214: switchyard.v1.MatchingService.PartitionSignalTask:output_type -> switchyard.v1.PartitionSignalTaskResponse
+	30,  // 215: switchyard.v1.MatchingService.PartitionSendMessage:output_type -> switchyard.v1.PartitionSendMessageResponse
+	32,  // 216: switchyard.v1.MatchingService.PartitionResumeTask:output_type -> switchyard.v1.PartitionResumeTaskResponse
+	34,  // 217: switchyard.v1.MatchingService.PartitionRedriveFromStep:output_type -> switchyard.v1.PartitionRedriveFromStepResponse
+	36,  // 218: switchyard.v1.MatchingService.PartitionAppendLogs:output_type -> switchyard.v1.PartitionAppendLogsResponse
+	38,  // 219: switchyard.v1.MatchingService.PartitionReadLog:output_type -> switchyard.v1.PartitionReadLogResponse
+	44,  // 220: switchyard.v1.MatchingService.LinkTasks:output_type -> switchyard.v1.LinkTasksResponse
+	52,  // 221: switchyard.v1.MatchingService.OfferTasks:output_type -> switchyard.v1.OfferTasksResponse
+	55,  // 222: switchyard.v1.MatchingService.TakeAllowance:output_type -> switchyard.v1.TakeAllowanceResponse
+	57,  // 223: switchyard.v1.MatchingService.ReturnAllowance:output_type -> switchyard.v1.ReturnAllowanceResponse
+	59,  // 224: switchyard.v1.MatchingService.LendTokens:output_type -> switchyard.v1.LendTokensResponse
+	65,  // 225: switchyard.v1.MatchingService.ShareSlots:output_type -> switchyard.v1.ShareSlotsResponse
+	67,  // 226: switchyard.v1.MatchingService.CollectSlots:output_type -> switchyard.v1.CollectSlotsResponse
+	69,  // 227: switchyard.v1.MatchingService.GrantSlots:output_type -> switchyard.v1.GrantSlotsResponse
+	94,  // 228: switchyard.v1.MatchingService.ReportActivity:output_type -> switchyard.v1.ReportActivityResponse
+	98,  // 229: switchyard.v1.MatchingService.RankQueues:output_type -> switchyard.v1.RankQueuesResponse
+	100, // 230: switchyard.v1.MatchingService.ReadTrends:output_type -> switchyard.v1.ReadTrendsResponse
+	96,  // 231: switchyard.v1.MatchingService.SampleLoad:output_type -> switchyard.v1.SampleLoadResponse
+	61,  // 232: switchyard.v1.MatchingService.ChangeSchedule:output_type -> switchyard.v1.ChangeScheduleResponse
+	128, // 233: switchyard.v1.MatchingService.ChangeOperation:output_type -> switchyard.v1.ChangeOperationResponse
+	130, // 234: switchyard.v1.MatchingService.StepOperation:output_type -> switchyard.v1.StepOperationResponse
+	63,  // 235: switchyard.v1.MatchingService.DeliverMessages:output_type -> switchyard.v1.DeliverMessagesResponse
+	71,  // 236: switchyard.v1.MatchingService.CancelPoll:output_type -> switchyard.v1.CancelPollResponse
+	73,  // 237: switchyard.v1.MatchingService.CancelWorkerPolls:output_type -> switchyard.v1.CancelWorkerPollsResponse
+	75,  // 238: switchyard.v1.MatchingService.ForceLoadPartition:output_type -> switchyard.v1.ForceLoadPartitionResponse
+	77,  // 239: switchyard.v1.MatchingService.ForceUnloadPartition:output_type -> switchyard.v1.ForceUnloadPartitionResponse
+	79,  // 240: switchyard.v1.MatchingService.ConfigurePartition:output_type -> switchyard.v1.ConfigurePartitionResponse
+	81,  // 241: switchyard.v1.MatchingService.ConfirmPlacement:output_type -> switchyard.v1.ConfirmPlacementResponse
+	83,  // 242: switchyard.v1.MatchingService.FindKeys:output_type -> switchyard.v1.FindKeysResponse
+	85,  // 243: switchyard.v1.MatchingService.PublishCounts:output_type -> switchyard.v1.PublishCountsResponse
+	87,  // 244: switchyard.v1.MatchingService.DropPartition:output_type -> switchyard.v1.DropPartitionResponse
+	124, // 245: switchyard.v1.MatchingService.RepairPartition:output_type -> switchyard.v1.RepairPartitionResponse
+	89,  // 246: switchyard.v1.MatchingService.DescribePartition:output_type -> switchyard.v1.DescribePartitionResponse
+	103, // 247: switchyard.v1.MatchingService.SurveyPartition:output_type -> switchyard.v1.SurveyPartitionResponse
+	105, // 248: switchyard.v1.MatchingService.PurgePartition:output_type -> switchyard.v1.PurgePartitionResponse
+	46,  // 249: switchyard.v1.MatchingService.TrimPartition:output_type -> switchyard.v1.TrimPartitionResponse
+	107, // 250: switchyard.v1.MatchingService.ListPartitionDeadTasks:output_type -> switchyard.v1.ListPartitionDeadTasksResponse
+	109, // 251: switchyard.v1.MatchingService.RedrivePartition:output_type -> switchyard.v1.RedrivePartitionResponse
+	111, // 252: switchyard.v1.MatchingService.WithdrawHandlers:output_type -> switchyard.v1.WithdrawHandlersResponse
+	113, // 253: switchyard.v1.MatchingService.PartitionCall:output_type -> switchyard.v1.PartitionCallResponse
+	115, // 254: switchyard.v1.MatchingService.PartitionPollCalls:output_type -> switchyard.v1.PartitionPollCallsResponse
+	117, // 255: switchyard.v1.MatchingService.PartitionAnswerCalls:output_type -> switchyard.v1.PartitionAnswerCallsResponse
+	198, // [198:256] is the sub-list for method output_type
+	140, // [140:198] is the sub-list for method input_type
+	140, // [140:140] is the sub-list for extension type_name
+	140, // [140:140] is the sub-list for extension extendee
+	0,   // [0:140] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_matching_proto_init() }
@@ -9915,18 +10093,18 @@ func file_switchyard_v1_matching_proto_init() {
 		(*ChangeScheduleRequest_Omit)(nil),
 	}
 	file_switchyard_v1_matching_proto_msgTypes[89].OneofWrappers = []any{}
-	file_switchyard_v1_matching_proto_msgTypes[124].OneofWrappers = []any{
+	file_switchyard_v1_matching_proto_msgTypes[126].OneofWrappers = []any{
 		(*ChangeOperationRequest_Start)(nil),
 		(*ChangeOperationRequest_Stop)(nil),
 	}
-	file_switchyard_v1_matching_proto_msgTypes[132].OneofWrappers = []any{}
+	file_switchyard_v1_matching_proto_msgTypes[134].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_matching_proto_rawDesc), len(file_switchyard_v1_matching_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   134,
+			NumMessages:   137,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -52,6 +52,7 @@ const (
 	MatchingService_ReportActivity_FullMethodName           = "/switchyard.v1.MatchingService/ReportActivity"
 	MatchingService_RankQueues_FullMethodName               = "/switchyard.v1.MatchingService/RankQueues"
 	MatchingService_ReadTrends_FullMethodName               = "/switchyard.v1.MatchingService/ReadTrends"
+	MatchingService_SampleLoad_FullMethodName               = "/switchyard.v1.MatchingService/SampleLoad"
 	MatchingService_ChangeSchedule_FullMethodName           = "/switchyard.v1.MatchingService/ChangeSchedule"
 	MatchingService_ChangeOperation_FullMethodName          = "/switchyard.v1.MatchingService/ChangeOperation"
 	MatchingService_StepOperation_FullMethodName            = "/switchyard.v1.MatchingService/StepOperation"
@@ -138,6 +139,9 @@ type MatchingServiceClient interface {
 	ReportActivity(ctx context.Context, in *ReportActivityRequest, opts ...grpc.CallOption) (*ReportActivityResponse, error)
 	RankQueues(ctx context.Context, in *RankQueuesRequest, opts ...grpc.CallOption) (*RankQueuesResponse, error)
 	ReadTrends(ctx context.Context, in *ReadTrendsRequest, opts ...grpc.CallOption) (*ReadTrendsResponse, error)
+	// SampleLoad tells the rebalancer how busy a node's partitions have been since the last such call.
+	// Needs feature level 5.
+	SampleLoad(ctx context.Context, in *SampleLoadRequest, opts ...grpc.CallOption) (*SampleLoadResponse, error)
 	// ChangeSchedule changes a schedule in the root of its queue.
 	ChangeSchedule(ctx context.Context, in *ChangeScheduleRequest, opts ...grpc.CallOption) (*ChangeScheduleResponse, error)
 	// ChangeOperation starts or stops an operation in the root of its queue. The root then calls
@@ -526,6 +530,16 @@ func (c *matchingServiceClient) ReadTrends(ctx context.Context, in *ReadTrendsRe
 	return out, nil
 }
 
+func (c *matchingServiceClient) SampleLoad(ctx context.Context, in *SampleLoadRequest, opts ...grpc.CallOption) (*SampleLoadResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SampleLoadResponse)
+	err := c.cc.Invoke(ctx, MatchingService_SampleLoad_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *matchingServiceClient) ChangeSchedule(ctx context.Context, in *ChangeScheduleRequest, opts ...grpc.CallOption) (*ChangeScheduleResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ChangeScheduleResponse)
@@ -826,6 +840,9 @@ type MatchingServiceServer interface {
 	ReportActivity(context.Context, *ReportActivityRequest) (*ReportActivityResponse, error)
 	RankQueues(context.Context, *RankQueuesRequest) (*RankQueuesResponse, error)
 	ReadTrends(context.Context, *ReadTrendsRequest) (*ReadTrendsResponse, error)
+	// SampleLoad tells the rebalancer how busy a node's partitions have been since the last such call.
+	// Needs feature level 5.
+	SampleLoad(context.Context, *SampleLoadRequest) (*SampleLoadResponse, error)
 	// ChangeSchedule changes a schedule in the root of its queue.
 	ChangeSchedule(context.Context, *ChangeScheduleRequest) (*ChangeScheduleResponse, error)
 	// ChangeOperation starts or stops an operation in the root of its queue. The root then calls
@@ -982,6 +999,9 @@ func (UnimplementedMatchingServiceServer) RankQueues(context.Context, *RankQueue
 }
 func (UnimplementedMatchingServiceServer) ReadTrends(context.Context, *ReadTrendsRequest) (*ReadTrendsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReadTrends not implemented")
+}
+func (UnimplementedMatchingServiceServer) SampleLoad(context.Context, *SampleLoadRequest) (*SampleLoadResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SampleLoad not implemented")
 }
 func (UnimplementedMatchingServiceServer) ChangeSchedule(context.Context, *ChangeScheduleRequest) (*ChangeScheduleResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ChangeSchedule not implemented")
@@ -1670,6 +1690,24 @@ func _MatchingService_ReadTrends_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _MatchingService_SampleLoad_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SampleLoadRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).SampleLoad(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_SampleLoad_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).SampleLoad(ctx, req.(*SampleLoadRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _MatchingService_ChangeSchedule_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ChangeScheduleRequest)
 	if err := dec(in); err != nil {
@@ -2240,6 +2278,10 @@ var MatchingService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReadTrends",
 			Handler:    _MatchingService_ReadTrends_Handler,
+		},
+		{
+			MethodName: "SampleLoad",
+			Handler:    _MatchingService_SampleLoad_Handler,
 		},
 		{
 			MethodName: "ChangeSchedule",

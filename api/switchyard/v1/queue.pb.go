@@ -1946,7 +1946,9 @@ type PartitionDescription struct {
 	// The name of the node that owns it. Empty outside of a cluster, and without the right "operate".
 	Node string `protobuf:"bytes,12,opt,name=node,proto3" json:"node,omitempty"`
 	// Unset if nothing is kept.
-	Kept          *KeptCounts `protobuf:"bytes,13,opt,name=kept,proto3" json:"kept,omitempty"`
+	Kept *KeptCounts `protobuf:"bytes,13,opt,name=kept,proto3" json:"kept,omitempty"`
+	// The replica set that stores it. Unset outside of a cluster, and without the right "operate".
+	ReplicaSet    *string `protobuf:"bytes,14,opt,name=replica_set,json=replicaSet,proto3,oneof" json:"replica_set,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2070,6 +2072,13 @@ func (x *PartitionDescription) GetKept() *KeptCounts {
 		return x.Kept
 	}
 	return nil
+}
+
+func (x *PartitionDescription) GetReplicaSet() string {
+	if x != nil && x.ReplicaSet != nil {
+		return *x.ReplicaSet
+	}
+	return ""
 }
 
 // PriorityStats has statistics about the tasks of one priority. Priorities without recent tasks are
@@ -3578,7 +3587,7 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x06silent\x18\x06 \x01(\x05R\x06silent\x12\x1f\n" +
 	"\vpolls_ended\x18\a \x01(\bR\n" +
 	"pollsEnded\x12\x1b\n" +
-	"\tfail_rate\x18\b \x01(\x01R\bfailRate\"\x88\x04\n" +
+	"\tfail_rate\x18\b \x01(\x01R\bfailRate\"\xbe\x04\n" +
 	"\x14PartitionDescription\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x122\n" +
 	"\x06counts\x18\x02 \x01(\v2\x1a.switchyard.v1.QueueCountsR\x06counts\x12\x19\n" +
@@ -3595,8 +3604,11 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	" \x01(\x05H\x00R\x06parent\x88\x01\x01\x12\x18\n" +
 	"\afailure\x18\v \x01(\tR\afailure\x12\x12\n" +
 	"\x04node\x18\f \x01(\tR\x04node\x12-\n" +
-	"\x04kept\x18\r \x01(\v2\x19.switchyard.v1.KeptCountsR\x04keptB\t\n" +
-	"\a_parent\"\xe7\x01\n" +
+	"\x04kept\x18\r \x01(\v2\x19.switchyard.v1.KeptCountsR\x04kept\x12$\n" +
+	"\vreplica_set\x18\x0e \x01(\tH\x01R\n" +
+	"replicaSet\x88\x01\x01B\t\n" +
+	"\a_parentB\x0e\n" +
+	"\f_replica_set\"\xe7\x01\n" +
 	"\rPriorityStats\x12\x1a\n" +
 	"\bpriority\x18\x01 \x01(\x05R\bpriority\x12\x14\n" +
 	"\x05ready\x18\x02 \x01(\x03R\x05ready\x12:\n" +

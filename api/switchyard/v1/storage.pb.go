@@ -3777,7 +3777,9 @@ type RebalancerStatusResponse struct {
 	// Buckets a second of the rebalancing under way, or of the last one.
 	Rate float64 `protobuf:"fixed64,11,opt,name=rate,proto3" json:"rate,omitempty"`
 	// Lists of buckets that did not all move, since this member was started.
-	Failed        uint64 `protobuf:"varint,12,opt,name=failed,proto3" json:"failed,omitempty"`
+	Failed uint64 `protobuf:"varint,12,opt,name=failed,proto3" json:"failed,omitempty"`
+	// As in DescribeRebalancingResponse.
+	Load          map[string]float64 `protobuf:"bytes,13,rep,name=load,proto3" json:"load,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3894,6 +3896,13 @@ func (x *RebalancerStatusResponse) GetFailed() uint64 {
 		return x.Failed
 	}
 	return 0
+}
+
+func (x *RebalancerStatusResponse) GetLoad() map[string]float64 {
+	if x != nil {
+		return x.Load
+	}
+	return nil
 }
 
 type SetRebalancerRequest struct {
@@ -5465,7 +5474,7 @@ type BeginCutResponse_Bucket struct {
 
 func (x *BeginCutResponse_Bucket) Reset() {
 	*x = BeginCutResponse_Bucket{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[90]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5477,7 +5486,7 @@ func (x *BeginCutResponse_Bucket) String() string {
 func (*BeginCutResponse_Bucket) ProtoMessage() {}
 
 func (x *BeginCutResponse_Bucket) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[90]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5822,7 +5831,7 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x0fHandOverRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\x12\n" +
 	"\x10HandOverResponse\"\x19\n" +
-	"\x17RebalancerStatusRequest\"\xd5\x02\n" +
+	"\x17RebalancerStatusRequest\"\xd5\x03\n" +
 	"\x18RebalancerStatusResponse\x12\x0e\n" +
 	"\x02on\x18\x01 \x01(\bR\x02on\x12\x16\n" +
 	"\x06active\x18\x02 \x01(\bR\x06active\x12\x14\n" +
@@ -5836,7 +5845,11 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x04took\x18\n" +
 	" \x01(\v2\x19.google.protobuf.DurationR\x04took\x12\x12\n" +
 	"\x04rate\x18\v \x01(\x01R\x04rate\x12\x16\n" +
-	"\x06failed\x18\f \x01(\x04R\x06failed\"@\n" +
+	"\x06failed\x18\f \x01(\x04R\x06failed\x12E\n" +
+	"\x04load\x18\r \x03(\v21.switchyard.v1.RebalancerStatusResponse.LoadEntryR\x04load\x1a7\n" +
+	"\tLoadEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"@\n" +
 	"\x14SetRebalancerRequest\x12\x0e\n" +
 	"\x02on\x18\x01 \x01(\bR\x02on\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\"\x17\n" +
@@ -5977,7 +5990,7 @@ func file_switchyard_v1_storage_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_storage_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_switchyard_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 91)
+var file_switchyard_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 92)
 var file_switchyard_v1_storage_proto_goTypes = []any{
 	(StorageCallKind)(0),                // 0: switchyard.v1.StorageCallKind
 	(BucketChange)(0),                   // 1: switchyard.v1.BucketChange
@@ -6072,9 +6085,10 @@ var file_switchyard_v1_storage_proto_goTypes = []any{
 	(*CheckBucketsResponse_Bucket)(nil), // 90: switchyard.v1.CheckBucketsResponse.Bucket
 	(*SumRowsResponse_Part)(nil),        // 91: switchyard.v1.SumRowsResponse.Part
 	nil,                                 // 92: switchyard.v1.BootstrapStorageRequest.GenerationsEntry
-	(*BeginCutResponse_Bucket)(nil),     // 93: switchyard.v1.BeginCutResponse.Bucket
-	(*durationpb.Duration)(nil),         // 94: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),       // 95: google.protobuf.Timestamp
+	nil,                                 // 93: switchyard.v1.RebalancerStatusResponse.LoadEntry
+	(*BeginCutResponse_Bucket)(nil),     // 94: switchyard.v1.BeginCutResponse.Bucket
+	(*durationpb.Duration)(nil),         // 95: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),       // 96: google.protobuf.Timestamp
 }
 var file_switchyard_v1_storage_proto_depIdxs = []int32{
 	3,  // 0: switchyard.v1.StorageError.cause:type_name -> switchyard.v1.StorageError
@@ -6089,20 +6103,20 @@ var file_switchyard_v1_storage_proto_depIdxs = []int32{
 	85, // 9: switchyard.v1.ViewResponse.rows:type_name -> switchyard.v1.ViewResponse.Row
 	11, // 10: switchyard.v1.DiscoverResponse.ranges:type_name -> switchyard.v1.BucketRange
 	63, // 11: switchyard.v1.DiscoverResponse.placement:type_name -> switchyard.v1.PlacementRule
-	94, // 12: switchyard.v1.StorageMember.silent:type_name -> google.protobuf.Duration
+	95, // 12: switchyard.v1.StorageMember.silent:type_name -> google.protobuf.Duration
 	15, // 13: switchyard.v1.StorageMember.rebuild:type_name -> switchyard.v1.MemberRebuild
-	94, // 14: switchyard.v1.BucketMove.age:type_name -> google.protobuf.Duration
+	95, // 14: switchyard.v1.BucketMove.age:type_name -> google.protobuf.Duration
 	14, // 15: switchyard.v1.StorageInfoResponse.members:type_name -> switchyard.v1.StorageMember
 	86, // 16: switchyard.v1.StorageInfoResponse.buckets:type_name -> switchyard.v1.StorageInfoResponse.BucketsEntry
 	16, // 17: switchyard.v1.StorageInfoResponse.moves:type_name -> switchyard.v1.BucketMove
 	19, // 18: switchyard.v1.StorageInfoResponse.alerts:type_name -> switchyard.v1.StorageAlert
 	87, // 19: switchyard.v1.StorageInfoResponse.generations:type_name -> switchyard.v1.StorageInfoResponse.GenerationsEntry
 	18, // 20: switchyard.v1.StorageInfoResponse.history:type_name -> switchyard.v1.AppliedMark
-	94, // 21: switchyard.v1.StorageInfoResponse.uptime:type_name -> google.protobuf.Duration
-	94, // 22: switchyard.v1.StorageInfoResponse.sync_time:type_name -> google.protobuf.Duration
-	94, // 23: switchyard.v1.StorageInfoResponse.elected:type_name -> google.protobuf.Duration
-	94, // 24: switchyard.v1.AppliedMark.age:type_name -> google.protobuf.Duration
-	94, // 25: switchyard.v1.RefRequest.timeout:type_name -> google.protobuf.Duration
+	95, // 21: switchyard.v1.StorageInfoResponse.uptime:type_name -> google.protobuf.Duration
+	95, // 22: switchyard.v1.StorageInfoResponse.sync_time:type_name -> google.protobuf.Duration
+	95, // 23: switchyard.v1.StorageInfoResponse.elected:type_name -> google.protobuf.Duration
+	95, // 24: switchyard.v1.AppliedMark.age:type_name -> google.protobuf.Duration
+	95, // 25: switchyard.v1.RefRequest.timeout:type_name -> google.protobuf.Duration
 	0,  // 26: switchyard.v1.MapCallRequest.kind:type_name -> switchyard.v1.StorageCallKind
 	11, // 27: switchyard.v1.MapCallRequest.buckets:type_name -> switchyard.v1.BucketRange
 	88, // 28: switchyard.v1.MapCallRequest.bucket_args:type_name -> switchyard.v1.MapCallRequest.BucketArgsEntry
@@ -6118,87 +6132,88 @@ var file_switchyard_v1_storage_proto_depIdxs = []int32{
 	92, // 38: switchyard.v1.BootstrapStorageRequest.generations:type_name -> switchyard.v1.BootstrapStorageRequest.GenerationsEntry
 	63, // 39: switchyard.v1.BootstrapStorageRequest.placement:type_name -> switchyard.v1.PlacementRule
 	14, // 40: switchyard.v1.AddMemberRequest.member:type_name -> switchyard.v1.StorageMember
-	94, // 41: switchyard.v1.RebalancerStatusResponse.eta:type_name -> google.protobuf.Duration
-	94, // 42: switchyard.v1.RebalancerStatusResponse.took:type_name -> google.protobuf.Duration
-	95, // 43: switchyard.v1.PlacementRule.start:type_name -> google.protobuf.Timestamp
-	95, // 44: switchyard.v1.PlacementRule.end:type_name -> google.protobuf.Timestamp
-	63, // 45: switchyard.v1.RecordPlacementRequest.rule:type_name -> switchyard.v1.PlacementRule
-	2,  // 46: switchyard.v1.StartSplitRequest.step:type_name -> switchyard.v1.SplitStep
-	93, // 47: switchyard.v1.BeginCutResponse.buckets:type_name -> switchyard.v1.BeginCutResponse.Bucket
-	0,  // 48: switchyard.v1.ViewRequest.Open.kind:type_name -> switchyard.v1.StorageCallKind
-	6,  // 49: switchyard.v1.StorageService.Calls:input_type -> switchyard.v1.CallsRequest
-	8,  // 50: switchyard.v1.StorageService.View:input_type -> switchyard.v1.ViewRequest
-	10, // 51: switchyard.v1.StorageService.Discover:input_type -> switchyard.v1.DiscoverRequest
-	13, // 52: switchyard.v1.StorageService.StorageInfo:input_type -> switchyard.v1.StorageInfoRequest
-	20, // 53: switchyard.v1.StorageService.Ref:input_type -> switchyard.v1.RefRequest
-	22, // 54: switchyard.v1.StorageService.Unref:input_type -> switchyard.v1.UnrefRequest
-	24, // 55: switchyard.v1.StorageService.MapCall:input_type -> switchyard.v1.MapCallRequest
-	26, // 56: switchyard.v1.StorageService.SendBuckets:input_type -> switchyard.v1.SendBucketsRequest
-	28, // 57: switchyard.v1.StorageService.CancelSends:input_type -> switchyard.v1.CancelSendsRequest
-	30, // 58: switchyard.v1.StorageService.ChangeBuckets:input_type -> switchyard.v1.ChangeBucketsRequest
-	32, // 59: switchyard.v1.StorageService.ListBuckets:input_type -> switchyard.v1.ListBucketsRequest
-	34, // 60: switchyard.v1.StorageService.CheckBuckets:input_type -> switchyard.v1.CheckBucketsRequest
-	36, // 61: switchyard.v1.StorageService.CompareRows:input_type -> switchyard.v1.CompareRowsRequest
-	39, // 62: switchyard.v1.StorageService.SumRows:input_type -> switchyard.v1.SumRowsRequest
-	41, // 63: switchyard.v1.StorageService.DiscardRows:input_type -> switchyard.v1.DiscardRowsRequest
-	43, // 64: switchyard.v1.StorageService.VerifyFiles:input_type -> switchyard.v1.VerifyFilesRequest
-	45, // 65: switchyard.v1.StorageService.BootstrapStorage:input_type -> switchyard.v1.BootstrapStorageRequest
-	47, // 66: switchyard.v1.StorageService.SetWeight:input_type -> switchyard.v1.SetWeightRequest
-	49, // 67: switchyard.v1.StorageService.SetLock:input_type -> switchyard.v1.SetLockRequest
-	51, // 68: switchyard.v1.StorageService.ForgetReplicaSet:input_type -> switchyard.v1.ForgetReplicaSetRequest
-	53, // 69: switchyard.v1.StorageService.AddMember:input_type -> switchyard.v1.AddMemberRequest
-	55, // 70: switchyard.v1.StorageService.RemoveMember:input_type -> switchyard.v1.RemoveMemberRequest
-	57, // 71: switchyard.v1.StorageService.HandOver:input_type -> switchyard.v1.HandOverRequest
-	59, // 72: switchyard.v1.StorageService.RebalancerStatus:input_type -> switchyard.v1.RebalancerStatusRequest
-	61, // 73: switchyard.v1.StorageService.SetRebalancer:input_type -> switchyard.v1.SetRebalancerRequest
-	64, // 74: switchyard.v1.StorageService.RecordPlacement:input_type -> switchyard.v1.RecordPlacementRequest
-	66, // 75: switchyard.v1.StorageService.StartSplit:input_type -> switchyard.v1.StartSplitRequest
-	68, // 76: switchyard.v1.StorageService.SplitStatus:input_type -> switchyard.v1.SplitStatusRequest
-	70, // 77: switchyard.v1.StorageService.FinishSplit:input_type -> switchyard.v1.FinishSplitRequest
-	72, // 78: switchyard.v1.StorageService.BeginCut:input_type -> switchyard.v1.BeginCutRequest
-	74, // 79: switchyard.v1.StorageService.ConfirmCut:input_type -> switchyard.v1.ConfirmCutRequest
-	76, // 80: switchyard.v1.StorageService.ReadCut:input_type -> switchyard.v1.ReadCutRequest
-	78, // 81: switchyard.v1.StorageService.EndCut:input_type -> switchyard.v1.EndCutRequest
-	80, // 82: switchyard.v1.StorageService.SetRestore:input_type -> switchyard.v1.SetRestoreRequest
-	7,  // 83: switchyard.v1.StorageService.Calls:output_type -> switchyard.v1.CallsResponse
-	9,  // 84: switchyard.v1.StorageService.View:output_type -> switchyard.v1.ViewResponse
-	12, // 85: switchyard.v1.StorageService.Discover:output_type -> switchyard.v1.DiscoverResponse
-	17, // 86: switchyard.v1.StorageService.StorageInfo:output_type -> switchyard.v1.StorageInfoResponse
-	21, // 87: switchyard.v1.StorageService.Ref:output_type -> switchyard.v1.RefResponse
-	23, // 88: switchyard.v1.StorageService.Unref:output_type -> switchyard.v1.UnrefResponse
-	25, // 89: switchyard.v1.StorageService.MapCall:output_type -> switchyard.v1.MapCallResponse
-	27, // 90: switchyard.v1.StorageService.SendBuckets:output_type -> switchyard.v1.SendBucketsResponse
-	29, // 91: switchyard.v1.StorageService.CancelSends:output_type -> switchyard.v1.CancelSendsResponse
-	31, // 92: switchyard.v1.StorageService.ChangeBuckets:output_type -> switchyard.v1.ChangeBucketsResponse
-	33, // 93: switchyard.v1.StorageService.ListBuckets:output_type -> switchyard.v1.ListBucketsResponse
-	35, // 94: switchyard.v1.StorageService.CheckBuckets:output_type -> switchyard.v1.CheckBucketsResponse
-	37, // 95: switchyard.v1.StorageService.CompareRows:output_type -> switchyard.v1.CompareRowsResponse
-	40, // 96: switchyard.v1.StorageService.SumRows:output_type -> switchyard.v1.SumRowsResponse
-	42, // 97: switchyard.v1.StorageService.DiscardRows:output_type -> switchyard.v1.DiscardRowsResponse
-	44, // 98: switchyard.v1.StorageService.VerifyFiles:output_type -> switchyard.v1.VerifyFilesResponse
-	46, // 99: switchyard.v1.StorageService.BootstrapStorage:output_type -> switchyard.v1.BootstrapStorageResponse
-	48, // 100: switchyard.v1.StorageService.SetWeight:output_type -> switchyard.v1.SetWeightResponse
-	50, // 101: switchyard.v1.StorageService.SetLock:output_type -> switchyard.v1.SetLockResponse
-	52, // 102: switchyard.v1.StorageService.ForgetReplicaSet:output_type -> switchyard.v1.ForgetReplicaSetResponse
-	54, // 103: switchyard.v1.StorageService.AddMember:output_type -> switchyard.v1.AddMemberResponse
-	56, // 104: switchyard.v1.StorageService.RemoveMember:output_type -> switchyard.v1.RemoveMemberResponse
-	58, // 105: switchyard.v1.StorageService.HandOver:output_type -> switchyard.v1.HandOverResponse
-	60, // 106: switchyard.v1.StorageService.RebalancerStatus:output_type -> switchyard.v1.RebalancerStatusResponse
-	62, // 107: switchyard.v1.StorageService.SetRebalancer:output_type -> switchyard.v1.SetRebalancerResponse
-	65, // 108: switchyard.v1.StorageService.RecordPlacement:output_type -> switchyard.v1.RecordPlacementResponse
-	67, // 109: switchyard.v1.StorageService.StartSplit:output_type -> switchyard.v1.StartSplitResponse
-	69, // 110: switchyard.v1.StorageService.SplitStatus:output_type -> switchyard.v1.SplitStatusResponse
-	71, // 111: switchyard.v1.StorageService.FinishSplit:output_type -> switchyard.v1.FinishSplitResponse
-	73, // 112: switchyard.v1.StorageService.BeginCut:output_type -> switchyard.v1.BeginCutResponse
-	75, // 113: switchyard.v1.StorageService.ConfirmCut:output_type -> switchyard.v1.ConfirmCutResponse
-	77, // 114: switchyard.v1.StorageService.ReadCut:output_type -> switchyard.v1.ReadCutResponse
-	79, // 115: switchyard.v1.StorageService.EndCut:output_type -> switchyard.v1.EndCutResponse
-	81, // 116: switchyard.v1.StorageService.SetRestore:output_type -> switchyard.v1.SetRestoreResponse
-	83, // [83:117] is the sub-list for method output_type
-	49, // [49:83] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	95, // 41: switchyard.v1.RebalancerStatusResponse.eta:type_name -> google.protobuf.Duration
+	95, // 42: switchyard.v1.RebalancerStatusResponse.took:type_name -> google.protobuf.Duration
+	93, // 43: switchyard.v1.RebalancerStatusResponse.load:type_name -> switchyard.v1.RebalancerStatusResponse.LoadEntry
+	96, // 44: switchyard.v1.PlacementRule.start:type_name -> google.protobuf.Timestamp
+	96, // 45: switchyard.v1.PlacementRule.end:type_name -> google.protobuf.Timestamp
+	63, // 46: switchyard.v1.RecordPlacementRequest.rule:type_name -> switchyard.v1.PlacementRule
+	2,  // 47: switchyard.v1.StartSplitRequest.step:type_name -> switchyard.v1.SplitStep
+	94, // 48: switchyard.v1.BeginCutResponse.buckets:type_name -> switchyard.v1.BeginCutResponse.Bucket
+	0,  // 49: switchyard.v1.ViewRequest.Open.kind:type_name -> switchyard.v1.StorageCallKind
+	6,  // 50: switchyard.v1.StorageService.Calls:input_type -> switchyard.v1.CallsRequest
+	8,  // 51: switchyard.v1.StorageService.View:input_type -> switchyard.v1.ViewRequest
+	10, // 52: switchyard.v1.StorageService.Discover:input_type -> switchyard.v1.DiscoverRequest
+	13, // 53: switchyard.v1.StorageService.StorageInfo:input_type -> switchyard.v1.StorageInfoRequest
+	20, // 54: switchyard.v1.StorageService.Ref:input_type -> switchyard.v1.RefRequest
+	22, // 55: switchyard.v1.StorageService.Unref:input_type -> switchyard.v1.UnrefRequest
+	24, // 56: switchyard.v1.StorageService.MapCall:input_type -> switchyard.v1.MapCallRequest
+	26, // 57: switchyard.v1.StorageService.SendBuckets:input_type -> switchyard.v1.SendBucketsRequest
+	28, // 58: switchyard.v1.StorageService.CancelSends:input_type -> switchyard.v1.CancelSendsRequest
+	30, // 59: switchyard.v1.StorageService.ChangeBuckets:input_type -> switchyard.v1.ChangeBucketsRequest
+	32, // 60: switchyard.v1.StorageService.ListBuckets:input_type -> switchyard.v1.ListBucketsRequest
+	34, // 61: switchyard.v1.StorageService.CheckBuckets:input_type -> switchyard.v1.CheckBucketsRequest
+	36, // 62: switchyard.v1.StorageService.CompareRows:input_type -> switchyard.v1.CompareRowsRequest
+	39, // 63: switchyard.v1.StorageService.SumRows:input_type -> switchyard.v1.SumRowsRequest
+	41, // 64: switchyard.v1.StorageService.DiscardRows:input_type -> switchyard.v1.DiscardRowsRequest
+	43, // 65: switchyard.v1.StorageService.VerifyFiles:input_type -> switchyard.v1.VerifyFilesRequest
+	45, // 66: switchyard.v1.StorageService.BootstrapStorage:input_type -> switchyard.v1.BootstrapStorageRequest
+	47, // 67: switchyard.v1.StorageService.SetWeight:input_type -> switchyard.v1.SetWeightRequest
+	49, // 68: switchyard.v1.StorageService.SetLock:input_type -> switchyard.v1.SetLockRequest
+	51, // 69: switchyard.v1.StorageService.ForgetReplicaSet:input_type -> switchyard.v1.ForgetReplicaSetRequest
+	53, // 70: switchyard.v1.StorageService.AddMember:input_type -> switchyard.v1.AddMemberRequest
+	55, // 71: switchyard.v1.StorageService.RemoveMember:input_type -> switchyard.v1.RemoveMemberRequest
+	57, // 72: switchyard.v1.StorageService.HandOver:input_type -> switchyard.v1.HandOverRequest
+	59, // 73: switchyard.v1.StorageService.RebalancerStatus:input_type -> switchyard.v1.RebalancerStatusRequest
+	61, // 74: switchyard.v1.StorageService.SetRebalancer:input_type -> switchyard.v1.SetRebalancerRequest
+	64, // 75: switchyard.v1.StorageService.RecordPlacement:input_type -> switchyard.v1.RecordPlacementRequest
+	66, // 76: switchyard.v1.StorageService.StartSplit:input_type -> switchyard.v1.StartSplitRequest
+	68, // 77: switchyard.v1.StorageService.SplitStatus:input_type -> switchyard.v1.SplitStatusRequest
+	70, // 78: switchyard.v1.StorageService.FinishSplit:input_type -> switchyard.v1.FinishSplitRequest
+	72, // 79: switchyard.v1.StorageService.BeginCut:input_type -> switchyard.v1.BeginCutRequest
+	74, // 80: switchyard.v1.StorageService.ConfirmCut:input_type -> switchyard.v1.ConfirmCutRequest
+	76, // 81: switchyard.v1.StorageService.ReadCut:input_type -> switchyard.v1.ReadCutRequest
+	78, // 82: switchyard.v1.StorageService.EndCut:input_type -> switchyard.v1.EndCutRequest
+	80, // 83: switchyard.v1.StorageService.SetRestore:input_type -> switchyard.v1.SetRestoreRequest
+	7,  // 84: switchyard.v1.StorageService.Calls:output_type -> switchyard.v1.CallsResponse
+	9,  // 85: switchyard.v1.StorageService.View:output_type -> switchyard.v1.ViewResponse
+	12, // 86: switchyard.v1.StorageService.Discover:output_type -> switchyard.v1.DiscoverResponse
+	17, // 87: switchyard.v1.StorageService.StorageInfo:output_type -> switchyard.v1.StorageInfoResponse
+	21, // 88: switchyard.v1.StorageService.Ref:output_type -> switchyard.v1.RefResponse
+	23, // 89: switchyard.v1.StorageService.Unref:output_type -> switchyard.v1.UnrefResponse
+	25, // 90: switchyard.v1.StorageService.MapCall:output_type -> switchyard.v1.MapCallResponse
+	27, // 91: switchyard.v1.StorageService.SendBuckets:output_type -> switchyard.v1.SendBucketsResponse
+	29, // 92: switchyard.v1.StorageService.CancelSends:output_type -> switchyard.v1.CancelSendsResponse
+	31, // 93: switchyard.v1.StorageService.ChangeBuckets:output_type -> switchyard.v1.ChangeBucketsResponse
+	33, // 94: switchyard.v1.StorageService.ListBuckets:output_type -> switchyard.v1.ListBucketsResponse
+	35, // 95: switchyard.v1.StorageService.CheckBuckets:output_type -> switchyard.v1.CheckBucketsResponse
+	37, // 96: switchyard.v1.StorageService.CompareRows:output_type -> switchyard.v1.CompareRowsResponse
+	40, // 97: switchyard.v1.StorageService.SumRows:output_type -> switchyard.v1.SumRowsResponse
+	42, // 98: switchyard.v1.StorageService.DiscardRows:output_type -> switchyard.v1.DiscardRowsResponse
+	44, // 99: switchyard.v1.StorageService.VerifyFiles:output_type -> switchyard.v1.VerifyFilesResponse
+	46, // 100: switchyard.v1.StorageService.BootstrapStorage:output_type -> switchyard.v1.BootstrapStorageResponse
+	48, // 101: switchyard.v1.StorageService.SetWeight:output_type -> switchyard.v1.SetWeightResponse
+	50, // 102: switchyard.v1.StorageService.SetLock:output_type -> switchyard.v1.SetLockResponse
+	52, // 103: switchyard.v1.StorageService.ForgetReplicaSet:output_type -> switchyard.v1.ForgetReplicaSetResponse
+	54, // 104: switchyard.v1.StorageService.AddMember:output_type -> switchyard.v1.AddMemberResponse
+	56, // 105: switchyard.v1.StorageService.RemoveMember:output_type -> switchyard.v1.RemoveMemberResponse
+	58, // 106: switchyard.v1.StorageService.HandOver:output_type -> switchyard.v1.HandOverResponse
+	60, // 107: switchyard.v1.StorageService.RebalancerStatus:output_type -> switchyard.v1.RebalancerStatusResponse
+	62, // 108: switchyard.v1.StorageService.SetRebalancer:output_type -> switchyard.v1.SetRebalancerResponse
+	65, // 109: switchyard.v1.StorageService.RecordPlacement:output_type -> switchyard.v1.RecordPlacementResponse
+	67, // 110: switchyard.v1.StorageService.StartSplit:output_type -> switchyard.v1.StartSplitResponse
+	69, // 111: switchyard.v1.StorageService.SplitStatus:output_type -> switchyard.v1.SplitStatusResponse
+	71, // 112: switchyard.v1.StorageService.FinishSplit:output_type -> switchyard.v1.FinishSplitResponse
+	73, // 113: switchyard.v1.StorageService.BeginCut:output_type -> switchyard.v1.BeginCutResponse
+	75, // 114: switchyard.v1.StorageService.ConfirmCut:output_type -> switchyard.v1.ConfirmCutResponse
+	77, // 115: switchyard.v1.StorageService.ReadCut:output_type -> switchyard.v1.ReadCutResponse
+	79, // 116: switchyard.v1.StorageService.EndCut:output_type -> switchyard.v1.EndCutResponse
+	81, // 117: switchyard.v1.StorageService.SetRestore:output_type -> switchyard.v1.SetRestoreResponse
+	84, // [84:118] is the sub-list for method output_type
+	50, // [50:84] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_storage_proto_init() }
@@ -6212,7 +6227,7 @@ func file_switchyard_v1_storage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_storage_proto_rawDesc), len(file_switchyard_v1_storage_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   91,
+			NumMessages:   92,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -140,6 +140,10 @@ func (c *Client) ReadTrends(ctx context.Context, req *v1.ReadTrendsRequest) (*v1
 	return invoke(ctx, "ReadTrends", c.client.ReadTrends, req)
 }
 
+func (c *Client) SampleLoad(ctx context.Context, req *v1.SampleLoadRequest) (*v1.SampleLoadResponse, error) {
+	return invoke(ctx, "SampleLoad", c.client.SampleLoad, req)
+}
+
 func (c *Client) ChangeSchedule(ctx context.Context, req *v1.ChangeScheduleRequest) (*v1.ChangeScheduleResponse, error) {
 	return invoke(ctx, "ChangeSchedule", c.client.ChangeSchedule, req)
 }
