@@ -209,7 +209,9 @@ func (e *Engine) wire() {
 
 	env := runner.NewEnv(n)
 	env.Limits, env.Forwarding, env.Level = o.Limits, o.Forwarding, o.Level
-	env.NewHost = func(r *runner.Runner) runner.Host { return &host{Runner: r, e: e} }
+	env.NewHost = func(r *runner.Runner) runner.Host {
+		return &host{Runner: r, e: e, sample: loadSample{at: e.Monotonic()}}
+	}
 	e.Table = owner.New(env, owner.Options{
 		Owns: o.Owns, OwnershipDelay: o.OwnershipDelay, IdleTime: o.IdleTime, RefreshTime: o.RefreshTime,
 		MaxPartitions: o.MaxPartitions, MemoryBytes: o.MemoryBytes, NoForceLoad: o.NoForceLoad, Maintain: e.maintain, Disowned: e.DropNotOwned,

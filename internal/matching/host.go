@@ -15,6 +15,7 @@ type host struct {
 	*runner.Runner
 	e *Engine
 	unreported
+	sample loadSample
 }
 
 func (h *host) Job(j partition.Job) (next job.Round, ended func()) {

@@ -389,7 +389,7 @@ func (n *Member) Namespaces() *namespaces.Service { return n.quotas }
 func (n *Member) rebalance(reg prometheus.Registerer) error {
 	node, err := routed.New(routed.Options{
 		Router: n.Router, Storage: n.Storage, Server: n.server, Threshold: n.config.RebalanceThreshold,
-		Limits: n.config.RebalanceLimits, Logger: n.logger, Registerer: reg,
+		Queues: queueLoad{n}, Limits: n.config.RebalanceLimits, Logger: n.logger, Registerer: reg,
 	})
 	if err != nil {
 		return err

@@ -161,6 +161,7 @@ func (r *Runner) turn(c *partition.Partition, t *turn) {
 	r.Status.Leased.Store(seen.Counts.Leased > 0)
 	r.Status.Backlog.Store(seen.Counts.Ready)
 	r.Status.Added.Store(seen.Events[partition.StatAdded])
+	r.Status.Traffic.Store(seen.Events[partition.StatAdded] + seen.Events[partition.StatDispatched])
 }
 
 // start begins the work that the partition wants, and hands out its answers.

@@ -110,6 +110,7 @@ type Status struct {
 	Waiting atomic.Int64 // polls that wait, here or at another partition
 	Backlog atomic.Int64 // tasks that are ready
 	Added   atomic.Int64 // tasks accepted since the partition was loaded
+	Traffic atomic.Int64 // adds and deliveries since then
 	Working atomic.Bool  // some tasks are not dead
 	Leased  atomic.Bool
 	DueAt   atomic.Int64 // see Partition.DueAt; 0 until the first turn

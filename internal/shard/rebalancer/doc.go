@@ -6,6 +6,13 @@
 // this. MakePlan determines which buckets to move, so that as few as possible move. A schedule
 // selects the moves that can start now within the limits. These parts do no I/O and read no clock.
 //
+// # Busy queues
+//
+// Equal numbers of buckets do not mean equal load, because a queue has only a few partitions. Package
+// spread chooses buckets of busy queues to move, and planExchange the idle ones that go the other way.
+// The two goals do not conflict: an exchange keeps the numbers, and these are balanced with idle
+// buckets as long as there are any.
+//
 // # Execution
 //
 // A Rebalancer exists on every node with storage, but is active only on the master of the replica

@@ -15,6 +15,10 @@ type Bucket struct {
 	Bytes int64
 }
 
+func smallestFirst(a, b Bucket) int {
+	return cmp.Or(cmp.Compare(a.Bytes, b.Bytes), cmp.Compare(a.ID, b.ID))
+}
+
 // Flow says that Count buckets go from one replica set to another.
 type Flow struct {
 	Source, Destination string
@@ -56,7 +60,7 @@ func Flows(sets []Set, target []int) []Flow {
 	return flows
 }
 
-// Route is a Flow with its buckets, the smallest first.
+// Route is a Flow with its buckets, in the order in which they go.
 type Route struct {
 	Source, Destination string
 	Buckets             []Bucket
@@ -71,7 +75,7 @@ func MakePlan(flows []Flow, movable []Bucket) []Route {
 		want += f.Count
 	}
 	bySize := slices.Clone(movable)
-	slices.SortFunc(bySize, func(a, b Bucket) int { return cmp.Or(cmp.Compare(a.Bytes, b.Bytes), cmp.Compare(a.ID, b.ID)) })
+	slices.SortFunc(bySize, smallestFirst)
 	n := min(want, len(bySize))
 	chosen := make([]Bucket, n)
 	for i := range chosen {

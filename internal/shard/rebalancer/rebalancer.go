@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/rebalancer/spread"
 	"github.com/switchyard-dev/switchyard/retry"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
@@ -48,6 +49,8 @@ type Sent struct {
 type Options struct {
 	// Store is required.
 	Store Store
+	// Queues has the load. Without it, only the numbers of buckets are balanced.
+	Queues Queues
 	// ReplicaSet is the name of this node's replica set. Required.
 	ReplicaSet string
 	// BucketCount returns the cluster's number of buckets as it is now. Required.
@@ -57,7 +60,7 @@ type Options struct {
 	Threshold float64
 	// Limits of what is under way at once.
 	Limits Limits
-	// Idle is how often it looks when nothing has changed. Default 10 s.
+	// Idle is how often it looks when nothing has changed, and samples the load. Default 10 s.
 	Idle time.Duration
 	// Logger takes what it does. Default: nothing.
 	Logger *slog.Logger
@@ -86,6 +89,7 @@ type Rebalancer struct {
 	log      *slog.Logger
 	metrics  *metrics
 	settings atomic.Pointer[settings]
+	load     atomic.Pointer[spread.Load]
 
 	mu     sync.Mutex
 	status Status
@@ -95,6 +99,7 @@ type Rebalancer struct {
 	failures        int
 	othersMoveSince time.Time
 	said            string
+	futile          futileAttempt
 }
 
 // New returns a rebalancer, for Run.
@@ -110,6 +115,7 @@ func New(o Options) (*Rebalancer, error) {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	r := &Rebalancer{o: o, log: o.Logger}
+	r.load.Store(&spread.Load{})
 	r.Configure(o.Threshold, o.Limits)
 	r.status = Status{On: true, Phase: Idle, Reason: "it has not reviewed the replica sets yet"}
 	var err error
@@ -132,6 +138,12 @@ func (r *Rebalancer) Configure(threshold float64, limits Limits) {
 
 // Run works until ctx ends, which is the error it returns.
 func (r *Rebalancer) Run(ctx context.Context) error {
+	busier := make(chan struct{}, 1)
+	var tracking sync.WaitGroup
+	defer tracking.Wait()
+	if r.o.Queues != nil {
+		tracking.Go(func() { r.trackLoad(ctx, busier) })
+	}
 	for {
 		changed := r.o.Store.Changed()
 		wait := r.round(ctx, changed)
@@ -140,6 +152,7 @@ func (r *Rebalancer) Run(ctx context.Context) error {
 		case <-ctx.Done():
 		case <-timer.C:
 		case <-changed:
+		case <-busier:
 		}
 		timer.Stop()
 		if !pace.Sleep(ctx, settle) {

@@ -33,10 +33,26 @@ func (r *Rebalancer) round(ctx context.Context, changed <-chan struct{}) time.Du
 	if !ok {
 		return wait
 	}
+	// Work starts only above the threshold, but then goes on to the exact target. Otherwise every few
+	// writes could push the cluster over the threshold again.
+	imbalance := Imbalance(sets, target)
+	r.metrics.imbalance.Set(imbalance)
+	if imbalance <= r.settings.Load().threshold && !(r.seeksTarget() && imbalance > 0) {
+		target = nil
+	}
+	// Busy queues come first, so that a new replica set takes its share of the load before it is filled.
+	if r.spreadQueues(ctx, changed, sets, target) {
+		return 0
+	}
+	if target == nil {
+		r.failures = 0
+		r.balanced(imbalance)
+		return r.o.Idle
+	}
 	return r.move(ctx, changed, sets, target)
 }
 
-// judge decides whether buckets are to be moved now; if not, how long to wait for the next look.
+// judge decides whether buckets may be moved now; if not, how long to wait for the next look.
 func (r *Rebalancer) judge(ctx context.Context, sets []Set) (target []int, wait time.Duration, ok bool) {
 	known := r.o.Store.Known()
 	off := slices.ContainsFunc(sets, func(s Set) bool { return s.Off })
@@ -88,15 +104,6 @@ func (r *Rebalancer) judge(ctx context.Context, sets []Set) (target []int, wait 
 	if err != nil {
 		return nil, r.lastError(ctx, err.Error()), false
 	}
-	// Work starts only above the threshold, but then goes on to the exact target. Otherwise every few
-	// writes could push the cluster over the threshold again.
-	imbalance := Imbalance(sets, target)
-	r.metrics.imbalance.Set(imbalance)
-	if imbalance <= r.settings.Load().threshold && !(r.working() && imbalance > 0) {
-		r.failures = 0
-		r.balanced(imbalance)
-		return nil, r.o.Idle, false
-	}
 	return target, 0, true
 }
 
@@ -107,7 +114,7 @@ func (r *Rebalancer) move(ctx context.Context, changed <-chan struct{}, sets []S
 	for _, f := range flows {
 		want += f.Count
 	}
-	r.begin(sets, want)
+	r.begin(sets, want, true)
 	routes, planErr := r.plan(ctx, flows, sets)
 	moved, moveErr := r.carryOut(ctx, changed, newSchedule(r.settings.Load().limits, routes))
 	if ctx.Err() != nil {
@@ -132,6 +139,7 @@ func (r *Rebalancer) move(ctx context.Context, changed <-chan struct{}, sets []S
 
 // plan asks every source what it can move and chooses.
 func (r *Rebalancer) plan(ctx context.Context, flows []Flow, sets []Set) (routes []Route, err error) {
+	busy := r.load.Load().Buckets()
 	for i := range sets {
 		s := &sets[i]
 		var from []Flow
@@ -143,24 +151,29 @@ func (r *Rebalancer) plan(ctx context.Context, flows []Flow, sets []Set) (routes
 		if len(from) == 0 {
 			continue
 		}
-		movable, e := r.o.Store.Movable(ctx, s.Name)
+		movable, e := r.movable(ctx, s)
 		if e != nil {
-			err = errors.Join(err, fmt.Errorf("cannot list the buckets of replica set %s: %w", s.Name, e))
+			err = errors.Join(err, e)
 			continue
 		}
-		average := int64(0)
-		if n := s.Owned(); n > 0 {
-			average = s.Bytes / int64(n)
-		}
-		movable = slices.Clone(movable)
-		for k := range movable {
-			if movable[k].Bytes < 0 {
-				movable[k].Bytes = average
-			}
-		}
-		routes = append(routes, MakePlan(from, movable)...)
+		routes = append(routes, MakePlan(from, preferIdle(from, movable, busy))...)
 	}
 	return routes, err
+}
+
+// movable returns the buckets that a replica set can send. Those of unknown size get the average.
+func (r *Rebalancer) movable(ctx context.Context, s *Set) ([]Bucket, error) {
+	movable, err := r.o.Store.Movable(ctx, s.Name)
+	if err != nil {
+		return nil, fmt.Errorf("cannot list the buckets of replica set %s: %w", s.Name, err)
+	}
+	movable = slices.Clone(movable)
+	for i := range movable {
+		if movable[i].Bytes < 0 {
+			movable[i].Bytes = s.Bytes / int64(max(s.Owned(), 1))
+		}
+	}
+	return movable, nil
 }
 
 // outcome of a batch.

@@ -47,6 +47,8 @@ type Status struct {
 // job is one rebalancing from the first imbalance to the target counts, over as many rounds as it takes.
 type job struct {
 	running bool
+	// toTarget is false while buckets are only exchanged, which leaves an imbalance within the threshold alone.
+	toTarget bool
 }
 
 // Rate is how many buckets a second were moved.
@@ -74,10 +76,10 @@ func (r *Rebalancer) Status() Status {
 // OneLine makes one line of the text of errors that were joined.
 func OneLine(text string) string { return strings.ReplaceAll(text, "\n", "; ") }
 
-func (r *Rebalancer) working() bool {
+func (r *Rebalancer) seeksTarget() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.job.running
+	return r.job.running && r.job.toTarget
 }
 
 func (r *Rebalancer) setOn(on bool) {
@@ -107,10 +109,11 @@ func (r *Rebalancer) setWaiting(reason string) {
 }
 
 // begin notes that want buckets are to move, as a new job or as the rest of the running one.
-func (r *Rebalancer) begin(sets []Set, want int) {
+func (r *Rebalancer) begin(sets []Set, want int, toTarget bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := &r.status
+	r.job.toTarget = toTarget
 	if !r.job.running {
 		r.job.running = true
 		s.Moved, s.Since = 0, time.Now()

@@ -28,7 +28,8 @@ type Options struct {
 	Storage *storage.Storage
 	// Server answers others who ask what this node's rebalancer does; nil for nobody.
 	Server *storagerpc.Server
-	// Threshold, Limits and Idle are those of the rebalancer.
+	// Queues, Threshold, Limits and Idle are those of the rebalancer.
+	Queues    rebalancer.Queues
 	Threshold float64
 	Limits    rebalancer.Limits
 	Idle      time.Duration
@@ -55,7 +56,7 @@ func New(o Options) (*Node, error) {
 	n := &Node{store: &store{router: o.Router, storage: o.Storage, log: o.Logger}}
 	var err error
 	n.rebalancer, err = rebalancer.New(rebalancer.Options{
-		Store: n.store, ReplicaSet: o.Storage.ReplicaSet(), BucketCount: o.Storage.BucketCount,
+		Store: n.store, Queues: o.Queues, ReplicaSet: o.Storage.ReplicaSet(), BucketCount: o.Storage.BucketCount,
 		Threshold: o.Threshold, Limits: o.Limits, Idle: o.Idle, Logger: o.Logger, Registerer: o.Registerer,
 	})
 	if err != nil {
@@ -98,7 +99,7 @@ func (n *Node) RebalancerStatus() *v1.RebalancerStatusResponse {
 	return &v1.RebalancerStatusResponse{
 		On: st.On, Active: st.Active, Where: st.Where, Phase: string(st.Phase), Reason: st.Reason,
 		Moved: uint64(st.Moved), ToMove: uint64(st.ToMove), Eta: durationpb.New(st.Left),
-		Took: durationpb.New(st.Took), Rate: st.Rate(), Failed: uint64(st.Failed),
+		Took: durationpb.New(st.Took), Rate: st.Rate(), Failed: uint64(st.Failed), Load: n.rebalancer.LoadBySet(),
 	}
 }
 
