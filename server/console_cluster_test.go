@@ -106,3 +106,16 @@ func TestConsole_showsBucketsWhileTheyAreCopied(t *testing.T) {
 		return err
 	})
 }
+
+func TestConsole_showsTheReplicaSetOfEachPartition(t *testing.T) {
+	c := newTestCluster(t).with(func(c *Config) { c.Console.Shared = true })
+	n1 := c.add("n1", "s1", allRoles...)
+	c.bootstrap(n1)
+	queues := v1.NewQueueServiceClient(connect(t, n1.Server))
+	for queue, partitions := range map[string]int{"one": 1, "four": 4} {
+		_, err := despiteElections(t.Context(), queues.CreateQueue, &v1.CreateQueueRequest{Queue: queue, Config: &v1.QueueConfig{Partitions: int32(partitions)}})
+		require.NoError(t, err)
+		_, page := get(t, n1.Server, strings.TrimPrefix(n1.ConsoleURL(), "http://"+n1.Addr())+"queue?queue="+queue)
+		require.Equal(t, partitions, strings.Count(page, ">s1<"), page)
+	}
+}

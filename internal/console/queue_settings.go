@@ -39,7 +39,7 @@ var queueSettings = []setting{
 	{Path: "rate_limit", Label: "Rate limit", Hint: "Tasks delivered per second. 0 stops the queue.", Default: "none"},
 	{Path: "concurrency", Label: "Concurrency limit", Hint: "Tasks that can run at the same time. 0 stops the queue.", Default: "none"},
 	{Path: "time_to_live", Label: "Time to live", Hint: "Tasks expire after this time.", Default: "unlimited"},
-	{Path: "partitions", Label: "Partitions", Hint: "More partitions handle more tasks per second."},
+	{Path: "partitions", Label: "Partitions", Hint: "More partitions handle more tasks per second. Keys that have tasks stay where they are."},
 	{Path: "max_length", Label: "Max length", Default: "no limit"},
 	{Path: "max_dependents", Label: "Max dependents", Default: "the max length"},
 	{Path: "dead_max_age", Label: "Dead task retention", Hint: "Older ones are removed.", Default: "unlimited", Listed: true},

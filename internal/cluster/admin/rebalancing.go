@@ -32,7 +32,7 @@ func (s *Service) DescribeRebalancing(ctx context.Context, _ *v1.DescribeRebalan
 		resp := &v1.DescribeRebalancingResponse{
 			On: st.GetOn(), ReplicaSet: st.GetWhere(), Node: st.GetMember(), Phase: st.GetPhase(), Reason: st.GetReason(),
 			Moved: st.GetMoved(), ToMove: st.GetToMove(), Eta: st.GetEta(), Took: st.GetTook(), Rate: st.GetRate(), Failed: st.GetFailed(),
-			Imbalance: -1,
+			Imbalance: -1, Load: st.GetLoad(),
 		}
 		if sets, ok := weighed(s.router.Info(ctx)); ok {
 			if target, err := rebalancer.Target(sets); err == nil {

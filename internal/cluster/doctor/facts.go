@@ -87,6 +87,17 @@ type Facts struct {
 	StoreError string
 	// NoStore says that no node with data answers, as before a bootstrap. Level then means nothing.
 	NoStore bool
+	// Sets is empty unless the weights of all replica sets are known.
+	Sets           []Set
+	RebalancingOff bool
+}
+
+// Set is a replica set.
+type Set struct {
+	Name   string
+	Weight float64
+	// Load is the adds and deliveries per second that it serves for busy queues.
+	Load float64
 }
 
 // Member is a node as the cluster sees it.

@@ -39,7 +39,7 @@ var checks = []struct {
 }{
 	{"nodes", judgeNodes}, {"store", judgeStore}, {"elections", judgeElections}, {"sync", judgeSync}, {"disk", judgeDisk}, {"clock", judgeClocks},
 	{"files", judgeFiles}, {"memory", judgeMemory}, {"security", judgeSecurity}, {"certificates", judgeCertificates},
-	{"versions", judgeVersions}, {"backup", judgeBackup},
+	{"load", judgeLoad}, {"versions", judgeVersions}, {"backup", judgeBackup},
 }
 
 // Judge returns the findings, with the worst ones last, where a terminal shows them.

@@ -12,7 +12,7 @@ import (
 var now = time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)
 
 func healthy() Facts {
-	f := Facts{Now: now, Level: 3}
+	f := Facts{Now: now, Level: 3, Sets: []Set{{"s1", 1, 50}, {"s2", 1, 25}, {"s3", 1, 25}}}
 	for _, name := range []string{"n1", "n2"} {
 		f.Members = append(f.Members, Member{Name: name, Version: "v1", MaxLevel: 3, SyncTime: time.Millisecond, Asked: now, Answered: now, Node: &Node{
 			Elected: []time.Time{now},
@@ -72,6 +72,8 @@ func TestJudge_findsEachProblemAndNoOther(t *testing.T) {
 		{Warning, "security", "n2", "cluster ports", func(_ *Facts, _ *Member, n *Node) { n.InsecurePeers = true }},
 		{Warning, "certificates", "n2", "expires in 2d00h", func(_ *Facts, _ *Member, n *Node) { n.Certificates[0].RenewAt = now.Add(-1) }},
 		{Error, "certificates", "n2", "expired 1h00m ago", func(_ *Facts, _ *Member, n *Node) { n.Certificates[0].Expires = now.Add(-time.Hour) }},
+		{Warning, "load", "", "s2 serves 81%", func(f *Facts, _ *Member, _ *Node) { f.Sets = []Set{{"s1", 1, 19}, {"s2", 1, 81}, {"s3", 1, 0}} }},
+		{Warning, "load", "", "its share is 20%", func(f *Facts, _ *Member, _ *Node) { f.Sets[0].Weight = 0.5 }},
 		{Warning, "versions", "", "v1 on n1; v2 on n2", func(_ *Facts, m *Member, _ *Node) { m.Version = "v2" }},
 		{Warning, "versions", "", "level is 2", func(f *Facts, _ *Member, _ *Node) { f.Level = 2 }},
 		{Warning, "backup", "", "never", func(f *Facts, _ *Member, _ *Node) { *f.Members[0].Node.LastBackup = 0 }},
@@ -108,6 +110,18 @@ func TestJudge_raisesNoFalseAlarms(t *testing.T) {
 		f := healthy()
 		change(&f.Members[0])
 		change(&f.Members[1])
+		require.Empty(t, problems(f), name)
+	}
+}
+
+func TestJudge_acceptsAnUnevenLoadThatIsLowOrIntended(t *testing.T) {
+	for name, sets := range map[string][]Set{
+		"low":      {{"s1", 1, 9}, {"s2", 1, 0}},
+		"weighted": {{"s1", 9, 900}, {"s2", 1, 100}},
+		"draining": {{"s1", 0, 900}, {"s2", 1, 100}},
+	} {
+		f := healthy()
+		f.Sets = sets
 		require.Empty(t, problems(f), name)
 	}
 }

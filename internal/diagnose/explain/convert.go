@@ -49,6 +49,9 @@ func explanationProto(row *v1.StoredQueue, s *lag.State, e *lag.Explanation) *v1
 func findingsProto(row *v1.StoredQueue, all []finding.Finding) (out []*v1.Finding) {
 	for _, f := range all {
 		p := &v1.Finding{Cause: string(f.Cause), Text: f.Text(), Tasks: f.Tasks, Workers: int32(f.Workers), Rate: f.Rate}
+		if f.Keys > 0 {
+			p.Keys = new(f.Keys)
+		}
 		if f.Time > 0 {
 			p.Duration = durationpb.New(f.Time)
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/keyhome"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -18,6 +19,7 @@ type Queues interface {
 	GetRow(ctx context.Context, namespace, queue string) (*v1.StoredQueue, error)
 	QueueNames(ctx context.Context, namespace, prefix string, limit int, keep func(name string) bool) ([]string, error)
 	RunningOperations(ctx context.Context, namespace, queue string) ([]*v1.Operation, error)
+	CountStrays(ctx context.Context, id routing.Partition, p keyhome.Placement, limit int) (strays, read int, err error)
 	ListSteps(context.Context, *v1.ListStepsRequest) (*v1.ListStepsResponse, error)
 	GetTask(context.Context, *v1.GetTaskRequest) (*v1.GetTaskResponse, error)
 	ListTasks(context.Context, *v1.ListTasksRequest) (*v1.ListTasksResponse, error)
@@ -52,11 +54,12 @@ const (
 type Explainer struct {
 	queues                 Queues
 	forecasts, simulations chan struct{} // semaphores
+	strays                 strayCache
 }
 
 // New returns an Explainer for some queues.
 func New(q Queues) *Explainer {
-	return &Explainer{q, make(chan struct{}, forecastsAtOnce), make(chan struct{}, simulationsAtOnce)}
+	return &Explainer{queues: q, forecasts: make(chan struct{}, forecastsAtOnce), simulations: make(chan struct{}, simulationsAtOnce)}
 }
 
 // acquire waits for room in a semaphore.

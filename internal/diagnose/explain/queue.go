@@ -38,6 +38,7 @@ func (x *Explainer) ExplainQueue(ctx context.Context, req *v1.ExplainQueueReques
 		state.Origins, state.LettersHaveHandlers = x.origins(ctx, row)
 	}
 	e := x.judge(row, &state, minutesOf(row, trends, 0), lag.Options{LateAfter: req.GetLateAfter().AsDuration(), DrainTime: req.GetDrainTime().AsDuration()})
+	x.addStrayKeys(ctx, row, &e)
 	resp := &v1.ExplainQueueResponse{Explanation: explanationProto(row, &state, &e)}
 	// Autoscalers ask every few seconds, so the backlog is simulated only for those who want a forecast.
 	if req.GetWhatIf() != nil {

@@ -8,10 +8,10 @@ import (
 // Finding is one fact about a queue or a task. Its Cause determines which other fields are set.
 type Finding struct {
 	Cause Cause
-	// Tasks and Workers are counts, and Total is the number of workers there used to be, or of children.
-	Tasks          int64
+	// Tasks, Keys and Workers are counts, and Total is the number of workers there used to be, or of children.
+	Tasks, Keys    int64
 	Workers, Total int
-	// AtLeast marks Tasks as a lower bound, and About as an estimate.
+	// AtLeast marks Tasks or Keys as a lower bound, and About as an estimate.
 	AtLeast, About bool
 	// Rate is per second, and Baseline is the rate that it is compared with. Share is between 0 and 1.
 	Rate, Baseline, Share float64
@@ -63,6 +63,7 @@ const (
 	TasksHeld         Cause = "tasks_held"
 	TasksBlocked      Cause = "tasks_blocked"
 	KeysStopped       Cause = "keys_stopped"
+	KeysNotMoved      Cause = "keys_not_moved"
 	TasksDelayed      Cause = "tasks_delayed"
 	TasksSuspended    Cause = "tasks_suspended"
 	TasksDead         Cause = "tasks_dead"

@@ -292,9 +292,11 @@ func TestDescribeQueue_names_the_owners_of_partitions_to_operators_only(t *testi
 	for _, p := range partitions(access.Read | access.Operate) {
 		ofB := b.peers.Owns(routing.Partition{Namespace: "default", Queue: "q", Number: p.GetPartition()})
 		require.Equal(t, map[bool]string{false: "a", true: "b"}[ofB], p.GetNode())
+		require.Equal(t, store.RouteAll()[0], p.GetReplicaSet())
 	}
 	for _, p := range partitions(access.Read) {
 		require.Empty(t, p.GetNode())
+		require.Nil(t, p.ReplicaSet)
 	}
 }
 

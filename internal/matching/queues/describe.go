@@ -98,6 +98,7 @@ func (q *Queues) DescribeQueue(ctx context.Context, req *v1.DescribeQueueRequest
 		id := routing.Partition{Namespace: row.GetNamespace(), Queue: row.GetName(), Number: p.GetPartition()}
 		if p != nil && names != nil && access.Viewer(ctx).Has(access.Operate) {
 			p.Node = names.OwnerName(id)
+			p.ReplicaSet = q.replicaSetOf(id)
 		}
 		if p.GetCounts().GetReady() > 0 {
 			backlogs = append(backlogs, id)
@@ -114,6 +115,15 @@ func (q *Queues) DescribeQueue(ctx context.Context, req *v1.DescribeQueueRequest
 		}
 	}
 	return resp, nil
+}
+
+// replicaSetOf returns the name of the replica set that stores a partition, or nil if it is not known.
+func (q *Queues) replicaSetOf(id routing.Partition) *string {
+	name, err := q.router.Route(q.BucketOf(id))
+	if err != nil {
+		return nil
+	}
+	return &name
 }
 
 // inForce returns a queue's configuration with the defaults filled in.

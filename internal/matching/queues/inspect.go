@@ -6,6 +6,7 @@ import (
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/keyhome"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
@@ -67,6 +68,23 @@ func (q Inspector) QueueNames(ctx context.Context, namespace, prefix string, lim
 		return names, err
 	})
 	return names, q.StoreError(err)
+}
+
+// CountStrays reads up to limit keys of a partition, and counts those whose home is another. The numbers also hold after an error.
+func (q Inspector) CountStrays(ctx context.Context, id routing.Partition, p keyhome.Placement, limit int) (strays, read int, err error) {
+	_, err = ViewStored(ctx, q.Queues, id, func(v *storage.View, uid uint64) (struct{}, error) {
+		// A view can run more than once.
+		strays = 0
+		read = 0
+		return struct{}{}, rows.KeysWithTasks(v, uid, func(key string) bool {
+			if p.Home(key) != id.Number {
+				strays++
+			}
+			read++
+			return read < limit
+		})
+	})
+	return strays, read, err
 }
 
 // Attempts reads the recorded attempts of a task.

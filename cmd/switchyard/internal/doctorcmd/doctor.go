@@ -31,8 +31,8 @@ func NewDoctorCommand(a *cli.App) *cobra.Command {
 		Short: "Check a node or a cluster, and say what to fix",
 		Long: `Check every node of a cluster, or a single server: readiness, the store's alerts,
 disk sync time, free space, clocks, file and memory limits, security,
-certificates, versions and the age of the last backup. It changes nothing, and
-needs the operate right.
+certificates, the load of each replica set, versions and the age of the last
+backup. It changes nothing, and needs the operate right.
 
 The exit code is 1 if there are errors, 4 if the credentials are refused, and 5
 if no node answers. Warnings change it only with --strict.

@@ -56,9 +56,22 @@ func examine(ctx context.Context, a *cli.App) *examination {
 	for _, alert := range e.store.GetAlerts() {
 		e.facts.Alerts = append(e.facts.Alerts, doctor.Alert{Mild: alert.GetLevel() == "yellow", ReplicaSet: alert.GetReplicaSet(), Member: alert.GetMember(), Text: alert.GetText()})
 	}
+	e.facts.Sets = e.sets()
+	e.facts.RebalancingOff = e.rebalancing != nil && !e.rebalancing.GetOn()
 	e.askNodes(ctx, a, entry)
 	e.facts.Now = time.Now()
 	return e
+}
+
+// sets returns the weight and the load of each replica set that has a target. None has one unless all have answered.
+func (e *examination) sets() (all []doctor.Set) {
+	for _, s := range e.store.GetReplicaSets() {
+		if s.Target == nil {
+			continue
+		}
+		all = append(all, doctor.Set{Name: s.GetName(), Weight: s.GetWeight(), Load: e.rebalancing.GetLoad()[s.GetName()]})
+	}
+	return all
 }
 
 // describe makes its calls together, since each may wait for a node that hangs.
@@ -74,7 +87,7 @@ func (e *examination) describe(ctx context.Context, a *cli.App, conn grpc.Client
 			e.facts.StoreError = status.Convert(err).Message()
 		}
 	})
-	calls.Go(func() { e.rebalancing, _ = cluster.DescribeRebalancing(ctx, &v1.DescribeRebalancingRequest{}) }) // only for the support file
+	calls.Go(func() { e.rebalancing, _ = cluster.DescribeRebalancing(ctx, &v1.DescribeRebalancingRequest{}) }) // The store's alerts explain a failure.
 	calls.Wait()
 	return err
 }

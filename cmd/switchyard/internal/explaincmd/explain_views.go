@@ -116,6 +116,7 @@ type remedyView struct {
 type factView struct {
 	Cause    string       `json:"cause"`
 	Text     string       `json:"text"`
+	Keys     int64        `json:"keys,omitempty"`
 	Remedies []remedyView `json:"remedies,omitempty"`
 }
 
@@ -128,7 +129,7 @@ func viewRemedies(all []*v1.WaitReason_Remedy) (views []remedyView) {
 
 func viewFacts(all []*v1.Finding) (views []factView) {
 	for _, f := range all {
-		views = append(views, factView{f.GetCause(), f.GetText(), viewRemedies(f.GetRemedies())})
+		views = append(views, factView{f.GetCause(), f.GetText(), f.GetKeys(), viewRemedies(f.GetRemedies())})
 	}
 	return views
 }

@@ -145,7 +145,7 @@ func printDescription(a *cli.App, d *v1.DescribeQueueResponse) error {
 			fmt.Fprintln(a.Stdout, "A worker that holds tasks but is not polling is either busy or dead. See:", a.Command("explain", d.GetQueue().GetName()))
 		}
 	}
-	if len(d.GetPartitions()) > 1 {
+	if len(d.GetPartitions()) > 1 || namesNodes(d.GetPartitions()) {
 		return printPartitions(a, d.GetPartitions())
 	}
 	return nil
@@ -241,10 +241,20 @@ func ageText(d *durationpb.Duration) string {
 	return text.Duration(d.AsDuration())
 }
 
+// namesNodes reports whether the server has said where the partitions are.
+func namesNodes(all []*v1.PartitionDescription) bool {
+	return slices.ContainsFunc(all, func(p *v1.PartitionDescription) bool { return p.GetNode() != "" })
+}
+
 // printPartitions prints the tree of a queue's partitions, each below its parent.
 func printPartitions(a *cli.App, all []*v1.PartitionDescription) error {
 	fmt.Fprintln(a.Stdout)
-	t := a.NewTable("PARTITION", "READY", "DELAYED", "RETRYING", "LEASED", "DEAD", "HELD", "OLDEST", "ADDED", "DELIVERED", "SYNC", "IN MEMORY", "WAITING POLLS")
+	columns := []string{"PARTITION", "READY", "DELAYED", "RETRYING", "LEASED", "DEAD", "HELD", "OLDEST", "ADDED", "DELIVERED", "SYNC", "IN MEMORY", "WAITING POLLS"}
+	placed := namesNodes(all)
+	if placed {
+		columns = append(columns, "NODE", "REPLICA SET")
+	}
+	t := a.NewTable(columns...)
 	children := map[int32][]*v1.PartitionDescription{}
 	for _, p := range all {
 		parent := int32(-1)
@@ -263,7 +273,11 @@ func printPartitions(a *cli.App, all []*v1.PartitionDescription) error {
 			} else {
 				row = append(row, "-", "-", "-", "-")
 			}
-			t.Row(append(row, text.Count(p.GetLoadedTasks()), text.Count(p.GetWaitingPolls()))...)
+			row = append(row, text.Count(p.GetLoadedTasks()), text.Count(p.GetWaitingPolls()))
+			if placed {
+				row = append(row, cmp.Or(p.GetNode(), "-"), cmp.Or(p.GetReplicaSet(), "-"))
+			}
+			t.Row(row...)
 			if p.GetPartition() > parent { // a tree has no loops
 				show(p.GetPartition(), indent+"  ")
 			}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
@@ -143,7 +144,10 @@ default, except that it stops delivery as a rate limit or concurrency.
 A new lease time or attempt limit also applies to existing tasks that
 have none of their own. A task that has reached the new limit becomes dead when
 its next attempt is due; "switchyard task reschedule" ends its backoff early.
-A new time to live applies only to tasks that are added afterwards.`,
+A new time to live applies only to tasks that are added afterwards.
+
+When the number of partitions changes, a key stays on its old partition until it
+has no tasks left. Its new tasks go there too.`,
 		Example: "  switchyard queue update thumbnails --max-attempts 3 --lease-time 2m",
 		Args:    cli.ExactArgs("QUEUE"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -170,6 +174,9 @@ A new time to live applies only to tasks that are added afterwards.`,
 			})
 			if err == nil && c.Flags().Changed("ttl") {
 				fmt.Fprintln(a.Stderr, "warning: the new time to live applies only to tasks added from now on")
+			}
+			if err == nil && slices.ContainsFunc(paths, changesPartitions) {
+				warnOfStrayKeys(c.Context(), a, args[0])
 			}
 			return queueDone(a, resp.GetQueue(), err, "updated queue %s")
 		},

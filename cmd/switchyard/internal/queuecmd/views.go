@@ -76,6 +76,7 @@ type partitionView struct {
 	WaitingPolls int32      `json:"waiting_polls"`
 
 	Node       string         `json:"node,omitempty"`
+	ReplicaSet string         `json:"replica_set,omitempty"`
 	Loaded     bool           `json:"loaded"`
 	Failure    string         `json:"failure,omitempty"`
 	Stats      *statsView     `json:"stats,omitempty"`
@@ -164,6 +165,7 @@ func viewDescription(d *v1.DescribeQueueResponse) descriptionView {
 		w := partitionView{
 			Partition: p.GetPartition(), Counts: viewCounts(p.GetCounts()), RangeID: p.GetRangeId(),
 			LoadedTasks: p.GetLoadedTasks(), WaitingPolls: p.GetWaitingPolls(), Loaded: p.GetLoaded(), Failure: p.GetFailure(), Node: p.GetNode(),
+			ReplicaSet: p.GetReplicaSet(),
 		}
 		if p.GetLoaded() {
 			w.Stats, w.Priorities, w.Pollers = new(viewStats(p.GetStats())), viewPriorities(p.GetPriorities()), viewPollers(p.GetPollers())
