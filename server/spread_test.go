@@ -56,7 +56,7 @@ func TestRebalancer_spreadsTwelvePartitionsOverThreeSets(t *testing.T) {
 			if !done || !maps.Equal(want, partitions) || !sharedEvenly(delivered, len(want)) || !sharedEvenly(status.GetLoad(), len(want)) {
 				return fmt.Errorf("partitions %v, deliveries %v, rebalancer %v", partitions, delivered, status)
 			}
-			t.Logf("deliveries per second: %.0f", delivered)
+			t.Logf("deliveries per second: %v", delivered)
 			return nil
 		}))
 	}
