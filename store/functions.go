@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
@@ -50,7 +51,7 @@ func (f *Functions) RegisterRead(name string, fn ReadFunc) {
 	if fn == nil {
 		panic(fmt.Sprintf("store: function %q is nil", name))
 	}
-	f.registry.RegisterRead(name, func(v *storage.View, args []byte) ([]byte, error) { return fn(View{v}, args) })
+	f.registry.RegisterRead(name, func(v *storage.View, args []byte) ([]byte, error) { return fn(newView(v), args) })
 }
 
 // Space is a set of rows with separate keys, such as a table or an index. Its
@@ -58,7 +59,8 @@ func (f *Functions) RegisterRead(name string, fn ReadFunc) {
 type Space uint8
 
 // FirstUserSpace is the first space that programs can use. The last one is 255.
-// Switchyard uses the spaces below it, which Tx and View reject.
+// Switchyard uses the spaces below it, which Tx and View reject. Tasks also
+// have rows in spaces 68 to 74, which Tx and View skip from feature level 5 on.
 const FirstUserSpace Space = 64
 
 // own returns the space as the storage numbers it.
@@ -76,12 +78,9 @@ func (s Space) own() (storage.Space, error) {
 // If a method returns an error, the function must return it. An error that
 // comes from the disk stops the member in any case, because the member can no
 // longer follow the others.
-type Tx struct{ tx *storage.Tx }
+type Tx struct{ tx storage.UserTx }
 
-func newTx(tx *storage.Tx) Tx {
-	tx.SeeOwnWrites()
-	return Tx{tx}
-}
+func newTx(tx *storage.Tx) Tx { return Tx{tx.ForUser()} }
 
 // Bucket returns the bucket on which the function was called.
 func (t Tx) Bucket() Bucket { return Bucket(t.tx.Bucket()) }
@@ -125,6 +124,12 @@ func (t Tx) Put(space Space, of ShardingKey, key, value []byte) error {
 	if err != nil {
 		return err
 	}
+	if of.newDecimal {
+		// A member of an earlier release fails the call here, so all members must.
+		if err := t.tx.Require(feature.DecimalSpellings); err != nil {
+			return err
+		}
+	}
 	return t.tx.Put(s, hash, key, value)
 }
 
@@ -152,7 +157,9 @@ func (t Tx) DeleteRange(space Space, from, to []byte) error {
 // View reads the rows of one bucket as of a single moment, for a read function.
 // It can only be used while the function runs, on the goroutine of the
 // function.
-type View struct{ view *storage.View }
+type View struct{ view storage.UserView }
+
+func newView(v *storage.View) View { return View{v.ForUser()} }
 
 // Bucket returns the bucket on which the function was called.
 func (v View) Bucket() Bucket { return Bucket(v.view.Bucket()) }

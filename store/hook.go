@@ -7,8 +7,8 @@ import (
 
 func init() {
 	storehook.Functions = func(r *storage.Registry) any { return &Functions{registry: r} }
-	storehook.Tx = func(tx any) *storage.Tx { return tx.(Tx).tx }
-	storehook.View = func(v any) *storage.View { return v.(View).view }
+	storehook.Tx = func(tx any) *storage.Tx { return tx.(Tx).tx.Tx }
+	storehook.View = func(v any) *storage.View { return v.(View).view.View }
 	storehook.Identity = func(digest []byte) any { return identity(digest) }
 	storehook.Key = func(hash uint32) any { return ShardingKey{hash: hash, made: true} }
 }

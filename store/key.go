@@ -21,6 +21,8 @@ type ShardingKey struct {
 	made bool
 	// numbered says that it stands for the bucket hash+1, which must exist.
 	numbered bool
+	// newDecimal says that rows with this key need feature.DecimalSpellings.
+	newDecimal bool
 }
 
 // Key creates a sharding key from a value or a list of values. It accepts
@@ -31,7 +33,7 @@ type ShardingKey struct {
 // it fails with [InvalidArguments].
 func Key(parts ...any) ShardingKey {
 	hash, err := shard.MPCRC32(parts...)
-	return ShardingKey{hash: hash, err: err, made: true}
+	return ShardingKey{hash: hash, err: err, made: true, newDecimal: err == nil && shard.HasNewDecimal(parts)}
 }
 
 // TextKey is like Key, but hashes the values as text, so 1 and "1" are the same
@@ -39,12 +41,13 @@ func Key(parts ...any) ShardingKey {
 // matches bucket_id_mpcrc32.
 func TextKey(parts ...any) ShardingKey {
 	hash, err := shard.STRCRC32(parts...)
-	return ShardingKey{hash: hash, err: err, made: true}
+	return ShardingKey{hash: hash, err: err, made: true, newDecimal: err == nil && shard.HasNewDecimal(parts)}
 }
 
 // Decimal returns a value for [Key] or [TextKey] that hashes like Tarantool's
-// decimal type. text is a number of up to 38 digits, such as "-12.50". Zeros at
-// the end count, so "1.5" and "1.50" are different keys.
+// decimal type. text is a number of up to 38 digits, such as "-12.50" or "1e5".
+// Zeros at the end count, so "1.5" and "1.50" are different keys, and so are "0"
+// and "-0". docs/libraries/store.md lists where versions of Tarantool differ.
 func Decimal(text string) any { return shard.Decimal(text) }
 
 // Double returns a value for [Key] that hashes like Tarantool's double type.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
-	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
 // SetWriteFunc is like [WriteFunc], but runs once over many buckets of a replica
@@ -33,7 +32,7 @@ func (f *Functions) RegisterSet(name string, fn SetWriteFunc) {
 // RegisterSetRead registers a function for [Client.MapReadSets] and
 // [Client.ReadSet]. See Register.
 func (f *Functions) RegisterSetRead(name string, fn SetReadFunc) {
-	f.registry.RegisterSetRead(name, overAll(fn, func(v *storage.View) View { return View{view: v} }))
+	f.registry.RegisterSetRead(name, overAll(fn, newView))
 }
 
 // overAll adapts a set function to the types of the storage. nil stays nil, which the registry refuses.

@@ -240,8 +240,9 @@ func TestDecimal_isReadOrRefused(t *testing.T) {
 		text, err := in.appendText(nil)
 		require.NoError(t, err, in)
 		require.Equal(t, want, string(text), in)
+		require.False(t, HasNewDecimal([]any{in, "-0"}), in)
 	}
-	for _, in := range []string{"", "-", ".5", "5.", "1e5", "1,5", "1.2.3", " 1", "1\n", "-0.00", "NaN", "١",
+	for _, in := range []string{"", "-", ".", "e5", "1e", "1e38", "1e-39", "1e99999999999999999999", "1,5", "1.2.3", " 1", "1\n", "NaN", "١",
 		strings.Repeat("9", 39), "0." + strings.Repeat("0", 39), strings.Repeat("a", 1000)} {
 		for _, hash := range []func(...any) (uint32, error){MPCRC32, STRCRC32} {
 			_, err := hash("a", Decimal(in))
@@ -251,9 +252,41 @@ func TestDecimal_isReadOrRefused(t *testing.T) {
 	}
 }
 
-// FuzzDecimal: the text that stands for a decimal is the same key.
+// The values are those of tostring and msgpackffi.encode, which vshard hashes, in Tarantool 2.6.0.
+func TestDecimal_newSpellingsMatchTarantool(t *testing.T) {
+	type list []any
+	for _, test := range []struct {
+		in           Decimal
+		text, packed string
+	}{
+		{"-0", "-0", "d501000d"},
+		{"-0.00", "-0.00", "d501020d"},
+		{"-0e-8", "-0.00000000", "d501080d"},
+		{"1e5", "100000", "d501fb1c"},
+		{"1.5E+3", "1500", "c70301fe015c"},
+		{"-12e32", "-1200000000000000000000000000000000", "c70301e0012d"},
+		{"1e33", "1000000000000000000000000000000000", "c70301d0df1c"},
+		{"1e37", "10000000000000000000000000000000000000", "c70301d0db1c"},
+		{"0e5", "000000", "d501fb0c"},
+		{"-0e5", "-000000", "d501fb0d"},
+		{".5", "0.5", "d501015c"},
+		{"5.", "5", "d501005c"},
+		{"5.e1", "50", "d501ff5c"},
+		{"1e0001", "10", "d501ff1c"},
+	} {
+		text, err := test.in.appendText(nil)
+		require.NoError(t, err)
+		require.Equal(t, test.text, string(text))
+		packed, err := test.in.appendMP(nil)
+		require.NoError(t, err)
+		require.Equal(t, test.packed, hex.EncodeToString(packed), test.in)
+		require.True(t, HasNewDecimal([]any{nil, list{[]byte("a"), []any{test.in}}}), test.in)
+	}
+}
+
+// FuzzDecimal: the text that stands for a decimal is the same key, unless it spells out the zeros of a negative scale.
 func FuzzDecimal(f *testing.F) {
-	for _, s := range []string{"-123.456", "0.00", "12e-20", "x"} {
+	for _, s := range []string{"-123.456", "0.00", "12e-20", "-0", "1e5", ".5", "x"} {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
@@ -266,7 +299,8 @@ func FuzzDecimal(f *testing.F) {
 		require.NoError(t, err)
 		got, err := Decimal(text).appendMP(nil)
 		require.NoError(t, err)
-		require.Equal(t, want, got)
+		d, _ := Decimal(s).parse()
+		require.Equal(t, d.scale >= 0, string(want) == string(got), "%x and %x", want, got)
 	})
 }
 

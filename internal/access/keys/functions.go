@@ -12,13 +12,13 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
-	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
 // space has the rows of keys.
-const space shard.Space = 0x20
+const space = keyspace.APIKeys
 
 // hash is the sharding hash of all keys, which lie in one bucket.
 const hash uint32 = 0x61636373

@@ -7,12 +7,12 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/access"
-	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
 // markSpace has the marks, which tell keys that were revoked from keys that were lost.
-const markSpace shard.Space = 0x2e
+const markSpace = keyspace.APIKeyMarks
 
 const (
 	markRevoked = 'r'

@@ -14,6 +14,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/retry/pace"
@@ -22,8 +23,8 @@ import (
 const (
 	// useSpace has the last use of each key. It is apart from the keys, so that a use does not make
 	// every node rewrite its file.
-	useSpace shard.Space = 0x2f
-	useBytes             = 1 + 8 + 16
+	useSpace = keyspace.APIKeyUses
+	useBytes = 1 + 8 + 16
 	// storeUsesEvery is how often a node stores uses, which makes it their precision too.
 	storeUsesEvery = 10 * time.Second
 )

@@ -40,6 +40,12 @@ const RelayedTasks = "relayed_tasks"
 // RemoteHandlers is the feature that lets a push worker say that it has not sent a task, or that the work outlasts it.
 const RemoteHandlers = "remote_handlers"
 
+// HiddenTaskRows is the feature that keeps users' functions from the rows that tasks have in the users' spaces.
+const HiddenTaskRows = "hidden_task_rows"
+
+// DecimalSpellings is the feature that stores rows under decimal keys such as -0 and 1e5, which earlier programs refuse.
+const DecimalSpellings = "decimal_spellings"
+
 // The features that build on Steps.
 const (
 	// ParallelWaits is version 2 of journals: waits run together, and steps end in a recorded order.
@@ -145,6 +151,8 @@ var All = []Feature{
 	{HandledFailures, Fifth},
 	{StepOperations, Fifth},
 	{RelayedTasks, Fifth},
+	{HiddenTaskRows, Fifth},
+	{DecimalSpellings, Fifth},
 	// Its fields need no new rows, so this version honours them at any level.
 	{RemoteHandlers, Fifth},
 }

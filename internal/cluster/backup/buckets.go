@@ -19,7 +19,35 @@ func Movable(r record.Record, buckets uint32) bool {
 	}
 	// Partitions share some spaces with users.
 	_, hash, _ := r.Row()
-	return slices.Contains(rows.PartitionSpaces, space) && uint32(shard.BucketOf(hash, buckets)) == r.Bucket()
+	return space.Shared() && uint32(shard.BucketOf(hash, buckets)) == r.Bucket()
+}
+
+// sharedRows finds a user's row in the spaces that users share with partitions. Releases have let those change their bucket, so they are
+// Movable, with a warning.
+type sharedRows struct {
+	bucket uint32
+	uids   map[uint64]bool // of the partitions in the bucket
+	found  bool
+}
+
+// firstOfUser takes the next row of a backup, and reports whether it is the first such row.
+func (s *sharedRows) firstOfUser(r record.Record) bool {
+	if r.Bucket() != s.bucket {
+		s.bucket = r.Bucket()
+		s.uids = map[uint64]bool{}
+	}
+	key, _, value := r.Row()
+	space := shard.Space(r.Space())
+	if space == rows.SpaceMeta {
+		uid, _, _, ok := rows.MetaIdentity(value)
+		s.uids[uid] = ok
+	}
+	if s.found || !space.Shared() {
+		return false
+	}
+	uid, ok := rows.UIDOf(space, key)
+	s.found = !ok || !s.uids[uid]
+	return s.found
 }
 
 func wrongBucketCount(backup, store uint32) error {

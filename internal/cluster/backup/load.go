@@ -55,6 +55,8 @@ type loader struct {
 	args    []byte // of the next write, to bucket
 	// keys are written last. They would lock a caller without a credential out of a restore that has to be repeated.
 	keys []byte
+	// shared is used only if bucket_count changes.
+	shared sharedRows
 
 	change queues.Restore
 	// own are the empty queues of the target, by the keys of their rows. Those that the backup does not have are kept.
@@ -119,6 +121,10 @@ func (l *loader) adapt(r record.Record) error {
 			return wrongBucketCount(from, to)
 		} else if space == storage.SpaceRequests { // They are about calls to a bucket of the lost store.
 			return nil
+		}
+		if l.shared.firstOfUser(r) {
+			l.s.o.Logger.Warn("data of your own moves to the buckets of its sharding keys, where rows with the same key replace each other; "+
+				"to keep its buckets, restore into nodes with the backup's bucket_count", "space", r.Space(), "bucket_count", from)
 		}
 		r = newRecord(to, space, hash, key, value)
 	}

@@ -17,7 +17,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/record"
-	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
 // salvagedBy is who has paused a queue whose settings are lost. ResumeRestored leaves it so.
@@ -109,11 +108,11 @@ func (s *Salvage) Add(r record.Record) {
 		id, _ := routing.ParseKey(string(key))
 		s.partitions[m.UID] = &remnant{id: id, hash: hash, meta: true, counted: m.Counts.Tasks()}
 	case rows.SpaceKept:
-		if uid, _ := rows.UIDOf(space, key); s.partitions[uid] != nil && s.partitions[uid].mayLackTasks() {
+		if uid, ok := s.partitionOf(r); ok && s.partitions[uid].mayLackTasks() {
 			s.kept[taskRef{uid, rows.LastSeq(key)}] = true
 		}
 	default:
-		uid, ok := partitionOf(r)
+		uid, ok := s.partitionOf(r)
 		if !ok {
 			return
 		}
@@ -131,11 +130,12 @@ func (s *Salvage) Add(r record.Record) {
 	}
 }
 
-// partitionOf returns the uid in a row that certainly belongs to a partition.
-func partitionOf(r record.Record) (uid uint64, ok bool) {
+// partitionOf returns the uid in a row that certainly belongs to a partition. In a space that is shared with users, only
+// the partition's earlier rows show that. No partition has the uid 0, under which Add notes an unreadable meta row.
+func (s *Salvage) partitionOf(r record.Record) (uid uint64, ok bool) {
 	key, _, _ := r.Row()
 	uid, ok = rows.UIDOf(shard.Space(r.Space()), key)
-	return uid, ok && shard.Space(r.Space()) < storage.FirstUserSpace
+	return uid, ok && (!shard.Space(r.Space()).Shared() || uid != 0 && s.partitions[uid] != nil)
 }
 
 // touches reports whether a gap may have had rows whose keys begin with prefix.
@@ -268,7 +268,7 @@ func (s *Salvage) Mend(records []byte) (mended []byte, err error) {
 }
 
 func (s *Salvage) keeps(r record.Record) bool {
-	uid, ok := partitionOf(r)
+	uid, ok := s.partitionOf(r)
 	if !ok {
 		return true
 	}

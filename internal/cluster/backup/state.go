@@ -13,14 +13,15 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
 // The rows of this package, which are in one bucket. They describe a store, so a restore leaves them out.
 const (
-	stateSpace shard.Space = 0x29
-	stateHash  uint32      = 0x626b7570
+	stateSpace        = keyspace.BackupState
+	stateHash  uint32 = 0x626b7570
 
 	keyLast    = 'l' // format | v1.RecordedBackup
 	keyOrigin  = 'o' // format | v1.StoredOrigin

@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
@@ -13,8 +14,8 @@ const (
 	// fnDrop has the same arguments as today. Only the rows that it meets tell the releases apart.
 	fnDrop = "matching.drop"
 
-	argsVersion               = 1
-	spaceSticky storage.Space = 0x1f
+	argsVersion = 1
+	spaceSticky = keyspace.Sticky
 )
 
 // spaces are those with the rows of a partition.

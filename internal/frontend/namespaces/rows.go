@@ -15,13 +15,14 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
 const (
 	// space has the namespaces: name → version | switchyard.v1.Namespace.
-	space shard.Space = 0x28
+	space = keyspace.Namespaces
 	// hash is the sharding hash of all of them.
 	hash uint32 = 0x6e616d65
 	// version begins every row and the arguments of fnSwap.

@@ -6,13 +6,14 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
 // SpaceSticky holds when sticky queues were last used: namespace NUL queue NUL worker
 // → version | unix nanoseconds 8. Its number is on disk.
-const SpaceSticky storage.Space = 0x1f
+const SpaceSticky = keyspace.Sticky
 
 func stickyPrefix(id routing.Partition) []byte { return append(queueKey(id.Namespace, id.Queue), 0) }
 

@@ -8,48 +8,48 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 )
 
-// Spaces of the store that belong to this package; doc.go has their keys and values. The numbers are on disk.
+// Spaces of the store that belong to this package; doc.go has their keys and values.
 const (
-	SpaceQueues    keyspace.Space = 0x10
-	SpaceMeta      keyspace.Space = 0x11
-	SpaceBacklog   keyspace.Space = 0x12
-	SpaceDeferred  keyspace.Space = 0x13
-	SpaceTimers    keyspace.Space = 0x14
-	SpaceWhen      keyspace.Space = 0x15
-	SpaceLeases    keyspace.Space = 0x16
-	SpaceIDs       keyspace.Space = 0x17
-	SpaceDead      keyspace.Space = 0x18
-	SpaceEnded     keyspace.Space = 0x19
-	SpacePasses    keyspace.Space = 0x1a
-	SpaceClock     keyspace.Space = 0x1b
-	SpaceExpiry    keyspace.Space = 0x1c
-	SpaceLate      keyspace.Space = 0x3d
-	SpaceHeld      keyspace.Space = 0x1d
-	SpaceKeys      keyspace.Space = 0x1e
-	SpaceClaims    keyspace.Space = 0x36
-	SpaceLapses    keyspace.Space = 0x37
-	SpaceLines     keyspace.Space = 0x30
-	SpaceOutbox    keyspace.Space = 0x33
-	SpaceReceipts  keyspace.Space = 0x34
-	SpaceAlarms    keyspace.Space = 0x35
-	SpaceSchedules keyspace.Space = 0x3b
-	SpaceFires     keyspace.Space = 0x3c
-	SpaceWaits     keyspace.Space = 0x38
-	SpaceWatches   keyspace.Space = 0x39
-	SpaceOutcomes  keyspace.Space = 0x3a
-	SpaceAttempts  keyspace.Space = 0x3e
-	SpaceStopping  keyspace.Space = 0x3f
+	SpaceQueues    = keyspace.Queues
+	SpaceMeta      = keyspace.Meta
+	SpaceBacklog   = keyspace.Backlog
+	SpaceDeferred  = keyspace.Deferred
+	SpaceTimers    = keyspace.Timers
+	SpaceWhen      = keyspace.When
+	SpaceLeases    = keyspace.Leases
+	SpaceIDs       = keyspace.IDs
+	SpaceDead      = keyspace.Dead
+	SpaceEnded     = keyspace.Ended
+	SpacePasses    = keyspace.Passes
+	SpaceClock     = keyspace.Clock
+	SpaceExpiry    = keyspace.Expiry
+	SpaceLate      = keyspace.Late
+	SpaceHeld      = keyspace.Held
+	SpaceKeys      = keyspace.Keys
+	SpaceClaims    = keyspace.Claims
+	SpaceLapses    = keyspace.Lapses
+	SpaceLines     = keyspace.Lines
+	SpaceOutbox    = keyspace.Outbox
+	SpaceReceipts  = keyspace.Receipts
+	SpaceAlarms    = keyspace.Alarms
+	SpaceSchedules = keyspace.Schedules
+	SpaceFires     = keyspace.Fires
+	SpaceWaits     = keyspace.Waits
+	SpaceWatches   = keyspace.Watches
+	SpaceOutcomes  = keyspace.Outcomes
+	SpaceAttempts  = keyspace.Attempts
+	SpaceStopping  = keyspace.Stopping
 
-	SpaceOperations keyspace.Space = 0x32
-	SpaceSuspects   keyspace.Space = 0x31
+	SpaceOperations = keyspace.Operations
+	SpaceSuspects   = keyspace.Suspects
 
-	SpaceKept        keyspace.Space = 0x44
-	SpaceKeptBodies  keyspace.Space = 0x45
-	SpaceResults     keyspace.Space = 0x46
-	SpaceKeptDue     keyspace.Space = 0x47
-	SpaceReaders     keyspace.Space = 0x48
-	SpaceCheckpoints keyspace.Space = 0x49
-	SpaceJournals    keyspace.Space = 0x4a
+	SpaceKept        = keyspace.Kept
+	SpaceKeptBodies  = keyspace.KeptBodies
+	SpaceResults     = keyspace.Results
+	SpaceKeptDue     = keyspace.KeptDue
+	SpaceReaders     = keyspace.Readers
+	SpaceCheckpoints = keyspace.Checkpoints
+	SpaceJournals    = keyspace.Journals
 )
 
 // spaces are those whose keys start with a partition's uid, each with the function that checks its rows. Deleting a

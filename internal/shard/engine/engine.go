@@ -218,7 +218,7 @@ type Reader interface {
 	Get(key []byte) (value []byte, ok bool, err error)
 	// Scan calls fn with the rows whose keys are at least from and below to, in the
 	// order of their keys or backwards, until fn returns false. Key and value are valid
-	// during fn. fn may call Get, and nothing else, of the same reader.
+	// during fn. fn may call Get of the same reader, and Scan unless the reader is remote.
 	Scan(from, to []byte, reverse bool, fn func(key, value []byte) bool) error
 }
 

@@ -1,13 +1,16 @@
 package storage
 
-import "github.com/switchyard-dev/switchyard/internal/shard"
+import (
+	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
+)
 
 const (
 	// spaceInherited holds rows that describe a whole bucket and have no sharding key. When the
 	// bucket is split, each half gets a copy.
-	spaceInherited Space = 14
+	spaceInherited = keyspace.Inherited
 	// SpaceTables holds the rows and indexes of package table.
-	SpaceTables Space = 15
+	SpaceTables = keyspace.Tables
 )
 
 // inheritedHash returns a hash that belongs to the bucket however often bucket_count is doubled.

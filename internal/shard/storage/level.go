@@ -29,6 +29,14 @@ func parseLevel(text string) feature.Level {
 // Level returns the feature level that the rows of this member record.
 func (s *Storage) Level() feature.Level { return max(machine{s}.Level(), feature.Base) }
 
+// storedLevel returns the feature level that r records. For a command that is the level at its place in the log, on every member and in
+// every replay.
+func storedLevel(r engine.Reader) (feature.Level, error) {
+	x := rows{r: r}
+	text, _, err := x.Get(SpaceMetadata, []byte(metaLevel))
+	return max(parseLevel(string(text)), feature.Base), err
+}
+
 // RaiseLevel records a feature level for the replica set, unless it has a higher one. There is no way back.
 func (s *Storage) RaiseLevel(ctx context.Context, to feature.Level) error {
 	args := binary.AppendUvarint(nil, uint64(to))

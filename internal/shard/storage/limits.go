@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"unicode/utf8"
 
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 )
@@ -30,11 +31,17 @@ func CheckName(fn string) error {
 // checkSize limits the rows that users write directly. Those of other spaces are bounded by their
 // owners, such as tasks by limits.payload_bytes.
 func (t *Tx) checkSize(space Space, keyLen, valueLen int) error {
-	if keyLen <= maxKey && valueLen <= maxValue || space < FirstUserSpace && space != SpaceKV {
+	if keyLen <= maxKey && valueLen <= maxValue || space < FirstUserSpace && space != SpaceKV || t.writesTaskRow(space) {
 		return nil
 	}
 	return &shard.Error{Code: shard.ArgumentsTooLarge, Bucket: t.bucket,
 		Reason: fmt.Sprintf("the key has %d bytes and the value %d; the limits are %d and %d", keyLen, valueLen, maxKey, maxValue)}
+}
+
+// writesTaskRow reports whether a write to a space of users is exempt from their limits: a kept body or a result is a little larger than
+// its payload. Earlier releases make no exception. The level comes from memory, because a read would release the value being written.
+func (t *Tx) writesTaskRow(space Space) bool {
+	return space.Shared() && t.member != nil && t.member.Level() >= feature.Fifth
 }
 
 // guarded calls a registered function, so that a bug in it fails the call and not the process. A

@@ -133,6 +133,7 @@ func (s *Storage) callWrite(etx engine.Tx, cmd *engine.Command) (result []byte, 
 func (s *Storage) enter(tx *Tx, etx engine.Tx, cmd *engine.Command) error {
 	tx.tx, tx.r, tx.bucket, tx.time, tx.pair, tx.written = etx, etx, cmd.Bucket, cmd.Time, nil, 0
 	tx.splitting = false
+	tx.member = s
 	if tx.restore = s.metadata.restore.Load(); tx.restore != 0 && !s.writes[cmd.Function].restore {
 		return ErrRestoring
 	}

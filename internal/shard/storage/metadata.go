@@ -13,11 +13,12 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 )
 
 // SpaceMetadata is "_facts", in bucket 0 only: what a replica set records about itself and about
 // the others. A row is a name and a text. An empty text is stored as no row.
-const SpaceMetadata Space = 2
+const SpaceMetadata = keyspace.Metadata
 
 // Names of metadata.
 const (

@@ -7,22 +7,23 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 )
 
 // Space is a set of rows within a bucket.
 type Space = shard.Space
 
 // FirstUserSpace is the first space for data of the store's users.
-const FirstUserSpace Space = 64
+const FirstUserSpace = keyspace.FirstUser
 
 // Spaces of this package.
 const (
 	// SpaceBucket is "_bucket", in bucket 0 only.
-	SpaceBucket Space = 1
+	SpaceBucket = keyspace.Bucket
 	// SpaceRequests holds the results of writes that had a request id; see requests.go.
-	SpaceRequests Space = 7
+	SpaceRequests = keyspace.Requests
 	// SpaceKV holds the rows of the kv functions.
-	SpaceKV Space = 8
+	SpaceKV = keyspace.KV
 )
 
 const (
@@ -129,6 +130,8 @@ type Tx struct {
 
 	splitting bool   // bucket_count is being doubled
 	restore   uint64 // see RestoreOf
+	// member is set for Switchyard's own functions; see writesTaskRow.
+	member *Storage
 }
 
 // maxWritten limits the bytes of rows that one command may write. Without a common limit, a command

@@ -8,6 +8,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 )
 
 // Doubling bucket_count from N to 2N splits each bucket b in place into b and b+N. A row moves to
@@ -29,7 +30,7 @@ import (
 //
 //	key 0            version, phase, view (1 byte each), bucket_count (4 bytes, big endian)
 //	key 1, bucket    its cursor; see splitCursor
-const SpaceSplit Space = 3
+const SpaceSplit = keyspace.Split
 
 const (
 	splitStateRow  = 0

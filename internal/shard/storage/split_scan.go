@@ -95,7 +95,7 @@ func (x *pairReader) Scan(fromKey, toKey []byte, reverse bool, fn func(key, valu
 	return rest()
 }
 
-// Rows to be merged are read in advance, because a reader cannot run two scans at once. It begins
+// Rows to be merged are read in advance, because a reader cannot interleave two scans. It begins
 // with a few rows, which is enough for many callers, and doubles that each time.
 const (
 	firstAhead    = 16

@@ -76,6 +76,8 @@ var exercises = map[string][]exercise{
 	feature.ParallelWaits:    {{begin: (*exerciser).parallelWaits}},
 	feature.RelayedTasks:     {{begin: (*exerciser).relayedTasks}},
 	feature.RemoteHandlers:   {{omitted: "older nodes ignore its fields, and it stores nothing new"}},
+	feature.HiddenTaskRows:   {{omitted: "it needs nodes with a user's functions; the tests of package storage raise the level"}},
+	feature.DecimalSpellings: {{omitted: "it needs nodes with a user's functions; the tests of package store try both levels"}},
 	feature.Messages:         {{begin: (*exerciser).messages}},
 	feature.StepOperations:   {{begin: (*exerciser).stepOperations}},
 	feature.PollIDs:          {{begin: (*exerciser).abandonPoll, tooEarly: (*exerciser).abandonIsRefused}},
