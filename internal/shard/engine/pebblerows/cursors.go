@@ -33,7 +33,8 @@ func (c *cursors) get(src pebble.Reader, key []byte) (value []byte, ok bool, err
 			return nil, false, err
 		}
 	}
-	// The prefix is the whole key. So this uses the bloom filters, and never walks over the tombstones of other rows.
+	// The prefix is the whole key. So this uses the bloom filters above the last level, and never walks over the
+	// tombstones of other rows.
 	if !c.points.SeekPrefixGE(key) {
 		return nil, false, c.points.Error()
 	}

@@ -24,13 +24,14 @@ func Options(cacheBytes int64, memTableBytes uint64) *pebble.Options {
 		// While a flush waits for a busy disk, a few more memtables keep applying from stopping
 		// immediately.
 		MemTableStopWritesThreshold: 4,
-		// Compact early. What a drained queue leaves behind is tombstones, and every scan pays for
-		// them until they meet their rows in a deeper level.
-		L0CompactionThreshold: 4,
+		// Pebble compacts at half as many overlapping flushes. The rows of keys and unique values are all over their
+		// ranges, so each compaction rewrites most of them. But every scan pays for each flush that waits.
+		L0CompactionThreshold: 8,
 		// This limit must not be reached on a disk without space for compactions. It would stop
 		// deletions too, which are the only way to make room.
 		L0StopWritesThreshold: 1 << 20,
-		LBaseMaxBytes:         64 << 20,
+		// The next level has room for two such compactions, or it would pass everything on at once.
+		LBaseMaxBytes: 8 * int64(memTableBytes),
 		CompactionConcurrencyRange: func() (int, int) {
 			return 1, 2
 		},
@@ -49,7 +50,7 @@ func Options(cacheBytes int64, memTableBytes uint64) *pebble.Options {
 // SetTableLayout sets the blocks and filters of tables.
 func SetTableLayout(po *pebble.Options) {
 	for i := range po.Levels {
-		po.Levels[i].BlockSize = 16 << 10
+		po.Levels[i].BlockSize = 8 << 10 // A task that has waited for its key costs the read of a whole block.
 		po.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 		po.Levels[i].FilterType = pebble.TableFilter
 	}
