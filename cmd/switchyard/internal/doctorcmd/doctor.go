@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -79,7 +80,7 @@ payloads, headers or secrets, but does name hosts, queues and kinds of tasks.`,
 	f := c.Flags()
 	f.StringVar(&supportFile, "support-file", "", "also write a new tar.gz `FILE` to attach to a bug report")
 	f.DurationVar(&wait, "wait", 0, "repeat the checks for this long until they pass, as after a start")
-	f.BoolVar(&strict, "strict", false, "fail on warnings too")
+	f.BoolVar(&strict, "strict", false, "fail on warnings too, except those about elections and load")
 	return c
 }
 
@@ -91,8 +92,13 @@ func judge(f doctor.Facts) reportView {
 	return reportView{Level: doctor.Worst(findings), Findings: findings}
 }
 
+// advisoryChecks are newer than --strict. Their warnings must not fail a script that passed with an earlier release.
+var advisoryChecks = []string{"elections", "load"}
+
 func (v reportView) passes(strict bool) bool {
-	return v.Level == doctor.OK || v.Level == doctor.Warning && !strict
+	return !slices.ContainsFunc(v.Findings, func(f doctor.Finding) bool {
+		return f.Level == doctor.Error || strict && f.Level == doctor.Warning && !slices.Contains(advisoryChecks, f.Check)
+	})
 }
 
 func printReport(a *cli.App, v reportView) error {
