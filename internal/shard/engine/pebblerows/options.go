@@ -40,10 +40,11 @@ func Options(cacheBytes int64, memTableBytes uint64) *pebble.Options {
 	SetTableLayout(po)
 	// Pebble would rely on its own write-ahead log for a table that waits among the memtables.
 	po.Experimental.DisableIngestAsFlushable = func() bool { return true }
-	// Tables with many tombstones are compacted even if nothing else requires it.
+	// Tables that are mostly tombstones are compacted even if nothing else requires it. Tasks with keys leave a backlog
+	// out of order, so with a low threshold each flush would have all of it rewritten.
 	po.Experimental.NumDeletionsThreshold = 64
 	po.Experimental.DeletionSizeRatioThreshold = 0.3
-	po.Experimental.TombstoneDenseCompactionThreshold = 0.05
+	po.Experimental.TombstoneDenseCompactionThreshold = 0.5
 	return po
 }
 
