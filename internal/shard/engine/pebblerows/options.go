@@ -31,7 +31,7 @@ func Options(cacheBytes int64, memTableBytes uint64) *pebble.Options {
 		// deletions too, which are the only way to make room.
 		L0StopWritesThreshold: 1 << 20,
 		// The next level has room for two such compactions, or it would pass everything on at once.
-		LBaseMaxBytes: 8 * int64(memTableBytes),
+		LBaseMaxBytes: max(8*int64(memTableBytes), 64<<20),
 		CompactionConcurrencyRange: func() (int, int) {
 			return 1, 2
 		},

@@ -36,11 +36,12 @@ func TestSize_isThatOfTheRowsInTheRange(t *testing.T) {
 	if err := e.rows.Load().db.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	// Each row is its word twice, as key and as value.
-	if n := size("", ":"); n < 1_900_000 || n > 2_300_000 {
-		t.Errorf("1000 rows of 2 kB: %d bytes", n)
+	// Each row is its word twice, as key and as value. Whether compression notices that depends on the size of blocks.
+	onDisk := e.rows.Load().db.Metrics().Total().TablesSize
+	if n := size("", ":"); n < max(onDisk*95/100, 1_000_000) || n > onDisk {
+		t.Errorf("1000 rows in tables of %d bytes: %d bytes", onDisk, n)
 	}
-	if n := size("3", "4"); n < 100_000 || n > 400_000 {
+	if n := size("3", "4"); n < onDisk/20 || n > onDisk/5 {
 		t.Errorf("100 rows of 2 kB: %d bytes", n)
 	}
 	if n := size("x", "y"); n > 50_000 {

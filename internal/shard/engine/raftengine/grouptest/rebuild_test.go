@@ -211,7 +211,7 @@ func TestRebuild_takesOneCopyAtTheDefaultSizes(t *testing.T) {
 
 func TestRebuild_resumesAnInterruptedCopy(t *testing.T) {
 	r := newRebuild(t, 1<<10, feature.Newest, smallLog)
-	r.begin(24 << 20)
+	r.begin(32 << 20) // well over one table
 	kept := func() []string {
 		names, err := filepath.Glob(filepath.Join(r.empty.dir, "snapshots", "tmp-kept", "*"))
 		require.NoError(t, err)
