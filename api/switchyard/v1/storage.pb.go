@@ -2365,7 +2365,9 @@ type ListBucketsRequest struct {
 	// Numbers of states; empty for all but ABSENT.
 	States []uint32 `protobuf:"varint,1,rep,packed,name=states,proto3" json:"states,omitempty"`
 	// Only those that are not being copied somewhere, and have not been referenced for long.
-	Resting       bool `protobuf:"varint,2,opt,name=resting,proto3" json:"resting,omitempty"`
+	Resting bool `protobuf:"varint,2,opt,name=resting,proto3" json:"resting,omitempty"`
+	// Leaves `bytes` unknown. Each size costs reads, on PostgreSQL from the database.
+	WithoutSizes  bool `protobuf:"varint,3,opt,name=without_sizes,json=withoutSizes,proto3" json:"without_sizes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2410,6 +2412,13 @@ func (x *ListBucketsRequest) GetStates() []uint32 {
 func (x *ListBucketsRequest) GetResting() bool {
 	if x != nil {
 		return x.Resting
+	}
+	return false
+}
+
+func (x *ListBucketsRequest) GetWithoutSizes() bool {
+	if x != nil {
+		return x.WithoutSizes
 	}
 	return false
 }
@@ -5729,10 +5738,11 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x14ChangeBucketsRequest\x12\x18\n" +
 	"\abuckets\x18\x01 \x03(\rR\abuckets\x123\n" +
 	"\x06change\x18\x02 \x01(\x0e2\x1b.switchyard.v1.BucketChangeR\x06change\"\x17\n" +
-	"\x15ChangeBucketsResponse\"F\n" +
+	"\x15ChangeBucketsResponse\"k\n" +
 	"\x12ListBucketsRequest\x12\x16\n" +
 	"\x06states\x18\x01 \x03(\rR\x06states\x12\x18\n" +
-	"\aresting\x18\x02 \x01(\bR\aresting\"\xd8\x01\n" +
+	"\aresting\x18\x02 \x01(\bR\aresting\x12#\n" +
+	"\rwithout_sizes\x18\x03 \x01(\bR\fwithoutSizes\"\xd8\x01\n" +
 	"\x13ListBucketsResponse\x12C\n" +
 	"\abuckets\x18\x01 \x03(\v2).switchyard.v1.ListBucketsResponse.BucketR\abuckets\x1a|\n" +
 	"\x06Bucket\x12\x16\n" +

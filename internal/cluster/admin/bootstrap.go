@@ -143,7 +143,7 @@ func (s *Service) find(ctx context.Context, name string, nodes []membership.Node
 	}
 	err = s.onMember(ctx, name, from, func(ctx context.Context, c v1.StorageServiceClient) error {
 		f.Buckets = nil
-		stream, err := c.ListBuckets(ctx, &v1.ListBucketsRequest{})
+		stream, err := c.ListBuckets(ctx, &v1.ListBucketsRequest{WithoutSizes: true})
 		if err != nil {
 			return err
 		}

@@ -158,7 +158,7 @@ func (s *Service) listBuckets(ctx context.Context, set string) (out []*v1.ListBu
 	}()
 	err = s.onMaster(ctx, set, func(ctx context.Context, c v1.StorageServiceClient) error {
 		out = nil
-		stream, err := c.ListBuckets(ctx, &v1.ListBucketsRequest{})
+		stream, err := c.ListBuckets(ctx, &v1.ListBucketsRequest{WithoutSizes: true})
 		if err != nil {
 			return err
 		}

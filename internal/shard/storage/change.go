@@ -96,18 +96,22 @@ func (s *Storage) ForceDrop(ctx context.Context, buckets []shard.BucketID) error
 	return nil
 }
 
-// ListBuckets calls fn with every bucket that is not ABSENT here.
-func (s *Storage) ListBuckets(_ context.Context, fn func(*v1.ListBucketsResponse_Bucket) error) error {
-	return s.listBuckets(s.opts.BucketCount, fn)
+// ListBuckets calls fn with every bucket that is not ABSENT here. Without sizes, it reads no table.
+func (s *Storage) ListBuckets(_ context.Context, sizes bool, fn func(*v1.ListBucketsResponse_Bucket) error) error {
+	return s.listBuckets(s.opts.BucketCount, sizes, fn)
 }
 
-func (s *Storage) listBuckets(count uint32, fn func(*v1.ListBucketsResponse_Bucket) error) error {
+func (s *Storage) listBuckets(count uint32, sizes bool, fn func(*v1.ListBucketsResponse_Bucket) error) error {
 	for b := shard.BucketID(1); uint32(b) <= count && s.table.has(b); b++ {
 		row := s.table.row(b)
 		if row.State == shard.Absent {
 			continue
 		}
-		if err := fn(&v1.ListBucketsResponse_Bucket{Bucket: uint32(b), State: uint32(row.State), Peer: row.Peer, Transfer: row.Transfer, Bytes: s.bucketSize(b)}); err != nil {
+		listed := &v1.ListBucketsResponse_Bucket{Bucket: uint32(b), State: uint32(row.State), Peer: row.Peer, Transfer: row.Transfer, Bytes: -1}
+		if sizes {
+			listed.Bytes = s.bucketSize(b)
+		}
+		if err := fn(listed); err != nil {
 			return err
 		}
 	}

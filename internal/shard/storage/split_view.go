@@ -76,6 +76,6 @@ func (c *Counted) BucketState(b shard.BucketID) (shard.State, string) {
 func (c *Counted) BucketCounts() map[shard.State]int { return c.bucketCounts(c.count) }
 
 // ListBuckets is Storage.ListBuckets.
-func (c *Counted) ListBuckets(_ context.Context, fn func(*v1.ListBucketsResponse_Bucket) error) error {
-	return c.listBuckets(c.count, fn)
+func (c *Counted) ListBuckets(_ context.Context, sizes bool, fn func(*v1.ListBucketsResponse_Bucket) error) error {
+	return c.listBuckets(c.count, sizes, fn)
 }

@@ -134,7 +134,7 @@ const listChunk = 1000
 func (s *Server) ListBuckets(req *v1.ListBucketsRequest, stream grpc.ServerStreamingServer[v1.ListBucketsResponse]) error {
 	_, err := admin(stream.Context(), s, func(ctx context.Context) (*v1.ListBucketsResponse, error) {
 		resp, referenced := &v1.ListBucketsResponse{}, s.storage.LongReferenced()
-		err := s.seenOr(ctx).ListBuckets(ctx, func(b *v1.ListBucketsResponse_Bucket) error {
+		err := s.seenOr(ctx).ListBuckets(ctx, !req.GetWithoutSizes(), func(b *v1.ListBucketsResponse_Bucket) error {
 			if !wanted(b.GetState(), req.GetStates()) || req.GetResting() && (b.GetPeer() != "" || referenced(shard.BucketID(b.GetBucket()))) {
 				return nil
 			}

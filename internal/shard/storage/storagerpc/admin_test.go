@@ -60,7 +60,7 @@ func (a *able) ForceCreate(_ context.Context, b []shard.BucketID) error {
 }
 func (a *able) ForceDrop(_ context.Context, b []shard.BucketID) error { return a.note("drop %v", b) }
 
-func (a *able) ListBuckets(_ context.Context, fn func(*v1.ListBucketsResponse_Bucket) error) error {
+func (a *able) ListBuckets(_ context.Context, _ bool, fn func(*v1.ListBucketsResponse_Bucket) error) error {
 	for b := uint32(1); b <= 3*listChunk/2; b++ {
 		peer := ""
 		if b == 2 {

@@ -51,7 +51,7 @@ type Storage interface {
 	// The buckets that are here.
 	BucketState(bucket shard.BucketID) (shard.State, string)
 	BucketCounts() map[shard.State]int
-	ListBuckets(ctx context.Context, fn func(*v1.ListBucketsResponse_Bucket) error) error
+	ListBuckets(ctx context.Context, sizes bool, fn func(*v1.ListBucketsResponse_Bucket) error) error
 	// CheckBuckets computes the number and the sum of the rows of buckets, nil for all that are
 	// here. It returns the number of the last command that is certainly reflected in the results.
 	CheckBuckets(ctx context.Context, buckets []shard.BucketID, fn func(*v1.CheckBucketsResponse_Bucket) error) (applied uint64, err error)
