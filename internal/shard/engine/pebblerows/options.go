@@ -17,9 +17,9 @@ func Options(cacheBytes int64, memTableBytes uint64) *pebble.Options {
 	po := &pebble.Options{
 		FormatMajorVersion: Format,
 		DisableWAL:         true, // the engine's log is the write-ahead log
-		// Pebble takes the memtables out of the cache: the current one, and one that it keeps for reuse.
-		// Without room for them, a store that has seen many writes would cache nothing.
-		CacheSize:    cacheBytes + 2*int64(memTableBytes),
+		// Pebble takes the memtables out of the cache: the current one, one that is being flushed, and one that it keeps
+		// for reuse. If they left nothing, each read would load whole Bloom filters, and so slow down the flush further.
+		CacheSize:    cacheBytes + 3*int64(memTableBytes),
 		MemTableSize: memTableBytes,
 		// While a flush waits for a busy disk, a few more memtables keep applying from stopping
 		// immediately.
