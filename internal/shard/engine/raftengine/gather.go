@@ -11,8 +11,9 @@ import (
 // ever. So a busy master has one small round in flight, and begins the next when those callers are back.
 
 const (
-	// gatherTime is how long commands wait for callers that do not come back.
-	gatherTime = time.Millisecond
+	// Commands wait for callers that do not come back for as long as the last round took, within these limits.
+	gatherTime    = time.Millisecond
+	maxGatherTime = 3 * time.Millisecond
 	// With fewer than fewCommands in flight, none waits.
 	fewCommands = 3
 	// A round with roundCommands or roundBytes is worth its cost.
@@ -23,6 +24,7 @@ const (
 type gather struct {
 	want  int // 0 while nothing is awaited
 	timer *time.Timer
+	round timer // runs since the last round began, and needs no lock
 }
 
 // beginRound is beginSync for a master with replicas. Large rounds may overlap.
@@ -32,6 +34,7 @@ func (q *queue) beginRound(logs []*raft.Log) {
 		bytes += len(l.Data)
 	}
 	if bytes < roundBytes {
+		q.gather.round.begin()
 		q.replicating.Store(true)
 		q.beginSync()
 	}
@@ -43,10 +46,12 @@ func (q *queue) beginGather() {
 	if !q.replicating.Swap(false) || q.live() < fewCommands || g.want > 0 {
 		return
 	}
-	if g.want = min(q.live(), roundCommands); g.timer == nil {
-		g.timer = time.AfterFunc(gatherTime, q.endGather)
+	g.want = min(q.live(), roundCommands)
+	wait := min(max(g.round.running(), gatherTime), maxGatherTime)
+	if g.timer == nil {
+		g.timer = time.AfterFunc(wait, q.endGather)
 	} else {
-		g.timer.Reset(gatherTime)
+		g.timer.Reset(wait)
 	}
 }
 

@@ -83,6 +83,9 @@ func (t *timedLog) StoreLogs(logs []*raft.Log) error {
 	if t.several.Load() {
 		t.cache.add(logs)
 	}
+	if len(logs) > 0 {
+		t.e.opts.Transport.Stored(logs[len(logs)-1].Index)
+	}
 	return nil
 }
 

@@ -72,6 +72,9 @@ func (l *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 		return nil, err
 	}
 	if l.redundant(req) {
+		if l.awaitEntries(req) {
+			l.repeats = repeatEvery - 1 // The next one tests the stream.
+		}
 		select {
 		case <-l.ended:
 			return nil, errPipeline
@@ -109,7 +112,7 @@ func (l *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 		return nil, errPipeline
 	}
 	if l.spare.pausesAfter(req, size) {
-		l.pause()
+		l.pause(req.Entries[len(req.Entries)-1].Index)
 	}
 	return f, nil
 }

@@ -8,10 +8,12 @@ import (
 )
 
 // A replica that the majority does not need gets its entries in larger batches, which saves it most of its syncs, and both sides most of
-// their messages. If it is needed after all, commits wait for at most one pause.
+// their messages. If it is needed after all, commits wait for at most two steps of a pause.
 
 const (
-	sparePause = 5 * time.Millisecond
+	// A pause has up to spareSteps steps.
+	spareStep  = 5 * time.Millisecond
+	spareSteps = 6
 	// A request of this size is worth its sync, and its replica may be catching up.
 	spareEntries, spareBytes = 192, 256 << 10
 	// After so many pauses a replica competes again for some requests, because it may have become the faster one.
@@ -39,12 +41,24 @@ func (s *spareness) pausesAfter(req *raft.AppendEntriesRequest, size int64) bool
 	return s.pauses > 0
 }
 
-// pause holds up Raft's goroutine for the replica, unless another replica is pausing.
-func (l *pipeline) pause() {
+// pause holds up Raft's goroutine for a replica that was sent the log up to an index, unless another replica is pausing.
+func (l *pipeline) pause(sent uint64) {
 	if l.t.pausing.Swap(true) {
 		l.spare.pauses = 0
 		return
 	}
-	time.Sleep(sparePause)
-	l.t.pausing.Store(false)
+	defer l.t.pausing.Store(false)
+	for range spareSteps {
+		stored := l.t.logEnd.get()
+		time.Sleep(spareStep)
+		applied, _ := l.t.attached().Applied()
+		if !prolongsPause(sent, stored, applied) {
+			return
+		}
+	}
+}
+
+// prolongsPause reports whether a pause takes another step. stored was the end of the log before the last one.
+func prolongsPause(sent, stored, applied uint64) bool {
+	return applied >= stored && applied < sent+spareEntries/2
 }

@@ -25,3 +25,26 @@ func TestSpareness_pausesOnlyWhileTheOthersCommitWithoutTheReplica(t *testing.T)
 	require.False(t, pauses(5, 12), "it competes again")
 	require.False(t, pauses(1, 9), "the pause has made that answer late")
 }
+
+func TestPause_goesOnOnlyWhileTheOthersKeepUpAndLittleHasGathered(t *testing.T) {
+	require.True(t, prolongsPause(10, 12, 14))
+	require.True(t, prolongsPause(10, 10, 10), "nothing waits")
+	require.False(t, prolongsPause(10, 12, 11), "an entry has waited for a whole step")
+	require.False(t, prolongsPause(10, 12, 10+spareEntries))
+}
+
+func TestLogEnd_wakesAnIdleReplicationAndMissesNoEntry(t *testing.T) {
+	var transport Transport
+	transport.Stored(7)
+	_, ok := transport.logEnd.watch(6)
+	require.False(t, ok, "Raft has not seen the last entry yet")
+	changed, ok := transport.logEnd.watch(7)
+	require.True(t, ok)
+	select {
+	case <-changed:
+		t.Fatal("woken without an entry")
+	default:
+	}
+	transport.Stored(8)
+	<-changed
+}

@@ -201,6 +201,7 @@ type Transport struct {
 	closed bool
 
 	progress progress
+	logEnd   logEnd
 	pausing  atomic.Bool  // see spare.go
 	sent     atomic.Int64 // snapshots
 	received atomic.Int64
