@@ -65,6 +65,12 @@ func (r readLines) Run(v rows.View, uid uint64) (Event, error) {
 	return foundLines{r, lines}, err
 }
 
+// ReadsLines reports whether a read is one of these, of which a partition has many under way at once.
+func ReadsLines(r Read) bool {
+	_, ok := r.(readLines)
+	return ok
+}
+
 func (c *Partition) linesBusy() bool {
 	return c.lines.reading > 0 || len(c.lines.runs) > 0 || c.keys.Queued() && !c.closing
 }

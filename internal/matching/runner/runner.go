@@ -5,11 +5,13 @@ import (
 	crand "crypto/rand"
 	"log/slog"
 	"math/rand/v2"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/sync/semaphore"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
@@ -42,12 +44,16 @@ type Env struct {
 	loads                prometheus.Counter
 	jobsBegun            atomic.Uint64
 	cork                 cork
+	// lineReads bounds the reads of keys' lines in the local store. Go shares the processors evenly among goroutines, so dozens of
+	// them would starve the flush of the memtables, and with it the writes of all queues.
+	lineReads *semaphore.Weighted
 }
 
 // NewEnv returns an Env that reads and writes the node's store. The caller sets the other exported fields.
 func NewEnv(n *job.Node) *Env {
 	return &Env{
-		Node: n,
+		Node:      n,
+		lineReads: semaphore.NewWeighted(int64(2 * runtime.GOMAXPROCS(0))),
 		Write: func(b shard.BucketID, args []byte, done func([]byte, error)) {
 			n.Router.CallRWAsync(b, fence.Write, args, done)
 		},

@@ -73,6 +73,12 @@ func (r *Runner) read(ctx context.Context, read partition.Read) (partition.Event
 	run := func(v *storage.View) (partition.Event, error) { return read.Run(v, r.uid) }
 	written := r.written.Load()
 	result, ok := queues.ViewLocalRows(ctx, r.env.Router, r.bucket, func(v *storage.View) (partition.Event, error) {
+		if partition.ReadsLines(read) {
+			if err := r.env.lineReads.Acquire(ctx, 1); err != nil {
+				return nil, err
+			}
+			defer r.env.lineReads.Release(1)
+		}
 		if err := r.checkView(v, written); err != nil {
 			return nil, err
 		}

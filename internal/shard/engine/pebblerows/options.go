@@ -11,19 +11,22 @@ import (
 // not simply its newest one: an update of the library would then keep a node from going back to an earlier release.
 const Format = pebble.FormatValueSeparation
 
+// maxMemTables is how many memtables there are when writes stop.
+const maxMemTables = 4
+
 // Options are tuned for rows that are written once, read once in order, and then deleted,
 // 100,000 and more of them a second.
 func Options(cacheBytes int64, memTableBytes uint64) *pebble.Options {
 	po := &pebble.Options{
 		FormatMajorVersion: Format,
 		DisableWAL:         true, // the engine's log is the write-ahead log
-		// Pebble takes the memtables out of the cache: the current one, one that is being flushed, and one that it keeps
-		// for reuse. If they left nothing, each read would load whole Bloom filters, and so slow down the flush further.
-		CacheSize:    cacheBytes + 3*int64(memTableBytes),
+		// Pebble takes the memtables out of the cache. If they left nothing, each read would load whole Bloom filters, and so
+		// slow down the very flush that it is waiting for.
+		CacheSize:    cacheBytes + maxMemTables*int64(memTableBytes),
 		MemTableSize: memTableBytes,
 		// While a flush waits for a busy disk, a few more memtables keep applying from stopping
 		// immediately.
-		MemTableStopWritesThreshold: 4,
+		MemTableStopWritesThreshold: maxMemTables,
 		// Pebble compacts at half as many overlapping flushes. The rows of keys and unique values are all over their
 		// ranges, so each compaction rewrites most of them. But every scan pays for each flush that waits.
 		L0CompactionThreshold: 8,
