@@ -139,7 +139,7 @@ func (c *Partition) OfferWasServed() { c.fwd.offerServed = true }
 
 // AtRest says whether nothing is on its way to the store or from it.
 func (c *Partition) AtRest() bool {
-	return len(c.pending)+c.inFlight+c.fetches == 0 && !c.win.reading && !c.delays.reading && !c.pauses.reading && !c.sweeping && c.searching.filter == nil
+	return len(c.pending)+c.inFlight+c.fetches == 0 && !c.win.reading && !c.delays.reading && !c.pauses.reading && !c.idSweep.due && c.searching.filter == nil
 }
 
 // TimersRead says whether the result of a read is one of the timer index that has a task.

@@ -89,7 +89,7 @@ type Partition struct {
 	choresSince int64
 	operation   uint64 // the number of the one whose page is being applied
 	returning   []returned
-	sweeping    bool
+	idSweep     idSweep
 	nextSweep   int64 // monotonic clock
 
 	// lookups is the number of lookups for Remove and Redrive that are under way, and looks the number that have ever

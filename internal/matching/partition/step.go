@@ -65,6 +65,7 @@ func (c *Partition) plan() {
 	c.planFilter()
 	c.planLines()
 	c.planExpiry()
+	c.planSweep()
 	c.planCount()
 	c.planAhead()
 	for _, s := range [...]*timerIndex{&c.delays, &c.pauses} {

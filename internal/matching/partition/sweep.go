@@ -56,11 +56,21 @@ type sweptIDs struct {
 
 func (e sweptIDs) step(c *Partition) { c.gotSweep(e) }
 
-func (c *Partition) startSweep() {
-	if c.sweeping {
+// idSweep is the state of the sweeps.
+type idSweep struct {
+	due     bool
+	reading bool
+	after   uint64 // the batch with the deletions of the last page
+}
+
+// planSweep asks for the next page once the last one is deleted. An earlier read would find the same ids, and deleting
+// them again would slow down the very write that it is ahead of.
+func (c *Partition) planSweep() {
+	s := &c.idSweep
+	if !s.due || s.reading || s.after > c.durable || c.closing {
 		return
 	}
-	c.sweeping = true
+	s.reading = true
 	// A task ends after it was added. So what ended before the window was added before it, too.
 	c.reads = append(c.reads, sweepIDs{before: c.early() - max(rows.DedupWindow, rows.OutcomeWindow), limit: sweepRows})
 }
@@ -69,7 +79,7 @@ func (c *Partition) gotSweep(r sweptIDs) {
 	if !c.ended() {
 		return
 	}
-	c.sweeping = false
+	c.idSweep = idSweep{due: r.more}
 	if r.end == nil {
 		return
 	}
@@ -86,9 +96,7 @@ func (c *Partition) gotSweep(r sweptIDs) {
 	v := b.BeginValue()
 	b.Args = append(b.Args, r.end...)
 	b.EndValue(v)
-	if r.more {
-		c.startSweep()
-	}
+	c.idSweep.after = b.number
 }
 
 // forgetID deletes the row of an id that a read has found to be that of an ended task. The id may have been added again

@@ -88,7 +88,7 @@ func (c *Partition) wake() time.Duration {
 func (c *Partition) sweep() {
 	if c.now >= c.nextSweep {
 		c.nextSweep = c.now + sweepEvery
-		c.startSweep()
+		c.idSweep.due = true
 		c.sweepPasses()
 		c.sweepUsedUp()
 		c.noteBusyWorkers()
