@@ -339,3 +339,30 @@ func TestSnapshot_removalMayBeCutShort(t *testing.T) {
 		t.Errorf("the directory has %q, %v", names, err)
 	}
 }
+
+func TestSnapshot_indexIsKnownWhileTheLastOneIsRemoved(t *testing.T) {
+	var s *snapshotStore
+	var seen uint64
+	fsys := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpRemoveAll {
+			seen = s.newestIndex()
+		}
+		return nil
+	}))
+	s, err := openSnapshots(fsys, "snapshots")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, index := range []uint64{1, 2} {
+		k, err := s.Create(raft.SnapshotVersionMax, index, 1, raft.Configuration{}, 0, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := k.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if seen != 2 {
+		t.Errorf("the index was %d during the removal, want 2", seen)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -46,6 +47,9 @@ type snapshotStore struct {
 	damaged func(name string, err error)
 	// kept is what has arrived of a snapshot from another member.
 	kept *keptTables
+	// index is that of newest. It is part of the member's status, which must not wait for mu: removing a large snapshot takes
+	// seconds, and routers would take the member for lost.
+	index atomic.Uint64
 
 	mu     sync.Mutex
 	newest *raft.SnapshotMeta
@@ -112,7 +116,7 @@ func openSnapshots(fsys vfs.FS, dir string) (*snapshotStore, error) {
 			if s.newest != nil {
 				old = append(old, s.newest.ID)
 			}
-			s.newest = m
+			s.setNewest(m)
 		} else {
 			old = append(old, name)
 		}
@@ -136,7 +140,7 @@ func (s *snapshotStore) dropBeyond(index uint64) error {
 		return nil
 	}
 	id := s.newest.ID
-	s.newest = nil
+	s.setNewest(nil)
 	return errors.Join(s.remove(id), syncDir(s.fs, s.dir))
 }
 
@@ -189,13 +193,15 @@ func (s *snapshotStore) setLive(m *raft.SnapshotMeta) {
 }
 
 // newestIndex returns the log index of the newest snapshot, 0 for none.
-func (s *snapshotStore) newestIndex() uint64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.newest == nil {
-		return 0
+func (s *snapshotStore) newestIndex() uint64 { return s.index.Load() }
+
+func (s *snapshotStore) setNewest(m *raft.SnapshotMeta) {
+	s.newest = m
+	if m == nil {
+		s.index.Store(0)
+	} else {
+		s.index.Store(m.Index)
 	}
-	return s.newest.Index
 }
 
 // setInstalling sets whether the next snapshot comes from another member.
@@ -342,7 +348,8 @@ func (k *sink) Close() (err error) {
 	if err := syncDir(s.fs, s.dir); err != nil {
 		return err
 	}
-	s.newest, s.sends = k.meta, 0
+	s.setNewest(k.meta)
+	s.sends = 0
 	s.source = k.source
 	if old == nil || old.ID == k.meta.ID {
 		return nil
@@ -394,7 +401,7 @@ func (s *snapshotStore) settle(id string, at position, members raft.Configuratio
 	if err := s.writeMeta(s.fs.PathJoin(s.dir, id), m); err != nil {
 		return err
 	}
-	s.newest = m
+	s.setNewest(m)
 	return nil
 }
 

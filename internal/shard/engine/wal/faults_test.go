@@ -469,3 +469,31 @@ func TestAppend_isSyncedBeforeTheNextWrite(t *testing.T) {
 	require.NoError(t, l.DeleteRange(1, 1))
 	require.Equal(t, 3, syncs, "one before the deletion, and one after it")
 }
+
+// watchedRemovals calls before ahead of the removal of each segment.
+type watchedRemovals struct {
+	FS
+	before func()
+}
+
+func (w watchedRemovals) Remove(name string) error {
+	if strings.HasSuffix(name, extSegment) {
+		w.before()
+	}
+	return w.FS.Remove(name)
+}
+
+func TestLog_takesEntriesWhileItRemovesSegments(t *testing.T) {
+	const stored = 4 * maxSpares
+	var l *Log
+	last := uint64(stored)
+	l, _ = openAt(t, watchedRemovals{newPowerFS(1), func() {
+		last++
+		store(t, l, last, last, 20)
+	}})
+	store(t, l, 1, stored, MinSegmentBytes/2)
+	require.NoError(t, l.DeleteRange(1, stored))
+	require.Greater(t, last, uint64(stored))
+	requireEntries(t, l, stored+1, last)
+	require.NoError(t, l.Close())
+}

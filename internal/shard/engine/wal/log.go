@@ -309,7 +309,14 @@ func (l *Log) publish(b bounds) {
 func (l *Log) DeleteRange(min, max uint64) error {
 	// Removing files takes a while, so writers do not wait for it.
 	var obsolete sideFiles
-	defer func() { l.removeSides(obsolete) }()
+	var dropped []*segment
+	defer func() {
+		for _, s := range dropped {
+			s.dropped.Store(true)
+			l.release(s)
+		}
+		l.removeSides(obsolete)
+	}()
 	l.w.Lock()
 	defer l.w.Unlock()
 	if err := l.beginWrite(); err != nil {
@@ -344,10 +351,7 @@ func (l *Log) DeleteRange(min, max uint64) error {
 	l.mu.Lock()
 	l.sides, obsolete = l.sides.split(b)
 	l.mu.Unlock()
-	for _, s := range l.trim(b) {
-		s.dropped.Store(true)
-		l.release(s)
-	}
+	dropped = l.trim(b)
 	return nil
 }
 
