@@ -76,7 +76,21 @@ func (c *Partition) match() {
 // otherwise many polls could pull a whole backlog into memory while the store is slow. The same goes for polls that
 // wait for the rest of a run.
 func (c *Partition) congested() bool {
-	return max(c.grantedBytes, c.lines.pollBytes) >= max(c.limits.WindowBytes, c.limits.PollBytes)
+	return max(c.grantedBytes, c.lines.pollBytes) >= c.maxGrantedBytes()
+}
+
+func (c *Partition) maxGrantedBytes() int { return max(c.limits.WindowBytes, c.limits.PollBytes) }
+
+// keyedLeases is how many unwritten leases of tasks with keys make a partition congested. Each leads to many scattered rows, and
+// workers ask for more the slower the store is. Without a limit, the writes of other queues would wait behind seconds of these.
+const keyedLeases = 256
+
+// leaseWeight returns how much a lease adds to grantedBytes. The tasks of a run share the rows of their key.
+func (c *Partition) leaseWeight(t *task, ties *rows.Ties, p *Poll) int {
+	if ties.GetKey() == "" || p.MaxPerKey > 1 {
+		return len(t.body)
+	}
+	return max(len(t.body), c.maxGrantedBytes()/keyedLeases)
 }
 
 // answerServed answers a poll that has got all its tasks.
@@ -197,8 +211,9 @@ func (c *Partition) lease(b *Batch, t *task, ties *rows.Ties, p *Poll) {
 	c.leases.add(l)
 	c.useSlot()
 	c.onLeased(b, l)
-	b.granted += len(t.body)
-	c.grantedBytes += len(t.body)
+	weight := c.leaseWeight(t, ties, p)
+	b.granted += weight
+	c.grantedBytes += weight
 	p.Granted = append(p.Granted, grant{Seq: t.seq, Nonce: l.Nonce, Attempt: l.Attempt, Deadline: c.now + c.timeLeft(l),
 		Timeout: time.Duration(timeout), HasCheckpoint: c.checkpoints[t.seq] > 0, HasSteps: ties.Has(rows.TieSteps), Suspect: suspect, Alone: suspect && l.Isolation()&rows.Alone != 0,
 		ReadyAt: t.readyAt, LastError: t.lastError, Body: t.body, MaxAttempts: c.maxAttempts(l)})

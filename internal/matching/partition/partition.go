@@ -68,7 +68,7 @@ type Partition struct {
 	unfetched      []*upcomingTask // those of fetching that wait for room, and some that are gone
 	due            dueCount
 
-	grantedBytes int // of the bodies whose leases are not durable yet
+	grantedBytes int // of the bodies whose leases are not durable yet; see leaseWeight
 
 	ids        recentIDs
 	knowsTasks bool // see begun

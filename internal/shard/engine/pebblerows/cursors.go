@@ -3,6 +3,7 @@ package pebblerows
 import (
 	"bytes"
 	"errors"
+	"runtime"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -21,9 +22,20 @@ type cursors struct {
 // fewReads is the number of reads up to which a view gets rows without an iterator, which only pays off for many.
 const fewReads = 8
 
+// yieldEvery is after how many reads a view lets other goroutines run. There can be many views, but only one goroutine applies
+// the log. With equal turns it would get a small share of a busy machine, and every write would wait for it.
+const yieldEvery = 16
+
+func (c *cursors) countRead() {
+	c.reads++
+	if c.keep && c.reads%yieldEvery == 0 {
+		runtime.Gosched()
+	}
+}
+
 // takesGet counts a read of one row, and reports whether it should go through get.
 func (c *cursors) takesGet() bool {
-	c.reads++
+	c.countRead()
 	return c.keep && c.reads > fewReads
 }
 
@@ -44,7 +56,7 @@ func (c *cursors) get(src pebble.Reader, key []byte) (value []byte, ok bool, err
 
 // beginScan returns an iterator with these bounds, which must be passed to endScan.
 func (c *cursors) beginScan(src pebble.Reader, from, to []byte) (*pebble.Iterator, error) {
-	c.reads++
+	c.countRead()
 	it := c.scans
 	if it == nil || !isRange(from, to) {
 		return src.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
