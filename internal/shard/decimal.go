@@ -47,7 +47,7 @@ func (text Decimal) parse() (decimal, error) {
 		d.digits = "0"
 	}
 	if max(len(d.digits), d.scale, len(d.digits)-d.scale) > maxDecimalDigits {
-		return refuse(fmt.Sprintf("it has more than %d digits", maxDecimalDigits))
+		return refuse(fmt.Sprintf("it has more than %d digits when written without an exponent", maxDecimalDigits))
 	}
 	return d, nil
 }

@@ -1948,7 +1948,9 @@ type PartitionDescription struct {
 	// Unset if nothing is kept.
 	Kept *KeptCounts `protobuf:"bytes,13,opt,name=kept,proto3" json:"kept,omitempty"`
 	// The replica set that stores it. Unset outside of a cluster, and without the right "operate".
-	ReplicaSet    *string `protobuf:"bytes,14,opt,name=replica_set,json=replicaSet,proto3,oneof" json:"replica_set,omitempty"`
+	ReplicaSet *string `protobuf:"bytes,14,opt,name=replica_set,json=replicaSet,proto3,oneof" json:"replica_set,omitempty"`
+	// Its bucket, likewise.
+	Bucket        *uint32 `protobuf:"varint,15,opt,name=bucket,proto3,oneof" json:"bucket,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2079,6 +2081,13 @@ func (x *PartitionDescription) GetReplicaSet() string {
 		return *x.ReplicaSet
 	}
 	return ""
+}
+
+func (x *PartitionDescription) GetBucket() uint32 {
+	if x != nil && x.Bucket != nil {
+		return *x.Bucket
+	}
+	return 0
 }
 
 // PriorityStats has statistics about the tasks of one priority. Priorities without recent tasks are
@@ -3587,7 +3596,7 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x06silent\x18\x06 \x01(\x05R\x06silent\x12\x1f\n" +
 	"\vpolls_ended\x18\a \x01(\bR\n" +
 	"pollsEnded\x12\x1b\n" +
-	"\tfail_rate\x18\b \x01(\x01R\bfailRate\"\xbe\x04\n" +
+	"\tfail_rate\x18\b \x01(\x01R\bfailRate\"\xe6\x04\n" +
 	"\x14PartitionDescription\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x122\n" +
 	"\x06counts\x18\x02 \x01(\v2\x1a.switchyard.v1.QueueCountsR\x06counts\x12\x19\n" +
@@ -3606,9 +3615,11 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x04node\x18\f \x01(\tR\x04node\x12-\n" +
 	"\x04kept\x18\r \x01(\v2\x19.switchyard.v1.KeptCountsR\x04kept\x12$\n" +
 	"\vreplica_set\x18\x0e \x01(\tH\x01R\n" +
-	"replicaSet\x88\x01\x01B\t\n" +
+	"replicaSet\x88\x01\x01\x12\x1b\n" +
+	"\x06bucket\x18\x0f \x01(\rH\x02R\x06bucket\x88\x01\x01B\t\n" +
 	"\a_parentB\x0e\n" +
-	"\f_replica_set\"\xe7\x01\n" +
+	"\f_replica_setB\t\n" +
+	"\a_bucket\"\xe7\x01\n" +
 	"\rPriorityStats\x12\x1a\n" +
 	"\bpriority\x18\x01 \x01(\x05R\bpriority\x12\x14\n" +
 	"\x05ready\x18\x02 \x01(\x03R\x05ready\x12:\n" +

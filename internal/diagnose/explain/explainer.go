@@ -19,7 +19,7 @@ type Queues interface {
 	GetRow(ctx context.Context, namespace, queue string) (*v1.StoredQueue, error)
 	QueueNames(ctx context.Context, namespace, prefix string, limit int, keep func(name string) bool) ([]string, error)
 	RunningOperations(ctx context.Context, namespace, queue string) ([]*v1.Operation, error)
-	CountStrays(ctx context.Context, id routing.Partition, p keyhome.Placement, limit int) (strays, read int, err error)
+	CountStrays(ctx context.Context, id routing.Partition, p keyhome.Placement, limit int) (strays, read int, partial bool, err error)
 	ListSteps(context.Context, *v1.ListStepsRequest) (*v1.ListStepsResponse, error)
 	GetTask(context.Context, *v1.GetTaskRequest) (*v1.GetTaskResponse, error)
 	ListTasks(context.Context, *v1.ListTasksRequest) (*v1.ListTasksResponse, error)

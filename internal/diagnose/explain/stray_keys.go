@@ -50,13 +50,17 @@ func (x *Explainer) countStrayKeys(ctx context.Context, row *v1.StoredQueue) str
 	placement := queues.KeyPlacementOf(row, count.at)
 	root := routing.Root(row.GetNamespace(), row.GetName())
 	partitions := queues.CountsOf(row).GetRead()
-	for i := int32(0); i < partitions && !count.partial; i++ {
+	for i := range partitions {
 		// Partitions that are being removed have nothing but strays, so they come first, and then the oldest.
 		id := root.Sibling((placement.Partitions + i) % partitions)
-		strays, read, err := x.queues.CountStrays(ctx, id, placement, scannedKeys-count.read)
+		strays, read, partial, err := x.queues.CountStrays(ctx, id, placement, scannedKeys-count.read)
 		count.keys += strays
 		count.read += max(read, 1)
-		count.partial = err != nil || count.read >= scannedKeys
+		count.partial = count.partial || partial
+		if err != nil || count.read >= scannedKeys {
+			count.partial = true
+			break
+		}
 	}
 	return count
 }

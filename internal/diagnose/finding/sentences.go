@@ -116,7 +116,7 @@ func (f Finding) Text() string {
 		return "the queue is full (" + tasks + ") and dropping its oldest tasks"
 	case KeysNotMoved:
 		return when(f.AtLeast, "at least ") +
-			text.Counted(f.Keys, "key stays on its old partition until it has", "keys stay on their old partitions until they have") + " no tasks left"
+			text.Counted(f.Keys, "key stays on its old partition until it has", "keys stay on their old partitions until they have") + " no tasks or unique windows left"
 	case DiskFull:
 		return "the disk is full, so tasks start only while that frees space, until you enlarge the disk or purge tasks"
 	case MovingOut:

@@ -99,6 +99,7 @@ func (q *Queues) DescribeQueue(ctx context.Context, req *v1.DescribeQueueRequest
 		if p != nil && names != nil && access.Viewer(ctx).Has(access.Operate) {
 			p.Node = names.OwnerName(id)
 			p.ReplicaSet = q.replicaSetOf(id)
+			p.Bucket = new(uint32(q.BucketOf(id)))
 		}
 		if p.GetCounts().GetReady() > 0 {
 			backlogs = append(backlogs, id)

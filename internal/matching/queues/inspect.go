@@ -71,20 +71,26 @@ func (q Inspector) QueueNames(ctx context.Context, namespace, prefix string, lim
 }
 
 // CountStrays reads up to limit keys of a partition, and counts those whose home is another. The numbers also hold after an error.
-func (q Inspector) CountStrays(ctx context.Context, id routing.Partition, p keyhome.Placement, limit int) (strays, read int, err error) {
-	_, err = ViewStored(ctx, q.Queues, id, func(v *storage.View, uid uint64) (struct{}, error) {
+func (q Inspector) CountStrays(ctx context.Context, id routing.Partition, p keyhome.Placement, limit int) (strays, read int, partial bool, err error) {
+	partial, err = ViewStored(ctx, q.Queues, id, func(v *storage.View, uid uint64) (bool, error) {
 		// A view can run more than once.
 		strays = 0
 		read = 0
-		return struct{}{}, rows.KeysWithTasks(v, uid, func(key string) bool {
+		seen := map[string]bool{}
+		whole, err := rows.BoundKeys(v, uid, func(key string) bool {
+			if seen[key] {
+				return true
+			}
+			seen[key] = true
 			if p.Home(key) != id.Number {
 				strays++
 			}
 			read++
 			return read < limit
 		})
+		return !whole, err
 	})
-	return strays, read, err
+	return strays, read, partial, err
 }
 
 // Attempts reads the recorded attempts of a task.

@@ -46,7 +46,7 @@ func (r *Rebalancer) round(ctx context.Context, changed <-chan struct{}) time.Du
 	}
 	if target == nil {
 		r.failures = 0
-		r.balanced(imbalance)
+		r.balanced(sets, imbalance)
 		return r.o.Idle
 	}
 	return r.move(ctx, changed, sets, target)

@@ -140,7 +140,7 @@ func (r *Rebalancer) progress(moved int, err error) {
 }
 
 // balanced notes that there is nothing to do.
-func (r *Rebalancer) balanced(imbalance float64) {
+func (r *Rebalancer) balanced(sets []Set, imbalance float64) {
 	r.mu.Lock()
 	was, s := r.job.running, r.status
 	r.mu.Unlock()
@@ -153,5 +153,15 @@ func (r *Rebalancer) balanced(imbalance float64) {
 	if imbalance > 0 {
 		reason = "the imbalance of " + percent(imbalance) + " is within the threshold of " + percent(r.settings.Load().threshold)
 	}
-	r.setIdle(true, r.o.ReplicaSet, reason)
+	r.setIdle(true, r.o.ReplicaSet, reason+undrained(sets))
+}
+
+// undrained names the sets with weight 0 that still own buckets, since an operator may be about to stop them.
+func undrained(sets []Set) (warning string) {
+	for _, s := range sets {
+		if s.Weight == 0 && s.Owned() > 0 {
+			warning += "; but replica set " + s.Name + " is not drained, because of pins or a lock"
+		}
+	}
+	return warning
 }

@@ -252,7 +252,7 @@ func printPartitions(a *cli.App, all []*v1.PartitionDescription) error {
 	columns := []string{"PARTITION", "READY", "DELAYED", "RETRYING", "LEASED", "DEAD", "HELD", "OLDEST", "ADDED", "DELIVERED", "SYNC", "IN MEMORY", "WAITING POLLS"}
 	placed := namesNodes(all)
 	if placed {
-		columns = append(columns, "NODE", "REPLICA SET")
+		columns = append(columns, "NODE", "REPLICA SET", "BUCKET")
 	}
 	t := a.NewTable(columns...)
 	children := map[int32][]*v1.PartitionDescription{}
@@ -275,7 +275,7 @@ func printPartitions(a *cli.App, all []*v1.PartitionDescription) error {
 			}
 			row = append(row, text.Count(p.GetLoadedTasks()), text.Count(p.GetWaitingPolls()))
 			if placed {
-				row = append(row, cmp.Or(p.GetNode(), "-"), cmp.Or(p.GetReplicaSet(), "-"))
+				row = append(row, cmp.Or(p.GetNode(), "-"), cmp.Or(p.GetReplicaSet(), "-"), bucketText(p.GetBucket()))
 			}
 			t.Row(row...)
 			if p.GetPartition() > parent { // a tree has no loops
@@ -285,4 +285,12 @@ func printPartitions(a *cli.App, all []*v1.PartitionDescription) error {
 	}
 	show(-1, "")
 	return t.Flush()
+}
+
+// bucketText leaves out separators, so that the number can be pasted. Older servers send none.
+func bucketText(bucket uint32) string {
+	if bucket == 0 {
+		return "-"
+	}
+	return fmt.Sprint(bucket)
 }

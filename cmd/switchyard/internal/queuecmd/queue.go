@@ -147,7 +147,7 @@ its next attempt is due; "switchyard task reschedule" ends its backoff early.
 A new time to live applies only to tasks that are added afterwards.
 
 When the number of partitions changes, a key stays on its old partition until it
-has no tasks left. Its new tasks go there too.`,
+has no tasks or unique windows left. Its new tasks go there too.`,
 		Example: "  switchyard queue update thumbnails --max-attempts 3 --lease-time 2m",
 		Args:    cli.ExactArgs("QUEUE"),
 		RunE: func(c *cobra.Command, args []string) error {

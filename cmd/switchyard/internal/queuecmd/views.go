@@ -77,6 +77,7 @@ type partitionView struct {
 
 	Node       string         `json:"node,omitempty"`
 	ReplicaSet string         `json:"replica_set,omitempty"`
+	Bucket     uint32         `json:"bucket,omitempty"`
 	Loaded     bool           `json:"loaded"`
 	Failure    string         `json:"failure,omitempty"`
 	Stats      *statsView     `json:"stats,omitempty"`
@@ -165,7 +166,7 @@ func viewDescription(d *v1.DescribeQueueResponse) descriptionView {
 		w := partitionView{
 			Partition: p.GetPartition(), Counts: viewCounts(p.GetCounts()), RangeID: p.GetRangeId(),
 			LoadedTasks: p.GetLoadedTasks(), WaitingPolls: p.GetWaitingPolls(), Loaded: p.GetLoaded(), Failure: p.GetFailure(), Node: p.GetNode(),
-			ReplicaSet: p.GetReplicaSet(),
+			ReplicaSet: p.GetReplicaSet(), Bucket: p.GetBucket(),
 		}
 		if p.GetLoaded() {
 			w.Stats, w.Priorities, w.Pollers = new(viewStats(p.GetStats())), viewPriorities(p.GetPriorities()), viewPollers(p.GetPollers())
