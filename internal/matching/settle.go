@@ -1,14 +1,9 @@
 package matching
 
 import (
-	"cmp"
 	"context"
 	"slices"
-	"time"
 
-	"google.golang.org/grpc/codes"
-
-	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/convert"
@@ -58,6 +53,8 @@ func (e *Engine) end(ctx context.Context, h *v1.PartitionHeader, namespace, queu
 				return err
 			}
 		}
+		var lostItems []int
+		var lostTokens []routing.Token
 		for i := range c.Items {
 			it := &c.Items[i]
 			switch {
@@ -66,14 +63,18 @@ func (e *Engine) end(ctx context.Context, h *v1.PartitionHeader, namespace, queu
 			case it.Waits:
 				fail(i, job.ErrMustWait)
 			case it.Lost:
-				why, err := e.whyLost(ctx, r, parsed[i])
-				if err != nil {
-					return err
-				}
-				fail(i, why)
+				lostItems = append(lostItems, i)
+				lostTokens = append(lostTokens, parsed[i])
 			}
 		}
-		return nil
+		if len(lostItems) == 0 {
+			return nil
+		}
+		whys, err := e.whyLost(ctx, r, lostTokens)
+		for k, why := range whys {
+			fail(lostItems[k], why)
+		}
+		return err
 	})
 	return errs, err
 }
@@ -129,54 +130,6 @@ func (e *Engine) completeLate(ctx context.Context, r *runner.Runner, c *partitio
 func (e *Engine) timeOf(r job.Partition) int64 {
 	c := r.Clock(e.Now())
 	return c.Now - c.Drift
-}
-
-// passedTimeout returns the timeout of a task if its last attempt has run beyond it, and otherwise 0.
-func (e *Engine) passedTimeout(v rows.View, r job.Partition, t routing.Token, f *rows.Found) (time.Duration, error) {
-	timeout := cmp.Or(time.Duration(f.Body.Extensions.Options().Timeout), r.Settings().Timeout)
-	if timeout <= 0 || f.Gone {
-		return 0, nil
-	}
-	_, until, _, err := rows.FindLate(v, t)
-	if err = cmp.Or(err, f.ReadErrorType(v, r.UID())); f.ErrorType != api.ErrorTimeout && e.timeOf(r) < until {
-		return 0, err
-	}
-	return timeout, err
-}
-
-// whyLost explains why a lease token is no longer valid.
-func (e *Engine) whyLost(ctx context.Context, r job.Partition, t routing.Token) (why, err error) {
-	why, err = job.View(ctx, r, func(v *storage.View) (why, err error) {
-		f, ok, err := rows.FindTask(v, r.UID(), t.ID)
-		if err != nil {
-			return nil, err
-		}
-		timeout, err := e.passedTimeout(v, r, t, &f)
-		if err != nil {
-			return nil, err
-		}
-		id := t.ID.String()
-		meta := map[string]string{"task": id}
-		switch {
-		case !ok || f.Seq != t.Seq:
-			why = reason.New(codes.NotFound, reason.TaskNotFound, meta, "task %s does not exist; tasks are remembered for 10 minutes after their end", id)
-		case f.Gone:
-			why = queues.GoneError(id, &f)
-		case f.State == rows.StoredDead && timeout > 0:
-			why = reason.New(codes.FailedPrecondition, reason.TaskDead, meta,
-				"task %s is dead, and its last attempt has run beyond its timeout of %v; redrive it to run it again", id, timeout)
-		case timeout > 0:
-			why = reason.New(codes.FailedPrecondition, reason.LeaseLost, meta,
-				"an attempt of task %s has run beyond its timeout of %v, and another worker may have the task; finish sooner, or raise the timeout", id, timeout)
-		case f.State == rows.StoredDead:
-			why = reason.New(codes.FailedPrecondition, reason.TaskDead, meta, "task %s is dead after %d attempts; redrive it to run it again", id, f.Attempt)
-		default:
-			why = reason.New(codes.FailedPrecondition, reason.LeaseLost, meta,
-				"the lease of task %s has expired or was released, and another worker may have the task; use a longer lease time, or extend leases earlier", id)
-		}
-		return why, nil
-	})
-	return why, e.StoreError(err)
 }
 
 // itemResults converts errors to results. The successful items share one value.

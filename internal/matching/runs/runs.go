@@ -24,8 +24,8 @@ type Service struct {
 type Engine struct {
 	// CheckChildren creates the queues of children as an add would, and returns an error if one cannot be added.
 	CheckChildren func(ctx context.Context, namespace string, children []*v1.RecordStepsRequest_Child) error
-	// WhyLost explains why a lease is over.
-	WhyLost func(context.Context, job.Partition, routing.Token) (why, err error)
+	// WhyLost explains why each of some leases is over.
+	WhyLost func(context.Context, job.Partition, []routing.Token) (whys []error, err error)
 }
 
 // New returns the service of a node.

@@ -68,16 +68,33 @@ func editLeased[T leased](ctx context.Context, svc *Service, at routing.Partitio
 			})
 			return err
 		})
+		if err == nil {
+			err = svc.explainLost(ctx, p, leases, refusals)
+		}
 		for k, why := range refusals {
-			if why == errLost && err == nil {
-				why, err = svc.engine.WhyLost(ctx, p, leases[k])
-			}
 			for _, i := range places[leases[k]] {
 				errs[i] = cmp.Or(why, errs[i])
 			}
 		}
 		return err
 	})
+}
+
+// explainLost replaces each errLost among the refusals of some leases by its cause.
+func (svc *Service) explainLost(ctx context.Context, p job.Partition, leases []routing.Token, refusals []error) error {
+	var places []int
+	var lost []routing.Token
+	for k, why := range refusals {
+		if why == errLost {
+			places = append(places, k)
+			lost = append(lost, leases[k])
+		}
+	}
+	whys, err := svc.engine.WhyLost(ctx, p, lost)
+	for i, why := range whys {
+		refusals[places[i]] = why
+	}
+	return err
 }
 
 // underLeases edits the journals of leased tasks, whose locks the caller holds. It returns why it has left one alone.
@@ -217,7 +234,8 @@ func (svc *Service) PartitionReadJournal(ctx context.Context, preq *v1.Partition
 			return cmp.Or(svc.StoreError(err), refusal)
 		})
 		if err == nil && resp.Journal == nil {
-			return cmp.Or(svc.engine.WhyLost(ctx, p, t))
+			whys, err := svc.engine.WhyLost(ctx, p, []routing.Token{t})
+			return cmp.Or(append(whys, err)...)
 		}
 		return err
 	})

@@ -1,0 +1,48 @@
+package matching
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/owner"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/runner"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+type countedViews struct {
+	job.Partition
+	views int
+}
+
+func (c *countedViews) View(ctx context.Context, fn func(*storage.View) error) error {
+	c.views++
+	return c.Partition.View(ctx, fn)
+}
+
+func TestRepeatedCompletions_areExplainedInFewViews(t *testing.T) {
+	withEnds(t, &v1.QueueConfig{Partitions: 1}, func(f *fixture) {
+		f.add("q", plainSpecs(600)...)
+		tasks := f.poll("q", 600, time.Second, time.Hour)
+		f.complete("q", tasks[100:]...)
+		var tokens []routing.Token
+		for i, why := range f.complete("q", tasks...) {
+			require.Equal(f, i >= 100, why == reason.TaskAlreadyCompleted)
+			token, _ := routing.ParseToken(tasks[i].LeaseToken)
+			tokens = append(tokens, token)
+		}
+		require.NoError(f, f.WithRunner(f.ctx, routing.Root("default", "q"), owner.ToUse, func(r *runner.Runner) error {
+			counted := &countedViews{Partition: r}
+			whys, err := f.whyLost(f.ctx, counted, tokens)
+			require.Len(f, whys, 600)
+			require.Equal(f, 3, counted.views)
+			return err
+		}))
+	})
+}
