@@ -1,10 +1,13 @@
 package raftrpc
 
 import (
+	"context"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // A replica that the majority does not need gets its entries in larger batches, which saves it most of its syncs, and both sides most of
@@ -50,7 +53,7 @@ func (l *pipeline) pause(sent uint64) {
 	defer l.t.pausing.Store(false)
 	for range spareSteps {
 		stored := l.t.logEnd.get()
-		time.Sleep(spareStep)
+		pace.Sleep(context.Background(), spareStep)
 		applied, _ := l.t.attached().Applied()
 		if !prolongsPause(sent, stored, applied) {
 			return
