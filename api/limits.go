@@ -42,6 +42,9 @@ const AwaitBytes = 2 << 20
 // MaxProgressBytes is the length to which the text of a progress is shortened.
 const MaxProgressBytes = 256
 
+// KindStatsHours is for how many hours the statistics of kinds are stored.
+const KindStatsHours = 30 * 24
+
 // MaxScanLimit is the number of tasks that one call of ListTasks can look at.
 const MaxScanLimit = 1_000_000
 

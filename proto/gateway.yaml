@@ -17,6 +17,8 @@ http:
     - {selector: switchyard.v1.TaskService.AddAndAwait, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:addAndAwait", body: "*"}
     - {selector: switchyard.v1.TaskService.RerunTask, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}:rerun", body: "*"}
     - {selector: switchyard.v1.TaskService.RescheduleTask, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}:reschedule", body: "*"}
+    - {selector: switchyard.v1.TaskService.SearchTasks, get: "/v1/namespaces/{namespace}/tasks:search"}
+    - {selector: switchyard.v1.TaskService.FindTasks, get: "/v1/namespaces/{namespace}/tasks:find"}
     - {selector: switchyard.v1.TaskService.GetTask, get: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}"}
     - {selector: switchyard.v1.TaskService.ListTasks, get: "/v1/namespaces/{namespace}/queues/{queue}/tasks"}
     - {selector: switchyard.v1.TaskService.ExplainTask, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}:explain", body: "*"}
@@ -52,6 +54,7 @@ http:
     - {selector: switchyard.v1.QueueService.GetOperation, get: "/v1/namespaces/{namespace}/queues/{queue}/operations/{id}"}
     - {selector: switchyard.v1.QueueService.ListOperations, get: "/v1/namespaces/{namespace}/operations"}
     - {selector: switchyard.v1.QueueService.StopOperation, post: "/v1/namespaces/{namespace}/queues/{queue}/operations/{id}:stop", body: "*"}
+    - {selector: switchyard.v1.QueueService.ListKindStats, get: "/v1/namespaces/{namespace}/kinds"}
     - {selector: switchyard.v1.QueueService.ListErrorGroups, get: "/v1/namespaces/{namespace}/queues/{queue}/errors"}
     - {selector: switchyard.v1.QueueService.UpdateErrorGroup, post: "/v1/namespaces/{namespace}/queues/{queue}/errors/{id}:update", body: "*"}
     - {selector: switchyard.v1.QueueService.EndWorkerPolls, post: "/v1/namespaces/{namespace}/queues/{queue}/pollers:end", body: "*"}

@@ -151,6 +151,9 @@ type MatchingConfig struct {
 	// Spread places several partitions of a queue on consecutive nodes of the
 	// hash ring. It must be the same on all nodes of a cluster.
 	Spread SpreadConfig `yaml:"spread"`
+	// KeepCompleted is how long tasks are kept after their end, in queues that do
+	// not set it. It should be the same on all nodes of a cluster.
+	KeepCompleted time.Duration `yaml:"keep_completed"`
 	// IdleTime is the time without use after which a partition is unloaded from
 	// memory.
 	IdleTime time.Duration `yaml:"idle_time"`
@@ -331,6 +334,7 @@ func (c Config) validateRanges() error {
 		between("storage.copy_bytes_per_second", c.Storage.CopyBytesPerSecond, 1<<20, 1<<40),
 		between("storage.compare_bytes_per_second", c.Storage.CompareBytesPerSecond, 0, 1<<40),
 
+		between("matching.keep_completed", c.Matching.KeepCompleted, 0, 365*24*time.Hour),
 		between("matching.idle_time", c.Matching.IdleTime, time.Second, 24*time.Hour),
 		between("matching.partitions", c.Matching.Partitions, 0, routing.MaxPartitions),
 		between("matching.max_partitions", c.Matching.MaxPartitions, 1, 10_000_000),

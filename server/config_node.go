@@ -34,6 +34,7 @@ func (c Config) nodeOptions() (o node.Options, err error) {
 			MaxPartitions:  c.Matching.MaxPartitions,
 			MemoryBytes:    c.Matching.MemoryBytes,
 			Limits: partition.Limits{
+				KeepCompleted: c.Matching.KeepCompleted,
 				Leases:        c.Matching.Leases,
 				Keys:          c.Matching.Keys,
 				WaitingPolls:  c.Matching.WaitingPolls,

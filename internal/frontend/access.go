@@ -65,6 +65,13 @@ func (f *Frontend) authorize(ctx context.Context, m *method.Method, req any) (*a
 				right = other
 			}
 		}
+	case *v1.FindTasksRequest:
+		// Whoever may await, signal or cancel a task must be able to do so by its name.
+		for _, other := range []access.Right{access.Add, access.Work, access.Manage} {
+			if queue != "" && id.May(other, namespace, queue) {
+				right = other
+			}
+		}
 	case *v1.PutScheduleRequest:
 		// A schedule decides what workers run, as a producer does.
 		if r.GetSpec() != nil && id.May(right, namespace, queue) {

@@ -187,5 +187,5 @@ func keptProto(k rows.KeptCounts) *v1.KeptCounts {
 	if k.Tasks == 0 {
 		return nil
 	}
-	return &v1.KeptCounts{Tasks: k.Tasks, CompletedBytes: k.BodyBytes}
+	return &v1.KeptCounts{Tasks: k.Tasks, CompletedBytes: k.LimitedBytes()}
 }

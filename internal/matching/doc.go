@@ -27,6 +27,7 @@
 //	dependencies and batches              depend             dependents
 //	max_length, retention of dead tasks   bound              trim
 //	results and kept tasks                forget             forget, await.go
+//	statistics of kinds                   kindstats          queues
 //	steps, signals, children and logs     journal            runs
 //	redrives and failure handlers         handling           withdrawal
 //	messages between partitions           delivery           outbox

@@ -115,7 +115,7 @@ func (e *Engine) dropStored(ctx context.Context, id routing.Partition) (empty bo
 		e.LoadPartitions(ctx, []routing.Partition{id}) // Only an owner deletes those that have closed.
 		return false, err
 	}
-	kept, err := e.dropRows(ctx, id, m.UID, m.RangeID, m.Young(e.Early()), &v1.DropPartitionRequest{LeaveIds: true})
+	kept, err := e.dropRows(ctx, id, m.UID, m.RangeID, m.Young(e.Early()) || m.StatsHour != 0, &v1.DropPartitionRequest{LeaveIds: true})
 	return err == nil && kept == 0, err
 }
 
@@ -141,6 +141,9 @@ func (e *Engine) dropLeft(ctx context.Context, home routing.Partition, now int64
 			return
 		}
 		if ok {
+			if m.StatsHour != 0 && e.adoptStats(ctx, home, home.Sibling(n), m.UID) != nil {
+				return
+			}
 			if tasks, err := e.Queues.DropPartition(ctx, home.Sibling(n), false); err != nil || tasks > 0 {
 				return
 			}
@@ -155,4 +158,13 @@ func (e *Engine) dropLeft(ctx context.Context, home routing.Partition, now int64
 	if err != nil && ctx.Err() == nil {
 		e.Log.Warn("cannot clear the previous partition counts of a queue", "queue", home.String(), "err", err)
 	}
+}
+
+// adoptStats copies the statistics of a retired partition to its root.
+func (e *Engine) adoptStats(ctx context.Context, root, retired routing.Partition, uid uint64) error {
+	return e.EachKindHours(ctx, retired, rows.HourOf(e.Early())-rows.StatsHours, func(page []rows.KindHour) error {
+		return e.WithRunner(ctx, root, owner.ToUse, func(r *runner.Runner) error {
+			return r.Do(ctx, &partition.AdoptStats{Origin: uid, Rows: page})
+		})
+	})
 }

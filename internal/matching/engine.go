@@ -178,7 +178,8 @@ func New(o Options) (*Engine, error) {
 	e.Queues, err = queues.New(queues.Options{
 		Router: o.Router, Peers: e.Peers, Logger: o.Logger, AutoCreateQueues: o.AutoCreateQueues, Partitions: o.Partitions,
 		Now: func() int64 { return e.Now() }, Quota: o.Quota, Restored: func() { e.DoubtAll() },
-		OnlyHome: func(id routing.Partition, key string) bool { return e.OnlyHome(id, key) },
+		KeepCompleted: o.Limits.KeepCompleted,
+		OnlyHome:      func(id routing.Partition, key string) bool { return e.OnlyHome(id, key) },
 	})
 	if err != nil {
 		return nil, err

@@ -39,6 +39,9 @@ func (e *Engine) PartitionGetTask(ctx context.Context, preq *v1.PartitionGetTask
 		if task.Attempts, err = queues.AttemptsProto(v, p.UID(), &f, p.Clock(e.Now())); err != nil {
 			return nil, err
 		}
+		if task.Earlier, err = queues.EarlierProto(v, p.UID(), &f); err != nil {
+			return nil, err
+		}
 		if err := readValues(v, p.UID(), &f, task); err != nil {
 			return nil, err
 		}

@@ -104,7 +104,7 @@ func (e *Engine) completeLate(ctx context.Context, r *runner.Runner, c *partitio
 					}
 					found, remove.Tasks = append(found, i), append(remove.Tasks, t.StoredTask)
 					// The history has this attempt already, as one whose lease has expired.
-					remove.Complete = append(remove.Complete, partition.Completion{Result: it.Value, Options: t.Body.Extensions.Options(), Attempt: rows.Attempt{Number: t.Attempt}})
+					remove.Complete = append(remove.Complete, partition.Completion{Result: it.Value, Options: t.Body.Extensions.Options(), Attempt: rows.Attempt{Number: t.Attempt}, Kind: t.Body.Kind})
 				}
 			}
 			return found, nil

@@ -134,9 +134,10 @@ type QueueConfig struct {
 	MaxDependents int64 `protobuf:"varint,21,opt,name=max_dependents,json=maxDependents,proto3" json:"max_dependents,omitempty"`
 	// Limits each attempt; see TaskSpec. By default there is no limit.
 	Timeout *durationpb.Duration `protobuf:"bytes,22,opt,name=timeout,proto3" json:"timeout,omitempty"`
-	// How long results are kept. Default 1 h.
+	// How long results are kept. By default as long as their tasks, and at least 1 h.
 	KeepResult *durationpb.Duration `protobuf:"bytes,23,opt,name=keep_result,json=keepResult,proto3" json:"keep_result,omitempty"`
-	// How long completed tasks are kept whole, with payload and attempts. By default they are not.
+	// How long tasks are kept whole after any ending, with payload, attempts, steps and log. 0 keeps none.
+	// The default is the server's setting matching.keep_completed.
 	KeepCompleted *durationpb.Duration `protobuf:"bytes,24,opt,name=keep_completed,json=keepCompleted,proto3" json:"keep_completed,omitempty"`
 	// Above this size, the kept tasks that would go first are removed early. Their results stay. Default 1 GiB.
 	KeepCompletedBytes int64 `protobuf:"varint,25,opt,name=keep_completed_bytes,json=keepCompletedBytes,proto3" json:"keep_completed_bytes,omitempty"`
@@ -3404,7 +3405,7 @@ var File_switchyard_v1_queue_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\n" +
-	"\x19switchyard/v1/queue.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1fswitchyard/v1/error_group.proto\x1a\x1dswitchyard/v1/operation.proto\x1a\x18switchyard/v1/task.proto\x1a\x19switchyard/v1/trend.proto\"\xa2\n" +
+	"\x19switchyard/v1/queue.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1fswitchyard/v1/error_group.proto\x1a\x1eswitchyard/v1/kind_stats.proto\x1a\x1dswitchyard/v1/operation.proto\x1a\x18switchyard/v1/task.proto\x1a\x19switchyard/v1/trend.proto\"\xa2\n" +
 	"\n" +
 	"\vQueueConfig\x128\n" +
 	"\n" +
@@ -3718,7 +3719,7 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1a\n" +
 	"\bidentity\x18\x03 \x01(\tR\bidentity\".\n" +
 	"\x16EndWorkerPollsResponse\x12\x14\n" +
-	"\x05ended\x18\x01 \x01(\x05R\x05ended2\x82\x0f\n" +
+	"\x05ended\x18\x01 \x01(\x05R\x05ended2\xde\x0f\n" +
 	"\fQueueService\x12T\n" +
 	"\vCreateQueue\x12!.switchyard.v1.CreateQueueRequest\x1a\".switchyard.v1.CreateQueueResponse\x12T\n" +
 	"\vUpdateQueue\x12!.switchyard.v1.UpdateQueueRequest\x1a\".switchyard.v1.UpdateQueueResponse\x12T\n" +
@@ -3739,7 +3740,8 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\vUpdateTasks\x12!.switchyard.v1.UpdateTasksRequest\x1a\".switchyard.v1.UpdateTasksResponse\x12W\n" +
 	"\fGetOperation\x12\".switchyard.v1.GetOperationRequest\x1a#.switchyard.v1.GetOperationResponse\x12]\n" +
 	"\x0eListOperations\x12$.switchyard.v1.ListOperationsRequest\x1a%.switchyard.v1.ListOperationsResponse\x12Z\n" +
-	"\rStopOperation\x12#.switchyard.v1.StopOperationRequest\x1a$.switchyard.v1.StopOperationResponse\x12`\n" +
+	"\rStopOperation\x12#.switchyard.v1.StopOperationRequest\x1a$.switchyard.v1.StopOperationResponse\x12Z\n" +
+	"\rListKindStats\x12#.switchyard.v1.ListKindStatsRequest\x1a$.switchyard.v1.ListKindStatsResponse\x12`\n" +
 	"\x0fListErrorGroups\x12%.switchyard.v1.ListErrorGroupsRequest\x1a&.switchyard.v1.ListErrorGroupsResponse\x12c\n" +
 	"\x10UpdateErrorGroup\x12&.switchyard.v1.UpdateErrorGroupRequest\x1a'.switchyard.v1.UpdateErrorGroupResponse\x12N\n" +
 	"\tHoldQueue\x12\x1f.switchyard.v1.HoldQueueRequest\x1a .switchyard.v1.HoldQueueResponse\x12]\n" +
@@ -3817,17 +3819,19 @@ var file_switchyard_v1_queue_proto_goTypes = []any{
 	(*GetOperationRequest)(nil),        // 54: switchyard.v1.GetOperationRequest
 	(*ListOperationsRequest)(nil),      // 55: switchyard.v1.ListOperationsRequest
 	(*StopOperationRequest)(nil),       // 56: switchyard.v1.StopOperationRequest
-	(*ListErrorGroupsRequest)(nil),     // 57: switchyard.v1.ListErrorGroupsRequest
-	(*UpdateErrorGroupRequest)(nil),    // 58: switchyard.v1.UpdateErrorGroupRequest
-	(*ExplainQueueResponse)(nil),       // 59: switchyard.v1.ExplainQueueResponse
-	(*GetQueueHistoryResponse)(nil),    // 60: switchyard.v1.GetQueueHistoryResponse
-	(*ListQueueHistoriesResponse)(nil), // 61: switchyard.v1.ListQueueHistoriesResponse
-	(*UpdateTasksResponse)(nil),        // 62: switchyard.v1.UpdateTasksResponse
-	(*GetOperationResponse)(nil),       // 63: switchyard.v1.GetOperationResponse
-	(*ListOperationsResponse)(nil),     // 64: switchyard.v1.ListOperationsResponse
-	(*StopOperationResponse)(nil),      // 65: switchyard.v1.StopOperationResponse
-	(*ListErrorGroupsResponse)(nil),    // 66: switchyard.v1.ListErrorGroupsResponse
-	(*UpdateErrorGroupResponse)(nil),   // 67: switchyard.v1.UpdateErrorGroupResponse
+	(*ListKindStatsRequest)(nil),       // 57: switchyard.v1.ListKindStatsRequest
+	(*ListErrorGroupsRequest)(nil),     // 58: switchyard.v1.ListErrorGroupsRequest
+	(*UpdateErrorGroupRequest)(nil),    // 59: switchyard.v1.UpdateErrorGroupRequest
+	(*ExplainQueueResponse)(nil),       // 60: switchyard.v1.ExplainQueueResponse
+	(*GetQueueHistoryResponse)(nil),    // 61: switchyard.v1.GetQueueHistoryResponse
+	(*ListQueueHistoriesResponse)(nil), // 62: switchyard.v1.ListQueueHistoriesResponse
+	(*UpdateTasksResponse)(nil),        // 63: switchyard.v1.UpdateTasksResponse
+	(*GetOperationResponse)(nil),       // 64: switchyard.v1.GetOperationResponse
+	(*ListOperationsResponse)(nil),     // 65: switchyard.v1.ListOperationsResponse
+	(*StopOperationResponse)(nil),      // 66: switchyard.v1.StopOperationResponse
+	(*ListKindStatsResponse)(nil),      // 67: switchyard.v1.ListKindStatsResponse
+	(*ListErrorGroupsResponse)(nil),    // 68: switchyard.v1.ListErrorGroupsResponse
+	(*UpdateErrorGroupResponse)(nil),   // 69: switchyard.v1.UpdateErrorGroupResponse
 }
 var file_switchyard_v1_queue_proto_depIdxs = []int32{
 	45, // 0: switchyard.v1.QueueConfig.lease_time:type_name -> google.protobuf.Duration
@@ -3904,33 +3908,35 @@ var file_switchyard_v1_queue_proto_depIdxs = []int32{
 	54, // 71: switchyard.v1.QueueService.GetOperation:input_type -> switchyard.v1.GetOperationRequest
 	55, // 72: switchyard.v1.QueueService.ListOperations:input_type -> switchyard.v1.ListOperationsRequest
 	56, // 73: switchyard.v1.QueueService.StopOperation:input_type -> switchyard.v1.StopOperationRequest
-	57, // 74: switchyard.v1.QueueService.ListErrorGroups:input_type -> switchyard.v1.ListErrorGroupsRequest
-	58, // 75: switchyard.v1.QueueService.UpdateErrorGroup:input_type -> switchyard.v1.UpdateErrorGroupRequest
-	8,  // 76: switchyard.v1.QueueService.HoldQueue:input_type -> switchyard.v1.HoldQueueRequest
-	39, // 77: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
-	13, // 78: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
-	15, // 79: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
-	17, // 80: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
-	19, // 81: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
-	28, // 82: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
-	59, // 83: switchyard.v1.QueueService.ExplainQueue:output_type -> switchyard.v1.ExplainQueueResponse
-	60, // 84: switchyard.v1.QueueService.GetQueueHistory:output_type -> switchyard.v1.GetQueueHistoryResponse
-	61, // 85: switchyard.v1.QueueService.ListQueueHistories:output_type -> switchyard.v1.ListQueueHistoriesResponse
-	30, // 86: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
-	32, // 87: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
-	34, // 88: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
-	36, // 89: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
-	38, // 90: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
-	62, // 91: switchyard.v1.QueueService.UpdateTasks:output_type -> switchyard.v1.UpdateTasksResponse
-	63, // 92: switchyard.v1.QueueService.GetOperation:output_type -> switchyard.v1.GetOperationResponse
-	64, // 93: switchyard.v1.QueueService.ListOperations:output_type -> switchyard.v1.ListOperationsResponse
-	65, // 94: switchyard.v1.QueueService.StopOperation:output_type -> switchyard.v1.StopOperationResponse
-	66, // 95: switchyard.v1.QueueService.ListErrorGroups:output_type -> switchyard.v1.ListErrorGroupsResponse
-	67, // 96: switchyard.v1.QueueService.UpdateErrorGroup:output_type -> switchyard.v1.UpdateErrorGroupResponse
-	9,  // 97: switchyard.v1.QueueService.HoldQueue:output_type -> switchyard.v1.HoldQueueResponse
-	40, // 98: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
-	78, // [78:99] is the sub-list for method output_type
-	57, // [57:78] is the sub-list for method input_type
+	57, // 74: switchyard.v1.QueueService.ListKindStats:input_type -> switchyard.v1.ListKindStatsRequest
+	58, // 75: switchyard.v1.QueueService.ListErrorGroups:input_type -> switchyard.v1.ListErrorGroupsRequest
+	59, // 76: switchyard.v1.QueueService.UpdateErrorGroup:input_type -> switchyard.v1.UpdateErrorGroupRequest
+	8,  // 77: switchyard.v1.QueueService.HoldQueue:input_type -> switchyard.v1.HoldQueueRequest
+	39, // 78: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
+	13, // 79: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
+	15, // 80: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
+	17, // 81: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
+	19, // 82: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
+	28, // 83: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
+	60, // 84: switchyard.v1.QueueService.ExplainQueue:output_type -> switchyard.v1.ExplainQueueResponse
+	61, // 85: switchyard.v1.QueueService.GetQueueHistory:output_type -> switchyard.v1.GetQueueHistoryResponse
+	62, // 86: switchyard.v1.QueueService.ListQueueHistories:output_type -> switchyard.v1.ListQueueHistoriesResponse
+	30, // 87: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
+	32, // 88: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
+	34, // 89: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
+	36, // 90: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
+	38, // 91: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
+	63, // 92: switchyard.v1.QueueService.UpdateTasks:output_type -> switchyard.v1.UpdateTasksResponse
+	64, // 93: switchyard.v1.QueueService.GetOperation:output_type -> switchyard.v1.GetOperationResponse
+	65, // 94: switchyard.v1.QueueService.ListOperations:output_type -> switchyard.v1.ListOperationsResponse
+	66, // 95: switchyard.v1.QueueService.StopOperation:output_type -> switchyard.v1.StopOperationResponse
+	67, // 96: switchyard.v1.QueueService.ListKindStats:output_type -> switchyard.v1.ListKindStatsResponse
+	68, // 97: switchyard.v1.QueueService.ListErrorGroups:output_type -> switchyard.v1.ListErrorGroupsResponse
+	69, // 98: switchyard.v1.QueueService.UpdateErrorGroup:output_type -> switchyard.v1.UpdateErrorGroupResponse
+	9,  // 99: switchyard.v1.QueueService.HoldQueue:output_type -> switchyard.v1.HoldQueueResponse
+	40, // 100: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
+	79, // [79:101] is the sub-list for method output_type
+	57, // [57:79] is the sub-list for method input_type
 	57, // [57:57] is the sub-list for extension type_name
 	57, // [57:57] is the sub-list for extension extendee
 	0,  // [0:57] is the sub-list for field type_name
@@ -3942,6 +3948,7 @@ func file_switchyard_v1_queue_proto_init() {
 		return
 	}
 	file_switchyard_v1_error_group_proto_init()
+	file_switchyard_v1_kind_stats_proto_init()
 	file_switchyard_v1_operation_proto_init()
 	file_switchyard_v1_task_proto_init()
 	file_switchyard_v1_trend_proto_init()

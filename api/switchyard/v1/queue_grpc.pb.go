@@ -36,6 +36,7 @@ const (
 	QueueService_GetOperation_FullMethodName       = "/switchyard.v1.QueueService/GetOperation"
 	QueueService_ListOperations_FullMethodName     = "/switchyard.v1.QueueService/ListOperations"
 	QueueService_StopOperation_FullMethodName      = "/switchyard.v1.QueueService/StopOperation"
+	QueueService_ListKindStats_FullMethodName      = "/switchyard.v1.QueueService/ListKindStats"
 	QueueService_ListErrorGroups_FullMethodName    = "/switchyard.v1.QueueService/ListErrorGroups"
 	QueueService_UpdateErrorGroup_FullMethodName   = "/switchyard.v1.QueueService/UpdateErrorGroup"
 	QueueService_HoldQueue_FullMethodName          = "/switchyard.v1.QueueService/HoldQueue"
@@ -84,6 +85,9 @@ type QueueServiceClient interface {
 	// StopOperation makes an operation end early, and returns at once. It has no effect on one that has
 	// ended.
 	StopOperation(ctx context.Context, in *StopOperationRequest, opts ...grpc.CallOption) (*StopOperationResponse, error)
+	// ListKindStats returns how often and how long each kind of task has run, hour by hour, for up to 30
+	// days. Needs the feature "history".
+	ListKindStats(ctx context.Context, in *ListKindStatsRequest, opts ...grpc.CallOption) (*ListKindStatsResponse, error)
 	// ListErrorGroups groups the retrying and dead tasks of a queue by their last errors. It reads these
 	// tasks for each call, but not the others.
 	ListErrorGroups(ctx context.Context, in *ListErrorGroupsRequest, opts ...grpc.CallOption) (*ListErrorGroupsResponse, error)
@@ -279,6 +283,16 @@ func (c *queueServiceClient) StopOperation(ctx context.Context, in *StopOperatio
 	return out, nil
 }
 
+func (c *queueServiceClient) ListKindStats(ctx context.Context, in *ListKindStatsRequest, opts ...grpc.CallOption) (*ListKindStatsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListKindStatsResponse)
+	err := c.cc.Invoke(ctx, QueueService_ListKindStats_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *queueServiceClient) ListErrorGroups(ctx context.Context, in *ListErrorGroupsRequest, opts ...grpc.CallOption) (*ListErrorGroupsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListErrorGroupsResponse)
@@ -361,6 +375,9 @@ type QueueServiceServer interface {
 	// StopOperation makes an operation end early, and returns at once. It has no effect on one that has
 	// ended.
 	StopOperation(context.Context, *StopOperationRequest) (*StopOperationResponse, error)
+	// ListKindStats returns how often and how long each kind of task has run, hour by hour, for up to 30
+	// days. Needs the feature "history".
+	ListKindStats(context.Context, *ListKindStatsRequest) (*ListKindStatsResponse, error)
 	// ListErrorGroups groups the retrying and dead tasks of a queue by their last errors. It reads these
 	// tasks for each call, but not the others.
 	ListErrorGroups(context.Context, *ListErrorGroupsRequest) (*ListErrorGroupsResponse, error)
@@ -436,6 +453,9 @@ func (UnimplementedQueueServiceServer) ListOperations(context.Context, *ListOper
 }
 func (UnimplementedQueueServiceServer) StopOperation(context.Context, *StopOperationRequest) (*StopOperationResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method StopOperation not implemented")
+}
+func (UnimplementedQueueServiceServer) ListKindStats(context.Context, *ListKindStatsRequest) (*ListKindStatsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListKindStats not implemented")
 }
 func (UnimplementedQueueServiceServer) ListErrorGroups(context.Context, *ListErrorGroupsRequest) (*ListErrorGroupsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListErrorGroups not implemented")
@@ -776,6 +796,24 @@ func _QueueService_StopOperation_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _QueueService_ListKindStats_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListKindStatsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueueServiceServer).ListKindStats(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: QueueService_ListKindStats_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueueServiceServer).ListKindStats(ctx, req.(*ListKindStatsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _QueueService_ListErrorGroups_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ListErrorGroupsRequest)
 	if err := dec(in); err != nil {
@@ -922,6 +960,10 @@ var QueueService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "StopOperation",
 			Handler:    _QueueService_StopOperation_Handler,
+		},
+		{
+			MethodName: "ListKindStats",
+			Handler:    _QueueService_ListKindStats_Handler,
 		},
 		{
 			MethodName: "ListErrorGroups",

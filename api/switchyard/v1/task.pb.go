@@ -560,6 +560,8 @@ const (
 	Attempt_OUTCOME_LEASE_EXPIRED Attempt_Outcome = 3
 	// The last attempt of a completed task that is kept.
 	Attempt_OUTCOME_COMPLETED Attempt_Outcome = 4
+	// The task was cancelled during the attempt, and is kept.
+	Attempt_OUTCOME_CANCELLED Attempt_Outcome = 5
 )
 
 // Enum value maps for Attempt_Outcome.
@@ -570,6 +572,7 @@ var (
 		2: "OUTCOME_FAILED",
 		3: "OUTCOME_LEASE_EXPIRED",
 		4: "OUTCOME_COMPLETED",
+		5: "OUTCOME_CANCELLED",
 	}
 	Attempt_Outcome_value = map[string]int32{
 		"OUTCOME_UNSPECIFIED":   0,
@@ -577,6 +580,7 @@ var (
 		"OUTCOME_FAILED":        2,
 		"OUTCOME_LEASE_EXPIRED": 3,
 		"OUTCOME_COMPLETED":     4,
+		"OUTCOME_CANCELLED":     5,
 	}
 )
 
@@ -4358,7 +4362,7 @@ type Task struct {
 	ResultState ResultState `protobuf:"varint,39,opt,name=result_state,json=resultState,proto3,enum=switchyard.v1.ResultState" json:"result_state,omitempty"`
 	// For COMPLETED, if the task or a result was kept.
 	CompletedAt *timestamppb.Timestamp `protobuf:"bytes,40,opt,name=completed_at,json=completedAt,proto3" json:"completed_at,omitempty"`
-	// When the result goes, unless a dependent still needs it, and when a completed task that is kept
+	// When the result goes, unless a dependent still needs it, and when an ended task that is kept
 	// whole goes. Empty if it is not kept.
 	ResultKeptUntil *timestamppb.Timestamp `protobuf:"bytes,41,opt,name=result_kept_until,json=resultKeptUntil,proto3" json:"result_kept_until,omitempty"`
 	KeptUntil       *timestamppb.Timestamp `protobuf:"bytes,42,opt,name=kept_until,json=keptUntil,proto3" json:"kept_until,omitempty"`
@@ -4395,8 +4399,17 @@ type Task struct {
 	Step *string `protobuf:"bytes,58,opt,name=step,proto3,oneof" json:"step,omitempty"`
 	// One of the task's own settings; see lease_time.
 	ChildrenInherit *bool `protobuf:"varint,59,opt,name=children_inherit,json=childrenInherit,proto3,oneof" json:"children_inherit,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// When it has ended in any way, if anything of it is kept.
+	EndedAt *timestamppb.Timestamp `protobuf:"bytes,60,opt,name=ended_at,json=endedAt,proto3,oneof" json:"ended_at,omitempty"`
+	// What has happened before its attempts last began to count. Only GetTask sets it.
+	Earlier *EarlierAttempts `protobuf:"bytes,61,opt,name=earlier,proto3,oneof" json:"earlier,omitempty"`
+	// How long its last attempt has taken, or has been running. Only SearchTasks sets it.
+	RunTime *durationpb.Duration `protobuf:"bytes,62,opt,name=run_time,json=runTime,proto3,oneof" json:"run_time,omitempty"`
+	// About 160 bytes of a payload that is text, around the first match. It may have control characters.
+	// Only SearchTasks sets it, and needs the right "payloads" for it.
+	PayloadExcerpt *string `protobuf:"bytes,63,opt,name=payload_excerpt,json=payloadExcerpt,proto3,oneof" json:"payload_excerpt,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
@@ -4842,6 +4855,88 @@ func (x *Task) GetChildrenInherit() bool {
 	return false
 }
 
+func (x *Task) GetEndedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EndedAt
+	}
+	return nil
+}
+
+func (x *Task) GetEarlier() *EarlierAttempts {
+	if x != nil {
+		return x.Earlier
+	}
+	return nil
+}
+
+func (x *Task) GetRunTime() *durationpb.Duration {
+	if x != nil {
+		return x.RunTime
+	}
+	return nil
+}
+
+func (x *Task) GetPayloadExcerpt() string {
+	if x != nil && x.PayloadExcerpt != nil {
+		return *x.PayloadExcerpt
+	}
+	return ""
+}
+
+// EarlierAttempts has the last 100 attempts and redrives, together, that Task.attempts no longer lists.
+// Attempts count anew at a redrive and after a step. Both lists begin with the oldest.
+type EarlierAttempts struct {
+	state         protoimpl.MessageState     `protogen:"open.v1"`
+	Attempts      []*Attempt                 `protobuf:"bytes,1,rep,name=attempts,proto3" json:"attempts,omitempty"`
+	Redrives      []*EarlierAttempts_Redrive `protobuf:"bytes,2,rep,name=redrives,proto3" json:"redrives,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EarlierAttempts) Reset() {
+	*x = EarlierAttempts{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EarlierAttempts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EarlierAttempts) ProtoMessage() {}
+
+func (x *EarlierAttempts) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EarlierAttempts.ProtoReflect.Descriptor instead.
+func (*EarlierAttempts) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *EarlierAttempts) GetAttempts() []*Attempt {
+	if x != nil {
+		return x.Attempts
+	}
+	return nil
+}
+
+func (x *EarlierAttempts) GetRedrives() []*EarlierAttempts_Redrive {
+	if x != nil {
+		return x.Redrives
+	}
+	return nil
+}
+
 // Death says where and why a task died.
 type Death struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4860,7 +4955,7 @@ type Death struct {
 
 func (x *Death) Reset() {
 	*x = Death{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[44]
+	mi := &file_switchyard_v1_task_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4872,7 +4967,7 @@ func (x *Death) String() string {
 func (*Death) ProtoMessage() {}
 
 func (x *Death) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[44]
+	mi := &file_switchyard_v1_task_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4885,7 +4980,7 @@ func (x *Death) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Death.ProtoReflect.Descriptor instead.
 func (*Death) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{44}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Death) GetQueue() string {
@@ -4938,7 +5033,7 @@ type GetTaskRequest struct {
 
 func (x *GetTaskRequest) Reset() {
 	*x = GetTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[45]
+	mi := &file_switchyard_v1_task_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4950,7 +5045,7 @@ func (x *GetTaskRequest) String() string {
 func (*GetTaskRequest) ProtoMessage() {}
 
 func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[45]
+	mi := &file_switchyard_v1_task_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4963,7 +5058,7 @@ func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskRequest.ProtoReflect.Descriptor instead.
 func (*GetTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{45}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *GetTaskRequest) GetNamespace() string {
@@ -5011,7 +5106,7 @@ type GetTaskResponse struct {
 
 func (x *GetTaskResponse) Reset() {
 	*x = GetTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[46]
+	mi := &file_switchyard_v1_task_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5023,7 +5118,7 @@ func (x *GetTaskResponse) String() string {
 func (*GetTaskResponse) ProtoMessage() {}
 
 func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[46]
+	mi := &file_switchyard_v1_task_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5036,7 +5131,7 @@ func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskResponse.ProtoReflect.Descriptor instead.
 func (*GetTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{46}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *GetTaskResponse) GetTask() *Task {
@@ -5070,7 +5165,7 @@ type Relatives struct {
 
 func (x *Relatives) Reset() {
 	*x = Relatives{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[47]
+	mi := &file_switchyard_v1_task_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5082,7 +5177,7 @@ func (x *Relatives) String() string {
 func (*Relatives) ProtoMessage() {}
 
 func (x *Relatives) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[47]
+	mi := &file_switchyard_v1_task_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5095,7 +5190,7 @@ func (x *Relatives) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Relatives.ProtoReflect.Descriptor instead.
 func (*Relatives) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{47}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Relatives) GetParents() []*TaskRef {
@@ -5172,7 +5267,7 @@ type TaskFilter struct {
 
 func (x *TaskFilter) Reset() {
 	*x = TaskFilter{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[48]
+	mi := &file_switchyard_v1_task_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5184,7 +5279,7 @@ func (x *TaskFilter) String() string {
 func (*TaskFilter) ProtoMessage() {}
 
 func (x *TaskFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[48]
+	mi := &file_switchyard_v1_task_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5197,7 +5292,7 @@ func (x *TaskFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskFilter.ProtoReflect.Descriptor instead.
 func (*TaskFilter) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{48}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *TaskFilter) GetStates() []TaskState {
@@ -5312,6 +5407,349 @@ func (x *TaskFilter) GetStep() string {
 	return ""
 }
 
+type SearchTasksRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	// Empty: the queues that the caller may read, at most the first 1000.
+	Queue string `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	// Without states, it selects all. Its payload_contains ignores the spacing of JSON.
+	Filter *TaskFilter `protobuf:"bytes,3,opt,name=filter,proto3" json:"filter,omitempty"`
+	// The task has this text, in upper or lower case, at the start of its ID, or in its kind, key, unique
+	// value, fairness key or last error. With the right "payloads", it may also be in the payload,
+	// whatever the spacing of JSON. At most 1024 bytes.
+	Text string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
+	// Maximum number of tasks to return. 0 means 100; at most 1000.
+	PageSize int32 `protobuf:"varint,5,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	// A token from an earlier response. The queue, the filter and the text must be the same as then.
+	PageToken     string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SearchTasksRequest) Reset() {
+	*x = SearchTasksRequest{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SearchTasksRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SearchTasksRequest) ProtoMessage() {}
+
+func (x *SearchTasksRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SearchTasksRequest.ProtoReflect.Descriptor instead.
+func (*SearchTasksRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *SearchTasksRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *SearchTasksRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *SearchTasksRequest) GetFilter() *TaskFilter {
+	if x != nil {
+		return x.Filter
+	}
+	return nil
+}
+
+func (x *SearchTasksRequest) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *SearchTasksRequest) GetPageSize() int32 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+func (x *SearchTasksRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
+type SearchTasksResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// By added_at, without payloads and headers. Where more than 2000 tasks or 8 MiB of one partition
+	// and priority wait for their first attempt, those at the front of the backlog come after all others.
+	Tasks []*Task `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
+	// Empty at the end of the list.
+	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// Number of tasks that this call has looked at, and about how many all pages together look at.
+	Scanned int64 `protobuf:"varint,3,opt,name=scanned,proto3" json:"scanned,omitempty"`
+	Total   int64 `protobuf:"varint,4,opt,name=total,proto3" json:"total,omitempty"`
+	// The search has gone back to the tasks that were added at this time.
+	Reached *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=reached,proto3" json:"reached,omitempty"`
+	// The page is not full because the call reached its limit of time.
+	StoppedEarly bool `protobuf:"varint,6,opt,name=stopped_early,json=stoppedEarly,proto3" json:"stopped_early,omitempty"`
+	// There are more queues than were searched.
+	MoreQueues bool `protobuf:"varint,7,opt,name=more_queues,json=moreQueues,proto3" json:"more_queues,omitempty"`
+	// The searched queues that keep no ended tasks, unless a task asks for that.
+	QueuesKeepingNothing []string `protobuf:"bytes,8,rep,name=queues_keeping_nothing,json=queuesKeepingNothing,proto3" json:"queues_keeping_nothing,omitempty"`
+	// The caller may not read the payloads of some searched queues.
+	PayloadsWithheld bool `protobuf:"varint,9,opt,name=payloads_withheld,json=payloadsWithheld,proto3" json:"payloads_withheld,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *SearchTasksResponse) Reset() {
+	*x = SearchTasksResponse{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SearchTasksResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SearchTasksResponse) ProtoMessage() {}
+
+func (x *SearchTasksResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SearchTasksResponse.ProtoReflect.Descriptor instead.
+func (*SearchTasksResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *SearchTasksResponse) GetTasks() []*Task {
+	if x != nil {
+		return x.Tasks
+	}
+	return nil
+}
+
+func (x *SearchTasksResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
+}
+
+func (x *SearchTasksResponse) GetScanned() int64 {
+	if x != nil {
+		return x.Scanned
+	}
+	return 0
+}
+
+func (x *SearchTasksResponse) GetTotal() int64 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
+}
+
+func (x *SearchTasksResponse) GetReached() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Reached
+	}
+	return nil
+}
+
+func (x *SearchTasksResponse) GetStoppedEarly() bool {
+	if x != nil {
+		return x.StoppedEarly
+	}
+	return false
+}
+
+func (x *SearchTasksResponse) GetMoreQueues() bool {
+	if x != nil {
+		return x.MoreQueues
+	}
+	return false
+}
+
+func (x *SearchTasksResponse) GetQueuesKeepingNothing() []string {
+	if x != nil {
+		return x.QueuesKeepingNothing
+	}
+	return nil
+}
+
+func (x *SearchTasksResponse) GetPayloadsWithheld() bool {
+	if x != nil {
+		return x.PayloadsWithheld
+	}
+	return false
+}
+
+type FindTasksRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	// Empty: the queues that the caller may read, at most the first 1000. For one queue, any of the rights
+	// "read", "add", "work" and "manage" is enough.
+	Queue string `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	// Either this or id. Of several tasks with the value, it stands for the one that has started and goes
+	// on, or else one that waits, or else the newest that is dead, is kept, or has a result.
+	Unique string `protobuf:"bytes,3,opt,name=unique,proto3" json:"unique,omitempty"`
+	// The task's key, if it has one. A unique value holds within its key, and is not found without it.
+	Key           string `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
+	Id            string `protobuf:"bytes,5,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindTasksRequest) Reset() {
+	*x = FindTasksRequest{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[52]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindTasksRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindTasksRequest) ProtoMessage() {}
+
+func (x *FindTasksRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[52]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindTasksRequest.ProtoReflect.Descriptor instead.
+func (*FindTasksRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{52}
+}
+
+func (x *FindTasksRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *FindTasksRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *FindTasksRequest) GetUnique() string {
+	if x != nil {
+		return x.Unique
+	}
+	return ""
+}
+
+func (x *FindTasksRequest) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *FindTasksRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+type FindTasksResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At most one for each queue, and none if there is no such task.
+	Tasks []*TaskRef `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
+	// There are more queues than were searched.
+	MoreQueues    bool `protobuf:"varint,2,opt,name=more_queues,json=moreQueues,proto3" json:"more_queues,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindTasksResponse) Reset() {
+	*x = FindTasksResponse{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[53]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindTasksResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindTasksResponse) ProtoMessage() {}
+
+func (x *FindTasksResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[53]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindTasksResponse.ProtoReflect.Descriptor instead.
+func (*FindTasksResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{53}
+}
+
+func (x *FindTasksResponse) GetTasks() []*TaskRef {
+	if x != nil {
+		return x.Tasks
+	}
+	return nil
+}
+
+func (x *FindTasksResponse) GetMoreQueues() bool {
+	if x != nil {
+		return x.MoreQueues
+	}
+	return false
+}
+
 type ListTasksRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -5336,7 +5774,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[49]
+	mi := &file_switchyard_v1_task_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5348,7 +5786,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[49]
+	mi := &file_switchyard_v1_task_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5361,7 +5799,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{49}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ListTasksRequest) GetNamespace() string {
@@ -5438,7 +5876,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[50]
+	mi := &file_switchyard_v1_task_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5450,7 +5888,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[50]
+	mi := &file_switchyard_v1_task_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5463,7 +5901,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{50}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -5516,7 +5954,7 @@ type ExplainTaskRequest struct {
 
 func (x *ExplainTaskRequest) Reset() {
 	*x = ExplainTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[51]
+	mi := &file_switchyard_v1_task_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5528,7 +5966,7 @@ func (x *ExplainTaskRequest) String() string {
 func (*ExplainTaskRequest) ProtoMessage() {}
 
 func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[51]
+	mi := &file_switchyard_v1_task_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5541,7 +5979,7 @@ func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskRequest.ProtoReflect.Descriptor instead.
 func (*ExplainTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{51}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ExplainTaskRequest) GetNamespace() string {
@@ -5600,7 +6038,7 @@ type ExplainTaskResponse struct {
 
 func (x *ExplainTaskResponse) Reset() {
 	*x = ExplainTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[52]
+	mi := &file_switchyard_v1_task_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5612,7 +6050,7 @@ func (x *ExplainTaskResponse) String() string {
 func (*ExplainTaskResponse) ProtoMessage() {}
 
 func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[52]
+	mi := &file_switchyard_v1_task_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5625,7 +6063,7 @@ func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskResponse.ProtoReflect.Descriptor instead.
 func (*ExplainTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{52}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ExplainTaskResponse) GetState() TaskState {
@@ -5693,7 +6131,7 @@ type RescheduleTaskRequest struct {
 
 func (x *RescheduleTaskRequest) Reset() {
 	*x = RescheduleTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[53]
+	mi := &file_switchyard_v1_task_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5705,7 +6143,7 @@ func (x *RescheduleTaskRequest) String() string {
 func (*RescheduleTaskRequest) ProtoMessage() {}
 
 func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[53]
+	mi := &file_switchyard_v1_task_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5718,7 +6156,7 @@ func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskRequest.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{53}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *RescheduleTaskRequest) GetNamespace() string {
@@ -5773,7 +6211,7 @@ type RescheduleTaskResponse struct {
 
 func (x *RescheduleTaskResponse) Reset() {
 	*x = RescheduleTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[54]
+	mi := &file_switchyard_v1_task_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5785,7 +6223,7 @@ func (x *RescheduleTaskResponse) String() string {
 func (*RescheduleTaskResponse) ProtoMessage() {}
 
 func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[54]
+	mi := &file_switchyard_v1_task_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5798,7 +6236,7 @@ func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskResponse.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{54}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *RescheduleTaskResponse) GetState() TaskState {
@@ -5821,7 +6259,7 @@ type CancelTaskRequest struct {
 
 func (x *CancelTaskRequest) Reset() {
 	*x = CancelTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[55]
+	mi := &file_switchyard_v1_task_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5833,7 +6271,7 @@ func (x *CancelTaskRequest) String() string {
 func (*CancelTaskRequest) ProtoMessage() {}
 
 func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[55]
+	mi := &file_switchyard_v1_task_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5846,7 +6284,7 @@ func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*CancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{55}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *CancelTaskRequest) GetNamespace() string {
@@ -5887,7 +6325,7 @@ type CancelTaskResponse struct {
 
 func (x *CancelTaskResponse) Reset() {
 	*x = CancelTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[56]
+	mi := &file_switchyard_v1_task_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5899,7 +6337,7 @@ func (x *CancelTaskResponse) String() string {
 func (*CancelTaskResponse) ProtoMessage() {}
 
 func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[56]
+	mi := &file_switchyard_v1_task_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5912,7 +6350,7 @@ func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*CancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{56}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *CancelTaskResponse) GetState() TaskState {
@@ -5937,7 +6375,7 @@ type CloseBatchRequest struct {
 
 func (x *CloseBatchRequest) Reset() {
 	*x = CloseBatchRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[57]
+	mi := &file_switchyard_v1_task_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5949,7 +6387,7 @@ func (x *CloseBatchRequest) String() string {
 func (*CloseBatchRequest) ProtoMessage() {}
 
 func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[57]
+	mi := &file_switchyard_v1_task_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5962,7 +6400,7 @@ func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchRequest.ProtoReflect.Descriptor instead.
 func (*CloseBatchRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{57}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *CloseBatchRequest) GetNamespace() string {
@@ -6008,7 +6446,7 @@ type CloseBatchResponse struct {
 
 func (x *CloseBatchResponse) Reset() {
 	*x = CloseBatchResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[58]
+	mi := &file_switchyard_v1_task_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6020,7 +6458,7 @@ func (x *CloseBatchResponse) String() string {
 func (*CloseBatchResponse) ProtoMessage() {}
 
 func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[58]
+	mi := &file_switchyard_v1_task_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6033,7 +6471,7 @@ func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchResponse.ProtoReflect.Descriptor instead.
 func (*CloseBatchResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{58}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{63}
 }
 
 type AddTasksResponse_Result struct {
@@ -6056,7 +6494,7 @@ type AddTasksResponse_Result struct {
 
 func (x *AddTasksResponse_Result) Reset() {
 	*x = AddTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[60]
+	mi := &file_switchyard_v1_task_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6068,7 +6506,7 @@ func (x *AddTasksResponse_Result) String() string {
 func (*AddTasksResponse_Result) ProtoMessage() {}
 
 func (x *AddTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[60]
+	mi := &file_switchyard_v1_task_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6144,7 +6582,7 @@ type FailTasksRequest_Failure struct {
 
 func (x *FailTasksRequest_Failure) Reset() {
 	*x = FailTasksRequest_Failure{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[62]
+	mi := &file_switchyard_v1_task_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6156,7 +6594,7 @@ func (x *FailTasksRequest_Failure) String() string {
 func (*FailTasksRequest_Failure) ProtoMessage() {}
 
 func (x *FailTasksRequest_Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[62]
+	mi := &file_switchyard_v1_task_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6220,7 +6658,7 @@ type FailTasksResponse_Result struct {
 
 func (x *FailTasksResponse_Result) Reset() {
 	*x = FailTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[63]
+	mi := &file_switchyard_v1_task_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6232,7 +6670,7 @@ func (x *FailTasksResponse_Result) String() string {
 func (*FailTasksResponse_Result) ProtoMessage() {}
 
 func (x *FailTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[63]
+	mi := &file_switchyard_v1_task_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6285,7 +6723,7 @@ type ExtendLeasesRequest_Extension struct {
 
 func (x *ExtendLeasesRequest_Extension) Reset() {
 	*x = ExtendLeasesRequest_Extension{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[64]
+	mi := &file_switchyard_v1_task_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6297,7 +6735,7 @@ func (x *ExtendLeasesRequest_Extension) String() string {
 func (*ExtendLeasesRequest_Extension) ProtoMessage() {}
 
 func (x *ExtendLeasesRequest_Extension) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[64]
+	mi := &file_switchyard_v1_task_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6351,7 +6789,7 @@ type ExtendLeasesResponse_Result struct {
 
 func (x *ExtendLeasesResponse_Result) Reset() {
 	*x = ExtendLeasesResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[65]
+	mi := &file_switchyard_v1_task_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6363,7 +6801,7 @@ func (x *ExtendLeasesResponse_Result) String() string {
 func (*ExtendLeasesResponse_Result) ProtoMessage() {}
 
 func (x *ExtendLeasesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[65]
+	mi := &file_switchyard_v1_task_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6407,7 +6845,7 @@ type ReportProgressRequest_Report struct {
 
 func (x *ReportProgressRequest_Report) Reset() {
 	*x = ReportProgressRequest_Report{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[66]
+	mi := &file_switchyard_v1_task_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6419,7 +6857,7 @@ func (x *ReportProgressRequest_Report) String() string {
 func (*ReportProgressRequest_Report) ProtoMessage() {}
 
 func (x *ReportProgressRequest_Report) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[66]
+	mi := &file_switchyard_v1_task_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6469,7 +6907,7 @@ type AwaitTasksRequest_Item struct {
 
 func (x *AwaitTasksRequest_Item) Reset() {
 	*x = AwaitTasksRequest_Item{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[67]
+	mi := &file_switchyard_v1_task_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6481,7 +6919,7 @@ func (x *AwaitTasksRequest_Item) String() string {
 func (*AwaitTasksRequest_Item) ProtoMessage() {}
 
 func (x *AwaitTasksRequest_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[67]
+	mi := &file_switchyard_v1_task_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6534,7 +6972,7 @@ type AwaitTasksResponse_Result struct {
 
 func (x *AwaitTasksResponse_Result) Reset() {
 	*x = AwaitTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[68]
+	mi := &file_switchyard_v1_task_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6546,7 +6984,7 @@ func (x *AwaitTasksResponse_Result) String() string {
 func (*AwaitTasksResponse_Result) ProtoMessage() {}
 
 func (x *AwaitTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[68]
+	mi := &file_switchyard_v1_task_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6581,6 +7019,59 @@ func (x *AwaitTasksResponse_Result) GetDone() bool {
 		return x.Done
 	}
 	return false
+}
+
+type EarlierAttempts_Redrive struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	RedrivenAt *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=redriven_at,json=redrivenAt,proto3" json:"redriven_at,omitempty"`
+	// With how many the task had died.
+	Attempts      int32 `protobuf:"varint,2,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EarlierAttempts_Redrive) Reset() {
+	*x = EarlierAttempts_Redrive{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[75]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EarlierAttempts_Redrive) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EarlierAttempts_Redrive) ProtoMessage() {}
+
+func (x *EarlierAttempts_Redrive) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[75]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EarlierAttempts_Redrive.ProtoReflect.Descriptor instead.
+func (*EarlierAttempts_Redrive) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{44, 0}
+}
+
+func (x *EarlierAttempts_Redrive) GetRedrivenAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RedrivenAt
+	}
+	return nil
+}
+
+func (x *EarlierAttempts_Redrive) GetAttempts() int32 {
+	if x != nil {
+		return x.Attempts
+	}
+	return 0
 }
 
 var File_switchyard_v1_task_proto protoreflect.FileDescriptor
@@ -7002,7 +7493,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x06new_id\x18\x05 \x01(\tR\x05newId\x12\x1b\n" +
 	"\tfrom_step\x18\x06 \x01(\tR\bfromStep\"#\n" +
 	"\x11RerunTaskResponse\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"\xd1\x03\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"\xe9\x03\n" +
 	"\aAttempt\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x05R\x06number\x129\n" +
 	"\n" +
@@ -7013,13 +7504,14 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x05error\x18\x06 \x01(\tR\x05error\x12%\n" +
 	"\x0eworker_version\x18\a \x01(\tR\rworkerVersion\x12\x1d\n" +
 	"\n" +
-	"error_type\x18\b \x01(\tR\terrorType\"}\n" +
+	"error_type\x18\b \x01(\tR\terrorType\"\x94\x01\n" +
 	"\aOutcome\x12\x17\n" +
 	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fOUTCOME_RUNNING\x10\x01\x12\x12\n" +
 	"\x0eOUTCOME_FAILED\x10\x02\x12\x19\n" +
 	"\x15OUTCOME_LEASE_EXPIRED\x10\x03\x12\x15\n" +
-	"\x11OUTCOME_COMPLETED\x10\x04\"\xeb\x16\n" +
+	"\x11OUTCOME_COMPLETED\x10\x04\x12\x15\n" +
+	"\x11OUTCOME_CANCELLED\x10\x05\"\x89\x19\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -7094,7 +7586,12 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"failedTask\x88\x01\x01\x12,\n" +
 	"\x0ffailure_handled\x189 \x01(\bH\aR\x0efailureHandled\x88\x01\x01\x12\x17\n" +
 	"\x04step\x18: \x01(\tH\bR\x04step\x88\x01\x01\x12.\n" +
-	"\x10children_inherit\x18; \x01(\bH\tR\x0fchildrenInherit\x88\x01\x01\x1a:\n" +
+	"\x10children_inherit\x18; \x01(\bH\tR\x0fchildrenInherit\x88\x01\x01\x12:\n" +
+	"\bended_at\x18< \x01(\v2\x1a.google.protobuf.TimestampH\n" +
+	"R\aendedAt\x88\x01\x01\x12=\n" +
+	"\aearlier\x18= \x01(\v2\x1e.switchyard.v1.EarlierAttemptsH\vR\aearlier\x88\x01\x01\x129\n" +
+	"\brun_time\x18> \x01(\v2\x19.google.protobuf.DurationH\fR\arunTime\x88\x01\x01\x12,\n" +
+	"\x0fpayload_excerpt\x18? \x01(\tH\rR\x0epayloadExcerpt\x88\x01\x01\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
@@ -7107,7 +7604,19 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\f_failed_taskB\x12\n" +
 	"\x10_failure_handledB\a\n" +
 	"\x05_stepB\x13\n" +
-	"\x11_children_inherit\"\xb8\x01\n" +
+	"\x11_children_inheritB\v\n" +
+	"\t_ended_atB\n" +
+	"\n" +
+	"\b_earlierB\v\n" +
+	"\t_run_timeB\x12\n" +
+	"\x10_payload_excerpt\"\xed\x01\n" +
+	"\x0fEarlierAttempts\x122\n" +
+	"\battempts\x18\x01 \x03(\v2\x16.switchyard.v1.AttemptR\battempts\x12B\n" +
+	"\bredrives\x18\x02 \x03(\v2&.switchyard.v1.EarlierAttempts.RedriveR\bredrives\x1ab\n" +
+	"\aRedrive\x12;\n" +
+	"\vredriven_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"redrivenAt\x12\x1a\n" +
+	"\battempts\x18\x02 \x01(\x05R\battempts\"\xb8\x01\n" +
 	"\x05Death\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1a\n" +
 	"\battempts\x18\x02 \x01(\x05R\battempts\x12\x14\n" +
@@ -7160,7 +7669,36 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
 	"\r_max_attemptsB\a\n" +
-	"\x05_step\"\x99\x02\n" +
+	"\x05_step\"\xcb\x01\n" +
+	"\x12SearchTasksRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x121\n" +
+	"\x06filter\x18\x03 \x01(\v2\x19.switchyard.v1.TaskFilterR\x06filter\x12\x12\n" +
+	"\x04text\x18\x04 \x01(\tR\x04text\x12\x1b\n" +
+	"\tpage_size\x18\x05 \x01(\x05R\bpageSize\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x06 \x01(\tR\tpageToken\"\xf7\x02\n" +
+	"\x13SearchTasksResponse\x12)\n" +
+	"\x05tasks\x18\x01 \x03(\v2\x13.switchyard.v1.TaskR\x05tasks\x12&\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x18\n" +
+	"\ascanned\x18\x03 \x01(\x03R\ascanned\x12\x14\n" +
+	"\x05total\x18\x04 \x01(\x03R\x05total\x124\n" +
+	"\areached\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\areached\x12#\n" +
+	"\rstopped_early\x18\x06 \x01(\bR\fstoppedEarly\x12\x1f\n" +
+	"\vmore_queues\x18\a \x01(\bR\n" +
+	"moreQueues\x124\n" +
+	"\x16queues_keeping_nothing\x18\b \x03(\tR\x14queuesKeepingNothing\x12+\n" +
+	"\x11payloads_withheld\x18\t \x01(\bR\x10payloadsWithheld\"\x80\x01\n" +
+	"\x10FindTasksRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x16\n" +
+	"\x06unique\x18\x03 \x01(\tR\x06unique\x12\x10\n" +
+	"\x03key\x18\x04 \x01(\tR\x03key\x12\x0e\n" +
+	"\x02id\x18\x05 \x01(\tR\x02id\"b\n" +
+	"\x11FindTasksResponse\x12,\n" +
+	"\x05tasks\x18\x01 \x03(\v2\x16.switchyard.v1.TaskRefR\x05tasks\x12\x1f\n" +
+	"\vmore_queues\x18\x02 \x01(\bR\n" +
+	"moreQueues\"\x99\x02\n" +
 	"\x10ListTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x121\n" +
@@ -7272,7 +7810,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"DeathCause\x12\x1b\n" +
 	"\x17DEATH_CAUSE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12DEATH_CAUSE_FAILED\x10\x01\x12!\n" +
-	"\x1dDEATH_CAUSE_DEPENDENCY_FAILED\x10\x022\x84\f\n" +
+	"\x1dDEATH_CAUSE_DEPENDENCY_FAILED\x10\x022\xaa\r\n" +
 	"\vTaskService\x12K\n" +
 	"\bAddTasks\x12\x1e.switchyard.v1.AddTasksRequest\x1a\x1f.switchyard.v1.AddTasksResponse\x12N\n" +
 	"\tPollTasks\x12\x1f.switchyard.v1.PollTasksRequest\x1a .switchyard.v1.PollTasksResponse\x12Z\n" +
@@ -7289,6 +7827,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\tRerunTask\x12\x1f.switchyard.v1.RerunTaskRequest\x1a .switchyard.v1.RerunTaskResponse\x12H\n" +
 	"\aGetTask\x12\x1d.switchyard.v1.GetTaskRequest\x1a\x1e.switchyard.v1.GetTaskResponse\x12N\n" +
 	"\tListTasks\x12\x1f.switchyard.v1.ListTasksRequest\x1a .switchyard.v1.ListTasksResponse\x12T\n" +
+	"\vSearchTasks\x12!.switchyard.v1.SearchTasksRequest\x1a\".switchyard.v1.SearchTasksResponse\x12N\n" +
+	"\tFindTasks\x12\x1f.switchyard.v1.FindTasksRequest\x1a .switchyard.v1.FindTasksResponse\x12T\n" +
 	"\vExplainTask\x12!.switchyard.v1.ExplainTaskRequest\x1a\".switchyard.v1.ExplainTaskResponse\x12]\n" +
 	"\x0eRescheduleTask\x12$.switchyard.v1.RescheduleTaskRequest\x1a%.switchyard.v1.RescheduleTaskResponse\x12Q\n" +
 	"\n" +
@@ -7309,7 +7849,7 @@ func file_switchyard_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
+var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 77)
 var file_switchyard_v1_task_proto_goTypes = []any{
 	(PayloadFormat)(0),                    // 0: switchyard.v1.PayloadFormat
 	(StepType)(0),                         // 1: switchyard.v1.StepType
@@ -7364,236 +7904,256 @@ var file_switchyard_v1_task_proto_goTypes = []any{
 	(*RerunTaskResponse)(nil),             // 50: switchyard.v1.RerunTaskResponse
 	(*Attempt)(nil),                       // 51: switchyard.v1.Attempt
 	(*Task)(nil),                          // 52: switchyard.v1.Task
-	(*Death)(nil),                         // 53: switchyard.v1.Death
-	(*GetTaskRequest)(nil),                // 54: switchyard.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),               // 55: switchyard.v1.GetTaskResponse
-	(*Relatives)(nil),                     // 56: switchyard.v1.Relatives
-	(*TaskFilter)(nil),                    // 57: switchyard.v1.TaskFilter
-	(*ListTasksRequest)(nil),              // 58: switchyard.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),             // 59: switchyard.v1.ListTasksResponse
-	(*ExplainTaskRequest)(nil),            // 60: switchyard.v1.ExplainTaskRequest
-	(*ExplainTaskResponse)(nil),           // 61: switchyard.v1.ExplainTaskResponse
-	(*RescheduleTaskRequest)(nil),         // 62: switchyard.v1.RescheduleTaskRequest
-	(*RescheduleTaskResponse)(nil),        // 63: switchyard.v1.RescheduleTaskResponse
-	(*CancelTaskRequest)(nil),             // 64: switchyard.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),            // 65: switchyard.v1.CancelTaskResponse
-	(*CloseBatchRequest)(nil),             // 66: switchyard.v1.CloseBatchRequest
-	(*CloseBatchResponse)(nil),            // 67: switchyard.v1.CloseBatchResponse
-	nil,                                   // 68: switchyard.v1.TaskSpec.HeadersEntry
-	(*AddTasksResponse_Result)(nil),       // 69: switchyard.v1.AddTasksResponse.Result
-	nil,                                   // 70: switchyard.v1.LeasedTask.HeadersEntry
-	(*FailTasksRequest_Failure)(nil),      // 71: switchyard.v1.FailTasksRequest.Failure
-	(*FailTasksResponse_Result)(nil),      // 72: switchyard.v1.FailTasksResponse.Result
-	(*ExtendLeasesRequest_Extension)(nil), // 73: switchyard.v1.ExtendLeasesRequest.Extension
-	(*ExtendLeasesResponse_Result)(nil),   // 74: switchyard.v1.ExtendLeasesResponse.Result
-	(*ReportProgressRequest_Report)(nil),  // 75: switchyard.v1.ReportProgressRequest.Report
-	(*AwaitTasksRequest_Item)(nil),        // 76: switchyard.v1.AwaitTasksRequest.Item
-	(*AwaitTasksResponse_Result)(nil),     // 77: switchyard.v1.AwaitTasksResponse.Result
-	nil,                                   // 78: switchyard.v1.Task.HeadersEntry
-	nil,                                   // 79: switchyard.v1.TaskFilter.HeadersEntry
-	(*durationpb.Duration)(nil),           // 80: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 81: google.protobuf.Timestamp
-	(*WhatIf)(nil),                        // 82: switchyard.v1.WhatIf
-	(*WaitReason)(nil),                    // 83: switchyard.v1.WaitReason
-	(*Estimate)(nil),                      // 84: switchyard.v1.Estimate
-	(*ForecastBasis)(nil),                 // 85: switchyard.v1.ForecastBasis
+	(*EarlierAttempts)(nil),               // 53: switchyard.v1.EarlierAttempts
+	(*Death)(nil),                         // 54: switchyard.v1.Death
+	(*GetTaskRequest)(nil),                // 55: switchyard.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),               // 56: switchyard.v1.GetTaskResponse
+	(*Relatives)(nil),                     // 57: switchyard.v1.Relatives
+	(*TaskFilter)(nil),                    // 58: switchyard.v1.TaskFilter
+	(*SearchTasksRequest)(nil),            // 59: switchyard.v1.SearchTasksRequest
+	(*SearchTasksResponse)(nil),           // 60: switchyard.v1.SearchTasksResponse
+	(*FindTasksRequest)(nil),              // 61: switchyard.v1.FindTasksRequest
+	(*FindTasksResponse)(nil),             // 62: switchyard.v1.FindTasksResponse
+	(*ListTasksRequest)(nil),              // 63: switchyard.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),             // 64: switchyard.v1.ListTasksResponse
+	(*ExplainTaskRequest)(nil),            // 65: switchyard.v1.ExplainTaskRequest
+	(*ExplainTaskResponse)(nil),           // 66: switchyard.v1.ExplainTaskResponse
+	(*RescheduleTaskRequest)(nil),         // 67: switchyard.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),        // 68: switchyard.v1.RescheduleTaskResponse
+	(*CancelTaskRequest)(nil),             // 69: switchyard.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),            // 70: switchyard.v1.CancelTaskResponse
+	(*CloseBatchRequest)(nil),             // 71: switchyard.v1.CloseBatchRequest
+	(*CloseBatchResponse)(nil),            // 72: switchyard.v1.CloseBatchResponse
+	nil,                                   // 73: switchyard.v1.TaskSpec.HeadersEntry
+	(*AddTasksResponse_Result)(nil),       // 74: switchyard.v1.AddTasksResponse.Result
+	nil,                                   // 75: switchyard.v1.LeasedTask.HeadersEntry
+	(*FailTasksRequest_Failure)(nil),      // 76: switchyard.v1.FailTasksRequest.Failure
+	(*FailTasksResponse_Result)(nil),      // 77: switchyard.v1.FailTasksResponse.Result
+	(*ExtendLeasesRequest_Extension)(nil), // 78: switchyard.v1.ExtendLeasesRequest.Extension
+	(*ExtendLeasesResponse_Result)(nil),   // 79: switchyard.v1.ExtendLeasesResponse.Result
+	(*ReportProgressRequest_Report)(nil),  // 80: switchyard.v1.ReportProgressRequest.Report
+	(*AwaitTasksRequest_Item)(nil),        // 81: switchyard.v1.AwaitTasksRequest.Item
+	(*AwaitTasksResponse_Result)(nil),     // 82: switchyard.v1.AwaitTasksResponse.Result
+	nil,                                   // 83: switchyard.v1.Task.HeadersEntry
+	(*EarlierAttempts_Redrive)(nil),       // 84: switchyard.v1.EarlierAttempts.Redrive
+	nil,                                   // 85: switchyard.v1.TaskFilter.HeadersEntry
+	(*durationpb.Duration)(nil),           // 86: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 87: google.protobuf.Timestamp
+	(*WhatIf)(nil),                        // 88: switchyard.v1.WhatIf
+	(*WaitReason)(nil),                    // 89: switchyard.v1.WaitReason
+	(*Estimate)(nil),                      // 90: switchyard.v1.Estimate
+	(*ForecastBasis)(nil),                 // 91: switchyard.v1.ForecastBasis
 }
 var file_switchyard_v1_task_proto_depIdxs = []int32{
-	80,  // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
-	80,  // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
+	86,  // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
+	86,  // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
 	0,   // 2: switchyard.v1.Value.payload_format:type_name -> switchyard.v1.PayloadFormat
-	81,  // 3: switchyard.v1.Progress.updated_at:type_name -> google.protobuf.Timestamp
+	87,  // 3: switchyard.v1.Progress.updated_at:type_name -> google.protobuf.Timestamp
 	10,  // 4: switchyard.v1.TaskError.details:type_name -> switchyard.v1.Value
-	68,  // 5: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
-	81,  // 6: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
-	80,  // 7: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
+	73,  // 5: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
+	87,  // 6: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
+	86,  // 7: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
 	9,   // 8: switchyard.v1.TaskSpec.retry:type_name -> switchyard.v1.RetryPolicy
-	80,  // 9: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
+	86,  // 9: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
 	0,   // 10: switchyard.v1.TaskSpec.payload_format:type_name -> switchyard.v1.PayloadFormat
-	80,  // 11: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
+	86,  // 11: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
 	18,  // 12: switchyard.v1.TaskSpec.unique:type_name -> switchyard.v1.Unique
 	17,  // 13: switchyard.v1.TaskSpec.after:type_name -> switchyard.v1.TaskRef
 	17,  // 14: switchyard.v1.TaskSpec.batch:type_name -> switchyard.v1.TaskRef
-	80,  // 15: switchyard.v1.TaskSpec.timeout:type_name -> google.protobuf.Duration
-	80,  // 16: switchyard.v1.TaskSpec.keep_result:type_name -> google.protobuf.Duration
-	80,  // 17: switchyard.v1.TaskSpec.keep_completed:type_name -> google.protobuf.Duration
+	86,  // 15: switchyard.v1.TaskSpec.timeout:type_name -> google.protobuf.Duration
+	86,  // 16: switchyard.v1.TaskSpec.keep_result:type_name -> google.protobuf.Duration
+	86,  // 17: switchyard.v1.TaskSpec.keep_completed:type_name -> google.protobuf.Duration
 	15,  // 18: switchyard.v1.TaskSpec.on_failure:type_name -> switchyard.v1.FailureHandler
 	25,  // 19: switchyard.v1.TaskSpec.journal:type_name -> switchyard.v1.Journal
 	14,  // 20: switchyard.v1.TaskSpec.relayed:type_name -> switchyard.v1.Relayed
-	80,  // 21: switchyard.v1.Relayed.age:type_name -> google.protobuf.Duration
-	80,  // 22: switchyard.v1.Relayed.content_age:type_name -> google.protobuf.Duration
+	86,  // 21: switchyard.v1.Relayed.age:type_name -> google.protobuf.Duration
+	86,  // 22: switchyard.v1.Relayed.content_age:type_name -> google.protobuf.Duration
 	9,   // 23: switchyard.v1.FailureHandler.retry:type_name -> switchyard.v1.RetryPolicy
-	80,  // 24: switchyard.v1.FailureHandler.timeout:type_name -> google.protobuf.Duration
-	80,  // 25: switchyard.v1.FailureHandler.lease_time:type_name -> google.protobuf.Duration
+	86,  // 24: switchyard.v1.FailureHandler.timeout:type_name -> google.protobuf.Duration
+	86,  // 25: switchyard.v1.FailureHandler.lease_time:type_name -> google.protobuf.Duration
 	17,  // 26: switchyard.v1.FailedTask.dependency:type_name -> switchyard.v1.TaskRef
 	7,   // 27: switchyard.v1.Unique.mode:type_name -> switchyard.v1.Unique.Mode
-	80,  // 28: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
-	80,  // 29: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
-	80,  // 30: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
-	80,  // 31: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
+	86,  // 28: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
+	86,  // 29: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
+	86,  // 30: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
+	86,  // 31: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
 	13,  // 32: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
-	69,  // 33: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
+	74,  // 33: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
 	22,  // 34: switchyard.v1.AddTasksResponse.hint:type_name -> switchyard.v1.NodeHint
-	80,  // 35: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
-	80,  // 36: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
+	86,  // 35: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
+	86,  // 36: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
 	33,  // 37: switchyard.v1.PollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
-	70,  // 38: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
-	81,  // 39: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
-	81,  // 40: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
+	75,  // 38: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
+	87,  // 39: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
+	87,  // 40: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
 	0,   // 41: switchyard.v1.LeasedTask.payload_format:type_name -> switchyard.v1.PayloadFormat
-	80,  // 42: switchyard.v1.LeasedTask.timeout:type_name -> google.protobuf.Duration
+	86,  // 42: switchyard.v1.LeasedTask.timeout:type_name -> google.protobuf.Duration
 	10,  // 43: switchyard.v1.LeasedTask.checkpoint:type_name -> switchyard.v1.Value
 	17,  // 44: switchyard.v1.LeasedTask.after:type_name -> switchyard.v1.TaskRef
 	25,  // 45: switchyard.v1.LeasedTask.journal:type_name -> switchyard.v1.Journal
 	26,  // 46: switchyard.v1.Journal.steps:type_name -> switchyard.v1.Step
-	80,  // 47: switchyard.v1.Journal.linger:type_name -> google.protobuf.Duration
+	86,  // 47: switchyard.v1.Journal.linger:type_name -> google.protobuf.Duration
 	1,   // 48: switchyard.v1.Step.type:type_name -> switchyard.v1.StepType
 	2,   // 49: switchyard.v1.Step.state:type_name -> switchyard.v1.StepState
 	10,  // 50: switchyard.v1.Step.value:type_name -> switchyard.v1.Value
 	12,  // 51: switchyard.v1.Step.error:type_name -> switchyard.v1.TaskError
 	17,  // 52: switchyard.v1.Step.task:type_name -> switchyard.v1.TaskRef
 	27,  // 53: switchyard.v1.Step.details:type_name -> switchyard.v1.StepDetails
-	80,  // 54: switchyard.v1.Step.elapsed:type_name -> google.protobuf.Duration
-	81,  // 55: switchyard.v1.StepDetails.started_at:type_name -> google.protobuf.Timestamp
-	81,  // 56: switchyard.v1.StepDetails.ended_at:type_name -> google.protobuf.Timestamp
-	81,  // 57: switchyard.v1.StepDetails.deadline:type_name -> google.protobuf.Timestamp
+	86,  // 54: switchyard.v1.Step.elapsed:type_name -> google.protobuf.Duration
+	87,  // 55: switchyard.v1.StepDetails.started_at:type_name -> google.protobuf.Timestamp
+	87,  // 56: switchyard.v1.StepDetails.ended_at:type_name -> google.protobuf.Timestamp
+	87,  // 57: switchyard.v1.StepDetails.deadline:type_name -> google.protobuf.Timestamp
 	26,  // 58: switchyard.v1.Run.waiting:type_name -> switchyard.v1.Step
 	24,  // 59: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
-	81,  // 60: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
+	87,  // 60: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
 	34,  // 61: switchyard.v1.PollTasksResponse.completed:type_name -> switchyard.v1.CompleteTasksResponse
 	22,  // 62: switchyard.v1.PollTasksResponse.hint:type_name -> switchyard.v1.NodeHint
 	19,  // 63: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
 	10,  // 64: switchyard.v1.CompleteTasksRequest.results:type_name -> switchyard.v1.Value
 	32,  // 65: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	71,  // 66: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
-	72,  // 67: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
-	73,  // 68: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
-	74,  // 69: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
-	80,  // 70: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
+	76,  // 66: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
+	77,  // 67: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
+	78,  // 68: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
+	79,  // 69: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
+	86,  // 70: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
 	32,  // 71: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	75,  // 72: switchyard.v1.ReportProgressRequest.reports:type_name -> switchyard.v1.ReportProgressRequest.Report
+	80,  // 72: switchyard.v1.ReportProgressRequest.reports:type_name -> switchyard.v1.ReportProgressRequest.Report
 	32,  // 73: switchyard.v1.ReportProgressResponse.results:type_name -> switchyard.v1.ItemResult
-	80,  // 74: switchyard.v1.WatchLeasesRequest.wait:type_name -> google.protobuf.Duration
+	86,  // 74: switchyard.v1.WatchLeasesRequest.wait:type_name -> google.protobuf.Duration
 	32,  // 75: switchyard.v1.WatchLeasesResponse.results:type_name -> switchyard.v1.ItemResult
-	76,  // 76: switchyard.v1.AwaitTasksRequest.tasks:type_name -> switchyard.v1.AwaitTasksRequest.Item
-	80,  // 77: switchyard.v1.AwaitTasksRequest.wait:type_name -> google.protobuf.Duration
-	77,  // 78: switchyard.v1.AwaitTasksResponse.results:type_name -> switchyard.v1.AwaitTasksResponse.Result
+	81,  // 76: switchyard.v1.AwaitTasksRequest.tasks:type_name -> switchyard.v1.AwaitTasksRequest.Item
+	86,  // 77: switchyard.v1.AwaitTasksRequest.wait:type_name -> google.protobuf.Duration
+	82,  // 78: switchyard.v1.AwaitTasksResponse.results:type_name -> switchyard.v1.AwaitTasksResponse.Result
 	13,  // 79: switchyard.v1.AddAndAwaitRequest.task:type_name -> switchyard.v1.TaskSpec
-	80,  // 80: switchyard.v1.AddAndAwaitRequest.wait:type_name -> google.protobuf.Duration
+	86,  // 80: switchyard.v1.AddAndAwaitRequest.wait:type_name -> google.protobuf.Duration
 	52,  // 81: switchyard.v1.AddAndAwaitResponse.task:type_name -> switchyard.v1.Task
-	81,  // 82: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	81,  // 83: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
+	87,  // 82: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	87,  // 83: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
 	8,   // 84: switchyard.v1.Attempt.outcome:type_name -> switchyard.v1.Attempt.Outcome
-	78,  // 85: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
+	83,  // 85: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
 	4,   // 86: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
-	81,  // 87: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
-	81,  // 88: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	81,  // 89: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
-	81,  // 90: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
-	81,  // 91: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
+	87,  // 87: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
+	87,  // 88: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	87,  // 89: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
+	87,  // 90: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
+	87,  // 91: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
 	0,   // 92: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
 	5,   // 93: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
 	51,  // 94: switchyard.v1.Task.attempts:type_name -> switchyard.v1.Attempt
-	80,  // 95: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
+	86,  // 95: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
 	9,   // 96: switchyard.v1.Task.retry:type_name -> switchyard.v1.RetryPolicy
-	81,  // 97: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
-	81,  // 98: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
-	53,  // 99: switchyard.v1.Task.death:type_name -> switchyard.v1.Death
+	87,  // 97: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
+	87,  // 98: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
+	54,  // 99: switchyard.v1.Task.death:type_name -> switchyard.v1.Death
 	10,  // 100: switchyard.v1.Task.result:type_name -> switchyard.v1.Value
 	3,   // 101: switchyard.v1.Task.result_state:type_name -> switchyard.v1.ResultState
-	81,  // 102: switchyard.v1.Task.completed_at:type_name -> google.protobuf.Timestamp
-	81,  // 103: switchyard.v1.Task.result_kept_until:type_name -> google.protobuf.Timestamp
-	81,  // 104: switchyard.v1.Task.kept_until:type_name -> google.protobuf.Timestamp
+	87,  // 102: switchyard.v1.Task.completed_at:type_name -> google.protobuf.Timestamp
+	87,  // 103: switchyard.v1.Task.result_kept_until:type_name -> google.protobuf.Timestamp
+	87,  // 104: switchyard.v1.Task.kept_until:type_name -> google.protobuf.Timestamp
 	11,  // 105: switchyard.v1.Task.progress:type_name -> switchyard.v1.Progress
 	10,  // 106: switchyard.v1.Task.checkpoint:type_name -> switchyard.v1.Value
 	12,  // 107: switchyard.v1.Task.error_parts:type_name -> switchyard.v1.TaskError
-	80,  // 108: switchyard.v1.Task.timeout:type_name -> google.protobuf.Duration
-	80,  // 109: switchyard.v1.Task.keep_result:type_name -> google.protobuf.Duration
-	80,  // 110: switchyard.v1.Task.keep_completed:type_name -> google.protobuf.Duration
+	86,  // 108: switchyard.v1.Task.timeout:type_name -> google.protobuf.Duration
+	86,  // 109: switchyard.v1.Task.keep_result:type_name -> google.protobuf.Duration
+	86,  // 110: switchyard.v1.Task.keep_completed:type_name -> google.protobuf.Duration
 	15,  // 111: switchyard.v1.Task.on_failure:type_name -> switchyard.v1.FailureHandler
 	28,  // 112: switchyard.v1.Task.run:type_name -> switchyard.v1.Run
 	17,  // 113: switchyard.v1.Task.caller:type_name -> switchyard.v1.TaskRef
 	17,  // 114: switchyard.v1.Task.failure_handler:type_name -> switchyard.v1.TaskRef
 	17,  // 115: switchyard.v1.Task.failed_task:type_name -> switchyard.v1.TaskRef
-	6,   // 116: switchyard.v1.Death.cause:type_name -> switchyard.v1.DeathCause
-	17,  // 117: switchyard.v1.Death.dependency:type_name -> switchyard.v1.TaskRef
-	52,  // 118: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
-	56,  // 119: switchyard.v1.GetTaskResponse.relatives:type_name -> switchyard.v1.Relatives
-	17,  // 120: switchyard.v1.Relatives.parents:type_name -> switchyard.v1.TaskRef
-	17,  // 121: switchyard.v1.Relatives.members:type_name -> switchyard.v1.TaskRef
-	17,  // 122: switchyard.v1.Relatives.dependents:type_name -> switchyard.v1.TaskRef
-	4,   // 123: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
-	79,  // 124: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
-	81,  // 125: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
-	81,  // 126: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
-	80,  // 127: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
-	57,  // 128: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
-	52,  // 129: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
-	82,  // 130: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
-	4,   // 131: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
-	83,  // 132: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
-	84,  // 133: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
-	84,  // 134: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
-	85,  // 135: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
-	81,  // 136: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
-	80,  // 137: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
-	4,   // 138: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
-	4,   // 139: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
-	19,  // 140: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	80,  // 141: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
-	12,  // 142: switchyard.v1.FailTasksRequest.Failure.error_parts:type_name -> switchyard.v1.TaskError
-	4,   // 143: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
-	81,  // 144: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
-	19,  // 145: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	80,  // 146: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
-	81,  // 147: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
-	19,  // 148: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
-	11,  // 149: switchyard.v1.ReportProgressRequest.Report.progress:type_name -> switchyard.v1.Progress
-	10,  // 150: switchyard.v1.ReportProgressRequest.Report.checkpoint:type_name -> switchyard.v1.Value
-	81,  // 151: switchyard.v1.AwaitTasksRequest.Item.progress_after:type_name -> google.protobuf.Timestamp
-	52,  // 152: switchyard.v1.AwaitTasksResponse.Result.task:type_name -> switchyard.v1.Task
-	19,  // 153: switchyard.v1.AwaitTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	20,  // 154: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
-	23,  // 155: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
-	33,  // 156: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
-	35,  // 157: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
-	37,  // 158: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
-	39,  // 159: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
-	30,  // 160: switchyard.v1.TaskService.AbandonPolls:input_type -> switchyard.v1.AbandonPollsRequest
-	41,  // 161: switchyard.v1.TaskService.ReportProgress:input_type -> switchyard.v1.ReportProgressRequest
-	43,  // 162: switchyard.v1.TaskService.WatchLeases:input_type -> switchyard.v1.WatchLeasesRequest
-	45,  // 163: switchyard.v1.TaskService.AwaitTasks:input_type -> switchyard.v1.AwaitTasksRequest
-	47,  // 164: switchyard.v1.TaskService.AddAndAwait:input_type -> switchyard.v1.AddAndAwaitRequest
-	49,  // 165: switchyard.v1.TaskService.RerunTask:input_type -> switchyard.v1.RerunTaskRequest
-	54,  // 166: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
-	58,  // 167: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
-	60,  // 168: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
-	62,  // 169: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
-	64,  // 170: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
-	66,  // 171: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
-	21,  // 172: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
-	29,  // 173: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
-	34,  // 174: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
-	36,  // 175: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
-	38,  // 176: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
-	40,  // 177: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
-	31,  // 178: switchyard.v1.TaskService.AbandonPolls:output_type -> switchyard.v1.AbandonPollsResponse
-	42,  // 179: switchyard.v1.TaskService.ReportProgress:output_type -> switchyard.v1.ReportProgressResponse
-	44,  // 180: switchyard.v1.TaskService.WatchLeases:output_type -> switchyard.v1.WatchLeasesResponse
-	46,  // 181: switchyard.v1.TaskService.AwaitTasks:output_type -> switchyard.v1.AwaitTasksResponse
-	48,  // 182: switchyard.v1.TaskService.AddAndAwait:output_type -> switchyard.v1.AddAndAwaitResponse
-	50,  // 183: switchyard.v1.TaskService.RerunTask:output_type -> switchyard.v1.RerunTaskResponse
-	55,  // 184: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
-	59,  // 185: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
-	61,  // 186: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
-	63,  // 187: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
-	65,  // 188: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
-	67,  // 189: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
-	172, // [172:190] is the sub-list for method output_type
-	154, // [154:172] is the sub-list for method input_type
-	154, // [154:154] is the sub-list for extension type_name
-	154, // [154:154] is the sub-list for extension extendee
-	0,   // [0:154] is the sub-list for field type_name
+	87,  // 116: switchyard.v1.Task.ended_at:type_name -> google.protobuf.Timestamp
+	53,  // 117: switchyard.v1.Task.earlier:type_name -> switchyard.v1.EarlierAttempts
+	86,  // 118: switchyard.v1.Task.run_time:type_name -> google.protobuf.Duration
+	51,  // 119: switchyard.v1.EarlierAttempts.attempts:type_name -> switchyard.v1.Attempt
+	84,  // 120: switchyard.v1.EarlierAttempts.redrives:type_name -> switchyard.v1.EarlierAttempts.Redrive
+	6,   // 121: switchyard.v1.Death.cause:type_name -> switchyard.v1.DeathCause
+	17,  // 122: switchyard.v1.Death.dependency:type_name -> switchyard.v1.TaskRef
+	52,  // 123: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
+	57,  // 124: switchyard.v1.GetTaskResponse.relatives:type_name -> switchyard.v1.Relatives
+	17,  // 125: switchyard.v1.Relatives.parents:type_name -> switchyard.v1.TaskRef
+	17,  // 126: switchyard.v1.Relatives.members:type_name -> switchyard.v1.TaskRef
+	17,  // 127: switchyard.v1.Relatives.dependents:type_name -> switchyard.v1.TaskRef
+	4,   // 128: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
+	85,  // 129: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
+	87,  // 130: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
+	87,  // 131: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
+	86,  // 132: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
+	58,  // 133: switchyard.v1.SearchTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
+	52,  // 134: switchyard.v1.SearchTasksResponse.tasks:type_name -> switchyard.v1.Task
+	87,  // 135: switchyard.v1.SearchTasksResponse.reached:type_name -> google.protobuf.Timestamp
+	17,  // 136: switchyard.v1.FindTasksResponse.tasks:type_name -> switchyard.v1.TaskRef
+	58,  // 137: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
+	52,  // 138: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
+	88,  // 139: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
+	4,   // 140: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
+	89,  // 141: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
+	90,  // 142: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
+	90,  // 143: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
+	91,  // 144: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
+	87,  // 145: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	86,  // 146: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	4,   // 147: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
+	4,   // 148: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
+	19,  // 149: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	86,  // 150: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
+	12,  // 151: switchyard.v1.FailTasksRequest.Failure.error_parts:type_name -> switchyard.v1.TaskError
+	4,   // 152: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
+	87,  // 153: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
+	19,  // 154: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	86,  // 155: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
+	87,  // 156: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
+	19,  // 157: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
+	11,  // 158: switchyard.v1.ReportProgressRequest.Report.progress:type_name -> switchyard.v1.Progress
+	10,  // 159: switchyard.v1.ReportProgressRequest.Report.checkpoint:type_name -> switchyard.v1.Value
+	87,  // 160: switchyard.v1.AwaitTasksRequest.Item.progress_after:type_name -> google.protobuf.Timestamp
+	52,  // 161: switchyard.v1.AwaitTasksResponse.Result.task:type_name -> switchyard.v1.Task
+	19,  // 162: switchyard.v1.AwaitTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	87,  // 163: switchyard.v1.EarlierAttempts.Redrive.redriven_at:type_name -> google.protobuf.Timestamp
+	20,  // 164: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
+	23,  // 165: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
+	33,  // 166: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
+	35,  // 167: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
+	37,  // 168: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
+	39,  // 169: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
+	30,  // 170: switchyard.v1.TaskService.AbandonPolls:input_type -> switchyard.v1.AbandonPollsRequest
+	41,  // 171: switchyard.v1.TaskService.ReportProgress:input_type -> switchyard.v1.ReportProgressRequest
+	43,  // 172: switchyard.v1.TaskService.WatchLeases:input_type -> switchyard.v1.WatchLeasesRequest
+	45,  // 173: switchyard.v1.TaskService.AwaitTasks:input_type -> switchyard.v1.AwaitTasksRequest
+	47,  // 174: switchyard.v1.TaskService.AddAndAwait:input_type -> switchyard.v1.AddAndAwaitRequest
+	49,  // 175: switchyard.v1.TaskService.RerunTask:input_type -> switchyard.v1.RerunTaskRequest
+	55,  // 176: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
+	63,  // 177: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
+	59,  // 178: switchyard.v1.TaskService.SearchTasks:input_type -> switchyard.v1.SearchTasksRequest
+	61,  // 179: switchyard.v1.TaskService.FindTasks:input_type -> switchyard.v1.FindTasksRequest
+	65,  // 180: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
+	67,  // 181: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
+	69,  // 182: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
+	71,  // 183: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
+	21,  // 184: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
+	29,  // 185: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
+	34,  // 186: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
+	36,  // 187: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
+	38,  // 188: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
+	40,  // 189: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
+	31,  // 190: switchyard.v1.TaskService.AbandonPolls:output_type -> switchyard.v1.AbandonPollsResponse
+	42,  // 191: switchyard.v1.TaskService.ReportProgress:output_type -> switchyard.v1.ReportProgressResponse
+	44,  // 192: switchyard.v1.TaskService.WatchLeases:output_type -> switchyard.v1.WatchLeasesResponse
+	46,  // 193: switchyard.v1.TaskService.AwaitTasks:output_type -> switchyard.v1.AwaitTasksResponse
+	48,  // 194: switchyard.v1.TaskService.AddAndAwait:output_type -> switchyard.v1.AddAndAwaitResponse
+	50,  // 195: switchyard.v1.TaskService.RerunTask:output_type -> switchyard.v1.RerunTaskResponse
+	56,  // 196: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
+	64,  // 197: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
+	60,  // 198: switchyard.v1.TaskService.SearchTasks:output_type -> switchyard.v1.SearchTasksResponse
+	62,  // 199: switchyard.v1.TaskService.FindTasks:output_type -> switchyard.v1.FindTasksResponse
+	66,  // 200: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
+	68,  // 201: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
+	70,  // 202: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
+	72,  // 203: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
+	184, // [184:204] is the sub-list for method output_type
+	164, // [164:184] is the sub-list for method input_type
+	164, // [164:164] is the sub-list for extension type_name
+	164, // [164:164] is the sub-list for extension extendee
+	0,   // [0:164] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_task_proto_init() }
@@ -7616,16 +8176,16 @@ func file_switchyard_v1_task_proto_init() {
 	file_switchyard_v1_task_proto_msgTypes[20].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[39].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[43].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[46].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[48].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[60].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[47].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[49].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[65].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_task_proto_rawDesc), len(file_switchyard_v1_task_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   71,
+			NumMessages:   77,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -33,6 +33,8 @@ const (
 	TaskService_RerunTask_FullMethodName      = "/switchyard.v1.TaskService/RerunTask"
 	TaskService_GetTask_FullMethodName        = "/switchyard.v1.TaskService/GetTask"
 	TaskService_ListTasks_FullMethodName      = "/switchyard.v1.TaskService/ListTasks"
+	TaskService_SearchTasks_FullMethodName    = "/switchyard.v1.TaskService/SearchTasks"
+	TaskService_FindTasks_FullMethodName      = "/switchyard.v1.TaskService/FindTasks"
 	TaskService_ExplainTask_FullMethodName    = "/switchyard.v1.TaskService/ExplainTask"
 	TaskService_RescheduleTask_FullMethodName = "/switchyard.v1.TaskService/RescheduleTask"
 	TaskService_CancelTask_FullMethodName     = "/switchyard.v1.TaskService/CancelTask"
@@ -93,6 +95,13 @@ type TaskServiceClient interface {
 	// next_page_token. It is not a snapshot: a task that changes its state between two pages can be
 	// listed twice or not at all.
 	ListTasks(ctx context.Context, in *ListTasksRequest, opts ...grpc.CallOption) (*ListTasksResponse, error)
+	// SearchTasks lists the tasks of one queue or of all, the newest first, including those that have ended
+	// and are kept. One call takes about half a second at most, so a page can be short or empty although
+	// more tasks match. A task keeps its place when its state changes. Needs the feature "history".
+	SearchTasks(ctx context.Context, in *SearchTasksRequest, opts ...grpc.CallOption) (*SearchTasksResponse, error)
+	// FindTasks returns the task that a unique value or an ID stands for, in one queue or in each. Needs
+	// the feature "history".
+	FindTasks(ctx context.Context, in *FindTasksRequest, opts ...grpc.CallOption) (*FindTasksResponse, error)
 	// ExplainTask says what keeps a task from starting, when it will start at the present rates, and
 	// what would change that. It changes nothing.
 	ExplainTask(ctx context.Context, in *ExplainTaskRequest, opts ...grpc.CallOption) (*ExplainTaskResponse, error)
@@ -256,6 +265,26 @@ func (c *taskServiceClient) ListTasks(ctx context.Context, in *ListTasksRequest,
 	return out, nil
 }
 
+func (c *taskServiceClient) SearchTasks(ctx context.Context, in *SearchTasksRequest, opts ...grpc.CallOption) (*SearchTasksResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SearchTasksResponse)
+	err := c.cc.Invoke(ctx, TaskService_SearchTasks_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *taskServiceClient) FindTasks(ctx context.Context, in *FindTasksRequest, opts ...grpc.CallOption) (*FindTasksResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FindTasksResponse)
+	err := c.cc.Invoke(ctx, TaskService_FindTasks_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *taskServiceClient) ExplainTask(ctx context.Context, in *ExplainTaskRequest, opts ...grpc.CallOption) (*ExplainTaskResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ExplainTaskResponse)
@@ -350,6 +379,13 @@ type TaskServiceServer interface {
 	// next_page_token. It is not a snapshot: a task that changes its state between two pages can be
 	// listed twice or not at all.
 	ListTasks(context.Context, *ListTasksRequest) (*ListTasksResponse, error)
+	// SearchTasks lists the tasks of one queue or of all, the newest first, including those that have ended
+	// and are kept. One call takes about half a second at most, so a page can be short or empty although
+	// more tasks match. A task keeps its place when its state changes. Needs the feature "history".
+	SearchTasks(context.Context, *SearchTasksRequest) (*SearchTasksResponse, error)
+	// FindTasks returns the task that a unique value or an ID stands for, in one queue or in each. Needs
+	// the feature "history".
+	FindTasks(context.Context, *FindTasksRequest) (*FindTasksResponse, error)
 	// ExplainTask says what keeps a task from starting, when it will start at the present rates, and
 	// what would change that. It changes nothing.
 	ExplainTask(context.Context, *ExplainTaskRequest) (*ExplainTaskResponse, error)
@@ -414,6 +450,12 @@ func (UnimplementedTaskServiceServer) GetTask(context.Context, *GetTaskRequest) 
 }
 func (UnimplementedTaskServiceServer) ListTasks(context.Context, *ListTasksRequest) (*ListTasksResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListTasks not implemented")
+}
+func (UnimplementedTaskServiceServer) SearchTasks(context.Context, *SearchTasksRequest) (*SearchTasksResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SearchTasks not implemented")
+}
+func (UnimplementedTaskServiceServer) FindTasks(context.Context, *FindTasksRequest) (*FindTasksResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FindTasks not implemented")
 }
 func (UnimplementedTaskServiceServer) ExplainTask(context.Context, *ExplainTaskRequest) (*ExplainTaskResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ExplainTask not implemented")
@@ -700,6 +742,42 @@ func _TaskService_ListTasks_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _TaskService_SearchTasks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SearchTasksRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TaskServiceServer).SearchTasks(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TaskService_SearchTasks_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TaskServiceServer).SearchTasks(ctx, req.(*SearchTasksRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _TaskService_FindTasks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FindTasksRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TaskServiceServer).FindTasks(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TaskService_FindTasks_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TaskServiceServer).FindTasks(ctx, req.(*FindTasksRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _TaskService_ExplainTask_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ExplainTaskRequest)
 	if err := dec(in); err != nil {
@@ -834,6 +912,14 @@ var TaskService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListTasks",
 			Handler:    _TaskService_ListTasks_Handler,
+		},
+		{
+			MethodName: "SearchTasks",
+			Handler:    _TaskService_SearchTasks_Handler,
+		},
+		{
+			MethodName: "FindTasks",
+			Handler:    _TaskService_FindTasks_Handler,
 		},
 		{
 			MethodName: "ExplainTask",

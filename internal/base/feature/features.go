@@ -88,6 +88,8 @@ const (
 	ScheduleOwners = "schedule_owners"
 	// JSONBytes marks a payload as JSON without taking it from those who read it as bytes.
 	JSONBytes = "json_bytes"
+	// History keeps tasks however they end, finds them by their unique values, lists them newest first, and counts each kind.
+	History = "history"
 )
 
 // Feature is something that a client can ask a server about.
@@ -153,6 +155,7 @@ var All = []Feature{
 	{RelayedTasks, Fifth},
 	{HiddenTaskRows, Fifth},
 	{DecimalSpellings, Fifth},
+	{History, Fifth},
 	// Its fields need no new rows, so this version honours them at any level.
 	{RemoteHandlers, Fifth},
 }

@@ -25,14 +25,15 @@ type counters struct {
 	refused   int64
 	wait, run partition.Histogram
 	failures  map[string]int64 // by kind
-	limited   float64          // nanoseconds
+	kindRuns  map[string]partition.Histogram
+	limited   float64 // nanoseconds
 	schedules [len(scheduleEventNames)]int64
 	panics    int64
 	rescales  int64
 }
 
 const (
-	// kinds is how many kinds of a queue have a series of failures: the first ones that fail.
+	// kinds is how many kinds of a queue have a series of failures, and one of run times: the first ones in each case.
 	kinds = 16
 	// otherKinds stands for the rest.
 	otherKinds = "_other"
@@ -53,6 +54,22 @@ func (c *counters) addFailures(failures map[string]int64, byKind bool) {
 	}
 }
 
+func (c *counters) addKindRuns(runs []partition.KindRuns) {
+	if c.kindRuns == nil {
+		c.kindRuns = map[string]partition.Histogram{}
+	}
+	for i := range runs {
+		kind := strings.ToValidUTF8(runs[i].Kind, "\uFFFD")
+		sum, known := c.kindRuns[kind]
+		if kind == "" || !known && len(c.kindRuns) >= kinds {
+			kind = otherKinds
+			sum = c.kindRuns[kind]
+		}
+		runs[i].MoveTo(&sum)
+		c.kindRuns[kind] = sum
+	}
+}
+
 func desc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("switchyard_matching_"+name, help, append([]string{"namespace", "queue"}, labels...), nil)
 }
@@ -62,6 +79,7 @@ var (
 		"redriven, brought_forward, dropped, dead_removed, moved, dependencies_met, dependency_failed, snoozed, released, queue_full.", "event")
 	waitOf      = desc("task_wait_seconds", "How long tasks were ready before a worker got them, for each attempt.")
 	runOf       = desc("task_run_seconds", "How long workers had tasks before they completed or failed them.")
+	kindRunOf   = desc("kind_run_seconds", "How long workers had tasks before they completed or failed them, by the kind of the task.", "kind")
 	failuresOf  = desc("task_failures_total", "Attempts that failed or whose lease expired, by the kind of the task.", "kind")
 	pollsOf     = desc("polls_total", "Polls of partitions by outcome: tasks, empty, cancelled, failed.", "outcome")
 	waitingOf   = desc("waiting_polls", "Polls that are waiting for a task.")
@@ -73,7 +91,7 @@ var (
 )
 
 func (t *Table) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range [...]*prometheus.Desc{eventsOf, waitOf, runOf, failuresOf, pollsOf, waitingOf, limitedOf, panicsOf, rescalesOf, schedulesOf} {
+	for _, d := range [...]*prometheus.Desc{eventsOf, waitOf, runOf, kindRunOf, failuresOf, pollsOf, waitingOf, limitedOf, panicsOf, rescalesOf, schedulesOf} {
 		ch <- d
 	}
 }
@@ -111,6 +129,7 @@ func (t *Table) collect(out output, s *series, waiting int64, working bool) {
 	s.mu.Lock()
 	c := s.counters
 	c.failures = maps.Clone(c.failures)
+	c.kindRuns = maps.Clone(c.kindRuns)
 	s.mu.Unlock()
 	var polls [len(outcomeNames)]int64
 	for i := range polls {
@@ -131,6 +150,9 @@ func (t *Table) collect(out output, s *series, waiting int64, working bool) {
 	}
 	if c.hasTasks || c.limited > 0 {
 		out.value(limitedOf, prometheus.CounterValue, c.limited/1e9)
+	}
+	for kind, h := range c.kindRuns {
+		out.histogram(kindRunOf, &h, kind)
 	}
 	for kind, n := range c.failures {
 		out.value(failuresOf, prometheus.CounterValue, float64(n), kind)
@@ -162,12 +184,12 @@ func (o output) counters(d *prometheus.Desc, labels []string, values []int64) {
 	}
 }
 
-func (o output) histogram(d *prometheus.Desc, h *partition.Histogram) {
+func (o output) histogram(d *prometheus.Desc, h *partition.Histogram, labels ...string) {
 	buckets := make(map[float64]uint64, len(partition.BucketBounds))
 	var n uint64
 	for i, bound := range partition.BucketBounds {
 		n += h.Buckets[i]
 		buckets[bound.Seconds()] = n
 	}
-	o.ch <- prometheus.MustNewConstHistogram(d, h.Count, h.Sum/1e9, buckets, o.Namespace, o.Queue)
+	o.ch <- prometheus.MustNewConstHistogram(d, h.Count, h.Sum/1e9, buckets, append([]string{o.Namespace, o.Queue}, labels...)...)
 }

@@ -69,6 +69,10 @@ func (s *Source) Update(now *partition.Observation) {
 	}
 	now.Measures.Wait.MoveTo(&to.wait)
 	now.Measures.Run.MoveTo(&to.run)
+	if to != &s.q.table.other {
+		to.addKindRuns(now.Measures.KindRuns)
+	}
+	now.Measures.KindRuns = now.Measures.KindRuns[:0]
 	if now.Measures.Failures != nil {
 		// Kinds would be meaningless across unrelated queues.
 		to.addFailures(now.Measures.Failures, to != &s.q.table.other)

@@ -44,25 +44,38 @@ var taskContent = &Redaction{func(id *access.Identity, namespace, queue string, 
 		tasks = resp.(interface{ GetTasks() []*v1.Task }).GetTasks()
 	}
 	for _, t := range tasks {
-		if t == nil {
-			continue
-		}
-		t.Payload, t.PayloadFormat, t.JsonBytes, t.Headers, t.Result, t.Checkpoint = nil, nil, nil, nil, nil, nil
-		if t.ResultState == v1.ResultState_RESULT_STATE_KEPT {
-			t.ResultState = v1.ResultState_RESULT_STATE_WITHHELD
-		}
-		if t.ErrorParts != nil {
-			t.ErrorParts.Details = nil
-		}
-		if s := t.Run.GetWaiting(); s != nil {
-			hideStep(s)
-		}
-		// The origin of a dead letter is one of its headers.
-		if t.GetDeath() != nil && t.GetState() != v1.TaskState_TASK_STATE_DEAD && t.GetState() != v1.TaskState_TASK_STATE_MOVED {
-			t.Death.Queue = ""
+		if t != nil {
+			hideContent(t)
 		}
 	}
 }}
+
+// foundContent is taskContent for tasks of several queues.
+var foundContent = &Redaction{func(id *access.Identity, namespace, _ string, resp any) {
+	for _, t := range resp.(*v1.SearchTasksResponse).GetTasks() {
+		if !id.May(access.Payloads, namespace, t.GetQueue()) {
+			hideContent(t)
+		}
+	}
+}}
+
+func hideContent(t *v1.Task) {
+	t.PayloadExcerpt = nil
+	t.Payload, t.PayloadFormat, t.JsonBytes, t.Headers, t.Result, t.Checkpoint = nil, nil, nil, nil, nil, nil
+	if t.ResultState == v1.ResultState_RESULT_STATE_KEPT {
+		t.ResultState = v1.ResultState_RESULT_STATE_WITHHELD
+	}
+	if t.ErrorParts != nil {
+		t.ErrorParts.Details = nil
+	}
+	if s := t.Run.GetWaiting(); s != nil {
+		hideStep(s)
+	}
+	// The origin of a dead letter is one of its headers.
+	if t.GetDeath() != nil && t.GetState() != v1.TaskState_TASK_STATE_DEAD && t.GetState() != v1.TaskState_TASK_STATE_MOVED {
+		t.Death.Queue = ""
+	}
+}
 
 var stepValues = &Redaction{func(id *access.Identity, namespace, queue string, resp any) {
 	if id.May(access.Payloads, namespace, queue) {

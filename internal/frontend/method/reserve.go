@@ -26,6 +26,7 @@ func taskPage(l *api.Limits) int    { return 2*(api.PageBytes+l.PayloadBytes) + 
 func deadPage(l *api.Limits) int    { return 2*api.PageBytes + l.PayloadBytes }
 func queuePage(*api.Limits) int     { return 2*api.PageBytes + fanOutBytes }
 func historyPage(*api.Limits) int   { return 4*fanOutBytes + api.ListedHistories*historyBytes }
+func kindStats(*api.Limits) int     { return queues.KindStatsBytes }
 func allOperations(*api.Limits) int { return 3*api.PageBytes + fanOutBytes }
 
 // errorGroups covers one step of the search, and the groups.

@@ -25,6 +25,8 @@ func Settings(q *v1.StoredQueue) partition.Settings {
 	s.TimeToLive = c.GetTimeToLive().AsDuration()
 	s.Timeout, s.KeepCompleted = c.GetTimeout().AsDuration(), c.GetKeepCompleted().AsDuration()
 	s.KeepResult = cmp.Or(c.GetKeepResult().AsDuration(), s.KeepResult)
+	s.KeepResultSet = c.GetKeepResult().AsDuration() > 0
+	s.KeepCompletedSet = c.GetKeepCompleted() != nil
 	s.KeepBytes = cmp.Or(c.GetKeepCompletedBytes(), s.KeepBytes) / int64(max(q.GetWritePartitions(), 1))
 	s.KeyLimits, s.Ordered, s.SkipDead = keyLimitsOf(c), c.GetOrdered(), c.GetSkipDead()
 	s.Fairness, s.Burst = fairnessOf(c), c.GetRateBurst()

@@ -55,7 +55,7 @@ func call(ctx context.Context, store *router.Router, id routing.Partition, fn st
 // knownWrite is KnownArgs of a batch. The partition's meta row in it is read by the writes that follow, so
 // its version counts, too.
 func knownWrite(args []byte) error {
-	if err := queues.KnownArgs(args); err != nil && args[0] != rows.AttachVersion {
+	if err := queues.KnownArgs(args); err != nil && args[0] != rows.AttachVersion && args[0] != rows.ArchiveVersion {
 		return err
 	}
 	var w rows.Write

@@ -17,7 +17,7 @@ import (
 func TestFunctions_refuse_arguments_of_another_version_before_they_are_logged(t *testing.T) {
 	w := &writes{TB: t, r: newStore(t, registry()), id: routing.Root("n", "q")}
 	w.take()
-	newer := func(args []byte) []byte { args[0] = rows.AttachVersion + 1; return args }
+	newer := func(args []byte) []byte { args[0] = rows.ArchiveVersion + 1; return args }
 	var b rows.Batch
 	b.Begin(w.id.Hash(), w.m.UID, w.m.RangeID, w.id.Key())
 	w.m.Batch = 1

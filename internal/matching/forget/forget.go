@@ -40,6 +40,8 @@ type due struct {
 	// watched says that some dependents have not been told of the completion, and so are no readers yet.
 	watched bool
 	readers []rows.ResultReader
+	// These are read if the task is rows.Unmeasured.
+	journalSize, archiveSize int64
 }
 
 // page is the first tasks of a lane.
@@ -54,10 +56,8 @@ func (f *forgetter) round(ctx context.Context) error {
 	if err := f.Request(review); err != nil {
 		return err
 	}
-	now, lane := f.svc.Early(), rows.ResultLane
-	if first := review.First; first[rows.BodyLane] != 0 && (review.Excess > 0 || first[rows.ResultLane] == 0 || first[rows.BodyLane] < first[rows.ResultLane]) {
-		lane = rows.BodyLane
-	}
+	now := f.svc.Early()
+	lane := nextLane(review.First, review.Excess > 0)
 	found, err := job.View(ctx, f.Partition, func(v *storage.View) (page, error) { return f.read(v, lane, review, now) })
 	if err != nil {
 		return err
@@ -65,18 +65,16 @@ func (f *forgetter) round(ctx context.Context) error {
 	change := &partition.ChangeKept{Next: review.First}
 	change.Next[lane] = found.next
 	for _, t := range found.tasks {
-		next := withoutBody(*t.Kept, now)
-		if lane == rows.ResultLane {
-			ended, err := f.endedReaders(ctx, t.readers, now)
-			if err != nil {
-				return err
-			}
-			if change.Readers = append(change.Readers, t.readers[:ended]...); ended == readersAtOnce {
-				change.Next[lane] = t.at // It may have more.
-				break
-			}
-			next = withoutResult(*t.Kept, now, t.watched || ended < len(t.readers))
+		ended, err := f.endedReaders(ctx, t.readers, now)
+		if err != nil {
+			return err
 		}
+		change.Readers = append(change.Readers, t.readers[:ended]...)
+		if ended == readersAtOnce {
+			change.Next[lane] = t.at // It may have more.
+			break
+		}
+		next := t.remainder(lane, now, t.watched || ended < len(t.readers))
 		change.Changes = append(change.Changes, partition.KeptChange{Old: t.Kept, New: next, HasID: t.hasID})
 	}
 	return f.Request(change)
@@ -85,7 +83,7 @@ func (f *forgetter) round(ctx context.Context) error {
 // read returns the tasks of a lane whose time has come, or that have to make room.
 func (f *forgetter) read(v rows.View, lane int, review *partition.ReviewKept, now int64) (p page, err error) {
 	uid, excess := f.UID(), review.Excess
-	if lane != rows.BodyLane {
+	if lane == rows.ResultLane {
 		excess = 0
 	}
 	var all []due
@@ -117,12 +115,18 @@ func (f *forgetter) read(v rows.View, lane int, review *partition.ReviewKept, no
 		if t.Kept == nil {
 			continue // A repair removes such an entry.
 		}
-		if lane == rows.ResultLane && t.HasResult() && (hasWatches || hasReaders) {
+		if lane != rows.BodyLane && t.HasResult() && (hasWatches || hasReaders) {
 			if err := t.readLinks(v, uid); err != nil {
 				return p, err
 			}
 		}
-		p.tasks, excess, readers = append(p.tasks, t), excess-t.BodySize, readers+len(t.readers)
+		p.tasks = append(p.tasks, t)
+		readers += len(t.readers)
+		if lane == rows.ExtraLane {
+			excess -= t.Sizes().Extra
+		} else {
+			excess -= t.BodySize
+		}
 	}
 	return p, nil
 }
@@ -144,6 +148,11 @@ func (f *forgetter) links(v rows.View, all []due) (watches, readers bool, err er
 func (t *due) read(v rows.View, uid uint64) (err error) {
 	if t.Kept, err = rows.GetKept(v, uid, t.Seq); t.Kept == nil {
 		return err
+	}
+	if t.Retention().Has(rows.Unmeasured) {
+		if t.journalSize, t.archiveSize, err = t.Measure(v, uid); err != nil {
+			return err
+		}
 	}
 	row, ok, err := rows.GetID(v, uid, t.ID)
 	t.hasID = ok && row.Seq == t.Seq

@@ -13,25 +13,88 @@ const (
 	addTime = int64(time.Minute)
 )
 
-// withoutResult returns what stays of a task that is due in the lane of results. needed says that a dependent may still read it.
-func withoutResult(k rows.Kept, now int64, needed bool) *rows.Kept {
-	if needed {
-		k.RecheckAt = now + min(max((now-k.ResultUntil)/4, firstRecheck), lastRecheck)
-		return &k
+// nextLane returns the lane that a round deals with, given the first time in each.
+func nextLane(first [rows.KeptLanes]int64, evict bool) int {
+	switch {
+	case evict && first[rows.ExtraLane] != 0:
+		return rows.ExtraLane
+	case evict && first[rows.BodyLane] != 0:
+		return rows.BodyLane
 	}
-	k.ResultSize, k.RecheckAt = 0, 0
-	return unlessOver(k, now)
+	next := rows.ResultLane
+	for lane, at := range first {
+		if at != 0 && (first[next] == 0 || at < first[next]) {
+			next = lane
+		}
+	}
+	return next
 }
 
-// withoutBody returns what stays of a task that is no longer kept whole.
-func withoutBody(k rows.Kept, now int64) *rows.Kept {
-	k.BodyUntil, k.BodySize, k.Failures, k.StartedAt, k.Worker, k.Version = 0, 0, 0, 0, "", ""
-	return unlessOver(k, now)
-}
-
-func unlessOver(k rows.Kept, now int64) *rows.Kept {
+// remainder returns what stays of a task that is due in a lane, or nil. needed says that a dependent may still read its result.
+func (t *due) remainder(lane int, now int64, needed bool) *rows.Kept {
+	k := remains{*t.Kept, t.Retention()}
+	switch lane {
+	case rows.BodyLane:
+		k.dropBody()
+	case rows.ExtraLane:
+		k.dropExtras(now, needed)
+	default:
+		if k.r.Has(rows.Unmeasured) && now >= k.CompletedAt+rows.OutcomeWindow {
+			k.setSizes(t.journalSize, t.archiveSize)
+		}
+		if at := t.ResultDue(); at != 0 && at <= now {
+			k.endResult(now, needed)
+		}
+	}
 	if !k.HasResult() && !k.Whole() && now >= k.CompletedAt+rows.OutcomeWindow {
 		return nil
 	}
-	return &k
+	k.SetRetention(k.r)
+	return &k.Kept
+}
+
+// remains is a kept task while it is changed.
+type remains struct {
+	rows.Kept
+	r rows.Retention
+}
+
+func (k *remains) dropBody() {
+	k.BodyUntil, k.BodySize, k.Failures, k.StartedAt, k.Worker, k.Version = 0, 0, 0, 0, "", ""
+	k.r = rows.Retention{Ending: k.r.Ending, Flags: k.r.Flags & rows.ExtraResult}
+}
+
+func (k *remains) dropExtras(now int64, needed bool) {
+	if k.r.Has(rows.ExtraBody) {
+		k.dropBody()
+	}
+	k.r.Flags &^= rows.MayHaveArchive
+	k.r.ArchiveSize = 0
+	if k.r.Has(rows.ExtraResult) {
+		k.r.Flags &^= rows.ExtraResult | rows.ResultFollowsBody
+		k.ResultUntil = min(k.ResultUntil, now)
+		k.endResult(now, needed)
+	}
+}
+
+func (k *remains) setSizes(journal, archive int64) {
+	k.r.Flags &^= rows.Unmeasured
+	k.r.ArchiveSize = archive
+	if k.r.Has(rows.ExtraBody) {
+		k.r.JournalSize = journal
+	}
+}
+
+// endResult deals with a result whose time is over.
+func (k *remains) endResult(now int64, needed bool) {
+	k.RecheckAt = 0
+	switch {
+	case needed:
+		k.RecheckAt = now + min(max((now-k.ResultUntil)/4, firstRecheck), lastRecheck)
+	case k.r.Has(rows.ResultFollowsBody) && k.BodyUntil > now:
+		k.r.Flags |= rows.ExtraResult
+		k.ResultUntil = k.BodyUntil
+	default:
+		k.ResultSize = 0
+	}
 }

@@ -19,6 +19,7 @@ func (c *Partition) noteAttempt(b *Batch, l *heldLease, text string, parts rows.
 	// The previous error counts as removed, but it stays until a compaction, and so does its copy in the lease.
 	c.disk.grow(2 * len(l.LastError))
 	b.PutAttempt(c.m.UID, l.seq, &a)
+	c.countLeaseEnd(b, l, rows.KindCounts{Failed: 1})
 }
 
 // versionTag has the extensions of a lease whose worker has a version. Keeping the last ones saves encoding them for
@@ -52,10 +53,29 @@ func (c *Partition) versionExtensions(p *Poll) rows.Extensions {
 	return c.version.extensions
 }
 
-// forgetFailures deletes what earlier attempts have left of a task that ends or is redriven.
+// runningAttempt returns the attempt of a lease, without an outcome.
+func (c *Partition) runningAttempt(l *heldLease) rows.Attempt {
+	return rows.Attempt{Number: l.Attempt, StartedAt: c.wall - c.ranFor(l), Worker: l.Identity, Extensions: l.Extensions}
+}
+
+// archiveAttempts preserves the ended attempts of a task before they count anew. They must be durable. redrive may be nil.
+func (c *Partition) archiveAttempts(b *Batch, seq uint64, ended int32, redrive *rows.Redrive) {
+	if !c.keepsHistory || c.disk.isFull() || ended == 0 && redrive == nil {
+		return
+	}
+	b.ArchiveAttempts(c.m.UID, seq, ended, redrive)
+	b.moved += int(min(ended, rows.KeptAttempts)) * rows.MaxAttemptError
+	c.m.LastArchived = max(c.m.LastArchived, seq)
+}
+
+// forgetFailures deletes what earlier attempts have left of a task whose attempts count anew.
 func (c *Partition) forgetFailures(b *Batch, t *rows.StoredTask) {
+	c.forgetLateLease(b, t)
+	b.DeleteAttempts(c.m.UID, t.Seq, t.EndedAttempts())
+}
+
+func (c *Partition) forgetLateLease(b *Batch, t *rows.StoredTask) {
 	if t.Failed() {
 		b.DeleteRow(rows.SpaceLate, c.m.UID, t.Seq)
 	}
-	b.DeleteAttempts(c.m.UID, t.Seq, t.EndedAttempts())
 }

@@ -64,6 +64,7 @@ func (c *Partition) newBatch() *Batch {
 func (c *Partition) closeBatch(b *Batch) {
 	c.noteEnded(b)
 	c.keys.Flush(&b.Batch, c.m.UID)
+	c.kindStats.flush(b, c.m.UID)
 	c.noteTime(b)
 	c.noteAlarm(b)
 	c.storeLimit(b)

@@ -209,6 +209,7 @@ func (c *Partition) applyEffect(b *Batch, e *depend.Effect) {
 	case e.Failure != nil:
 		c.unspare(t)
 		c.leaveState(b, t)
+		c.archiveAttempts(b, t.Seq, t.EndedAttempts(), nil)
 		c.forgetFailures(b, t)
 		c.countBytes(-t.ErrorSize)
 		death := *e.Failure

@@ -56,13 +56,13 @@ func (c stepper) suspend(b *Batch, l *heldLease) {
 	c.acquit(b, l.seq)
 	c.moveBody(b, l)
 	c.hold(b, l.seq, &rows.Held{Reasons: rows.HeldByWait, At: l.WaitsUntil() + rows.OwnTime, Attempt: l.Attempt - 1, LastError: l.LastError})
-	c.countRun(l)
+	c.countRun(b, l)
 	c.wakeAwaits(l.ID, ForProgress)
 }
 
 // goOn makes a task ready whose worker has released it after a step. That is like a wait that is over at once.
 func (c stepper) goOn(b *Batch, l *heldLease) *upcomingTask {
-	c.countRun(l)
+	c.countRun(b, l)
 	c.stats.count(c.now, StatResumed, 1)
 	if l.continued { // In its old place, it could keep all others waiting for ever.
 		return c.reschedule(b, l, l.Attempt-1, c.time(), l.LastError)
@@ -71,7 +71,8 @@ func (c stepper) goOn(b *Batch, l *heldLease) *upcomingTask {
 }
 
 // countRun counts a run that has reached a wait. To forecasts, it is as good as a completed one.
-func (c stepper) countRun(l *heldLease) {
+func (c stepper) countRun(b *Batch, l *heldLease) {
+	c.countLeaseEnd(b, l, rows.KindCounts{})
 	c.meter.Ran(c.ranFor(l))
 	c.history.finished(l.Identity, c.now, false)
 	c.stats.completedAt = c.now

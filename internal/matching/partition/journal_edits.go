@@ -108,6 +108,7 @@ func (c stepper) changeLease(b *Batch, l *heldLease, e *rows.JournalEdit) {
 
 // firstAttempt lets the attempts of a leased task count anew.
 func (c stepper) firstAttempt(b *Batch, l *heldLease) {
+	c.archiveAttempts(b, l.seq, l.Attempt-1, nil)
 	b.DeleteAttempts(c.m.UID, l.seq, l.Attempt-1)
 	c.countBytes(-len(l.LastError))
 	l.Attempt = 1

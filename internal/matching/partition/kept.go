@@ -7,7 +7,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-// Results, and completed tasks that are kept whole. Memory has only their counts and the time when the first is due. The job
+// Results, and ended tasks that are kept whole. Memory has only their counts and the time when the first is due. The job
 // ForgetKept finds them in the store.
 
 // forgetLag is how long after the first kept task is due the job begins, so that each of its writes removes many.
@@ -19,33 +19,102 @@ type Completion struct {
 	Options rows.Options
 	// Attempt is the one that has completed the task.
 	Attempt rows.Attempt
+	// Kind is for a task without a lease.
+	Kind string
+}
+
+// retention returns for how long a task with its own setting is kept whole after an ending, in nanoseconds, and whether that is
+// extra; see rows.Retention.
+func (c *Partition) retention(own int64, how rows.Ending) (d int64, extra bool) {
+	d = cmp.Or(own, int64(c.queue.KeepCompleted))
+	extra = how != rows.EndingNone
+	if d == 0 && !c.queue.KeepCompletedSet {
+		d = int64(c.limits.KeepCompleted)
+		extra = true
+	}
+	if d <= 0 || extra && (!c.keepsHistory || c.disk.isFull()) {
+		return 0, false
+	}
+	return d, extra
 }
 
 // keeps reports whether anything stays of a completed task. Nobody could find it in a sticky queue.
 func (c *Partition) keeps(result *rows.Value, o rows.Options) bool {
-	return (result != nil || cmp.Or(o.KeepCompleted, int64(c.queue.KeepCompleted)) > 0) && c.m.Tagged && c.id.Sticky == ""
+	whole, _ := c.retention(o.KeepCompleted, rows.EndingNone)
+	return (result != nil || whole > 0) && c.m.Tagged && c.id.Sticky == ""
+}
+
+// newKept begins the row of a task that ends now.
+func (c *Partition) newKept(t *rows.StoredTask, attempt int32) *rows.Kept {
+	k := &rows.Kept{Seq: t.Seq, ID: t.ID, AddedAt: t.AddedAt, CompletedAt: c.wall, Attempt: attempt}
+	if c.keepsHistory {
+		k.SetName(t.Ties)
+	}
+	return k
+}
+
+// keepWhole keeps the body and the attempts of a task that ends, for d nanoseconds. last is the attempt that ends with it, if any.
+func (c *Partition) keepWhole(b *Batch, k *rows.Kept, t *rows.StoredTask, last rows.Attempt, d int64, r rows.Retention) {
+	k.BodyUntil = max(c.wall, c.now) + d
+	k.BodySize = int64(t.Size)
+	k.Failures = t.EndedAttempts()
+	k.StartedAt = last.StartedAt
+	k.Worker = last.Worker
+	k.Version = last.Extensions.WorkerVersion()
+	k.NoteJournal(t.Ties)
+	if t.Seq <= c.m.LastArchived {
+		r.Flags |= rows.MayHaveArchive | rows.Unmeasured
+	}
+	if r.Has(rows.ExtraBody) && k.HasJournal() {
+		r.Flags |= rows.Unmeasured
+	}
+	k.SetRetention(r)
+	b.KeepBody(t.Loc, c.m.UID, t.Seq)
+	b.moved += t.Size
+	c.disk.grow(t.Size)
+}
+
+// keepUnfinished keeps a task that ends without being completed, if its retention says so, and reports whether it did.
+func (c *Partition) keepUnfinished(b *Batch, t *rows.StoredTask, last rows.Attempt, how rows.Ending) bool {
+	d, _ := c.retention(t.KeepCompleted, how)
+	if d == 0 {
+		return false
+	}
+	k := c.newKept(t, t.Attempt)
+	c.keepWhole(b, k, t, last, d, rows.Retention{Ending: how, Flags: rows.ExtraBody})
+	c.changeKept(b, nil, k)
+	return true
+}
+
+// deleteWhole deletes what keepWhole would keep.
+func (c *Partition) deleteWhole(b *Batch, t *rows.StoredTask) {
+	b.DeleteAttempts(c.m.UID, t.Seq, t.EndedAttempts())
+	b.DeleteBody(t.Loc, c.m.UID, t.Seq)
+	if t.Seq <= c.m.LastArchived {
+		b.DeleteArchive(c.m.UID, t.Seq)
+	}
 }
 
 // keep is erase for a completed task for which keeps is true. The task has left its state, and still has its failed attempts.
 func (c *Partition) keep(b *Batch, t *rows.StoredTask, done *Completion) {
 	// As in noteEnded, the later clock is the safe one.
 	now := max(c.wall, c.now)
-	k := &rows.Kept{Seq: t.Seq, ID: t.ID, AddedAt: t.AddedAt, CompletedAt: c.wall, Attempt: done.Attempt.Number}
+	k := c.newKept(t, done.Attempt.Number)
 	if done.Result != nil {
 		k.ResultUntil, k.ResultSize = now+cmp.Or(done.Options.KeepResult, int64(c.queue.KeepResult)), done.Result.Size()
 		b.PutRow(rows.SpaceResults, c.m.UID, t.Seq, done.Result)
 	}
-	if whole := cmp.Or(done.Options.KeepCompleted, int64(c.queue.KeepCompleted)); whole > 0 {
-		k.BodyUntil, k.BodySize, k.Failures = now+whole, int64(t.Size), t.EndedAttempts()
-		k.StartedAt, k.Worker = done.Attempt.StartedAt, done.Attempt.Worker
-		k.Version = done.Attempt.Extensions.WorkerVersion()
-		k.NoteJournal(t.Ties)
-		b.KeepBody(t.Loc, c.m.UID, t.Seq)
-		b.moved += t.Size
-		c.disk.grow(t.Size)
+	if whole, extra := c.retention(done.Options.KeepCompleted, rows.EndingNone); whole > 0 {
+		var r rows.Retention
+		if extra {
+			r.Flags |= rows.ExtraBody
+		}
+		if c.keepsHistory && done.Result != nil && done.Options.KeepResult == 0 && !c.queue.KeepResultSet {
+			r.Flags |= rows.ResultFollowsBody
+		}
+		c.keepWhole(b, k, t, done.Attempt, whole, r)
 	} else {
-		b.DeleteBody(t.Loc, c.m.UID, t.Seq)
-		b.DeleteAttempts(c.m.UID, t.Seq, t.EndedAttempts())
+		c.deleteWhole(b, t)
 	}
 	c.countBytes(-t.Size - t.ErrorSize)
 	c.disk.grow(rowOverhead)
@@ -60,8 +129,10 @@ func (c *Partition) changeKept(b *Batch, old, now *rows.Kept) {
 	b.ChangeKept(c.m.UID, old, now)
 	count := func(k *rows.Kept, n int64) {
 		c.m.Kept.Tasks += n
-		c.m.Kept.BodyBytes += n * k.BodySize
-		c.countBytes(int(n * (k.BodySize + k.ResultSize)))
+		sizes := k.Sizes()
+		c.m.Kept.BodyBytes += n * sizes.Body
+		c.m.Kept.ExtraBytes += n * sizes.Extra
+		c.countBytes(int(n * sizes.Total))
 	}
 	if now != nil {
 		count(now, 1)
@@ -85,11 +156,24 @@ func (c *Partition) keptDueAt() int64 {
 	switch k := &c.m.Kept; {
 	case k.Tasks == 0:
 		return rows.Never
-	case k.BodyBytes > c.queue.KeepBytes:
+	case c.keptExcess() > 0:
 		return atOnce
 	default:
-		return earliest(k.First[rows.ResultLane], k.First[rows.BodyLane]) + forgetLag
+		return earliest(k.First[rows.ResultLane], earliest(k.First[rows.BodyLane], k.First[rows.ExtraLane])) + forgetLag
 	}
+}
+
+// keptExcess returns how many bytes are to go before their time.
+func (c *Partition) keptExcess() int64 {
+	k := &c.m.Kept
+	if k.ExtraBytes > 0 && c.disk.isFull() {
+		return k.ExtraBytes
+	}
+	// Going a little below the limit saves a round for every completion.
+	if limit := c.queue.KeepBytes; k.LimitedBytes() > limit {
+		return k.LimitedBytes() - limit + limit/32
+	}
+	return 0
 }
 
 func (c *Partition) startForgetting() {
@@ -102,16 +186,13 @@ func (c *Partition) startForgetting() {
 type ReviewKept struct {
 	Request
 	First [rows.KeptLanes]int64 // result; see rows.KeptCounts
-	// Excess is a result: so many bytes of bodies are to go before their time.
+	// Excess is a result: so many bytes are to go before their time, extra ones first.
 	Excess int64
 }
 
 func (r *ReviewKept) step(c *Partition) {
 	r.First, c.keptSince = c.m.Kept.First, [rows.KeptLanes]int64{}
-	// Going a little below the limit saves a round for every completion.
-	if limit := c.queue.KeepBytes; c.m.Kept.BodyBytes > limit {
-		r.Excess = c.m.Kept.BodyBytes - limit + limit/32
-	}
+	r.Excess = c.keptExcess()
 	c.answerOnceDurable(r)
 }
 
@@ -148,10 +229,15 @@ func (r *ChangeKept) step(c *Partition) {
 		c.m.Kept.First[lane] = earliest(r.Next[lane], c.keptSince[lane])
 	}
 	// Counts without rows would start the job again and again.
-	if k := &c.m.Kept; k.First[rows.BodyLane] == 0 {
-		if k.BodyBytes = 0; k.First[rows.ResultLane] == 0 {
-			k.Tasks = 0
-		}
+	k := &c.m.Kept
+	if k.First[rows.BodyLane] == 0 {
+		k.BodyBytes = 0
+	}
+	if k.First[rows.ExtraLane] == 0 {
+		k.ExtraBytes = 0
+	}
+	if k.First == [rows.KeptLanes]int64{} {
+		k.Tasks = 0
 	}
 	c.answerOnceDurable(r)
 }

@@ -42,7 +42,7 @@ func (l *heldLease) inherited() bool { return l.kind == unique.Handle[string]{} 
 // taskKind returns the kind of the leased task, or "" if a previous owner has granted the lease.
 func (l *heldLease) taskKind() string {
 	if l.inherited() {
-		return ""
+		return l.Extensions.Kind()
 	}
 	return l.kind.Value()
 }

@@ -1,5 +1,7 @@
 package partition
 
+import "time"
+
 // Limits bounds the memory and the work of one partition. Fields that are zero or negative take their defaults.
 type Limits struct {
 	// Leases is the maximum number of leased tasks. While it is reached, polls wait. Default 100,000.
@@ -42,6 +44,8 @@ type Limits struct {
 	Keys int
 	// Watches is the number of dependencies on the partition's tasks from which on new ones are refused. Default 1,000,000.
 	Watches int
+	// KeepCompleted applies to queues that do not set it. By default nothing is kept.
+	KeepCompleted time.Duration
 }
 
 // WithDefaults returns l with the defaults filled in.

@@ -178,6 +178,7 @@ func (c *Partition) lease(b *Batch, t *task, ties *rows.Ties, p *Poll) {
 		Identity: p.Identity, LastError: t.lastError, Size: int32(len(t.body)), Ties: ties, Heartbeat: p.Heartbeat,
 		Extensions: c.leaseExtensions(p),
 	}}
+	c.noteKind(l)
 	l.first = t.attempt == 0 && t.dueAt >= 0
 	l.expiresAt = rows.BodyExpiresAt(t.body)
 	// The poll's lease time comes first, then the task's, then the queue's. Most tasks have no settings of their own,
@@ -252,37 +253,42 @@ func (c *Partition) expire(t *task) {
 	if t.ahead != 0 && t.dueAt == 0 {
 		c.hideFresh(t.seq, b) // The window has yet to read its position.
 	}
-	c.erase(b, t.ref(), rows.BodyAddedAt(t.body), t.loc, len(t.body)+len(t.lastError), rows.EndingExpired)
+	ref := t.ref()
+	stored := rows.StoredTask{Seq: t.seq, ID: ref.id, AddedAt: rows.BodyAddedAt(t.body), Loc: t.loc, Size: len(t.body), ErrorSize: len(t.lastError),
+		Ties: ref.ties, KeepCompleted: rows.BodyOptions(t.body).KeepCompleted}
+	c.erase(b, &stored, rows.Attempt{}, rows.EndingExpired)
 	c.stats.countExpired(c.now)
 }
 
 // countBytes changes the size of what is stored. That could fall below 0, since earlier versions counted less.
 func (c *Partition) countBytes(n int) { c.m.Bytes = max(c.m.Bytes+int64(n), 0) }
 
-// erase deletes the body of a task that has ended. Its id stays for rows.OutcomeWindow, to tell how it ended, and
-// so that a repeated add does not bring the task back.
-func (c *Partition) erase(b *Batch, t taskRef, addedAt int64, loc rows.Location, size int, how rows.Ending) {
-	seq, id := t.seq, t.id
+// erase ends a task that has left its state, unless it is completed and keeps is true. last is the attempt that was running, if any.
+func (c *Partition) erase(b *Batch, t *rows.StoredTask, last rows.Attempt, how rows.Ending) {
+	ref := refOf(t)
 	if how == rows.EndingExpired {
-		c.postFailure(b, t, loc, rows.Failure{})
+		c.postFailure(b, ref, t.Loc, rows.Failure{})
 	}
-	b.DeleteBody(loc, c.m.UID, seq)
-	c.countBytes(-size)
-	c.stepper().report(b, t, how.Outcome(), nil, rows.ErrorParts{})
-	c.onEnded(b, t, how)
-	c.noteErased(seq)
-	// The sweep finds the id in this list later and deletes it.
-	b.ended = append(b.ended, id[:]...)
-	b.ended = binary.BigEndian.AppendUint64(b.ended, seq)
+	stored := how
 	if how == rows.EndingPurged || how == rows.EndingSelected {
-		how = rows.EndingCancelled
+		stored = rows.EndingCancelled
 	}
+	if how == rows.EndingNone || !c.keepUnfinished(b, t, last, stored) {
+		c.deleteWhole(b, t)
+	}
+	c.countBytes(-t.Size - t.ErrorSize)
+	c.stepper().report(b, ref, how.Outcome(), nil, rows.ErrorParts{})
+	c.onEnded(b, ref, how)
+	c.noteErased(t.Seq)
+	// The sweep finds the id in this list later and deletes it.
+	b.ended = append(b.ended, t.ID[:]...)
+	b.ended = binary.BigEndian.AppendUint64(b.ended, t.Seq)
 	// An id without a body stands for a completed task, so the most frequent ending needs no write here.
 	if how != rows.EndingNone && how != rows.EndingSuperseded { // supersede writes its own
-		row := rows.IDRow{Seq: seq, AddedAt: addedAt, Loc: loc, Ending: how, Sequence: t.ties.GetSequence()}
+		row := rows.IDRow{Seq: t.Seq, AddedAt: t.AddedAt, Loc: t.Loc, Ending: stored, Sequence: t.Ties.GetSequence()}
 		if how == rows.EndingExpired {
 			row.ExpiredAt = c.wall
 		}
-		b.PutID(c.m.UID, id, &row)
+		b.PutID(c.m.UID, t.ID, &row)
 	}
 }

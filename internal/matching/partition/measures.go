@@ -47,13 +47,40 @@ func (h *Histogram) MoveTo(to *Histogram) {
 type Measures struct {
 	// Wait is from when a task became ready to its lease, and Run from there to its completion or failure.
 	Wait, Run Histogram
+	// KindRuns is Run for each kind that has had one. The kind is empty if it is not known.
+	KindRuns []KindRuns
 	// LongestWait is the longest of those waits, in nanoseconds.
 	LongestWait int64
 	// Failures counts failed attempts and expired leases by the kind of the task. The kind is empty if it is not known.
 	Failures map[string]int64
 }
 
-// measuredKinds bounds Measures.Failures, because producers choose the kinds.
+// KindRuns has the run times of a kind.
+type KindRuns struct {
+	Kind string
+	Histogram
+}
+
+func (m *Measures) ran(kind string, d int64) {
+	m.Run.observe(d)
+	m.runsOf(kind).observe(d)
+}
+
+// runsOf searches a list, because one turn has few kinds.
+func (m *Measures) runsOf(kind string) *Histogram {
+	for i := range m.KindRuns {
+		if m.KindRuns[i].Kind == kind {
+			return &m.KindRuns[i].Histogram
+		}
+	}
+	if len(m.KindRuns) >= measuredKinds && kind != "" {
+		return m.runsOf("")
+	}
+	m.KindRuns = append(m.KindRuns, KindRuns{Kind: kind})
+	return &m.KindRuns[len(m.KindRuns)-1].Histogram
+}
+
+// measuredKinds bounds Measures.Failures and KindRuns, because producers choose the kinds.
 const measuredKinds = 64
 
 func (m *Measures) failed(kind string) {

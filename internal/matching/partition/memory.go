@@ -14,7 +14,7 @@ const (
 // bytes estimates the memory of the partition. It is called in every turn, so each term must be cheap.
 func (c *Partition) bytes() int64 {
 	n := EmptyBytes + c.ready.bytes + c.ready.aheadBytes + c.ready.dueBytes + c.schedules.bytes
-	n += idBytes*(len(c.ids.cur)+len(c.ids.prev)) + keyBytes*(c.keys.Len()+c.ready.keys)
+	n += idBytes*(len(c.ids.cur)+len(c.ids.prev)) + keyBytes*(c.keys.Len()+c.ready.keys+len(c.kindStats.byKind))
 	n += leaseBytes*c.leases.len() + timerBytes*(c.delays.live+c.pauses.live)
 	n += c.unique.filters.current.Bytes() + c.unique.filters.next.Bytes()
 	for _, b := range c.free {

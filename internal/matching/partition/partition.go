@@ -85,6 +85,8 @@ type Partition struct {
 	disk        *diskState // nil unless the disks are full, or were lately
 	// keptSince has the earliest time that each lane of the kept tasks has got since the last ReviewKept, or 0.
 	keptSince [rows.KeptLanes]int64
+	// keepsHistory says that the rows of feature.History may be written.
+	keepsHistory bool
 	// choresSince is the earliest time of a chore that was added since the last ReviewChores, or 0.
 	choresSince int64
 	operation   uint64 // the number of the one whose page is being applied
@@ -126,6 +128,7 @@ type Partition struct {
 
 	stats     stats
 	measures  Measures
+	kindStats kindStats
 	history   pollerHistory
 	meter     meter.Meter
 	describes []*Describe // wait until the timer index has been read, and the due tasks counted
@@ -182,6 +185,7 @@ func New(now, wall int64, id routing.Partition, q Settings, limits Limits, f For
 	c.expiry.at = from.FirstExpiry
 	c.unique.lapses = from.Lapses
 	c.stats.init(now)
+	c.kindStats.load(from.Stats)
 	c.history.init(c.limits.Pollers)
 	c.loadLeases(from.Leases, postponed)
 	c.fwd.init(c, id, f)
@@ -220,6 +224,7 @@ func (c *Partition) UseLevel(level feature.Level) {
 	c.m.Tagged = c.m.Tagged || level >= feature.ExtensibleRows
 	c.suspects.enabled = level >= feature.Fourth
 	c.withdrawals.enabled = level >= feature.Fifth
+	c.keepsHistory = level >= feature.Fifth && c.id.Sticky == ""
 	c.unique.datesContent = level >= feature.Fifth
 	c.shareKeyLimits(level)
 }

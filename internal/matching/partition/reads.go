@@ -170,7 +170,16 @@ func (r sweepIDs) Run(v rows.View, uid uint64) (_ Event, err error) {
 		}
 		// Another sequence number means that the id was added again after this task had ended. The row is that of the
 		// new task.
-		if row.Seq == binary.BigEndian.Uint64(lists[16:]) {
+		if row.Seq != binary.BigEndian.Uint64(lists[16:]) {
+			continue
+		}
+		var kept *rows.Kept
+		if row.Ending != rows.EndingNone && row.Ending != rows.EndingMerged {
+			if kept, err = rows.GetKept(v, uid, row.Seq); err != nil {
+				return out, err
+			}
+		}
+		if kept == nil {
 			out.ids = append(out.ids, id)
 		}
 	}

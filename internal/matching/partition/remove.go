@@ -135,6 +135,7 @@ func (c *Partition) remove(r *Remove) {
 // completeStored completes a task that has not changed since a lookup found it, and is not leased.
 func (c *Partition) completeStored(t *rows.StoredTask, done *Completion) {
 	b := c.open()
+	c.countKind(b, done.Kind, rows.KindCounts{Completed: 1}) // The run was counted when its lease expired.
 	c.beginWithdrawal(b, t.Seq, t.Cause.Handler)
 	if !c.keeps(done.Result, done.Options) {
 		c.endStoredIn(b, t, rows.EndingNone)
@@ -151,15 +152,19 @@ func (c *Partition) endStored(t *rows.StoredTask, how rows.Ending) { c.endStored
 
 // endStoredIn is endStored as a part of a larger change.
 func (c *Partition) endStoredIn(b *Batch, t *rows.StoredTask, how rows.Ending) {
+	var last rows.Attempt
 	if t.State == rows.StoredLeased {
+		if l := c.leases.bySeq[t.Seq]; l != nil { // Otherwise leaveState fails.
+			last = c.runningAttempt(l)
+		}
 		c.keepSlot(b, t.Seq, c.handlesEnding(t, how))
 	} else if c.handlesEnding(t, how) {
 		c.postFailure(b, refOf(t), t.Loc, cancellation(t.Attempt))
 	}
 	c.unspare(t)
 	c.leaveState(b, t)
-	c.forgetFailures(b, t)
-	c.erase(b, refOf(t), t.AddedAt, t.Loc, t.Size+t.ErrorSize, how)
+	c.forgetLateLease(b, t)
+	c.erase(b, t, last, how)
 }
 
 // unschedule removes a scheduled task from memory, if it is there.
@@ -203,6 +208,7 @@ func (c *Partition) redrive(r *Redrive) {
 // comes back with its parent has a Revival, and keeps its times. Any other one counts as started, and has none.
 func (c *Partition) revive(b *Batch, t *rows.StoredTask, r *depend.Revival) (u *upcomingTask) {
 	c.leaveState(b, t)
+	c.archiveAttempts(b, t.Seq, t.EndedAttempts(), &rows.Redrive{At: c.wall, Attempts: t.Attempt})
 	c.forgetFailures(b, t)
 	c.countBytes(-t.ErrorSize)
 	h := rows.Held{At: c.time() + rows.OwnTime}
@@ -244,7 +250,7 @@ type Drop struct {
 	// Retire says that the queue goes on without the partition, so its unique windows and results still matter.
 	Retire bool
 	Tasks  int64 // result: the number of tasks that prevented it, dead ones included; 0 if it was carried out
-	Young  bool  // result: the ids of ended tasks may still be needed, see rows.Meta.Young
+	Young  bool  // result: the statistics or the ids of ended tasks may still be needed, see rows.Meta.Young
 }
 
 func (r *Drop) step(c *Partition) { c.drop(r) }
@@ -258,7 +264,7 @@ func (c *Partition) drop(d *Drop) {
 	} else {
 		c.close()
 		c.dropped = true
-		d.Young = c.m.Young(c.early())
+		d.Young = c.m.Young(c.early()) || c.m.StatsHour != 0
 	}
 	c.answerOnceDurable(d)
 }

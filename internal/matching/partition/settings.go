@@ -21,6 +21,8 @@ type Settings struct {
 	// partition's limit on the latter.
 	KeepResult, KeepCompleted time.Duration
 	KeepBytes                 int64
+	// KeepResultSet and KeepCompletedSet say that the queue has these settings, the latter perhaps as 0.
+	KeepResultSet, KeepCompletedSet bool
 	// Concurrency limits the leases of all partitions together; nil means no limit.
 	Concurrency *int32
 	// Paused stops handing out tasks. Everything else continues.

@@ -108,13 +108,13 @@ func (c *Partition) settle(e *Settle) {
 		}
 		switch e.Kind {
 		case SettleComplete:
-			c.measures.Run.observe(c.ranFor(l))
+			c.measures.ran(l.taskKind(), c.ranFor(l))
 			c.meter.Ran(c.ranFor(l))
 			c.history.finished(l.Identity, c.now, false)
 			c.complete(l, it.Value)
 			completed++
 		case SettleFail:
-			c.measures.Run.observe(c.ranFor(l))
+			c.measures.ran(l.taskKind(), c.ranFor(l))
 			c.meter.Ran(c.ranFor(l))
 			c.measures.failed(l.taskKind())
 			c.history.finished(l.Identity, c.now, true)
@@ -176,14 +176,14 @@ func (c *Partition) moveBody(b *Batch, l *heldLease) {
 func (c *Partition) complete(l *heldLease, result *rows.Value) {
 	b := c.open()
 	c.endLease(b, l)
+	c.countLeaseEnd(b, l, rows.KindCounts{Completed: 1})
+	t := rows.StoredTask{Seq: l.seq, ID: l.ID, AddedAt: l.AddedAt, Loc: l.Loc, Size: int(l.Size), ErrorSize: len(l.LastError),
+		Attempt: l.Attempt, State: rows.StoredLeased, Ties: l.Ties}
 	if o := l.Extensions.Options(); c.keeps(result, o) {
-		t := rows.StoredTask{Seq: l.seq, ID: l.ID, AddedAt: l.AddedAt, Loc: l.Loc, Size: int(l.Size), ErrorSize: len(l.LastError),
-			Attempt: l.Attempt, State: rows.StoredLeased, Ties: l.Ties}
-		c.keep(b, &t, &Completion{result, o, rows.Attempt{Number: l.Attempt, StartedAt: c.wall - c.ranFor(l), Worker: l.Identity, Extensions: l.Extensions}})
+		c.keep(b, &t, &Completion{Result: result, Options: o, Attempt: c.runningAttempt(l)})
 		return
 	}
-	b.DeleteAttempts(c.m.UID, l.seq, l.Attempt-1)
-	c.erase(b, l.ref(), l.AddedAt, l.Loc, int(l.Size)+len(l.LastError), rows.EndingNone)
+	c.erase(b, &t, rows.Attempt{}, rows.EndingNone)
 }
 
 // failAttempt ends a lease with a failure. It returns nil if the task is dead or held.
@@ -216,6 +216,7 @@ func (c *Partition) failAttempt(b *Batch, l *heldLease, it *settleItem) *upcomin
 
 // markDead keeps a task whose lease has just ended as dead. It is not handed out again unless it is redriven.
 func (c *Partition) markDead(b *Batch, l *heldLease, text string, parts rows.ErrorParts) {
+	c.countKind(b, l.taskKind(), rows.KindCounts{Dead: 1})
 	c.moveBody(b, l)
 	c.countBytes(len(text) - len(l.LastError))
 	if l.Ties.Has(rows.TieHandled) {

@@ -89,6 +89,9 @@ func (q *Queues) DescribeQueue(ctx context.Context, req *v1.DescribeQueueRequest
 	resp.Priorities = mergePriorities(all)
 	resp.Scaling = all[0].GetScaling()
 	resp.Settings = inForce(resp.GetQueue().GetConfig())
+	if d := q.keepCompletedOf(resp.Settings); d > 0 {
+		resp.Settings.KeepCompleted = durationpb.New(d)
+	}
 	resp.Settings.Partitions = resp.GetQueue().GetWritePartitions()
 	resp.LastChange = row.GetLastChange()
 	// Names of nodes belong to the state of the cluster, which not every reader of a queue may see.
@@ -125,6 +128,14 @@ func (q *Queues) replicaSetOf(id routing.Partition) *string {
 		return nil
 	}
 	return &name
+}
+
+// keepCompletedOf returns for how long a queue keeps its ended tasks.
+func (q *Queues) keepCompletedOf(c *v1.QueueConfig) time.Duration {
+	if d := c.GetKeepCompleted(); d != nil {
+		return d.AsDuration()
+	}
+	return q.keep
 }
 
 // inForce returns a queue's configuration with the defaults filled in.

@@ -101,15 +101,20 @@ func (q *Queues) ListTasks(ctx context.Context, req *v1.ListTasksRequest) (*v1.L
 	return resp, nil
 }
 
+// listDeadline returns when a call stops searching.
+func listDeadline(ctx context.Context) time.Time {
+	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < 2*listTime {
+		// A short page is of more use than an error.
+		return time.Now().Add(time.Until(deadline) / 2)
+	}
+	return time.Now().Add(listTime)
+}
+
 // fillPage searches partitions in turn until the page is full or a limit of the call is reached. It returns where it has
 // stopped, or nil if there is nothing more.
 func (q *Queues) fillPage(ctx context.Context, resp *v1.ListTasksResponse, req *v1.ListTasksRequest, ids []routing.Partition, start listPlace, row *v1.StoredQueue) (*listPlace, error) {
 	maxAttempts := cmp.Or(row.GetConfig().GetMaxAttempts(), partition.DefaultSettings().MaxAttempts)
-	until := time.Now().Add(listTime)
-	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < 2*listTime {
-		// A short page is of more use than an error.
-		until = time.Now().Add(time.Until(deadline) / 2)
-	}
+	until := listDeadline(ctx)
 	s := Scan{Filter: req.GetFilter(), FrozenAt: row.GetFrozenAt(), Reverse: req.GetReverse() != start.back, Payloads: req.GetIncludePayloads(),
 		Tasks: int(req.GetPageSize()), Bytes: api.PageBytes, MaxScanned: int(cmp.Or(req.GetScanLimit(), api.MaxScanLimit)), MaxEffort: listEffort}
 	// When the page is full, the search goes on a little, so that the last page usually has no token that leads to nothing.

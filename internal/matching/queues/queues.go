@@ -42,6 +42,8 @@ type Options struct {
 	Quota Quota
 	// Partitions is how many a new queue has that does not say. Default 4.
 	Partitions int
+	// KeepCompleted is as in partition.Limits.
+	KeepCompleted time.Duration
 	// Now is the wall clock, in unix nanoseconds. Nil for that of the machine.
 	Now func() int64
 	// Restored is called by StoreRestored. It may be nil.
@@ -62,6 +64,7 @@ type Queues struct {
 	autoCreate atomic.Bool
 	quota      Quota
 	partitions int
+	keep       time.Duration // Options.KeepCompleted
 	onlyHome   func(routing.Partition, string) bool
 	now        func() int64 // wall clock, unix nanoseconds
 	table      queueTable
@@ -95,7 +98,7 @@ func New(o Options) (*Queues, error) {
 	if o.Now == nil {
 		o.Now = func() int64 { return time.Now().UnixNano() }
 	}
-	q := &Queues{router: o.Router, peers: o.Peers, log: o.Logger, quota: o.Quota, partitions: o.Partitions, now: o.Now, restored: o.Restored, onlyHome: o.OnlyHome}
+	q := &Queues{router: o.Router, peers: o.Peers, log: o.Logger, quota: o.Quota, partitions: o.Partitions, keep: o.KeepCompleted, now: o.Now, restored: o.Restored, onlyHome: o.OnlyHome}
 	q.namer, _ = o.Peers.(OwnerNamer)
 	var retries pace.Group
 	if o.Router != nil {

@@ -178,7 +178,7 @@ func (q *Queues) partitionUsage(ctx context.Context, id routing.Partition) (Usag
 			return Usage{}, err
 		}
 		tasks, size, err := rows.TasksInOutbox(v, m.UID)
-		return Usage{Tasks: m.Counts.Tasks() + tasks, Bytes: m.Bytes + size}, err
+		return Usage{Tasks: m.Counts.Tasks() + tasks, Bytes: m.QuotaBytes() + size}, err
 	})
 	return u, q.StoreError(err)
 }

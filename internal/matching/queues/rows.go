@@ -309,6 +309,7 @@ func RegisterFunctions(reg *storage.Registry, written func(key []byte)) {
 	reg.RegisterVersioned(FnStickyForget, forgetStickyRow, KnownArgs)
 	reg.RegisterRead(fnScan, scanRows)
 	reg.RegisterRead(fnScanText, scanText)
+	reg.RegisterRead(fnSearch, searchRows)
 }
 
 // Queue rows. Arguments: version | hash 4 | key length 2 | key | row.

@@ -118,6 +118,13 @@ func (q *Queues) silentLeases(ctx context.Context, id routing.Partition) (string
 	return string(seqs), err
 }
 
+func decodeSeqs(encoded string) (seqs []uint64) {
+	for b := []byte(encoded); len(b) >= 8; b = b[8:] {
+		seqs = append(seqs, binary.BigEndian.Uint64(b))
+	}
+	return seqs
+}
+
 // scanArgs are the arguments of fnScan.
 type scanArgs struct {
 	partition, filter, from                  string
@@ -173,9 +180,7 @@ func scanStep(v *storage.View, encoded []byte, verbatim bool) ([]byte, error) {
 	}
 	step := search.Step{Filter: FilterOf(&filter), From: rows.Cursor(args.from), Reverse: args.reverse, MaxTasks: int(args.maxScanned), MaxEffort: int(args.maxEffort)}
 	step.Filter.BeforeSeq, step.Filter.Verbatim = args.beforeSeq, verbatim
-	for seqs := []byte(args.silent); len(seqs) >= 8; seqs = seqs[8:] {
-		step.Filter.SilentLeases = append(step.Filter.SilentLeases, binary.BigEndian.Uint64(seqs))
-	}
+	step.Filter.SilentLeases = decodeSeqs(args.silent)
 	if step.Clock, err = ClockOf(v, m, args.now); err != nil {
 		return nil, err
 	}

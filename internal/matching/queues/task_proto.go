@@ -32,9 +32,14 @@ func EndedTask(f *rows.Found, id routing.Partition) *v1.Task {
 	if k == nil {
 		return t
 	}
-	t.CompletedAt, t.KeptUntil, t.Attempt = Timestamp(k.CompletedAt), Timestamp(k.BodyUntil), k.Attempt
+	t.EndedAt = Timestamp(k.CompletedAt)
+	t.KeptUntil = Timestamp(k.BodyUntil)
+	t.Attempt = k.Attempt
+	if f.Ended == rows.EndingNone {
+		t.CompletedAt = Timestamp(k.CompletedAt)
+	}
 	if k.HasResult() {
-		t.ResultState, t.ResultKeptUntil = v1.ResultState_RESULT_STATE_KEPT, Timestamp(k.ResultUntil)
+		t.ResultState, t.ResultKeptUntil = v1.ResultState_RESULT_STATE_KEPT, Timestamp(k.ResultKeptUntil())
 	} else if k.ResultUntil != 0 {
 		t.ResultState = v1.ResultState_RESULT_STATE_EXPIRED
 	}

@@ -11,7 +11,7 @@ import (
 
 // The history of a task has a row for each of its last attempts that ended badly. The rows form a ring: attempt n is in
 // slot n % KeptAttempts. So a failure is one write without a read, and the number of attempts in a task's state says
-// which rows it has. A redrive resets that number, and therefore deletes them.
+// which rows it has. A redrive resets that number, and therefore deletes them; see archive.go.
 
 const (
 	// KeptAttempts is how many attempts of a task are kept. It is part of the format, because it decides the slots.

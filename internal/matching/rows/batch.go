@@ -32,6 +32,8 @@ type Batch struct {
 	opsAt int // where they start in Args
 	// replaced has the bodies that ReplaceBody has written, by sequence number.
 	replaced map[uint64][]byte
+	// parked has where the bodies were that the store is to park, by sequence number.
+	parked map[uint64]Location
 }
 
 // WriteVersion is the first byte of the arguments of all functions of package matching. What a function does with
@@ -44,13 +46,17 @@ const WriteVersion = 2
 // AttachVersion takes the place of WriteVersion in a batch with an opAttach. It needs feature.FailureHandlers.
 const AttachVersion = 3
 
+// ArchiveVersion does the same for a batch that may also have an opArchive. It needs feature.History.
+const ArchiveVersion = 4
+
 // Kinds of operations. Their numbers are in the log.
 const (
 	OpPut byte = iota + 1
 	opDelete
 	OpDeleteRange
 	opMove
-	opAttach // see failure.go
+	opAttach  // see failure.go
+	opArchive // see archive.go
 )
 
 const (
@@ -71,6 +77,7 @@ func (b *Batch) Begin(hash uint32, uid, rangeID uint64, key string) {
 	a = append(a, key...)
 	b.opsAt = len(a)
 	b.Args, b.replaced = a, nil
+	clear(b.parked)
 }
 
 // Seal ends the batch. m.Batch must be its number. The meta row comes last, since it describes the partition after all
@@ -146,7 +153,7 @@ func (b *Batch) DeleteBody(loc Location, uid, seq uint64) {
 // ParkBody moves the body of a task that is no longer fresh out of the backlog.
 func (b *Batch) ParkBody(from Location, uid, seq uint64) { b.moveBody(from, SpaceDeferred, uid, seq) }
 
-// KeepBody moves the body of a completed task to those that are kept.
+// KeepBody moves the body of an ended task to those that are kept.
 func (b *Batch) KeepBody(from Location, uid, seq uint64) { b.moveBody(from, SpaceKeptBodies, uid, seq) }
 
 func (b *Batch) moveBody(from Location, to keyspace.Space, uid, seq uint64) {
@@ -155,6 +162,17 @@ func (b *Batch) moveBody(from Location, to keyspace.Space, uid, seq uint64) {
 		b.DeleteBody(from, uid, seq)
 		b.Change(Change{to, appendSeqKey(nil, uid, seq), body})
 		return
+	}
+	// For the same reason, a second move starts where the first did.
+	if origin, ok := b.parked[seq]; ok && from.Deferred {
+		b.DeleteBody(from, uid, seq)
+		from = origin
+	}
+	if to == SpaceDeferred {
+		if b.parked == nil {
+			b.parked = map[uint64]Location{}
+		}
+		b.parked[seq] = from
 	}
 	// The store moves the row, because the partition no longer has the body: it was handed to the worker. It would also
 	// be a waste to send it through the log a second time.
@@ -290,8 +308,8 @@ func (w *Write) Decode(args []byte) error {
 	// The master refuses an unknown version before the call enters the log, and a member that finds one there stops;
 	// see knownWrite in package matching. This check protects those that apply writes without a registry, such as
 	// simulations.
-	if v := r.Byte(); v != WriteVersion && v != AttachVersion {
-		return fmt.Errorf("matching: write has version %d, but this program supports %d", v, AttachVersion)
+	if v := r.Byte(); v < WriteVersion || v > ArchiveVersion {
+		return fmt.Errorf("matching: write has version %d, but this program supports %d", v, ArchiveVersion)
 	}
 	w.Hash, w.UID, w.RangeID, w.Batch = r.U32(), r.U64(), r.U64(), r.U64()
 	n := int(r.U32())
@@ -325,7 +343,7 @@ func (w *Write) Apply(to Writer) error {
 			return err
 		}
 		order := uint64(space)
-		twoSpaces := kind == opMove || kind == opAttach
+		twoSpaces := kind == opMove || kind == opAttach || kind == opArchive
 		if twoSpaces {
 			order = math.MaxUint32 // It ends the stretch and stays last.
 		}
@@ -358,6 +376,8 @@ func (w *Write) applyAt(to Writer, at uint32) error {
 	case opMove:
 		// It may need a row that an earlier operation of this batch has put.
 		return moveRow(to, w.Ops[:at], space, key, value)
+	case opArchive:
+		return archiveRows(to, key, value)
 	case opAttach:
 		return attachRow(to, w.Ops[:at], space, key, value)
 	}

@@ -214,6 +214,8 @@ type Census struct {
 	LastSeq uint64
 	// As in Meta.
 	Kept, KeptBodyBytes, Checkpoints, FirstChore int64
+	ExtraBytes                                   int64
+	LastArchived                                 uint64
 	// Backlog has the fresh tasks of each priority, with their lowest and highest pass.
 	Backlog [MaxPriority + 1]struct {
 		Fresh     int64
@@ -244,7 +246,7 @@ func (c *Census) Correct(key string, stored []byte, now int64) (m Meta, findings
 		report("it counts %v, but the rows have %v", m.Counts, c.Counts)
 	} else if m.Tagged && m.Blocked != c.Blocked {
 		report("it counts %d tasks that wait for other tasks, but there are %d", m.Blocked, c.Blocked)
-	} else if m.Kept.Tasks != c.Kept || m.Kept.BodyBytes != c.KeptBodyBytes || m.Checkpoints != c.Checkpoints {
+	} else if m.Kept.Tasks != c.Kept || m.Kept.BodyBytes != c.KeptBodyBytes || m.Kept.ExtraBytes != c.ExtraBytes || m.Checkpoints != c.Checkpoints {
 		report("its counts do not fit the %d completed tasks that are kept, or the %d checkpoints", c.Kept, c.Checkpoints)
 	} else if m.Bytes != c.Bytes {
 		report("it counts %d bytes, but the rows have %d", m.Bytes, c.Bytes)
@@ -274,8 +276,9 @@ func (c *Census) Correct(key string, stored []byte, now int64) (m Meta, findings
 	// The marks start from the beginning, and the next owner counts the due tasks again.
 	m.Counts, m.Timers, m.Bytes, m.Blocked = c.Counts, TimerCounts{Retries: c.Retries}, c.Bytes, c.Blocked
 	if m.Kept, m.Checkpoints = (KeptCounts{}), c.Checkpoints; c.Kept > 0 {
-		m.Kept = KeptCounts{c.Kept, c.KeptBodyBytes, [KeptLanes]int64{1, 1}}
+		m.Kept = KeptCounts{c.Kept, c.KeptBodyBytes, [KeptLanes]int64{1, 1, min(c.ExtraBytes, 1)}, c.ExtraBytes}
 	}
+	m.LastArchived = max(m.LastArchived, c.LastArchived)
 	if c.FirstChore != 0 && (m.FirstChore == 0 || m.FirstChore > c.FirstChore) {
 		report("it hides waits that have to end, or journals that have to be removed")
 		m.FirstChore = c.FirstChore

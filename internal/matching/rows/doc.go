@@ -25,12 +25,13 @@
 //	outcomes  uid number seq              a death, redrive or end that waits and watches have yet to follow
 //	ids       uid task-id                 sequence number by task id; how the task ended
 //	ended     uid time nonce              ids of the tasks that one write ended
-//	kept      uid seq                     a completed task of which the result or the body is kept, see Kept
+//	kept      uid seq                     an ended task of which the result or the body is kept, see Kept
 //	kept bodies, results  uid seq         these
 //	kept due  uid lane time seq           when a row of kept has to be looked at again
 //	readers   uid seq token               a dependent for which a result stays
 //	checkpoints uid kind seq              the checkpoint of a task, and its size
 //	journals  uid kind …                  steps, signals, children and logs, see journal.go; withdrawals, see handler_links.go
+//	history   uid kind …                  earlier attempts, the unique values of kept tasks, and statistics; see history.go
 //	passes    uid priority fairness-key   how far a fairness key has advanced
 //	schedules uid name                    the spec of a schedule, see Schedule
 //	fires     uid name                    its state: next and last fire

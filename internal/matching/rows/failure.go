@@ -47,7 +47,7 @@ func (b *Batch) attachFailure(bodySpace keyspace.Space, bodyKey, messageKey []by
 	if f.Cause.Handler != nil {
 		m.ID = f.Cause.Handler.ID
 	}
-	b.Args[0] = AttachVersion
+	b.Args[0] = max(b.Args[0], AttachVersion)
 	k := b.Op(opAttach, bodySpace)
 	b.Args = append(b.Args, bodyKey...)
 	b.EndKey(k)

@@ -24,6 +24,8 @@ type StoredTask struct {
 	AddedAt int64 // unix nanoseconds
 	Loc     Location
 	Size    int // of the body, in bytes
+	// KeepCompleted is as in the Options of the body.
+	KeepCompleted int64
 	// ErrorSize is the size of the last error, in bytes.
 	ErrorSize int
 	// Attempt is the current attempt of a leased task, or the number of past ones. Without it, the task's history would
@@ -64,7 +66,7 @@ type Found struct {
 	Ended Ending // how it ended, if it is gone
 	// Recalled says that the task was completed so long ago that it is not known whether it had a result.
 	Recalled bool
-	// Kept is what stays of a completed task, or nil. Its Body is read only on demand.
+	// Kept is what stays of an ended task, or nil. Its Body is read only on demand.
 	Kept *Kept
 	// Departure is as in IDRow.
 	Departure *Departure
@@ -137,7 +139,9 @@ func findByRow(v View, uid uint64, id routing.TaskID, row IDRow) (f Found, ok bo
 	// Cancelling or expiring a task rewrites this row, so there is no body to look for.
 	if row.Ending != EndingNone {
 		f.Gone, f.Ended, f.Heir, f.Departure = true, row.Ending, row.Into, row.Departure
-		return f, true, nil
+		k, err := GetKept(v, uid, row.Seq)
+		f.setKept(k)
+		return f, true, err
 	}
 	value, ok, err := GetBody(v, uid, &f.Loc, row.Seq)
 	if err != nil {
@@ -155,6 +159,7 @@ func findByRow(v View, uid uint64, id routing.TaskID, row IDRow) (f Found, ok bo
 		return f, false, err
 	}
 	f.Key, f.Size, f.Ties = f.Body.FairKey, len(value), f.Body.Ties
+	f.KeepCompleted = f.Body.Extensions.Options().KeepCompleted
 	err = f.findState(v, uid)
 	return f, true, err
 }
@@ -246,6 +251,7 @@ func (f *Found) fillBody(v View, uid uint64) (bool, error) {
 		return false, err
 	}
 	f.ID, f.AddedAt, f.Size, f.Ties = f.Body.ID, f.Body.AddedAt, len(value), f.Body.Ties
+	f.KeepCompleted = f.Body.Extensions.Options().KeepCompleted
 	f.Cause.Handler = f.Body.completeLink(f.Cause.Handler)
 	return true, nil
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 )
 
-// What stays of a completed task. All of it needs feature.Results. A task that has a row in kept is in no list of ended
-// tasks: the row of its id goes together with this one.
+// What stays of an ended task. All of it needs feature.Results. The row of its id goes together with its row in kept. A completed task
+// that has one is in no list of ended tasks. The others are, because ListTasks finds them there.
 
 // OutcomeWindow is how long it is remembered, at least, how a task has ended, in nanoseconds.
 const OutcomeWindow = int64(10 * time.Minute)
@@ -44,14 +44,14 @@ type Kept struct {
 	Seq         uint64
 	ID          routing.TaskID
 	AddedAt     int64
-	CompletedAt int64
+	CompletedAt int64 // or when it has ended otherwise
 	// ResultUntil is 0 if there never was a result, and ResultSize is 0 once there is none. RecheckAt is set while
 	// dependents keep the result beyond its time.
 	ResultUntil, ResultSize, RecheckAt int64
 	// BodyUntil and BodySize are 0 unless the task is kept whole. It then also has the rows of its failed attempts.
 	BodyUntil, BodySize int64
 	Failures            int32
-	// The attempt that has completed it.
+	// The last attempt. The rest is set if that has completed the task, or was cancelled.
 	Attempt         int32
 	StartedAt       int64
 	Worker, Version string
@@ -71,21 +71,27 @@ func (k *Kept) Key(uid uint64) (keyspace.Space, []byte) {
 func (k *Kept) HasResult() bool { return k != nil && k.ResultSize > 0 }
 func (k *Kept) Whole() bool     { return k != nil && k.BodySize > 0 }
 
-// The lanes of the index of kept tasks. Bodies have their own, because a limit on their size removes them in its order.
+// The lanes of the index of kept tasks. Bodies and extra parts have their own, because a limit on their size removes them in that order.
 const (
 	ResultLane = iota
 	BodyLane
+	ExtraLane
 	KeptLanes
 )
 
 // Due returns when the task is due in each lane, or 0 if it is not in that lane. It is in at least one.
 func (k *Kept) Due() (due [KeptLanes]int64) {
-	if k.HasResult() {
-		due[ResultLane] = max(k.ResultUntil, k.RecheckAt)
-	} else if !k.Whole() {
-		due[ResultLane] = k.CompletedAt + OutcomeWindow
+	r := k.Retention()
+	due[ResultLane] = k.ResultDue()
+	if r.Has(Unmeasured) || !k.HasResult() && !k.Whole() {
+		due[ResultLane] = min(cmp.Or(due[ResultLane], Never), k.CompletedAt+OutcomeWindow)
 	}
-	due[BodyLane] = k.BodyUntil
+	if !r.Has(ExtraBody) {
+		due[BodyLane] = k.BodyUntil
+	}
+	if k.Sizes().Extra > 0 {
+		due[ExtraLane] = cmp.Or(k.BodyUntil, k.ResultUntil)
+	}
 	return due
 }
 
@@ -99,17 +105,31 @@ type KeptCounts struct {
 	Tasks, BodyBytes int64
 	// First has a lower bound of the times in each lane, or 0 if it is empty. Scans start there, behind the tombstones.
 	First [KeptLanes]int64
+	// ExtraBytes is the size of the extra parts, which BodyBytes leaves out; see retention.go.
+	ExtraBytes int64
 }
+
+// LimitedBytes returns what keep_completed_bytes limits.
+func (c *KeptCounts) LimitedBytes() int64 { return c.BodyBytes + c.ExtraBytes }
 
 func (c *KeptCounts) append(b []byte) []byte {
 	for _, n := range [...]int64{c.Tasks, c.BodyBytes, c.First[ResultLane], c.First[BodyLane]} {
 		b = binary.AppendVarint(b, n)
+	}
+	if c.First[ExtraLane] != 0 {
+		b = binary.AppendVarint(b, c.First[ExtraLane])
+		b = binary.AppendVarint(b, c.ExtraBytes)
 	}
 	return b
 }
 
 func (c *KeptCounts) read(r *Reader) {
 	c.Tasks, c.BodyBytes, c.First[ResultLane], c.First[BodyLane] = r.varint(), r.varint(), r.varint(), r.varint()
+	if len(r.Rest) > 0 {
+		c.First[ExtraLane] = r.varint()
+		c.ExtraBytes = r.varint()
+		r.Bad = r.Bad || c.First[ExtraLane] == 0
+	}
 }
 
 // ChangeKept replaces the row of a kept task and its places in the index, and deletes the parts that it has lost. old is nil
@@ -133,6 +153,14 @@ func (b *Batch) ChangeKept(uid uint64, old, now *Kept) {
 		if was[lane] != is[lane] && is[lane] != 0 {
 			b.Change(Change{SpaceKeptDue, keptDueKey(uid, lane, is[lane], seq), []byte{FormatV1}})
 		}
+	}
+	if key := cmp.Or(old, now).nameKey(uid); key != nil && old == nil {
+		b.Change(Change{SpaceHistory, key, now.ID[:]})
+	} else if key != nil && now == nil {
+		b.Change(Change{SpaceHistory, key, nil})
+	}
+	if old.Retention().Has(MayHaveArchive) && !now.Retention().Has(MayHaveArchive) {
+		b.DeleteArchive(uid, seq)
 	}
 	if old.HasResult() && !now.HasResult() {
 		b.DeleteRow(SpaceResults, uid, seq)
@@ -162,6 +190,7 @@ func GetKept(v View, uid, seq uint64) (*Kept, error) {
 func (f *Found) setKept(k *Kept) {
 	if f.Kept = k; k != nil {
 		f.Gone, f.Seq, f.ID, f.AddedAt, f.Attempt = true, k.Seq, k.ID, k.AddedAt, k.Attempt
+		f.Ended = k.Retention().Ending
 	}
 }
 
@@ -178,6 +207,20 @@ func (f *Found) ReadKeptBody(v View, uid uint64) error {
 		return err
 	}
 	return f.Body.Decode(bytes.Clone(body))
+}
+
+// ReadEnding adds what only the row of its id says about a kept task that a walk has found.
+func (f *Found) ReadEnding(v View, uid uint64) error {
+	if f.Ended == EndingNone || f.Ended == EndingCancelled {
+		return nil
+	}
+	row, ok, err := GetID(v, uid, f.ID)
+	if ok && row.Seq == f.Seq {
+		f.Heir = row.Into
+		f.Departure = row.Departure
+		f.ExpiredAt = row.ExpiredAt
+	}
+	return err
 }
 
 // GetResult returns the result of task seq, or nil.
@@ -212,6 +255,8 @@ func (c *checker) kept(key, _ []byte) {
 	body := c.get(SpaceKeptBodies, key)
 	if k.BodySize = int64(len(body)); k.BodyUntil == 0 || new(Body).Decode(body) != nil {
 		k.BodyUntil, k.BodySize = 0, 0
+		r := k.Retention()
+		k.SetRetention(Retention{Ending: r.Ending, Flags: r.Flags & ExtraResult})
 	}
 	if k != stored {
 		c.report("the result or the content of a completed task is missing or damaged", "keep the rest")
@@ -223,9 +268,15 @@ func (c *checker) kept(key, _ []byte) {
 			c.set(SpaceKeptDue, index, []byte{FormatV1})
 		}
 	}
+	if index := k.nameKey(c.UID); index != nil && !bytes.Equal(c.get(SpaceHistory, index), k.ID[:]) {
+		c.report("the task cannot be found by its unique value", "rebuild the index")
+		c.set(SpaceHistory, index, k.ID[:])
+	}
+	sizes := k.Sizes()
 	c.Census.Kept++
-	c.Census.KeptBodyBytes += k.BodySize
-	c.Census.Bytes += k.BodySize + k.ResultSize
+	c.Census.KeptBodyBytes += sizes.Body
+	c.Census.ExtraBytes += sizes.Extra
+	c.Census.Bytes += sizes.Total
 }
 
 // keptRow returns the row of kept for task seq, or nil.

@@ -30,6 +30,8 @@ type Loaded struct {
 	// Checkpoints has the size of each checkpoint, by the sequence number of its task.
 	Checkpoints map[uint64]int32
 	Suspects    map[uint64]Suspicion
+	// Stats are the partition's own rows of Meta.StatsHour.
+	Stats []KindHour
 	// FirstExpiry is when the next time to live ends, in unix nanoseconds; see ExpiredTasks.
 	FirstExpiry int64
 	// NoTimers says that no task waits for a time, which saves the partition its first read of the timer index.
@@ -91,6 +93,11 @@ func Load(v View, m Meta) (Loaded, error) {
 	}
 	if m.Suspects {
 		if l.Suspects, err = readSuspects(v, uid); err != nil {
+			return l, err
+		}
+	}
+	if hour := m.StatsHour; hour != 0 {
+		if l.Stats, _, err = ReadKindHours(v, uid, KindHour{Hour: hour}, KindHour{Hour: hour, Origin: 1}, math.MaxInt); err != nil {
 			return l, err
 		}
 	}

@@ -54,6 +54,10 @@ type Meta struct {
 	Suspects, ExpiringHandled bool
 	// FirstChore is a lower bound of the times of all Chores, or 0 if there are none. It needs feature.Steps.
 	FirstChore int64
+	// These need feature.History. No task after LastArchived has an archive. StatsHour is the hour in which statistics were last
+	// written, or 0.
+	LastArchived uint64
+	StatsHour    int64
 	// Tagged says that the row is stored in its last version, which needs feature.ExtensibleRows. Only that version
 	// has Extensions: those of its tagged fields that have no field here.
 	Tagged     bool
@@ -208,6 +212,8 @@ const (
 	metaTagSuspects
 	metaTagExpiringHandled
 	metaTagFirstChore
+	metaTagLastArchived
+	metaTagStatsHour
 )
 
 // version returns the version in which m is stored.
@@ -318,6 +324,12 @@ func (m *Meta) appendTagged(b []byte) []byte {
 	if m.FirstChore != 0 {
 		b = appendExtension(b, metaTagFirstChore, binary.AppendVarint(value, m.FirstChore))
 	}
+	if m.LastArchived != 0 {
+		b = appendExtension(b, metaTagLastArchived, binary.AppendUvarint(value, m.LastArchived))
+	}
+	if m.StatsHour != 0 {
+		b = appendExtension(b, metaTagStatsHour, binary.AppendVarint(value, m.StatsHour))
+	}
 	return append(b, m.Extensions...)
 }
 
@@ -406,6 +418,10 @@ func (m *Meta) readTagged(r *Reader) bool {
 			m.ExpiringHandled = true
 		case metaTagFirstChore:
 			m.FirstChore = in.varint()
+		case metaTagLastArchived:
+			m.LastArchived = in.uvarint()
+		case metaTagStatsHour:
+			m.StatsHour = in.varint()
 		default:
 			m.Extensions = r.lastExtensions()
 			return true

@@ -50,6 +50,7 @@ const (
 	SpaceReaders     = keyspace.Readers
 	SpaceCheckpoints = keyspace.Checkpoints
 	SpaceJournals    = keyspace.Journals
+	SpaceHistory     = keyspace.History
 )
 
 // spaces are those whose keys start with a partition's uid, each with the function that checks its rows. Deleting a
@@ -99,6 +100,7 @@ var spaces = []struct {
 	{"checkpoints", SpaceCheckpoints, (*checker).checkpoint},
 	{"suspects", SpaceSuspects, (*checker).suspect},
 	{"journals", SpaceJournals, (*checker).journal},
+	{"history", SpaceHistory, (*checker).history},
 }
 
 // PartitionSpaces are the numbers of those spaces.

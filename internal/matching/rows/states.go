@@ -316,6 +316,7 @@ func (t *StoredTask) readBody(v View, uid uint64) ([]byte, error) {
 		return nil, err
 	}
 	t.AddedAt, t.Size, t.Ties = BodyAddedAt(body), len(body), BodyTies(body)
+	t.KeepCompleted = BodyOptions(body).KeepCompleted
 	if t.Cause.Handler != nil {
 		var decoded Body
 		err = decoded.Decode(body)

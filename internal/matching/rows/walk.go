@@ -43,6 +43,8 @@ type Walk struct {
 	Sources
 	From    Cursor
 	Reverse bool
+	// SkipTail leaves out the fresh tasks in PartTail.
+	SkipTail bool
 	// The step ends when it has visited MaxTasks tasks or spent MaxEffort. Both must be positive.
 	MaxTasks, MaxEffort int
 }
@@ -172,6 +174,16 @@ func (w *walker) fresh() error {
 		from, to, ok := w.remaining(sectionFresh, appendBacklogKey(nil, w.m.UID, priority, max(p.Low, 1), 0), appendBacklogKey(nil, w.m.UID, priority+1, 0, 0))
 		if !ok || p.Fresh == 0 {
 			continue
+		}
+		if w.SkipTail {
+			start, err := w.scanTail(priority, func(Position) {})
+			if err != nil {
+				return err
+			}
+			if bytes.Compare(start, from) <= 0 {
+				continue
+			}
+			to = slices.MinFunc([][]byte{to, start}, bytes.Compare)
 		}
 		err := w.scan(SpaceBacklog, from, to, func(key, body []byte) bool {
 			at, ok := backlogPosition(key)
@@ -321,6 +333,7 @@ func (w *walker) kept() error {
 		}
 		w.entry = Entry{w: w, row: value, haveState: true, haveHead: !k.Whole()}
 		w.entry.setKept(&k)
+		w.entry.void = w.entry.Ended != EndingNone // The lists of ended tasks have the others.
 		return w.offer(sectionKept, key[8:])
 	})
 }
@@ -338,6 +351,8 @@ type Entry struct {
 	// body is whole for a fresh task. For others it is a copy of the head.
 	body                []byte
 	haveState, haveHead bool
+	// keptBody says that the walk has come by the body of a kept task, which is whole. Only ReadState sets Kept and Ended.
+	keptBody bool
 	// void says that the row does not stand for a task, or for one that the walk visits elsewhere.
 	void bool
 }
@@ -396,6 +411,9 @@ func (e *Entry) ReadState() (ok bool, err error) {
 	}
 	w := e.w
 	e.haveState = true
+	if e.keptBody {
+		return e.readKept()
+	}
 	if e.State == StoredFresh {
 		// A body stays in the backlog during the first lease.
 		if w.m.Counts.Leased > 0 {
@@ -431,7 +449,7 @@ func (e *Entry) ReadHead() error {
 		return err
 	}
 	e.haveHead, e.ID, e.AddedAt, e.Size = true, routing.TaskID(body[2:]), BodyAddedAt(body), len(body)
-	if e.State == StoredFresh && !e.Gone {
+	if e.State == StoredFresh && !e.Gone || e.keptBody {
 		return nil
 	}
 	// The head must outlast ReadState. Leaving out the payload keeps the copy small.
@@ -444,6 +462,8 @@ func (e *Entry) ReadHead() error {
 func (e *Entry) wholeBody() ([]byte, error) {
 	space := e.Loc.Space()
 	switch {
+	case e.keptBody:
+		return e.body, nil
 	case e.Gone:
 		space, e.w.key = SpaceKeptBodies, appendSeqKey(e.w.key[:0], e.w.m.UID, e.Seq)
 	case e.State == StoredFresh:
@@ -526,6 +546,7 @@ func (f *Found) readEntry(r *Reader, state storedState) error {
 	err := f.Body.Decode(r.strBytes())
 	// These repeat parts of the body for the partition, which gets the StoredTask alone.
 	f.ID, f.AddedAt, f.Key, f.Ties = f.Body.ID, f.Body.AddedAt, f.Body.FairKey, f.Body.Ties
+	f.KeepCompleted = f.Body.Extensions.Options().KeepCompleted
 	return err
 }
 

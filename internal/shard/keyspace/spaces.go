@@ -33,6 +33,7 @@ const (
 	Keys        Space = 0x1e // matching/rows
 	Sticky      Space = 0x1f // matching/queues
 	APIKeys     Space = 0x20 // access/keys
+	History     Space = 0x21 // matching/rows
 	Namespaces  Space = 0x28 // frontend/namespaces
 	BackupState Space = 0x29 // cluster/backup
 	APIKeyMarks Space = 0x2e // access/keys

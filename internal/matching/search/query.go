@@ -1,0 +1,80 @@
+package search
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// Query selects tasks for SearchTasks. Operations use a bare Filter, whose matches must not change.
+type Query struct {
+	filter        Filter
+	text, payload *Text
+	readsPayloads bool
+}
+
+// NewQuery returns the query for a partition. The text is looked for in payloads only with readsPayloads.
+func NewQuery(f Filter, text string, readsPayloads bool, m *rows.Meta) *Query {
+	q := &Query{text: NewText(text), payload: NewText(f.Payload), readsPayloads: readsPayloads}
+	f.Payload = ""
+	f.States = cmp.Or(f.States, Present|Ended)
+	f.DeadLetters = m.FirstLetter != 0
+	q.filter = f
+	return q
+}
+
+// Sources returns where matches can be.
+func (q *Query) Sources() rows.Sources {
+	f := &q.filter
+	s := f.sources()
+	s.Ended = false
+	s.Kept = f.states()&Ended != 0 && !f.needsError() && f.Step == ""
+	return s
+}
+
+// Match reports whether a task matches. If so, its state and its head have been read.
+func (q *Query) Match(e *rows.Entry, c Clock) (bool, error) {
+	first := q.filter.match
+	if e.Gone {
+		first = q.filter.matchHead // Its state costs a lookup, and so comes last.
+	}
+	if ok, err := first(e, c); !ok || err != nil {
+		return false, err
+	}
+	if ok, err := q.matchText(e); !ok || err != nil || !e.Gone {
+		return ok, err
+	}
+	return q.filter.matchState(e, c)
+}
+
+func (q *Query) matchText(e *rows.Entry) (bool, error) {
+	found := q.text == nil || q.inHead(e)
+	if q.payload == nil && (found || !q.readsPayloads) {
+		return found, nil
+	}
+	payload, err := e.Payload()
+	return (found || q.text.InPayload(payload)) && (q.payload == nil || q.payload.InPayload(payload)), err
+}
+
+func (q *Query) inHead(e *rows.Entry) bool {
+	t, h := q.text, &e.Head
+	if t.In(h.Kind) || t.In(h.Key) || t.In(e.Unique()) || t.In(h.FairKey) || t.In([]byte(e.LastError)) {
+		return true
+	}
+	if q.filter.DeadLetters {
+		if death, ok := h.Letter(); ok && t.In([]byte(death.Error)) {
+			return true
+		}
+	}
+	return t.mayBeID() && strings.HasPrefix(e.ID.String(), string(t.folded))
+}
+
+// Excerpt returns the excerpt of a match, or "".
+func (q *Query) Excerpt(e *rows.Entry) (string, error) {
+	if !q.readsPayloads {
+		return "", nil
+	}
+	payload, err := e.Payload()
+	return Excerpt(payload, cmp.Or(q.payload, q.text)), err
+}
