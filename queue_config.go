@@ -69,8 +69,8 @@ type QueueConfig struct {
 	MaxDependents int64
 
 	// Timeout, KeepResult and KeepCompleted are the defaults of the fields of Task.
-	// Unless set, attempts have no limit, results are kept for 1 h, and completed
-	// tasks are not kept.
+	// Unless set, attempts have no limit, the server's setting says how long ended
+	// tasks are kept, and results last as long as those, but at least 1 h.
 	Timeout, KeepResult, KeepCompleted time.Duration
 	// KeepCompletedBytes is the size above which kept tasks are removed early: 1 GiB
 	// unless set. Their results stay.

@@ -278,6 +278,11 @@ type TaskInfo struct {
 	// Attempts are the last 10 attempts since the task was added or redriven, the
 	// oldest first. Only Get sets them.
 	Attempts []Attempt
+	// EarlierAttempts are those from before a redrive or a step, which Attempts no
+	// longer lists. With Redrives they are the last 100, the oldest first. Only Get
+	// sets them.
+	EarlierAttempts []Attempt
+	Redrives        []Redrive
 	// Death is set for a dead task, and for a dead letter that has not failed
 	// in this queue. It is nil otherwise, and if the server is too old to say.
 	Death *Death
@@ -291,6 +296,8 @@ type TaskInfo struct {
 	// CompletedAt is set if the task or a result was kept. ResultKeptUntil and
 	// KeptUntil are when they go.
 	CompletedAt, ResultKeptUntil, KeptUntil time.Time
+	// EndedAt is like CompletedAt, for any ending.
+	EndedAt time.Time
 	// Progress is the last report of a leased task, or counts the children or members
 	// that a task waits for. Otherwise it is nil. Lists do not have it.
 	Progress *Progress
@@ -401,6 +408,10 @@ func taskInfoOf(t *v1.Task) *TaskInfo {
 		OnFailure: failureHandlerOf(t.GetOnFailure()), WaitingAt: t.GetRun().GetWaiting().GetName(), Step: t.GetStep(),
 		Caller: taskRefOf(t.GetCaller()), FailureHandler: taskRefOf(t.GetFailureHandler()), FailedTask: taskRefOf(t.GetFailedTask()),
 		FailureHandled: t.GetFailureHandled(),
+
+		EndedAt:         timeOf(t.GetEndedAt()),
+		EarlierAttempts: attemptsOf(t.GetEarlier().GetAttempts()),
+		Redrives:        redrivesOf(t.GetEarlier()),
 	}
 }
 

@@ -41,7 +41,8 @@ func Refs(results ...AddResult) []TaskRef {
 // FindOption helps the server to find a task.
 type FindOption struct{ key string }
 
-// ByKey gives the key of the task, which saves a search in all partitions.
+// ByKey gives the key of the task, which saves a search in all partitions. Find
+// needs it for a task that has one.
 func ByKey(key string) FindOption { return FindOption{key} }
 
 func keyOf(opts []FindOption) string {

@@ -78,11 +78,13 @@ const (
 	AttemptLeaseExpired AttemptOutcome = "lease_expired"
 	// AttemptCompleted is the last attempt of a completed task that is kept.
 	AttemptCompleted AttemptOutcome = "completed"
+	// AttemptCancelled means that the task was cancelled while it ran, and is kept.
+	AttemptCancelled AttemptOutcome = "cancelled"
 )
 
 var attemptOutcomes = map[v1.Attempt_Outcome]AttemptOutcome{
 	v1.Attempt_OUTCOME_RUNNING: AttemptRunning, v1.Attempt_OUTCOME_FAILED: AttemptFailed, v1.Attempt_OUTCOME_LEASE_EXPIRED: AttemptLeaseExpired,
-	v1.Attempt_OUTCOME_COMPLETED: AttemptCompleted,
+	v1.Attempt_OUTCOME_COMPLETED: AttemptCompleted, v1.Attempt_OUTCOME_CANCELLED: AttemptCancelled,
 }
 
 // Attempt is one attempt of a worker at a task.

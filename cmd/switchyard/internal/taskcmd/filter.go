@@ -40,12 +40,13 @@ var (
 	endedStates   = []string{"completed", "cancelled", "expired", "moved", "superseded"}
 	// stateWords are the values of --state. The last two stand for several states.
 	stateWords = slices.Concat(presentStates, endedStates, []string{"ended", "all"})
+	stateUsage = "only tasks in one of these `STATES`: " + strings.Join(stateWords, ", ")
 )
 
 // Add adds the flags to a command.
 func (f *FilterFlags) Add(c *cobra.Command) {
 	fs := pflag.NewFlagSet("filter", pflag.ContinueOnError)
-	fs.StringSliceVar(&f.states, "state", nil, "only tasks in one of these `STATES`: "+strings.Join(stateWords, ", ")+" (default: all that have not ended)")
+	fs.StringSliceVar(&f.states, "state", nil, stateUsage+" (default: all that have not ended)")
 	fs.StringSliceVar(&f.kinds, "kind", nil, "only tasks of one of these `KINDS`, separated by commas")
 	fs.StringArrayVar(&f.headers, "header", nil, "only tasks with this header, as `NAME[=VALUE]`; repeat it to require several")
 	fs.StringVar(&f.key, "key", "", "only tasks with this `KEY`, which is their group in an ordered queue")

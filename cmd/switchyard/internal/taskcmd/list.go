@@ -35,33 +35,30 @@ type taskList struct {
 }
 
 func newTaskListCommand(a *cli.App) *cobra.Command {
-	l := &taskList{}
+	everywhere := &taskSearch{}
+	l := &everywhere.taskList
 	c := &cobra.Command{
 		Use:     "list QUEUE",
 		Aliases: []string{"ls"},
 		Short:   "List or search a queue's tasks",
 		Long: `List the tasks that match all the given filters, partition by partition. Tasks
 are printed as they are found, up to --limit. A summary goes to standard error.
+Without QUEUE, this is "task search": all queues and states, the newest first.
 
 A task that has ended is remembered for 10 minutes, with only its ID, state and
-creation time. With --keep-completed of "add" or of its queue, a completed task
+creation time. With --keep-completed of "add" or of its queue, it
 is kept whole, and all filters apply to it.`,
 		Example: `  switchyard task list thumbnails --state retrying,dead
   switchyard task list thumbnails --kind resize --header customer=acme --older-than 1h
   switchyard task list mails --state completed --payload-contains ann@example.com
   switchyard task list thumbnails --error timeout --limit 0 -o json
   switchyard task list thumbnails --state dead --jsonl > dead.jsonl`,
-		Args: cli.ExactArgs("QUEUE"),
+		Args: cli.OptionalArg("QUEUE"),
 		RunE: func(c *cobra.Command, args []string) error {
-			filter, err := l.filter.Filter(time.Now())
-			switch {
-			case l.limit < 0:
-				err = errors.New("--limit must not be negative")
-			case l.jsonl && (l.quiet || a.JSON()):
-				err = errors.New("--jsonl cannot be combined with --quiet or -o json")
-			case l.quiet && (a.JSON() || l.payloads):
-				err = errors.New("--quiet prints only IDs, so it cannot be combined with -o json or --payloads")
+			if len(args) == 0 {
+				return everywhere.start(a, c)
 			}
+			filter, err := l.checkFlags(a)
 			if err != nil {
 				return cli.UsageOf(c, err)
 			}
@@ -76,15 +73,33 @@ is kept whole, and all filters apply to it.`,
 			return a.WithConn(func(conn *cli.Conn) error { return l.run(c.Context(), a, conn, req) })
 		},
 	}
-	l.filter.Add(c)
+	l.addFlags(c)
 	fs := c.Flags()
-	fs.IntVar(&l.limit, "limit", 100, "maximum number of tasks to list; 0 for all")
 	fs.BoolVar(&l.reverse, "reverse", false, "list in reverse order")
 	fs.BoolVar(&l.payloads, "payloads", false, "include payloads")
 	fs.BoolVar(&l.jsonl, "jsonl", false, `write one task per line, as "add --jsonl" reads it; lists all unless --limit is given`)
+	return c
+}
+
+// addFlags adds the flags that "task search" has too.
+func (l *taskList) addFlags(c *cobra.Command) {
+	l.filter.Add(c)
+	fs := c.Flags()
+	fs.IntVar(&l.limit, "limit", 100, "maximum number of tasks to list; 0 for all")
 	fs.BoolVarP(&l.quiet, "quiet", "q", false, "print only the IDs, one per line")
 	fs.BoolVar(&l.progress, "progress", false, "show progress even when standard error is not a terminal")
-	return c
+}
+
+func (l *taskList) checkFlags(a *cli.App) (*v1.TaskFilter, error) {
+	switch {
+	case l.limit < 0:
+		return nil, errors.New("--limit must not be negative")
+	case l.jsonl && (l.quiet || a.JSON()):
+		return nil, errors.New("--jsonl cannot be combined with --quiet or -o json")
+	case l.quiet && (a.JSON() || l.payloads):
+		return nil, errors.New("--quiet prints only IDs, so it cannot be combined with -o json or --payloads")
+	}
+	return l.filter.Filter(time.Now())
 }
 
 // summary says how far the search has come: "12 found, 3.1 million scanned".
@@ -113,18 +128,9 @@ func (l *taskList) run(ctx context.Context, a *cli.App, conn *cli.Conn, req *v1.
 		}
 		if !a.JSON() {
 			failed = failed || slices.ContainsFunc(tasks, func(t *v1.Task) bool { return t.GetLastError() != "" })
-			return l.printRows(out, tasks)
+			return l.printRows(out, listColumns, cli.Map(tasks, l.cells))
 		}
-		for _, task := range tasks {
-			view := ViewTask(task)
-			if !l.payloads {
-				view.Payload = nil // It was not asked for, which is not the same as empty.
-			}
-			if err := array.Add(view); err != nil {
-				return err
-			}
-		}
-		return nil
+		return l.addViews(array, tasks)
 	})
 	// After an error the array stays open, so that no script takes a part of the list for all of it.
 	if err == nil && a.JSON() {
@@ -135,15 +141,7 @@ func (l *taskList) run(ctx context.Context, a *cli.App, conn *cli.Conn, req *v1.
 	if hidden {
 		fmt.Fprintln(a.Stderr, "payloads are", hiddenPayload)
 	}
-	switch {
-	case err != nil && l.scanned.Load() > 0:
-		fmt.Fprintf(a.Stderr, "%s; the list is incomplete.\n", l.summary())
-	case err != nil:
-	case req.GetPageToken() != "":
-		fmt.Fprintf(a.Stderr, "Showing the first %s; use --limit 0 to list all.\n", text.Count(l.matched.Load()))
-	default:
-		fmt.Fprintf(a.Stderr, "%s.\n", l.summary())
-	}
+	l.printSummary(a, req.GetPageToken(), err)
 	if failed && !l.quiet && req.GetFilter().GetErrorGroup() == "" {
 		fmt.Fprintf(a.Stderr, "To group the errors: %s\n", a.Command("queue errors", req.GetQueue()))
 	}
@@ -170,6 +168,39 @@ func (l *taskList) run(ctx context.Context, a *cli.App, conn *cli.Conn, req *v1.
 	return err
 }
 
+func (l *taskList) addViews(array *cli.ArrayWriter, tasks []*v1.Task) error {
+	for _, task := range tasks {
+		view := ViewTask(task)
+		if !l.payloads {
+			view.Payload = nil // It was not asked for, which is not the same as empty.
+		}
+		if err := array.Add(view); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (l *taskList) printSummary(a *cli.App, nextPage string, err error) {
+	switch {
+	case err != nil && l.scanned.Load() > 0:
+		fmt.Fprintf(a.Stderr, "%s; the list is incomplete.\n", l.summary())
+	case err != nil:
+	case nextPage != "":
+		fmt.Fprintf(a.Stderr, "Showing the first %s; use --limit 0 to list all.\n", text.Count(l.matched.Load()))
+	default:
+		fmt.Fprintf(a.Stderr, "%s.\n", l.summary())
+	}
+}
+
+// pageSize returns how many tasks to ask for next.
+func (l *taskList) pageSize() int32 {
+	if l.limit == 0 {
+		return cli.PageSize
+	}
+	return int32(min(cli.PageSize, int64(l.limit)-l.matched.Load()))
+}
+
 // hintRetrying explains why a filter for delayed tasks can select nothing although some wait for a time.
 func hintRetrying(a *cli.App, f *v1.TaskFilter) {
 	if states := f.GetStates(); slices.Contains(states, v1.TaskState_TASK_STATE_DELAYED) && !slices.Contains(states, v1.TaskState_TASK_STATE_RETRYING) {
@@ -180,10 +211,7 @@ func hintRetrying(a *cli.App, f *v1.TaskFilter) {
 // eachPage follows the tokens until the limit is reached, and leaves the last one in req.
 func (l *taskList) eachPage(ctx context.Context, a *cli.App, conn *cli.Conn, req *v1.ListTasksRequest, fn func([]*v1.Task) error) error {
 	for {
-		req.PageSize = cli.PageSize
-		if l.limit > 0 {
-			req.PageSize = int32(min(cli.PageSize, int64(l.limit)-l.matched.Load()))
-		}
+		req.PageSize = l.pageSize()
 		call, cancel := context.WithTimeout(ctx, a.Timeout)
 		page, err := conn.Tasks.ListTasks(call, req)
 		cancel()
@@ -203,13 +231,12 @@ func (l *taskList) eachPage(ctx context.Context, a *cli.App, conn *cli.Conn, req
 
 // printRows prints a page of the table. Pages can be seconds apart, so unlike a table it remembers the widths of its
 // columns, which keeps later pages in line with earlier ones.
-func (l *taskList) printRows(out io.Writer, tasks []*v1.Task) error {
-	rows := cli.Map(tasks, l.cells)
+func (l *taskList) printRows(out io.Writer, columns []string, rows [][]string) error {
 	if len(rows) == 0 {
 		return nil
 	}
 	if l.widths == nil {
-		head := []string{"ID", "STATE", "KIND", "KEY", "ATTEMPTS", "ADDED", "DETAIL", "LAST ERROR", "PAYLOAD"}[:len(rows[0])]
+		head := columns[:len(rows[0])]
 		if l.widths = make([]int, len(head)); !l.quiet {
 			rows = slices.Insert(rows, 0, head)
 		}
@@ -230,8 +257,11 @@ func (l *taskList) printRows(out io.Writer, tasks []*v1.Task) error {
 	return err
 }
 
+var listColumns = []string{"ID", "STATE", "KIND", "KEY", "ATTEMPTS", "ADDED", "DETAIL", "LAST ERROR", "PAYLOAD"}
+
+func cell(text string, limit int) string { return cmp.Or(cli.Printable(text, limit), "-") }
+
 func (l *taskList) cells(t *v1.Task) []string {
-	cell := func(text string, limit int) string { return cmp.Or(cli.Printable(text, limit), "-") }
 	if l.quiet {
 		return []string{cell(t.GetId(), cli.Unlimited)}
 	}
@@ -272,9 +302,9 @@ func stateDetail(t *v1.Task) string {
 		return "runs at " + cli.TimeText(cli.ViewTime(t.GetRunAt()))
 	case v1.TaskState_TASK_STATE_DEAD:
 		return "since " + cli.TimeText(cli.ViewTime(t.GetDeadAt()))
-	case v1.TaskState_TASK_STATE_COMPLETED:
-		if t.GetCompletedAt() != nil {
-			return "at " + cli.TimeText(cli.ViewTime(t.GetCompletedAt()))
+	case v1.TaskState_TASK_STATE_COMPLETED, v1.TaskState_TASK_STATE_CANCELLED, v1.TaskState_TASK_STATE_EXPIRED:
+		if at := cmp.Or(t.GetCompletedAt(), t.GetEndedAt()); at != nil {
+			return "at " + cli.TimeText(cli.ViewTime(at))
 		}
 	case v1.TaskState_TASK_STATE_LEASED:
 		// The name comes last, because a long one is cut.

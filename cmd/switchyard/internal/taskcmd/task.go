@@ -20,15 +20,31 @@ func NewTaskCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "task",
 		Short: "Find, show, wait for, signal, change or cancel tasks",
-		Example: `  switchyard task list thumbnails --state retrying
+		Example: `  switchyard task search cat.jpg
+  switchyard task list thumbnails --state retrying
   switchyard task get thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10
   switchyard task cancel thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10`,
 	}
-	c = cli.AsGroup(c, newTaskListCommand(a), newTaskUpdateCommand(a),
-		newTaskGetCommand(a), newTaskLogsCommand(a), newTaskWaitCommand(a), newTaskSignalCommand(a), newTaskSendCommand(a),
-		newTaskRerunCommand(a), newTaskRescheduleCommand(a), newTaskCancelCommand(a), newCloseBatchCommand(a))
+	c = cli.AsGroup(c,
+		newTaskListCommand(a),
+		newTaskSearchCommand(a),
+		newTaskStatsCommand(a),
+		newTaskUpdateCommand(a),
+		newCloseBatchCommand(a),
+		readingByName(a, newTaskGetCommand(a)),
+		readingByName(a, newTaskLogsCommand(a)),
+		readingByName(a, newTaskWaitCommand(a)),
+		changingByName(a, newTaskSignalCommand(a)),
+		changingByName(a, newTaskSendCommand(a)),
+		changingByName(a, newTaskRerunCommand(a)),
+		changingByName(a, newTaskRescheduleCommand(a)),
+		changingByName(a, newTaskCancelCommand(a)),
+	)
 	for _, sub := range c.Commands() {
 		sub.PreRun = func(_ *cobra.Command, args []string) {
+			if sub.Flags().Changed("unique") {
+				return
+			}
 			// Django's IDs are ID.QUEUE. The name of a signal may end in the same way.
 			for i := 1; i < len(args) && (i == 1 || sub.Name() != "signal"); i++ {
 				args[i] = strings.TrimSuffix(args[i], "."+args[0])
@@ -44,13 +60,14 @@ func newTaskGetCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "get QUEUE ID",
 		Short: "Show a task",
-		Long: `Show a task's state, payload, progress, result, steps and last ten attempts.
+		Long: `Show a task's state, payload, progress, result, steps, attempts and redrives.
 
-How a task ended is remembered for at least 10 minutes after its end. Its result
-stays for --keep-result of "add" or of its queue, and the whole task for
---keep-completed. Dead tasks are kept until they are removed.`,
+How a task ended is remembered for at least 10 minutes. The whole task stays for
+--keep-completed of "add" or of its queue, and so does its result, unless
+--keep-result is set. Dead tasks are kept until they are removed.`,
 		Example: `  switchyard task get thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10
-  switchyard task get thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10 --payload > payload.bin`,
+  switchyard task get thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10 --payload > payload.bin
+  switchyard task get orders --unique order-17`,
 		Args: cli.ExactArgs("QUEUE", "ID"),
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.Call(c.Context(), func(ctx context.Context, conn *cli.Conn) error {
@@ -106,7 +123,9 @@ With one ID, --key avoids searching all partitions.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			// For one task, CancelTask returns more detail: its previous state, or why it is gone.
 			plain := len(args) == 2
-			c.LocalFlags().VisitAll(func(f *pflag.Flag) { plain = plain && (!f.Changed || f.Name == "key" || f.Name == "yes") })
+			c.LocalFlags().VisitAll(func(f *pflag.Flag) {
+				plain = plain && (!f.Changed || f.Name == "key" || f.Name == "unique" || f.Name == "yes")
+			})
 			if !plain {
 				return updateTasks(a, c, args, &flags, &v1.UpdateTasksRequest{Action: v1.TaskAction_TASK_ACTION_CANCEL})
 			}

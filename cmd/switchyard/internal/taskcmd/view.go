@@ -81,7 +81,14 @@ type taskView struct {
 	LeaseTime       *float64   `json:"lease_time_seconds,omitempty"`
 	Retry           *RetryView `json:"retry,omitempty"`
 
-	Attempts []attemptView `json:"attempts,omitempty"`
+	Attempts        []attemptView `json:"attempts,omitempty"`
+	EarlierAttempts []attemptView `json:"earlier_attempts,omitempty"`
+	Redrives        []redriveView `json:"redrives,omitempty"`
+	EndedAt         *time.Time    `json:"ended_at,omitempty"`
+
+	// Only a search sets these.
+	RunTime        *float64 `json:"run_time_seconds,omitempty"`
+	PayloadExcerpt string   `json:"payload_excerpt,omitempty"`
 }
 
 type deathView struct {
@@ -127,6 +134,8 @@ func ViewTask(t *v1.Task) taskView {
 		WorkerVersion: t.GetWorkerVersion(), ErrorType: t.GetErrorParts().GetType(), ErrorDetails: viewValue(valueOf(t.GetErrorParts().GetDetails())),
 		Progress: viewProgress(t.GetProgress()), Checkpoint: viewValue(valueOf(t.GetCheckpoint())), Result: viewValue(valueOf(t.GetResult())),
 		CompletedAt: cli.ViewTime(t.GetCompletedAt()), ResultKeptUntil: cli.ViewTime(t.GetResultKeptUntil()), KeptUntil: cli.ViewTime(t.GetKeptUntil()),
+		EarlierAttempts: viewAttempts(t.GetEarlier().GetAttempts()), Redrives: cli.Map(t.GetEarlier().GetRedrives(), viewRedrive),
+		EndedAt: cli.ViewTime(t.GetEndedAt()), RunTime: cli.ViewSeconds(t.GetRunTime()), PayloadExcerpt: t.GetPayloadExcerpt(),
 	}
 	if state := t.GetResultState(); state != v1.ResultState_RESULT_STATE_UNSPECIFIED {
 		v.ResultState = strings.ToLower(strings.TrimPrefix(state.String(), "RESULT_STATE_"))
@@ -239,6 +248,9 @@ func printTask(a *cli.App, task *v1.Task) error {
 	}
 	t.Field("Leased until", cli.TimeText(v.LeaseDeadline))
 	t.Field("Completed", cli.TimeText(v.CompletedAt))
+	if v.CompletedAt == nil {
+		t.Field("Ended", cli.TimeText(v.EndedAt))
+	}
 	t.Field("Kept until", cli.TimeText(v.KeptUntil))
 	t.Field("Worker", cli.Printable(v.Worker, 255))
 	t.Field("Worker version", v.WorkerVersion)
@@ -291,26 +303,7 @@ func printTask(a *cli.App, task *v1.Task) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	return printAttempts(a, v.Attempts)
-}
-
-type attemptView struct {
-	Number        int32      `json:"number"`
-	StartedAt     *time.Time `json:"started_at,omitempty"`
-	EndedAt       *time.Time `json:"ended_at,omitempty"`
-	Worker        string     `json:"worker"`
-	Outcome       string     `json:"outcome"`
-	Error         string     `json:"error,omitempty"`
-	ErrorType     string     `json:"error_type,omitempty"`
-	WorkerVersion string     `json:"worker_version,omitempty"`
-}
-
-func viewAttempts(all []*v1.Attempt) (views []attemptView) {
-	for _, a := range all {
-		views = append(views, attemptView{a.GetNumber(), cli.ViewTime(a.GetStartedAt()), cli.ViewTime(a.GetEndedAt()), a.GetWorkerIdentity(),
-			strings.ToLower(strings.TrimPrefix(a.GetOutcome().String(), "OUTCOME_")), a.GetError(), a.GetErrorType(), a.GetWorkerVersion()})
-	}
-	return views
+	return printAttempts(a, &v)
 }
 
 // Headline returns what a list shows of a task's last error. Older servers do not send it.
@@ -319,25 +312,4 @@ func Headline(t *v1.Task) string {
 		return line
 	}
 	return errorgroup.Headline(t.GetLastError())
-}
-
-// printAttempts prints the history of a task, if it has one.
-func printAttempts(a *cli.App, attempts []attemptView) error {
-	if len(attempts) == 0 {
-		return nil
-	}
-	fmt.Fprintln(a.Stdout)
-	t := a.NewTable("ATTEMPT", "STARTED", "TOOK", "WORKER", "OUTCOME", "ERROR")
-	for i, v := range attempts {
-		took, msg := "-", cli.Printable(errorgroup.Headline(v.Error), 100)
-		if v.StartedAt != nil && v.EndedAt != nil {
-			took = text.Duration(v.EndedAt.Sub(*v.StartedAt))
-		}
-		// Abbreviating repeats makes changes stand out.
-		if i > 0 && v.Error != "" && v.Error == attempts[i-1].Error {
-			msg = "(same)"
-		}
-		t.Row(text.Count(v.Number), cli.TimeText(v.StartedAt), took, cli.WorkerText(v.Worker, v.WorkerVersion, 40), strings.ReplaceAll(v.Outcome, "_", " "), msg)
-	}
-	return t.Flush()
 }

@@ -1,0 +1,155 @@
+package taskcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
+	"github.com/switchyard-dev/switchyard/internal/base/text"
+)
+
+const tooManyQueues = "There are too many queues to read them all; name one."
+
+// taskSearch is one run of "task search".
+type taskSearch struct {
+	taskList
+	queue, text string
+	total       atomic.Int64 // how many tasks there are to scan
+}
+
+func newTaskSearchCommand(a *cli.App) *cobra.Command {
+	s := &taskSearch{}
+	c := &cobra.Command{
+		Use:        "search [TEXT]",
+		SuggestFor: []string{"find", "history", "grep"},
+		Short:      "Search all queues, newest task first",
+		Long: `List tasks in any state, including those that have ended and are kept, from the
+newest to the oldest. Ctrl-C stops a long search.
+
+TEXT is looked for in kinds, keys, unique values, fairness keys, last errors and
+payloads, and at the start of IDs. Case and the spacing of JSON do not matter.
+Payloads are searched and shown only with the "payloads" right.`,
+		Example: `  switchyard task search order-17
+  switchyard task search ann@example.com --queue mail --added-after yesterday
+  switchyard task search '"customerId": 42' --state completed,cancelled -o json`,
+		Args: cli.OptionalArg("TEXT"),
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				s.text = args[0]
+			}
+			// These usually come from a shell variable that is not set.
+			if len(args) > 0 && strings.TrimSpace(s.text) == "" || c.Flags().Changed("queue") && s.queue == "" {
+				return cli.UsageOf(c, errors.New("TEXT and --queue must not be empty; leave them out to list all tasks"))
+			}
+			return s.start(a, c)
+		},
+	}
+	s.addFlags(c)
+	c.Flags().StringVar(&s.queue, "queue", "", "search only this `QUEUE`")
+	c.Flag("state").Usage = stateUsage + " (default: all)"
+	return c
+}
+
+func (s *taskSearch) start(a *cli.App, c *cobra.Command) error {
+	filter, err := s.checkFlags(a)
+	if s.reverse || s.payloads || s.jsonl {
+		err = errors.New("--reverse, --payloads and --jsonl need a QUEUE")
+	}
+	if err != nil {
+		return cli.UsageOf(c, err)
+	}
+	if err := a.Require(c.Context(), feature.History, "a search across queues and states"); err != nil {
+		return err
+	}
+	ctx, _, stop := cli.Interrupts(c.Context())
+	defer stop()
+	req := &v1.SearchTasksRequest{Namespace: a.Namespace, Queue: s.queue, Filter: filter, Text: s.text}
+	return a.WithConn(func(conn *cli.Conn) error {
+		p := a.StartProgress(s.progress, 500*time.Millisecond, 200*time.Millisecond, s.progressLine)
+		last, err := s.printPages(ctx, a, conn, req, p.Beside(a.Stdout))
+		p.End()
+		s.printSummary(a, last.GetNextPageToken(), err)
+		s.printGaps(a, last)
+		return err
+	})
+}
+
+func (s *taskSearch) progressLine() string {
+	return s.summary() + " of about " + text.Count(max(s.total.Load(), s.scanned.Load()))
+}
+
+// printPages follows the tokens up to the limit, and returns the last page.
+func (s *taskSearch) printPages(ctx context.Context, a *cli.App, conn *cli.Conn, req *v1.SearchTasksRequest, out io.Writer) (*v1.SearchTasksResponse, error) {
+	array := &cli.ArrayWriter{Out: out}
+	for {
+		req.PageSize = s.pageSize()
+		call, cancel := context.WithTimeout(ctx, a.Timeout)
+		page, err := conn.Tasks.SearchTasks(call, req)
+		cancel()
+		if err != nil {
+			return nil, err
+		}
+		if a.JSON() {
+			err = s.addViews(array, page.GetTasks())
+		} else {
+			err = s.printRows(out, searchColumns, cli.Map(page.GetTasks(), s.searchCells))
+		}
+		if err != nil {
+			return nil, err
+		}
+		s.total.Store(page.GetTotal())
+		s.scanned.Add(page.GetScanned())
+		s.matched.Add(int64(len(page.GetTasks())))
+		req.PageToken = page.GetNextPageToken()
+		if req.PageToken != "" && s.pageSize() > 0 {
+			continue
+		}
+		if a.JSON() {
+			return page, array.Close()
+		}
+		return page, nil
+	}
+}
+
+// printGaps says what the search could not see.
+func (s *taskSearch) printGaps(a *cli.App, page *v1.SearchTasksResponse) {
+	if page.GetMoreQueues() {
+		fmt.Fprintln(a.Stderr, tooManyQueues)
+	}
+	if page.GetPayloadsWithheld() {
+		fmt.Fprintln(a.Stderr, `Payloads were neither searched nor shown where you lack the "payloads" right.`)
+	}
+	if names := page.GetQueuesKeepingNothing(); len(names) > 0 {
+		fmt.Fprintf(a.Stderr, "Ended tasks are not kept in %s. To keep them: %s\n",
+			cli.Printable(strings.Join(names, ", "), 200), a.Command("queue update", names[0], "--keep-completed", "7d"))
+	}
+}
+
+var searchColumns = []string{"ID", "ADDED", "QUEUE", "KIND", "STATE", "TOOK", "PAYLOAD", "DETAIL"}
+
+func (s *taskSearch) searchCells(t *v1.Task) []string {
+	id := cell(t.GetId(), cli.Unlimited)
+	if s.quiet {
+		return []string{id}
+	}
+	return []string{id, cli.TimeText(cli.ViewTime(t.GetAddedAt())), cell(t.GetQueue(), 40), cell(t.GetKind(), 40), cli.StateName(t.GetState()),
+		tookText(t.GetRunTime()), cell(t.GetPayloadExcerpt(), 160), cell(cmp.Or(Headline(t), stepDetail(t)), 100)}
+}
+
+func tookText(d *durationpb.Duration) string {
+	if d == nil {
+		return "-"
+	}
+	return text.Duration(d.AsDuration())
+}
