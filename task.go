@@ -282,7 +282,7 @@ type TaskInfo struct {
 	// longer lists. With Redrives they are the last 100, the oldest first. Only Get
 	// sets them.
 	EarlierAttempts []Attempt
-	Redrives        []Redrive
+	Redrives        []PastRedrive
 	// Death is set for a dead task, and for a dead letter that has not failed
 	// in this queue. It is nil otherwise, and if the server is too old to say.
 	Death *Death

@@ -50,16 +50,16 @@ func errNoUniqueTask(key string) error {
 	return reason.New(codes.NotFound, reason.TaskNotFound, nil, "no task with key %q has this unique value", key)
 }
 
-// Redrive records that a dead task was made to run again.
-type Redrive struct {
+// PastRedrive records that a dead task was made to run again.
+type PastRedrive struct {
 	At time.Time
 	// Attempts is the number with which it had died.
 	Attempts int
 }
 
-func redrivesOf(earlier *v1.EarlierAttempts) (all []Redrive) {
+func redrivesOf(earlier *v1.EarlierAttempts) (all []PastRedrive) {
 	for _, r := range earlier.GetRedrives() {
-		all = append(all, Redrive{At: timeOf(r.GetRedrivenAt()), Attempts: int(r.GetAttempts())})
+		all = append(all, PastRedrive{At: timeOf(r.GetRedrivenAt()), Attempts: int(r.GetAttempts())})
 	}
 	return all
 }

@@ -848,7 +848,9 @@ type DiscoverResponse struct {
 	// See StorageInfoResponse.
 	Shared bool `protobuf:"varint,13,opt,name=shared,proto3" json:"shared,omitempty"`
 	// The rule for the partitions in this replica set, while this member is master. Absent: the ring.
-	Placement     *PlacementRule `protobuf:"bytes,14,opt,name=placement,proto3" json:"placement,omitempty"`
+	Placement *PlacementRule `protobuf:"bytes,14,opt,name=placement,proto3" json:"placement,omitempty"`
+	// The disks are close to no_room, or beyond it.
+	LowSpace      bool `protobuf:"varint,15,opt,name=low_space,json=lowSpace,proto3" json:"low_space,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -979,6 +981,13 @@ func (x *DiscoverResponse) GetPlacement() *PlacementRule {
 		return x.Placement
 	}
 	return nil
+}
+
+func (x *DiscoverResponse) GetLowSpace() bool {
+	if x != nil {
+		return x.LowSpace
+	}
+	return false
 }
 
 type StorageInfoRequest struct {
@@ -5597,7 +5606,7 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x05first\x18\x01 \x01(\rR\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\rR\x04last\x12\x14\n" +
 	"\x05state\x18\x03 \x01(\rR\x05state\x12\x12\n" +
-	"\x04peer\x18\x04 \x01(\tR\x04peer\"\xc7\x03\n" +
+	"\x04peer\x18\x04 \x01(\tR\x04peer\"\xe4\x03\n" +
 	"\x10DiscoverResponse\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\tR\x06member\x12\x16\n" +
 	"\x06master\x18\x02 \x01(\tR\x06master\x12\x12\n" +
@@ -5617,7 +5626,8 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"generation\x18\f \x01(\x04R\n" +
 	"generation\x12\x16\n" +
 	"\x06shared\x18\r \x01(\bR\x06shared\x12:\n" +
-	"\tplacement\x18\x0e \x01(\v2\x1c.switchyard.v1.PlacementRuleR\tplacement\"\x14\n" +
+	"\tplacement\x18\x0e \x01(\v2\x1c.switchyard.v1.PlacementRuleR\tplacement\x12\x1b\n" +
+	"\tlow_space\x18\x0f \x01(\bR\blowSpace\"\x14\n" +
 	"\x12StorageInfoRequest\"\xa3\x02\n" +
 	"\rStorageMember\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +

@@ -50,6 +50,8 @@ type Clock struct {
 
 	mu     sync.Mutex
 	alarms map[routing.Partition]int64
+	// rungEarly has the names of the replica sets that are low on space, once all their alarms have been rung for that.
+	rungEarly sync.Map
 }
 
 // New returns a clock, for Run.
@@ -129,24 +131,44 @@ func (c *Clock) scan(ctx context.Context, until int64, found func(rows.Alarm)) e
 		set, _ := c.o.Router.Route(b) // Buckets without a known route form a group of their own.
 		bySet[set] = append(bySet[set], b)
 	}
-	args := binary.BigEndian.AppendUint64(nil, uint64(until))
 	var g errgroup.Group
-	for _, buckets := range bySet {
+	for set, buckets := range bySet {
 		g.Go(func() error {
-			results, err := c.o.Router.MapCallRO(ctx, buckets, fnRead, args)
-			for _, result := range results {
-				for r := (rows.Reader{Rest: result}); len(r.Rest) > 0; {
-					a, err := rows.DecodeAlarm(r.Bytes(int(r.U16())))
-					if err != nil {
-						return err
-					}
-					found(a)
-				}
-			}
-			return err
+			return errors.Join(c.read(ctx, buckets, until, found), c.ringOnLowSpace(ctx, set, buckets))
 		})
 	}
 	return g.Wait()
+}
+
+// ringOnLowSpace has the partitions of a replica set loaded once when its disks fill up, so that idle ones evict their kept tasks too.
+// Each that keeps any has an alarm.
+func (c *Clock) ringOnLowSpace(ctx context.Context, set string, buckets []shard.BucketID) error {
+	if !c.o.Router.LowSpace(buckets[0]) {
+		c.rungEarly.Delete(set)
+		return nil
+	}
+	if _, done := c.rungEarly.Load(set); done {
+		return nil
+	}
+	err := c.read(ctx, buckets, rows.Never, func(a rows.Alarm) { c.Set(rows.Alarm{At: c.o.Now(), Partition: a.Partition}) })
+	if err == nil {
+		c.rungEarly.Store(set, true)
+	}
+	return err
+}
+
+func (c *Clock) read(ctx context.Context, buckets []shard.BucketID, until int64, found func(rows.Alarm)) error {
+	results, err := c.o.Router.MapCallRO(ctx, buckets, fnRead, binary.BigEndian.AppendUint64(nil, uint64(until)))
+	for _, result := range results {
+		for r := (rows.Reader{Rest: result}); len(r.Rest) > 0; {
+			a, err := rows.DecodeAlarm(r.Bytes(int(r.U16())))
+			if err != nil {
+				return err
+			}
+			found(a)
+		}
+	}
+	return err
 }
 
 func (c *Clock) ring(ctx context.Context) {

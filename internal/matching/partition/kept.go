@@ -23,6 +23,13 @@ type Completion struct {
 	Kind string
 }
 
+// SetLowSpace says whether the disks will soon be full. All that is extra goes then, so that it costs no add its place.
+func (c *Partition) SetLowSpace(low bool) { c.lowSpace = low }
+
+func (c *Partition) lacksSpace() bool { return c.lowSpace || c.disk.isFull() }
+
+func (c *Partition) keepsExtras() bool { return c.keepsHistory && !c.lacksSpace() }
+
 // retention returns for how long a task with its own setting is kept whole after an ending, in nanoseconds, and whether that is
 // extra; see rows.Retention.
 func (c *Partition) retention(own int64, how rows.Ending) (d int64, extra bool) {
@@ -32,7 +39,7 @@ func (c *Partition) retention(own int64, how rows.Ending) (d int64, extra bool) 
 		d = int64(c.limits.KeepCompleted)
 		extra = true
 	}
-	if d <= 0 || extra && (!c.keepsHistory || c.disk.isFull()) {
+	if d <= 0 || extra && !c.keepsExtras() {
 		return 0, false
 	}
 	return d, extra
@@ -166,7 +173,7 @@ func (c *Partition) keptDueAt() int64 {
 // keptExcess returns how many bytes are to go before their time.
 func (c *Partition) keptExcess() int64 {
 	k := &c.m.Kept
-	if k.ExtraBytes > 0 && c.disk.isFull() {
+	if k.ExtraBytes > 0 && c.lacksSpace() {
 		return k.ExtraBytes
 	}
 	// Going a little below the limit saves a round for every completion.

@@ -85,6 +85,7 @@ type Partition struct {
 	disk        *diskState // nil unless the disks are full, or were lately
 	// keptSince has the earliest time that each lane of the kept tasks has got since the last ReviewKept, or 0.
 	keptSince [rows.KeptLanes]int64
+	lowSpace  bool
 	// keepsHistory says that the rows of feature.History may be written.
 	keepsHistory bool
 	// choresSince is the earliest time of a chore that was added since the last ReviewChores, or 0.

@@ -192,6 +192,18 @@ func (r *Router) NoRoom(b shard.BucketID) bool {
 	return s.noRoom.Load()
 }
 
+// LowSpace reports whether NoRoom is near, or true.
+func (r *Router) LowSpace(b shard.BucketID) bool {
+	if r.check(b) != nil {
+		return false
+	}
+	s := r.routes[b].Load()
+	if s != nil && s.local != nil {
+		return s.local.LowSpace()
+	}
+	return s != nil && s.lowSpace.Load()
+}
+
 // look searches the replica sets in this process for a bucket, and records where it is.
 func (r *Router) look(b shard.BucketID) *replicaSet {
 	for _, s := range r.all() {

@@ -92,3 +92,5 @@ func TestWrite_refusesFunctionsThatOtherMembersLack(t *testing.T) {
 }
 
 func (*trio) NoRoom() bool { return false }
+
+func (*trio) LowSpace() bool { return false }

@@ -154,3 +154,5 @@ func openScript(t *testing.T, count uint32) (*Storage, *scriptEngine) {
 }
 
 func (*scriptEngine) NoRoom() bool { return false }
+
+func (*scriptEngine) LowSpace() bool { return false }

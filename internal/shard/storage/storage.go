@@ -234,6 +234,9 @@ func (s *Storage) Status() engine.Status { return s.eng.Status() }
 // purpose of a write. It is cheap.
 func (s *Storage) NoRoom() bool { return s.eng.NoRoom() }
 
+// LowSpace reports whether NoRoom is near, or true.
+func (s *Storage) LowSpace() bool { return s.eng.LowSpace() }
+
 // ReplicaSet returns the name of the storage's replica set.
 func (s *Storage) ReplicaSet() string { return s.opts.ReplicaSet }
 

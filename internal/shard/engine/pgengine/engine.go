@@ -188,6 +188,9 @@ func (e *Engine) BucketCount() uint32 { return e.bucketCount }
 // NoRoom is never true, because PostgreSQL does not tell how full its disk is.
 func (e *Engine) NoRoom() bool { return false }
 
+// LowSpace is false for the same reason.
+func (e *Engine) LowSpace() bool { return false }
+
 // SetMinFreeBytes does nothing, because the engine uses no disk.
 func (e *Engine) SetMinFreeBytes(uint64) {}
 

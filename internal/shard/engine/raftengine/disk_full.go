@@ -73,6 +73,9 @@ func (e *Engine) DiskFull() bool { return e.room.now() == roomNone }
 // load.
 func (e *Engine) NoRoom() bool { return e.noRoom.Load() }
 
+// LowSpace implements engine.Engine.
+func (e *Engine) LowSpace() bool { return e.room.now() != roomAmple || e.NoRoom() }
+
 // otherDisk is what the master knows about the disk of another voter.
 type otherDisk struct {
 	name    string

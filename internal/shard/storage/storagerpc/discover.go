@@ -119,6 +119,7 @@ func (w *watcher) look(changed <-chan struct{}) (*v1.DiscoverResponse, bool) {
 	}
 	resp.MetadataSum, resp.NoRoom = s.storage.MetadataSum(), s.storage.NoRoom()
 	resp.Placement = s.storage.Placement() // The sum covers it.
+	resp.LowSpace = s.storage.LowSpace()   // The next heartbeat is soon enough.
 	news = news || resp.GetMetadataSum() != w.metadata || resp.GetNoRoom() != w.noRoom
 	w.metadata, w.noRoom = resp.GetMetadataSum(), resp.GetNoRoom()
 	if w.told == nil {
