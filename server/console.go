@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/switchyard-dev/switchyard/internal/base/testclock"
 	"github.com/switchyard-dev/switchyard/internal/console"
 	"github.com/switchyard-dev/switchyard/internal/gateway"
 )
@@ -27,7 +28,7 @@ func (s *Server) ConsoleURL() string {
 }
 
 // newConsole returns the web console, or nil if it is off.
-func (s *Server) newConsole(g gateway.Options) (*console.Console, error) {
+func (s *Server) newConsole(g gateway.Options, clock *testclock.Clock) (*console.Console, error) {
 	if s.ConsoleURL() == "" {
 		return nil, nil
 	}
@@ -35,7 +36,7 @@ func (s *Server) newConsole(g gateway.Options) (*console.Console, error) {
 	o := console.Options{
 		Node: gateway.NewConsoleNode(g), Logger: g.Logger, Name: c.Cluster.ID, Address: s.Addr(), PayloadBytes: c.Limits.PayloadBytes,
 		Certified: c.TLS.CA != "" && !c.Access.CertificateOptional,
-		Data:      c.DataDir, Durability: "synced before every answer",
+		Data:      c.DataDir, Durability: "synced before every answer", Clock: clock,
 	}
 	o.Local = !slices.ContainsFunc(s.listeners, func(l *gateway.Listener) bool { return !IsLoopback(l.Addr().String()) })
 	if c.Advertise != "" {

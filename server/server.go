@@ -238,7 +238,7 @@ func newServer(config Config, logger *slog.Logger, test serverhook.Options, open
 		Frontend: s.frontend, Gate: gate, Logger: logger, Operators: s.registerOperators, Health: s.health,
 		Hosts: config.hosts(), TransferTimeout: config.Connections.TransferTimeout, ConsoleOnAdmin: config.Console.Shared,
 	}
-	if o.Console, err = s.newConsole(o); err != nil {
+	if o.Console, err = s.newConsole(o, test.Clock); err != nil {
 		return nil, err
 	}
 	if s.http, err = gateway.NewHTTPServer(o, s.pages(o, registry)); err != nil {

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"fmt"
+
 	"github.com/spf13/cobra"
 
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/accesscmd"
@@ -20,42 +22,55 @@ import (
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/workcmd"
 )
 
+// exitCodes ends the help of the root command.
+const exitCodes = `
+Exit codes: 0 success; 1 other error; 2 usage error; 3 not found; 4 refused;
+5 server unreachable, overloaded or too slow; 6 partial success; 7 storage
+failure; 8 failed tasks are waiting for a retry; 130 interrupted.
+`
+
 func newRootCommand(a *cli.App) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "switchyard",
 		Short: "A durable task queue: server, client and worker in one",
 		Long: `Switchyard is a durable task queue. This command runs the server, adds tasks,
-processes them with any program, and manages queues and clusters.
-
-Exit codes: 0 success; 1 other error; 2 usage error; 3 not found; 4 refused;
-5 server unreachable, overloaded or too slow; 6 partial success; 7 storage
-failure; 8 failed tasks are waiting for a retry; 130 interrupted.`,
+processes them with any program, and manages queues and clusters.`,
 		Example: `  switchyard dev                               start a server, data in ./switchyard-data
   switchyard add thumbnails cat.jpg            add a task
   switchyard work thumbnails -- ./thumbnail.sh run a program per task
-  switchyard queue list                        show the queues and their backlogs`,
+  switchyard queue list                        show the queues and their backlogs
+  switchyard task search cat.jpg               see what became of a task`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}
+	help := root.HelpFunc()
+	root.SetHelpFunc(func(c *cobra.Command, args []string) {
+		help(c, args)
+		if c == root {
+			fmt.Fprint(c.OutOrStdout(), exitCodes)
+		}
+	})
 	cli.AsGroup(root)
 	a.Bind(root)
 
 	root.AddGroup(
-		&cobra.Group{ID: "server", Title: "Servers:"},
+		&cobra.Group{ID: "start", Title: "Getting started:"},
 		&cobra.Group{ID: "tasks", Title: "Tasks:"},
 		&cobra.Group{ID: "manage", Title: "Queues:"},
+		&cobra.Group{ID: "server", Title: "Servers:"},
 		&cobra.Group{ID: "cluster", Title: "Clusters:"},
 	)
 	for group, cmds := range map[string][]*cobra.Command{
+		"start": {servercmd.NewDevCommand(a), taskcmd.NewAddCommand(a), workcmd.NewWorkCommand(a)},
 		"server": {
-			servercmd.NewDevCommand(a), servercmd.NewServerCommand(a), servercmd.NewInfoCommand(a), servercmd.NewReloadCommand(a),
+			servercmd.NewServerCommand(a), servercmd.NewInfoCommand(a), servercmd.NewReloadCommand(a),
 			servercmd.NewHealthCommand(a), servercmd.NewClockCommand(a),
 			servercmd.NewCheckCommand(a), servercmd.NewRecoverCommand(a), accesscmd.NewCertCommand(a), accesscmd.NewAccessCommand(a),
 			configcmd.NewConfigCommand(a), doctorcmd.NewDoctorCommand(a), postgrescmd.NewPostgresCommand(a),
 			backupcmd.NewBackupCommand(a), backupcmd.NewRestoreCommand(a),
 		},
 		"tasks": {
-			taskcmd.NewAddCommand(a), workcmd.NewWorkCommand(a), taskcmd.NewCallCommand(a), taskcmd.NewTaskCommand(a),
+			taskcmd.NewCallCommand(a), taskcmd.NewTaskCommand(a),
 			taskcmd.NewOperationCommand(a), taskcmd.NewScheduleCommand(a), outboxcmd.NewOutboxCommand(a),
 		},
 		"manage": {

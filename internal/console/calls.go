@@ -85,7 +85,7 @@ func (c calls) Invoke(ctx context.Context, method string, req, resp any, opts ..
 
 // onlyReads reports whether the name of a method says that it changes nothing.
 func onlyReads(method string) bool {
-	return slices.ContainsFunc([]string{"Get", "List", "Describe", "Explain", "Read"}, func(verb string) bool { return strings.HasPrefix(path.Base(method), verb) })
+	return slices.ContainsFunc([]string{"Get", "List", "Describe", "Explain", "Read", "Search", "Find"}, func(verb string) bool { return strings.HasPrefix(path.Base(method), verb) })
 }
 
 func (calls) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {

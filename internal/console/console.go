@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/base/testclock"
 	"github.com/switchyard-dev/switchyard/internal/console/session"
 )
 
@@ -60,6 +61,8 @@ type Options struct {
 	PayloadBytes int
 	// OIDC offers to sign in with an identity provider. It may be nil.
 	OIDC *OIDC
+	// Clock is the test clock by which tasks age, or nil.
+	Clock *testclock.Clock
 }
 
 // Console is the handler of Root and all below it. It is safe for concurrent use.
@@ -186,6 +189,7 @@ func routes() map[string]route {
 		"schedule/delete": confirmed("schedules", askDeleteSchedule, deleteSchedule),
 
 		"workers":             {tab: "workers", get: workersPage},
+		"kinds":               {tab: "kinds", get: kindsPage},
 		"worker/end":          confirmed("workers", askEndPolls, endPolls),
 		"cluster":             {tab: "cluster", get: clusterPage},
 		"cluster/check":       confirmed("cluster", askCheckStore, checkStore),
@@ -205,6 +209,7 @@ var tabs = []struct {
 	{"queues", "Queues", "q", access.Read},
 	{"tasks", "Tasks", "t", access.Read},
 	{"dead", "Dead tasks", "d", access.Read},
+	{"kinds", "Kinds", "k", access.Read},
 	{"schedules", "Schedules", "s", access.Read},
 	{"workers", "Workers", "w", access.Read},
 	{"cluster", "Cluster", "c", access.Operate},

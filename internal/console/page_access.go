@@ -141,7 +141,7 @@ func (r *request) accessState() (*accessState, error) {
 		all, a.Next = all[:listedKeys], r.URL("access", "skip", strconv.Itoa(skip+listedKeys))
 	}
 	for _, k := range all {
-		a.Keys = append(a.Keys, keyRow{k, r.Now})
+		a.Keys = append(a.Keys, keyRow{k, time.Now()})
 	}
 	for _, e := range slices.Backward(log.GetEvents()) {
 		a.Events = append(a.Events, auditRow{e})
@@ -210,7 +210,7 @@ func createKey(r *request, _ *entry) (*view, error) {
 	if a.Made, err = r.keys.CreateKey(r.ctx, &v1.CreateKeyRequest{Name: r.typed("name"), Grants: []*v1.Grant{grant}, ValidFor: valid}); err != nil {
 		return nil, err
 	}
-	a.Keys = slices.Insert(a.Keys, 0, keyRow{a.Made.GetKey(), r.Now})
+	a.Keys = slices.Insert(a.Keys, 0, keyRow{a.Made.GetKey(), time.Now()})
 	return page("access", "Access keys", a), nil
 }
 

@@ -86,6 +86,9 @@ func queuePage(r *request) (*view, error) {
 		q.Tally = append(q.Tally, stateCount{"Held", "delayed", "pause", tasks("held"), counts.GetHeld()})
 	}
 	q.Tally = append(q.Tally, stateCount{"Dead", "dead", "x", r.URL("dead", "queue", name), counts.GetDead()})
+	if d.GetKept().GetCompletedBytes() > 0 {
+		q.Tally = append(q.Tally, stateCount{"Ended and kept", "done", "check", tasks("completed,cancelled,expired,moved,superseded"), d.GetKept().GetTasks()})
+	}
 
 	q.Flow = flowOf(q.queueRow)
 	if q.Flow.HasFailures() || counts.GetDead()+counts.GetRetrying() > 0 {

@@ -65,6 +65,8 @@ type taskDetail struct {
 	Cause  *failureCause
 	Status taskState
 	Track  []taskview.Stop
+	// Past has the current track, and then what came before redrives and steps.
+	Past []taskview.Past
 	// Shown has the payload, unless this is a refresh. It and the other values are nil if there is none to show.
 	Shown, ShownResult, ShownCheckpoint, ShownDetails *shownValue
 	// Why is nil if the task has ended, or the server has not explained it.
@@ -117,6 +119,7 @@ func taskPage(r *request) (*view, error) {
 		ShownCheckpoint: r.showValue("Checkpoint", "checkpoint-as", t.GetCheckpoint()),
 		ShownDetails:    r.showValue("Error details", "details-as", t.GetErrorParts().GetDetails()),
 	}
+	d.Past = append([]taskview.Past{{Track: d.Track}}, taskview.Earlier(t.GetEarlier(), r.Now)...)
 	if r.Namespace != defaultNamespace {
 		d.Command += " --namespace " + text.ShellWord(r.Namespace)
 	}

@@ -45,7 +45,7 @@ var queueSettings = []setting{
 	{Path: "dead_max_age", Label: "Dead task retention", Hint: "Older ones are removed.", Default: "unlimited", Listed: true},
 	{Path: "timeout", Label: "Timeout", Hint: "An attempt fails after this long, even with heartbeats.", Default: "none", Listed: true},
 	{Path: "keep_result", Label: "Keep results", Hint: "How long a result can be read after the completion.", Listed: true},
-	{Path: "keep_completed", Label: "Keep completed", Hint: "How long completed tasks can be searched and run again. Such as 24h.", Default: "not kept", Listed: true},
+	{Path: "keep_completed", Label: "Keep completed", Hint: "How long tasks can be searched after any ending. Such as 24h.", Default: "not kept", Listed: true},
 	{Path: keptBytes, Label: "Max size kept", Hint: "Above this size, completed tasks are removed early. Such as 500MiB.", Listed: true},
 }
 

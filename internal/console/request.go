@@ -93,7 +93,7 @@ func (c *Console) newRequest(w http.ResponseWriter, hr *http.Request, path strin
 		r.badQuery = invalid("part of the URL is invalid; write a semicolon as %%3B, and a percent sign as %%25")
 	}
 	east, _ := strconv.Atoi(r.cookie(zoneCookie))
-	r.Now = time.Now().In(show.Zone(east))
+	r.Now = c.opts.Clock.Now().In(show.Zone(east))
 	conn := calls{r}
 	r.tasks, r.queues, r.schedules = v1.NewTaskServiceClient(conn), v1.NewQueueServiceClient(conn), v1.NewScheduleServiceClient(conn)
 	r.namespaces, r.cluster, r.keys = v1.NewNamespaceServiceClient(conn), v1.NewClusterServiceClient(conn), v1.NewAccessServiceClient(conn)

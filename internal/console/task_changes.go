@@ -85,6 +85,13 @@ func (r *request) taskChange() (c taskChange, err error) {
 	if c.query.Get("id") != "" || r.Query.Has("select") && c.query.Get("queue") == "" {
 		return c, invalid("to change the tasks that match, the search must name a queue and no ID")
 	}
+	if c.query.Get("text") != "" && r.Query.Has("select") {
+		return c, invalid(`to change the tasks that match, replace the text by a condition such as "error TEXT" or "payload TEXT"`)
+	}
+	// Ticked tasks may have matched with other spacing, which a filter would not accept.
+	if !r.Query.Has("select") {
+		c.filter.PayloadContains = ""
+	}
 	// A search may include tasks that have ended, but a change may not.
 	if len(c.filter.States) > 0 {
 		if c.filter.States = slices.DeleteFunc(c.filter.States, func(s v1.TaskState) bool { return taskState(s).Ended() }); len(c.filter.States) == 0 {

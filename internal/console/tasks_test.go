@@ -95,8 +95,8 @@ func TestTasks_areFoundByWhatPeopleType(t *testing.T) {
 	b := n.Browser()
 	for query, want := range map[string]string{
 		"q=410+gone":                         "5 match",
-		"q=refused&queue=hooks":              "40 match",
-		"q=deliver&queue=hooks":              "kind deliver",
+		"q=error+refused&queue=hooks":        "40 match",
+		"q=deliver&queue=hooks":              "25 or more match",
 		"q=tenant%3Dacme&queue=hooks":        "45 match",
 		"q=mail":                             "3 match",
 		"q=ready":                            "3 match",
@@ -234,7 +234,7 @@ func TestTasks_showAndOfferOnlyWhatTheRightsAllow(t *testing.T) {
 	task := "?queue=hooks&id=" + twoErrors(t, n)[0]
 	fill(t, n, "secret", 1)
 	b := n.SignIn(n.Key("reader", access.Read, "hooks").GetSecret())
-	for _, path := range []string{"tasks", "tasks?queue=hooks", "task" + task, "dead", "workers", "schedules"} {
+	for _, path := range []string{"tasks", "tasks?queue=hooks", "task" + task, "dead", "workers", "schedules", "kinds"} {
 		p := b.Get(path)
 		require.Equal(t, http.StatusOK, p.StatusCode, path)
 		require.NotRegexp(t, `4111|acme|secret|Redrive|Cancel|End polls|New schedule|Add a task`, p.Text(), path)

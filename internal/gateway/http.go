@@ -326,6 +326,9 @@ func writeErrorBody(w http.ResponseWriter, logger *slog.Logger, body ErrorBody) 
 func writeRoutingError(w http.ResponseWriter, r *http.Request, logger *slog.Logger, code int) {
 	OriginOf(r.Context()).Account.Waste(0)
 	message := "no route for " + r.URL.Path + "; see /openapi.json for all calls"
+	if r.URL.Path == "/console" || strings.HasPrefix(r.URL.Path, "/console/") {
+		message = "the console is not served here; it is at console.listen, or with console.shared at the admin address"
+	}
 	if code == http.StatusMethodNotAllowed {
 		message = r.Method + " is not allowed for " + r.URL.Path + "; see /openapi.json for all calls"
 	}

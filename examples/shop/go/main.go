@@ -57,6 +57,9 @@ func run(role string) error {
 }
 
 func dial() (*switchyard.Client, error) {
+	if os.Getenv("SWITCHYARD_CA")+os.Getenv("SWITCHYARD_API_KEY") == "" { // as with switchyard dev
+		return switchyard.Dial(os.Getenv("SWITCHYARD_ADDRESS"))
+	}
 	ca, err := os.ReadFile(os.Getenv("SWITCHYARD_CA"))
 	if err != nil {
 		return nil, fmt.Errorf("SWITCHYARD_CA: %w", err)

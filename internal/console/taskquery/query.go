@@ -25,7 +25,7 @@ type Query []Condition
 
 // names has the conditions in the order in which they are shown.
 var names = []string{
-	"queue", "id", "state", "kind", "header", "payload", "step", "key", "fairness-key", "added-after", "added-before",
+	"queue", "id", "text", "state", "kind", "header", "payload", "step", "key", "fairness-key", "added-after", "added-before",
 	"min-attempts", "max-attempts", "error", "error-group", "worker", "workers", "silent-for",
 }
 
@@ -92,11 +92,11 @@ func (q Query) Without(c Condition) Query {
 var (
 	uuid   = regexp.MustCompile(`^[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}$`)
 	header = regexp.MustCompile(`^[\w.-]+=\S*$`)
-	named  = regexp.MustCompile(`(?i)^(queue|state|kind|header|fairness[ -]key|key|added[ -](?:after|before)|(?:older|newer)[ -]than|m(?:in|ax)[ -]attempts|workers?|silent[ -]for|error[ -]group|error has|error|at step|payload has|payload)(?::\s*|\s+)(.+)$`)
+	named  = regexp.MustCompile(`(?i)^(text|queue|state|kind|header|fairness[ -]key|key|added[ -](?:after|before)|(?:older|newer)[ -]than|m(?:in|ax)[ -]attempts|workers?|silent[ -]for|error[ -]group|error has|error|at step|payload has|payload)(?::\s*|\s+)(.+)$`)
 )
 
 // Read returns the condition that a person means by a text such as "kind email.send", "older than 2h", "dead" or
-// "tenant=acme". Any other text is looked for in errors, and then guessed is set.
+// "tenant=acme". Any other text is looked for everywhere, and then guessed is set.
 func Read(text string, now time.Time) (c Condition, guessed bool) {
 	text = strings.TrimSpace(text)
 	if m := named.FindStringSubmatch(text); m != nil {
@@ -104,13 +104,13 @@ func Read(text string, now time.Time) (c Condition, guessed bool) {
 		name = strings.TrimPrefix(name, "at-") // Errors begin with "step", so that alone is looked for in them.
 		bound, isAge := map[string]string{"older-than": "added-before", "newer-than": "added-after"}[name]
 		if !isAge {
-			return Condition{name, clean(name, m[2], now.Location())}, false
+			return Condition{name, clean(name, m[2], now)}, false
 		}
 		// An age becomes a time, so that the next page and a change select the same tasks as the first page.
 		if age, err := input.Duration(m[2]); err == nil && age >= 0 {
 			return Condition{bound, now.Add(-age).Format(time.RFC3339)}, false
 		}
-		return Condition{bound, clean(bound, m[2], now.Location())}, false
+		return Condition{bound, clean(bound, m[2], now)}, false
 	}
 	switch {
 	case uuid.MatchString(text):
@@ -122,12 +122,12 @@ func Read(text string, now time.Time) (c Condition, guessed bool) {
 	case header.MatchString(text):
 		return Condition{"header", text}, false
 	}
-	return Condition{"error", text}, true
+	return Condition{"text", text}, true
 }
 
 // clean gives a typed time its zone, so that a link selects the same tasks for everyone.
-func clean(name, value string, zone *time.Location) string {
-	if at, err := input.Time(value, zone); err == nil && strings.HasPrefix(name, "added-") {
+func clean(name, value string, now time.Time) string {
+	if at, err := input.PastTime(value, now); err == nil && strings.HasPrefix(name, "added-") {
 		return at.Format(time.RFC3339Nano)
 	}
 	return value
@@ -147,7 +147,7 @@ func stateWord(s v1.TaskState) string {
 	return strings.ToLower(strings.TrimPrefix(s.String(), "TASK_STATE_"))
 }
 
-// Filter returns all conditions but the queue and the ID as a filter. The error is a sentence for the person who typed them.
+// Filter returns all conditions but the queue, the ID and the text as a filter. The error is a sentence for the person who typed them.
 func (q Query) Filter() (*v1.TaskFilter, error) {
 	f := &v1.TaskFilter{}
 	for _, c := range q {
@@ -274,15 +274,36 @@ func (q Query) String() string {
 	return strings.Join(parts, ", ")
 }
 
-// Command returns the command that lists the same tasks. The query must name a queue.
+// Command returns the command that lists the same tasks as ListTasks. The query must name a queue.
 func (q Query) Command(namespace string) string {
-	command := "switchyard task list " + text.ShellWord(q.Get("queue"))
+	return "switchyard task list " + text.ShellWord(q.Get("queue")) + q.flags(namespace)
+}
+
+// SearchCommand returns the command that lists the same tasks as SearchTasks.
+func (q Query) SearchCommand(namespace string) string {
+	command := "switchyard task search" + q.flags(namespace)
+	if queue := q.Get("queue"); queue != "" {
+		command += " --queue " + text.ShellWord(queue)
+	}
+	if typed := q.Get("text"); typed != "" {
+		command += " -- " + text.ShellWord(typed)
+	}
+	return command
+}
+
+// TextAsError looks for the text only in errors, which a filter can do.
+func (q Query) TextAsError() Query {
+	typed := q.Get("text")
+	return q.Without(Condition{"text", typed}).With("error", typed)
+}
+
+func (q Query) flags(namespace string) (command string) {
 	if namespace != "default" {
 		command += " --namespace " + text.ShellWord(namespace)
 	}
 	for _, c := range q {
 		switch c.Name {
-		case "queue", "id":
+		case "queue", "id", "text":
 		case "payload":
 			command += " --payload-contains " + text.ShellWord(c.Value)
 		default:

@@ -24,7 +24,7 @@ func TestRead_understandsWhatPeopleType(t *testing.T) {
 		"Dead":                                 {"state", "dead"},
 		"tenant=acme":                          {"header", "tenant=acme"},
 		"01A28426-2fb2-7328-9353-6e95df40b2d0": {"id", "01a28426-2fb2-7328-9353-6e95df40b2d0"},
-		" keyboard is missing ":                {"error", "keyboard is missing"},
+		" keyboard is missing ":                {"text", "keyboard is missing"},
 	} {
 		got, _ := Read(text, now)
 		require.Equal(t, want, got, text)

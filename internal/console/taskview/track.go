@@ -16,8 +16,8 @@ type Try struct {
 	Start, End    time.Time
 	Worker, Error string
 	// Version is that of the worker, if it has reported one.
-	Version                  string
-	Running, Lost, Completed bool
+	Version                             string
+	Running, Lost, Completed, Cancelled bool
 }
 
 // Took returns how long the attempt has run.
@@ -77,12 +77,13 @@ func Track(attempts []*v1.Attempt, now time.Time) []Stop {
 			Number: a.GetNumber(), Start: a.GetStartedAt().AsTime(), End: now, Worker: a.GetWorkerIdentity(), Error: a.GetError(),
 			Running: a.GetOutcome() == v1.Attempt_OUTCOME_RUNNING, Lost: a.GetOutcome() == v1.Attempt_OUTCOME_LEASE_EXPIRED,
 			Completed: a.GetOutcome() == v1.Attempt_OUTCOME_COMPLETED, Version: a.GetWorkerVersion(),
+			Cancelled: a.GetOutcome() == v1.Attempt_OUTCOME_CANCELLED,
 		}
 		if a.GetEndedAt() != nil {
 			t.End = a.GetEndedAt().AsTime()
 		}
 		// The newest of equal failures keeps a stop of its own, which shows the error.
-		repeats := len(stops) > 0 && !later.Running && !later.Completed && t.Lost == later.Lost && t.Error == later.Error
+		repeats := len(stops) > 0 && !later.Running && !later.Completed && !later.Cancelled && t.Number < later.Number && t.Lost == later.Lost && t.Error == later.Error
 		if repeats && folding {
 			stops[len(stops)-1].Tries = append(stops[len(stops)-1].Tries, t)
 		} else {

@@ -43,7 +43,7 @@ func (q *Queues) FindTasks(ctx context.Context, req *v1.FindTasksRequest) (*v1.F
 
 func findRequested(v rows.View, uid uint64, req *v1.FindTasksRequest) (*rows.Found, error) {
 	if req.GetUnique() != "" {
-		return rows.FindNamed(v, uid, rows.UniqueName{Key: req.GetKey(), Value: req.GetUnique()})
+		return rows.FindNamed(v, uid, rows.UniqueName{Key: req.GetKey(), Value: req.GetUnique()}, req.GetKind())
 	}
 	id, err := ParseUUID(req.GetId())
 	if err != nil {

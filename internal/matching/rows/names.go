@@ -37,8 +37,11 @@ func (k *Kept) nameKey(uid uint64) []byte {
 // namedClaims is how many of the oldest and of the newest live tasks of a value FindNamed compares.
 const namedClaims = 4
 
-// FindNamed returns the task that a unique value stands for, or nil; see Found.Outranks.
-func FindNamed(v View, uid uint64, name UniqueName) (*Found, error) {
+// namedKept is among how many of the newest kept tasks it looks for a kind.
+const namedKept = 9
+
+// FindNamed returns the task that a unique value stands for, or nil; see Found.Outranks. kind may be empty.
+func FindNamed(v View, uid uint64, name UniqueName, kind string) (*Found, error) {
 	claims, _, err := ReadClaims(v, uid, name, 0, namedClaims)
 	if err != nil {
 		return nil, err
@@ -53,12 +56,13 @@ func FindNamed(v View, uid uint64, name UniqueName) (*Found, error) {
 	if err = cmp.Or(err, bad); err != nil {
 		return nil, err
 	}
+	live := len(claims)
 	encoded := name.append(nil)
 	err = v.Scan(SpaceHistory, nameKey(uid, encoded, 0), nameKey(uid, encoded, SeqEnd), true, func(key, value []byte) bool {
 		kept := Claim{ClaimRef: ClaimRef{Seq: LastSeq(key)}}
 		copy(kept.Task.ID[:], value)
 		claims = append(claims, kept)
-		return false
+		return kind != "" && len(claims)-live < namedKept
 	})
 	if err != nil {
 		return nil, err
@@ -68,6 +72,9 @@ func FindNamed(v View, uid uint64, name UniqueName) (*Found, error) {
 		f, ok, err := FindTask(v, uid, c.Task.ID)
 		if err != nil {
 			return nil, err
+		}
+		if kind != "" && f.Body.Kind != "" && f.Body.Kind != kind {
+			continue
 		}
 		// A later task may have the id by now.
 		if ok && f.Seq == c.Seq && f.Outranks(best) {

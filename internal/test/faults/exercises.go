@@ -80,6 +80,7 @@ var exercises = map[string][]exercise{
 	feature.DecimalSpellings: {{omitted: "it needs nodes with a user's functions; the tests of package store try both levels"}},
 	feature.Messages:         {{begin: (*exerciser).messages}},
 	feature.StepOperations:   {{begin: (*exerciser).stepOperations}},
+	feature.History:          {{begin: (*exerciser).history}},
 	feature.PollIDs:          {{begin: (*exerciser).abandonPoll, tooEarly: (*exerciser).abandonIsRefused}},
 	feature.HandledFailures:  {{begin: (*exerciser).handledFailures}, {begin: (*exerciser).onCancel}},
 	feature.ResumedSnapshots: {{omitted: "no call asks for it; the tests of the Raft engine interrupt copies"}},

@@ -126,6 +126,29 @@ export class Client {
     return new TaskHandle(this, ref as unknown as TaskRef, "output" in task ? task.output : undefined);
   }
 
+  /**
+   * Returns the task that has a unique value: a started one, a waiting one, or else the newest. One with a key is found
+   * only with it. If there is none, it rejects with the reason TASK_NOT_FOUND.
+   */
+  async find<O extends Schema = Schema>(
+    task: Task<Schema, O> | { queue: string },
+    unique: string,
+    options: { queue?: string; key?: string } = {},
+  ): Promise<TaskHandle<OutputOf<O>>> {
+    r.object(task);
+    const { queue, kind, defaults } = task as Partial<Task>;
+    const rules = { queue: r.queueName, key: r.text, kind: r.text, unique: r.text };
+    const query = r.render({ queue, kind, key: defaults?.key, ...options, unique }, rules) as Record<string, string>;
+    if (!query.unique || !query.queue) throw new InvalidInput("find needs a task and a unique value");
+    const { transport } = this.connection;
+    const path = `${transport.root}/tasks:find?${new URLSearchParams(query).toString()}`;
+    const { tasks } = await transport.request<{ tasks: TaskRef[] }>("GET", path, undefined, { needs: ["history"] });
+    const [found] = tasks;
+    if (found) return this.handleOf(task, found.id, { queue: found.queue, key: found.key });
+    const advice = query.key ? "" : "; if it has a key, pass that too";
+    throw new ServerError("TASK_NOT_FOUND", `no task has ${JSON.stringify(query)}${advice}`);
+  }
+
   /** `more` gives a task further fields. The tasks from `barrier` on are sent only if all before them were added. */
   #addAll(
     tasks: Prepared[],

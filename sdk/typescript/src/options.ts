@@ -54,9 +54,9 @@ export interface TaskDefaults {
   fairnessKey?: string;
   fairnessWeight?: number;
   headers?: Record<string, string>;
-  /** An hour by default. */
+  /** By default as long as the task, and at least an hour. */
   keepResult?: Duration;
-  /** Keeps the whole task after its completion, so that it can be searched and run again. */
+  /** Keeps the whole task however it ends, so that it can be searched and run again. */
   keepCompleted?: Duration;
   /** A task that is added, exactly once, when this one dies or expires. It gets the same input, and `job.failed`. */
   onFailure?: Task;

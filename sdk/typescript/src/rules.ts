@@ -130,7 +130,7 @@ const OTHER_NAMES: Record<string, { option?: string; advice?: string } | undefin
   backoff: { option: "retry" },
   connection: { option: "address" },
   deduplication: { option: "unique" },
-  jobId: { option: "unique", advice: 'unique: { value, window: "1h" }, which merges tasks of any kind in a queue' },
+  jobId: { option: "unique", advice: "unique: value, which holds until the task ends, and client.find to look it up" },
   limiter: { advice: "client.queues.create(queue, { rateLimit })" },
   lockDuration: { option: "leaseTime" },
   name: { option: "kind" },

@@ -75,7 +75,7 @@ describe("options", () => {
   test.for<[object, string]>([
     [{ priorty: 1 }, "there is no option priorty"],
     [{ attempts: 3 }, "use maxAttempts"],
-    [{ jobId: "a" }, "use unique: { value, window"],
+    [{ jobId: "a" }, "use unique: value, which holds until the task ends"],
     [{ id: "order-1" }, "id: expected a UUID"],
     [{ queue: "a/b" }, "queue: expected a name"],
     [{ queue: ".." }, "queue: expected a name"],

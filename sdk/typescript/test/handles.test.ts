@@ -112,3 +112,17 @@ test("a task can be explained, moved forward and run again", async ({ yard, clie
   expect(await yard.drain([echo])).toMatchObject([{ job: { id: copy.id } }]);
   expect([copy.id === handle.id, await copy.result()]).toEqual([false, 7]);
 });
+
+test("a task is found by its unique value, within its key and kind", async ({ yard, client }) => {
+  const unique = "order 17&x=é";
+  await client.add(task, "paid", { unique, key: "ann", keepCompleted: "1d" });
+  await client.add(task, "other", { unique, key: "bob", keepCompleted: "1d" });
+  await expect(client.find(task, unique)).rejects.toThrow("if it has a key");
+  await expect(client.find(defineTask({ kind: "ship" }), unique, { key: "ann" })).rejects.toThrow("TASK_NOT_FOUND");
+  await expect(client.find(task, "")).rejects.toThrow("needs a task and a unique value");
+  expect(await (await client.find(task, unique, { key: "bob" })).cancel()).toBe(true);
+  await yard.drain([echo]);
+  expect(await (await client.find(task, unique, { key: "ann" })).result()).toBe("paid");
+  const cancelled = await client.find({ queue: "default" }, unique, { key: "bob" });
+  expect(await cancelled.info()).toMatchObject({ state: "cancelled", input: "other" });
+});

@@ -56,3 +56,20 @@ test("a flood keeps the newest lines, and counts the others", async ({ yard, cli
   expect(lines[0].dropped + lines.length).toBe(2000);
   expect(lines.at(-1)?.text.trim()).toBe("2000");
 });
+
+test("captureConsole gives each task only its own output", async ({ client }) => {
+  const both = gate();
+  let started = 0;
+  const handler = task.handle(async (name) => {
+    console.log("for %s", name);
+    if (++started === 2) both.open();
+    await both;
+    console.error(name);
+  });
+  work(client, { handlers: [handler], captureConsole: true, concurrency: 2 });
+  const logged = async (name: string) => {
+    const lines = await all(followLog(await client.add(task, name, { keepCompleted: "1h" })));
+    return lines.map(({ level, text }) => `${level} ${text}`).join();
+  };
+  expect(await Promise.all(["a", "b"].map(logged))).toEqual(["info for a,error a", "info for b,error b"]);
+});

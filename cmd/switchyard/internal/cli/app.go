@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -34,6 +35,10 @@ type App struct {
 	profileTLS bool // Only the TLS settings of the current profile apply.
 
 	globals *pflag.FlagSet // to check which global flags were given
+
+	// These belong to nearestQueue.
+	listQueues sync.Once
+	queueNames []string
 }
 
 const defaultTimeout = 15 * time.Second

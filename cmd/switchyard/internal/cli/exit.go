@@ -140,6 +140,9 @@ func (a *App) hint(e *reason.Error) string {
 	case reason.Unauthenticated:
 		return "set SWITCHYARD_API_KEY, or use a --profile that has a key"
 	case reason.QueueNotFound:
+		if near := a.nearestQueue(queue); near != "" {
+			return fmt.Sprintf("did you mean %q?", near)
+		}
 		return "create it with: " + a.Command("queue create", queue)
 	case reason.QueueAlreadyExists:
 		return "change it with: " + a.Command("queue update", queue)

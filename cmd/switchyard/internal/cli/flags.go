@@ -39,7 +39,7 @@ const UnlimitedAttempts = "unlimited"
 const None = "none"
 
 func ParseRate(flag, text string) (float64, error) {
-	n, err := input.Number(text)
+	n, err := input.Rate(text)
 	if err != nil {
 		return 0, fmt.Errorf("--%s %w", flag, err)
 	}

@@ -24,6 +24,9 @@ func AsGroup(c *cobra.Command, subcommands ...*cobra.Command) *cobra.Command {
 			return c.Help()
 		}
 		text := fmt.Sprintf("unknown command %q for %q", args[0], c.CommandPath())
+		if meant := relatedCommands(c, args[0]); len(meant) > 0 {
+			return Usagef("%s; did you mean %s?", text, strings.Join(meant, " or "))
+		}
 		var names []string
 		for _, sub := range c.Commands() {
 			if sub.IsAvailableCommand() {
@@ -36,6 +39,23 @@ func AsGroup(c *cobra.Command, subcommands ...*cobra.Command) *cobra.Command {
 		return UsageOf(c, errors.New(text))
 	}
 	return c
+}
+
+// relatedCommands returns the quoted paths of the commands that a word may mean under parent: those further down that have
+// it as their name, and any that have it in SuggestFor.
+func relatedCommands(parent *cobra.Command, word string) (paths []string) {
+	var visit func(c *cobra.Command)
+	visit = func(c *cobra.Command) {
+		for _, sub := range c.Commands() {
+			named := sub.Name() == word && c.Parent() == parent
+			if sub.IsAvailableCommand() && (named || slices.Contains(sub.SuggestFor, word)) {
+				paths = append(paths, fmt.Sprintf("%q", sub.CommandPath()))
+			}
+			visit(sub)
+		}
+	}
+	visit(parent.Root())
+	return paths
 }
 
 // flagError describes a flag error and suggests the nearest flag.

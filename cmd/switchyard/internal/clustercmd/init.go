@@ -40,7 +40,7 @@ type initOptions struct {
 }
 
 func newClusterInitCommand(a *cli.App) *cobra.Command {
-	var l layout
+	l := layout{KeepCompleted: "168h", Console: true}
 	var o initOptions
 	c := &cobra.Command{
 		Use:   "init [HOST[:PORT]...]",
@@ -325,6 +325,10 @@ func (l *layout) printSteps(w io.Writer, v initView) {
 		if location := l.Backup["SWITCHYARD_BACKUP_LOCATION"]; strings.HasPrefix(location, "/") && location != packageBackupDir {
 			fmt.Fprintf(w, "\nLet the backups write to %s: add ReadWritePaths= with systemctl edit switchyard-backup.\n", location)
 		}
+	}
+	if l.Secure && l.Console {
+		fmt.Fprintf(w, "\nThe console is at https://%s/console/. Have your browser trust %s, and sign in with %s.\n",
+			first.plus(server.AdminPortOffset), accesscmd.CAFile, rootKeyFile)
 	}
 }
 

@@ -62,6 +62,9 @@ type layout struct {
 	// Secure says that clients have TLS. Package says that the nodes run from the deb or the rpm.
 	Secure  bool `json:"secure"`
 	Package bool `json:"package"`
+	// KeepCompleted and Console are unset in the layouts of earlier releases, so that a further node is like the others.
+	KeepCompleted string `json:"keep_completed,omitempty"`
+	Console       bool   `json:"console,omitempty"`
 	// Hosts are further names in every node's certificate.
 	Hosts []string `json:"hosts,omitempty"`
 	// Backup has the variables of backup.env, except those that say how to connect.
@@ -176,6 +179,9 @@ func (l *layout) config(n node) map[string]any {
 	if l.RootKey != "" {
 		config["access"] = map[string]any{"root_key_file": l.path(n, rootKeyFile)}
 	}
+	if l.KeepCompleted != "" {
+		config["matching"] = map[string]any{"keep_completed": l.KeepCompleted}
+	}
 	if !l.Secure {
 		return config
 	}
@@ -192,6 +198,9 @@ func (l *layout) config(n node) map[string]any {
 	}
 	config["tls"] = map[string]any{"cert": l.path(n, certFile), "key": l.path(n, keyFile)}
 	config["admin"] = map[string]any{"listen": bound.plus(server.AdminPortOffset)}
+	if l.Console {
+		config["console"] = map[string]any{"shared": true}
+	}
 	config["health"] = map[string]any{"listen": local.plus(healthPortOffset)}
 	return config
 }

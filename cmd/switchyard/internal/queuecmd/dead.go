@@ -107,8 +107,9 @@ func newQueueRedriveCommand(a *cli.App) *cobra.Command {
 	var to, step string
 	var sparing taskcmd.Sparing
 	c := &cobra.Command{
-		Use:   "redrive QUEUE (ID... | --all)",
-		Short: "Retry dead tasks",
+		Use:        "redrive QUEUE (ID... | --all)",
+		SuggestFor: []string{"retry"},
+		Short:      "Retry dead tasks",
 		Long: `Retry dead tasks, with their attempts reset. Specify IDs or --all. If any ID is
 not a dead task, nothing is redriven. --limit takes the longest-dead tasks first.
 

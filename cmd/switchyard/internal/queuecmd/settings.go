@@ -41,9 +41,9 @@ var settings = []setting{
 	{flag: "ttl", path: "time_to_live", label: "Time to live", keepZero: true, show: showTTL,
 		usage: "drop tasks that no worker starts within this time (server default: never)"},
 	{flag: "task-timeout", path: "timeout", label: "Task timeout", feature: feature.Timeouts, usage: "stop and fail an attempt that takes longer (default: no limit)"},
-	{flag: "keep-result", path: "keep_result", label: "Keep result", feature: feature.Results, keepZero: true, usage: "how long results are kept after the completion (server default: 1h)"},
-	{flag: "keep-completed", path: "keep_completed", label: "Keep completed", feature: feature.KeepCompleted,
-		usage: "how long completed tasks are kept whole, to be searched and run again (default: not at all)"},
+	{flag: "keep-result", path: "keep_result", label: "Keep result", feature: feature.Results, keepZero: true, usage: "how long results are kept after the completion (default: as long as their tasks, and at least 1h)"},
+	{flag: "keep-completed", path: "keep_completed", label: "Keep completed", feature: feature.KeepCompleted, keepZero: true,
+		usage: "how long ended tasks are kept whole, or 0 for not at all (default: the server's matching.keep_completed)"},
 	{flag: "keep-completed-bytes", path: "keep_completed_bytes", label: "Keep at most", feature: feature.KeepCompleted, show: showKeptBytes,
 		usage: "remove kept tasks early above this `SIZE` (server default: 1GiB)"},
 

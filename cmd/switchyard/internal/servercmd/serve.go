@@ -31,6 +31,7 @@ func NewDevCommand(a *cli.App) *cobra.Command {
 		Short: "Run a local development server",
 		Long: `Run a server with all roles in one process. It listens on the loopback address
 and stores its data in ./switchyard-data, or with --postgres-url in PostgreSQL.
+In a data directory that it has created, ended tasks are kept for 7 days.
 
 The environment variables of "switchyard server" (SWITCHYARD_DATA_DIR,
 SWITCHYARD_LOG_LEVEL, …) apply too, but flags override them. Ctrl-C shuts the
@@ -84,6 +85,10 @@ when the suite is killed.`,
 				return cli.UsageOf(c, err)
 			}
 			how := serving{addressFile: addressFile, banner: devBanner, test: test, withParent: withParent}
+			if devKeepsTasks(cfg) {
+				cfg.Matching.KeepCompleted = devKeepCompleted
+				how.keepsTasks = true
+			}
 			// SWITCHYARD_OUTBOX_URL does not count, since a test's server would take away the tasks of a real one.
 			if c.Flags().Changed("outbox-url") {
 				if how.beside, err = outboxcmd.ForDev(c.Context(), a, outboxURL); err != nil {
@@ -183,6 +188,7 @@ type serving struct {
 	banner     func(a *cli.App, cfg server.Config, addr, console string)
 	test       serverhook.Options
 	withParent bool
+	keepsTasks bool // see devKeepsTasks
 	// beside, if set, runs from then until the server stops.
 	beside func(ctx context.Context, addr string, log *slog.Logger)
 }
@@ -249,6 +255,11 @@ func serve(parent context.Context, a *cli.App, cfg server.Config, how serving) e
 		tick.Stop()
 		addr, console := s.Addr(), s.ConsoleURL()
 		s = nil // it is announced once
+		if how.keepsTasks {
+			if err := markKeepingTasks(cfg.DataDir); err != nil {
+				logger.Warn("ended tasks will not be kept after a restart", "err", err)
+			}
+		}
 		if how.addressFile != "" {
 			if err := cli.WriteWhole(how.addressFile, addr+"\n", 0o644); err != nil {
 				stop()

@@ -53,8 +53,8 @@ func (f *FilterFlags) Add(c *cobra.Command) {
 	fs.StringVar(&f.fairnessKey, "fairness-key", "", "only tasks with this fairness `KEY`")
 	fs.DurationVar(&f.olderThan, "older-than", 0, "only tasks added more than this long ago")
 	fs.DurationVar(&f.newerThan, "newer-than", 0, "only tasks added at most this long ago")
-	fs.StringVar(&f.addedBefore, "added-before", "", "only tasks added before this `TIME` (RFC 3339, or local time as printed)")
-	fs.StringVar(&f.addedAfter, "added-after", "", "only tasks added at or after this `TIME` (RFC 3339, or local time as printed)")
+	fs.StringVar(&f.addedBefore, "added-before", "", "only tasks added before this `TIME` (RFC 3339, local time as printed, yesterday or a weekday)")
+	fs.StringVar(&f.addedAfter, "added-after", "", "only tasks added at or after this `TIME` (RFC 3339, local time as printed, yesterday or a weekday)")
 	fs.Int32Var(&f.minAttempts, "min-attempts", 0, "only tasks with at least `N` attempts")
 	fs.Int32Var(&f.maxAttempts, "max-attempts", 0, "only tasks with at most `N` attempts")
 	fs.StringVar(&f.errorText, "error", "", "only tasks whose last error contains this `TEXT`, ignoring case")
@@ -207,7 +207,7 @@ func (f *FilterFlags) bound(ageFlag string, age time.Duration, timeFlag, text st
 	case text == "":
 		return nil, nil
 	}
-	at, err := cli.ParseTime(text)
+	at, err := input.PastTime(text, now.Local())
 	if err != nil {
 		return nil, fmt.Errorf("--%s %w", timeFlag, err)
 	}

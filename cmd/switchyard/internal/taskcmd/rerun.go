@@ -13,8 +13,9 @@ func newTaskRerunCommand(a *cli.App) *cobra.Command {
 	var key, step string
 	var wait waitFlags
 	c := &cobra.Command{
-		Use:   "rerun QUEUE ID",
-		Short: "Run a completed task again",
+		Use:        "rerun QUEUE ID",
+		SuggestFor: []string{"retry"},
+		Short:      "Run a completed task again",
 		Long: `Add a copy of a completed task, and print the ID of the copy. It is ready at
 once, keeps its parents, and has no unique value.
 

@@ -16,8 +16,9 @@ func newTaskRescheduleCommand(a *cli.App) *cobra.Command {
 	var delay time.Duration
 	var at time.Time
 	c := &cobra.Command{
-		Use:   "reschedule QUEUE ID",
-		Short: "Change when a waiting task runs",
+		Use:        "reschedule QUEUE ID",
+		SuggestFor: []string{"retry", "promote"},
+		Short:      "Change when a waiting task runs",
 		Long: `Change when a waiting task can start: now, unless --delay or --run-at is given.
 The task keeps its attempts, and still waits for its dependencies and its key.
 For a task that waits at a step, this moves the end of its sleep or its timeout.

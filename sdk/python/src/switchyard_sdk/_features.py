@@ -24,6 +24,8 @@ def needed(path: str, body: bytes | None) -> list[str]:
         return ["holds"]
     if path.endswith(":send"):
         return ["messages"]
+    if "/tasks:find?" in path:
+        return ["history"]
     if "filter.step=" in path:
         return ["step_operations"]
     if re.search(_STEP_CALL, path):

@@ -106,6 +106,16 @@ class Attempt(Message):
     error_type: str = ""
 
 
+class Redrive(Message):
+    redriven_at: datetime | None = None
+    attempts: int = 0
+
+
+class EarlierAttempts(Message):
+    attempts: list[Attempt] = []
+    redrives: list[Redrive] = []
+
+
 class Death(Message):
     queue: str = ""
     attempts: int = 0
@@ -177,6 +187,9 @@ class TaskInfo(Value, kw_only=True):
     """For a failure handler."""
     failure_handled: bool = False
     """It is dead, and its caller has gone on or its failure handler has run. Only `Handle.info` sets it."""
+    ended_at: datetime | None = None
+    earlier: EarlierAttempts | None = None
+    """What came before a redrive or a step, where `attempts` begins anew. Only `Handle.info` sets it."""
 
     def __post_init__(self) -> None:
         self.state = self.state.removeprefix("TASK_STATE_").lower()

@@ -13,7 +13,7 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Protocol, TypeVar, Unpack, overload
 from uuid import UUID
 
-from . import _outbox, _strict, _threads, _wire, schedules
+from . import _find, _outbox, _strict, _threads, _wire, schedules
 from ._client import Client
 from ._config import Settings
 from .errors import BatchError, InvalidArguments, ServerError
@@ -245,6 +245,14 @@ class App:
     def handle(self, queue: str, id: str | UUID, key: str = "") -> Handle[Any]:
         """Return the handle of any task. Its result is plain JSON."""
         return Handle(self, queue, str(id), key)
+
+    def find(self, queue: str, unique: str, *, key: str = "") -> Handle[Any]:
+        """Like `Task.find`, for a task of any kind. Its result is plain JSON."""
+        return self.handle(queue, _find.task_id(self, queue, unique, key), key)
+
+    async def find_async(self, queue: str, unique: str, *, key: str = "") -> Handle[Any]:
+        """The asynchronous form of `find`."""
+        return await _threads.call(lambda: self.find(queue, unique, key=key))
 
     def add_many(self, tasks: Iterable[Prepared[R]]) -> list[Handle[R]]:
         """Add tasks in their order and in few requests. If any is refused, raise BatchError; the others are added."""

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, ParamSpec, TypeVar, Unp
 
 import msgspec
 
-from . import _commit, _direct, _origin, _outbox, _parents, _sql, _wire
+from . import _commit, _direct, _find, _origin, _outbox, _parents, _sql, _threads, _wire
 from ._codec import Mismatch, Signature
 from .errors import InvalidArguments, Unavailable
 from .handle import Handle
@@ -226,6 +226,19 @@ class Task(Generic[P, R]):
     def handle(self, id: str | UUID) -> Handle[R]:
         """Return the handle of a task of this kind that was added before."""
         return Handle(self.app, self.queue, str(id), self.fields.get("key", ""), self.signature.codecs[1])
+
+    def find(self, unique: str, *, key: str | None = None) -> Handle[R]:
+        """Return the task of this kind that has a unique value: a started one, a waiting one, or else the newest.
+
+        A task with a key is found only with it. Raises ServerError with the reason TASK_NOT_FOUND if there is none.
+        """
+        within: str = self.fields.get("key", "") if key is None else key
+        found = _find.task_id(self.app, self.queue, unique, within, self.kind)
+        return Handle(self.app, self.queue, found, within, self.signature.codecs[1])
+
+    async def find_async(self, unique: str, *, key: str | None = None) -> Handle[R]:
+        """The asynchronous form of `find`."""
+        return await _threads.call(lambda: self.find(unique, key=key))
 
     def _apply(self, options: Options) -> None:
         for name in options.keys() & {"kind", "pool", "at_most_once"}:

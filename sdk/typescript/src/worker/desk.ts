@@ -6,6 +6,7 @@ import type { Handler } from "../task.js";
 import type { AbortCode } from "../verdicts.js";
 import type * as wire from "../wire.js";
 import { Board } from "./board.js";
+import { capturingConsole } from "./console.js";
 import { callers, Origin } from "./context.js";
 import { COMPLETED, execute } from "./execute.js";
 import { partsOf } from "./failure.js";
@@ -52,7 +53,7 @@ export class Desk implements Surroundings {
     private readonly starting?: (slot: number) => void,
   ) {
     this.handlers = config.handlers;
-    this.taskLogs = config.taskLogs;
+    this.taskLogs = config.taskLogs ?? (config.captureConsole || undefined);
     this.defaultTimeout = config.defaultTimeout;
     callers.listeners.add(this);
     this.board = Board.for(config.concurrency);
@@ -174,7 +175,9 @@ export class Desk implements Surroundings {
     const handler = handlers.get(task.kind) as Handler;
     const call = { handler, middleware, job, payload: task, resultBytes: this.resultBytes };
     const caller: Caller = { waits: (wait, { queue }) => this.watch([seat], queue, wait()) };
-    const outcome = await this.origin.run(caller, () => execute(call));
+    const outcome = await this.origin.run(caller, () =>
+      this.config.captureConsole ? capturingConsole(job.log, () => execute(call)) : execute(call),
+    );
     this.seats.leave(seat);
     if (this.untracked.size) this.untracked.delete(seat);
     this.report(outcome === COMPLETED ? slot : { slot, outcome });

@@ -1,10 +1,11 @@
 import { messageOf } from "../errors.js";
+import { withoutCapture } from "./console.js";
 import type { Level } from "./messages.js";
 import type { Logger } from "./options.js";
 
 /** A logger may throw, or return a promise that rejects. */
 export function writeLog(logger: Logger, level: Level, message: string): void {
-  new Promise((resolve) => resolve(logger[level](message))).catch((error: unknown) =>
+  new Promise((resolve) => resolve(withoutCapture(() => logger[level](message)))).catch((error: unknown) =>
     console.error("%s\nThe worker's logger has failed: %s", message, messageOf(error)),
   );
 }

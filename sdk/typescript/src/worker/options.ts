@@ -40,6 +40,8 @@ export interface WorkerOptions extends Hooks {
   logger?: Logger;
   /** Keeps what handlers write to `job.log` with their tasks, from this level on. true stands for "info". */
   taskLogs?: boolean | LogLevel;
+  /** Also keeps what handlers print with `console.log` and its siblings. It turns on `taskLogs`. */
+  captureConsole?: boolean;
   /** The timeout of tasks that have none; 30 minutes by default. 0 is no limit. */
   defaultTimeout?: r.Duration;
   /** How long handlers may go on when the worker stops, before their signals are aborted; 15 s by default. */
@@ -112,6 +114,7 @@ const RULES: r.Rules<WorkerOptions> = {
     return value;
   },
   taskLogs,
+  captureConsole: r.flag,
   defaultTimeout: r.span,
   stopTimeout: r.span,
   killAfter: r.span,
@@ -138,6 +141,7 @@ const DEFAULTS = {
   middleware: [] as JobMiddleware[],
   logger: { info: line("INFO"), warn: line("WARN"), error: line("ERROR") },
   taskLogs: undefined as WorkerOptions["taskLogs"],
+  captureConsole: false,
   defaultTimeout: 30 * 60_000,
   stopTimeout: 15_000,
   killAfter: 5000,

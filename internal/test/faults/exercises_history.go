@@ -1,0 +1,14 @@
+package faults
+
+func (x *exerciser) history() (check func()) {
+	x.create(`"keepCompleted":` + anHour)
+	x.call("TaskService/SearchTasks", `"text":"order"`)
+	x.complete(x.leased(`"kind":"charge"`))
+	task := x.leased(`"kind":"ship","unique":{"value":"order-17"}`)
+	x.call("TaskService/CancelTask", `"id":%q`, task.GetId())
+	return func() {
+		x.expect(x.call("TaskService/SearchTasks", `"text":"order"`), `"tasks":[{"kind":"ship","state":"TASK_STATE_CANCELLED"}]`)
+		x.expect(x.call("TaskService/FindTasks", `"unique":"order-17"`), `"tasks":[{"id":"`+task.GetId()+`"}]`)
+		x.expect(x.call("QueueService/ListKindStats", `"kind":"charge"`), `"kinds":[{"total":{"completed":"1"}}]`)
+	}
+}

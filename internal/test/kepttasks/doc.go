@@ -1,0 +1,2 @@
+// Package kepttasks tests and measures the history of ended tasks on clusters of real processes.
+package kepttasks
