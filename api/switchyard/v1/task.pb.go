@@ -5625,8 +5625,11 @@ type FindTasksRequest struct {
 	// on, or else one that waits, or else the newest that is dead, is kept, or has a result.
 	Unique string `protobuf:"bytes,3,opt,name=unique,proto3" json:"unique,omitempty"`
 	// The task's key, if it has one. A unique value holds within its key, and is not found without it.
-	Key           string `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
-	Id            string `protobuf:"bytes,5,opt,name=id,proto3" json:"id,omitempty"`
+	Key string `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
+	Id  string `protobuf:"bytes,5,opt,name=id,proto3" json:"id,omitempty"`
+	// With unique: pass over tasks of other kinds, up to 8 kept ones. A task of which only the result is
+	// left has no kind, and matches any.
+	Kind          string `protobuf:"bytes,6,opt,name=kind,proto3" json:"kind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5692,6 +5695,13 @@ func (x *FindTasksRequest) GetKey() string {
 func (x *FindTasksRequest) GetId() string {
 	if x != nil {
 		return x.Id
+	}
+	return ""
+}
+
+func (x *FindTasksRequest) GetKind() string {
+	if x != nil {
+		return x.Kind
 	}
 	return ""
 }
@@ -7688,13 +7698,14 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\vmore_queues\x18\a \x01(\bR\n" +
 	"moreQueues\x124\n" +
 	"\x16queues_keeping_nothing\x18\b \x03(\tR\x14queuesKeepingNothing\x12+\n" +
-	"\x11payloads_withheld\x18\t \x01(\bR\x10payloadsWithheld\"\x80\x01\n" +
+	"\x11payloads_withheld\x18\t \x01(\bR\x10payloadsWithheld\"\x94\x01\n" +
 	"\x10FindTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x16\n" +
 	"\x06unique\x18\x03 \x01(\tR\x06unique\x12\x10\n" +
 	"\x03key\x18\x04 \x01(\tR\x03key\x12\x0e\n" +
-	"\x02id\x18\x05 \x01(\tR\x02id\"b\n" +
+	"\x02id\x18\x05 \x01(\tR\x02id\x12\x12\n" +
+	"\x04kind\x18\x06 \x01(\tR\x04kind\"b\n" +
 	"\x11FindTasksResponse\x12,\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x16.switchyard.v1.TaskRefR\x05tasks\x12\x1f\n" +
 	"\vmore_queues\x18\x02 \x01(\bR\n" +
