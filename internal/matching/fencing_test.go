@@ -54,9 +54,10 @@ func TestFencing_an_owner_learns_from_its_reads_that_it_lost_the_partition(t *te
 
 func TestFencing_an_owner_that_soon_gets_its_partition_back_does_not_answer_from_old_memory(t *testing.T) {
 	const delay = 100 * time.Millisecond
+	began := time.Now() // The delay runs from the first change of owners.
 	ring, fs := newCluster(t, 2, func(routing.Partition) int { return 0 }, func(o *Options) { o.OwnershipDelay = delay })
 	a, b := fs[0], fs[1]
-	// If this takes longer than the delay, the partitions are unloaded, and the test shows less.
+	// If the delay ends during this, the partitions are unloaded, and the test shows less.
 	meanwhile := func(fn func()) {
 		ring.setOwner(func(routing.Partition) int { return 1 })
 		fn()
@@ -79,7 +80,6 @@ func TestFencing_an_owner_that_soon_gets_its_partition_back_does_not_answer_from
 	got := make(chan int)
 	go func() { got <- len(a.poll("waited for", 1, 10*time.Second, 0)) }()
 	await.True(t, "the poll waits", func() bool { return a.describe("waited for").GetPartitions()[0].GetWaitingPolls() == 1 })
-	began := time.Now()
 	meanwhile(func() { b.add("waited for", spec("x")) })
 	unloaded := time.Since(began) >= delay
 	n := <-got
