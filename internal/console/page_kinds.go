@@ -72,8 +72,8 @@ const periodLayout = "Mon 2 Jan 15:04"
 func (l *kindList) rowOf(k *v1.KindStats, zone *time.Location) kindRow {
 	start := l.GetStart().AsTime()
 	step := time.Duration(l.GetStepHours()) * time.Hour
-	chart := func(what string, barOf func(*v1.KindPeriod) show.Bar) template.HTML {
-		bars := make([]show.Bar, l.GetEnd().AsTime().Sub(start)/step)
+	chart := func(what string, barOf func(*v1.KindPeriod) show.Column) template.HTML {
+		bars := make([]show.Column, l.GetEnd().AsTime().Sub(start)/step)
 		for _, p := range k.GetPoints() {
 			at := p.GetStart().AsTime()
 			bar := barOf(p)
@@ -82,15 +82,15 @@ func (l *kindList) rowOf(k *v1.KindStats, zone *time.Location) kindRow {
 		}
 		return show.Bars(bars, what+" in the last "+l.Span+": "+barOf(k.GetTotal()).Title)
 	}
-	timeBar := func(d time.Duration) show.Bar { return show.Bar{Value: d.Seconds(), Title: show.Duration(d)} }
+	timeBar := func(d time.Duration) show.Column { return show.Column{Value: d.Seconds(), Title: show.Duration(d)} }
 	return kindRow{
 		KindStats: k,
 		Name:      cmp.Or(k.GetKind(), "Other kinds"),
-		RunChart: chart("Runs", func(p *v1.KindPeriod) show.Bar {
-			return show.Bar{Value: float64(p.GetRuns()), Bad: float64(p.GetFailed()), Title: show.Plural(p.GetRuns(), "run") + ", " + show.Count(p.GetFailed()) + " failed"}
+		RunChart: chart("Runs", func(p *v1.KindPeriod) show.Column {
+			return show.Column{Value: float64(p.GetRuns()), Bad: float64(p.GetFailed()), Title: show.Plural(p.GetRuns(), "run") + ", " + show.Count(p.GetFailed()) + " failed"}
 		}),
-		TimeChart: chart("Mean run time", func(p *v1.KindPeriod) show.Bar { return timeBar(p.GetMeanRunTime().AsDuration()) }),
-		WaitChart: chart("Mean wait", func(p *v1.KindPeriod) show.Bar { return timeBar(p.GetMeanWait().AsDuration()) }),
+		TimeChart: chart("Mean run time", func(p *v1.KindPeriod) show.Column { return timeBar(p.GetMeanRunTime().AsDuration()) }),
+		WaitChart: chart("Mean wait", func(p *v1.KindPeriod) show.Column { return timeBar(p.GetMeanWait().AsDuration()) }),
 	}
 }
 

@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// Bar is one period of a chart. Bad is the part of Value that is marked.
-type Bar struct {
+// Column is one period of a chart. Bad is the part of Value that is marked.
+type Column struct {
 	Value, Bad float64
 	Title      string
 }
 
 // Bars draws periods from the oldest to the newest, scaled to the highest. label says in a sentence what they show.
-func Bars(bars []Bar, label string) template.HTML {
+func Bars(bars []Column, label string) template.HTML {
 	const height, least = 100.0, 3
 	highest := 0.0
 	for _, bar := range bars {

@@ -1,4 +1,4 @@
-package faults
+package main
 
 func (x *exerciser) history() (check func()) {
 	x.create(`"keepCompleted":` + anHour)
