@@ -2,8 +2,6 @@
 import type * as fs from "node:fs";
 import type * as http from "node:http";
 import type * as https from "node:https";
-import type * as net from "node:net";
-import { Direct } from "./direct.js";
 import { InvalidInput, messageOf, ServerError } from "./errors.js";
 import type { Settings } from "./settings.js";
 
@@ -16,8 +14,6 @@ export interface Request {
   signal?: AbortSignal;
   /** The process may exit without the answer. `fetch` has no way to allow that. */
   unref?: boolean;
-  /** It adds one task, so its answer is short and it can be repeated. */
-  lone?: boolean;
 }
 
 export interface Response {
@@ -102,9 +98,7 @@ export function nodeSender(
   if (tls.cert) tls.key ??= tls.cert;
   const agents: Record<string, { module: typeof https; agent: http.Agent } | undefined> = {};
 
-  const direct: Record<string, Direct | undefined> = {};
-
-  const send: Send = (url, { method, headers, body, limit, signal, unref, lone }) =>
+  return (url, { method, headers, body, limit, signal, unref }) =>
     new Promise((resolve, reject) => {
       const scheme = url.startsWith("https") ? "node:https" : "node:http";
       const { module, agent } = (agents[scheme] ??= connect(load(scheme) as typeof https, tls));
@@ -114,15 +108,6 @@ export function nodeSender(
         response.on("error", fail);
         response.on("end", () => {
           done();
-          // A program that wraps node:http, to trace or to mock, has to see every request.
-          if (
-            lone &&
-            scheme === "node:http" &&
-            response.headers["content-length"] &&
-            String(module.request).includes("new ClientRequest(")
-          ) {
-            direct[originOf(url)] ??= new Direct(load("node:net") as typeof net, new URL(url));
-          }
           const text = Buffer.concat(chunks).toString();
           resolve({ status: response.statusCode ?? 0, text, retryAfter: response.headers["retry-after"] });
         });
@@ -149,16 +134,7 @@ export function nodeSender(
       signal?.addEventListener("abort", abort);
       request.on("error", fail).end(body);
     });
-
-  return (url, request) => {
-    const origin = originOf(url);
-    return request.lone && direct[origin]?.usable
-      ? direct[origin].send(url.slice(origin.length), request)
-      : send(url, request);
-  };
 }
-
-const originOf = (url: string): string => url.slice(0, url.indexOf("/", 8));
 
 function connect(module: typeof https, tls: https.AgentOptions): { module: typeof https; agent: http.Agent } {
   return { module, agent: new module.Agent({ keepAlive: true, maxFreeSockets: 64, ...tls }) };

@@ -116,12 +116,7 @@ export class Transport {
       const at = this.#routes.choose(queue, call.spec, now());
       const limit = Math.min(Math.max(deadline - now(), SHORTEST_TRY), urls.length > 1 ? wait + FAILOVER : MAX_TIMER);
       try {
-        const answer = await this.#exchange<T>(
-          urls[at] as string,
-          path,
-          { method, body: text, limit, signal, lone: !!call.spec },
-          key,
-        );
+        const answer = await this.#exchange<T>(urls[at] as string, path, { method, body: text, limit, signal }, key);
         if (queue && this.#routes.hinted(at, queue, (answer as wire.Hinted).hint?.owners, now())) this.#identify(key);
         return answer;
       } catch (error) {

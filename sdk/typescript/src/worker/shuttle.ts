@@ -15,7 +15,7 @@ export interface Cargo {
   /** The JSON of items that go into the same request. */
   items: string[];
   partition: string;
-  /** The task's ID and key as JSON, if the answer will be short. Then the request takes the way of a lone add. */
+  /** The task's ID and key as JSON, if the answer will be short. Then the request is routed like a lone add. */
   spec?: string;
 }
 
