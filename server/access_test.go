@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,13 +16,12 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
-
-	"google.golang.org/grpc/encoding"
 
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -149,7 +149,11 @@ func TestAccess_everyMethodNeedsItsRightOverEveryProtocol(t *testing.T) {
 				}
 				c.want = codes.OK // Any valid credential will do.
 			}
-			if c.key == otherQueue && (need.Scope == rpcs.ToNamespace || need.Scope == rpcs.ToQueueIfNamed) {
+			// Only their requests over HTTP name no queue, and then cover those that the caller may read.
+			spansQueues := slices.Contains([]string{
+				v1.TaskService_SearchTasks_FullMethodName, v1.TaskService_FindTasks_FullMethodName, v1.QueueService_ListKindStats_FullMethodName,
+			}, method)
+			if c.key == otherQueue && !spansQueues && (need.Scope == rpcs.ToNamespace || need.Scope == rpcs.ToQueueIfNamed) {
 				if method == v1.ScheduleService_ListSchedules_FullMethodName || method == v1.QueueService_ListOperations_FullMethodName {
 					continue // It depends on whether the request names the queue; see TestSchedules_needRights.
 				}
@@ -164,6 +168,13 @@ func TestAccess_everyMethodNeedsItsRightOverEveryProtocol(t *testing.T) {
 				"link":             func(ctx context.Context) (codes.Code, bool) { return overLink(ctx, t, s, method, c.key) },
 				"HTTP":             func(ctx context.Context) (codes.Code, bool) { return overHTTP(ctx, t, s, method, c.key) },
 			} {
+				c := c
+				if spansQueues && protocol == "HTTP" && c.key == otherQueue {
+					c.want = codes.OK
+				}
+				if method == v1.TaskService_FindTasks_FullMethodName && protocol != "HTTP" && c.key == without[need.Right] {
+					c.want = codes.OK // Whoever may act on a task of that queue may name it.
+				}
 				ctx, cancel := context.WithTimeout(t.Context(), waitOf(c.want))
 				got, spoken := call(ctx)
 				cancel()

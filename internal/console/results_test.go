@@ -75,7 +75,7 @@ func TestTask_showsItsProgressAndThenItsResultWithoutAReload(t *testing.T) {
 		require.NotEmpty(t, event)
 	}
 	p = b.Get(path)
-	require.Regexp(t, `Its payload and attempts are not kept. Result 11 bytes .* The result is kept until`, p.Text())
+	require.Regexp(t, `Its payload and attempts are not kept. Keep the tasks of this queue Result 11 bytes .* The result is kept until`, p.Text())
 	require.NotRegexp(t, "Run again|Clone|<progress", p.HTML)
 	require.Contains(t, b.Get(path+"&result-as=Hex").Text(), "3c 69 3e")
 	require.Contains(t, b.Submit("task/rerun?queue=films&id="+task.GetId()).Text(), "set keep_completed")
@@ -100,7 +100,7 @@ func TestKeptTask_isFoundAndRunAgainByThoseWithTheRights(t *testing.T) {
 	require.Equal(t, http.StatusForbidden, reader.Submit(rerun).StatusCode)
 
 	root := n.SignIn(consoletest.RootKey)
-	p = awaitText(t, root, linkTo(t, root.Get("tasks?q=payload+metro"), "Search completed tasks"), "1 task matches")
+	p = awaitText(t, root, "tasks?q=payload+metro", "1 task matches")
 	require.Regexp(t, `films encode Completed at [^.]+ 1 .* 1 of 1 shown`, p.Text())
 	p = root.Get(path)
 	require.Regexp(t, `It is kept until .*film.mp4.* Attempt 1 .* worker-1 version v1.2 Completed at .*Metropolis`, p.Text())

@@ -70,6 +70,9 @@ func FindNamed(v View, uid uint64, name UniqueName, kind string) (*Found, error)
 	var best *Found
 	for _, c := range claims {
 		f, ok, err := FindTask(v, uid, c.Task.ID)
+		if err == nil && kind != "" {
+			err = f.ReadKeptBody(v, uid)
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -120,7 +120,7 @@ func TestHistory_isPagedExactlyAndSurvivesARestore(t *testing.T) {
 			backups := filepath.Join(t.TempDir(), "backups")
 			a.run("backup", "create", backups)
 			restored := start(t, layout())
-			restored.run("restore", backups, "--yes")
+			restored.run("restore", backups)
 			require.Equal(t, a.run("task", "search", "--limit", "0"), restored.run("task", "search", "--limit", "0"))
 			require.Equal(t, a.run("task", "stats"), restored.run("task", "stats"))
 			require.Regexp(t, fmt.Sprintf(`mail +order +%d `, len(refs)/len(queues)), restored.run("task", "stats"))

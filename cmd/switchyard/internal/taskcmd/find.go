@@ -23,24 +23,28 @@ type lookup struct {
 	unique   string
 }
 
-// readingByName gives a command --unique, and makes its queue optional.
-func readingByName(a *cli.App, c *cobra.Command) *cobra.Command {
-	c.Long += "\n\nWith --unique, leave out the ID. Without QUEUE, all queues are searched."
-	return (&lookup{app: a, readOnly: true}).wrap(c)
+// readOnlyAnnotation marks the commands of readingByName.
+const readOnlyAnnotation = "read-only"
+
+func lookupOf(a *cli.App, c *cobra.Command) *lookup {
+	return &lookup{app: a, readOnly: c.Annotations[readOnlyAnnotation] != "", unique: c.Flag("unique").Value.String()}
 }
 
-// changingByName gives a command --unique.
+// readingByName gives a command --unique, and makes its queue optional. The command must call resolveTask.
+func readingByName(a *cli.App, c *cobra.Command) *cobra.Command {
+	changingByName(a, c)
+	c.Long += " Without QUEUE, all queues are searched."
+	c.Annotations = map[string]string{readOnlyAnnotation: "true"}
+	return c
+}
+
+// changingByName gives a command --unique. The command must call resolveTask.
 func changingByName(a *cli.App, c *cobra.Command) *cobra.Command {
 	c.Long += "\n\nWith --unique, leave out the ID."
-	return (&lookup{app: a}).wrap(c)
-}
-
-func (l *lookup) wrap(c *cobra.Command) *cobra.Command {
-	c.Flags().StringVar(&l.unique, "unique", "", "name the task by its unique `VALUE`, and by --key if it has one")
+	c.Flags().String("unique", "", "name the task by its unique `VALUE`, and by --key if it has one")
 	checkArgs := c.Args
-	run := c.RunE
 	c.Args = func(c *cobra.Command, args []string) error {
-		req, rest, err := l.request(c, args)
+		req, rest, err := lookupOf(a, c).request(c, args)
 		if err != nil {
 			return cli.UsageOf(c, err)
 		}
@@ -49,18 +53,21 @@ func (l *lookup) wrap(c *cobra.Command) *cobra.Command {
 		}
 		return checkArgs(c, args)
 	}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		req, rest, _ := l.request(c, args) // Args has seen the error.
-		if req == nil {
-			return run(c, args)
-		}
-		task, err := l.find(c, req)
-		if err != nil {
-			return err
-		}
-		return run(c, append([]string{task.GetQueue(), task.GetId()}, rest...))
-	}
 	return c
+}
+
+// resolveTask returns the arguments of a command with the queue and the ID of a task that was named in another way.
+func resolveTask(a *cli.App, c *cobra.Command, args []string) ([]string, error) {
+	l := lookupOf(a, c)
+	req, rest, err := l.request(c, args)
+	if req == nil || err != nil {
+		return args, err
+	}
+	task, err := l.find(c, req)
+	if err != nil {
+		return nil, err
+	}
+	return append([]string{task.GetQueue(), task.GetId()}, rest...), nil
 }
 
 func isTaskID(word string) bool {

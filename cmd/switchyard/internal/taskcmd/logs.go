@@ -50,6 +50,10 @@ the server. With -o json, each line is one object.`,
   switchyard task logs media 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10 -f --tail 20`,
 		Args: cli.ExactArgs("QUEUE", "ID"),
 		RunE: func(c *cobra.Command, args []string) error {
+			args, err := resolveTask(a, c, args)
+			if err != nil {
+				return err
+			}
 			if c.Flags().Changed("tail") && tail < 1 {
 				return cli.UsageOf(c, errors.New("--tail must be at least 1"))
 			}

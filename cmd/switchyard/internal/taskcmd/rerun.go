@@ -24,6 +24,10 @@ queue. To retry a dead task, use "queue redrive".`,
 		Example: "  switchyard task rerun mails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10",
 		Args:    cli.ExactArgs("QUEUE", "ID"),
 		RunE: func(c *cobra.Command, args []string) error {
+			args, err := resolveTask(a, c, args)
+			if err != nil {
+				return err
+			}
 			if err := wait.check(c); err != nil {
 				return cli.UsageOf(c, err)
 			}

@@ -28,6 +28,10 @@ Dependents and later tasks of its group can expire during the delay. Unlike
 		Example: "  switchyard task reschedule mail 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10",
 		Args:    cli.ExactArgs("QUEUE", "ID"),
 		RunE: func(c *cobra.Command, args []string) error {
+			args, err := resolveTask(a, c, args)
+			if err != nil {
+				return err
+			}
 			req := &v1.RescheduleTaskRequest{Namespace: a.Namespace, Queue: args[0], Id: args[1], Key: key, Delay: durationpb.New(delay)}
 			if !at.IsZero() {
 				req.RunAt = timestamppb.New(at)

@@ -31,6 +31,10 @@ its handler consumes one. A dead task keeps messages for its redrive.`,
 		Example: `  switchyard task send chats 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10 question '"Where is my order?"'`,
 		Args:    cli.OptionalArg("QUEUE", "ID", "NAME", "JSON"),
 		RunE: func(c *cobra.Command, args []string) error {
+			args, err := resolveTask(a, c, args)
+			if err != nil {
+				return err
+			}
 			value, err := sentValue("message", args)
 			if err != nil {
 				return cli.UsageOf(c, err)

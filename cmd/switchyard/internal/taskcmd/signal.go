@@ -33,6 +33,10 @@ refused. A dead task keeps signals for its redrive.`,
   switchyard task signal media 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10 review '{"approved": true}'`,
 		Args: cli.OptionalArg("QUEUE", "ID", "NAME", "JSON"),
 		RunE: func(c *cobra.Command, args []string) error {
+			args, err := resolveTask(a, c, args)
+			if err != nil {
+				return err
+			}
 			value, err := sentValue("signal", args)
 			if err != nil {
 				return cli.UsageOf(c, err)

@@ -70,6 +70,10 @@ How a task ended is remembered for at least 10 minutes. The whole task stays for
   switchyard task get orders --unique order-17`,
 		Args: cli.ExactArgs("QUEUE", "ID"),
 		RunE: func(c *cobra.Command, args []string) error {
+			args, err := resolveTask(a, c, args)
+			if err != nil {
+				return err
+			}
 			return a.Call(c.Context(), func(ctx context.Context, conn *cli.Conn) error {
 				resp, err := conn.Tasks.GetTask(ctx, &v1.GetTaskRequest{Namespace: a.Namespace, Queue: args[0], Id: args[1], Key: key})
 				if err != nil {
@@ -121,6 +125,10 @@ With one ID, --key avoids searching all partitions.`,
   switchyard task cancel thumbnails --kind preview --older-than 1h`,
 		Args: cli.AtLeast("QUEUE"),
 		RunE: func(c *cobra.Command, args []string) error {
+			args, err := resolveTask(a, c, args)
+			if err != nil {
+				return err
+			}
 			// For one task, CancelTask returns more detail: its previous state, or why it is gone.
 			plain := len(args) == 2
 			c.LocalFlags().VisitAll(func(f *pflag.Flag) {

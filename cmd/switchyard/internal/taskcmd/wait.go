@@ -79,6 +79,10 @@ there are several tasks.`,
 			return cli.AtLeast("QUEUE", "ID")(c, args)
 		},
 		RunE: func(c *cobra.Command, args []string) error {
+			args, err := resolveTask(a, c, args)
+			if err != nil {
+				return err
+			}
 			if err := flags.check(c); err != nil {
 				return cli.UsageOf(c, err)
 			}

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 class _Found(_wire.Message):
-    tasks: list[_wire.Ref] = []
+    tasks: tuple[_wire.Ref, ...] = ()
 
 
 def task_id(app: App, queue: str, unique: str, key: str, kind: str = "") -> str:
