@@ -183,7 +183,7 @@ func placeAfter(id routing.Partition, page *ScanPage, reverse, back bool) *listP
 }
 
 // searchPacer makes the long searches of a node rest between their steps. Together they then use about a quarter of one
-// processor, however many there are, and leave the rest to adds and polls.
+// processor, or half of one for SearchTasks, however many there are, and leave the rest to adds and polls.
 type searchPacer struct {
 	mu   sync.Mutex
 	free time.Time // when all steps so far have been made up for
@@ -192,11 +192,18 @@ type searchPacer struct {
 // searchShare is how many times its own duration a step has to account for, its rest included.
 const searchShare = 4
 
+// interactiveShare is searchShare for SearchTasks, for which a person usually waits.
+const interactiveShare = 2
+
 // longestStep is the most that one step is charged. One that took longer has waited, as for an election, and not worked.
 const longestStep = 50 * time.Millisecond
 
 // rest returns how long to wait after a step.
 func (p *searchPacer) rest(began, now time.Time) time.Duration {
+	return p.restAtShare(searchShare, began, now)
+}
+
+func (p *searchPacer) restAtShare(share time.Duration, began, now time.Time) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	took := min(now.Sub(began), longestStep)
@@ -204,7 +211,7 @@ func (p *searchPacer) rest(began, now time.Time) time.Duration {
 		p.free = start
 	}
 	// Calls that end do not wait for their turn, so without a bound the debt could grow for ever.
-	wait := min(p.free.Sub(now)+searchShare*took, listTime)
+	wait := min(p.free.Sub(now)+share*took, listTime)
 	p.free = now.Add(wait)
 	return wait
 }

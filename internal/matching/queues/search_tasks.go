@@ -240,7 +240,7 @@ func (s *taskSearch) step(ctx context.Context, p *searchedPartition) (searchResu
 	res, items, err := s.q.callSearch(ctx, p.id, &p.args)
 	s.resp.Scanned += res.scanned
 	if res.effort >= search.StepEffort/2 {
-		pace.Sleep(ctx, min(s.q.searches.rest(began, time.Now()), time.Until(s.until)))
+		pace.Sleep(ctx, min(s.q.searches.restAtShare(interactiveShare, began, time.Now()), time.Until(s.until)))
 	}
 	return res, items, err
 }

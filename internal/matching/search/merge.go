@@ -46,6 +46,9 @@ func (p *Place) Enter(m *rows.Meta) *Source {
 	for c := []byte(p.cursors); len(c) >= cursorBytes; c = c[cursorBytes:] {
 		if binary.BigEndian.Uint64(c) == m.UID {
 			s.Before = binary.BigEndian.Uint64(c[8:])
+			for part := range s.done {
+				s.done[part] = s.Before == 0
+			}
 			return s
 		}
 	}
@@ -105,6 +108,21 @@ func (s *Source) take() Item {
 	return next
 }
 
+// skipMisses moves past the tasks that a step has found not to match, so that the next page does not read them again.
+func (s *Source) skipMisses() {
+	for {
+		_, unread := s.unread()
+		next := s.peek()
+		if unread || next.Seq == 0 || next.Match != "" {
+			return
+		}
+		s.take()
+		if next.AddedAt <= s.NotAfter {
+			s.NotAfter = rows.Never
+		}
+	}
+}
+
 func compareSources(a, b *Source) int {
 	return cmp.Or(cmp.Compare(b.at, a.at), cmp.Compare(b.UID, a.UID))
 }
@@ -125,7 +143,9 @@ func (h *sourceHeap) Pop() any {
 // Merge lists the items of its sources. Until it is Done, its caller either serves Unread with Supply, or calls Take.
 type Merge struct {
 	sources sourceHeap
-	place   Place
+	// finished has sources without any task left. Their Before is 0.
+	finished []*Source
+	place    Place
 	// Advanced says that Place has changed.
 	Advanced bool
 }
@@ -136,6 +156,8 @@ func NewMerge(from Place, sources []*Source) *Merge {
 	for _, s := range sources {
 		if _, ok := s.unread(); ok {
 			heap.Push(&m.sources, s)
+		} else if s.Before == 0 {
+			m.finished = append(m.finished, s)
 		}
 	}
 	return m
@@ -182,16 +204,18 @@ func (m *Merge) reorder() {
 	next := s.peek()
 	if next.Seq == 0 {
 		heap.Pop(&m.sources)
+		m.finished = append(m.finished, &Source{UID: s.UID, NotAfter: rows.Never})
 		return
 	}
 	s.at = next.AddedAt
 	heap.Fix(&m.sources, 0)
 }
 
-// Place returns where the next page begins.
+// Place returns where the next page begins, and ends the merge.
 func (m *Merge) Place() Place {
 	var cursors []byte
-	for _, s := range slices.SortedFunc(slices.Values(m.sources), compareSources) {
+	for _, s := range append(slices.SortedFunc(slices.Values(m.sources), compareSources), m.finished...) {
+		s.skipMisses()
 		if s.NotAfter == rows.Never && len(cursors) < placeCursors*cursorBytes {
 			cursors = binary.BigEndian.AppendUint64(cursors, s.UID)
 			cursors = binary.BigEndian.AppendUint64(cursors, s.Before)

@@ -10,6 +10,8 @@ import (
 // punctuation of JSON. It is for one goroutine.
 type Text struct {
 	folded []byte
+	// literal is a part of it that every match has byte for byte.
+	literal []byte
 	// number says that it ends with a number as the value of a JSON field. "id": 4 does not mean "id": 42.
 	number  bool
 	scratch []byte
@@ -22,7 +24,7 @@ func NewText(text string) *Text {
 		return nil
 	}
 	stem := bytes.TrimRight(folded, "0123456789.-")
-	return &Text{folded: folded, number: len(stem) < len(folded) && bytes.HasSuffix(stem, []byte(`":`))}
+	return &Text{folded: folded, literal: longestLiteral(folded), number: len(stem) < len(folded) && bytes.HasSuffix(stem, []byte(`":`))}
 }
 
 func isSpace(c byte) bool { return c == ' ' || c == '\n' || c == '\t' || c == '\r' }
@@ -62,8 +64,35 @@ func fold(buffer, text []byte) []byte {
 	return out[:n]
 }
 
+// cannotBeIn spares most values the folding: they lack a character of the text, or a run that folding leaves alone.
+func (t *Text) cannotBeIn(value []byte) bool {
+	if !bytes.Contains(value, t.literal) {
+		return true
+	}
+	for _, c := range t.folded {
+		// İ and the Kelvin sign have i and k as their lower case.
+		if c >= 'a' && c <= 'z' && c != 'i' && c != 'k' && bytes.IndexByte(value, c) < 0 && bytes.IndexByte(value, c-'a'+'A') < 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// longestLiteral returns the longest run of digits and ASCII signs without space that folding could have changed.
+func longestLiteral(folded []byte) (longest []byte) {
+	for run := range bytes.FieldsFuncSeq(folded, func(r rune) bool { return r <= ' ' || r >= 'a' || isPunctuation(byte(r)) }) {
+		if len(run) > len(longest) {
+			longest = run
+		}
+	}
+	return longest
+}
+
 // index returns where the first match is in the folded form of a value, or -1.
 func (t *Text) index(value []byte) int {
+	if t.cannotBeIn(value) {
+		return -1
+	}
 	t.scratch = fold(t.scratch, value)
 	for from := 0; ; {
 		i := bytes.Index(t.scratch[from:], t.folded)
