@@ -26,7 +26,7 @@ func (e *Engine) PartitionGetTask(ctx context.Context, preq *v1.PartitionGetTask
 	task, err := job.Durable(ctx, e.Node, at, func(v *storage.View, p job.Partition) (*v1.Task, error) {
 		found, ok, err := rows.FindOutcome(v, p.UID(), id)
 		if f, from = found, p; err == nil {
-			err = cmp.Or(f.ReadKeptBody(v, p.UID()), f.ReadErrorType(v, p.UID()), f.ReadSteps(v, p.UID(), 1))
+			err = cmp.Or(f.ReadKeptBody(v, p.UID()), f.ReadKeptError(v, p.UID()), f.ReadErrorType(v, p.UID()), f.ReadSteps(v, p.UID(), 1))
 		}
 		if err != nil {
 			return nil, err

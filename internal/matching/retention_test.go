@@ -148,6 +148,66 @@ func TestFindTasks_followsAUniqueValueThroughTheLivesOfItsTasks(t *testing.T) {
 	})
 }
 
+func TestFindTasks_neverFallsBackOnAnEarlierResult(t *testing.T) {
+	for _, laterKeptFor := range []time.Duration{0, time.Minute, 2 * keptFor} {
+		withEnds(t, keeping(1), func(f *fixture) {
+			earlier, later := spec(""), spec("")
+			later.KeepCompleted = durationpb.New(laterKeptFor)
+			for _, s := range []*v1.TaskSpec{earlier, later} {
+				s.Unique = &v1.Unique{Value: "7"}
+				f.add("q", s)
+				f.complete("q", f.next())
+			}
+			for range 2 { // before and after the earlier one goes
+				time.Sleep(2 * time.Hour)
+				resp, err := f.FindTasks(f.ctx, &v1.FindTasksRequest{Namespace: "default", Unique: "7"})
+				require.NoError(f, err)
+				if laterKeptFor < keptFor {
+					require.Empty(f, resp.Tasks)
+				} else {
+					require.Len(f, resp.Tasks, 1)
+					require.Equal(f, later.Id, resp.Tasks[0].Id)
+				}
+				require.Empty(f, f.repair("q", false).GetFindings())
+			}
+		})
+	}
+}
+
+func TestRetention_keepsTheErrorOfARemovedDeadTaskAndNothingOfAPurgedOne(t *testing.T) {
+	withEnds(t, keeping(1), func(f *fixture) {
+		dead, purged := spec("dead"), spec("secret")
+		f.add("q", dead, purged)
+		f.killNext("declined")
+		f.cancelTask(dead)
+		_, err := f.PurgeQueue(f.ctx, &v1.PurgeQueueRequest{Namespace: "default", Queue: "q"})
+		require.NoError(f, err)
+		require.Equal(f, "declined", f.get("q", dead.Id).LastError)
+		require.Empty(f, f.get("q", purged.Id).Payload)
+	})
+}
+
+func TestRetention_showsTheAttemptsOfATaskThatIsBackFromADeadLetterQueue(t *testing.T) {
+	config := keeping(1)
+	config.DeadLetterQueue = "dlq"
+	withEnds(t, config, func(f *fixture) {
+		s := spec("")
+		f.add("q", s)
+		for _, text := range []string{"first", "second"} {
+			f.killNext(text)
+			time.Sleep(time.Minute)
+			f.redriveIn("dlq", &v1.RedriveDeadTasksRequest{All: true, ToQueue: "q"})
+		}
+		f.complete("q", f.next())
+		earlier := f.get("q", s.Id).GetEarlier()
+		require.Len(f, earlier.GetRedrives(), 2)
+		require.Equal(f, []string{"first", "second"}, []string{earlier.Attempts[0].Error, earlier.Attempts[1].Error})
+		require.Empty(f, f.repair("q", false).GetFindings())
+		time.Sleep(keptFor + time.Hour)
+		f.requireNothingKept()
+	})
+}
+
 func TestKindStats_surviveReloadsAndShrinkingAndRankWhatGotSlower(t *testing.T) {
 	withEnds(t, &v1.QueueConfig{Partitions: 3}, func(f *fixture) {
 		for hour := range 4 {

@@ -37,6 +37,7 @@ type due struct {
 	*rows.Kept
 	at    int64 // its place in the lane
 	hasID bool
+	names []rows.NameKey
 	// watched says that some dependents have not been told of the completion, and so are no readers yet.
 	watched bool
 	readers []rows.ResultReader
@@ -75,7 +76,7 @@ func (f *forgetter) round(ctx context.Context) error {
 			break
 		}
 		next := t.remainder(lane, now, t.watched || ended < len(t.readers))
-		change.Changes = append(change.Changes, partition.KeptChange{Old: t.Kept, New: next, HasID: t.hasID})
+		change.Changes = append(change.Changes, partition.KeptChange{Old: t.Kept, New: next, HasID: t.hasID, Names: t.names})
 	}
 	return f.Request(change)
 }
@@ -153,6 +154,9 @@ func (t *due) read(v rows.View, uid uint64) (err error) {
 		if t.journalSize, t.archiveSize, err = t.Measure(v, uid); err != nil {
 			return err
 		}
+	}
+	if t.names, err = t.OwnedNames(v, uid); err != nil {
+		return err
 	}
 	row, ok, err := rows.GetID(v, uid, t.ID)
 	t.hasID = ok && row.Seq == t.Seq

@@ -19,8 +19,7 @@ type Completion struct {
 	Options rows.Options
 	// Attempt is the one that has completed the task.
 	Attempt rows.Attempt
-	// Kind is for a task without a lease.
-	Kind string
+	Kind    string
 }
 
 // SetLowSpace says whether the disks will soon be full. All that is extra goes then, so that it costs no add its place.
@@ -53,11 +52,26 @@ func (c *Partition) keeps(result *rows.Value, o rows.Options) bool {
 
 // newKept begins the row of a task that ends now.
 func (c *Partition) newKept(t *rows.StoredTask, attempt int32) *rows.Kept {
-	k := &rows.Kept{Seq: t.Seq, ID: t.ID, AddedAt: t.AddedAt, CompletedAt: c.wall, Attempt: attempt}
-	if c.keepsHistory {
-		k.SetName(t.Ties)
+	return &rows.Kept{Seq: t.Seq, ID: t.ID, AddedAt: t.AddedAt, CompletedAt: c.wall, Attempt: attempt}
+}
+
+// name makes the unique value of a task that ends lead to what is kept of it, or to nothing if k is nil.
+func (c *Partition) name(b *Batch, t *rows.StoredTask, k *rows.Kept, how rows.Ending) {
+	if !c.keepsHistory || t.Ties.GetUnique() == "" || how == rows.EndingSuperseded {
+		return
 	}
-	return k
+	if k != nil {
+		k.SetName(t.Ties.UniqueName(), t.State == rows.StoredDead)
+		key := k.NameKey(c.m.UID)
+		b.PutName(key, t.Seq)
+		if c.namedSince != nil {
+			c.namedSince[key] = true
+		}
+	} else if c.m.Kept.Tasks > 0 {
+		for _, key := range t.Ties.UniqueName().IndexKeys(c.m.UID) {
+			b.DeleteName(key)
+		}
+	}
 }
 
 // keepWhole keeps the body and the attempts of a task that ends, for d nanoseconds. last is the attempt that ends with it, if any.
@@ -89,6 +103,7 @@ func (c *Partition) keepUnfinished(b *Batch, t *rows.StoredTask, last rows.Attem
 	}
 	k := c.newKept(t, t.Attempt)
 	c.keepWhole(b, k, t, last, d, rows.Retention{Ending: how, Flags: rows.ExtraBody})
+	c.name(b, t, k, how)
 	c.changeKept(b, nil, k)
 	return true
 }
@@ -122,7 +137,11 @@ func (c *Partition) keep(b *Batch, t *rows.StoredTask, done *Completion) {
 		c.keepWhole(b, k, t, done.Attempt, whole, r)
 	} else {
 		c.deleteWhole(b, t)
+		if c.keepsHistory && t.Ties.GetUnique() != "" {
+			k.Extensions = k.Extensions.WithKind(done.Kind)
+		}
 	}
+	c.name(b, t, k, rows.EndingNone)
 	c.countBytes(-t.Size - t.ErrorSize)
 	c.disk.grow(rowOverhead)
 	c.changeKept(b, nil, k)
@@ -199,6 +218,7 @@ type ReviewKept struct {
 
 func (r *ReviewKept) step(c *Partition) {
 	r.First, c.keptSince = c.m.Kept.First, [rows.KeptLanes]int64{}
+	c.namedSince = map[rows.NameKey]bool{}
 	r.Excess = c.keptExcess()
 	c.answerOnceDurable(r)
 }
@@ -208,6 +228,8 @@ type KeptChange struct {
 	Old, New *rows.Kept // New is nil if nothing stays
 	// HasID says that the row of the task's id has not been taken by a later add.
 	HasID bool
+	// Names go if the task does.
+	Names []rows.NameKey
 }
 
 // ChangeKept ends a round that ReviewKept has begun. Nothing else changes a kept task, so the rows are as they were read.
@@ -229,7 +251,13 @@ func (r *ChangeKept) step(c *Partition) {
 		if c.changeKept(b, change.Old, change.New); change.New == nil && change.HasID {
 			c.forgetID(b, change.Old.ID)
 		}
+		for _, key := range change.Names {
+			if change.New == nil && !c.namedSince[key] {
+				b.DeleteName(key)
+			}
+		}
 	}
+	c.namedSince = nil
 	// This comes last, so that no batch has marks beyond rows that a later one was to delete.
 	c.open()
 	for lane := range rows.KeptLanes {

@@ -273,8 +273,10 @@ func (c *Partition) erase(b *Batch, t *rows.StoredTask, last rows.Attempt, how r
 	if how == rows.EndingPurged || how == rows.EndingSelected {
 		stored = rows.EndingCancelled
 	}
-	if how == rows.EndingNone || !c.keepUnfinished(b, t, last, stored) {
+	// A purge promises to delete.
+	if how == rows.EndingNone || how == rows.EndingPurged || !c.keepUnfinished(b, t, last, stored) {
 		c.deleteWhole(b, t)
+		c.name(b, t, nil, how)
 	}
 	c.countBytes(-t.Size - t.ErrorSize)
 	c.stepper().report(b, ref, how.Outcome(), nil, rows.ErrorParts{})

@@ -83,6 +83,8 @@ type Partition struct {
 	withdrawals withdrawals
 	holds       holds
 	disk        *diskState // nil unless the disks are full, or were lately
+	// namedSince has the rows of names that were written during the current round of ForgetKept. It is nil between rounds.
+	namedSince map[rows.NameKey]bool
 	// keptSince has the earliest time that each lane of the kept tasks has got since the last ReviewKept, or 0.
 	keptSince [rows.KeptLanes]int64
 	lowSpace  bool

@@ -32,9 +32,14 @@ func (q *Queues) FindTasks(ctx context.Context, req *v1.FindTasksRequest) (*v1.F
 	if err != nil {
 		return nil, err
 	}
+	// A task that has moved is named only where it is now.
+	arrived := map[routing.TaskID]bool{}
+	for _, f := range best {
+		arrived[f.ID] = arrived[f.ID] || f.Ended != rows.EndingMoved
+	}
 	resp := &v1.FindTasksResponse{MoreQueues: more}
 	for _, row := range queues {
-		if f := best[row.GetName()]; f != nil {
+		if f := best[row.GetName()]; f != nil && (f.Ended != rows.EndingMoved || !arrived[f.ID]) {
 			resp.Tasks = append(resp.Tasks, &v1.TaskRef{Id: f.ID.String(), Queue: row.GetName(), Key: req.GetKey()})
 		}
 	}

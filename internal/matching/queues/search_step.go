@@ -181,7 +181,7 @@ func (s *searchStep) describe(e *rows.Entry) (*v1.Task, error) {
 	}
 	f := &found[0]
 	excerpt, err := s.query.Excerpt(e)
-	if err = cmp.Or(err, f.ReadErrorType(s.v, s.uid), f.ReadSteps(s.v, s.uid, 1), f.ReadEnding(s.v, s.uid)); err != nil {
+	if err = cmp.Or(err, f.ReadErrorType(s.v, s.uid), f.ReadSteps(s.v, s.uid, 1), f.ReadEnding(s.v, s.uid), f.ReadKeptError(s.v, s.uid)); err != nil {
 		return nil, err
 	}
 	task := TaskProto(f, s.id, s.maxAttempts, s.clock)

@@ -37,6 +37,9 @@ func EndedTask(f *rows.Found, id routing.Partition) *v1.Task {
 	t.Attempt = k.Attempt
 	if f.Ended == rows.EndingNone {
 		t.CompletedAt = Timestamp(k.CompletedAt)
+	} else if f.Departure == nil && f.LastError != "" {
+		t.LastError = validText(f.LastError)
+		t.ErrorHeadline = errorgroup.TypedHeadline(f.ErrorType, t.LastError)
 	}
 	if k.HasResult() {
 		t.ResultState, t.ResultKeptUntil = v1.ResultState_RESULT_STATE_KEPT, Timestamp(k.ResultKeptUntil())

@@ -207,7 +207,7 @@ func attemptProto(a *rows.Attempt) *v1.Attempt {
 
 // EarlierProto returns Task.earlier, or nil.
 func EarlierProto(v rows.View, uid uint64, f *rows.Found) (*v1.EarlierAttempts, error) {
-	archive, err := rows.GetArchive(v, uid, f.Seq)
+	archive, err := f.Earlier(v, uid)
 	if err != nil || len(archive.Attempts)+len(archive.Redrives) == 0 {
 		return nil, err
 	}

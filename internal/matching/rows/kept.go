@@ -154,11 +154,7 @@ func (b *Batch) ChangeKept(uid uint64, old, now *Kept) {
 			b.Change(Change{SpaceKeptDue, keptDueKey(uid, lane, is[lane], seq), []byte{FormatV1}})
 		}
 	}
-	if key := cmp.Or(old, now).nameKey(uid); key != nil && old == nil {
-		b.Change(Change{SpaceHistory, key, now.ID[:]})
-	} else if key != nil && now == nil {
-		b.Change(Change{SpaceHistory, key, nil})
-	}
+	b.indexMoved(uid, old, now)
 	if old.Retention().Has(MayHaveArchive) && !now.Retention().Has(MayHaveArchive) {
 		b.DeleteArchive(uid, seq)
 	}
@@ -223,6 +219,23 @@ func (f *Found) ReadEnding(v View, uid uint64) error {
 	return err
 }
 
+// ReadKeptError sets LastError and ErrorType of a kept task that was not completed.
+func (f *Found) ReadKeptError(v View, uid uint64) error {
+	if f.Ended == EndingNone || !f.Kept.Whole() {
+		return nil
+	}
+	last, err := f.Kept.lastFailure(v, uid)
+	f.LastError = last.Error
+	f.ErrorType = last.ErrorType()
+	return err
+}
+
+// lastFailure returns the zero value if no failed attempt is kept.
+func (k *Kept) lastFailure(v View, uid uint64) (Attempt, error) {
+	last, _, err := LastAttempt(v, uid, &StoredTask{Seq: k.Seq, Attempt: k.Failures})
+	return last, err
+}
+
 // GetResult returns the result of task seq, or nil.
 func GetResult(v View, uid, seq uint64) (*Value, error) {
 	return getValue(v, SpaceResults, appendSeqKey(nil, uid, seq))
@@ -267,10 +280,6 @@ func (c *checker) kept(key, _ []byte) {
 			c.report("the task would be kept for ever", "rebuild the index")
 			c.set(SpaceKeptDue, index, []byte{FormatV1})
 		}
-	}
-	if index := k.nameKey(c.UID); index != nil && !bytes.Equal(c.get(SpaceHistory, index), k.ID[:]) {
-		c.report("the task cannot be found by its unique value", "rebuild the index")
-		c.set(SpaceHistory, index, k.ID[:])
 	}
 	sizes := k.Sizes()
 	c.Census.Kept++

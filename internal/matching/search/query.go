@@ -1,9 +1,11 @@
 package search
 
 import (
+	"bytes"
 	"cmp"
 	"strings"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -64,6 +66,12 @@ func (q *Query) inHead(e *rows.Entry) bool {
 	}
 	if q.filter.DeadLetters {
 		if death, ok := h.Letter(); ok && t.In([]byte(death.Error)) {
+			return true
+		}
+	}
+	if origin, ok := h.Header(api.HeaderOriginUnique); ok {
+		// The value comes after two numbers.
+		if parts := bytes.SplitN(origin, []byte(" "), 3); t.In(parts[len(parts)-1]) {
 			return true
 		}
 	}

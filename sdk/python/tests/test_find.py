@@ -33,9 +33,11 @@ def test_find_never_returns_the_task_of_another_key_or_kind(app, yard):
         with pytest.raises(ServerError, match="TASK_NOT_FOUND"):
             miss()
     yard.drain()
+    assert charge.using(key="ann").find("17").id == charged.id
     shipped = ship.using(unique="17", key="ann").add()
     yard.drain()
-    assert charge.using(key="ann").find("17").id == charged.id
+    with pytest.raises(ServerError, match="TASK_NOT_FOUND"):
+        charge.find("17", key="ann")
     assert ship.find("17", key="ann").id == shipped.id
 
 

@@ -136,7 +136,7 @@ func (s *taskSearch) printGaps(a *cli.App, page *v1.SearchTasksResponse) {
 	}
 }
 
-var searchColumns = []string{"ID", "ADDED", "QUEUE", "KIND", "STATE", "TOOK", "PAYLOAD", "DETAIL"}
+var searchColumns = []string{"ID", "ADDED", "QUEUE", "KIND", "STATE", "TOOK", "UNIQUE", "PAYLOAD", "DETAIL"}
 
 func (s *taskSearch) searchCells(t *v1.Task) []string {
 	id := cell(t.GetId(), cli.Unlimited)
@@ -144,7 +144,7 @@ func (s *taskSearch) searchCells(t *v1.Task) []string {
 		return []string{id}
 	}
 	return []string{id, cli.TimeText(cli.ViewTime(t.GetAddedAt())), cell(t.GetQueue(), 40), cell(t.GetKind(), 40), cli.StateName(t.GetState()),
-		tookText(t.GetRunTime()), cell(t.GetPayloadExcerpt(), 160), cell(cmp.Or(Headline(t), stepDetail(t)), 100)}
+		tookText(t.GetRunTime()), cell(t.GetUnique(), 40), cell(t.GetPayloadExcerpt(), 160), cell(cmp.Or(Headline(t), stepDetail(t)), 100)}
 }
 
 func tookText(d *durationpb.Duration) string {
