@@ -8,7 +8,7 @@ func (x *exerciser) history() (check func()) {
 	x.call("TaskService/CancelTask", `"id":%q`, task.GetId())
 	return func() {
 		x.expect(x.call("TaskService/SearchTasks", `"text":"order"`), `"tasks":[{"kind":"ship","state":"TASK_STATE_CANCELLED"}]`)
-		x.expect(x.call("TaskService/FindTasks", `"unique":"order-17"`), "%s", `"tasks":[{"id":"`+task.GetId()+`"}]`)
+		x.expect(x.call("TaskService/FindTasks", `"unique":"order-17"`), `"tasks":[{"id":%q}]`, task.GetId())
 		x.expect(x.call("QueueService/ListKindStats", `"kind":"charge"`), `"kinds":[{"total":{"completed":"1"}}]`)
 	}
 }
