@@ -283,6 +283,9 @@ func (t *trial) checkRows() {
 // a partition for.
 var lasting = []storage.Space{rows.SpaceIDs, rows.SpaceEnded, rows.SpacePasses, rows.SpaceClock, rows.SpaceExpiry, rows.SpaceSchedules, rows.SpaceFires}
 
+// statisticsRow follows the uid in the keys of the hourly statistics, which outlast their tasks by 30 days.
+const statisticsRow = 3
+
 // leftovers reports the rows that empty queues should not have.
 func (t *trial) leftovers() (err error) {
 	for b := range shard.BucketID(buckets) {
@@ -294,6 +297,9 @@ func (t *trial) leftovers() (err error) {
 				if err := v.Scan(space, nil, nil, false, func(key, value []byte) bool {
 					if space == rows.SpaceLapses && binary.BigEndian.Uint64(key[8:]) == uint64(rows.RunAgainMark.At) {
 						return true // one for each partition
+					}
+					if space == rows.SpaceHistory && key[8] == statisticsRow {
+						return true
 					}
 					left = errors.Join(left, fmt.Errorf("a row is left in space %#x: %x = %x", space, key, value))
 					return false
