@@ -295,6 +295,8 @@ func (s *sim) drain() {
 				want = diedOfExpiry(r)
 			case rows.SpaceAttempts:
 				want = attemptsOfDead(r)
+			case rows.SpaceHistory:
+				want = s.lastingHistory(r)
 			case rows.SpaceClock, rows.SpaceOperations:
 				continue
 			case rows.SpaceJournals:
@@ -405,4 +407,23 @@ func TestTree_keeps_its_promises_with_messages_lost_and_partitions_crashing(t *t
 			Limits:     partition.Limits{Leases: 1000, WindowTasks: 8, WindowBytes: 8000, TimerWindow: 4, BatchBytes: 900, WritesInFlight: 3, RecentIDs: 64},
 		})
 	})
+}
+
+// lastingHistory counts the rows of the statistics, and the archives of dead tasks.
+func (s *sim) lastingHistory(r *partitiontest.Runner) int64 {
+	hours, _, err := rows.ReadKindHours(s.Store, r.UID, rows.KindHour{}, rows.KindHour{Hour: 1 << 30}, 1<<20)
+	if err != nil {
+		s.fatalf("statistics: %v", err)
+	}
+	n := int64(len(hours))
+	for _, dead := range r.Select(rows.Sources{Dead: true}, 1<<30) {
+		archive, err := rows.GetArchive(s.Store, r.UID, dead.Seq)
+		if err != nil {
+			s.fatalf("archive: %v", err)
+		}
+		if len(archive.Attempts)+len(archive.Redrives) > 0 {
+			n++
+		}
+	}
+	return n
 }
