@@ -149,9 +149,10 @@ func TestFindTasks_followsAUniqueValueThroughTheLivesOfItsTasks(t *testing.T) {
 }
 
 func TestFindTasks_neverFallsBackOnAnEarlierResult(t *testing.T) {
-	for _, laterKeptFor := range []time.Duration{0, time.Minute, 2 * keptFor} {
+	for _, laterKeptFor := range []time.Duration{0, time.Minute, time.Hour} {
 		withEnds(t, keeping(1), func(f *fixture) {
 			earlier, later := spec(""), spec("")
+			earlier.KeepCompleted = durationpb.New(20 * time.Minute)
 			later.KeepCompleted = durationpb.New(laterKeptFor)
 			for _, s := range []*v1.TaskSpec{earlier, later} {
 				s.Unique = &v1.Unique{Value: "7"}
@@ -159,10 +160,10 @@ func TestFindTasks_neverFallsBackOnAnEarlierResult(t *testing.T) {
 				f.complete("q", f.next())
 			}
 			for range 2 { // before and after the earlier one goes
-				time.Sleep(2 * time.Hour)
+				time.Sleep(15 * time.Minute)
 				resp, err := f.FindTasks(f.ctx, &v1.FindTasksRequest{Namespace: "default", Unique: "7"})
 				require.NoError(f, err)
-				if laterKeptFor < keptFor {
+				if laterKeptFor < time.Hour {
 					require.Empty(f, resp.Tasks)
 				} else {
 					require.Len(f, resp.Tasks, 1)
