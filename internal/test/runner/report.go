@@ -16,6 +16,7 @@ import (
 const (
 	slowest       = 20  // how many tests the summary lists by their time
 	noticeSeconds = 10  // a package that takes this long gets a line of progress
+	repeatedLines = 8   // of the beginning of a failure's output
 	keptLines     = 150 // of each end of a failure's output
 )
 
@@ -147,5 +148,11 @@ func (r *report) summarize() {
 	fmt.Fprintln(r.out)
 	for _, t := range r.failed {
 		fmt.Fprintln(r.out, "FAIL", t.test)
+		// The cause usually comes first, and would be missing from a log that is cut to its end.
+		if len(t.output) > 2*repeatedLines {
+			for _, line := range t.output[:repeatedLines] {
+				fmt.Fprintf(r.out, "%.250s\n", strings.TrimSuffix(line, "\n"))
+			}
+		}
 	}
 }
