@@ -3,6 +3,7 @@ package switchyard
 import (
 	"context"
 	"net"
+	"runtime"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -62,6 +63,8 @@ func (s *completingServer) dial(t *testing.T) *Client {
 }
 
 func TestWorker_completesAndPollsInOneCallWhilePollsAreQuick(t *testing.T) {
+	// On another thread, a poller can wake before the handler has freed its slot, and then sends the completion alone.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	const tasks = 20
 	for name, test := range map[string]struct {
 		pollTime  time.Duration
