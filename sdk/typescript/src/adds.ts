@@ -4,7 +4,7 @@ import { type Answer, type Call, fitting, retryable, type Transport } from "./tr
 
 const MAX_REQUESTS = 2;
 /** A request that takes longer is slow: it may be waiting for a partition that others do not need. */
-const PATIENCE = 500;
+const SLOW_AFTER = 500;
 
 /** The adds to one queue, or to the sticky queue of one worker. */
 export class Adds {
@@ -15,7 +15,7 @@ export class Adds {
   readonly #end: string;
   readonly #waiting: Waiter[] = [];
   readonly #requests = new Set<Shared>();
-  readonly #patience: number;
+  readonly #slowAfter: number;
   #senders = 0;
   #starting = false;
 
@@ -27,7 +27,7 @@ export class Adds {
     this.#path = transport.path(queue, "/tasks:add");
     this.#end = stickyWorker ? `,"stickyWorker":${JSON.stringify(stickyWorker)}}` : "}";
     // A sticky queue has one partition.
-    this.#patience = stickyWorker ? 0 : Math.min(PATIENCE, transport.settings.requestTimeout / 4);
+    this.#slowAfter = stickyWorker ? 0 : Math.min(SLOW_AFTER, transport.settings.requestTimeout / 4);
   }
 
   add(spec: string): Promise<Answer> {
@@ -64,11 +64,12 @@ export class Adds {
       const count = fitting(waiting, ({ spec }) => spec.length);
       const request = new Shared(waiting.splice(0, count), this.#send, this.#start);
       this.#requests.add(request);
-      const last = await request.run(this.#patience);
+      const last = await request.run(this.#slowAfter);
       this.#requests.delete(request);
       if (retryable(last)) this.#expire(waiting, last);
     }
-    if (!--this.#senders) this.#idle();
+    this.#senders--;
+    if (!this.#senders) this.#idle();
   }
 
   /** In an outage, those who have waited long enough fail without a try of their own. */

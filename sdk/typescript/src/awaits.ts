@@ -110,7 +110,8 @@ export class Awaits {
       if (!mine.length) break;
       await this.#poll(mine.filter((waiter) => waiter.settle));
     }
-    if (!--this.#polls) this.#idle();
+    this.#polls--;
+    if (!this.#polls) this.#idle();
   }
 
   async #poll(waiters: Waiter[]): Promise<void> {
@@ -118,7 +119,11 @@ export class Awaits {
     if (!left) return;
     // A poll that nobody waits for would keep the process alive.
     const controller = new AbortController();
-    for (const waiter of waiters) waiter.leave = () => void (--left || controller.abort());
+    for (const waiter of waiters)
+      waiter.leave = () => {
+        left--;
+        if (!left) controller.abort();
+      };
     const wait = this.#shared && this.#polls >= LONG_POLLS ? SHORT_WAIT : LONG_WAIT;
     let answers: Answer[];
     try {

@@ -68,7 +68,8 @@ function groups(tasks: Prepared[]): Prepared[][] {
     const name = `${task.queue}/${task.stickyWorker}`;
     let group = open.get(name);
     if (!group || ((task.fields.after ?? task.fields.batch) && group !== all.at(-1))) {
-      all.push((group = []));
+      group = [];
+      all.push(group);
       open.set(name, group);
     }
     group.push(task);

@@ -41,7 +41,12 @@ export class Connection {
 /** Keeps a value until it is idle, since a program may use any number of queues. */
 function cached<T>(values: Map<string, T>, name: string, create: (idle: () => void) => T): T {
   let value = values.get(name);
-  if (!value) values.set(name, (value = create(() => values.get(name) === value && values.delete(name))));
+  if (!value) {
+    value = create(() => {
+      if (values.get(name) === value) values.delete(name);
+    });
+    values.set(name, value);
+  }
   return value;
 }
 

@@ -44,7 +44,8 @@ function loss(value: unknown, path: PropertyKey[], parents: object[]): string | 
       if (fields[key] === undefined && typeof key === "string") continue;
       if (typeof key === "string" && HALF_PAIR.test(key)) return "a key has half of a surrogate pair";
       path.push(key);
-      if ((problem = loss(fields[key], path, parents))) break;
+      problem = loss(fields[key], path, parents);
+      if (problem) break;
       path.pop();
     }
   }

@@ -72,7 +72,10 @@ export async function unknownFields(schema: Schema, value: unknown, output: unkn
     for (const path of dropped) {
       const part = at(copy, path);
       Object.defineProperty(at(copy, path.slice(0, -1)), path.at(-1) as string, {
-        get: () => (unread.delete(path), part),
+        get: () => {
+          unread.delete(path);
+          return part;
+        },
       });
     }
     JSON.stringify(await read(schema, copy, "")); // This reads what the schema has only passed on.

@@ -59,8 +59,8 @@ export class Routes {
   /** Notes the hint that an address has sent, and reports whether to ask all addresses who they are. */
   hinted(at: number, queue: string, owners: string[] | undefined, now: number): boolean {
     if (!Array.isArray(owners) || !owners.length || owners.length > MAX_OWNERS) return false;
-    if (this.#owners.set(queue, owners).size > MAX_QUEUES)
-      this.#owners.delete(this.#owners.keys().next().value as string);
+    this.#owners.set(queue, owners);
+    if (this.#owners.size > MAX_QUEUES) this.#owners.delete(this.#owners.keys().next().value as string);
     // A sole owner sends no hint: this is another node.
     if (owners.length === 1 && owners[0] === this.nodes[at]) this.nodes[at] = "";
     if (now < this.#askAt || owners.every((owner) => !owner || this.nodes.includes(owner))) return false;

@@ -37,13 +37,13 @@ export class Shared {
     this.#lighter = lighter;
   }
 
-  /** Answers all callers, and returns the last answer. The request is slow after `patience`, or never for 0. */
-  async run(patience: number): Promise<Answer | undefined> {
-    if (patience) this.#hedgeAfter(patience);
+  /** Answers all callers, and returns the last answer. The request is slow after `slowAfter`, or never for 0. */
+  async run(slowAfter: number): Promise<Answer | undefined> {
+    if (slowAfter) this.#hedgeAfter(slowAfter);
     try {
       const answers = await this.#send(this.#waiters.map(({ spec }) => spec));
       // This error is not retried, and may be that of one partition.
-      if (patience && hasReason(answers[0], "STORAGE_FAILED")) await this.#sendApart(4 * patience);
+      if (slowAfter && hasReason(answers[0], "STORAGE_FAILED")) await this.#sendApart(4 * slowAfter);
       this.#over = true;
       // A task that is on its way may yet be added.
       if (this.#apart && answers.some((answer) => answer instanceof ServerError)) await this.#apart;
@@ -62,15 +62,15 @@ export class Shared {
     if (this.#over) return;
     this.#timer = setTimeout(() => {
       if (step < STEPS) return this.#hedgeAfter(pause, step + 1);
-      this.#weigh();
+      this.#updateLoad();
       this.#apart = this.#sendApart(2 * pause).then(() => {
-        this.#weigh();
+        this.#updateLoad();
         this.#hedgeAfter(2 * pause);
       });
     }, pause / STEPS);
   }
 
-  #weigh(): void {
+  #updateLoad(): void {
     let load = 0;
     for (const { spec } of this.#unanswered ?? this.#waiters)
       load += Math.max(1 / MAX_ITEMS, spec.length / MAX_REQUEST);

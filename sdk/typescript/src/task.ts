@@ -112,7 +112,8 @@ export function newId(): string {
   const time = Date.now();
   if (time !== lastTime) {
     const hex = time.toString(16).padStart(12, "0");
-    [lastTime, lastPrefix] = [time, `${hex.slice(0, 8)}-${hex.slice(8)}-7`];
+    lastTime = time;
+    lastPrefix = `${hex.slice(0, 8)}-${hex.slice(8)}-7`;
   }
   return lastPrefix + crypto.randomUUID().slice(15);
 }

@@ -40,7 +40,8 @@ export class Runner implements OnApplicationBootstrap, OnModuleDestroy {
       ...rest,
       handlers: all,
     });
-    this.running = this.run((this.worker = worker));
+    this.worker = worker;
+    this.running = this.run(worker);
   }
 
   get alive(): boolean {

@@ -34,7 +34,7 @@ export class Clock {
       const { holds, config: { rateLimit, keyRateLimit, fairnessKeys } = {} } = raw.queue as Limits;
       const limited =
         !paused && (holds?.length || rateLimit || keyRateLimit || fairnessKeys?.some((key) => key.rateLimit));
-      const patience = Math.max(LONGEST_LIMIT, 2000 / (rateLimit || Infinity));
+      const timeout = Math.max(LONGEST_LIMIT, 2000 / (rateLimit || Infinity));
       for await (const task of queues.tasks(name, { states: ["delayed", "retrying", "ready", "held"] })) {
         const { kind = "", state } = task;
         if (!kinds.has(kind)) continue;
@@ -42,7 +42,7 @@ export class Clock {
         if (state === "held" && !runAt) continue;
         if (state !== "ready" && runAt) wait = Math.min(wait, Math.max(runAt.getTime() - now, 0) + 2);
         // Nobody tells when a limit lets the next task through, so the steps double.
-        else if (!waited || (limited && waited < patience)) wait = Math.min(wait, Math.max(waited, FIRST_STEP));
+        else if (!waited || (limited && waited < timeout)) wait = Math.min(wait, Math.max(waited, FIRST_STEP));
       }
     }
     return wait;

@@ -14,7 +14,7 @@ import * as wire from "../wire.js";
 import { callers, type Origin } from "../worker/context.js";
 import { execute, type JobMiddleware } from "../worker/execute.js";
 import { callHook, type Hooks } from "../worker/hooks.js";
-import { RunningJob, type Surroundings } from "../worker/job.js";
+import { RunningJob, type JobRuntime } from "../worker/job.js";
 import { taskLogs } from "../worker/log.js";
 import { LogSender } from "../worker/log-sender.js";
 import type { Outcome, Stored } from "../worker/messages.js";
@@ -69,7 +69,7 @@ export class Drain {
     private readonly client: Client,
     private readonly clock: Clock,
     /** The dead tasks that earlier drains have seen. */
-    private readonly mourned: Set<string>,
+    private readonly seenDead: Set<string>,
     private readonly origin: Origin,
     handlers: readonly Handler[],
     options: DrainOptions,
@@ -99,8 +99,8 @@ export class Drain {
     const { queues } = this.client;
     for await (const { name } of queues.list()) {
       for await (const { id, kind = "", error, raw } of queues.tasks(name, { states: ["dead"] })) {
-        if (raw.death?.attempts || !this.handlers.has(kind) || this.mourned.has(id)) continue;
-        this.mourned.add(id);
+        if (raw.death?.attempts || !this.handlers.has(kind) || this.seenDead.has(id)) continue;
+        this.seenDead.add(id);
         deaths.push({ name: `${kind} ${id}`, error, thrown: undefined });
       }
     }
@@ -115,8 +115,11 @@ export class Drain {
     for (let settled = false, looked = false, waited = 0; !(await isDone?.());) {
       const before = this.attempts.length;
       for await (const [queue, task] of this.poll()) await this.attempt(queue, task);
-      if (this.attempts.length > before) [settled, looked, waited] = [false, false, 0];
-      else if (looked) return false;
+      if (this.attempts.length > before) {
+        settled = false;
+        looked = false;
+        waited = 0;
+      } else if (looked) return false;
       else if (!settled) {
         await this.clock.advance(0); // Dependents are released in the background.
         settled = true;
@@ -196,13 +199,13 @@ export class Drain {
     const progress: Progress[] = [];
     const record = (_: number, report: wire.Progress): void => void progress.push(progressOf(report));
     const log = new LogSender(client.connection.transport, queue, task.leaseToken);
-    const surroundings: Surroundings = {
+    const runtime: JobRuntime = {
       ...{ client, handlers, stopCode, warn, progress: record, progressGap: 0 },
       taskLogs: this.options.taskLogs ?? true,
       test: { restarts: !!this.options.restartAfterSteps, skipped: this.clock.skipped },
       log: (_, line) => log.add(line),
     };
-    const job = new RunningJob(surroundings, 0, queue, task);
+    const job = new RunningJob(runtime, 0, queue, task);
     const call = { handler, middleware: this.options.middleware ?? [], job, payload: task, resultBytes };
 
     let thrown: unknown;

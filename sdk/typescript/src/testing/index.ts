@@ -61,7 +61,7 @@ class TestServer {
   readonly #process: ServerProcess;
   readonly #added: Added[] = [];
   readonly #clock: Clock;
-  readonly #mourned = new Set<string>();
+  readonly #seenDead = new Set<string>();
   readonly #origin = new Origin();
 
   /** @internal */
@@ -94,7 +94,7 @@ class TestServer {
   /** Runs handlers one at a time, until no task is left for them. Time limits apply only in strict mode. */
   async drain(handlers: readonly Handler[], options: DrainOptions = {}): Promise<Attempt[]> {
     const origin = this.client.strict ? this.#origin : new Origin();
-    return new Drain(this.client, this.#clock, this.#mourned, origin, handlers, options).run();
+    return new Drain(this.client, this.#clock, this.#seenDead, origin, handlers, options).run();
   }
 
   /** Moves this process's tasks from the outbox, as the transaction sees it, to the server. Returns their number. */

@@ -6,7 +6,7 @@ import { MessageChannel } from "node:worker_threads";
 import type { Client } from "../client.js";
 import { hooks } from "../connection.js";
 import { InvalidInput } from "../errors.js";
-import { Desk } from "./desk.js";
+import { Executor } from "./executor.js";
 import { partsOf } from "./failure.js";
 import type { ChildReport, Isolation, Order } from "./messages.js";
 import type { Config } from "./options.js";
@@ -107,14 +107,14 @@ export function serveParent(client: Client, config: Config): Promise<void> {
   for (const name of ["SIGTERM", "SIGINT"]) process.on(name, () => undefined);
   process.on("uncaughtExceptionMonitor", (error) => tell({ uncaught: partsOf(error) }));
 
-  const desk = new Desk(client, { ...config, concurrency, taskLogs }, tell, (started) => tell({ started }));
+  const executor = new Executor(client, { ...config, concurrency, taskLogs }, tell, (started) => tell({ started }));
   const { port1, port2 } = new MessageChannel();
-  const relay = spawnThread({ board: desk.board.memory, port: port2 });
+  const relay = spawnThread({ slotTable: executor.slotTable.memory, port: port2 });
   return new Promise((resolve, reject) => {
     relay.on("error", reject).on("online", () => tell({ ready: true }));
     port1.on("message", (order: Order) => {
       hooks.adding = undefined;
-      if (order.type !== "exit") return desk.receive(order);
+      if (order.type !== "exit") return executor.receive(order);
       port1.close();
       relay.unref();
       for (const end of [resolve, ...idle]) end();

@@ -19,8 +19,8 @@ import { Run } from "./steps/run.js";
 import { currentStep } from "./steps/scope.js";
 import { wellFormed } from "./text.js";
 
-/** What runs a job: a worker's desk, or a test. */
-export interface Surroundings {
+/** What runs a job: a worker's executor, or a test. */
+export interface JobRuntime {
   readonly client: Client;
   /** Of the reports within so many milliseconds, only the last is passed on. */
   readonly progressGap: number;
@@ -51,7 +51,7 @@ export class RunningJob implements WorkflowJob {
   readonly maxAttempts: number;
   readonly headers: Record<string, string>;
   readonly lastError: string;
-  readonly #surroundings: Surroundings;
+  readonly #runtime: JobRuntime;
   readonly #slot: number;
   readonly #task: wire.Leased;
   #controller: AbortController | undefined;
@@ -65,7 +65,7 @@ export class RunningJob implements WorkflowJob {
   #unsent: wire.Progress | undefined;
 
   constructor(
-    surroundings: Surroundings,
+    runtime: JobRuntime,
     slot: number,
     readonly queue: string,
     task: wire.Leased,
@@ -77,13 +77,13 @@ export class RunningJob implements WorkflowJob {
     this.maxAttempts = task.maxAttempts;
     this.headers = task.headers;
     this.lastError = task.lastError;
-    this.#surroundings = surroundings;
+    this.#runtime = runtime;
     this.#slot = slot;
     this.#task = task;
   }
 
   get client(): Client {
-    return this.#surroundings.client;
+    return this.#runtime.client;
   }
 
   get addedAt(): Date {
@@ -102,10 +102,10 @@ export class RunningJob implements WorkflowJob {
   }
 
   get log(): TaskLog {
-    return (this.#log ??= logOf(this.#surroundings.taskLogs, {
+    return (this.#log ??= logOf(this.#runtime.taskLogs, {
       replaying: () => !!this.#run?.journal.ahead.size,
       step: () => this.#run && currentStep(this.#run),
-      write: (line) => this.#ended || this.#surroundings.log(this.#slot, line),
+      write: (line) => this.#ended || this.#runtime.log(this.#slot, line),
     }));
   }
 
@@ -120,7 +120,7 @@ export class RunningJob implements WorkflowJob {
     if (typeof fraction === "number" ? fraction >= 2 : fraction !== undefined) warnOfProgress();
     const known = typeof fraction === "number" && !isNaN(fraction);
     this.#unsent = { fraction: known ? Math.min(Math.max(fraction, 0), 1) : undefined, text };
-    const { progressGap } = this.#surroundings;
+    const { progressGap } = this.#runtime;
     if (performance.now() >= this.#progressAt + progressGap) this.#sendProgress();
     else this.#progressTimer ??= setTimeout(() => this.#sendProgress(), progressGap);
   };
@@ -133,7 +133,7 @@ export class RunningJob implements WorkflowJob {
     const send = (): Promise<Answer[]> =>
       transport.batch(path, [report], (reports) => ({ reports }), { repeats: retryableSoon });
     let [answer] = await send();
-    while (diskFull(answer) && !this.#surroundings.test) {
+    while (diskFull(answer) && !this.#runtime.test) {
       await this.pauseForSpace();
       this.throwIfAborted();
       [answer] = await send();
@@ -143,12 +143,12 @@ export class RunningJob implements WorkflowJob {
       this.lose(answer.reason);
     }
     this.#task.checkpoint = checkpoint;
-    if (!this.#ended) this.#surroundings.saved?.(this.#slot, checkpoint);
+    if (!this.#ended) this.#runtime.saved?.(this.#slot, checkpoint);
   };
 
   /** Follows a write that a full disk has refused. The pause does not count towards the timeout. */
   async pauseForSpace(): Promise<void> {
-    if (!this.#ended) this.#surroundings.diskFull?.(this.#slot);
+    if (!this.#ended) this.#runtime.diskFull?.(this.#slot);
     await sleep(FULL_DISK_PAUSE);
   }
 
@@ -169,7 +169,7 @@ export class RunningJob implements WorkflowJob {
     expect(!task || "output" in task, "what defineTask() returns", task);
     if (
       !task &&
-      [...this.#surroundings.handlers.values()].some(
+      [...this.#runtime.handlers.values()].some(
         (other) => other.task.kind !== this.kind && !checksNothing(other.task.output),
       )
     ) {
@@ -188,14 +188,14 @@ export class RunningJob implements WorkflowJob {
 
   openRun(): Run {
     if (this.#run) return this.#run;
-    this.#run = new Run(this, this.#task, this.#surroundings);
+    this.#run = new Run(this, this.#task, this.#runtime);
     if (this.#ended) void this.#run.close();
     return this.#run;
   }
 
   /** The limit of this attempt, in milliseconds. */
   get timeout(): number {
-    const { handlers, defaultTimeout } = this.#surroundings;
+    const { handlers, defaultTimeout } = this.#runtime;
     const defined = handlers.get(this.kind)?.task.defaults.timeout as string | undefined;
     return wire.ms(this.#task.timeout) || wire.ms(defined) || defaultTimeout || Infinity;
   }
@@ -206,15 +206,15 @@ export class RunningJob implements WorkflowJob {
 
   /** Writes to the worker's log, and to that of the task if it is kept. */
   warn(message: string): void {
-    this.#surroundings.warn(`${this.kind} ${this.id}: ${message}`);
-    if (this.#surroundings.taskLogs) this.log.warn(message);
+    this.#runtime.warn(`${this.kind} ${this.id}: ${message}`);
+    if (this.#runtime.taskLogs) this.log.warn(message);
   }
 
   /** Attempts count from the last step that has succeeded. */
   renumber(attempt: number): void {
     if (attempt === this.attempt || this.#ended) return;
     this.attempt = this.#task.attempt = attempt;
-    this.#surroundings.renumbered?.(this.#slot, attempt);
+    this.#runtime.renumbered?.(this.#slot, attempt);
   }
 
   /** Aborts the signal and throws its reason, after the server has said that the lease is over. */
@@ -235,7 +235,7 @@ export class RunningJob implements WorkflowJob {
 
   /** Throws if the handler's return does not complete the task, so that middleware sees no success. */
   returned(): void {
-    this.#returnedLate = !this.noticed && this.#surroundings.stopCode(this.#slot) === "timeout";
+    this.#returnedLate = !this.noticed && this.#runtime.stopCode(this.#slot) === "timeout";
     if (this.noticed || this.#returnedLate) this.signal.throwIfAborted();
   }
 
@@ -250,7 +250,7 @@ export class RunningJob implements WorkflowJob {
   }
 
   #look(): AbortCode | undefined {
-    const code = this.#ended ? undefined : this.#surroundings.stopCode(this.#slot);
+    const code = this.#ended ? undefined : this.#runtime.stopCode(this.#slot);
     if (code) this.abort(code);
     return code ?? (this.#controller?.signal.reason as TaskAborted | undefined)?.code;
   }
@@ -261,7 +261,7 @@ export class RunningJob implements WorkflowJob {
     this.#progressTimer = this.#unsent = undefined;
     this.#progressAt = performance.now();
     const shown = typeof text === "string" ? wellFormed(text.slice(0, MAX_PROGRESS_TEXT)) : "";
-    this.#surroundings.progress(this.#slot, { fraction, text: shown });
+    this.#runtime.progress(this.#slot, { fraction, text: shown });
   }
 
   #parents(output?: Schema): TaskHandle[] {

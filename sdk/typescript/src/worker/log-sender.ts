@@ -6,14 +6,14 @@ import { ServerError } from "../errors.js";
 import { backoff, retryable, type Transport } from "../transport.js";
 import type * as wire from "../wire.js";
 import { partitionOf } from "./requests.js";
-import { Shuttle } from "./shuttle.js";
+import { Batcher } from "./batcher.js";
 
 const LINGER = 50;
 const CLOSE_LIMIT = 2000;
 const MAX_BYTES = 256 << 10;
 const MAX_DROPPED = 2 ** 31 - 1;
 
-const shuttle = new Shuttle("log", "batches");
+const batcher = new Batcher("log", "batches");
 
 /** As the server counts it. */
 const sizeOf = ({ text, step = "" }: wire.LogLine): number => Buffer.byteLength(text) + Buffer.byteLength(step) + 64;
@@ -43,7 +43,9 @@ export class LogSender {
   add(line: wire.LogLine): void {
     if (this.closed) return;
     this.lines.push(line);
-    for (this.bytes += sizeOf(line); this.bytes > MAX_BYTES; this.dropped++) {
+    this.bytes += sizeOf(line);
+    while (this.bytes > MAX_BYTES) {
+      this.dropped++;
       this.bytes -= sizeOf(this.lines.shift() as wire.LogLine);
     }
     this.timer ??= setTimeout(() => void this.flush(), LINGER);
@@ -76,17 +78,20 @@ export class LogSender {
   private take(): Batch {
     const { lines, dropped } = this;
     clearTimeout(this.timer);
-    [this.lines, this.bytes, this.dropped, this.timer] = [[], 0, 0, undefined];
+    this.lines = [];
+    this.bytes = 0;
+    this.dropped = 0;
+    this.timer = undefined;
     return { lines, dropped: Math.min(dropped, MAX_DROPPED) };
   }
 
   private async send({ lines, dropped }: Batch): Promise<void> {
     const { transport, queue, leaseToken, restarted } = this;
     if (!lines.length && !dropped) return;
-    const items = [JSON.stringify({ leaseToken, lines, dropped, restarted, id: randomUUID() })];
+    const records = [JSON.stringify({ leaseToken, lines, dropped, restarted, id: randomUUID() })];
     for (let failures = 0; !this.closed; failures++) {
-      const [answer] = await shuttle
-        .send(transport, queue, "", { items, partition: partitionOf(leaseToken) })
+      const [answer] = await batcher
+        .send(transport, queue, "", { records, partition: partitionOf(leaseToken) })
         .catch(() => []);
       if (answer && !(answer instanceof ServerError)) {
         this.restarted = undefined;

@@ -100,7 +100,7 @@ export interface Plan {
   stickyWorker: string;
   isolation: Isolation | undefined;
   /** Which stored outcomes the program wants to hear of. */
-  hears: { complete: boolean; fail: boolean; release?: never };
+  notify: { complete: boolean; fail: boolean; release?: never };
 }
 
 export type Level = "info" | "warn" | "error";

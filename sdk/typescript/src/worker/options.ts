@@ -3,7 +3,7 @@ import type { LogLevel } from "../job.js";
 import * as r from "../rules.js";
 import type { Schedule } from "../schedules.js";
 import type { Handler } from "../task.js";
-import { MAX_PREFETCH } from "./board.js";
+import { MAX_PREFETCH } from "./slot-table.js";
 import type { JobMiddleware } from "./execute.js";
 import type { Hooks } from "./hooks.js";
 import { taskLogs } from "./log.js";

@@ -43,10 +43,13 @@ function remind(): void {
 
 /** Warns if the program runs out of work before the returned function is called. */
 export function expectRun(): () => void {
-  if (!unstarted++) process.once("beforeExit", remind);
+  if (!unstarted) process.once("beforeExit", remind);
+  unstarted++;
   let waiting = true;
   return () => {
-    if (waiting && !--unstarted) process.off("beforeExit", remind);
+    if (!waiting) return;
+    unstarted--;
+    if (!unstarted) process.off("beforeExit", remind);
     waiting = false;
   };
 }

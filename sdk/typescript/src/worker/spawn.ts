@@ -7,8 +7,8 @@ declare const THREAD_SOURCE: string;
 export interface ThreadData {
   /** The thread of a child process has none, and only passes orders on. */
   plan?: Plan;
-  board: SharedArrayBuffer;
-  /** The desk is at the other end. */
+  slotTable: SharedArrayBuffer;
+  /** The executor is at the other end. */
   port: MessagePort;
 }
 

@@ -5,7 +5,7 @@ import { InvalidInput, messageOf, ServerError, ServerTooOld, SwitchyardError } f
 import * as r from "../rules.js";
 import * as wire from "../wire.js";
 import { claimChildren, isolationOf, isWorkerChild, serveParent } from "./child.js";
-import { Desk } from "./desk.js";
+import { Executor } from "./executor.js";
 import { callHook } from "./hooks.js";
 import { writeLog } from "./logger.js";
 import type { FromThread, Level, Order, Plan, Problem, Stored, ToThread } from "./messages.js";
@@ -26,7 +26,7 @@ export class Worker {
   #running: Promise<void> | undefined;
   #thread: Thread | undefined;
   #stopping = false;
-  #sickness = "";
+  #healthProblem = "";
   readonly #hooks = new Set<Promise<void>>();
   /** Ends a run whose thread has not started. */
   #giveUp: (() => void) | undefined;
@@ -58,9 +58,10 @@ export class Worker {
     const warn = (message: string): void => this.#log("warn", message);
     const releaseSignals = signal ? undefined : takeSignals(hurry, Math.min(this.#config.killAfter, r.MAX_TIMER), warn);
     this.#stopping = false;
-    this.#sickness = "";
+    this.#healthProblem = "";
     try {
-      await (this.#running = this.#work());
+      this.#running = this.#work();
+      await this.#running;
     } finally {
       signal?.removeEventListener("abort", stop);
       releaseSignals?.();
@@ -74,7 +75,7 @@ export class Worker {
    * restart helps: the worker is full of stuck handlers, or has had no child process for two minutes.
    */
   get alive(): boolean {
-    return !!this.#running && !this.#sickness;
+    return !!this.#running && !this.#healthProblem;
   }
 
   /** Takes no more tasks, and waits until `run` has ended. With `now`, handlers' signals are aborted at once. */
@@ -98,40 +99,41 @@ export class Worker {
     }
 
     const { port1, port2 } = new MessageChannel();
-    const desk = new Desk(this.#client, config, (report) => port1.postMessage(report));
-    port1.on("message", (order: Order) => desk.receive(order));
-    const thread = (this.#thread = spawnThread({ plan, board: desk.board.memory, port: port2 }));
+    const executor = new Executor(this.#client, config, (report) => port1.postMessage(report));
+    port1.on("message", (order: Order) => executor.receive(order));
+    const thread = spawnThread({ plan, slotTable: executor.slotTable.memory, port: port2 });
+    this.#thread = thread;
 
-    process.on("uncaughtExceptionMonitor", desk.uncaught);
-    const chores = new AbortController();
+    process.on("uncaughtExceptionMonitor", executor.uncaught);
+    const background = new AbortController();
     let failure: Error | undefined;
-    const begin = (chore: Promise<void>): void =>
-      void chore.catch((error: unknown) => {
-        if (chores.signal.aborted) return;
+    const begin = (work: Promise<void>): void =>
+      void work.catch((error: unknown) => {
+        if (background.signal.aborted) return;
         failure ??= error as Error;
         return this.stop();
       });
-    begin(this.#refreshToken(chores.signal));
+    begin(this.#refreshToken(background.signal));
     const problem = await new Promise<Problem | undefined>((resolve) => {
       thread.on("error", (error) => resolve({ message: `the worker's thread has failed: ${error.stack}` }));
       thread.on("message", (message: FromThread) => {
         if (message.type === "log") this.#log(message.level, message.message);
         else if (message.type === "done") resolve(message.problem);
-        else if (message.type === "health") this.#sickness = message.problem;
-        else if (message.type === "ready") begin(keepSchedules(this.#client, config, this.#log, chores.signal));
+        else if (message.type === "health") this.#healthProblem = message.problem;
+        else if (message.type === "ready") begin(keepSchedules(this.#client, config, this.#log, background.signal));
         else this.#announce(message.attempt, message.type === "stored");
       });
     });
-    chores.abort();
+    background.abort();
     port1.close();
-    desk.abandon();
-    process.off("uncaughtExceptionMonitor", desk.uncaught);
+    executor.abandon();
+    process.off("uncaughtExceptionMonitor", executor.uncaught);
     await thread.terminate();
     await this.#finishHooks();
 
     if (failure) throw failure;
     if (problem) throw errorOf(problem);
-    if (desk.busy) throw new SwitchyardError(`handlers that ignore job.signal are still running: ${desk.busy}`);
+    if (executor.busy) throw new SwitchyardError(`handlers that ignore job.signal are still running: ${executor.busy}`);
   }
 
   #announce(attempt: Stored, withHook: boolean): void {
@@ -176,7 +178,7 @@ export class Worker {
     return {
       ...{ queues, strictOrder, concurrency, prefetch, stopTimeout, killAfter, version, stickyWorker },
       enforceConcurrency: this.#config.enforceConcurrency,
-      hears: { complete: !!this.#config.onCompleted, fail: !!(this.#config.onFailed ?? this.#config.sentry) },
+      notify: { complete: !!this.#config.onCompleted, fail: !!(this.#config.onFailed ?? this.#config.sentry) },
       settings: transport.settings,
       token: transport.token && (await transport.credential()),
       kinds: [...handlers.values()].map(({ task, atMostOnce }) => {

@@ -37,7 +37,7 @@ function continueAsNew(run: Run, args: unknown[]): Promise<never> {
   const name = "continueAsNew";
   return run.admit(name, () => {
     const { kind, queue, headers } = run.job;
-    const { task } = run.surroundings.handlers.get(kind) as Handler;
+    const { task } = run.runtime.handlers.get(kind) as Handler;
     const [input] = args;
     const isTask = typeof (input as { encode?: unknown } | null | undefined)?.encode === "function";
     r.expect(args.length < 2 && !isTask, "only the task's next input", input);
@@ -51,7 +51,7 @@ function continueAsNew(run: Run, args: unknown[]): Promise<never> {
 const named = (name: string, value: unknown): unknown => ({ name, value });
 
 export function stepsOf(run: Run): WorkflowSteps {
-  const { test } = run.surroundings;
+  const { test } = run.runtime;
   const gather = (settled: boolean) => (name: string, children: unknown, options: unknown) =>
     run.step(name, () => gathering(run, r.list(prepared)(children), options, settled)) as never;
   return {

@@ -5,7 +5,7 @@ import { about } from "../../steps/errors.js";
 import { now } from "../../transport.js";
 import { soon } from "../turns.js";
 import type { Call } from "./call.js";
-import { type Marker, patienceFor } from "./late-markers.js";
+import { type Marker, timeoutFor } from "./late-markers.js";
 import type { Run } from "./run.js";
 
 const PROBLEM = "an earlier run has called it by now, but this one has not, so both branches of a race may run";
@@ -20,7 +20,7 @@ export class LateCalls {
   /** The highest order that the handler has been given. */
   private given = 0;
   private burst: Burst | undefined;
-  private patience: NodeJS.Timeout | undefined;
+  private timer: NodeJS.Timeout | undefined;
 
   constructor(private readonly run: Run) {}
 
@@ -48,12 +48,12 @@ export class LateCalls {
   /** The next marker holds back an outcome. */
   hold(): void {
     const marker = this.run.lateMarkers.next as Marker;
-    this.patience ??= setTimeout(() => this.giveUp(marker), patienceFor(marker, this.run.suspension.timeLeft()));
+    this.timer ??= setTimeout(() => this.giveUp(marker), timeoutFor(marker, this.run.suspension.timeLeft()));
   }
 
   stop(): void {
-    clearTimeout(this.patience);
-    this.patience = undefined;
+    clearTimeout(this.timer);
+    this.timer = undefined;
   }
 
   private beginBurst(rival: Call | undefined): Burst {

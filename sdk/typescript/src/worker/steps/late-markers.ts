@@ -10,7 +10,7 @@ const MAX_ENTRIES = 9000;
 const MAX_LABEL = 220;
 const KEPT = 48;
 const MARGIN = 1000;
-const MAX_PATIENCE = 600_000;
+const MAX_TIMEOUT = 600_000;
 
 export interface Marker {
   /** The name of the late call, perhaps shortened. */
@@ -26,8 +26,8 @@ function labelOf(name: string): string {
   return `${Array.from(name).slice(0, KEPT).join("")}~${hash}`;
 }
 
-export const patienceFor = ({ elapsed }: Marker, timeLeft: number): number =>
-  Math.min(elapsed + MARGIN, MAX_PATIENCE, timeLeft / 2);
+export const timeoutFor = ({ elapsed }: Marker, timeLeft: number): number =>
+  Math.min(elapsed + MARGIN, MAX_TIMEOUT, timeLeft / 2);
 
 export class LateMarkers {
   private readonly labels = new Set<string>();

@@ -10,13 +10,13 @@ import type * as wire from "../../wire.js";
 import { diskFull } from "../disk-full.js";
 import type { RunningJob } from "../job.js";
 import { JOURNAL_VERSION, partitionOf } from "../requests.js";
-import { Shuttle } from "../shuttle.js";
+import { Batcher } from "../batcher.js";
 import { soon } from "../turns.js";
 
 /** So many requests can be under way for a queue. */
-const LANES = 2;
+const STREAMS = 2;
 
-const shuttle = new Shuttle("record", "records");
+const batcher = new Batcher("record", "records");
 let recorders = 0;
 
 export interface StepRecord {
@@ -56,7 +56,7 @@ export class Recorder {
   /** That of the last record which was sent. */
   sentSuspendAfter: number | undefined;
   private readonly transport: Transport;
-  private readonly lane = recorders++ % LANES;
+  private readonly stream = recorders++ % STREAMS;
   private readonly spec: string;
   private readonly waiting: Waiter[] = [];
   private readonly reads: (() => Promise<void>)[] = [];
@@ -66,7 +66,7 @@ export class Recorder {
     private readonly job: RunningJob,
     private readonly task: wire.Leased,
     /** Whether to repeat a request for as long as the lease lasts. */
-    private readonly patient: boolean,
+    private readonly retrying: boolean,
     /** Returns `suspendAfter` if the handler is idle but for so many records. */
     private readonly idleAfter: (records: number) => number | undefined,
   ) {
@@ -132,11 +132,11 @@ export class Recorder {
     const last = waiters.length - 1;
     const idle = this.parallel && waiters.every(({ record }) => record.waits);
     this.sentSuspendAfter = idle ? this.idleAfter(waiters.length) : undefined;
-    const items = waiters.map(({ record }, i) => this.encode(record, i === last ? this.sentSuspendAfter : undefined));
+    const records = waiters.map(({ record }, i) => this.encode(record, i === last ? this.sentSuspendAfter : undefined));
     // The answer to a repetition has the whole value.
     const spec = !failures && waiters.every(({ record }) => record.short) ? this.spec : undefined;
-    const cargo = { items, spec, partition: partitionOf(this.task.leaseToken) };
-    return shuttle.send(this.transport, this.job.queue, `${this.lane}/${token}`, cargo);
+    const item = { records, spec, partition: partitionOf(this.task.leaseToken) };
+    return batcher.send(this.transport, this.job.queue, `${this.stream}/${token}`, item);
   }
 
   /** Returns the records that are still unanswered. */
@@ -195,7 +195,7 @@ export class Recorder {
   private async pause(error: unknown, failures: number): Promise<void> {
     if (error instanceof ServerError && LEASE_OVER.includes(error.reason)) this.job.lose(error.reason);
     // The first try may have met a connection that the server had closed.
-    if (!mayPass(error) || (failures && (!this.patient || this.job.ended))) throw error;
+    if (!mayPass(error) || (failures && (!this.retrying || this.job.ended))) throw error;
     if (diskFull(error)) await this.job.pauseForSpace();
     else await sleep(error.retryAfter ?? (failures && backoff(failures)));
     this.job.throwIfAborted();

@@ -1,10 +1,15 @@
 // One run of a handler with steps, and what ends it. See docs/reference/protocol-steps.md.
+//
+// Invariants:
+// - The handler gets an outcome only after the server has recorded it, and in the journal's order.
+// - Every function and record runs inside `scheduler.work`, so the run is neither suspended nor reported meanwhile.
+// - Once `ending` is set, no step begins, and only an error of a higher rank replaces it.
 import { InvalidInput, messageOf } from "../../errors.js";
 import * as r from "../../rules.js";
 import { about, Suspended } from "../../steps/errors.js";
 import { Snooze } from "../../verdicts.js";
 import * as wire from "../../wire.js";
-import type { RunningJob, Surroundings } from "../job.js";
+import type { RunningJob, JobRuntime } from "../job.js";
 import { Call, type Plan } from "./call.js";
 import { failureIn, MAX_NAME, misfit, rank, verdictOf } from "./errors.js";
 import { HiddenLosers } from "./hidden-losers.js";
@@ -53,12 +58,12 @@ export class Run {
   constructor(
     readonly job: RunningJob,
     private readonly task: wire.Leased,
-    readonly surroundings: Surroundings,
+    readonly runtime: JobRuntime,
   ) {
     this.journal = new Journal(task.id);
     this.lateMarkers = new LateMarkers(this.journal);
     this.scheduler = new Scheduler(this);
-    this.recorder = new Recorder(job, task, !surroundings.test, (records) =>
+    this.recorder = new Recorder(job, task, !runtime.test, (records) =>
       this.scheduler.idleWithout(records) ? this.journal.known : undefined,
     );
   }
@@ -90,7 +95,7 @@ export class Run {
       const outer = currentStep(this)?.name;
       if (outer) throw new InvalidInput(`it is inside step ${JSON.stringify(outer)}, and steps cannot nest`);
       if (this.closed) return rejected(new InvalidInput(about(name, "its handler has ended; await every step")));
-      if (this.surroundings.handlers.get(this.job.kind)?.atMostOnce) {
+      if (this.runtime.handlers.get(this.job.kind)?.atMostOnce) {
         throw new InvalidInput("a handler with steps starts again, which atMostOnce forbids");
       }
       return call();

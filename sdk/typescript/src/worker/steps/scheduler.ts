@@ -10,7 +10,7 @@ import { Order } from "./order.js";
 import type { Run } from "./run.js";
 
 /** How long an outcome waits for an earlier one whose step has not been called. */
-const PATIENCE = 1000;
+const SKIP_TIMEOUT = 1000;
 /** How often a busy handler's waits are looked up. */
 const REFRESH = 1000;
 /** How long a replay may wait for nothing but abandoned steps. */
@@ -32,7 +32,7 @@ export class Scheduler {
   private scheduled = false;
   private reading = false;
   private lingered = false;
-  private patience = PATIENCE;
+  private skipTimeout = SKIP_TIMEOUT;
   private delayed: { action: Action; timer: NodeJS.Timeout } | undefined;
   private refresh: NodeJS.Timeout | undefined;
 
@@ -167,7 +167,7 @@ export class Scheduler {
       case "hold":
         return run.lateCalls.hold();
       case "skip":
-        return this.delay(action, Math.max(this.patience, run.suspension.timeToLinger()), () => this.skip());
+        return this.delay(action, Math.max(this.skipTimeout, run.suspension.timeToLinger()), () => this.skip());
       case "abandon":
         return run.starter.recordAbandoned();
       case "fail":
@@ -183,7 +183,7 @@ export class Scheduler {
 
   private skip(): void {
     this.order.skip();
-    this.patience /= 2;
+    this.skipTimeout /= 2;
   }
 
   private giveUp(): void {
@@ -212,7 +212,7 @@ export class Scheduler {
     this.refresh = undefined;
     const call = [...this.open].find(({ isWait, promise }) => !isWait || promise.awaited);
     if (!call) return;
-    if (run.surroundings.stopping && this.delayed?.action === "linger") run.end(new Suspended(call.name));
+    if (run.runtime.stopping && this.delayed?.action === "linger") run.end(new Suspended(call.name));
     else void this.read();
   }
 

@@ -26,7 +26,8 @@ export async function inStep(run: object, name: string, action: () => unknown, a
     return await storage.run(scope, action);
   } finally {
     scope.run = undefined; // A connection that the step has opened keeps its context.
-    if (!--running) timer = timer?.refresh() ?? setTimeout(rest, IDLE).unref();
+    running--;
+    if (!running) timer = timer?.refresh() ?? setTimeout(rest, IDLE).unref();
   }
 }
 

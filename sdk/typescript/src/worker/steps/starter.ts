@@ -32,7 +32,7 @@ export class Starter {
     return this.abandoned.length + this.markers.length > 0;
   }
 
-  /** The server hears of it only if the handler goes on. */
+  /** The server notify of it only if the handler goes on. */
   abandon(call: Call): void {
     if (!isAbandoned(this.run.journal.step(call.name))) this.abandoned.push({ call, elapsed: now() - call.startedAt });
   }
@@ -116,7 +116,7 @@ export class Starter {
 
   private async begin({ name, plan }: Call, store: Store): Promise<void> {
     const { run } = this;
-    const { stopping, test } = run.surroundings;
+    const { stopping, test } = run.runtime;
     const checked = run.require(plan.needs);
     if (checked) await checked;
     if (run.ending) return;

@@ -16,10 +16,10 @@ const RESTART_GAP = 500;
 const SPARES = 4;
 const SPARE_IDLE = 5000;
 /** A process that lives for longer after an uncaught exception has not died of it. */
-const AGONY = 10_000;
+const CRASH_WINDOW = 10_000;
 
 /** Up to this multiple of its memory, a child may finish its tasks. */
-const OVERDRAFT = 1.25;
+const MEMORY_TOLERANCE = 1.25;
 
 const mebibytes = (bytes: number): string => `${Math.round(bytes / (1 << 20))} MiB`;
 
@@ -39,11 +39,13 @@ export class Children implements Hosts {
   }
 
   start(pause: number): void {
-    setTimeout(() => this.closing || this.all.push(new Child(this)), pause);
+    setTimeout(() => {
+      if (!this.closing) this.all.push(new Child(this));
+    }, pause);
   }
 
   spare(): Host | undefined {
-    const spares = this.all.filter((child) => child.solitary);
+    const spares = this.all.filter((child) => child.dedicated);
     const idle = spares.find((child) => child.ready && !child.retired && !child.leases.size && !child.reserved);
     if (idle || this.closing || now() < this.sparedAt + RESTART_GAP) return idle;
     // One that waits for a subtask must leave room for it, since that may be a suspect too.
@@ -65,7 +67,7 @@ class Child extends Host {
   private readonly process: ChildProcess;
   private readonly orders: Duplex | undefined;
   private readonly gone: Promise<void>;
-  private readonly bornAt = now();
+  private readonly startedAt = now();
   private readonly running = new WeakSet<Lease>();
   private deadline: NodeJS.Timeout;
   ready = false;
@@ -76,14 +78,14 @@ class Child extends Host {
   /** It was killed because one of its handlers blocked the others. */
   private frozen = false;
   /** What becomes of the running tasks, if the worker has killed the process. */
-  private fate: Outcome | undefined;
+  private killOutcome: Outcome | undefined;
 
   constructor(
-    private readonly family: Children,
-    readonly solitary = false,
+    private readonly pool: Children,
+    readonly dedicated = false,
   ) {
-    super(family.events);
-    const { args, env } = family.isolation;
+    super(pool.events);
+    const { args, env } = pool.isolation;
     // It leads a group of its own, so that a kill also ends the programs that its handlers have started.
     this.process = spawn(process.execPath, args, {
       env,
@@ -92,18 +94,18 @@ class Child extends Host {
       stdio: ["ignore", "inherit", "inherit", "pipe", "pipe"],
     });
     const pipes = (this.process.stdio as unknown[] | undefined)?.slice(3) ?? [];
-    for (const pipe of pipes) onLines(pipe as Duplex, (report) => this.hear(report as ChildReport));
+    for (const pipe of pipes) onLines(pipe as Duplex, (report) => this.onReport(report as ChildReport));
     this.orders = pipes[0] as Duplex | undefined;
     this.deadline = setTimeout(() => this.end(), START_LIMIT);
     this.process.on("exit", () => this.end());
     this.gone = new Promise<string>((resolve) => {
       this.process.on("error", (error) => resolve(error.message));
       this.process.on("close", (code, signal) => resolve(signal ?? `exit code ${code}`));
-    }).then((how) => this.bury(how));
+    }).then((how) => this.exited(how));
   }
 
   get taking(): boolean {
-    return this.ready && !this.retired && !this.solitary;
+    return this.ready && !this.retired && !this.dedicated;
   }
 
   send(order: Order): void {
@@ -120,15 +122,15 @@ class Child extends Host {
   }
 
   kill(lease: Lease): void {
-    if (this.fate) return;
+    if (this.killOutcome) return;
     log("warn", `killing process ${this.process.pid}, because ${String(lease)} has not stopped`);
-    this.fate = { verdict: "stopped" };
+    this.killOutcome = { verdict: "stopped" };
     this.retire();
     this.end();
   }
 
   override blocked(lease: Lease): void {
-    if (this.fate || ![...this.leases.values()].some((other) => other !== lease && this.started(other))) return;
+    if (this.killOutcome || ![...this.leases.values()].some((other) => other !== lease && this.started(other))) return;
     this.frozen = true;
     this.kill(lease);
   }
@@ -139,38 +141,39 @@ class Child extends Host {
       this.dismissed = true;
       this.send({ type: "exit" });
       clearTimeout(this.deadline);
-      this.deadline = setTimeout(() => this.end(), this.ready && !this.leases.size ? this.family.killAfter : 0);
+      this.deadline = setTimeout(() => this.end(), this.ready && !this.leases.size ? this.pool.killAfter : 0);
     }
     return this.gone;
   }
 
-  private hear(report: ChildReport): void {
+  private onReport(report: ChildReport): void {
     // A child reports its memory all the time, so this needs no timer.
-    if (this.solitary && (!this.ready || this.leases.size || this.reserved)) this.busyAt = now();
-    else if (this.solitary && now() > this.busyAt + SPARE_IDLE) this.retire();
+    if (this.dedicated && (!this.ready || this.leases.size || this.reserved)) this.busyAt = now();
+    else if (this.dedicated && now() > this.busyAt + SPARE_IDLE) this.retire();
 
     if (typeof report === "number" || "slot" in report) this.receive(report);
     else if ("started" in report) this.running.add(this.leases.get(report.started) as Lease);
     else if ("uncaught" in report) this.uncaught = { error: report.uncaught, at: now() };
-    else if ("memory" in report) this.weigh(report.memory);
+    else if ("memory" in report) this.checkMemory(report.memory);
     else if ("recalled" in report) {
       const lease = [...this.leases.values()].find(({ task }) => task.leaseToken === report.recalled);
       if (lease) this.events.ended(lease, { verdict: "released" });
     } else if (!this.dismissed) {
       clearTimeout(this.deadline);
-      this.ready = this.family.proven = true;
+      this.ready = true;
+      this.pool.proven = true;
       this.events.changed();
     }
     if (this.retired && !this.leases.size) void this.dismiss();
   }
 
-  private weigh(memory: number): void {
-    const { maxMemory } = this.family.isolation;
+  private checkMemory(memory: number): void {
+    const { maxMemory } = this.pool.isolation;
     if (!maxMemory || memory <= maxMemory) return;
     const problem = `process ${this.process.pid} uses ${mebibytes(memory)}, and maxMemory is ${mebibytes(maxMemory)}`;
     if (!this.used) return this.events.fail(`before its first task, ${problem}`);
     const kill = (): void => {
-      this.fate ??= {
+      this.killOutcome ??= {
         verdict: "failed",
         imposed: true,
         error: { type: "WorkerCrashed", message: `killed, because ${problem}` },
@@ -181,13 +184,13 @@ class Child extends Host {
       log("warn", `${problem}; replacing it`);
       this.retire();
       for (const lease of this.leases.values()) if (!this.started(lease)) this.recall(lease);
-      this.deadline = setTimeout(kill, this.family.killAfter);
+      this.deadline = setTimeout(kill, this.pool.killAfter);
     }
-    if (memory > maxMemory * OVERDRAFT) kill();
+    if (memory > maxMemory * MEMORY_TOLERANCE) kill();
   }
 
   private retire(): void {
-    if (!this.retired && !this.solitary) this.family.start(Math.max(this.bornAt + RESTART_GAP - now(), 0));
+    if (!this.retired && !this.dedicated) this.pool.start(Math.max(this.startedAt + RESTART_GAP - now(), 0));
     this.retired = true;
   }
 
@@ -195,38 +198,38 @@ class Child extends Host {
     if (this.process.pid) killGroup(this.process.pid);
   }
 
-  private bury(how: string): void {
+  private exited(how: string): void {
     clearTimeout(this.deadline);
-    this.family.all.splice(this.family.all.indexOf(this), 1);
-    const thrown = this.uncaught && now() < this.uncaught.at + AGONY ? this.uncaught.error : undefined;
+    this.pool.all.splice(this.pool.all.indexOf(this), 1);
+    const thrown = this.uncaught && now() < this.uncaught.at + CRASH_WINDOW ? this.uncaught.error : undefined;
     const guess = how === "SIGKILL" || how === "SIGABRT" ? ", perhaps for lack of memory" : "";
     const why = thrown ? ` after an uncaught ${thrown.type}: ${thrown.message}` : this.ready ? guess : "";
     const message = `process ${this.process.pid} has ended with ${how}${why}`;
-    if (!this.family.proven && !this.dismissed) {
-      const entry = this.family.isolation.args.join(" ");
+    if (!this.pool.proven && !this.dismissed) {
+      const entry = this.pool.isolation.args.join(" ");
       const advice = `a child runs \`${entry}\` again; name another file as entry, or skip the rest with isWorkerChild`;
       return this.events.fail(`${message} before it ran a worker with the same kinds, queues and server; ${advice}`);
     }
-    if (!this.fate && !this.dismissed) log("error", `${message}; replacing it`);
+    if (!this.killOutcome && !this.dismissed) log("error", `${message}; replacing it`);
     this.retire();
-    this.bequeath(
-      this.fate ?? { verdict: "failed", imposed: true, error: { ...thrown, type: "WorkerCrashed", message } },
+    this.settleLeases(
+      this.killOutcome ?? { verdict: "failed", imposed: true, error: { ...thrown, type: "WorkerCrashed", message } },
     );
     this.events.changed();
   }
 
   /** A crash counts only for a task that was alone, or that must not start again. */
-  private bequeath(fate: Outcome): void {
+  private settleLeases(killOutcome: Outcome): void {
     const leases = [...this.leases.values()];
     const several = leases.filter((lease) => this.started(lease)).length > 1;
-    const crashed = fate.verdict === "failed";
-    if (several && fate.error) fate.error.message += "; any of its tasks may be the cause";
+    const crashed = killOutcome.verdict === "failed";
+    if (several && killOutcome.error) killOutcome.error.message += "; any of its tasks may be the cause";
     for (const lease of leases) {
       const started = this.started(lease);
       const again = started && crashed && several && !lease.stop && !lease.kind.atMostOnce;
       if (started && (crashed || this.frozen || lease.stop === "timeout")) this.events.suspected(lease, again);
       if (this.frozen && lease.stop === "timeout" && !lease.aborted && !lease.kind.atMostOnce) lease.stop = undefined;
-      if (!again) this.events.ended(lease, started ? fate : { verdict: "released" });
+      if (!again) this.events.ended(lease, started ? killOutcome : { verdict: "released" });
     }
   }
 }

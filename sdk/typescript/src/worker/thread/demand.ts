@@ -5,18 +5,18 @@ import type { Lease } from "./leases.js";
 /** A worker fetches ahead what it finishes in half of this time, so fast handlers never wait and slow ones hoard nothing. */
 const RATE_WINDOW = 100;
 /** A crash costs waiting tasks an attempt, so nothing is fetched ahead for this long after a task that has only one. */
-const CAUTION = 60_000;
+const PREFETCH_PAUSE = 60_000;
 const QUICK_POLLS = 2;
 const OVERDUE = 500;
 
 /** Some kinds of one queue, which one poll can ask for. */
-export class Lane {
+export class Subscription {
   backlog = false;
   served = 0;
   pausedUntil = 0;
   failures = 0;
   polled = false;
-  /** Tasks that no desk has yet. */
+  /** Tasks that no executor has yet. */
   waiting: Lease[] = [];
 
   constructor(
@@ -27,35 +27,35 @@ export class Lane {
 }
 
 export interface Poll {
-  lane: Lane;
+  subscription: Subscription;
   count: number;
   long: boolean;
   sent: number;
 }
 
 /** Every queue is polled for every kind, since a producer can send a task to any queue. */
-export function lanesOf(kinds: string[], queues: [string, number][]): Lane[] {
+export function subscriptionsOf(kinds: string[], queues: [string, number][]): Subscription[] {
   const groups = kindGroups(kinds);
-  return queues.flatMap(([queue, weight]) => groups.map((group) => new Lane(queue, group, weight)));
+  return queues.flatMap(([queue, weight]) => groups.map((group) => new Subscription(queue, group, weight)));
 }
 
 /**
- * A lane with a backlog gets quick polls, which reserve room and take turns by weight.
- * Each other lane has a long poll, which reserves nothing: an idle queue must not keep handlers from a busy one.
+ * A subscription with a backlog gets quick polls, which reserve room and take turns by weight.
+ * Each other subscription has a long poll, which reserves nothing: an idle queue must not keep handlers from a busy one.
  */
 export class Demand {
   readonly polls = new Set<Poll>();
   private recent = 0;
   private recentAt = 0;
-  private cautiousUntil = -Infinity;
+  private noPrefetchUntil = -Infinity;
 
   constructor(
-    readonly lanes: Lane[],
+    readonly subscriptions: Subscription[],
     private readonly strictOrder: boolean,
     private readonly maxPoll: number,
   ) {
-    // A strict order must find each lane empty before it polls the next.
-    for (const lane of lanes) lane.backlog = strictOrder;
+    // A strict order must find each subscription empty before it polls the next.
+    for (const subscription of subscriptions) subscription.backlog = strictOrder;
   }
 
   finished(count: number, now: number): void {
@@ -63,28 +63,32 @@ export class Demand {
     this.recentAt = now;
   }
 
-  fragile(now: number): void {
-    this.cautiousUntil = now + CAUTION;
+  pausePrefetch(now: number): void {
+    this.noPrefetchUntil = now + PREFETCH_PAUSE;
   }
 
   prefetch(now: number): number {
-    return now < this.cautiousUntil ? 0 : Math.floor(this.decayed(now) / 2);
+    return now < this.noPrefetchUntil ? 0 : Math.floor(this.decayed(now) / 2);
   }
 
   /** Returns the polls to send, if there is room for so many tasks. */
   plan(room: number, now: number): Poll[] {
-    for (const lane of this.lanes) room -= lane.waiting.length;
+    for (const subscription of this.subscriptions) room -= subscription.waiting.length;
     if (room <= 0) return [];
     const quick = [...this.polls].filter((poll) => !poll.long && now - poll.sent < OVERDUE);
-    const occupied = new Set([...this.polls].filter((poll) => !quick.includes(poll)).map((poll) => poll.lane));
-    const free = this.lanes.filter((lane) => !occupied.has(lane) && lane.pausedUntil <= now);
-    const planned = free.filter((lane) => !lane.backlog).map((lane) => this.poll(lane, room, true, now));
+    const occupied = new Set([...this.polls].filter((poll) => !quick.includes(poll)).map((poll) => poll.subscription));
+    const free = this.subscriptions.filter(
+      (subscription) => !occupied.has(subscription) && subscription.pausedUntil <= now,
+    );
+    const planned = free
+      .filter((subscription) => !subscription.backlog)
+      .map((subscription) => this.poll(subscription, room, true, now));
 
     for (const poll of quick) room -= poll.count;
-    const busy = free.filter((lane) => lane.backlog);
+    const busy = free.filter((subscription) => subscription.backlog);
     for (let n = quick.length; n < QUICK_POLLS && room > 0 && busy.length; n++) {
       const poll = this.poll(this.first(busy), room, false, now);
-      poll.lane.served += poll.count / poll.lane.weight;
+      poll.subscription.served += poll.count / poll.subscription.weight;
       room -= poll.count;
       planned.push(poll);
     }
@@ -93,29 +97,32 @@ export class Demand {
 
   answered(poll: Poll, got: number): void {
     this.polls.delete(poll);
-    const { lane } = poll;
+    const { subscription } = poll;
     if (poll.long) {
-      // A lane earns no credit while it is idle.
-      const others = this.lanes.filter((other) => other.backlog).map((other) => other.served);
-      lane.served = Math.max(lane.served, others.length ? Math.min(...others) : 0) + got / lane.weight;
+      // A subscription earns no credit while it is idle.
+      const others = this.subscriptions.filter((other) => other.backlog).map((other) => other.served);
+      subscription.served =
+        Math.max(subscription.served, others.length ? Math.min(...others) : 0) + got / subscription.weight;
     } else {
-      lane.served -= (poll.count - got) / lane.weight;
+      subscription.served -= (poll.count - got) / subscription.weight;
     }
-    lane.backlog = got > poll.count >> 1;
+    subscription.backlog = got > poll.count >> 1;
   }
 
-  /** Returns the lane whose tasks go to a desk first. */
-  nextWaiting(): Lane | undefined {
-    const lanes = this.lanes.filter((lane) => lane.waiting.length);
-    return lanes.length ? this.first(lanes) : undefined;
+  /** Returns the subscription whose tasks go to an executor first. */
+  nextWaiting(): Subscription | undefined {
+    const subscriptions = this.subscriptions.filter((subscription) => subscription.waiting.length);
+    return subscriptions.length ? this.first(subscriptions) : undefined;
   }
 
-  private first(lanes: Lane[]): Lane {
-    return lanes.reduce((best, lane) => (!this.strictOrder && lane.served < best.served ? lane : best));
+  private first(subscriptions: Subscription[]): Subscription {
+    return subscriptions.reduce((best, subscription) =>
+      !this.strictOrder && subscription.served < best.served ? subscription : best,
+    );
   }
 
-  private poll(lane: Lane, room: number, long: boolean, now: number): Poll {
-    const poll = { lane, count: Math.min(room, this.maxPoll), long, sent: now };
+  private poll(subscription: Subscription, room: number, long: boolean, now: number): Poll {
+    const poll = { subscription, count: Math.min(room, this.maxPoll), long, sent: now };
     this.polls.add(poll);
     return poll;
   }

@@ -1,5 +1,5 @@
 // Notices when only a restart can help the worker.
-import { MAX_PARKED } from "../board.js";
+import { MAX_PARKED } from "../slot-table.js";
 import type { Host } from "./host.js";
 import { log, post } from "./log.js";
 

@@ -3,7 +3,7 @@ import { messageOf } from "../../errors.js";
 import { now, type Transport } from "../../transport.js";
 import type { Hold, Outcome } from "../messages.js";
 import { covers, holdBody } from "../requests.js";
-import type { Keeper } from "./keeper.js";
+import type { LeaseManager } from "./lease-manager.js";
 import type { Lease } from "./leases.js";
 import { log } from "./log.js";
 
@@ -15,7 +15,7 @@ export class Holds {
 
   constructor(
     private readonly transport: Transport,
-    private readonly keeper: Keeper,
+    private readonly leaseManager: LeaseManager,
   ) {}
 
   cover(lease: Lease): boolean {
@@ -24,11 +24,11 @@ export class Holds {
 
   /** Places the hold, and then snoozes the task. */
   async place(lease: Lease, hold: Hold, outcome: Outcome): Promise<void> {
-    const { queue } = lease.lane;
-    const affects = ({ lane, task }: Lease): boolean => lane.queue === queue && covers(hold, task);
+    const { queue } = lease.subscription;
+    const affects = ({ subscription, task }: Lease): boolean => subscription.queue === queue && covers(hold, task);
     this.pending.add(affects);
-    this.keeper.held.delete(lease); // Its slot belongs to another task by now.
-    this.keeper.recallAll(affects);
+    this.leaseManager.leased.delete(lease); // Its slot belongs to another task by now.
+    this.leaseManager.recallAll(affects);
     try {
       await this.transport.request("POST", this.transport.path(queue, ":hold"), holdBody(outcome), {
         deadline: now() + CALL_LIMIT,
@@ -37,6 +37,6 @@ export class Holds {
       log("warn", `${String(lease)} is only snoozed, since queue ${queue} cannot be held: ${messageOf(error)}`);
     }
     this.pending.delete(affects);
-    this.keeper.settle(lease, outcome);
+    this.leaseManager.settle(lease, outcome);
   }
 }

@@ -1,8 +1,8 @@
-// The supervisor's side of a desk.
+// The supervisor's side of an executor.
 import type { MessagePort } from "node:worker_threads";
 import { now } from "../../transport.js";
 import type * as wire from "../../wire.js";
-import type { Board } from "../board.js";
+import type { SlotTable } from "../slot-table.js";
 import { timeoutRestart } from "../disk-full.js";
 import type { Order, Outcome, Report } from "../messages.js";
 import type { Lease } from "./leases.js";
@@ -33,7 +33,7 @@ export interface Hosts {
 export abstract class Host {
   /** Whether it takes more tasks. */
   abstract readonly taking: boolean;
-  /** By slot. A lease stays here until the desk has reported on it, even if the server was told earlier. */
+  /** By slot. A lease stays here until the executor has reported on it, even if the server was told earlier. */
   readonly leases = new Map<number, Lease>();
   /** Those whose handlers hang or wait for subtasks. Without a hard limit, they leave their room to others. */
   readonly parked = new Set<Lease>();
@@ -65,10 +65,11 @@ export abstract class Host {
   blocked?(lease: Lease): void;
 
   give(leases: Lease[], resultBytes: number): void {
-    const [slots, tasks]: [number[], string[]] = [[], []];
+    const slots: number[] = [];
+    const tasks: string[] = [];
     for (const lease of leases) {
       try {
-        tasks.push(JSON.stringify([lease.lane.queue, lease.task]));
+        tasks.push(JSON.stringify([lease.subscription.queue, lease.task]));
       } catch {
         lease.task.json = undefined; // Nor could a hook be sent it.
         const message = `the input of ${lease.task.kind} is nested too deeply`;
@@ -76,7 +77,9 @@ export abstract class Host {
         continue;
       }
       lease.host = this;
-      slots.push((lease.slot = this.free.pop() ?? this.leases.size));
+      // The slots in use and the free ones are together 0 to n - 1, so without a free one the next is n.
+      lease.slot = this.free.pop() ?? this.leases.size;
+      slots.push(lease.slot);
       this.leases.set(lease.slot, lease);
     }
     this.send({ type: "tasks", slots, tasks: `[${tasks.join()}]`, resultBytes });
@@ -105,10 +108,10 @@ export abstract class Host {
   }
 }
 
-/** Writes an order on the board before the desk gets it, since the desk's event loop may be blocked. */
-export function pass(order: Order, board: Board, port: MessagePort): void {
-  if (order.type === "tasks") for (const slot of order.slots) board.clear(slot);
-  if (order.type === "stop") board.stop(order.slot, order.code);
+/** Writes an order into the slot table before the executor gets it, since the executor's event loop may be blocked. */
+export function pass(order: Order, slotTable: SlotTable, port: MessagePort): void {
+  if (order.type === "tasks") for (const slot of order.slots) slotTable.clear(slot);
+  if (order.type === "stop") slotTable.stop(order.slot, order.code);
   port.postMessage(order);
 }
 
@@ -119,7 +122,7 @@ export class MainThread extends Host implements Hosts {
 
   constructor(
     events: Events,
-    private readonly board: Board,
+    private readonly slotTable: SlotTable,
     private readonly port: MessagePort,
     private readonly enforceConcurrency: boolean,
   ) {
@@ -128,15 +131,15 @@ export class MainThread extends Host implements Hosts {
   }
 
   send(order: Order): void {
-    pass(order, this.board, this.port);
+    pass(order, this.slotTable, this.port);
   }
 
   started(lease: Lease): boolean {
-    return this.board.started(lease.slot);
+    return this.slotTable.started(lease.slot);
   }
 
   recall(lease: Lease): void {
-    if (this.board.recall(lease.slot)) this.events.ended(lease, { verdict: "released" });
+    if (this.slotTable.recall(lease.slot)) this.events.ended(lease, { verdict: "released" });
   }
 
   kill(lease: Lease): void {

@@ -4,7 +4,7 @@ import * as wire from "../../wire.js";
 import type { LogSender } from "../log-sender.js";
 import type { Kind, Outcome } from "../messages.js";
 import { timedOut } from "../requests.js";
-import type { Lane } from "./demand.js";
+import type { Subscription } from "./demand.js";
 import type { Host } from "./host.js";
 
 export const HEARTBEAT = 15_000;
@@ -33,12 +33,14 @@ export class Lease {
   slot = 0;
   timing: Timing | undefined;
   log: LogSender | undefined;
+  /** Why its handler was told to stop. The first reason counts. */
   stop: AbortCode | undefined;
   stoppedAt = 0;
   /** Its event loop has got round to the stop. */
   aborted = false;
   /** Its host has been told to kill it. */
   killed = false;
+  /** Its outcome is final. Only `LeaseManager.settle` sets it. */
   reported = false;
   /** When its timeout has started. For a suspect, that is once the server knows of its start. */
   began: number;
@@ -48,7 +50,7 @@ export class Lease {
   constructor(
     readonly task: wire.Leased,
     readonly kind: Kind,
-    readonly lane: Lane,
+    readonly subscription: Subscription,
     readonly received: number,
     readonly serverTime: string,
   ) {

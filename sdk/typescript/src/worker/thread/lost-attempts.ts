@@ -25,16 +25,16 @@ export class LostAttempts {
 
   /** Announces the attempt before that of a suspect. It never rejects. */
   async announce(lease: Lease, message: string): Promise<void> {
-    const { task, lane } = lease;
+    const { task, subscription } = lease;
     if (!this.wanted || this.own.has(`${task.id}/${task.attempt - 1}`)) return;
     const type = task.timeout ? await this.recordedType(lease) : "WorkerCrashed";
     const outcome: Outcome = { verdict: "failed", imposed: true, error: { type, message } };
-    post({ type: "suspected", attempt: { queue: lane.queue, task: { ...task, json: undefined }, outcome } });
+    post({ type: "suspected", attempt: { queue: subscription.queue, task: { ...task, json: undefined }, outcome } });
   }
 
   /** Asks the server whether the lease or the timeout ended first. The worker's key may lack the right to read that. */
-  private async recordedType({ task, lane }: Lease): Promise<string> {
-    const path = this.transport.path(lane.queue, `/tasks/${task.id}?key=${encodeURIComponent(task.key ?? "")}`);
+  private async recordedType({ task, subscription }: Lease): Promise<string> {
+    const path = this.transport.path(subscription.queue, `/tasks/${task.id}?key=${encodeURIComponent(task.key ?? "")}`);
     const answer = await this.transport
       .request<{ task?: wire.Task }>("GET", path, undefined, { once: true, deadline: now() + LOOKUP_LIMIT })
       .catch(() => undefined);

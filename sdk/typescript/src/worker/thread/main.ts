@@ -5,7 +5,7 @@ import { ServerError, SwitchyardError } from "../../errors.js";
 import { type Load, nodeSender } from "../../platform.js";
 import { now, retryable, Transport } from "../../transport.js";
 import type * as wire from "../../wire.js";
-import { Board } from "../board.js";
+import { SlotTable } from "../slot-table.js";
 import type { Plan, Problem, ToThread } from "../messages.js";
 import type { ThreadData } from "../spawn.js";
 import { Children } from "./children.js";
@@ -17,8 +17,8 @@ import { problemOf, Stop, Supervisor } from "./supervisor.js";
 /** The code of a thread is evaluated as CommonJS. */
 declare const require: Load;
 
-const { plan, board: memory, port } = workerData as ThreadData;
-const board = new Board(memory);
+const { plan, slotTable: memory, port } = workerData as ThreadData;
+const slotTable = new SlotTable(memory);
 
 /** Closes only the sending side. That ends a poll, and an answer on its way still arrives. */
 function halfClose(request: ClientRequest, end: () => void): void {
@@ -49,14 +49,14 @@ async function supervise(plan: Plan): Promise<Problem | undefined> {
   return new Supervisor(plan, transport, info, stop, (events) =>
     isolation
       ? new Children(events, isolation, killAfter)
-      : new MainThread(events, board, port, plan.enforceConcurrency),
+      : new MainThread(events, slotTable, port, plan.enforceConcurrency),
   ).run();
 }
 
 async function reach(transport: Transport): Promise<wire.ServerInfo> {
-  for (let patience = 1000; ; patience = Math.min(2 * patience, 30_000)) {
+  for (let timeout = 1000; ; timeout = Math.min(2 * timeout, 30_000)) {
     try {
-      return await transport.serverInfo(now() + patience);
+      return await transport.serverInfo(now() + timeout);
     } catch (error) {
       if (!retryable(error)) throw error;
       log("warn", `waiting for the server: ${error.message}`);
@@ -72,5 +72,5 @@ if (plan) {
     })
     .then((problem) => post({ type: "done", problem }));
 } else {
-  relay(board, port);
+  relay(slotTable, port);
 }

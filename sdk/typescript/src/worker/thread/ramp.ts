@@ -10,10 +10,14 @@ export class Ramp {
   private leftAt = -Infinity;
 
   enter(now: number): boolean {
-    if (!this.running && now > this.leftAt + FORGETS) [this.allowed, this.doubledAt] = [1, now];
+    if (!this.running && now > this.leftAt + FORGETS) {
+      this.allowed = 1;
+      this.doubledAt = now;
+    }
     if (this.running >= this.allowed) {
       if (now < this.doubledAt + DOUBLES) return false;
-      [this.allowed, this.doubledAt] = [2 * this.allowed, now];
+      this.allowed *= 2;
+      this.doubledAt = now;
     }
     this.running++;
     return true;

@@ -10,7 +10,7 @@ import { actionOf, completionBody, partitionOf, reportBody } from "../requests.j
 import { log, post } from "./log.js";
 
 const MAX_REQUESTS = 2;
-const MAX_RIDING_BYTES = 4096;
+const MAX_PIGGYBACKED_BYTES = 4096;
 const FIRST_TRY = 3000;
 
 /** A load balancer may send the next try to a node that answers, so it is short at first. All may be slow, too. */
@@ -18,13 +18,13 @@ export const tryTimeout = (transport: Transport, failures: number): number =>
   Math.min((failures + 1) * FIRST_TRY, transport.settings.requestTimeout);
 
 /** Completions that go with a poll. */
-export interface Riders {
+export interface Piggybacked {
   queue: string;
   entries: Entry[];
   body: string;
 }
 
-interface Line {
+interface Stream {
   name: string;
   queue: string;
   action: ReturnType<typeof actionOf>;
@@ -36,16 +36,17 @@ const sizeOf = ({ outcome: { result, error } }: Entry): number =>
   result?.length ?? (error ? JSON.stringify(error).length : 0);
 
 export class Reports {
+  /** An outcome counts from `add` until the server has accepted it or refused it for good, also while in a poll. */
   unsent = 0;
   /** The outcomes that the server has accepted. */
   readonly counts = { complete: 0, fail: 0, release: 0 };
-  private readonly lines = new Map<string, Line>();
+  private readonly streams = new Map<string, Stream>();
   private readonly failures = new WeakMap<Entry, number>();
 
   constructor(
     private readonly transport: Transport,
     private readonly maxItems: number,
-    private readonly hears: Plan["hears"],
+    private readonly notify: Plan["notify"],
     private readonly sent: () => void,
   ) {}
 
@@ -58,18 +59,20 @@ export class Reports {
   }
 
   /** Takes the waiting completions of a queue, if all fit into a poll. The caller must call `arrived`. */
-  board(queue: string): Riders | undefined {
-    const waiting = this.lines.get(queue)?.waiting;
+  takePiggybacked(queue: string): Piggybacked | undefined {
+    const waiting = this.streams.get(queue)?.waiting;
     if (!waiting?.length || waiting.length > this.maxItems) return undefined;
     let size = 0; // This saves encoding large ones twice.
-    if (waiting.some((entry) => (size += entry.task.leaseToken.length + sizeOf(entry)) > MAX_RIDING_BYTES))
-      return undefined;
+    for (const entry of waiting) {
+      size += entry.task.leaseToken.length + sizeOf(entry);
+      if (size > MAX_PIGGYBACKED_BYTES) return undefined;
+    }
     const body = completionBody(waiting);
-    return Buffer.byteLength(body) > MAX_RIDING_BYTES ? undefined : { queue, entries: waiting.splice(0), body };
+    return Buffer.byteLength(body) > MAX_PIGGYBACKED_BYTES ? undefined : { queue, entries: waiting.splice(0), body };
   }
 
   /** Takes what a poll has answered. Whatever that leaves open is sent again, without a poll. */
-  arrived({ entries }: Riders, results: wire.Item[] = []): void {
+  arrived({ entries }: Piggybacked, results: wire.Item[] = []): void {
     const again =
       results.length === entries.length ? this.answered("complete", entries, results.map(answerOf)) : entries;
     for (const entry of again) this.enqueue(entry, partitionOf(entry.task.leaseToken));
@@ -80,15 +83,19 @@ export class Reports {
     const action = actionOf(outcome);
     let name = action === "complete" ? queue : `${queue}/${action === "fail" ? action : (outcome.delay ?? 0)}`;
     if (partition) name += ` ${partition}`;
-    let line = this.lines.get(name);
-    if (!line) this.lines.set(name, (line = { name, queue, action, waiting: [], senders: 0 }));
-    if (line.waiting.push(entry) === 1 && line.senders < MAX_REQUESTS) void this.send(line);
+    let stream = this.streams.get(name);
+    if (!stream) {
+      stream = { name, queue, action, waiting: [], senders: 0 };
+      this.streams.set(name, stream);
+    }
+    stream.waiting.push(entry);
+    if (stream.waiting.length === 1 && stream.senders < MAX_REQUESTS) void this.send(stream);
   }
 
-  private async send(line: Line): Promise<void> {
-    const { queue, action, waiting } = line;
+  private async send(stream: Stream): Promise<void> {
+    const { queue, action, waiting } = stream;
     const path = this.transport.path(queue, `/tasks:${action}`);
-    line.senders++;
+    stream.senders++;
     await turn();
     while (waiting.length) {
       const entries = waiting.splice(0, fitting(waiting, sizeOf, this.maxItems));
@@ -98,7 +105,8 @@ export class Reports {
       this.sent();
       if (again.length) void this.postpone(queue, again, answers.some(diskFull));
     }
-    if (!--line.senders) this.lines.delete(line.name);
+    stream.senders--;
+    if (!stream.senders) this.streams.delete(stream.name);
   }
 
   /** Other reports go first. They may be for a partition that works, or free space on a full disk. */
@@ -111,7 +119,7 @@ export class Reports {
   }
 
   /** Returns the entries to send again. */
-  private answered(action: Line["action"], entries: Entry[], answers: Answer[]): Entry[] {
+  private answered(action: Stream["action"], entries: Entry[], answers: Answer[]): Entry[] {
     const again = entries.filter((entry, i) => {
       const answer = answers[i];
       if (answer instanceof ServerError) return this.refused(entry, answer);
@@ -122,9 +130,9 @@ export class Reports {
     return again;
   }
 
-  private stored(action: Line["action"], attempt: Entry): void {
+  private stored(action: Stream["action"], attempt: Entry): void {
     this.counts[action]++;
-    if (this.hears[action]) post({ type: "stored", attempt });
+    if (this.notify[action]) post({ type: "stored", attempt });
   }
 
   /** Reports whether to send it again. */

@@ -1,4 +1,9 @@
-// Moves tasks from the server to the desks, and their outcomes back.
+// Moves tasks from the server to the executors, and their outcomes back.
+//
+// Invariants:
+// - A lease is in `leaseManager.leased` from its poll until its outcome is known, and is reported exactly once.
+// - Meanwhile it is in one place: waiting in its subscription, among the suspects, or with a host.
+// - Only `pump` assigns tasks and plans polls, and it does neither once a stop is wanted.
 import { setMaxListeners } from "node:events";
 import { hostname } from "node:os";
 import { ServerError, ServerTooOld } from "../../errors.js";
@@ -7,11 +12,11 @@ import { backoff, now, retryable, sleep, type Transport } from "../../transport.
 import type * as wire from "../../wire.js";
 import { LogSender } from "../log-sender.js";
 import type { Kind, Outcome, Plan, Problem } from "../messages.js";
-import { Demand, type Lane, lanesOf, type Poll } from "./demand.js";
+import { Demand, type Subscription, subscriptionsOf, type Poll } from "./demand.js";
 import { Health } from "./health.js";
 import { Holds } from "./holds.js";
 import type { Events, Host, Hosts } from "./host.js";
-import { Keeper, TICK } from "./keeper.js";
+import { LeaseManager, TICK } from "./lease-manager.js";
 import { HEARTBEAT, Lease } from "./leases.js";
 import { HardLimit } from "./limit.js";
 import { log } from "./log.js";
@@ -21,9 +26,9 @@ import { Reports } from "./reports.js";
 import { Suspects } from "./suspects.js";
 
 const POLL_WAIT = 20_000;
-/** Completions that ride on a poll are confirmed only when it ends. */
-const RIDE_WAIT = 50;
-const RIDE_PAUSE = 60_000;
+/** Completions that are piggybacked on a poll are confirmed only when it ends. */
+const PIGGYBACK_WAIT = 50;
+const PIGGYBACK_PAUSE = 60_000;
 const MAX_UNSENT = 10_000;
 const FLUSH_LIMIT = 2500;
 /** How long a worker that stops tries to abandon its polls. It covers a change of master. */
@@ -54,7 +59,7 @@ export class Supervisor implements Events {
   private readonly demand: Demand;
   private readonly polls: PollSender;
   private readonly reports: Reports;
-  private readonly keeper: Keeper;
+  private readonly leaseManager: LeaseManager;
   private readonly hosts: Hosts;
   private readonly suspects: Suspects;
   private readonly limit: HardLimit | undefined;
@@ -65,7 +70,7 @@ export class Supervisor implements Events {
   private finished = 0;
   private pumping = false;
   /** From when on polls take completions along. */
-  private ridesFrom: number;
+  private piggybackFrom: number;
 
   constructor(
     private readonly plan: Plan,
@@ -75,20 +80,20 @@ export class Supervisor implements Events {
     hosts: (events: Events) => Hosts,
   ) {
     const { limits, features } = server;
-    this.ridesFrom = features.includes("complete_and_poll") ? 0 : Infinity;
+    this.piggybackFrom = features.includes("complete_and_poll") ? 0 : Infinity;
     this.kinds = new Map(plan.kinds.map((kind) => [kind.name, kind]));
-    this.demand = new Demand(lanesOf([...this.kinds.keys()], plan.queues), plan.strictOrder, limits.pollTasks);
+    this.demand = new Demand(subscriptionsOf([...this.kinds.keys()], plan.queues), plan.strictOrder, limits.pollTasks);
     this.polls = new PollSender(transport, features, plan.stickyWorker);
-    this.reports = new Reports(transport, limits.batchItems, plan.hears, () => this.changed());
-    const lost = new LostAttempts(transport, plan.hears.fail);
-    this.keeper = new Keeper(transport, this.reports, lost, plan.killAfter, limits.batchItems);
+    this.reports = new Reports(transport, limits.batchItems, plan.notify, () => this.changed());
+    const lost = new LostAttempts(transport, plan.notify.fail);
+    this.leaseManager = new LeaseManager(transport, this.reports, lost, plan.killAfter, limits.batchItems);
     this.hosts = hosts(this);
-    this.holds = new Holds(transport, this.keeper);
+    this.holds = new Holds(transport, this.leaseManager);
     const slots = plan.concurrency * (plan.isolation?.processes ?? 1);
     this.limit = plan.enforceConcurrency ? new HardLimit(this.hosts, slots, plan.killAfter) : undefined;
     this.suspects = new Suspects(
       this.hosts,
-      this.keeper,
+      this.leaseManager,
       this.reports,
       lost,
       plan.concurrency,
@@ -104,7 +109,7 @@ export class Supervisor implements Events {
     const size = concurrency * (isolation?.processes ?? 1);
     log("info", `working on ${where}; handlers at once: ${size}; kinds: ${[...this.kinds.keys()].join(", ")}`);
     const ticker = setInterval(() => {
-      this.keeper.sweep(now());
+      this.leaseManager.sweep(now());
       this.health.check(this.hosts.all, now(), !!this.limit?.stuck);
       this.pump();
     }, TICK);
@@ -122,7 +127,7 @@ export class Supervisor implements Events {
     if (outcome.verdict !== "released" || outcome.suspendedAt) this.finished++;
     this.changed(); // First, so that the next poll is planned before the report leaves, and can take it along.
     if (outcome.hold) void this.holds.place(lease, outcome.hold, outcome);
-    else this.keeper.settle(lease, outcome);
+    else this.leaseManager.settle(lease, outcome);
   }
 
   suspected(lease: Lease, again: boolean): void {
@@ -133,16 +138,17 @@ export class Supervisor implements Events {
     lease.task.startsAgain = true;
     if (!lease.task.missingFeatures?.includes("parallel_waits")) lease.log?.restart();
     this.accept(lease);
-    this.keeper.recallIfLate(lease, now());
+    this.leaseManager.recallIfLate(lease, now());
   }
 
   progress(lease: Lease, progress: wire.Progress): void {
-    this.keeper.progress(lease, progress);
+    this.leaseManager.progress(lease, progress);
   }
 
   logged(lease: Lease, line: wire.LogLine): void {
-    if (!lease.reported)
-      (lease.log ??= new LogSender(this.transport, lease.lane.queue, lease.task.leaseToken)).add(line);
+    if (lease.reported) return;
+    lease.log ??= new LogSender(this.transport, lease.subscription.queue, lease.task.leaseToken);
+    lease.log.add(line);
   }
 
   /** The outcomes of one turn of the event loop make room together, so that polls are few and large. */
@@ -157,15 +163,15 @@ export class Supervisor implements Events {
   }
 
   private async drain(): Promise<void> {
-    const { keeper, reports, demand, plan } = this;
+    const { leaseManager, reports, demand, plan } = this;
     for (const host of this.hosts.all) if (host.leases.size) host.send({ type: "stopping" });
-    log("info", `stopping; waiting up to ${plan.stopTimeout / 1000} s; tasks held: ${keeper.held.size}`);
+    log("info", `stopping; waiting up to ${plan.stopTimeout / 1000} s; tasks held: ${leaseManager.leased.size}`);
     this.polls.abandonOpen();
     const stopBy = now() + plan.stopTimeout;
-    keeper.recallAll();
-    await until(() => !(keeper.held.size + reports.unsent) || this.stop.now, plan.stopTimeout);
-    for (const lease of keeper.held) keeper.stop(lease, "shutdown");
-    await until(() => !keeper.held.size, plan.killAfter + 500);
+    leaseManager.recallAll();
+    await until(() => !(leaseManager.leased.size + reports.unsent) || this.stop.now, plan.stopTimeout);
+    for (const lease of leaseManager.leased) leaseManager.stop(lease, "shutdown");
+    await until(() => !leaseManager.leased.size, plan.killAfter + 500);
     await until(
       () => !reports.unsent && !this.holds.pending.size && !demand.polls.size && this.polls.flushed,
       FLUSH_LIMIT,
@@ -173,12 +179,12 @@ export class Supervisor implements Events {
     await until(() => this.polls.flushed || this.stop.now, Math.min(stopBy - now(), ABANDON_LIMIT - FLUSH_LIMIT));
     if (!this.polls.flushed)
       log("warn", "cannot abandon the last polls; if they were given tasks, these lose an attempt");
-    const left = reports.unsent + keeper.held.size;
+    const left = reports.unsent + leaseManager.leased.size;
     if (left) this.fail(`tasks that were not reported, and lose an attempt when their leases expire: ${left}`);
     log("info", `stopped; tasks completed: ${reports.counts.complete}, attempts failed: ${reports.counts.fail}`);
   }
 
-  /** Gives waiting tasks to the desks, and polls for more. */
+  /** Gives waiting tasks to the executors, and polls for more. */
   private pump(): void {
     const time = now();
     this.pumping = false;
@@ -187,7 +193,7 @@ export class Supervisor implements Events {
     const taking = this.hosts.all.filter((host) => host.taking);
     this.limit?.update(time);
     if (this.stop.wanted) return;
-    if (this.limit?.stuck) return this.keeper.recallAll();
+    if (this.limit?.stuck) return this.leaseManager.recallAll();
     this.suspects.admit(time);
     if (this.suspects.halted || !taking.length) return;
     let room = this.limit ? this.fillSlots(this.limit, taking, time) : this.distribute(taking, time);
@@ -205,23 +211,31 @@ export class Supervisor implements Events {
     const { concurrency } = this.plan;
     const prefetch = this.suspects.waiting.size ? 0 : this.plan.prefetch; // A suspect needs a free slot.
     const limit = concurrency + Math.min(Math.floor(this.demand.prefetch(time) / hosts.length), prefetch);
-    for (let lane; (lane = this.demand.nextWaiting());) {
+    for (;;) {
+      const subscription = this.demand.nextWaiting();
+      if (!subscription) break;
       const host = hosts.reduce((best, other) => (other.load < best.load ? other : best));
-      const count = Math.min(limit - host.load, Math.ceil(lane.waiting.length / hosts.length));
+      const count = Math.min(limit - host.load, Math.ceil(subscription.waiting.length / hosts.length));
       if (count <= 0) break;
-      host.give(lane.waiting.splice(0, count), this.server.limits.resultBytes);
+      host.give(subscription.waiting.splice(0, count), this.server.limits.resultBytes);
     }
     return hosts.reduce((room, host) => room + Math.max(limit - host.load, 0), 0);
   }
 
-  /** Like `distribute`, under a hard limit. A desk starts what it is given, so prefetched tasks wait in their lanes. */
+  /** Like `distribute`, under a hard limit. An executor starts what it is given, so prefetched tasks wait in their subscriptions. */
   private fillSlots(limit: HardLimit, hosts: Host[], time: number): number {
     const { concurrency, prefetch } = this.plan;
-    for (let lane; (lane = this.demand.nextWaiting());) {
+    for (;;) {
+      const subscription = this.demand.nextWaiting();
+      if (!subscription) break;
       const host = hosts.reduce((best, other) => (other.occupied < best.occupied ? other : best));
-      const count = Math.min(limit.free, concurrency - host.occupied, Math.ceil(lane.waiting.length / hosts.length));
+      const count = Math.min(
+        limit.free,
+        concurrency - host.occupied,
+        Math.ceil(subscription.waiting.length / hosts.length),
+      );
       if (count <= 0) break;
-      host.give(lane.waiting.splice(0, count), this.server.limits.resultBytes);
+      host.give(subscription.waiting.splice(0, count), this.server.limits.resultBytes);
     }
     const room = hosts.reduce((sum, host) => sum + concurrency - host.occupied, 0);
     const ahead = this.suspects.waiting.size ? 0 : Math.min(this.demand.prefetch(time), prefetch * hosts.length);
@@ -229,47 +243,48 @@ export class Supervisor implements Events {
   }
 
   private async poll(poll: Poll): Promise<void> {
-    const { lane } = poll;
+    const { subscription } = poll;
     // The first poll, and one after a failure, only has to show whether polling works.
-    const works = lane.polled && !lane.failures;
-    const riders = works && poll.sent >= this.ridesFrom ? this.reports.board(lane.queue) : undefined;
-    const wait = poll.long && works ? (riders ? RIDE_WAIT : POLL_WAIT) : 0;
+    const works = subscription.polled && !subscription.failures;
+    const piggybacked =
+      works && poll.sent >= this.piggybackFrom ? this.reports.takePiggybacked(subscription.queue) : undefined;
+    const wait = poll.long && works ? (piggybacked ? PIGGYBACK_WAIT : POLL_WAIT) : 0;
     const request = {
       identity: this.identity,
       maxTasks: poll.count,
-      kinds: lane.kinds,
+      kinds: subscription.kinds,
       onlyKinds: true,
       isolates: this.server.features.includes("suspects") || undefined,
       heartbeatSeconds: HEARTBEAT / 1000,
       workerVersion: this.plan.version,
       stickyWorker: this.plan.stickyWorker,
-      queueMustExist: lane.polled, // A poll must not bring back a queue that was deleted.
+      queueMustExist: subscription.polled, // A poll must not bring back a queue that was deleted.
     };
-    const signal = riders ? undefined : this.stop.controller.signal; // With riders, it soon ends by itself.
+    const signal = piggybacked ? undefined : this.stop.controller.signal; // With completions, it soon ends by itself.
     let polled: wire.Polled;
     try {
-      polled = await this.polls.send(lane.queue, request, { wait, complete: riders?.body, signal });
+      polled = await this.polls.send(subscription.queue, request, { wait, complete: piggybacked?.body, signal });
     } catch (error) {
       this.demand.answered(poll, 0);
-      if (riders) this.reports.arrived(riders);
-      if (riders && !retryable(error)) {
+      if (piggybacked) this.reports.arrived(piggybacked);
+      if (piggybacked && !retryable(error)) {
         // The node may be an older one. A plain poll will tell.
-        this.ridesFrom = now() + RIDE_PAUSE;
+        this.piggybackFrom = now() + PIGGYBACK_PAUSE;
         this.changed();
-      } else if (!this.stop.wanted) this.pollFailed(lane, error);
+      } else if (!this.stop.wanted) this.pollFailed(subscription, error);
       return;
     }
-    if (riders) this.reports.arrived(riders, polled.completed?.results);
-    if (this.warnedAt.delete(lane.queue)) log("info", `polling queue ${lane.queue} again`);
-    lane.polled = true;
-    lane.failures = 0;
-    if (polled.abandon) lane.pausedUntil = now() + backoff(1);
+    if (piggybacked) this.reports.arrived(piggybacked, polled.completed?.results);
+    if (this.warnedAt.delete(subscription.queue)) log("info", `polling queue ${subscription.queue} again`);
+    subscription.polled = true;
+    subscription.failures = 0;
+    if (polled.abandon) subscription.pausedUntil = now() + backoff(1);
     this.demand.answered(poll, polled.tasks.length);
     const time = now();
     for (const task of polled.tasks) {
-      const lease = new Lease(task, this.kinds.get(task.kind) as Kind, lane, time, polled.serverTime);
-      if (task.maxAttempts === 1) this.demand.fragile(time);
-      this.keeper.held.add(lease);
+      const lease = new Lease(task, this.kinds.get(task.kind) as Kind, subscription, time, polled.serverTime);
+      if (task.maxAttempts === 1) this.demand.pausePrefetch(time);
+      this.leaseManager.leased.add(lease);
       this.accept(lease);
     }
     this.pump();
@@ -277,23 +292,23 @@ export class Supervisor implements Events {
 
   private accept(lease: Lease): void {
     const unwanted = this.stop.wanted || this.holds.cover(lease) || (this.suspects.halted && !lease.task.suspect);
-    if (unwanted) this.keeper.settle(lease, { verdict: "released" });
-    else if (!this.suspects.take(lease)) lease.lane.waiting.push(lease);
+    if (unwanted) this.leaseManager.settle(lease, { verdict: "released" });
+    else if (!this.suspects.take(lease)) lease.subscription.waiting.push(lease);
   }
 
-  private pollFailed(lane: Lane, error: unknown): void {
+  private pollFailed(subscription: Subscription, error: unknown): void {
     if (!(error instanceof ServerError)) throw error;
     const { reason, retryAfter, message } = error;
     // Only the first poll can show that the worker is set up wrongly. Whatever happens later may pass.
-    const problem = problemOf(error, `cannot poll queue ${lane.queue}: `);
-    if (ENDS_WORKER.includes(reason) || (!lane.polled && reason !== "QUEUE_NOT_FOUND" && !retryable(error))) {
+    const problem = problemOf(error, `cannot poll queue ${subscription.queue}: `);
+    if (ENDS_WORKER.includes(reason) || (!subscription.polled && reason !== "QUEUE_NOT_FOUND" && !retryable(error))) {
       return this.fail(problem);
     }
-    lane.failures++;
-    lane.pausedUntil = now() + (retryAfter ?? backoff(lane.failures));
-    if (lane.failures > 2 && now() > (this.warnedAt.get(lane.queue) ?? -Infinity) + WARN_EVERY) {
-      this.warnedAt.set(lane.queue, now());
-      log("warn", `cannot poll queue ${lane.queue}, and will keep trying: ${message}`);
+    subscription.failures++;
+    subscription.pausedUntil = now() + (retryAfter ?? backoff(subscription.failures));
+    if (subscription.failures > 2 && now() > (this.warnedAt.get(subscription.queue) ?? -Infinity) + WARN_EVERY) {
+      this.warnedAt.set(subscription.queue, now());
+      log("warn", `cannot poll queue ${subscription.queue}, and will keep trying: ${message}`);
     }
   }
 }

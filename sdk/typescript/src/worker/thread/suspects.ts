@@ -1,6 +1,6 @@
 // Starts the tasks that may have crashed a process: a few at a time, or alone. See "Crashes" in docs/reference/protocol.md.
 import type { Host, Hosts } from "./host.js";
-import type { Keeper } from "./keeper.js";
+import type { LeaseManager } from "./lease-manager.js";
 import type { Lease } from "./leases.js";
 import type { HardLimit } from "./limit.js";
 import { log } from "./log.js";
@@ -23,7 +23,7 @@ export class Suspects {
 
   constructor(
     private readonly hosts: Hosts,
-    private readonly keeper: Keeper,
+    private readonly leaseManager: LeaseManager,
     private readonly reports: Reports,
     private readonly lost: LostAttempts,
     private readonly concurrency: number,
@@ -48,8 +48,8 @@ export class Suspects {
 
   remember(lease: Lease): void {
     const { remembered } = this;
-    if (remembered.add(lease.task.id).size > MAX_REMEMBERED)
-      remembered.delete(remembered.keys().next().value as string);
+    remembered.add(lease.task.id);
+    if (remembered.size > MAX_REMEMBERED) remembered.delete(remembered.keys().next().value as string);
   }
 
   /** Starts those whose turn it is. */
@@ -70,7 +70,11 @@ export class Suspects {
 
   private review(now: number): void {
     for (const lease of this.waiting) if (lease.reported) this.waiting.delete(lease);
-    for (const lease of this.ramping) if (lease.reported && this.ramping.delete(lease)) this.ramp.leave(now);
+    for (const lease of this.ramping) {
+      if (!lease.reported) continue;
+      this.ramping.delete(lease);
+      this.ramp.leave(now);
+    }
     if (!this.turn || this.waiting.has(this.turn.lease)) return;
     const { lease, ends } = this.turn;
     // Until the server has its outcome, the crash of another task could be its death.
@@ -80,7 +84,7 @@ export class Suspects {
 
   private giveTurn(lease: Lease, now: number): void {
     this.turn = { lease, ends: now + ALONE_WAIT };
-    if (this.halted) this.keeper.recallAll(({ task }) => !task.suspect);
+    if (this.halted) this.leaseManager.recallAll(({ task }) => !task.suspect);
     const message = "was never reported on, so it may hang or crash its worker; it runs alone now";
     log("warn", `${String(lease)} ${message}`);
     if (this.remembered.has(lease.task.id)) return; // This worker has reported what it really was.
@@ -103,9 +107,9 @@ export class Suspects {
     this.waiting.delete(lease);
     host.reserved++;
     if (this.turn?.lease === lease) await this.turn.announced; // The task may end this process.
-    const begun = lease.began < Infinity || (await this.keeper.begin(lease));
+    const begun = lease.began < Infinity || (await this.leaseManager.begin(lease));
     host.reserved--;
     if (begun && !lease.reported && !host.retired) host.give([lease], this.resultBytes);
-    else this.keeper.settle(lease, { verdict: "released" });
+    else this.leaseManager.settle(lease, { verdict: "released" });
   }
 }

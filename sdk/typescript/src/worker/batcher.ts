@@ -6,14 +6,14 @@ import { STEPS } from "../steps/call.js";
 import { type Answer, fitting, MAX_ITEMS, MAX_REQUEST, now, retryable, type Transport } from "../transport.js";
 import { afterMicrotasks } from "./turns.js";
 
-/** The answer to more items may be too long for a direct request. */
+/** The answer to more records may be long, so their request is not routed like a lone add. */
 const MAX_DIRECT = 64;
-const PATIENCE = 500;
+const SLOW_AFTER = 500;
 const APART_FOR = 60_000;
 
-export interface Cargo {
-  /** The JSON of items that go into the same request. */
-  items: string[];
+export interface Item {
+  /** The JSON of records that go into the same request. */
+  records: string[];
   partition: string;
   /** The task's ID and key as JSON, if the answer will be short. Then the request is routed like a lone add. */
   spec?: string;
@@ -21,38 +21,38 @@ export interface Cargo {
 
 interface Waiter {
   queue: string;
-  lane: string;
-  cargo: Cargo;
+  stream: string;
+  item: Item;
   resolve: (answers: Answer[]) => void;
   reject: (error: unknown) => void;
 }
 
-/** An item takes at least its share of a request, which limits their number too. */
-const sizeOf = ({ cargo }: Waiter): number =>
-  cargo.items.reduce((size, item) => size + Math.max(item.length, MAX_REQUEST / MAX_ITEMS), 0);
+/** A record takes at least its share of a request, which limits their number too. */
+const sizeOf = ({ item }: Waiter): number =>
+  item.records.reduce((size, record) => size + Math.max(record.length, MAX_REQUEST / MAX_ITEMS), 0);
 
 const mayBeOnePartition = (answer: Answer): boolean => retryable(answer) || hasReason(answer, "STORAGE_FAILED");
 
 /** It tries each item once, so that one which has to be repeated holds up no other. */
-export class Shuttle {
-  private readonly byTransport = new WeakMap<Transport, Lanes>();
+export class Batcher {
+  private readonly byTransport = new WeakMap<Transport, Streams>();
 
   constructor(
     private readonly action: string,
     private readonly field: string,
   ) {}
 
-  /** Only cargo with the same `lane` shares requests. */
-  send(transport: Transport, queue: string, lane: string, cargo: Cargo): Promise<Answer[]> {
-    const lanes = this.byTransport.get(transport) ?? new Lanes(transport, this.action, this.field);
-    this.byTransport.set(transport, lanes);
-    return new Promise((resolve, reject) => lanes.add({ queue, lane, cargo, resolve, reject }));
+  /** Only items with the same `stream` share requests. */
+  send(transport: Transport, queue: string, stream: string, item: Item): Promise<Answer[]> {
+    const streams = this.byTransport.get(transport) ?? new Streams(transport, this.action, this.field);
+    this.byTransport.set(transport, streams);
+    return new Promise((resolve, reject) => streams.add({ queue, stream, item, resolve, reject }));
   }
 }
 
-/** A lane has one request at a time. */
-class Lanes {
-  private readonly lanes = new Map<string, Waiter[]>();
+/** A stream has one request at a time. */
+class Streams {
+  private readonly streams = new Map<string, Waiter[]>();
   private apartUntil = 0;
 
   constructor(
@@ -62,36 +62,38 @@ class Lanes {
   ) {}
 
   add(waiter: Waiter): void {
-    const { queue, lane, cargo } = waiter;
-    const name = `${queue}/${lane}/${now() < this.apartUntil ? cargo.partition : ""}`;
-    if (!this.lanes.get(name)?.push(waiter)) void this.serve(name, [waiter]);
+    const { queue, stream, item } = waiter;
+    const name = `${queue}/${stream}/${now() < this.apartUntil ? item.partition : ""}`;
+    const waiting = this.streams.get(name);
+    if (waiting) waiting.push(waiter);
+    else void this.serve(name, [waiter]);
   }
 
   private async serve(name: string, waiting: Waiter[]): Promise<void> {
-    this.lanes.set(name, waiting);
+    this.streams.set(name, waiting);
     while (waiting.length) {
       await afterMicrotasks();
       const taken = waiting.splice(0, fitting(waiting, sizeOf));
-      const timer = setTimeout(() => this.separate(taken, waiting), PATIENCE);
+      const timer = setTimeout(() => this.separate(taken, waiting), SLOW_AFTER);
       try {
         const answers = await this.request(taken);
         if (answers.some(mayBeOnePartition)) this.separate([], waiting);
-        for (const { cargo, resolve } of taken) resolve(answers.splice(0, cargo.items.length));
+        for (const { item, resolve } of taken) resolve(answers.splice(0, item.records.length));
       } catch (error) {
         for (const { reject } of taken) reject(error);
       }
       clearTimeout(timer);
     }
-    this.lanes.delete(name);
+    this.streams.delete(name);
   }
 
   private request(taken: Waiter[]): Promise<Answer[]> {
     const { transport, action, field } = this;
     const [first] = taken as [Waiter];
     const items: string[] = [];
-    for (const { cargo } of taken) items.push(...cargo.items);
-    const direct = items.length <= MAX_DIRECT && taken.every(({ cargo }) => cargo.spec);
-    const call = { ...STEPS, once: true, spec: direct ? first.cargo.spec : undefined };
+    for (const { item } of taken) items.push(...item.records);
+    const direct = items.length <= MAX_DIRECT && taken.every(({ item }) => item.spec);
+    const call = { ...STEPS, once: true, spec: direct ? first.item.spec : undefined };
     return transport.batch(
       transport.path(first.queue, `/tasks:${action}`),
       items,
@@ -100,12 +102,12 @@ class Lanes {
     );
   }
 
-  /** Moves waiters to the lanes of their partitions. Those that were `sent` to several partitions are repeated there. */
+  /** Moves waiters to the streams of their partitions. Those that were `sent` to several partitions are repeated there. */
   private separate(sent: Waiter[], waiting: Waiter[]): void {
     this.apartUntil = now() + APART_FOR;
-    if (sent.some(({ cargo }) => cargo.partition !== sent[0]?.cargo.partition)) {
+    if (sent.some(({ item }) => item.partition !== sent[0]?.item.partition)) {
       // The answer to a repetition may be long.
-      for (const waiter of sent.splice(0)) this.add({ ...waiter, cargo: { ...waiter.cargo, spec: undefined } });
+      for (const waiter of sent.splice(0)) this.add({ ...waiter, item: { ...waiter.item, spec: undefined } });
     }
     for (const waiter of waiting.splice(0)) this.add(waiter);
   }

@@ -5,17 +5,17 @@ import type { Caller } from "../connection.js";
 import type { Handler } from "../task.js";
 import type { AbortCode } from "../verdicts.js";
 import type * as wire from "../wire.js";
-import { Board } from "./board.js";
+import { SlotTable } from "./slot-table.js";
 import { capturingConsole } from "./console.js";
 import { callers, Origin } from "./context.js";
 import { COMPLETED, execute } from "./execute.js";
 import { partsOf } from "./failure.js";
-import { RunningJob, type Surroundings } from "./job.js";
+import { RunningJob, type JobRuntime } from "./job.js";
 import { writeLog } from "./logger.js";
 import type { Given, Hold, Order, Report } from "./messages.js";
 import type { Config } from "./options.js";
 import { covers } from "./requests.js";
-import { type Seat, Seats } from "./seats.js";
+import { type SlotState, Slots } from "./slots.js";
 import { nextTick } from "./turns.js";
 
 /** After so many milliseconds of handlers that never wait, timers and I/O get their turn. */
@@ -23,25 +23,25 @@ const TURN = 10;
 /** A shorter wait for a task parks no handler. */
 const LONG_WAIT = 100;
 /** How long a dying process gives its thread to report why. */
-const LAST_WORDS = 500;
+const CRASH_REPORT_TIMEOUT = 500;
 
-export class Desk implements Surroundings {
-  readonly board: Board;
+export class Executor implements JobRuntime {
+  readonly slotTable: SlotTable;
   readonly progressGap = 50;
   readonly handlers: Map<string, Handler>;
   readonly taskLogs: Config["taskLogs"];
   readonly defaultTimeout: number;
   stopping = false;
   private readonly origin = new Origin();
-  private readonly seats = new Seats((slot, parked) => {
+  private readonly slots = new Slots((slot, parked) => {
     this.report({ slot, parked });
     this.schedule();
   });
   /** The last suspect that has run alone in its last attempt. */
-  private doomed: Seat | undefined;
+  private lastSuspect: SlotState | undefined;
   private readonly waiting: { slot: number; given: Given }[] = [];
   /** The handlers that any stray wait may belong to. */
-  private untracked = new Set<Seat>();
+  private untracked = new Set<SlotState>();
   private resultBytes = 0;
   private scheduled = false;
   private turnEnds = 0;
@@ -56,22 +56,22 @@ export class Desk implements Surroundings {
     this.taskLogs = config.taskLogs ?? (config.captureConsole || undefined);
     this.defaultTimeout = config.defaultTimeout;
     callers.listeners.add(this);
-    this.board = Board.for(config.concurrency);
+    this.slotTable = SlotTable.for(config.concurrency);
   }
 
   get busy(): number {
-    return this.seats.all.size;
+    return this.slots.all.size;
   }
 
   receive(order: Order): void {
-    const seat = "slot" in order ? this.seats.all.get(order.slot) : undefined;
-    if (order.type === "stop" && seat) {
+    const state = "slot" in order ? this.slots.all.get(order.slot) : undefined;
+    if (order.type === "stop" && state) {
       this.report({ slot: order.slot, aborted: true });
-      seat.job.abort(order.code);
+      state.job.abort(order.code);
     }
-    if (order.type === "park" && seat) {
-      seat.hangs = true;
-      this.seats.review(seat);
+    if (order.type === "park" && state) {
+      state.hangs = true;
+      this.slots.review(state);
     }
     if (order.type === "stopping") this.stopping = true;
     if (order.type !== "tasks") return;
@@ -85,28 +85,28 @@ export class Desk implements Surroundings {
   abandon(): void {
     callers.listeners.delete(this);
     this.waiting.length = 0;
-    for (const { slot, job } of this.seats.all.values()) {
-      if (!this.board.stopCode(slot)) this.board.stop(slot, "lease_lost");
-      job.abort(this.board.stopCode(slot) as AbortCode);
+    for (const { slot, job } of this.slots.all.values()) {
+      if (!this.slotTable.stopCode(slot)) this.slotTable.stop(slot, "lease_lost");
+      job.abort(this.slotTable.stopCode(slot) as AbortCode);
     }
   }
 
   /** Gives a task the exception with which it ends the process. With attempts left, it must stay a suspect instead. */
   readonly uncaught = (error: unknown): void => {
-    const { doomed, seats } = this;
+    const { lastSuspect, slots } = this;
     if (process.listenerCount("uncaughtException") || process.hasUncaughtExceptionCaptureCallback()) return;
-    if (!doomed || seats.all.get(doomed.slot) !== doomed || seats.counted > 1) return;
+    if (!lastSuspect || slots.all.get(lastSuspect.slot) !== lastSuspect || slots.counted > 1) return;
     const parts = partsOf(error);
     const message = `it ran alone, and its worker has ended after an uncaught ${parts.type}: ${parts.message}`;
     this.report({
-      slot: doomed.slot,
+      slot: lastSuspect.slot,
       outcome: { verdict: "failed", fatal: true, error: { ...parts, type: "WorkerCrashed", message } },
     });
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, LAST_WORDS);
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, CRASH_REPORT_TIMEOUT);
   };
 
   lose(): void {
-    this.untracked = new Set(this.seats.all.values());
+    this.untracked = new Set(this.slots.all.values());
   }
 
   stray(queue: string, wait: Promise<unknown>): void {
@@ -122,7 +122,7 @@ export class Desk implements Surroundings {
   }
 
   renumbered(slot: number, attempt: number): void {
-    if (this.doomed?.slot === slot) this.doomed = undefined;
+    if (this.lastSuspect?.slot === slot) this.lastSuspect = undefined;
     this.report({ slot, attempt });
   }
 
@@ -135,7 +135,7 @@ export class Desk implements Surroundings {
   }
 
   stopCode(slot: number): AbortCode | undefined {
-    return this.board.stopCode(slot);
+    return this.slotTable.stopCode(slot);
   }
 
   progress(slot: number, progress: wire.Progress): void {
@@ -144,7 +144,7 @@ export class Desk implements Surroundings {
 
   /** Each handler starts after all microtasks, so one that blocks holds back no outcome of an earlier one. */
   private schedule(): void {
-    if (this.scheduled || !this.waiting.length || this.seats.counted >= this.config.concurrency) return;
+    if (this.scheduled || !this.waiting.length || this.slots.counted >= this.config.concurrency) return;
     this.scheduled = true;
     if (performance.now() < this.turnEnds) void Promise.resolve().then(this.afterMicrotasks);
     else setImmediate(this.newTurn);
@@ -159,7 +159,7 @@ export class Desk implements Surroundings {
 
   private readonly next = (): void => {
     const entry = this.waiting.shift();
-    if (entry && this.board.start(entry.slot)) void this.run(entry.slot, entry.given);
+    if (entry && this.slotTable.start(entry.slot)) void this.run(entry.slot, entry.given);
     else if (entry) this.report({ slot: entry.slot, outcome: { verdict: "released" } });
     this.scheduled = false;
     this.schedule();
@@ -168,31 +168,31 @@ export class Desk implements Surroundings {
   private async run(slot: number, [queue, task]: Given): Promise<void> {
     const { handlers, middleware } = this.config;
     const job = new RunningJob(this, slot, queue, task);
-    const seat: Seat = { slot, job, waits: 0, hangs: false };
-    this.seats.all.set(slot, seat);
-    if (task.alone && task.attempt === task.maxAttempts) this.doomed = seat;
+    const state: SlotState = { slot, job, waits: 0, hangs: false };
+    this.slots.all.set(slot, state);
+    if (task.alone && task.attempt === task.maxAttempts) this.lastSuspect = state;
     this.starting?.(slot);
     const handler = handlers.get(task.kind) as Handler;
     const call = { handler, middleware, job, payload: task, resultBytes: this.resultBytes };
-    const caller: Caller = { waits: (wait, { queue }) => this.watch([seat], queue, wait()) };
+    const caller: Caller = { waits: (wait, { queue }) => this.watch([state], queue, wait()) };
     const outcome = await this.origin.run(caller, () =>
       this.config.captureConsole ? capturingConsole(job.log, () => execute(call)) : execute(call),
     );
-    this.seats.leave(seat);
-    if (this.untracked.size) this.untracked.delete(seat);
+    this.slots.leave(state);
+    if (this.untracked.size) this.untracked.delete(state);
     this.report(outcome === COMPLETED ? slot : { slot, outcome });
     if (outcome.hold) this.holdBack(queue, outcome.hold);
     this.schedule();
   }
 
-  private watch<T>(seats: Iterable<Seat>, queue: string, wait: Promise<T>): Promise<T> {
+  private watch<T>(slots: Iterable<SlotState>, queue: string, wait: Promise<T>): Promise<T> {
     if (!this.config.queues.some(([name]) => name === queue)) return wait;
     let long = false;
     const count = (change: number): void => {
       long = true;
-      for (const seat of seats) {
-        seat.waits += change;
-        this.seats.review(seat);
+      for (const state of slots) {
+        state.waits += change;
+        this.slots.review(state);
       }
     };
     const timer = setTimeout(count, LONG_WAIT, 1);
@@ -204,6 +204,6 @@ export class Desk implements Surroundings {
   /** These tasks would start before the supervisor could recall them. */
   private holdBack(queue: string, hold: Hold): void {
     for (const { slot, given } of this.waiting)
-      if (given[0] === queue && covers(hold, given[1])) this.board.recall(slot);
+      if (given[0] === queue && covers(hold, given[1])) this.slotTable.recall(slot);
   }
 }

@@ -9,7 +9,7 @@ export const MAX_PARKED = 10_000;
 const [WAITING, STARTED, RECALLED] = [0, 1, 2];
 const CODES = [undefined, "cancelled", "timeout", "lease_lost", "shutdown"] as const;
 
-export class Board {
+export class SlotTable {
   /** Two for each slot: its state, and why its handler should stop. */
   private readonly cells: Uint8Array;
 
@@ -17,8 +17,8 @@ export class Board {
     this.cells = new Uint8Array(memory);
   }
 
-  static for(concurrency: number): Board {
-    return new Board(new SharedArrayBuffer(2 * (concurrency + MAX_PREFETCH + MAX_PARKED)));
+  static for(concurrency: number): SlotTable {
+    return new SlotTable(new SharedArrayBuffer(2 * (concurrency + MAX_PREFETCH + MAX_PARKED)));
   }
 
   clear(slot: number): void {

@@ -1,13 +1,13 @@
 import { expect, test } from "vitest";
 import { ServerError } from "../src/errors.js";
-import { Shuttle } from "../src/worker/shuttle.js";
+import { Batcher } from "../src/worker/batcher.js";
 
 /** Sends records to a server that answers the requests with one of the partition "down" in this way. */
 function sender(fault: (items: string[]) => unknown) {
-  const shuttle = new Shuttle("record", "records");
+  const batcher = new Batcher("record", "records");
   const batch = async (_: string, items: string[]) => (items.includes("down") ? fault(items) : items.map(() => ({})));
   const transport = { path: () => "", batch };
-  return (partition: string) => shuttle.send(transport as never, "queue", "", { items: [partition], partition });
+  return (partition: string) => batcher.send(transport as never, "queue", "", { records: [partition], partition });
 }
 
 test("records do not wait for a silent partition that shares their request", async () => {

@@ -21,9 +21,9 @@ const HEAD_START = 1000;
 
 const timing = (lease: Lease): Timing => (lease.timing ??= timingOf(lease));
 
-export class Keeper {
+export class LeaseManager {
   /** The leases whose outcomes are not known yet. */
-  readonly held = new Set<Lease>();
+  readonly leased = new Set<Lease>();
   private watchedAt = 0;
 
   constructor(
@@ -34,17 +34,18 @@ export class Keeper {
     private readonly maxItems: number,
   ) {}
 
+  /** Only the first outcome of a lease is reported. A recalled or killed handler can still send a second. */
   settle(lease: Lease, outcome: Outcome): void {
     if (lease.reported) return;
     lease.reported = true;
-    this.held.delete(lease);
+    this.leased.delete(lease);
     const final = settled(lease, outcome);
     if (lease.stop !== "cancelled" && lease.stop !== "lease_lost") {
       logFailure(lease, final);
       if (outcome.verdict === "stopped" && !final.error)
         log("warn", `${String(lease)} was interrupted, and will start again`);
     }
-    this.reports.add(lease.lane.queue, lease.task, final, lease.log?.close());
+    this.reports.add(lease.subscription.queue, lease.task, final, lease.log?.close());
   }
 
   stop(lease: Lease, code: AbortCode): void {
@@ -54,12 +55,12 @@ export class Keeper {
     if (code === "timeout") this.lost.timedOut(lease);
     log(code === "cancelled" ? "info" : "warn", `stopping ${String(lease)}: ${code}`);
     if (!lease.host?.started(lease)) this.recall(lease);
-    if (this.held.has(lease)) lease.host?.send({ type: "stop", slot: lease.slot, code });
+    if (this.leased.has(lease)) lease.host?.send({ type: "stop", slot: lease.slot, code });
   }
 
   /** Gives back the tasks that have not started. */
   recallAll(which: (lease: Lease) => boolean = () => true): void {
-    for (const lease of this.held) if (which(lease) && !lease.host?.started(lease)) this.recall(lease);
+    for (const lease of this.leased) if (which(lease) && !lease.host?.started(lease)) this.recall(lease);
   }
 
   /** A task that is to start again needs a new lease if much of its timeout is spent. */
@@ -69,7 +70,7 @@ export class Keeper {
 
   /** Tells the server that a suspect starts. After a lost answer nobody knows since when its timeout runs, so there is no retry. */
   async begin(lease: Lease): Promise<boolean> {
-    const path = this.transport.path(lease.lane.queue, "/tasks:extend");
+    const path = this.transport.path(lease.subscription.queue, "/tasks:extend");
     const body = { extensions: [{ leaseToken: lease.task.leaseToken, begin: true }] };
     const answer = await this.transport
       .request<{ results?: wire.Item[] }>("POST", path, body, { once: true })
@@ -83,9 +84,11 @@ export class Keeper {
   }
 
   sweep(time: number): void {
-    const [renew, watch, progress]: [Lease[], Lease[], Lease[]] = [[], [], []];
+    const renew: Lease[] = [];
+    const watch: Lease[] = [];
+    const progress: Lease[] = [];
     const mayWatch = time >= this.watchedAt + WATCH_GAP;
-    for (const lease of this.held) {
+    for (const lease of this.leased) {
       if (!lease.timing && time < lease.received + TICK) continue;
       const t = timing(lease);
       this.step(lease, t, time);
@@ -101,7 +104,8 @@ export class Keeper {
         watch.push(lease);
       }
       if (t.progress && !t.progressSent && !t.progressSending) {
-        t.progressSent = t.progressSending = true;
+        t.progressSent = true;
+        t.progressSending = true;
         progress.push(lease);
       }
     }
@@ -122,8 +126,8 @@ export class Keeper {
 
   private recall(lease: Lease): void {
     if (lease.host) return lease.host.recall(lease);
-    const at = lease.lane.waiting.indexOf(lease);
-    if (at >= 0) lease.lane.waiting.splice(at, 1);
+    const at = lease.subscription.waiting.indexOf(lease);
+    if (at >= 0) lease.subscription.waiting.splice(at, 1);
     this.settle(lease, { verdict: "released" });
   }
 
@@ -132,10 +136,11 @@ export class Keeper {
     const all: Lease[][] = [];
     const open = new Map<string, Lease[]>();
     for (const lease of leases) {
-      const key = `${lease.lane.queue} ${timing(lease).renewalFailed ? partitionOf(lease.task.leaseToken) : ""}`;
+      const key = `${lease.subscription.queue} ${timing(lease).renewalFailed ? partitionOf(lease.task.leaseToken) : ""}`;
       let group = open.get(key);
       if (!group || group.length >= this.maxItems) {
-        all.push((group = []));
+        group = [];
+        all.push(group);
         open.set(key, group);
       }
       group.push(lease);
@@ -150,7 +155,8 @@ export class Keeper {
       extensions: some.map(({ task }) => ({ leaseToken: task.leaseToken })),
     }));
     leases.forEach((lease, i) => {
-      const [t, answer] = [timing(lease), answers[i]];
+      const t = timing(lease);
+      const answer = answers[i];
       t.renewalFailed = answer instanceof ServerError;
       if (!(answer instanceof ServerError)) t.expires = Math.max(t.expires, sent + t.leaseTime);
       else if (!this.ended(lease, answer)) t.renewAt = Math.min(t.renewAt, sent + 500);
@@ -193,7 +199,7 @@ export class Keeper {
     body: (some: Lease[]) => object,
     wait = 0,
   ): Promise<Answer[]> {
-    const path = this.transport.path((leases[0] as Lease).lane.queue, `/tasks:${action}`);
+    const path = this.transport.path((leases[0] as Lease).subscription.queue, `/tasks:${action}`);
     return this.transport.batch(path, leases, body, { deadline, wait });
   }
 }
