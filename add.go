@@ -48,6 +48,13 @@ func (c *Client) add(ctx context.Context, queue string, task *Task) (AddResult, 
 	if err := c.requireForTask(ctx, task); err != nil {
 		return AddResult{}, err
 	}
+	if c.opts.codecs != nil {
+		encoded, err := c.encodeTask(ctx, *task, c.opts.codecs.Encode)
+		if err != nil {
+			return AddResult{}, err
+		}
+		task = &encoded
+	}
 	call := c.newAddCall(1)
 	call.dependencies = len(task.After)
 	if call.encoded, err = appendTask(call.encoded, task, id); err != nil {

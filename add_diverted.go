@@ -10,7 +10,12 @@ import (
 
 func init() {
 	divert.Add = func(ctx context.Context, client any, queue string, task any, store divert.Store) (any, error) {
-		results, err := client.(*Client).wrapAdd(func(ctx context.Context, queue string, tasks []Task) (results []AddResult, _ error) {
+		c := client.(*Client)
+		results, err := c.wrapAdd(func(ctx context.Context, queue string, tasks []Task) (results []AddResult, _ error) {
+			tasks, err := c.encodeTasks(ctx, tasks, c.opts.codecs.Encode)
+			if err != nil {
+				return nil, err
+			}
 			for _, task := range tasks {
 				spec, err := task.spec(task.ID)
 				if err != nil {

@@ -48,6 +48,10 @@ func (c *Client) addMany(ctx context.Context, queue string, tasks []Task) ([]Add
 			return nil, err
 		}
 	}
+	tasks, err = c.encodeTasks(ctx, tasks, c.opts.codecs.Encode)
+	if err != nil {
+		return nil, err
+	}
 	m := manyAdds{adder: a, queue: queue, tasks: tasks, results: make([]AddResult, len(tasks))}
 	fillIDs(tasks, m.results)
 	// What a quota has refused is in the results, whether that was single tasks or whole requests.

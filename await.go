@@ -177,7 +177,8 @@ func (c *Client) AwaitEach(ctx context.Context, tasks []TaskRef, opts ...AwaitOp
 					continue
 				}
 				left--
-				if yielded[w.index] = true; !yield(w.index, *outcome) {
+				yielded[w.index] = true
+				if !yield(w.index, c.decodeOutcome(ctx, *outcome)) {
 					return
 				}
 			}
@@ -187,7 +188,7 @@ func (c *Client) AwaitEach(ctx context.Context, tasks []TaskRef, opts ...AwaitOp
 			c.awaits.lastLook(ctx, waiters)
 		}
 		for i := range waiters {
-			if !yielded[i] && !yield(i, c.awaits.giveUp(&waiters[i], err)) {
+			if !yielded[i] && !yield(i, c.decodeOutcome(ctx, c.awaits.giveUp(&waiters[i], err))) {
 				return
 			}
 		}

@@ -95,6 +95,10 @@ func (c *Client) AddSticky(ctx context.Context, queue, worker string, tasks ...T
 }
 
 func (c *Client) addSticky(ctx context.Context, queue, worker string, tasks []Task) ([]AddResult, error) {
+	tasks, err := c.encodeTasks(ctx, tasks, c.opts.codecs.Encode)
+	if err != nil {
+		return nil, err
+	}
 	request := &v1.AddTasksRequest{Namespace: c.opts.namespace, Queue: queue, StickyWorker: worker}
 	for i := range tasks {
 		id := tasks[i].ID
@@ -112,7 +116,7 @@ func (c *Client) addSticky(ctx context.Context, queue, worker string, tasks []Ta
 	}
 	var response *v1.AddTasksResponse
 	var unsure error // of an earlier try, which may have got through
-	err := c.do(ctx, opAdd, quote(queue), func(ctx context.Context, _ bool) (err error) {
+	err = c.do(ctx, opAdd, quote(queue), func(ctx context.Context, _ bool) (err error) {
 		response, err = c.tasks.AddTasks(ctx, request)
 		switch why := reason.Of(err); {
 		case err == nil:

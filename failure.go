@@ -104,13 +104,15 @@ func cut(s string, n int) string { return api.CutError(s, n) }
 // The types of the failures that Switchyard itself reports. All but the last one
 // are the same in every language.
 const (
-	FailureInvalidPayload = api.ErrorInvalidPayload
-	FailureTimeout        = api.ErrorTimeout
-	FailureWorkerCrashed  = api.ErrorWorkerCrashed
-	FailureResultTooLarge = api.ErrorResultTooLarge
-	FailureInvalidResult  = api.ErrorInvalidResult
-	FailureInvalidStep    = api.ErrorInvalidStep
-	FailurePanic          = "panic"
+	FailureInvalidPayload   = api.ErrorInvalidPayload
+	FailureTimeout          = api.ErrorTimeout
+	FailureWorkerCrashed    = api.ErrorWorkerCrashed
+	FailureResultTooLarge   = api.ErrorResultTooLarge
+	FailureInvalidResult    = api.ErrorInvalidResult
+	FailureInvalidStep      = api.ErrorInvalidStep
+	FailureValueUnavailable = api.ErrorValueUnavailable
+	FailureInvalidEnvelope  = api.ErrorInvalidEnvelope
+	FailurePanic            = "panic"
 )
 
 // Failure is the error of an attempt, in parts. A handler can return one, also

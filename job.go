@@ -8,6 +8,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 	"github.com/switchyard-dev/switchyard/internal/client/errclass"
 )
 
@@ -213,11 +214,15 @@ func (s *source) storeCheckpoint(ctx context.Context, job *Job, checkpoint Value
 			return err
 		}
 	}
+	checkpoint, err := c.encodeValue(ctx, "the checkpoint", checkpoint, s.worker.encodeWithRetries)
+	if err != nil {
+		return err
+	}
 	request := &v1.ReportProgressRequest{Namespace: c.opts.namespace, Queue: s.queue,
 		Reports: []*v1.ReportProgressRequest_Report{{LeaseToken: job.token, Checkpoint: checkpoint.proto()}}}
 	send := func(ctx context.Context) error {
 		if size := len(checkpoint.Data); size > c.requestRoom(c.peekFacts()) {
-			return reason.New(reason.Code(reason.CheckpointTooLarge), reason.CheckpointTooLarge, nil, "the checkpoint has %d bytes, more than fit into a request", size)
+			return reason.New(reason.Code(reason.CheckpointTooLarge), reason.CheckpointTooLarge, nil, "the checkpoint has %d bytes, more than fit into a request; "+envelope.OffloadAdvice, size)
 		}
 		response, err := c.tasks.ReportProgress(ctx, request)
 		if err != nil {

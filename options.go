@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/switchyard-dev/switchyard/internal/client/transport"
+	"github.com/switchyard-dev/switchyard/internal/client/valuecodec"
 	"github.com/switchyard-dev/switchyard/retry"
 )
 
@@ -77,6 +78,7 @@ type dialOptions struct {
 
 	failOnOutage  bool
 	addMiddleware []AddMiddleware
+	codecs        valuecodec.Chain
 }
 
 func defaultDialOptions() dialOptions {
@@ -104,6 +106,9 @@ func (o *dialOptions) check() error {
 		return fmt.Errorf("switchyard: the maximum message size is %d; it must be positive", o.maxMessage)
 	case o.sharing.MaxTasks < 0 || o.sharing.MaxBytes < 0 || o.sharing.MaxRequests < 0:
 		return fmt.Errorf("switchyard: the limits %+v must not be negative", o.sharing)
+	}
+	if err := o.codecs.Check(); err != nil {
+		return fmt.Errorf("switchyard: %w", err)
 	}
 	return o.backoff.Check()
 }

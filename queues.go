@@ -344,7 +344,7 @@ func (q Queues) DeadTasks(ctx context.Context, name string) iter.Seq2[*TaskInfo,
 			response, err := q.c.queues.ListDeadTasks(ctx, &v1.ListDeadTasksRequest{
 				Namespace: q.c.opts.namespace, Queue: name, PageToken: token})
 			for _, task := range response.GetTasks() {
-				page = append(page, taskInfoOf(task))
+				page = append(page, q.c.decodeInfo(ctx, taskInfoOf(task)))
 			}
 			next = response.GetNextPageToken()
 			return err

@@ -103,6 +103,9 @@ type ScheduleInfo struct {
 	// it has stopped doing so; see Schedules.Declare.
 	Owner     string
 	OmittedAt time.Time
+	// ValueErr says why the client's codecs could not decode the payload, which is
+	// then left out.
+	ValueErr error `json:"-"`
 }
 
 // Schedule returns the name of the schedule that added the task, and the time
@@ -141,7 +144,13 @@ func (s Schedules) PutOwned(ctx context.Context, owner, queue, name string, sche
 }
 
 func (s Schedules) put(ctx context.Context, queue, name, owner string, schedule *Schedule) (*ScheduleInfo, error) {
-	spec, err := schedule.proto()
+	task, err := s.c.encodeTask(ctx, schedule.Task, s.c.opts.codecs.Encode)
+	if err != nil {
+		return nil, err
+	}
+	encoded := *schedule
+	encoded.Task = task
+	spec, err := encoded.proto()
 	if err != nil {
 		return nil, err
 	}
@@ -215,7 +224,7 @@ func (s Schedules) List(ctx context.Context, queue string) iter.Seq2[*ScheduleIn
 		err = s.c.do(ctx, "list", "schedules", func(ctx context.Context, _ bool) error {
 			response, err := s.service.ListSchedules(ctx, &v1.ListSchedulesRequest{Namespace: s.c.opts.namespace, Queue: queue, PageToken: token})
 			for _, entry := range response.GetSchedules() {
-				page = append(page, scheduleInfoOf(entry))
+				page = append(page, s.c.decodeSchedule(ctx, scheduleInfoOf(entry)))
 			}
 			next = response.GetNextPageToken()
 			return err
@@ -230,7 +239,7 @@ func (s Schedules) call(ctx context.Context, op, queue, name string, send func(c
 	err = s.c.do(ctx, op, scheduleName(queue, name), func(ctx context.Context, _ bool) error {
 		response, err := send(ctx)
 		if err == nil {
-			info = scheduleInfoOf(response.GetSchedule())
+			info = s.c.decodeSchedule(ctx, scheduleInfoOf(response.GetSchedule()))
 		}
 		return err
 	})

@@ -325,6 +325,9 @@ type TaskInfo struct {
 	WaitingAt string
 	// Step is the step at which the task waits, or has last failed.
 	Step string
+	// ValueErr says why the client's codecs could not decode the payload, the result
+	// or the checkpoint. Such a value is left out.
+	ValueErr error `json:"-"`
 }
 
 // Death says where and why a task died.

@@ -11,7 +11,9 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 	"github.com/switchyard-dev/switchyard/internal/client/errclass"
+	"github.com/switchyard-dev/switchyard/internal/client/valuecodec"
 )
 
 // StepService returns the generated client of the step service, which can also
@@ -22,7 +24,9 @@ func (c *Client) StepService() v1.StepServiceClient { return c.steps }
 // Value. The task keeps it until its handler calls steps.Receive. Each name holds
 // one value: sending that again has no effect, and another one gets ErrSignalExists.
 func (c *Client) Signal(ctx context.Context, task TaskRef, name string, value any) (err error) {
-	encoded, err := c.encodeSent(ctx, featureSteps, "signal", name, value)
+	encoded, err := c.encodeSent(ctx, featureSteps, "signal", name, value, func(ctx context.Context, v valuecodec.Value) (valuecodec.Value, error) {
+		return c.opts.codecs.EncodeSignal(ctx, task.ID, name, v)
+	})
 	if err != nil {
 		return err
 	}
@@ -33,7 +37,7 @@ func (c *Client) Signal(ctx context.Context, task TaskRef, name string, value an
 }
 
 // encodeSent encodes the value of a signal or a message.
-func (c *Client) encodeSent(ctx context.Context, feature, what, name string, value any) (_ Value, err error) {
+func (c *Client) encodeSent(ctx context.Context, feature, what, name string, value any, encode encodeFunc) (_ Value, err error) {
 	encoded, ok := value.(Value)
 	if !ok {
 		if encoded, err = JSONValue(value); err != nil {
@@ -43,8 +47,12 @@ func (c *Client) encodeSent(ctx context.Context, feature, what, name string, val
 	if err := c.require(ctx, feature, what+"s"); err != nil {
 		return Value{}, err
 	}
+	encoded, err = c.encodeValue(ctx, "the "+what, encoded, encode)
+	if err != nil {
+		return Value{}, err
+	}
 	if size := len(encoded.Data); size > c.requestRoom(c.peekFacts()) {
-		return Value{}, reason.New(codes.InvalidArgument, reason.InvalidStep, nil, "%s %q: its value has %d bytes, more than fit into a request", what, name, size)
+		return Value{}, reason.New(codes.InvalidArgument, reason.InvalidStep, nil, "%s %q: its value has %d bytes, more than fit into a request; "+envelope.OffloadAdvice, what, name, size)
 	}
 	return encoded, nil
 }
@@ -75,7 +83,7 @@ func (c *Client) Send(ctx context.Context, task TaskRef, name string, value any)
 
 // SendWith is like Send, with options.
 func (c *Client) SendWith(ctx context.Context, task TaskRef, name string, value any, opts SendOptions) (Sent, error) {
-	encoded, err := c.encodeSent(ctx, featureMessages, "message", name, value)
+	encoded, err := c.encodeSent(ctx, featureMessages, "message", name, value, c.opts.codecs.Encode)
 	if err != nil {
 		return Sent{}, err
 	}

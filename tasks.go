@@ -23,7 +23,7 @@ func (c *Client) Get(ctx context.Context, queue, id string, opts ...FindOption) 
 	err := c.do(ctx, "get task", id+" of queue "+quote(queue), func(ctx context.Context, _ bool) error {
 		response, err := c.tasks.GetTask(ctx, &v1.GetTaskRequest{Namespace: c.opts.namespace, Queue: queue, Id: id, Key: keyOf(opts)})
 		if err == nil {
-			info = taskInfoOf(response.GetTask())
+			info = c.decodeInfo(ctx, taskInfoOf(response.GetTask()))
 		}
 		return err
 	})
@@ -232,7 +232,7 @@ func (c *Client) TaskPage(ctx context.Context, queue string, filter TaskFilter, 
 	page := &TaskPage{Scanned: response.GetScanned(), StoppedEarly: response.GetStoppedEarly(),
 		Next: response.GetNextPageToken(), Previous: response.GetPreviousPageToken()}
 	for _, task := range response.GetTasks() {
-		page.Tasks = append(page.Tasks, taskInfoOf(task))
+		page.Tasks = append(page.Tasks, c.decodeInfo(ctx, taskInfoOf(task)))
 	}
 	return page, nil
 }

@@ -48,6 +48,12 @@ func DecodePayload[T any](job *Job) (T, error) { return decodePayload[T](JSON, j
 func decodePayload[T any](codec Codec, job *Job) (T, error) {
 	var value T
 	if err := codec.Unmarshal(job.Payload, &value); err != nil {
+		if job.lacksCodecs() {
+			return value, errNoCodecs
+		}
+		if job.hasCodecs() {
+			err = withoutValues(err)
+		}
 		err = typed(FailureInvalidPayload, fmt.Errorf("cannot decode the payload as %T: %w", value, err))
 		if errors.Is(err, errUnknownField) {
 			return value, err

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"log/slog"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 )
 
 // serve runs tasks, one after the other, until the worker stops. finished says
@@ -81,7 +83,7 @@ func (w *Worker) call(ctx context.Context, job *Job) (err error) {
 	if err == nil && !job.Result().IsZero() {
 		return w.checkResult(ctx, job)
 	}
-	return err
+	return w.postponeIfUnreadable(job, err)
 }
 
 func (w *Worker) handleInTime(ctx context.Context, job *Job) error {
@@ -105,9 +107,14 @@ func timedOut(job *Job, err error) error {
 	return typed(FailureTimeout, fmt.Errorf("took longer than %v: %w", job.Timeout, err))
 }
 
-// checkResult turns a result that cannot be stored into an error, or drops it if the server stores none.
+// checkResult encodes the result. It turns one that cannot be stored into an error, or drops it if the server stores none.
 func (w *Worker) checkResult(ctx context.Context, job *Job) error {
-	server, result := w.client.facts(ctx), job.Result()
+	result, err := w.client.encodeValue(ctx, "the result", job.Result(), w.encodeWithRetries)
+	if err != nil {
+		return err
+	}
+	job.more.result = result
+	server := w.client.facts(ctx)
 	limit := w.client.requestRoom(server)
 	if server != nil && server.Limits.GetResultBytes() > 0 {
 		limit = min(limit, int(server.Limits.GetResultBytes()))
@@ -118,7 +125,7 @@ func (w *Worker) checkResult(ctx context.Context, job *Job) error {
 		job.more.result = Value{}
 	case len(result.Data) > limit:
 		return NotRetryable(&Failure{Type: FailureResultTooLarge,
-			Message: fmt.Sprintf("the result has %d bytes, but at most %d are allowed", len(result.Data), limit)})
+			Message: fmt.Sprintf("the result has %d bytes, but at most %d are allowed; "+envelope.OffloadAdvice, len(result.Data), limit)})
 	}
 	return nil
 }
@@ -140,6 +147,9 @@ func (w *Worker) handle(ctx context.Context, job *Job) (err error) {
 			err = r.end(err)
 		}
 	}()
+	if err := w.decodeJob(ctx, job); err != nil {
+		return err
+	}
 	if w.limit != nil {
 		call := &handlerCall{seat: job.seat}
 		ctx = w.limit.begin(ctx, call)

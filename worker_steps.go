@@ -19,6 +19,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 	"github.com/switchyard-dev/switchyard/internal/client/attempt"
 	"github.com/switchyard-dev/switchyard/internal/client/errclass"
 	"github.com/switchyard-dev/switchyard/internal/client/tasklog"
@@ -199,6 +200,9 @@ func (r *recorder) EndedAfter(order int32) (*v1.Journal, error) {
 	if err := r.readPages(ended, &v1.ReadJournalRequest{After: &order}); err != nil {
 		return nil, err
 	}
+	if err := r.decodeSteps(ended.Steps...); err != nil {
+		return nil, err
+	}
 	return ended, nil
 }
 
@@ -257,20 +261,24 @@ func (r *recorder) Journal() (*v1.Journal, error) {
 	if r.worker.opts.Sticky != "" {
 		return all, reason.New(codes.InvalidArgument, reason.InvalidStep, nil, "a task in a sticky queue cannot have steps")
 	}
-	return all, nil
+	return all, r.decodeSteps(all.Steps...)
 }
 
 func (r *recorder) Record(record *v1.RecordStepsRequest_Record) (*v1.RecordStepsResponse_Result, error) {
 	c := r.worker.client
+	record, err := r.encodeRecord(record)
+	if err != nil {
+		return nil, err
+	}
 	if size := proto.Size(record); size > c.requestRoom(c.peekFacts()) {
-		return nil, reason.New(codes.InvalidArgument, reason.InvalidStep, nil, "step %q: it has %d bytes, more than fit into a request", record.Name, size)
+		return nil, reason.New(codes.InvalidArgument, reason.InvalidStep, nil, "step %q: it has %d bytes, more than fit into a request; "+envelope.OffloadAdvice, record.Name, size)
 	}
 	record.LeaseToken = r.job.token
 	request, response := &v1.RecordStepsRequest{Namespace: c.opts.namespace, Queue: r.queue, Records: []*v1.RecordStepsRequest_Record{record}}, &v1.RecordStepsResponse{}
 	send := func(ctx context.Context) error {
 		return r.call(ctx, v1.StepService_RecordSteps_FullMethodName, request, response, func() error { return onlyItem(response.Results) })
 	}
-	err := send(r.ctx)
+	err = send(r.ctx)
 	if errclass.FullDisk(err) {
 		err = r.awaitSpace(r.ctx, err, send)
 	}
@@ -283,7 +291,7 @@ func (r *recorder) Record(record *v1.RecordStepsRequest_Record) (*v1.RecordSteps
 	if warning := response.Results[0].GetWarning(); warning != "" {
 		r.Warn("a task's journal is near its limit", "warning", warning)
 	}
-	return response.Results[0], nil
+	return response.Results[0], r.decodeSteps(response.Results[0].GetStep())
 }
 
 func (r *recorder) Describe(err error) (*v1.TaskError, bool) {
@@ -293,6 +301,10 @@ func (r *recorder) Describe(err error) (*v1.TaskError, bool) {
 
 func (r *recorder) AddChildren(ctx context.Context, queue string, tasks any, add func([]*v1.TaskSpec) ([]string, error)) error {
 	_, err := r.worker.client.wrapAdd(func(_ context.Context, _ string, tasks []Task) (_ []AddResult, err error) {
+		tasks, err = r.worker.client.encodeTasks(r.ctx, tasks, r.worker.encodeWithRetries)
+		if err != nil {
+			return nil, err
+		}
 		specs, results := make([]*v1.TaskSpec, len(tasks)), make([]AddResult, len(tasks))
 		for i := range tasks {
 			if specs[i], err = tasks[i].spec(tasks[i].ID); err != nil {

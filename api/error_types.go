@@ -13,6 +13,10 @@ const (
 	ErrorInvalidResult  = "InvalidResult"
 	// ErrorInvalidStep says that a step breaks a rule or exceeds a limit, or that its recorded value no longer decodes.
 	ErrorInvalidStep = "InvalidStep"
+	// ErrorValueUnavailable says that a value codec, its key or its store is missing or has failed.
+	ErrorValueUnavailable = "ValueUnavailable"
+	// ErrorInvalidEnvelope says that an encoded value is damaged or forged, or that a plain one is refused.
+	ErrorInvalidEnvelope = "InvalidEnvelope"
 	// ErrorCancelled and ErrorExpired are the failures of a child that was removed, or that no worker has started in time.
 	ErrorCancelled = "Cancelled"
 	ErrorExpired   = "Expired"

@@ -102,7 +102,10 @@ func resultsOf[T any](entries []*v1.Step, opts GatherOptions) (results []Result[
 }
 
 func (r *run) startChildren(c *call, step *record, children []Child) error {
-	_, err := r.addChildren(c, step, children, digestsOf(children))
+	r.mu.Lock()
+	entries := r.journal.Children(c.name) // A redriven gather has some.
+	r.mu.Unlock()
+	_, err := r.addChildren(c, step, children, r.KeyDigests(digestsOf(children), entries))
 	return err
 }
 

@@ -29,7 +29,7 @@ func (r *run) match(name string, children []Child, entries []*v1.Step) []*v1.Ste
 	for i, s := range entries {
 		recorded[i] = s.GetDigest()
 	}
-	indexes, changed := digest.Match(recorded, digestsOf(children))
+	indexes, changed := digest.Match(recorded, r.KeyDigests(digestsOf(children), entries))
 	if changed {
 		r.Warn("the kinds or payloads of children differ from the first run, so they are matched by position", "step", name)
 	}

@@ -2,6 +2,7 @@ package switchyardtest
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"reflect"
@@ -32,11 +33,25 @@ type AddedTask struct {
 func (s *Server) Added(queue string, want switchyard.Task) []AddedTask {
 	var found []AddedTask
 	for _, task := range s.spy.addedIn(s.Client.Namespace()) {
+		task.Task = s.decoded(task.Task)
 		if len(differences(task, queue, want)) == 0 {
 			found = append(found, task)
 		}
 	}
 	return found
+}
+
+// decoded returns a task as it was before the value codecs. If those of Server.Client cannot decode it, it stays as it is stored.
+func (s *Server) decoded(task switchyard.Task) switchyard.Task {
+	stored := switchyard.Value{Data: task.Payload}
+	if task.JSON {
+		stored.Format = switchyard.FormatJSON
+	}
+	if payload, err := s.Client.DecodeValue(context.Background(), stored); err == nil {
+		task.Payload = payload.Data
+		task.JSON = payload.Format == switchyard.FormatJSON
+	}
+	return task
 }
 
 // RequireAdded fails the test unless Added finds exactly one task, which it returns.

@@ -124,7 +124,8 @@ func (s *Server) runOf(t testing.TB, turn *turn) (run Run, ok bool) {
 		return Run{}, false
 	}
 	s.spy.turns.Delete(string(task.GetLeaseToken()))
-	run = Run{Queue: queue, ID: task.GetId(), Kind: task.GetKind(), Payload: task.GetPayload(), Attempt: int(task.GetAttempt()), Err: returned}
+	payload := s.decoded(switchyard.Task{Payload: task.GetPayload()}).Payload
+	run = Run{Queue: queue, ID: task.GetId(), Kind: task.GetKind(), Payload: payload, Attempt: int(task.GetAttempt()), Err: returned}
 	// The outcome is what the worker has told the server, since middleware or a timeout may have overruled the handler.
 	switch failure, release := turn.failure, turn.release; {
 	case failure.GetNotRetryable():

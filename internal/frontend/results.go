@@ -3,7 +3,6 @@ package frontend
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"time"
 	"unicode/utf8"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 )
 
@@ -47,7 +47,7 @@ func valueBytes(setting int, l *api.Limits) int {
 	return min(cmp.Or(setting, l.PayloadBytes), l.PayloadBytes)
 }
 
-func validJSON(b []byte) bool { return json.Valid(b) && utf8.Valid(b) }
+func validJSON(b []byte) bool { return envelope.ValidJSON(b) && utf8.Valid(b) }
 
 // fitsFormat reports whether a value is what its format says.
 func fitsFormat(v *v1.Value) bool {
@@ -76,7 +76,7 @@ func (f *Frontend) checkResults(ctx context.Context, c *call, req *v1.CompleteTa
 		case bad != nil && bad[i] != nil:
 		case bytes > limit:
 			kind, err = api.ErrorResultTooLarge, tooLarge(reason.ResultTooLarge, "results", limit,
-				"the result has %d bytes, but at most %d are allowed; store large data elsewhere and return a reference to it", bytes, limit)
+				"the result has %d bytes, but at most %d are allowed; "+envelope.OffloadAdvice, bytes, limit)
 		case !fitsFormat(result):
 			kind, err = api.ErrorInvalidResult, invalid(reason.InvalidResult, "results", "the result is not valid in its format; send it as bytes")
 		default:
@@ -145,7 +145,7 @@ func (l *limits) checkReport(r *v1.ReportProgressRequest_Report) error {
 		p.Text = api.CutError(p.Text, api.MaxProgressBytes)
 	}
 	if n, limit := len(r.Checkpoint.GetPayload()), valueBytes(l.CheckpointBytes, &l.Limits); n > limit {
-		return tooLarge(reason.CheckpointTooLarge, "checkpoint", limit, "the checkpoint has %d bytes, but at most %d are allowed", n, limit)
+		return tooLarge(reason.CheckpointTooLarge, "checkpoint", limit, "the checkpoint has %d bytes, but at most %d are allowed; "+envelope.OffloadAdvice, n, limit)
 	}
 	if !fitsFormat(r.Checkpoint) {
 		return invalid(reason.InvalidRequest, "checkpoint", "the checkpoint is not valid in its format; send it as bytes")

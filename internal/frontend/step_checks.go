@@ -13,6 +13,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 )
 
@@ -182,7 +183,7 @@ func checkStepName(field, name string) error {
 
 func (l *limits) checkStepValue(v *v1.Value) error {
 	if n, limit := len(v.GetPayload()), valueBytes(l.ResultBytes, &l.Limits); n > limit {
-		return tooLarge(reason.InvalidStep, "value", limit, "its value has %d bytes, but at most %d are allowed; store large data elsewhere and pass a reference to it", n, limit)
+		return tooLarge(reason.InvalidStep, "value", limit, "its value has %d bytes, but at most %d are allowed; "+envelope.OffloadAdvice, n, limit)
 	}
 	if !fitsFormat(v) {
 		return invalid(reason.InvalidStep, "value", "its value is not valid in its format; send it as bytes")

@@ -2,7 +2,6 @@ package frontend
 
 import (
 	"cmp"
-	"encoding/json"
 	"maps"
 	"time"
 	"unicode/utf8"
@@ -12,6 +11,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 )
 
@@ -39,7 +39,7 @@ func (l *limits) checkTask(t *v1.TaskSpec, now time.Time) error {
 	}
 	if len(t.Payload) > l.PayloadBytes {
 		return tooLarge(reason.PayloadTooLarge, "payload", l.PayloadBytes,
-			"the payload has %d bytes, but at most %d are allowed; store large data elsewhere and send a reference to it", len(t.Payload), l.PayloadBytes)
+			"the payload has %d bytes, but at most %d are allowed; "+envelope.OffloadAdvice, len(t.Payload), l.PayloadBytes)
 	}
 	if t.PayloadFormat != nil {
 		if err := checkFormat(*t.PayloadFormat, t.Payload); err != nil {
@@ -137,7 +137,7 @@ func checkFormat(f v1.PayloadFormat, payload []byte) error {
 			return invalid(reason.InvalidRequest, "payload", "the payload is not valid UTF-8; send it as bytes, not as text")
 		}
 	case v1.PayloadFormat_PAYLOAD_FORMAT_JSON:
-		if !json.Valid(payload) {
+		if !envelope.ValidJSON(payload) {
 			return invalid(reason.InvalidRequest, "payload", "the payload is not valid JSON; send it as bytes or as text")
 		}
 	default:

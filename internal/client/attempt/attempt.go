@@ -49,6 +49,8 @@ type Attempt interface {
 	Describe(err error) (_ *v1.TaskError, notRetryable bool)
 	// AddChildren passes a []switchyard.Task through the client's middleware to add, which returns the IDs if it knows them.
 	AddChildren(ctx context.Context, queue string, tasks any, add func([]*v1.TaskSpec) ([]string, error)) error
+	// KeyDigests returns the digests of children as they are stored. entries are those that the journal has for them, if any.
+	KeyDigests(digests []string, entries []*v1.Step) []string
 	// Over reports whether the attempt was cancelled or has timed out, and Stopping whether the worker is stopping.
 	Over() bool
 	Stopping() bool

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 )
 
 // nearPercent is the share of a limit from which a journal warns.
@@ -20,7 +21,7 @@ func (r *Run) full(moreEntries, moreBytes int) string {
 	case entries+int64(moreEntries) > api.MaxJournalEntries:
 		return fmt.Sprintf("a task can have at most %d steps, signals and children; continue with a fresh journal before that", api.MaxJournalEntries)
 	case bytes+int64(moreBytes) > api.MaxJournalBytes:
-		return fmt.Sprintf("the steps, signals and children of a task can have at most %d bytes; store large data elsewhere", api.MaxJournalBytes)
+		return fmt.Sprintf("the steps, signals and children of a task can have at most %d bytes; "+envelope.OffloadAdvice, api.MaxJournalBytes)
 	}
 	return ""
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -52,7 +53,7 @@ func (r *Run) Signal(name string, v *v1.Value) (*v1.SignalTaskResponse, error) {
 	}
 	value := convert.Value(v).Pack()
 	switch old := r.named(name, true); {
-	case old != nil && old.Value == value:
+	case old != nil && sameValue(old.Value, value):
 		return &v1.SignalTaskResponse{AlreadySent: true}, nil
 	case r.task.Gone:
 		return nil, nil
@@ -79,4 +80,9 @@ func (r *Run) Signal(name string, v *v1.Value) (*v1.SignalTaskResponse, error) {
 	late := !received && own != nil && own.Type == rows.StepReceive && own.Signal == "" &&
 		(own.State == rows.StepCompleted || own.State == rows.StepAbandoned)
 	return &v1.SignalTaskResponse{Received: received, Late: late}, nil
+}
+
+// sameValue compares encrypted values by their digests, since their bytes differ each time.
+func sameValue(a, b rows.PackedValue) bool {
+	return a == b || (a != "" && b != "" && envelope.ShareDigest(a.Unpack().Bytes, b.Unpack().Bytes))
 }

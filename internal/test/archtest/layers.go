@@ -12,7 +12,7 @@ var Switchyard = Rules{
 	Groups: Order{Layers: []string{
 		"cmd examples",
 		"switchyardtest store/storetest internal/console/consoletest tracing",
-		"steps outbox",
+		"steps outbox values",
 		// The SDK stands high so that no server package can import it. ClientImports limits what it imports itself.
 		". direct server",
 		"internal/node",
@@ -51,7 +51,7 @@ var Switchyard = Rules{
 	Client: ".",
 	ClientImports: []string{
 		"api", "balance", "retry", "clientmetrics", "internal/client", "internal/net/link",
-		"internal/base/certs", "internal/base/stack", "internal/base/redact", "internal/base/outboxid",
+		"internal/base/certs", "internal/base/stack", "internal/base/redact", "internal/base/outboxid", "internal/base/envelope",
 	},
 }
 

@@ -1,0 +1,41 @@
+package envelope
+
+import (
+	"encoding/json"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestValidJSON_agreesWithPackageJSONOnEveryChangedByte(t *testing.T) {
+	original := Marshal([]string{Encryption}, []byte("fifteen bytes.."), nil)
+	for i := range original {
+		for b := range 256 {
+			changed := slices.Clone(original)
+			changed[i] = byte(b)
+			require.Equal(t, json.Valid(changed), ValidJSON(changed), "%q", changed)
+		}
+	}
+}
+
+func TestLabel_namesWhatCanBeSeenWithoutKeys(t *testing.T) {
+	for want, value := range map[string][]byte{
+		`encrypted with key "k1"`:       Marshal([]string{Encryption}, []byte("\x02k1..."), nil),
+		`encrypted, offloaded as "abc"`: Marshal([]string{Encryption, Offload}, []byte("abc"), nil),
+		`encoded by "zip"`:              []byte(` [ "\u0024switchyard", {"data": "", "codecs": ["zip"]}]`),
+		``:                              []byte(`["$switchyard"]`),
+	} {
+		require.Equal(t, want, Label(value))
+	}
+}
+
+func FuzzParse_doesNotDependOnWhiteSpace(f *testing.F) {
+	f.Add(Marshal([]string{Encryption}, []byte("data"), nil))
+	f.Add(Marshal([]string{Encryption}, []byte("data"), []string{"digest"}))
+	f.Fuzz(func(t *testing.T, value []byte) {
+		got, _ := Parse(value)
+		want, _ := Parse(append([]byte(" "), value...))
+		require.Equal(t, want, got)
+	})
+}

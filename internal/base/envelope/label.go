@@ -1,0 +1,44 @@
+package envelope
+
+import (
+	"fmt"
+	"strings"
+)
+
+// KeyID returns the ID with which the output of the codec Encryption starts.
+func KeyID(data []byte) (id []byte, ok bool) {
+	if len(data) == 0 || data[0] == 0 || len(data) <= int(data[0]) {
+		return nil, false
+	}
+	return data[1 : 1+int(data[0])], true
+}
+
+// Label describes an envelope to people. For any other value, it returns "".
+func Label(value []byte) string {
+	e, _ := Parse(value)
+	data, _ := e.Data()
+	var parts []string
+	for i, name := range e.Codecs {
+		id, hasID := KeyID(data)
+		isLast := i == len(e.Codecs)-1 // Only the last codec's output can be seen.
+		switch {
+		case name == Encryption && isLast && hasID:
+			parts = append(parts, fmt.Sprintf("encrypted with key %.64q", id))
+		case name == Encryption:
+			parts = append(parts, "encrypted")
+		case name == Offload && isLast:
+			parts = append(parts, fmt.Sprintf("offloaded as %.64q", data))
+		default:
+			parts = append(parts, fmt.Sprintf("encoded by %.64q", name))
+		}
+	}
+	return strings.Join(parts, ", ")
+}
+
+// Text returns the label of an envelope in parentheses, and any other value as it is.
+func Text(value []byte) string {
+	if label := Label(value); label != "" {
+		return "(" + label + ")"
+	}
+	return string(value)
+}

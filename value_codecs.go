@@ -1,0 +1,173 @@
+package switchyard
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/valuecodec"
+)
+
+// A ValueCodec changes values on their way to the server and back: payloads,
+// results, checkpoints, and the values of steps, signals and messages. Package
+// values has codecs that encrypt and offload. A codec must be safe for concurrent
+// use, and must not change its input.
+//
+// A codec can have two more methods. If Required() bool returns true, values
+// that it has not encoded are refused. Digests(data []byte) []string is for a
+// codec whose output is random; see docs/reference/envelopes.md.
+type ValueCodec interface {
+	// Name is stored with each value. It has 1 to 64 letters, digits, dots,
+	// hyphens and underscores.
+	Name() string
+	// Encode returns nil to leave the data as it is.
+	Encode(ctx context.Context, data []byte) ([]byte, error)
+	// Decode reverses Encode. Errors of both are retried, unless they wrap
+	// ErrInvalidEnvelope.
+	Decode(ctx context.Context, data []byte) ([]byte, error)
+}
+
+// The errors of value codecs, for comparisons with errors.Is.
+var (
+	// ErrValueUnavailable means that a codec, a key or a store is missing or has failed.
+	ErrValueUnavailable = errors.New("the value is unavailable")
+	// ErrInvalidEnvelope means that a value is damaged, forged or refused. It makes a task dead.
+	ErrInvalidEnvelope = valuecodec.ErrInvalid
+)
+
+// WithValueCodecs passes all stored values through codecs, in this order. Plain
+// values can still be read, so give the codecs to workers first. Calls and the
+// generated clients do not use them.
+func WithValueCodecs(codecs ...ValueCodec) DialOption {
+	return func(o *dialOptions) {
+		for _, codec := range codecs {
+			o.codecs = append(o.codecs, codec)
+		}
+	}
+}
+
+// DecodeValue passes a stored value through the client's codecs. Only what comes
+// from the generated clients needs that.
+func (c *Client) DecodeValue(ctx context.Context, stored Value) (Value, error) {
+	return c.decodeValue(ctx, "a value", stored)
+}
+
+func (v Value) forCodecs() valuecodec.Value {
+	return valuecodec.Value{Data: v.Data, Format: v1.PayloadFormat(v.Format)}
+}
+
+func fromCodecs(v valuecodec.Value) Value { return Value{v.Data, Format(v.Format)} }
+
+// codecError gives an error of the codecs its type.
+func codecError(verb, what string, err error) error {
+	if errors.Is(err, ErrInvalidEnvelope) {
+		return NotRetryable(typed(FailureInvalidEnvelope, fmt.Errorf("cannot %s %s: %w", verb, what, err)))
+	}
+	return typed(FailureValueUnavailable, fmt.Errorf("cannot %s %s: %w: %w", verb, what, ErrValueUnavailable, err))
+}
+
+func (c *Client) decodeValue(ctx context.Context, what string, stored Value) (Value, error) {
+	if c.opts.codecs == nil || stored.IsZero() {
+		return stored, nil
+	}
+	v, err := c.opts.codecs.Decode(ctx, stored.forCodecs())
+	if err != nil {
+		return Value{}, codecError("decode", what, err)
+	}
+	return fromCodecs(v), nil
+}
+
+type encodeFunc func(context.Context, valuecodec.Value) (valuecodec.Value, error)
+
+// encodeValue also checks the value's format, which the server cannot do inside an envelope.
+func (c *Client) encodeValue(ctx context.Context, what string, v Value, encode encodeFunc) (Value, error) {
+	if c.opts.codecs == nil || v.IsZero() {
+		return v, nil
+	}
+	if !v.valid() {
+		return Value{}, NotRetryable(typed(FailureInvalidResult, fmt.Errorf("%s is not valid in the format %v", what, v.Format)))
+	}
+	stored, err := encode(ctx, v.forCodecs())
+	if err != nil {
+		return Value{}, codecError("encode", what, err)
+	}
+	return fromCodecs(stored), nil
+}
+
+// encodeTask returns a copy of a task with its payload in the stored form.
+func (c *Client) encodeTask(ctx context.Context, task Task, encode encodeFunc) (Task, error) {
+	if c.opts.codecs == nil {
+		return task, nil
+	}
+	payload := Value{task.Payload, FormatJSON}
+	if !task.JSON || !payload.valid() { // The server, too, ignores a wrong mark.
+		payload.Format = FormatBytes
+	}
+	stored, err := encode(ctx, payload.forCodecs())
+	if err != nil {
+		return Task{}, codecError("encode", "the payload", err)
+	}
+	task.Payload = stored.Data
+	task.JSON = Format(stored.Format) == FormatJSON
+	return task, nil
+}
+
+// encodeTasks is encodeTask for all tasks of a call, before any is sent.
+func (c *Client) encodeTasks(ctx context.Context, tasks []Task, encode encodeFunc) (encoded []Task, err error) {
+	if c.opts.codecs == nil {
+		return tasks, nil
+	}
+	encoded = make([]Task, len(tasks))
+	for i, task := range tasks {
+		encoded[i], err = c.encodeTask(ctx, task, encode)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return encoded, nil
+}
+
+// decodeInfo decodes the values of a task in place, and returns it.
+func (c *Client) decodeInfo(ctx context.Context, t *TaskInfo) *TaskInfo {
+	if c.opts.codecs == nil || t == nil {
+		return t
+	}
+	decode := func(what string, stored Value) Value {
+		v, err := c.decodeValue(ctx, what+" of task "+t.ID, stored)
+		t.ValueErr = cmp.Or(t.ValueErr, err)
+		return v
+	}
+	if len(t.Payload) > 0 {
+		payload := decode("the payload", Value{t.Payload, t.Format})
+		t.Payload = payload.Data
+		t.Format = payload.Format
+	}
+	t.Result = decode("the result", t.Result)
+	t.Checkpoint = decode("the checkpoint", t.Checkpoint)
+	return t
+}
+
+// decodeOutcome makes a result that cannot be decoded the error of an await.
+func (c *Client) decodeOutcome(ctx context.Context, o Outcome) Outcome {
+	if o.Task != nil {
+		o.Err = cmp.Or(o.Err, c.decodeInfo(ctx, o.Task).ValueErr)
+	}
+	return o
+}
+
+// decodeSchedule is decodeInfo for a schedule.
+func (c *Client) decodeSchedule(ctx context.Context, s *ScheduleInfo) *ScheduleInfo {
+	if c.opts.codecs == nil || len(s.Task.Payload) == 0 {
+		return s
+	}
+	payload := Value{Data: s.Task.Payload}
+	if s.Task.JSON {
+		payload.Format = FormatJSON
+	}
+	payload, s.ValueErr = c.decodeValue(ctx, "the payload of schedule "+quote(s.Name), payload)
+	s.Task.Payload = payload.Data
+	s.Task.JSON = payload.Format == FormatJSON
+	return s
+}

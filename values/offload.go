@@ -1,0 +1,93 @@
+package values
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/internal/base/envelope"
+)
+
+// A Store keeps large values. It must be safe for concurrent use. A name is the
+// SHA-256 of its data, as 64 hexadecimal digits. Switchyard deletes nothing.
+type Store interface {
+	// Put returns when the data is durable. It is also called for a name that
+	// exists, whose time until expiry must then start again.
+	Put(ctx context.Context, name string, data []byte) error
+	Get(ctx context.Context, name string) ([]byte, error)
+}
+
+// OffloadOptions are the settings of Offload. Zero values select the defaults.
+type OffloadOptions struct {
+	// Above is the size in bytes above which a value goes to the store. The
+	// default is 32 KiB, with which checkpoints stay within their limit too.
+	Above int
+	// MaxBytes is the size of the largest value. The default is 256 MiB.
+	MaxBytes int
+	// Timeout limits each call of the store. The default is a minute.
+	Timeout time.Duration
+}
+
+// Offload returns a codec that puts large values into a store, so that the server
+// gets only their names. It panics if the store is nil or an option is negative.
+func Offload(store Store, opts OffloadOptions) switchyard.ValueCodec {
+	if store == nil || opts.Above < 0 || opts.MaxBytes < 0 || opts.Timeout < 0 {
+		panic("values: Offload needs a store, and options that are not negative")
+	}
+	opts.Above = cmp.Or(opts.Above, 32<<10)
+	opts.MaxBytes = cmp.Or(opts.MaxBytes, 256<<20)
+	opts.Timeout = cmp.Or(opts.Timeout, time.Minute)
+	return &offload{store, opts}
+}
+
+type offload struct {
+	store Store
+	OffloadOptions
+}
+
+func (o *offload) Name() string { return envelope.Offload }
+
+func (o *offload) Encode(ctx context.Context, data []byte) ([]byte, error) {
+	if len(data) > o.MaxBytes {
+		return nil, fmt.Errorf("%w: it has %d bytes, but MaxBytes is %d", switchyard.ErrInvalidEnvelope, len(data), o.MaxBytes)
+	}
+	if len(data) <= o.Above {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
+	defer cancel()
+	name := nameOf(data)
+	if err := o.store.Put(ctx, name, data); err != nil {
+		return nil, fmt.Errorf("put %s: %w", name, err)
+	}
+	return []byte(name), nil
+}
+
+func (o *offload) Decode(ctx context.Context, reference []byte) ([]byte, error) {
+	name := string(reference)
+	if !isName(name) {
+		return nil, fmt.Errorf("%w: its reference is not a SHA-256", switchyard.ErrInvalidEnvelope)
+	}
+	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
+	defer cancel()
+	data, err := o.store.Get(ctx, name)
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("get %s: %w", name, err)
+	case len(data) == 0:
+		return nil, fmt.Errorf("get %s: the store has returned nothing", name)
+	case nameOf(data) != name:
+		return nil, fmt.Errorf("%w: what the store has as %s does not have that hash", switchyard.ErrInvalidEnvelope, name)
+	}
+	return data, nil
+}
+
+func nameOf(data []byte) string { return fmt.Sprintf("%x", sha256.Sum256(data)) }
+
+func isName(name string) bool {
+	return len(name) == 2*sha256.Size && strings.Trim(name, "0123456789abcdef") == ""
+}
