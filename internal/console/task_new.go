@@ -14,6 +14,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 	parse "github.com/switchyard-dev/switchyard/internal/base/input"
 	"github.com/switchyard-dev/switchyard/internal/console/show"
 )
@@ -54,7 +55,11 @@ func payloadInputs(payload []byte, format v1.PayloadFormat, marked bool) []input
 			choice.Value = f.key
 		}
 	}
-	return []input{{Name: "payload", Label: "Payload", Value: text, Lines: 6}, choice}
+	label := "Payload"
+	if encoding := envelope.Label(payload); encoding != "" {
+		label += " (" + encoding + "; keep it as it is)"
+	}
+	return []input{{Name: "payload", Label: label, Value: text, Lines: 6}, choice}
 }
 
 // typedTask returns the task that a form describes.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 	"github.com/switchyard-dev/switchyard/internal/console/show"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/errorgroup"
 )
@@ -67,8 +68,8 @@ func newEntry(s *v1.Step, stopped bool, now time.Time) *Entry {
 	if e.End.Before(e.Start) {
 		e.End = e.Start
 	}
-	if value := s.GetValue().GetPayload(); len(value) <= PreviewBytes && utf8.Valid(value) {
-		e.Value = string(value)
+	if value := envelope.Text(s.GetValue().GetPayload()); len(value) <= PreviewBytes && utf8.ValidString(value) {
+		e.Value = value
 	}
 	// The children of a gather show their own errors.
 	if failure := s.GetError(); failure != nil && d.GetChildrenFailed() == 0 {

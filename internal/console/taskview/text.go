@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/errorgroup"
 )
 
@@ -62,7 +63,7 @@ const MaxShown = 32 << 10
 
 // Payload is a payload in one of its forms.
 type Payload struct {
-	// Forms has those of "JSON", "Text" and "Hex" that suit the payload, and Form is the one of Pieces.
+	// Forms has those of "Summary", "JSON", "Text" and "Hex" that suit the payload, and Form is the one of Pieces.
 	Forms []string
 	Form  string
 	// Pieces has the keys of JSON marked.
@@ -74,6 +75,9 @@ type Payload struct {
 // Show returns a payload in the form that is asked for, or else in the first that suits it.
 func Show(payload []byte, form string) Payload {
 	var p Payload
+	if envelope.Label(payload) != "" {
+		p.Forms = append(p.Forms, "Summary")
+	}
 	if utf8.Valid(payload) {
 		// Indenting takes space by the square of the depth, so the brackets are limited too.
 		if len(payload) <= MaxShown && bytes.Count(payload, []byte("["))+bytes.Count(payload, []byte("{")) <= 500 && json.Valid(payload) {
@@ -93,6 +97,8 @@ func Show(payload []byte, form string) Payload {
 		return b[:min(len(b), limit)]
 	}
 	switch p.Form {
+	case "Summary":
+		p.Pieces = []Piece{{Text: envelope.Text(payload)}}
 	case "JSON":
 		var indented bytes.Buffer
 		_ = json.Indent(&indented, payload, "", "  ") // It is valid.

@@ -34,6 +34,10 @@ type App struct {
 	Profile    string
 	profileTLS bool // Only the TLS settings of the current profile apply.
 
+	valueKeys   string
+	refusePlain bool
+	encryption  switchyard.ValueCodec // nil without valueKeys
+
 	globals *pflag.FlagSet // to check which global flags were given
 
 	// These belong to nearestQueue.
@@ -60,6 +64,8 @@ func (a *App) Bind(root *cobra.Command) {
 	f.StringVar(&a.ca, "ca", a.Getenv("SWITCHYARD_CA"), "`FILE` with the CA certificates that verify the server; implies TLS (env SWITCHYARD_CA)")
 	f.StringVar(&a.Cert, "client-cert", a.Getenv("SWITCHYARD_CLIENT_CERT"), "`FILE` with the client certificate (env SWITCHYARD_CLIENT_CERT)")
 	f.StringVar(&a.key, "client-key", a.Getenv("SWITCHYARD_CLIENT_KEY"), "`FILE` with the private key of --client-cert (env SWITCHYARD_CLIENT_KEY)")
+	f.StringVar(&a.valueKeys, "value-keys", a.Getenv("SWITCHYARD_VALUE_KEYS_FILE"), "`FILE` with the keys that encrypt and decrypt payloads and other values (env SWITCHYARD_VALUE_KEYS_FILE)")
+	f.BoolVar(&a.refusePlain, "refuse-plain-values", false, "with --value-keys, treat values that are not encrypted as invalid")
 	f.StringVarP(&a.Namespace, "namespace", "n", cmp.Or(a.Getenv("SWITCHYARD_NAMESPACE"), switchyard.DefaultNamespace), "namespace of the queue (env SWITCHYARD_NAMESPACE)")
 	f.VarP(NewChoice(&a.output, "table", "json"), "output", "o", "output `FORMAT`: table or json")
 	f.DurationVar(&a.Timeout, "timeout", defaultTimeout, "timeout for each request")
@@ -72,7 +78,10 @@ func (a *App) Bind(root *cobra.Command) {
 		if err := a.applyProfile(c); err != nil {
 			return err
 		}
-		return a.expandFiles()
+		if err := a.expandFiles(); err != nil {
+			return err
+		}
+		return a.loadValueKeys()
 	}
 }
 
@@ -94,7 +103,7 @@ func (a *App) warnOfTimeout(flags *pflag.FlagSet) {
 
 // expandFiles expands ~ in the names of files that come from the environment.
 func (a *App) expandFiles() (err error) {
-	for _, file := range []*string{&a.ca, &a.Cert, &a.key} {
+	for _, file := range []*string{&a.ca, &a.Cert, &a.key, &a.valueKeys} {
 		if *file, err = textfile.ExpandHome(*file); err != nil {
 			return &ExitError{Code: ExitUsage, Err: err}
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/certs"
+	"github.com/switchyard-dev/switchyard/internal/client/valuecodec"
 )
 
 // dial creates a client without connecting.
@@ -39,6 +40,9 @@ func (a *App) dialAt(address string, opts ...switchyard.DialOption) (*switchyard
 	}
 	if a.APIKey != "" {
 		opts = append(opts, switchyard.WithAPIKey(a.APIKey))
+	}
+	if a.encryption != nil {
+		opts = append(opts, switchyard.WithValueCodecs(a.encryption))
 	}
 	client, err := switchyard.Dial(address, opts...)
 	if err != nil {
@@ -120,6 +124,9 @@ func (a *App) withPublic(fn func(grpc.ClientConnInterface) error) error {
 		return err
 	}
 	defer client.Close()
+	if a.encryption != nil {
+		return fn(valueConn{client.Conn(), valuecodec.Chain{a.encryption}, a.Stderr})
+	}
 	return fn(client.Conn())
 }
 

@@ -19,6 +19,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/hints"
+	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 	"github.com/switchyard-dev/switchyard/internal/base/text"
 )
 
@@ -268,7 +269,7 @@ func (l *taskList) cells(t *v1.Task) []string {
 	cells := []string{cell(t.GetId(), cli.Unlimited), cli.StateName(t.GetState()), cell(t.GetKind(), 40), cell(t.GetKey(), 40), cell(attemptText(t, "/"), cli.Unlimited),
 		cli.TimeText(cli.ViewTime(t.GetAddedAt())), cell(stepDetail(t), 90), cell(Headline(t), 100)}
 	if l.payloads {
-		cells = append(cells, cell(strings.TrimRight(string(t.GetPayload()), "\n"), 100))
+		cells = append(cells, cell(strings.TrimRight(envelope.Text(t.GetPayload()), "\n"), 100))
 	}
 	return cells
 }

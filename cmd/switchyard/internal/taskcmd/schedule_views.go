@@ -11,6 +11,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 	"github.com/switchyard-dev/switchyard/internal/base/text"
 )
 
@@ -131,7 +132,10 @@ func printSchedule(a *cli.App, s *switchyard.ScheduleInfo) error {
 	for _, name := range slices.Sorted(maps.Keys(v.Headers)) {
 		t.Field("Header", cli.Printable(name+": "+v.Headers[name], 1000))
 	}
-	t.Field("Payload", cli.Printable(string(s.Task.Payload), 300))
+	t.Field("Payload", cli.Printable(envelope.Text(s.Task.Payload), 300))
+	if s.ValueErr != nil {
+		t.Field("Warning", cli.Printable(s.ValueErr.Error(), 300))
+	}
 	if s.Task.Timeout > 0 {
 		t.Field("Task timeout", s.Task.Timeout.String())
 	}

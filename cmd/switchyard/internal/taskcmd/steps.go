@@ -11,6 +11,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 	"github.com/switchyard-dev/switchyard/internal/base/text"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/errorgroup"
 )
@@ -154,7 +155,7 @@ func outcomeText(s *v1.Step) string {
 	default:
 		lead = refText(s.GetTask())
 	}
-	rest := string(s.GetValue().GetPayload())
+	rest := envelope.Text(s.GetValue().GetPayload())
 	if e := s.GetError(); e != nil && (s.GetState() != v1.StepState_STEP_STATE_COMPLETED || s.GetType() == v1.StepType_STEP_TYPE_ADD) {
 		rest = errorgroup.Typed(e.GetType(), e.GetMessage())
 	} else if rest == "" && d.GetValueBytes() > 0 {

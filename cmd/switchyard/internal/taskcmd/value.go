@@ -11,6 +11,7 @@ import (
 	"github.com/switchyard-dev/switchyard"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 	"github.com/switchyard-dev/switchyard/internal/base/text"
 )
 
@@ -50,7 +51,7 @@ func valueOf(p *v1.Value) switchyard.Value {
 
 // dataText returns the size and the beginning of a payload or a value.
 func dataText(data []byte) string {
-	return fmt.Sprintf("%s  %s", text.Plural(len(data), "byte"), cli.Printable(strings.TrimRight(string(data), "\n"), 300))
+	return fmt.Sprintf("%s  %s", text.Plural(len(data), "byte"), cli.Printable(strings.TrimRight(envelope.Text(data), "\n"), 300))
 }
 
 func valueText(p *v1.Value) string {

@@ -1,0 +1,109 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/textfile"
+	"github.com/switchyard-dev/switchyard/internal/client/valuecodec"
+	"github.com/switchyard-dev/switchyard/values"
+)
+
+// loadValueKeys reads the file of --value-keys.
+func (a *App) loadValueKeys() error {
+	if a.valueKeys == "" {
+		if a.refusePlain {
+			return Usagef("--refuse-plain-values needs --value-keys")
+		}
+		return nil
+	}
+	keys, err := textfile.Read(a.valueKeys)
+	if err != nil && strings.HasSuffix(a.valueKeys, "=") { // The error would print the keys.
+		return Exitf(ExitUsage, "--value-keys takes the name of a file, not the keys themselves")
+	}
+	if err != nil {
+		return Exitf(ExitUsage, "--value-keys: %v", err)
+	}
+	a.encryption, err = values.Encryption(keys, values.EncryptionOptions{RefusePlain: a.refusePlain})
+	if err != nil {
+		return Exitf(ExitUsage, "%s: %v", a.valueKeys, err)
+	}
+	return nil
+}
+
+// valueConn does for the generated clients what the SDK does with its value codecs.
+type valueConn struct {
+	grpc.ClientConnInterface
+	codecs   valuecodec.Chain
+	warnings io.Writer
+}
+
+func (c valueConn) Invoke(ctx context.Context, method string, req, resp any, opts ...grpc.CallOption) error {
+	req, err := c.encode(ctx, req)
+	if err != nil {
+		return err
+	}
+	if err := c.ClientConnInterface.Invoke(ctx, method, req, resp, opts...); err != nil {
+		return err
+	}
+	// The rest of the answer is still of use.
+	if err := c.decode(ctx, resp); err != nil {
+		fmt.Fprintln(c.warnings, "warning: a value is shown as it is stored:", err)
+	}
+	return nil
+}
+
+// encode returns a request with its value in the stored form.
+func (c valueConn) encode(ctx context.Context, req any) (any, error) {
+	switch req := req.(type) {
+	case *v1.SignalTaskRequest:
+		if value, present := valuecodec.FromProto(req.Value); present {
+			stored, err := c.codecs.EncodeSignal(ctx, req.Id, req.Name, value)
+			req = proto.CloneOf(req)
+			req.Value = stored.Proto()
+			return req, err
+		}
+	case *v1.SendMessageRequest:
+		if value, present := valuecodec.FromProto(req.Value); present {
+			stored, err := c.codecs.Encode(ctx, value)
+			req = proto.CloneOf(req)
+			req.Value = stored.Proto()
+			return req, err
+		}
+	}
+	return req, nil
+}
+
+// decode decodes the values of a response in place, and returns the first error.
+func (c valueConn) decode(ctx context.Context, resp any) (err error) {
+	switch resp := resp.(type) {
+	case interface{ GetTask() *v1.Task }:
+		return c.decodeTask(ctx, resp.GetTask())
+	case interface{ GetTasks() []*v1.Task }:
+		for _, task := range resp.GetTasks() {
+			err = cmp.Or(err, c.decodeTask(ctx, task))
+		}
+	case *v1.ListStepsResponse:
+		for _, step := range resp.GetSteps() {
+			err = cmp.Or(err, c.codecs.DecodeProto(ctx, step.GetValue()))
+		}
+	}
+	return err
+}
+
+func (c valueConn) decodeTask(ctx context.Context, t *v1.Task) (err error) {
+	if len(t.GetPayload()) > 0 {
+		payload := &v1.Value{Payload: t.Payload, PayloadFormat: t.PayloadFormat}
+		err = c.codecs.DecodeProto(ctx, payload)
+		t.Payload = payload.Payload
+		t.PayloadFormat = payload.PayloadFormat
+	}
+	return cmp.Or(err, c.codecs.DecodeProto(ctx, t.GetResult()), c.codecs.DecodeProto(ctx, t.GetCheckpoint()))
+}
