@@ -38,4 +38,4 @@ shop-faults: ## A stage of make verify: the shop under all faults of the cluster
 	@$(MAKE) --no-print-directory shop FAULTS=cluster ENGINE=raft
 	@$(MAKE) --no-print-directory shop FAULTS=cluster ENGINE=postgres
 	@$(MAKE) --no-print-directory shop FAULTS=bad-release,worker-kills
-	@$(MAKE) --no-print-directory shop FAULTS=deploys,relay-outage,switchover
+	@$(MAKE) --no-print-directory shop FAULTS=deploys,relay-outage,switchover,key-rotation

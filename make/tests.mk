@@ -4,7 +4,7 @@
 TEST_STAGES   := check-format go-tests python-tests typescript-tests
 CI_STAGES     := check-modules check-proto check-vulnerabilities vet lint shell-lint python-lint typescript-lint docs-lint docs \
 	long-tests simulations race process shop-audit python-long typescript-long modules
-VERIFY_STAGES := deep python-deep django6 typescript-deep runtimes attacks backups proxies recipes browser chaos postgres model mutants \
+VERIFY_STAGES := deep python-deep django6 typescript-deep runtimes attacks backups offloading proxies recipes browser chaos postgres model mutants \
 	shop-faults schedules old-clients upgrades packages kubernetes deployment
 stages = $(filter-out $(WITHOUT),$(or $(STAGES),$(1)))
 

@@ -31,6 +31,7 @@ jobs:
         include:
           - { stage: runtimes, conda: bun deno }
           - { stage: backups, conda: seaweedfs }
+          - { stage: offloading, conda: seaweedfs }
           - { stage: proxies, apt: nginx haproxy caddy }
           - { stage: recipes, apt: ruby-railties ruby-activerecord ruby-pg puma php-laravel-framework }
           - { stage: packages, apt: systemd-container rpm skopeo umoci iproute2, conda: docker-compose actionlint kubernetes-helm }

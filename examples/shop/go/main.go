@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/values"
 )
 
 type shop struct {
@@ -57,8 +58,12 @@ func run(role string) error {
 }
 
 func dial() (*switchyard.Client, error) {
+	codecs, err := valueCodecs()
+	if err != nil {
+		return nil, err
+	}
 	if os.Getenv("SWITCHYARD_CA")+os.Getenv("SWITCHYARD_API_KEY") == "" { // as with switchyard dev
-		return switchyard.Dial(os.Getenv("SWITCHYARD_ADDRESS"))
+		return switchyard.Dial(os.Getenv("SWITCHYARD_ADDRESS"), switchyard.WithValueCodecs(codecs...))
 	}
 	ca, err := os.ReadFile(os.Getenv("SWITCHYARD_CA"))
 	if err != nil {
@@ -69,6 +74,21 @@ func dial() (*switchyard.Client, error) {
 		return nil, errors.New("SWITCHYARD_CA has no certificate")
 	}
 	return switchyard.Dial(os.Getenv("SWITCHYARD_ADDRESS"),
+		switchyard.WithValueCodecs(codecs...),
 		switchyard.WithTLS(&tls.Config{RootCAs: roots}),
 		switchyard.WithAPIKey(os.Getenv("SWITCHYARD_API_KEY")))
+}
+
+// valueCodecs encrypts if there is a key file.
+func valueCodecs() ([]switchyard.ValueCodec, error) {
+	file := os.Getenv("SWITCHYARD_VALUE_KEYS_FILE")
+	if file == "" {
+		return nil, nil
+	}
+	keys, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	encryption, err := values.Encryption(string(keys), values.EncryptionOptions{RefusePlain: true})
+	return []switchyard.ValueCodec{encryption}, err
 }

@@ -23,6 +23,8 @@ import (
 type settings struct {
 	address, key                           string
 	timeout, slots, stopTimeout, killAfter int
+	// These set its value codecs.
+	valueKeys, store, refusePlain string
 }
 
 type task struct {
@@ -63,6 +65,9 @@ func (s *scene) adapter(with settings) *adapter {
 		"SWITCHYARD_ADDRESS=" + cmp.Or(with.address, s.server.Addr),
 		"SWITCHYARD_API_KEY=" + cmp.Or(with.key, s.server.Key),
 		"SWITCHYARD_NAMESPACE=" + s.client.Namespace(),
+		"CONFORMANCE_KEYS=" + with.valueKeys,
+		"CONFORMANCE_STORE=" + with.store,
+		"CONFORMANCE_REFUSE_PLAIN=" + with.refusePlain,
 		fmt.Sprint("CONFORMANCE_TIMEOUT=", cmp.Or(with.timeout, int(await.Limit.Seconds()))),
 	})
 	in, err := cmd.StdinPipe()

@@ -69,7 +69,7 @@ func allLanguages(root, goAdapter string) []language {
 			lacks: map[capability]string{works: needsNode, forks: noFork}, variant: true,
 		},
 		{
-			name: "deno", runtime: "SWITCHYARD_DENO", args: []string{"run", "--no-lock", "--allow-env", "--allow-net", script},
+			name: "deno", runtime: "SWITCHYARD_DENO", args: []string{"run", "--no-lock", "--allow-env", "--allow-net", "--allow-read", "--allow-write", script},
 			env:   []string{"DENO_DIR=" + filepath.Join(scratch, "deno"), "DENO_NO_UPDATE_CHECK=1"},
 			lacks: map[capability]string{works: needsNode, forks: noFork}, variant: true,
 		},

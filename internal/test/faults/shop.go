@@ -121,6 +121,9 @@ func (o options) planShops(wanted []string) (plans []shopPlan, err error) {
 			if err != nil {
 				return nil, err
 			}
+			if p.release != "" && p.name == "week" { // No release has a push that decrypts.
+				p.faults = slices.DeleteFunc(p.faults, func(f shopFault) bool { return f.name == keyRotation })
+			}
 			plans = append(plans, p)
 		}
 	}

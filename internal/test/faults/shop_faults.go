@@ -34,6 +34,7 @@ const (
 	switchover  = "switchover"
 	badRelease  = "bad-release"
 	workerKills = "worker-kills"
+	keyRotation = "key-rotation"
 )
 
 var shopFaults = []shopFault{
@@ -49,6 +50,7 @@ var shopFaults = []shopFault{
 	{name: switchover, what: "the shop's database becomes read-only, and its standby takes over", inject: (*shopRun).switchDatabase},
 	{name: badRelease, what: "shipping fails until orders have died; after the fix, the operator does what `explain` recommends", inject: (*shopRun).badRelease},
 	{name: workerKills, what: "`kill -9` of the worker, the relay and push", inject: (*shopRun).killWorkers},
+	{name: keyRotation, what: "values are encrypted from the start, and the key changes; nothing stored may name a customer", inject: (*shopRun).rotateKey},
 }
 
 // chooseShopFaults returns the faults of a run in their order. Name is "none", "week", "cluster", or kinds separated by commas.

@@ -103,7 +103,7 @@ func (r *shopRun) perform(each time.Duration) (report audit.Report, err error) {
 	defer supervisor.Wait()
 	defer endSupervision()
 
-	r.shop, err = shop.Start(r.ctx, r.plan.code, cluster, r.dir, r.plan.has(switchover))
+	r.shop, err = shop.Start(r.ctx, r.plan.code, cluster, r.dir, shop.Options{Standby: r.plan.has(switchover), Encryption: r.plan.has(keyRotation)})
 	if err != nil {
 		return report, fmt.Errorf("nothing was tested: %w", err)
 	}
@@ -134,13 +134,16 @@ func (r *shopRun) perform(each time.Duration) (report audit.Report, err error) {
 		return report, err
 	}
 	report = r.audit(ledger)
-	if report.Unreached > 0 && !r.plan.has(deploys) && !r.plan.has(switchover) {
+	if report.Unreached > 0 && !r.plan.has(deploys) && !r.plan.has(switchover) && !r.plan.has(keyRotation) {
 		r.blame("the web application was down without a deploy")
 	}
 	if report.FailedAdds > 0 && len(r.plan.faults) == 0 {
 		r.blame("adds failed without a fault")
 	}
-	return report, errors.Join(r.shop.Check(), r.save("ledger.json", ledger), r.save("told.json", r.customers.Told()))
+	if r.plan.has(keyRotation) {
+		err = r.searchCluster()
+	}
+	return report, errors.Join(err, r.shop.Check(), r.save("ledger.json", ledger), r.save("told.json", r.customers.Told()))
 }
 
 // working returns nil once the shop has accepted enough requests, and has had every sort of effect.

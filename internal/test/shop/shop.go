@@ -42,18 +42,26 @@ type Shop struct {
 	releases []func()
 }
 
-// Start starts a shop whose logs are in dir. The caller must close it. SwitchOver needs withStandby.
-func Start(ctx context.Context, code Code, cluster Cluster, dir string, withStandby bool) (*Shop, error) {
+// Options say what a shop has beyond the usual.
+type Options struct {
+	// Standby is for SwitchOver.
+	Standby bool
+	// Encryption is for RotateKey.
+	Encryption bool
+}
+
+// Start starts a shop whose logs are in dir. The caller must close it.
+func Start(ctx context.Context, code Code, cluster Cluster, dir string, opts Options) (*Shop, error) {
 	s := &Shop{code: code, cluster: cluster, dir: dir}
-	if err := s.start(ctx, withStandby); err != nil {
+	if err := s.start(ctx, opts); err != nil {
 		s.Close()
 		return nil, err
 	}
 	return s, nil
 }
 
-func (s *Shop) start(ctx context.Context, withStandby bool) error {
-	if err := s.createDatabase(withStandby); err != nil {
+func (s *Shop) start(ctx context.Context, opts Options) error {
+	if err := s.createDatabase(opts.Standby); err != nil {
 		return err
 	}
 	if _, err := s.cluster.Operate("queue", "create", "accounts", "--ordered"); err != nil {
@@ -69,6 +77,11 @@ func (s *Shop) start(ctx context.Context, withStandby bool) error {
 	s.Push = s.addPart("push", s.cluster.Program, "work", "invoices", "--url", s.URL+"/tasks/invoice", "--concurrency", "8", "--task-timeout", "20s")
 	if err := s.giveCredentials(); err != nil {
 		return err
+	}
+	if opts.Encryption {
+		if err := s.giveKey(); err != nil {
+			return err
+		}
 	}
 	for _, p := range s.parts {
 		if err := p.Start(ctx); err != nil {

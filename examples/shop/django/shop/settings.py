@@ -2,6 +2,8 @@ import os
 
 from psycopg.conninfo import conninfo_to_dict
 
+from switchyard_sdk.values import Encryption
+
 ALLOWED_HOSTS = ["127.0.0.1"]
 ROOT_URLCONF = "shop.urls"
 MIDDLEWARE = ["shop.errors.ErrorMiddleware"]
@@ -18,12 +20,15 @@ DATABASES = {
     }
 }
 
+key_file = os.environ.get("SWITCHYARD_VALUE_KEYS_FILE")
+value_codecs = [Encryption.from_file(key_file, refuse_plain=True)] if key_file else []
+
 # The cluster's addresses, its CA and the API key come from the environment.
 TASKS = {
     "default": {
         "BACKEND": "switchyard_sdk.django.Backend",
         "QUEUES": ["emails", "accounts", "orders"],
-        "OPTIONS": {"name": "shop", "strict": True},
+        "OPTIONS": {"name": "shop", "strict": True, "value_codecs": value_codecs},
     }
 }
 

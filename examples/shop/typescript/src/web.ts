@@ -1,13 +1,12 @@
-import { Client, ServerError, TaskFailed, type TaskHandle, WaitTimeout } from "@switchyard/sdk";
+import { ServerError, TaskFailed, type TaskHandle, WaitTimeout } from "@switchyard/sdk";
 import { inTransaction } from "@switchyard/sdk/outbox";
 import express, { type NextFunction, type Request, type Response } from "express";
 import { z } from "zod";
+import { client } from "./client.js";
 import { atomically, pool } from "./database.js";
 import { handleInvoice } from "./push.js";
 import { applyEvent, Email, Event, fulfil, invoice, Order, type Outcome, sendEmail } from "./tasks.js";
 
-// The cluster's addresses, its CA and the API key come from the environment.
-const client = new Client({ strict: true });
 const app = express();
 
 app.post("/tasks/invoice", handleInvoice); // It needs the raw body, so it comes before the parser.

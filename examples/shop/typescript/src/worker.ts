@@ -1,7 +1,8 @@
-import { Client, NotRetryable } from "@switchyard/sdk";
+import { NotRetryable } from "@switchyard/sdk";
 import { StepFailed } from "@switchyard/sdk/steps";
 import { Worker } from "@switchyard/sdk/worker";
 import { z } from "zod";
+import { client } from "./client.js";
 import { effectsOn, record } from "./ledger.js";
 import { applyEvent, fulfil, type Order, type Outcome, pack, refundFailed, sendEmail } from "./tasks.js";
 
@@ -50,5 +51,4 @@ const handlers = [
   }),
 ];
 
-// The cluster's addresses, its CA and the API key come from the environment.
-await new Worker(new Client({ strict: true }), { handlers }).run();
+await new Worker(client, { handlers }).run();

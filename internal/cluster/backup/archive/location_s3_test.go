@@ -2,46 +2,16 @@ package archive
 
 import (
 	"flag"
-	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"testing"
 
-	"github.com/minio/minio-go/v7"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/switchyard-dev/switchyard/internal/test/await"
-	"github.com/switchyard-dev/switchyard/internal/test/ports"
+	"github.com/switchyard-dev/switchyard/internal/test/s3test"
 	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 var withS3 = flag.Bool("s3", false, "test S3 against SeaweedFS, whose program weed must be on PATH")
-
-// startS3 starts a server with a bucket, and returns the environment of its clients.
-func startS3(t *testing.T) map[string]string {
-	dir := t.TempDir()
-	config := filepath.Join(dir, "s3.json")
-	require.NoError(t, os.WriteFile(config, []byte(`{"identities":[{"name":"test","credentials":[{"accessKey":"id","secretKey":"secret"}],"actions":["Admin"]}]}`), 0o600))
-	args := []string{"server", "-dir", dir, "-ip", "127.0.0.1", "-master.volumeSizeLimitMB", "64", "-master.telemetry=false", "-s3", "-s3.config", config, "-s3.port.iceberg", "0"}
-	names := []string{"s3.port", "s3.port.grpc", "master.port", "master.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc"}
-	first := ports.Range(t, len(names))
-	for i, name := range names {
-		args = append(args, "-"+name, fmt.Sprint(first+i))
-	}
-	weed := exec.CommandContext(t.Context(), "weed", args...)
-	require.NoError(t, weed.Start())
-	t.Cleanup(func() { _ = weed.Wait() })
-
-	env := map[string]string{"AWS_ENDPOINT_URL": fmt.Sprint("http://127.0.0.1:", first), "AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret"}
-	b := inS3(t, "s3://backups", env).Location.(patient).Location.(*bucket)
-	await.NoError(t, "SeaweedFS serves", func() error {
-		_ = b.client.MakeBucket(t.Context(), b.name, minio.MakeBucketOptions{}) // It may exist.
-		return b.Put(t.Context(), "probe", []byte("x"))
-	})
-	return env
-}
 
 func inS3(t *testing.T, name string, env map[string]string) *Archive {
 	env["AWS_EC2_METADATA_DISABLED"] = "true"
@@ -54,7 +24,7 @@ func TestS3_keepsBackupsApartByPrefixAndNamesItsErrors(t *testing.T) {
 	if !*withS3 {
 		tier.LeaveTo(t, "backups")
 	}
-	env := startS3(t)
+	env := s3test.Start(t, "backups")
 	// One prefix begins with the other. The first has more objects than one page of a list.
 	a, neighbour := inS3(t, "s3://backups/a b/ü", env), inS3(t, "s3://backups/a b/ü2", env)
 	a.Key = newKey(t)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/values"
 )
 
 const queue = "default"
@@ -47,6 +48,14 @@ func main() {
 	options := []switchyard.DialOption{switchyard.WithNamespace(os.Getenv("SWITCHYARD_NAMESPACE")), switchyard.WithTimeout(timeout)}
 	if key := os.Getenv("SWITCHYARD_API_KEY"); key != "" {
 		options = append(options, switchyard.WithAPIKey(key))
+	}
+	if keys := os.Getenv("CONFORMANCE_KEYS"); keys != "" {
+		encryption, err := values.Encryption(keys, values.EncryptionOptions{RefusePlain: os.Getenv("CONFORMANCE_REFUSE_PLAIN") != ""})
+		check(err)
+		options = append(options, switchyard.WithValueCodecs(encryption))
+	}
+	if dir := os.Getenv("CONFORMANCE_STORE"); dir != "" {
+		options = append(options, switchyard.WithValueCodecs(values.Offload(values.Directory(dir), values.OffloadOptions{})))
 	}
 	client, err := switchyard.Dial(os.Getenv("SWITCHYARD_ADDRESS"), options...)
 	check(err)

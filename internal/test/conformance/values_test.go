@@ -1,0 +1,168 @@
+package conformance
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
+	"github.com/switchyard-dev/switchyard/internal/test/leaks"
+)
+
+const secret = "nobody-may-read-this"
+
+var (
+	oldKey  = "old:" + strings.Repeat("A", 43) + "="
+	newKey  = "new:" + strings.Repeat("E", 43) + "="
+	rotated = newKey + "," + oldKey
+)
+
+// startBy is start through an adapter, and so through its codecs.
+func (x *script) startBy(producer *adapter) *script {
+	x.id = producer.add(task{Kind: "script", Payload: object{"dir": x.dir}})
+	return x
+}
+
+func (a *adapter) signal(id, name string, value any) reply {
+	a.send(object{"op": "signal", "id": id, "name": name, "value": value})
+	return a.receive()
+}
+
+func (a *adapter) stop() {
+	a.terminate()
+	require.Zero(a.s, a.exitCode())
+}
+
+func TestValues_eachLanguageReadsWhatTheOthersWrite(t *testing.T) {
+	lookalike := []any{"$switchyard", object{"codecs": []string{"offload"}, "data": "AAAA"}}
+	eachProducer(t, func(s *scene) {
+		store := s.TempDir()
+		s.worker(settings{valueKeys: rotated, store: store, refusePlain: "1"})
+		for _, l := range s.language.partners() {
+			producer := (&scene{s.T, l, s.server, s.client}).adapter(settings{valueKeys: oldKey + "," + newKey, store: store})
+			for _, value := range []any{secret + " ü", strings.Repeat(secret, 75_000), lookalike} {
+				id := producer.add(echo(value))
+				require.JSONEq(s, s.json(value), string(producer.do("await", id).Result), "from %s", l.name)
+				require.NoError(s, leaks.Check("the payload", s.get(id).Payload, secret))
+				require.NoError(s, leaks.Check("the result", s.get(id).Result.Data, secret))
+			}
+		}
+	})
+}
+
+func TestValues_areInNoRowBackupOrLog(t *testing.T) {
+	each(t, func(s *scene) {
+		server := harness.StartDev(s.T)
+		client, err := switchyard.Dial(server.Addr, switchyard.WithTimeout(await.Limit))
+		require.NoError(s, err)
+		defer client.Close()
+		_, err = client.Queues().Create(s.Context(), queue, switchyard.QueueConfig{KeepCompleted: time.Hour})
+		require.NoError(s, err)
+		s = &scene{s.T, s.language, server, client}
+		with := settings{valueKeys: oldKey, store: s.TempDir(), refusePlain: "1"}
+		s.worker(with)
+		producer := s.adapter(with)
+		payload := object{"value": secret}
+		large := strings.Repeat(secret, 3000)
+
+		x := s.draft(step("small", secret), step("large", large), gather("children", child("echo", payload)), receive("signal"),
+			object{"op": "message", "name": "next", "signals": []string{"note"}})
+		x.id = s.draft(object{"op": "continue", "value": x.dir}).startBy(producer).id
+		require.Empty(s, producer.signal(x.id, "signal", secret).Error)
+		producer.send(object{"op": "send", "id": x.id, "name": "note", "value": secret, "message_id": "1"})
+		require.Empty(s, producer.receive().Error)
+		require.JSONEq(s, s.json([]any{secret, large, []any{secret}, secret, []any{"note", secret}}), string(producer.do("await", x.id).Result))
+
+		for _, item := range producer.try("add_many", task{Kind: "checkpoint", Payload: payload}, task{Kind: "nest", Payload: payload}).Items {
+			require.JSONEq(s, s.json(secret), string(producer.do("await", item.ID).Result))
+		}
+		dead := producer.add(task{Kind: "fail", Payload: object{"type": "Declined", "message": "no"}, OnFailure: "mourn"})
+		handler := s.ended(dead).FailureHandler.ID
+		await.NoError(s, "the failure handler exists", func() error {
+			_, err := client.Get(s.Context(), queue, handler)
+			return err
+		})
+		var mourned struct{ Input struct{ Type string } }
+		require.NoError(s, json.Unmarshal(producer.do("await", handler).Result, &mourned))
+		require.Equal(s, "Declined", mourned.Input.Type)
+
+		backups := s.TempDir()
+		_, err = server.Run(s.Context(), "backup", "create", backups)
+		require.NoError(s, err)
+		rows, err := leaks.Backups(s.Context(), backups)
+		require.NoError(s, err)
+		require.NoError(s, leaks.Check("the backup", rows, secret, x.dir))
+		files, err := leaks.Files(server.Dir, with.store)
+		require.NoError(s, err)
+		require.NoError(s, leaks.Check("the files and the log", append(files, server.Log()...), secret, x.dir))
+	})
+}
+
+func TestValues_aRepeatedSignalIsRecognisedAcrossKeysAndLanguages(t *testing.T) {
+	eachProducer(t, func(s *scene) {
+		id := s.add("script", nil)
+		require.Empty(s, s.adapter(settings{valueKeys: oldKey}).signal(id, "paid", object{"by": "Zoë"}).Error)
+		for _, l := range s.language.partners() {
+			sender := (&scene{s.T, l, s.server, s.client}).adapter(settings{valueKeys: rotated})
+			require.Empty(s, sender.signal(id, "paid", object{"by": "Zoë"}).Error, l.name)
+			require.Equal(s, reason.SignalExists, sender.signal(id, "paid", object{"by": "Ann"}).Reason, l.name)
+		}
+	})
+}
+
+func TestValues_reorderedChildrenKeepTheirResultsAcrossARotation(t *testing.T) {
+	ann := child("echo", object{"value": "ann"})
+	bob := child("echo", object{"value": "bob"})
+	each(t, func(s *scene) {
+		var scripts []*script
+		for _, keys := range []string{"", oldKey} {
+			worker := s.worker(settings{valueKeys: keys})
+			x := s.script(gather("both", ann, bob), receive("go"))
+			x.waitsAt("go")
+			worker.stop()
+			scripts = append(scripts, x)
+		}
+		s.worker(settings{valueKeys: rotated})
+		reader := s.adapter(settings{valueKeys: rotated})
+		for _, x := range scripts {
+			x.deploy(gather("both", bob, ann), receive("go"))
+			x.signal("go", 1)
+			require.JSONEq(s, `[["bob", "ann"], 1]`, string(reader.do("await", x.id).Result))
+		}
+	})
+}
+
+func TestValues_aTaskWaitsForItsKey(t *testing.T) {
+	each(t, func(s *scene) {
+		producer := s.adapter(settings{valueKeys: newKey})
+		id := producer.add(echo(secret))
+		worker := s.worker(settings{valueKeys: oldKey})
+		waiting := s.until(id, "is postponed", func(task *switchyard.TaskInfo) bool {
+			return hasEnded(task) || (task.Attempt == 2 && task.RunAt.Sub(task.Attempts[1].EndedAt) >= 10*time.Second && task.State != switchyard.TaskLeased)
+		})
+		require.Equal(s, switchyard.FailureValueUnavailable, waiting.Failure.Type)
+		require.Contains(s, waiting.Failure.Message, "new")
+		worker.stop()
+		_, err := s.client.Reschedule(s.Context(), queue, id, time.Time{})
+		require.NoError(s, err)
+		s.worker(settings{valueKeys: rotated})
+		require.JSONEq(s, s.json(secret), string(producer.do("await", id).Result))
+	})
+}
+
+func TestValues_forgedAndRefusedValuesReachNoHandler(t *testing.T) {
+	each(t, func(s *scene) {
+		s.worker(settings{valueKeys: oldKey, refusePlain: "1"})
+		forger := s.adapter(settings{valueKeys: strings.Replace(newKey, "new", "old", 1)})
+		for _, x := range []*script{s.draft(step("a", 1)).startBy(forger), s.script(step("a", 1))} {
+			require.Equal(s, switchyard.FailureInvalidEnvelope, s.ends(x.id, switchyard.TaskDead, 1).Failure.Type)
+			x.ran()
+		}
+	})
+}

@@ -1,0 +1,2 @@
+// Package leaks searches what a server has stored for text that should have been encrypted.
+package leaks
