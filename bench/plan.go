@@ -50,13 +50,15 @@ func clusterPlan(rows []scenario.Row, systems []system.System, rounds int) []ste
 	)
 }
 
+// isRepeated reports whether the full plan has several rounds of a step.
+func isRepeated(s step) bool {
+	mainRows := []string{"add-1", "add-64", "workers", "handler", "batch", "drain"}
+	return s.row.Compares() && !s.sys.SlowStart && (slices.Contains(mainRows, s.row.Name) || slices.Contains(report.ClusterCells(), s.cell()))
+}
+
 // fullPlan has everything, the most important first, so that a budget cuts off the least.
 func fullPlan(systems []system.System, rounds int) []step {
-	targets := append(report.TargetCells(), report.Cell{Row: "add-64", System: system.Floor}, report.Cell{Row: "add-64", System: "asynq-valkey"})
-	targets = append(targets, report.ClusterCells()...)
-	steps := interleave(scenario.Rows(), systems, rounds, func(s step) bool {
-		return s.row.Compares() && !s.sys.SlowStart && slices.Contains(targets, s.cell())
-	})
+	steps := interleave(scenario.Rows(), systems, rounds, isRepeated)
 	// once goes system by system, so that a server that is slow to start starts seldom.
 	once := func(take func(system.System) bool, names ...string) {
 		for _, sys := range systems {

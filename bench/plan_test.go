@@ -9,7 +9,7 @@ import (
 	"github.com/switchyard-dev/switchyard/bench/internal/system"
 )
 
-func TestFullPlan_hasEveryCellAndRepeatsThoseOfTargets(t *testing.T) {
+func TestFullPlan_hasEveryCellAndRepeatsTheMainOnes(t *testing.T) {
 	times := map[report.Cell]int{}
 	for _, s := range fullPlan(system.All(), 3) {
 		if _, err := scenario.Get(s.row.Name); err != nil {
@@ -17,15 +17,8 @@ func TestFullPlan_hasEveryCellAndRepeatsThoseOfTargets(t *testing.T) {
 		}
 		times[s.cell()]++
 	}
-	for _, c := range report.TargetCells() {
-		row, err := scenario.Get(c.Row)
-		if err != nil {
-			t.Fatal(err)
-		}
-		want := 1
-		if row.Compares() {
-			want = 3
-		}
+	for row, want := range map[string]int{"add-64": 3, "drain": 3, "restart": 1} {
+		c := report.Cell{Row: row, System: system.Switchyard}
 		if times[c] != want {
 			t.Errorf("%v is measured %d times, want %d", c, times[c], want)
 		}
@@ -50,9 +43,7 @@ func TestClusterPlan_hasEachCellOfTheSectionAndNoOther(t *testing.T) {
 			want[c] = 1
 		}
 	}
-	delete(want, report.Cell{Row: "delay", System: system.Switchyard})
 	for _, row := range []string{"tls-key", "add-unique"} {
-		delete(want, report.Cell{Row: row, System: system.Switchyard})
 		delete(want, report.Cell{Row: row, System: system.RabbitMQ3})
 	}
 	if !maps.Equal(times, want) {

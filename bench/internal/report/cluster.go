@@ -10,27 +10,25 @@ import (
 )
 
 // clusterColumns are the systems of the replicated table.
-var clusterColumns = []string{system.Switchyard, system.Replicas, system.NATS3, system.RabbitMQ3}
+var clusterColumns = []string{system.Replicas, system.NATS3, system.NATS3Leader, system.RabbitMQ3}
 
-// clusterLine is a line of that table. A limit is the target for three nodes, as a ratio if there is a base.
+// clusterLine is a line of that table.
 type clusterLine struct {
 	title, row string
 	figure     scenario.Figure
-	limit      float64
-	base       string
 }
 
 var clusterLines = []clusterLine{
-	{"64 adders", "add-64", scenario.Rate, 2.5, system.NATS3},
-	{"8 producers, 8 workers of 8 handlers", "workers", scenario.Rate, 2.5, system.NATS3},
-	{"64 adders, TLS; Switchyard by HTTP with an API key", "tls-key", scenario.Rate, 1.3, system.NATS3},
-	{"64 adders, unique values or message IDs", "add-unique", scenario.Rate, 1.3, system.NATS3},
-	{"servers' CPU per add", "add-64", scenario.ServerCPU, 0.4, system.NATS3},
-	{"one caller, p50", "add-1", scenario.P50, 0.8, system.NATS3},
-	{"add to handler at 500/s, p50", "handler", scenario.P50, 2.5, system.Switchyard},
-	{"the same, p99", "handler", scenario.P99, 0, ""},
-	{"idle and empty, share of a core", "idle", scenario.IdleCPU, 6, ""},
-	{"64 adders, 1 ms between nodes", "delay", scenario.Rate, 0, ""},
+	{"64 adders", "add-64", scenario.Rate},
+	{"8 producers, 8 workers of 8 handlers", "workers", scenario.Rate},
+	{"64 adders, TLS; Switchyard by HTTP with an API key", "tls-key", scenario.Rate},
+	{"64 adders, unique values or message IDs", "add-unique", scenario.Rate},
+	{"servers' CPU per add", "add-64", scenario.ServerCPU},
+	{"one caller, p50", "add-1", scenario.P50},
+	{"add to handler at 500/s, p50", "handler", scenario.P50},
+	{"the same, p99", "handler", scenario.P99},
+	{"idle and empty, share of a core", "idle", scenario.IdleCPU},
+	{"64 adders, 1 ms between nodes", "delay", scenario.Rate},
 }
 
 // systemIn returns the system that the line shows in a column.
@@ -41,33 +39,8 @@ func (l clusterLine) systemIn(column string) string {
 	return column
 }
 
-// furtherTargets are judged below the replicated table.
-func furtherTargets() []target {
-	const own, rate = system.Switchyard, scenario.Rate
-	bulk := func(sys, before string) []bound {
-		return []bound{ratio("batch", sys, before, rate, noWorse), ratio("drain", sys, before, rate, noWorse)}
-	}
-	return []target{
-		{"three nodes, to NATS with all clients at its leader: adders, workers", 0, []bound{
-			ratio("add-64", system.Replicas, system.NATS3Leader, rate, 1), ratio("workers", system.Replicas, system.NATS3Leader, rate, 1),
-		}},
-		{"the same, unique adds", 0, []bound{ratio("add-unique", system.Replicas, system.NATS3Leader, rate, 1)}},
-		{"three nodes over HTTP without hints, to NATS: adders, workers", 0, []bound{
-			ratio("add-64", system.ReplicasHTTP, system.NATS3, rate, 1.3), ratio("workers", system.ReplicasHTTP, system.NATS3, rate, 1.3),
-		}},
-		{"busiest node's CPU per add, 64 queues, four replica sets to one", 0, []bound{ratio("add-queues", system.FourSets, system.OneSet, scenario.BusiestCPU, 0.5)}},
-		{"one node, to asynq: adders, workers, 25 KB", 0, []bound{
-			ratio("add-64", own, system.Asynq, rate, 1.3), ratio("workers", own, system.Asynq, rate, 1.6), ratio("add-large", own, system.Asynq, rate, 1),
-		}},
-		{"one node, add to handler, p99, to beanstalkd", 0, []bound{ratio("handler", own, system.Beanstalkd, scenario.P99, 2)}},
-		{"one node, to older build: batches, drain", 0, bulk(own, system.Before)},
-		{"three nodes, likewise", 0, bulk(system.Replicas, system.ReplicasBefore)},
-	}
-}
-
 // ClusterCells returns what the section on clusters shows. It includes cells whose system cannot do the row.
-func ClusterCells() []Cell {
-	cells := cellsOf(furtherTargets())
+func ClusterCells() (cells []Cell) {
 	for _, l := range clusterLines {
 		for _, sys := range clusterColumns {
 			cells = append(cells, Cell{l.row, l.systemIn(sys)})
@@ -76,42 +49,17 @@ func ClusterCells() []Cell {
 	return cells
 }
 
-// cluster writes the replicated table. The manual gets it without the targets, and has its own table for one node.
-func (f *File) cluster(w io.Writer, withTargets bool) {
+// cluster writes the replicated table.
+func (f *File) cluster(w io.Writer) {
 	var lines [][]string
 	for _, l := range clusterLines {
 		line := []string{l.title}
 		for _, sys := range clusterColumns {
 			line = append(line, f.text(l.row, l.systemIn(sys), l.figure))
 		}
-		if withTargets {
-			line = append(line, l.verdict(f)...)
-		} else {
-			line = slices.Delete(line, 1, 2)
-		}
 		lines = append(lines, line)
 	}
-	if !withTargets {
-		markdown(w, []string{"", "Switchyard", "NATS JetStream", "RabbitMQ"}, lines)
-		return
-	}
-	head := []string{"", "one node", "three nodes", "NATS, three", "RabbitMQ, three", "target for three", "reached", ""}
-	markdown(w, head, lines)
-	f.judge(w, furtherTargets())
-}
-
-// verdict returns the last three columns.
-func (l clusterLine) verdict(f *File) []string {
-	if l.limit == 0 {
-		return make([]string, 3)
-	}
-	b := ratio(l.row, l.systemIn(system.Replicas), l.base, l.figure, l.limit)
-	if l.base == "" {
-		b.base = operand{}
-	}
-	columns := target{bounds: []bound{b}}.line(f)[1:]
-	columns[0] += map[string]string{system.NATS3: " NATS", system.Switchyard: " one node"}[l.base]
-	return columns
+	markdown(w, []string{"", "Switchyard", "NATS JetStream", "NATS, all clients at its leader", "RabbitMQ"}, lines)
 }
 
 // costs writes what sizing a cluster needs.

@@ -9,33 +9,17 @@ import (
 	"github.com/switchyard-dev/switchyard/bench/internal/system"
 )
 
-func postgresTargets() []target {
-	own := func(row string, figure scenario.Figure) operand { return operand{Cell{row, system.Postgres}, figure} }
-	toRiver := func(row string) bound {
-		return bound{own(row, scenario.Rate), operand{Cell{row, system.River}, scenario.Rate}, 3}
-	}
-	peak := func(figure scenario.Figure) bound { return bound{value: own("peak-memory", figure), limit: 300} }
-	return []target{
-		{"64 connections, to River", 0, []bound{toRiver("add-64")}},
-		{"8 producers, 64 workers, to River", 0, []bound{toRiver("together")}},
-		{"drain, shared drain, to River", 0, []bound{toRiver("drain"), toRiver("drain-shared")}},
-		{"pinned for ten minutes, to the usual rate", 600, []bound{
-			{own("pinned", scenario.Rate.In(scenario.Pinned)), own("pinned", scenario.Rate.In(scenario.Usual)), 0.7},
-		}},
-		{"a minute after its end, likewise", 600, []bound{
-			{own("pinned", scenario.Rate.In(scenario.After)), own("pinned", scenario.Rate.In(scenario.Usual)), 0.9},
-		}},
-		{"peak memory, 5,000,000 tasks, after a restart", 5_000_000, []bound{peak(scenario.PeakMB), peak(scenario.RestartedMB)}},
-	}
-}
-
 // postgres writes the section about Switchyard on PostgreSQL, if that was measured.
 func (f *File) postgres(w io.Writer) {
 	if !slices.ContainsFunc(f.Measurements, func(m Measurement) bool { return m.System == system.Postgres }) {
 		return
 	}
 	fmt.Fprint(w, "\n## On PostgreSQL\n")
-	f.judge(w, postgresTargets())
+	var lines [][]string
+	for _, row := range []string{"add-64", "together", "drain", "drain-shared"} {
+		lines = append(lines, []string{row, f.quotient(operand{Cell{row, system.Postgres}, scenario.Rate}, operand{Cell{row, system.River}, scenario.Rate})})
+	}
+	markdown(w, []string{"", "to River"}, lines)
 	f.growth(w, []string{"peak-memory"}, []string{"tasks", "adds", "the node's peak memory", "after a restart"},
 		scenario.Size, scenario.Rate, scenario.PeakMB, scenario.RestartedMB)
 	f.pinned(w)
@@ -48,11 +32,8 @@ func (f *File) pinned(w io.Writer) {
 	}
 	text := func(figure scenario.Figure) string { return f.text("pinned", system.Postgres, figure) }
 	ratio := func(figure, base scenario.Figure) string {
-		a, _ := f.median("pinned", system.Postgres, figure)
-		if b, _ := f.median("pinned", system.Postgres, base); b > 0 {
-			return fmt.Sprintf("%.2f×", a/b)
-		}
-		return nothing
+		cell := Cell{"pinned", system.Postgres}
+		return f.quotient(operand{cell, figure}, operand{cell, base})
 	}
 	var lines [][]string
 	for _, p := range []struct{ phase, title string }{

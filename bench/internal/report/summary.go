@@ -38,7 +38,7 @@ func (f *File) Publish(page, tables string) error {
 	if f.ClusterOnly || slices.ContainsFunc(f.Measurements, func(m Measurement) bool { return m.System == system.NATS3 }) {
 		text, err = fill(text, "cluster", func(w io.Writer) {
 			fmt.Fprintf(w, "%s RabbitMQ does not confirm completions. [All results](%s).\n", f.origin(), link)
-			f.cluster(w, false)
+			f.cluster(w)
 		})
 		if err != nil {
 			return fmt.Errorf("%s: %w", page, err)

@@ -73,11 +73,7 @@ func (f *File) Tables(w io.Writer) {
 	if f.SlowedDisk != nil {
 		fmt.Fprintf(w, "; slowed: p50 %s, p99 %s", duration(f.SlowedDisk.P50), duration(f.SlowedDisk.P99))
 	}
-	fmt.Fprint(w, ". Medians of the rounds.\n\n## Targets\n")
-	f.cluster(w, true)
-	if !f.ClusterOnly {
-		f.judge(w, targets())
-	}
+	fmt.Fprint(w, ". Medians of the rounds.\n")
 	fmt.Fprint(w, "\n## All systems\n\nA peer is bold where it is ahead of as many nodes of Switchyard. RabbitMQ does not confirm completions.\n")
 	f.grid(w, func(row scenario.Row, s system.System) string {
 		text := f.text(row.Name, s.Name, row.Figures...)

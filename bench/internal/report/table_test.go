@@ -26,6 +26,7 @@ func expect(t *testing.T, f *File, lines ...string) {
 	t.Helper()
 	var b strings.Builder
 	f.Tables(&b)
+	f.cluster(&b)
 	f.summary(&b, "all.md")
 	for _, want := range lines {
 		if !strings.Contains(b.String(), want) {
@@ -34,20 +35,10 @@ func expect(t *testing.T, f *File, lines ...string) {
 	}
 }
 
-func TestTargets_areJudgedByTheMedians(t *testing.T) {
+func TestTables_showMedians(t *testing.T) {
 	expect(t, &File{Measurements: []Measurement{
 		rate("add-64", "switchyard", 10_000), rate("add-64", "switchyard", 70_000), rate("add-64", "switchyard", 60_000),
-		rate("add-64", "asynq", 40_000), rate("add-64", "switchyard-http", 30_000),
-		measured("add-1", "switchyard", figures{scenario.P50: 120, scenario.P99: 900}),
-		measured("add-1", "beanstalkd", figures{scenario.P50: 100, scenario.P99: 300}),
-		measured("memory", "switchyard", figures{scenario.Size: 1000, scenario.ResidentMB: 20}),
-	}},
-		"| ≥1.3×, ≥1.6×, ≥1× | 1.50×, –, – | unmeasured |",
-		"| ≥0.75× | **0.50×**, – | **missed** |",
-		"| ≤1.3×, ≤2× | 1.20×, **3.00×** | **missed** |",
-		"| ≥2.5× | – | unmeasured |",
-		"| ≤80 MB | – | unmeasured |", // too few tasks
-	)
+	}}, "| 64 connections | 60,000/s |")
 }
 
 func TestTables_sayWhereAPeerIsAhead(t *testing.T) {
@@ -73,8 +64,8 @@ func TestTables_compareOnPostgreSQLWithRiverAndWithTheUsualRate(t *testing.T) {
 			scenario.Rate.In(scenario.After): 3600, scenario.TablesMB.In(scenario.After): 300, scenario.LiveMB.In(scenario.After): 200,
 		}),
 	}},
-		"| ≥3× | 4.00× | met |",
-		"| ≥0.7× | **0.50×** | **missed** |",
+		"| add-64 | 4.00× |",
+		"| 2,000/s | 0.50× |",
 		"| 60 s after its end | 3,600/s | 0.90× | 300 MB | 200 MB | 1.50× |",
 	)
 }
@@ -83,7 +74,7 @@ func TestTables_doNotHideAFailedRound(t *testing.T) {
 	expect(t, &File{Measurements: []Measurement{
 		rate("add-64", "switchyard", 90_000), rate("add-64", "asynq", 10_000),
 		{Row: "add-64", System: "switchyard", Result: scenario.Result{Error: "lost work"}},
-	}}, "| failed | 10,000/s |", "failed: lost work", "≥1× | –, –, – | unmeasured |")
+	}}, "| failed | 10,000/s |", "failed: lost work")
 }
 
 func TestAdd_replacesOnlyTheSameCellOfAnEarlierRun(t *testing.T) {
@@ -102,7 +93,7 @@ const (
 	stalePage    = "before\n<!-- cluster begin -->\nstale\n<!-- cluster end -->\n" + staleSummary + "after\n"
 )
 
-func TestPublish_judgesThreeNodesAndKeepsTheSummaryOfAnotherRun(t *testing.T) {
+func TestPublish_showsThreeNodesAndKeepsTheSummaryOfAnotherRun(t *testing.T) {
 	f := &File{ClusterOnly: true, Measurements: []Measurement{
 		rate("add-64", system.Replicas, 15_000), rate("add-64", system.NATS3, 5000), measured("idle", system.Replicas, figures{scenario.IdleCPU: 7}),
 	}}
@@ -114,8 +105,7 @@ func TestPublish_judgesThreeNodesAndKeepsTheSummaryOfAnotherRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	got, _ := os.ReadFile(page)
-	expect(t, f, "| 15,000/s | 5,000/s | – | ≥2.5× NATS | 3.00× | met |", "| ≤6.0 % | **7.0 %** | **missed** |")
-	for _, want := range []string{"| 64 adders | 15,000/s | 5,000/s | – |\n", staleSummary} {
+	for _, want := range []string{"| 64 adders | 15,000/s | 5,000/s | – | – |\n", "| 7.0 % |", staleSummary} {
 		if !strings.Contains(string(got), want) {
 			t.Errorf("no %q in\n%s", want, got)
 		}

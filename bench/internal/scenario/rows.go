@@ -70,6 +70,8 @@ func Rows() []Row {
 		{Name: "tls", Title: "64, TLS", Figures: rate, TLS: true, run: closedLoop(adders)},
 		{Name: "tls-key", Title: "64, TLS and an API key", Figures: rate, TLS: true, APIKey: true,
 			only: slices.Concat(withNATS, []string{system.ReplicasHTTP}), run: closedLoop(adders)},
+		{Name: "tls-delay", Title: "64, TLS, an API key and 1 ms between nodes", Figures: rate, TLS: true, APIKey: true, SlowNetwork: true,
+			only: []string{system.Replicas, system.ReplicasBefore, system.ReplicasHTTP}, run: closedLoop(adders)},
 		{Name: "add-unique", Title: "64, unique", Figures: rate, workload: system.Unique, only: withNATS, run: closedLoop(adders)},
 		{Name: "add-full", Title: "64, full tasks", Figures: rate, workload: system.Full, only: three, run: closedLoop(adders)},
 		{Name: "relaxed", Title: "64, synced later", Figures: rate, Relaxed: true, run: closedLoop(adders)},
