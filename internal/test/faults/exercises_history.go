@@ -1,3 +1,5 @@
+//go:build linux
+
 package main
 
 func (x *exerciser) history() (check func()) {

@@ -196,8 +196,12 @@ func (n *node) get(path string) (status int, body string) {
 func (n *node) ready() bool { return harness.Ready(n.addr)(context.Background()) == nil }
 
 // metric returns the sum of a metric over its labels, NaN-free: 0 when the node does not tell.
-func (n *node) metric(name string) (sum float64) {
+func (n *node) metric(name string) float64 {
 	_, body := n.get("/metrics")
+	return sumOfMetric(body, name)
+}
+
+func sumOfMetric(body, name string) (sum float64) {
 	for line := range strings.Lines(body) {
 		f := strings.Fields(line)
 		if len(f) == 2 && (f[0] == name || strings.HasPrefix(f[0], name+"{")) {

@@ -53,12 +53,14 @@ var shopFaults = []shopFault{
 	{name: keyRotation, what: "values are encrypted from the start, and the key changes; nothing stored may name a customer", inject: (*shopRun).rotateKey},
 }
 
-// chooseShopFaults returns the faults of a run in their order. Name is "none", "week", "cluster", or kinds separated by commas.
+// chooseShopFaults returns the faults of a run in their order. Name is "none", "soak", "week", "cluster", or kinds separated by commas.
 func chooseShopFaults(name, engine string, seed uint64) (chosen []shopFault, err error) {
 	possible := slices.DeleteFunc(slices.Clone(shopFaults), func(f shopFault) bool { return f.needs == raftEngine && engine != onRaft })
 	switch name {
 	case "none":
 		return nil, nil
+	case soak.name:
+		return []shopFault{soak}, nil
 	case "week":
 		// Killed workers excuse lost emails, so every other week goes without them.
 		chosen = slices.DeleteFunc(possible, func(f shopFault) bool { return f.name == workerKills && seed%2 == 1 })
@@ -78,7 +80,7 @@ func namedShopFaults(names []string, possible []shopFault) (chosen []shopFault, 
 	}
 	for i, name := range names {
 		if !slices.Contains(known, name) {
-			return nil, fmt.Errorf("the shop has no fault %q on this engine; use none, week, cluster, or some of %s", name, strings.Join(known, ","))
+			return nil, fmt.Errorf("the shop has no fault %q on this engine; use none, soak, week, cluster, or some of %s", name, strings.Join(known, ","))
 		}
 		if slices.Contains(names[:i], name) {
 			return nil, fmt.Errorf("the fault %q is named twice", name)
