@@ -35,7 +35,7 @@ func goExamples(t *testing.T) (examples []example) {
 	dir := t.TempDir()
 	program, texts := filepath.Join(dir, "all"), map[string]string{}
 	var imports, cases string
-	for i, g := range readAll(t) {
+	for i, g := range append(readAll(t), goInREADME(t)) {
 		source := g.first(t, "go")
 		files := map[string][]string{
 			"example.go":     {source, sharedMain(t), callMain},

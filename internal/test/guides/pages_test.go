@@ -80,3 +80,9 @@ func TestGuides_openWithAnExampleInEachLanguage(t *testing.T) {
 		})
 	}
 }
+
+// goInREADME completes the README's function in Go to the example of a guide.
+func goInREADME(t *testing.T) guide {
+	const head = "// example.go\npackage main\nimport (\"context\"; \"fmt\"; \"github.com/switchyard-dev/switchyard\")\n"
+	return guide{"readme", "```go\n" + head + read(t, "../../README").first(t, "go") + "```\n```text\nHello, Ann\n```\n"}
+}
