@@ -125,7 +125,8 @@ func TestAccess_everyMethodNeedsItsRightOverEveryProtocol(t *testing.T) {
 
 	conn, proxied := connect(t, s), connectThroughProxy(t, s.Addr(), nil)
 	for _, need := range rpcs.All {
-		method, other := need.Name, access.Payloads
+		method := need.Name
+		other := access.Payloads
 		if need.Right == other {
 			other = access.Read
 		}

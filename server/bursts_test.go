@@ -16,7 +16,8 @@ import (
 
 func TestBursts_ofReadsSucceedAndSoDoAddsBesideThem(t *testing.T) {
 	tier.Declare(t, tier.Process)
-	n, id := startThreeMembers(t).nodes["b"], uuid.NewString()
+	n := startThreeMembers(t).nodes["b"]
+	id := uuid.NewString()
 	tasks := v1.NewTaskServiceClient(connect(t, n.Server))
 	_, err := despiteElections(t.Context(), tasks.AddTasks, &v1.AddTasksRequest{Queue: "q", Tasks: []*v1.TaskSpec{{Id: id, Kind: "k"}}})
 	require.NoError(t, err)

@@ -16,14 +16,18 @@ func TestCluster_aCopyStopsEvenIfANodeThatDoesNotKnowTheOriginalLetsItIn(t *test
 	tier.Declare(t, tier.CI)
 	c, apart := newTestCluster(t), newTestCluster(t)
 	c.bootstrap(c.add("n1", "s1", allRoles...))
-	config, dir := c.again("n1"), filepath.Join(t.TempDir(), "copy")
+	config := c.again("n1")
+	dir := filepath.Join(t.TempDir(), "copy")
 	c.end("n1")
 	require.NoError(t, os.CopyFS(dir, os.DirFS(config.DataDir)))
 	original := c.start(config)
 	await.True(t, "the original is ready", func() bool { return original.Ready() == nil })
 
 	unaware := apart.add("n2", "s1", allRoles...)
-	config.DataDir, config.Listen, config.Cluster.Listen, config.Cluster.Gossip = dir, ports.Address(t), ports.Address(t), ports.Address(t)
+	config.DataDir = dir
+	config.Listen = ports.Address(t)
+	config.Cluster.Listen = ports.Address(t)
+	config.Cluster.Gossip = ports.Address(t)
 	config.Cluster.Seeds = []string{unaware.member.Members.Address(), original.member.Members.Address()}
 	copied := apart.start(config)
 	copied.fails = true

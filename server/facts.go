@@ -65,7 +65,8 @@ func (s *Server) facts(gate gateway.Gate, registry prometheus.Gatherer) doctor.N
 	}
 	if backups := s.core.Backups(); backups != nil {
 		last, _ := backups.Last()
-		n.Unrestored, n.AwaitsRestore = last.GetUnrestored(), backups.AwaitsRestore()
+		n.Unrestored = last.GetUnrestored()
+		n.AwaitsRestore = backups.AwaitsRestore()
 	}
 	for _, setting := range slices.Sorted(maps.Keys(s.expiry)) {
 		first := s.expiry[setting].FirstToExpire()

@@ -139,7 +139,8 @@ func (p *probes) serveReady(w http.ResponseWriter, _ *http.Request) {
 // serveReserve serves only the node's own machine, because it asks for no credentials and holds up the other members.
 func (p *probes) serveReserve(w http.ResponseWriter, r *http.Request) {
 	local := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
-	switch d, err := time.ParseDuration(r.URL.Query().Get("for")); {
+	d, err := time.ParseDuration(r.URL.Query().Get("for"))
+	switch {
 	case !IsLoopback(r.RemoteAddr) && port.Host(r.RemoteAddr) != port.Host(local.String()):
 		writeText(w, http.StatusForbidden, "a stop can be reserved only from the node's own machine or container\n")
 	case err != nil || d <= 0 || d > maxStopReservation:

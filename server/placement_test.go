@@ -31,7 +31,8 @@ func (c *testCluster) ownedBy(want ...string) {
 			for _, p := range resp.GetPartitions() {
 				owners = append(owners, p.GetNode())
 			}
-			if slices.Sort(owners); err == nil && !slices.Equal(slices.Compact(owners), want) {
+			slices.Sort(owners)
+			if err == nil && !slices.Equal(slices.Compact(owners), want) {
 				err = fmt.Errorf("they are %v", owners)
 			}
 			return err

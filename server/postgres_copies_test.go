@@ -76,7 +76,8 @@ func TestPostgres_nodeOnAStaleCopyStaysOutWhileTheOthersGoOn(t *testing.T) {
 func TestPostgres_anyNodeIsAWitnessUntilARestoreIsDeclared(t *testing.T) {
 	original := pgtest.New(t)
 	c := newTestCluster(t).with(func(c *Config) {
-		c.Postgres.URL, c.Cluster.Bootstrap = original.URL(), BootstrapConfig{ReplicaSets: 1, Members: 1}
+		c.Postgres.URL = original.URL()
+		c.Cluster.Bootstrap = BootstrapConfig{ReplicaSets: 1, Members: 1}
 	})
 	witness := c.add("witness", "s1", RoleFrontend)
 	n := c.add("n", "s1", allRoles...)
@@ -105,7 +106,10 @@ func TestPostgres_readsThatMayBeStaleCommitNothing(t *testing.T) {
 	c := newTestCluster(t).with(func(c *Config) { c.Postgres.URL = url })
 	n := c.add("n", "s1", allRoles...)
 	c.bootstrap(n)
-	s, stop := startReal(t, func(c *Config) { c.Postgres.URL, c.BucketCount = url, 32 })
+	s, stop := startReal(t, func(c *Config) {
+		c.Postgres.URL = url
+		c.BucketCount = 32
+	})
 	defer stop()
 	alone, err := router.New(router.Options{ReplicaSets: []router.ReplicaSet{s.core.(*node.Single).Storage}})
 	require.NoError(t, err)

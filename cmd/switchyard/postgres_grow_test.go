@@ -73,7 +73,8 @@ func TestPostgres_oneServerWaitsHandsOverAndGrowsIntoACluster(t *testing.T) {
 	args := []string{"cluster", "init", "--postgres-url", pg.URL(), "--from-schema", "switchyard"}
 	for _, name := range []string{"n1", "n2", "n3"} {
 		n := harness.Prepare(t, program, "server", "--config", filepath.Join(second.Dir, "switchyard-cluster", name, "switchyard.yaml"))
-		n.Addr, n.Env = fmt.Sprint("127.0.0.1:", ports.Range(t, 6)), nil
+		n.Addr = fmt.Sprint("127.0.0.1:", ports.Range(t, 6))
+		n.Env = nil
 		nodes, args = append(nodes, n), append(args, n.Addr)
 	}
 	require.NotContains(t, run(second, args...), pgtest.Password)

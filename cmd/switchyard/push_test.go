@@ -44,7 +44,9 @@ func startPushAt(t *testing.T, server *switchyardtest.Server, url string, flags 
 	require.NoError(t, err)
 	defer log.Close()
 	c := exec.CommandContext(t.Context(), "switchyard", append([]string{"work", "q", "--address", server.Addr, "-o", "json", "--url", url}, flags...)...)
-	c.Stdout, c.Stderr, c.Env = log, log, append(os.Environ(), "SWITCHYARD_PUSH_SECRET=whsec_"+strings.Repeat("A", 32))
+	c.Stdout = log
+	c.Stderr = log
+	c.Env = append(os.Environ(), "SWITCHYARD_PUSH_SECRET=whsec_"+strings.Repeat("A", 32))
 	require.NoError(t, c.Start())
 	t.Cleanup(func() { _ = c.Wait() })
 	return pushRig{t, server.Client, log.Name(), server, c.Process}
@@ -52,7 +54,8 @@ func startPushAt(t *testing.T, server *switchyardtest.Server, url string, flags 
 
 // add adds a task that has a single attempt.
 func (r pushRig) add(task switchyard.Task) string {
-	task.MaxAttempts, task.KeepCompleted = 1, time.Hour
+	task.MaxAttempts = 1
+	task.KeepCompleted = time.Hour
 	added, err := r.client.Add(r.t.Context(), "q", task)
 	require.NoError(r.t, err)
 	return added.ID

@@ -53,7 +53,8 @@ func purgeOutcome(req *v1.PurgeQueueRequest, resp *v1.PurgeQueueResponse) string
 	if kept := resp.GetKeptDeadLetters(); kept > 0 {
 		said += " Kept " + show.Plural(kept, "dead letter") + "."
 	}
-	switch started := show.Plural(resp.GetStarted(), "task"); {
+	started := show.Plural(resp.GetStarted(), "task")
+	switch {
 	case resp.GetStarted() == 0:
 	case req.GetKeepStarted():
 		said += " Kept " + started + " of runs that have started."

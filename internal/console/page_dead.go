@@ -410,7 +410,7 @@ func (g *errorRow) shares(what string, values *v1.ErrorGroup_Values) string {
 	for _, c := range top[:min(len(top), named)] {
 		names = append(names, what+" "+c.GetValue()+" ("+show.Count(c.GetTasks())+")")
 	}
-	if len(top) > named || len(top) > 0 && values.GetOtherTasks() > 0 {
+	if len(top) > named || (len(top) > 0 && values.GetOtherTasks() > 0) {
 		names = append(names, "others")
 	}
 	return listed(names)

@@ -121,7 +121,8 @@ func askSignal(r *request) (*entry, error) {
 	wait := t.GetRun().GetWaiting()
 	if names := wait.GetDetails().GetSignals(); len(names) > 0 && wait.GetType() == v1.StepType_STEP_TYPE_RECEIVE {
 		// With several, such as "approve" and "reject", none may be the default.
-		if e.Text = "The task " + runview.Wait(wait) + ". Each name holds one value, which cannot be changed."; len(names) == 1 && fitsField(names[0]) {
+		e.Text = "The task " + runview.Wait(wait) + ". Each name holds one value, which cannot be changed."
+		if len(names) == 1 && fitsField(names[0]) {
 			e.Inputs[0].Value = names[0]
 		}
 	}

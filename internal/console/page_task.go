@@ -134,7 +134,8 @@ func taskPage(r *request) (*view, error) {
 		// The page says what the task is even if no forecast can be made.
 		d.Why, _ = r.tasks.ExplainTask(r.ctx, &v1.ExplainTaskRequest{Namespace: r.Namespace, Queue: t.GetQueue(), Id: t.GetId(), Key: t.GetKey()}, r.seldom())
 	}
-	d.taskRun, d.Family = r.readRun(t), r.familyOf(t, resp.GetRelatives())
+	d.taskRun = r.readRun(t)
+	d.Family = r.familyOf(t, resp.GetRelatives())
 	d.Cause = r.causeOf(t, d.timeline)
 	return page("task", cmp.Or(t.GetKind(), "Task"), d), nil
 }

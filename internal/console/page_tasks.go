@@ -255,7 +255,8 @@ func (r *request) findTasks(list *taskList) error {
 
 func (r *request) listByQueue(list *taskList, filter *v1.TaskFilter) (err error) {
 	list.Changeable = true
-	from, token := cmp.Or(list.Queue, r.Query.Get("from")), r.Query.Get("page")
+	from := cmp.Or(list.Queue, r.Query.Get("from"))
+	token := r.Query.Get("page")
 	if list.finding, err = r.search(list.scope, filter, from, token, listedTasks); err != nil {
 		return err
 	}

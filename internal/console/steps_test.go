@@ -150,7 +150,8 @@ func TestBatch_showsItsMembersAndTheirProgress(t *testing.T) {
 	require.NoError(t, err)
 	final := &v1.TaskRef{Queue: "cuts", Id: added.Results[0].GetId()}
 	for i := range 12 {
-		if member, _ := startTask(t, n, &v1.TaskSpec{Kind: "encode", Batch: final, LeaseTime: anHour}, ""); i < 5 {
+		member, _ := startTask(t, n, &v1.TaskSpec{Kind: "encode", Batch: final, LeaseTime: anHour}, "")
+		if i < 5 {
 			completeWith(t, n, member)
 		}
 	}

@@ -43,13 +43,16 @@ func (r *request) describe(ctx context.Context, rel *relative) *v1.Task {
 	}
 	resp, err := r.tasks.GetTask(ctx, &v1.GetTaskRequest{Namespace: r.Namespace, Queue: rel.GetQueue(), Id: rel.GetId(), Key: rel.GetKey()}, r.seldom(), passing{})
 	if err != nil {
-		if rel.Unknown = "Unreachable"; reason.From(err).Code() == codes.NotFound {
+		rel.Unknown = "Unreachable"
+		if reason.From(err).Code() == codes.NotFound {
 			rel.Unknown = "No longer kept"
 		}
 		return nil
 	}
 	t := resp.GetTask()
-	rel.Status, rel.Kind, rel.Doing = taskState(t.GetState()), cmp.Or(t.GetKind(), rel.Kind), doing(t)
+	rel.Status = taskState(t.GetState())
+	rel.Kind = cmp.Or(t.GetKind(), rel.Kind)
+	rel.Doing = doing(t)
 	rel.ofDependency = t.GetDeath().GetCause() == v1.DeathCause_DEATH_CAUSE_DEPENDENCY_FAILED
 	if !rel.Status.Completed() {
 		rel.Failure = cmp.Or(t.GetErrorHeadline(), rel.Failure)
@@ -91,7 +94,8 @@ func (r *request) addDoing(rows []taskRow) {
 		if row.Status().Leased() || suspended(row.Task) || row.GetHeldBy() == v1.HoldReason_HOLD_REASON_DEPENDENCY {
 			r.describe(ctx, &rel)
 		}
-		if row.Doing = rel.Doing; rel.Status != row.Status() {
+		row.Doing = rel.Doing
+		if rel.Status != row.Status() {
 			row.Doing = doing(row.Task)
 		}
 	})
@@ -119,14 +123,16 @@ func (r *request) familyOf(t *v1.Task, relatives *v1.Relatives) family {
 			return
 		}
 		if len(refs) > listedRelatives && !r.Query.Has("relatives") {
-			refs, f.Unshown = refs[:listedRelatives], f.Unshown+len(refs)-listedRelatives
+			f.Unshown = f.Unshown + len(refs) - listedRelatives
+			refs = refs[:listedRelatives]
 		}
 		k := kin{Name: name}
 		for _, ref := range refs {
 			ref.Queue = cmp.Or(ref.GetQueue(), t.GetQueue())
 			k.Tasks = append(k.Tasks, &relative{TaskRef: ref})
 		}
-		f.Sorts, all = append(f.Sorts, k), append(all, k.Tasks...)
+		f.Sorts = append(f.Sorts, k)
+		all = append(all, k.Tasks...)
 	}
 	if t.GetCaller() != nil {
 		add("Caller", t.GetCaller())
@@ -193,7 +199,7 @@ func culprit(t *v1.Task, line *runview.Timeline) *relative {
 	}
 	// A task that does not catch the failure of a child dies with its type.
 	s := line.Failed
-	if s.GetTask() == nil || s.GetError().GetType() != "" && s.GetError().GetType() != t.GetErrorParts().GetType() {
+	if s.GetTask() == nil || (s.GetError().GetType() != "" && s.GetError().GetType() != t.GetErrorParts().GetType()) {
 		return nil
 	}
 	return &relative{TaskRef: s.GetTask(), Kind: s.GetDetails().GetKind(), Failure: errorgroup.Typed(s.GetError().GetType(), s.GetError().GetMessage())}

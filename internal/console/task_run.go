@@ -24,7 +24,8 @@ const (
 // readTimeline reads the journal of a task, without the values above maxValue. If visit is not nil, it sees each step
 // whole, and ends the reading by returning false.
 func (r *request) readTimeline(t *v1.Task, maxValue int32, visit func(*v1.Step, *runview.Entry) bool) (*runview.Timeline, error) {
-	state, entries := taskState(t.GetState()), int(t.GetRun().GetSteps())
+	state := taskState(t.GetState())
+	entries := int(t.GetRun().GetSteps())
 	line := &runview.Timeline{Now: r.Now, Stopped: state.Dead() || state.Ended()}
 	var age maxAge
 	if entries > longJournal {
@@ -46,7 +47,8 @@ func (r *request) readTimeline(t *v1.Task, maxValue int32, visit func(*v1.Step, 
 				return line, nil
 			}
 		}
-		req.PageToken, largest = resp.GetNextPageToken(), largest+grown
+		req.PageToken = resp.GetNextPageToken()
+		largest = largest + grown
 	}
 	return line, nil
 }
@@ -133,7 +135,8 @@ func (r *request) readLog(t *v1.Task) (*shownLog, error) {
 		if err != nil {
 			return nil, err
 		}
-		lines, req.Cursor = append(lines, resp.GetLines()...), resp.GetCursor()
+		lines = append(lines, resp.GetLines()...)
+		req.Cursor = resp.GetCursor()
 		// A page of nothing but dropped lines reaches on to the first that are kept.
 		if len(lines) > 0 && lines[0].GetNumber() > w.To && w.To < last {
 			from := w.From

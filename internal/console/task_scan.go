@@ -65,7 +65,8 @@ func (r *request) scope(queue string) (scope, error) {
 	}
 	var rows []queueRow
 	if part != nil {
-		rows, s.Partial = part.rows, part.more
+		rows = part.rows
+		s.Partial = part.more
 		r.countRows(rows)
 	} else if s.Partial {
 		if rows, _, err = r.queuesByNeed("", scopeByNeed); err != nil {
@@ -113,7 +114,8 @@ type finding struct {
 
 // search goes through the queues from a position until it has a page of tasks or its time is over.
 func (r *request) search(s scope, filter *v1.TaskFilter, from, token string, limit int) (f finding, _ error) {
-	began, calls := time.Now(), 0
+	began := time.Now()
+	calls := 0
 	var scanLimit int32
 	if r.live {
 		scanLimit = glanceTasks
@@ -127,8 +129,9 @@ func (r *request) search(s scope, filter *v1.TaskFilter, from, token string, lim
 		}
 		for more := true; more; more = token != "" {
 			glanced := r.live && (f.Scanned >= glanceTasks || calls >= glanceCalls)
-			if len(f.tasks) >= limit || glanced || calls > 0 && time.Since(began) > searchTime {
-				f.nextQueue, f.nextToken = q.name, token
+			if len(f.tasks) >= limit || glanced || (calls > 0 && time.Since(began) > searchTime) {
+				f.nextQueue = q.name
+				f.nextToken = token
 				return f, nil
 			}
 			resp, err := r.tasks.ListTasks(r.ctx, &v1.ListTasksRequest{
@@ -138,10 +141,13 @@ func (r *request) search(s scope, filter *v1.TaskFilter, from, token string, lim
 			if err != nil {
 				return f, err
 			}
-			if calls++; calls == 1 {
+			calls++
+			if calls == 1 {
 				f.previousToken = resp.GetPreviousPageToken()
 			}
-			f.tasks, f.Scanned, token = append(f.tasks, resp.GetTasks()...), f.Scanned+resp.GetScanned(), resp.GetNextPageToken()
+			f.tasks = append(f.tasks, resp.GetTasks()...)
+			f.Scanned = f.Scanned + resp.GetScanned()
+			token = resp.GetNextPageToken()
 		}
 	}
 	return f, nil

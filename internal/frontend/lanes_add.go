@@ -18,7 +18,9 @@ type waiter struct {
 }
 
 func (w *waiter) arrive(result *v1.AddTasksResponse_Result, hint *v1.NodeHint, err error) {
-	w.results[0], w.resp.Hint, w.err = result, hint, err
+	w.results[0] = result
+	w.resp.Hint = hint
+	w.err = err
 	close(w.done)
 }
 

@@ -30,7 +30,9 @@ func (f *Frontend) checkPollCompletions(ctx context.Context, c *call, poll *v1.P
 		return checked, err
 	}
 	req.Namespace, req.Queue = poll.Namespace, poll.Queue
-	if checked.asked, checked.n = true, len(req.LeaseTokens); checked.n > 0 {
+	checked.asked = true
+	checked.n = len(req.LeaseTokens)
+	if checked.n > 0 {
 		if err := f.limits.Load().checkBatch("complete.lease_tokens", checked.n); err != nil {
 			return checked, err
 		}

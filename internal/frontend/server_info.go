@@ -66,7 +66,9 @@ func (f *Frontend) serverInfo(ctx context.Context, req *v1.GetServerInfoRequest)
 		MaxAttempts: int32(l.MaxAttempts), PageSize: int32(l.PageSize),
 		ResultBytes: int32(valueBytes(l.ResultBytes, &l)), CheckpointBytes: int32(valueBytes(l.CheckpointBytes, &l)),
 	}}
-	resp.Node, resp.Now, resp.TestClock = f.node, timestamppb.New(f.clock.Now()), f.clock.Clock != nil
+	resp.Node = f.node
+	resp.Now = timestamppb.New(f.clock.Now())
+	resp.TestClock = f.clock.Clock != nil
 	for _, known := range feature.All {
 		if known.Level <= level {
 			resp.Features = append(resp.Features, known.Name)

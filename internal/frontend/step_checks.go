@@ -36,7 +36,8 @@ func (c *call) checkRecord(req *v1.RecordStepsRequest, r *stepRecord) error {
 	if err := cmp.Or(checkStepName("name", r.Name), l.checkStepValue(r.Value), checkStepType(r.Type), checkStepFields(r), l.checkOwnAttempts(r)); err != nil {
 		return err
 	}
-	if r.Elapsed = l.nearestDelay(r.Elapsed); r.Type == v1.StepType_STEP_TYPE_RUN {
+	r.Elapsed = l.nearestDelay(r.Elapsed)
+	if r.Type == v1.StepType_STEP_TYPE_RUN {
 		if r.Error != nil {
 			fitParts(r.Error)
 		}
@@ -88,7 +89,7 @@ func (l *limits) checkJournalVersion(r *stepRecord) error {
 }
 
 func checkStepType(t v1.StepType) error {
-	if t < v1.StepType_STEP_TYPE_RUN || t > v1.StepType_STEP_TYPE_ADD && t != v1.StepType_STEP_TYPE_NEXT_MESSAGE {
+	if t < v1.StepType_STEP_TYPE_RUN || (t > v1.StepType_STEP_TYPE_ADD && t != v1.StepType_STEP_TYPE_NEXT_MESSAGE) {
 		return invalid(reason.InvalidStep, "type", "its type must be RUN, SLEEP, RECEIVE, GATHER, ADD, NEXT_MESSAGE or CONTINUE")
 	}
 	return nil
@@ -129,8 +130,10 @@ func checkStepFields(r *stepRecord) error {
 			return invalid(reason.InvalidStep, "children", "a child has no age; remove relayed")
 		}
 	}
-	run, add := r.Type == v1.StepType_STEP_TYPE_RUN, r.Type == v1.StepType_STEP_TYPE_ADD
-	switch n := len(r.Children); {
+	run := r.Type == v1.StepType_STEP_TYPE_RUN
+	add := r.Type == v1.StepType_STEP_TYPE_ADD
+	n := len(r.Children)
+	switch {
 	case !run && (r.Value != nil || r.Error != nil), r.Value != nil && r.Error != nil:
 		return invalid(reason.InvalidStep, "value", "only a RUN has a value or an error, and not both")
 	case r.Wait != nil && (run || add), r.Wait == nil && r.Type == v1.StepType_STEP_TYPE_SLEEP:

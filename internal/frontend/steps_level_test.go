@@ -12,7 +12,8 @@ import (
 
 func TestSteps_writeNothingUntilTheUpgradeIsFinished(t *testing.T) {
 	const id = "01900000-0000-7000-8000-000000000000"
-	f, ctx := frontendAt(t, &recorder{}, feature.Fourth-1), t.Context()
+	f := frontendAt(t, &recorder{}, feature.Fourth-1)
+	ctx := t.Context()
 	refused := func(_ any, err error) {
 		t.Helper()
 		assert.Equal(t, reason.FeatureNotEnabled, reason.Of(err))

@@ -58,7 +58,8 @@ func fitLog(b *v1.AppendLogsRequest_Batch) (size int) {
 		}
 		size += api.LogLineOverhead + len(l.Text)
 	}
-	b.Dropped, b.Lines = min(max(b.Dropped, 0), math.MaxInt32/2)+int32(first), b.Lines[first:]
+	b.Dropped = min(max(b.Dropped, 0), math.MaxInt32/2) + int32(first)
+	b.Lines = b.Lines[first:]
 	return size
 }
 

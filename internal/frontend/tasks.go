@@ -108,7 +108,7 @@ func giveID(t *v1.TaskSpec) error {
 // unrelated callers into one request.
 func (c *call) checkAdd(req *v1.AddTasksRequest, t *v1.TaskSpec) error {
 	l := c.f.limits.Load()
-	if t == nil || !tied(t) && t.OnFailure == nil {
+	if t == nil || (!tied(t) && t.OnFailure == nil) {
 		return l.checkTask(t, c.start)
 	}
 	if req.StickyWorker != "" {

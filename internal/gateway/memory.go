@@ -56,7 +56,8 @@ func costOf(name string, limits api.Limits) *cost {
 	c := &cost{name: name, limits: limits, request: weigh.ShapeOf(method.Descriptor(name).Input())}
 	m := method.Named(name)
 	if m != nil {
-		c.response, c.lingers = m.ResponseBytes(&limits), lingers(m)
+		c.response = m.ResponseBytes(&limits)
+		c.lingers = lingers(m)
 	}
 	switch {
 	case isHealth(name):

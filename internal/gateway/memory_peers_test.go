@@ -35,7 +35,8 @@ func (p *largePartitions) UndoPoll(_, _ string, tasks []*v1.LeasedTask, _ []*v1.
 }
 
 func TestMemory_aNodeThatDoesNotReadGetsOnlyItsShareOfAnswers(t *testing.T) {
-	servers, engine := NewPeerServers(slog.New(slog.DiscardHandler)), &largePartitions{}
+	servers := NewPeerServers(slog.New(slog.DiscardHandler))
+	engine := &largePartitions{}
 	servers.RegisterPartitions(engine, engine, 4*8*largeTaskBytes, slog.New(slog.DiscardHandler))
 	s := servers.GRPC
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -199,7 +199,8 @@ func TestRedrive_rightAfterTheRemovalOfItsParents_runsTheTaskWithoutThem(t *test
 					for range 5 {
 						dying, member := spec("dying"), spec("")
 						child := after(finalSpec(1), dying)
-						child.Payload, member.Delay = []byte("child"), durationpb.New(time.Hour)
+						child.Payload = []byte("child")
+						member.Delay = durationpb.New(time.Hour)
 						f.add("q", dying, child, memberOf(child, member))
 						f.bury(f.only("dying"))
 						time.Sleep(time.Second)
@@ -231,7 +232,8 @@ func TestRedrive_rightBeforeTheRemovalOfAParent_letsTheTaskDieOfIt(t *testing.T)
 
 func TestAfter_aDeadTaskDoesNotDieAgainWhenItLosesAnotherParent(t *testing.T) {
 	withEnds(t, &v1.QueueConfig{Partitions: 4}, func(f *fixture) {
-		dying, cancelled := spec("dying"), finalSpec(1)
+		dying := spec("dying")
+		cancelled := finalSpec(1)
 		child := after(spec(""), dying, cancelled)
 		child.OnFailure = &v1.FailureHandler{Kind: "mourn", Queue: "q"}
 		grandchild := after(spec(""), child)

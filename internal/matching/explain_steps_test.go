@@ -13,7 +13,9 @@ import (
 // suspendForAnHour lets a task of q wait at the step "s".
 func (f *fixture) suspendForAnHour(task *v1.LeasedTask, wait *v1.RecordStepsRequest_Record) {
 	f.Helper()
-	wait.LeaseToken, wait.Name, wait.Wait = task.GetLeaseToken(), "s", durationpb.New(time.Hour)
+	wait.LeaseToken = task.GetLeaseToken()
+	wait.Name = "s"
+	wait.Wait = durationpb.New(time.Hour)
 	resp, err := f.RecordSteps(f.ctx, &v1.RecordStepsRequest{Namespace: "default", Queue: "q", Records: []*v1.RecordStepsRequest_Record{wait}})
 	require.NoError(f, err)
 	require.Nil(f, resp.GetResults()[0].GetError())

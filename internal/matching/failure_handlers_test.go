@@ -16,7 +16,8 @@ import (
 // handled returns a task whose failure handler goes to the queue "failures".
 func handled(payload string) *v1.TaskSpec {
 	s := spec(payload)
-	s.Headers, s.OnFailure = map[string]string{"tenant": "a"}, &v1.FailureHandler{Kind: "mourn", Queue: "failures"}
+	s.Headers = map[string]string{"tenant": "a"}
+	s.OnFailure = &v1.FailureHandler{Kind: "mourn", Queue: "failures"}
 	return s
 }
 
@@ -64,7 +65,8 @@ func TestFailureHandler_isAddedOnceForEachDeath(t *testing.T) {
 			f.poll("q", 1, 0, time.Second)
 		}, []string{"x failed WorkerCrashed"}},
 		"timeout": {func(f *fixture, s *v1.TaskSpec) {
-			s.MaxAttempts, s.Timeout = 1, second
+			s.MaxAttempts = 1
+			s.Timeout = second
 			f.add("q", s)
 			f.poll("q", 1, 0, time.Minute)
 		}, []string{"x failed Timeout"}},
@@ -76,11 +78,13 @@ func TestFailureHandler_isAddedOnceForEachDeath(t *testing.T) {
 		}, []string{"x expired Expired"}},
 		"expiry behind its key": {func(f *fixture, s *v1.TaskSpec) {
 			f.update("q", &v1.QueueConfig{KeyConcurrency: new(int32(0))}, "key_concurrency")
-			s.TimeToLive, s.Key = second, "key"
+			s.TimeToLive = second
+			s.Key = "key"
 			f.add("q", s)
 		}, []string{"x expired Expired"}},
 		"failed parent, before and after the add": {func(f *fixture, s *v1.TaskSpec) {
-			parent, late := spec("parent"), handled("late")
+			parent := spec("parent")
+			late := handled("late")
 			s.After, late.After = []*v1.TaskRef{{Id: parent.Id}}, []*v1.TaskRef{{Id: parent.Id}}
 			f.add("q", parent)
 			f.add("q", s)

@@ -36,7 +36,8 @@ func TestHold_keepsTasksBackInAllPartitionsUntilItEnds(t *testing.T) {
 				early := 0
 				for n := 0; n < 40; {
 					tasks := f.poll("q", 10, 25*time.Second, time.Hour)
-					if n += len(tasks); time.Since(began) < time.Minute {
+					n += len(tasks)
+					if time.Since(began) < time.Minute {
 						early = n
 					}
 					require.Less(t, time.Since(began), 63*time.Second)

@@ -80,7 +80,8 @@ func (e *Engine) passedTimeout(v rows.View, r job.Partition, t routing.Token, f 
 		return 0, nil
 	}
 	_, until, _, err := rows.FindLate(v, t)
-	if err = cmp.Or(err, f.ReadErrorType(v, r.UID())); f.ErrorType != api.ErrorTimeout && e.timeOf(r) < until {
+	err = cmp.Or(err, f.ReadErrorType(v, r.UID()))
+	if f.ErrorType != api.ErrorTimeout && e.timeOf(r) < until {
 		return 0, err
 	}
 	return timeout, err

@@ -148,7 +148,8 @@ func withUnhandled(t *testing.T, test func(f *fixture, want func(tasks, minutes 
 		f.makeQueue("q", 5)
 		test(f, func(tasks, minutes int) {
 			for i := range 4 * minutes {
-				if time.Sleep(15 * time.Second); i >= 4 {
+				time.Sleep(15 * time.Second)
+				if i >= 4 {
 					require.EqualValues(t, tasks, values(t, regs[0])["unhandled_tasks q"], "after %d s", 15*(i+1))
 				}
 			}
@@ -159,7 +160,10 @@ func withUnhandled(t *testing.T, test func(f *fixture, want func(tasks, minutes 
 // stayBusyWith has a worker take one task of a kind, and show life without ever polling again.
 func (f *fixture) stayBusyWith(kind string) (stop func()) {
 	req := pollRequest("q", 1, time.Minute)
-	req.Identity, req.Kinds, req.OnlyKinds, req.LeaseTime = "busy with "+kind, []string{kind}, true, durationpb.New(time.Minute)
+	req.Identity = "busy with " + kind
+	req.Kinds = []string{kind}
+	req.OnlyKinds = true
+	req.LeaseTime = durationpb.New(time.Minute)
 	resp, err := f.PollTasks(f.ctx, req)
 	require.NoError(f, err)
 	require.Len(f, resp.GetTasks(), 1)
@@ -205,7 +209,8 @@ func TestOnlyKinds_ofSimultaneousPollsAllCountForTheirWorker(t *testing.T) {
 		kindsAfter := func(kinds ...string) []string {
 			for _, kind := range kinds {
 				req := pollRequest("q", 1, 50*time.Second)
-				req.Kinds, req.OnlyKinds = []string{kind}, true
+				req.Kinds = []string{kind}
+				req.OnlyKinds = true
 				polls.Go(func() { _, _ = f.PollTasks(f.ctx, req) })
 			}
 			polls.Wait()

@@ -92,7 +92,7 @@ func TestWorkersWanted_doNotRiseInAnOutageNorOvershootAfterIt(t *testing.T) {
 	for name, o := range outages {
 		for _, course := range courses {
 			for _, follow := range []bool{true, false} {
-				if follow || tier.Long() || course == courses[0] && o.lease < o.timeout {
+				if follow || tier.Long() || (course == courses[0] && o.lease < o.timeout) {
 					t.Run(fmt.Sprintf("%s/%v/follow=%v", name, course, follow), func(t *testing.T) {
 						inBubble(t, func(t *testing.T) { playOutage(t, o, course[0], course[1], follow) })
 					})

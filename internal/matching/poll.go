@@ -33,7 +33,9 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 	p := &call.Poll
 	p.Origin, p.Source = originOf(h.GetForward()), h.GetSource()
 	p.MaxPerKey, p.Kinds, p.Heartbeat = req.GetMaxTasksPerKey(), req.GetKinds(), req.GetHeartbeatSeconds()
-	p.Version, p.OnlyKinds, p.Isolates = req.GetWorkerVersion(), req.GetOnlyKinds(), req.GetIsolates()
+	p.Version = req.GetWorkerVersion()
+	p.OnlyKinds = req.GetOnlyKinds()
+	p.Isolates = req.GetIsolates()
 	call.id = req.GetPollId()
 	call.journalVersion = req.GetJournalVersion()
 	p.OldJournals = e.takesOnlyOldJournals(req)

@@ -38,7 +38,7 @@ func (e *Engine) prepareCompletions(ctx context.Context, polled routing.Partitio
 	c.done = make([]bool, len(tokens))
 	for i, token := range tokens {
 		t, ok := routing.ParseToken(token)
-		if !ok || t.Sticky != polled.Sticky || t.Partition < 0 || t.Sticky != "" && t.Partition != 0 {
+		if !ok || t.Sticky != polled.Sticky || t.Partition < 0 || (t.Sticky != "" && t.Partition != 0) {
 			continue
 		}
 		at := slices.IndexFunc(c.parts, func(p completionPart) bool { return p.runner.ID().Number == t.Partition })
@@ -49,7 +49,8 @@ func (e *Engine) prepareCompletions(ctx context.Context, polled routing.Partitio
 			if err != nil {
 				break
 			}
-			at, c.parts = len(c.parts), append(c.parts, completionPart{runner: r})
+			at = len(c.parts)
+			c.parts = append(c.parts, completionPart{runner: r})
 		}
 		c.parts[at].items = append(c.parts[at].items, i)
 	}
@@ -61,7 +62,11 @@ func (e *Engine) prepareCompletions(ctx context.Context, polled routing.Partitio
 		for n, i := range p.items {
 			t, _ := routing.ParseToken(tokens[i])
 			it := &p.settle.Items[n]
-			it.Seq, it.Nonce, it.ID, it.HasID, it.Invalid = t.Seq, t.Nonce, t.ID, true, t.UID != p.runner.UID()
+			it.Seq = t.Seq
+			it.Nonce = t.Nonce
+			it.ID = t.ID
+			it.HasID = true
+			it.Invalid = t.UID != p.runner.UID()
 			if i < len(req.Results) {
 				it.Value = convert.Value(req.Results[i])
 			}

@@ -31,7 +31,10 @@ func (f *fixture) quotaBytes() int64 {
 
 func TestRetention_keepsATaskWholeHoweverItEnds(t *testing.T) {
 	withEnds(t, keeping(1), func(f *fixture) {
-		redriven, running, expired, private := spec("redriven"), spec("running"), spec("expired"), spec("private")
+		redriven := spec("redriven")
+		running := spec("running")
+		expired := spec("expired")
+		private := spec("private")
 		f.add("q", redriven)
 		for _, text := range []string{"first", "second"} {
 			f.killNext(text)

@@ -230,7 +230,8 @@ func (e *Engine) PartitionExtendLeases(ctx context.Context, preq *v1.PartitionEx
 	c := &partition.Settle{Kind: partition.SettleExtend}
 	c.Make(len(xs))
 	for i, x := range xs {
-		c.Items[i].LeaseTime, c.Items[i].Begin = x.GetLeaseTime().AsDuration(), x.GetBegin()
+		c.Items[i].LeaseTime = x.GetLeaseTime().AsDuration()
+		c.Items[i].Begin = x.GetBegin()
 		c.Items[i].Last = x.GetLast()
 	}
 	errs, err := e.end(ctx, preq.GetHeader(), req.GetNamespace(), req.GetQueue(), c, func(i int) []byte { return xs[i].GetLeaseToken() })

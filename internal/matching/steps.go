@@ -79,7 +79,8 @@ func (w *logWatcher) look(ctx context.Context, r *runner.Runner, _ bool) (over b
 			return nil, err
 		}
 		page, err := journal.ReadLog(w.e.Site(v, r), f, w.cursor)
-		w.id, page.State = f.ID, v1.TaskState(search.StateOf(f, r.Clock(w.e.Now())))
+		w.id = f.ID
+		page.State = v1.TaskState(search.StateOf(f, r.Clock(w.e.Now())))
 		return &v1.PartitionReadLogResponse{Response: page, Ended: runs.Ended(f, r.ID())}, err
 	})
 	page := w.resp.GetResponse()

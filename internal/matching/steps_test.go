@@ -27,7 +27,8 @@ const (
 
 func (f *fixture) record(l *v1.LeasedTask, r *stepRecord) *v1.RecordStepsResponse_Result {
 	f.Helper()
-	r.LeaseToken, r.Type = l.GetLeaseToken(), cmp.Or(r.Type, v1.StepType_STEP_TYPE_RUN)
+	r.LeaseToken = l.GetLeaseToken()
+	r.Type = cmp.Or(r.Type, v1.StepType_STEP_TYPE_RUN)
 	resp, err := f.RecordSteps(f.ctx, &v1.RecordStepsRequest{Namespace: "default", Queue: "q", Records: []*stepRecord{r}})
 	require.NoError(f, err)
 	return resp.GetResults()[0]
@@ -224,7 +225,8 @@ func TestSteps_beyondTheLimitsAreRefusedAndLoseNothing(t *testing.T) {
 		withEnds(t, &v1.QueueConfig{Partitions: 1}, func(f *fixture) {
 			s := spec("a")
 			f.add("q", s)
-			l, value := f.next(), &v1.Value{Payload: make([]byte, size)}
+			l := f.next()
+			value := &v1.Value{Payload: make([]byte, size)}
 			for i := range most {
 				require.Nil(f, f.record(l, &stepRecord{Name: fmt.Sprint(i), Value: value}).GetError())
 			}

@@ -117,7 +117,8 @@ func TestUnique_aDependentThatWasNotStoredDoesNotLetOldContentRun(t *testing.T) 
 
 func TestUnique_aStaleWatchDoesNotLetOldContentRunWhileTheNewWaitsForParents(t *testing.T) {
 	inEachMode(t, func(f *fixture, version func(string) *v1.TaskSpec) {
-		old, parent := version("old"), finalSpec(1)
+		old := version("old")
+		parent := finalSpec(1)
 		f.add("q", old, parent)
 		f.leaveWatches(1, old, "q", spec(""))
 		f.add("q", after(version("new"), parent))

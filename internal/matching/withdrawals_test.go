@@ -55,7 +55,8 @@ func (f *fixture) nextIn(queue string) *v1.LeasedTask {
 
 func (f *fixture) redriveIn(queue string, req *v1.RedriveDeadTasksRequest) *v1.RedriveDeadTasksResponse {
 	f.Helper()
-	req.Namespace, req.Queue = "default", queue
+	req.Namespace = "default"
+	req.Queue = queue
 	resp, err := f.RedriveDeadTasks(f.ctx, req)
 	require.NoError(f, err)
 	return resp

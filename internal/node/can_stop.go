@@ -40,7 +40,7 @@ var errRivalGivesWay = errors.New("another member is asking to stop")
 func othersStay(s engine.Status, intents map[string]v1.StopIntent) (err error) {
 	others := slices.DeleteFunc(slices.Clone(s.Members), func(m engine.Member) bool { return !m.Voter || m.ID == s.Member })
 	// A majority without a master is about to elect one.
-	if !hasVote(s, s.Member) || s.Master == "" && 2*(len(intents)+1) <= len(others)+1 {
+	if !hasVote(s, s.Member) || (s.Master == "" && 2*(len(intents)+1) <= len(others)+1) {
 		return nil
 	}
 	for _, m := range others {

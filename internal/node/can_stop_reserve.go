@@ -65,7 +65,8 @@ func (n *Member) CanStop(ctx context.Context, reserve time.Duration) (err error)
 	ctx, cancel := context.WithTimeout(ctx, stopAskTime)
 	defer cancel()
 	for {
-		own, nodes := n.Storage.Status(), n.Members.View().Nodes()
+		own := n.Storage.Status()
+		nodes := n.Members.View().Nodes()
 		if err := canStop(own, nodes, n.config.Shape.Members); err != nil {
 			return err
 		}
@@ -79,7 +80,8 @@ func (s *stops) GetStopIntent(_ context.Context, req *v1.GetStopIntentRequest) (
 	if c := s.n.config; req.GetClusterId() != c.ClusterID || req.GetMember() != c.Name {
 		return nil, status.Error(codes.FailedPrecondition, "this is another node")
 	}
-	resp, master := &v1.GetStopIntentResponse{}, s.n.Storage.Status().Master
+	resp := &v1.GetStopIntentResponse{}
+	master := s.n.Storage.Status().Master
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {

@@ -57,7 +57,8 @@ func TestCanStop_onlyIfNoOtherMemberMeansTo(t *testing.T) {
 		"none finds a master":    {"", intents{"a": lost, "c": lost}, ""},
 	} {
 		s := engine.Status{Member: "b", Master: c.master, Members: []engine.Member{{ID: "a", Voter: true}, {ID: "b", Voter: true}, {ID: "c", Voter: true}}}
-		if err := othersStay(s, c.intents); c.want == "" {
+		err := othersStay(s, c.intents)
+		if c.want == "" {
 			require.NoError(t, err, name)
 		} else {
 			require.ErrorContains(t, err, c.want, name)

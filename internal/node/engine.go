@@ -24,12 +24,16 @@ func (o Options) hasDirectory() bool {
 func (p Prepared) openEngine(ctx context.Context, m engine.Machine, n *Member, reg prometheus.Registerer) (e engine.Engine, err error) {
 	if p.options.Postgres.URL != "" {
 		o := p.options.postgres()
-		o.Machine, o.Logger, o.Waiting = m, p.logger, p.waiting
+		o.Machine = m
+		o.Logger = p.logger
+		o.Waiting = p.waiting
 		if n != nil {
 			o.Address, o.Reach = n.Address(), n.reach
 			o.Silence = p.options.silence()
 			o.Refuses = refuses
-			o.Marks, o.Exchange, o.Joined = n.witness.marks(o.ReplicaSet), n.witness.exchange, n.witness.joined
+			o.Marks = n.witness.marks(o.ReplicaSet)
+			o.Exchange = n.witness.exchange
+			o.Joined = n.witness.joined
 		}
 		e, err = pgengine.Open(ctx, o)
 	} else {

@@ -290,7 +290,8 @@ func (n *Member) openStorage(ctx context.Context, p Prepared, link storage.Link,
 	}
 	tr.Register(n.grpc)
 	n.server.Register(n.grpc)
-	n.stops.n, n.stops.dial = n, security.dial
+	n.stops.n = n
+	n.stops.dial = security.dial
 	v1.RegisterStopServiceServer(n.grpc, &n.stops)
 	transferrpc.Register(n.grpc, n.Storage, n.logger)
 	return nil

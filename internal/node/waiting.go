@@ -90,7 +90,8 @@ func (n *Member) lookAround(ctx context.Context) {
 			now := n.outlook.Load().look(waitsFor(info, n.config.ReplicaSet), unfilled(info, n.config.ReplicaSet), isClosed(n.Members.Joined()))
 			for _, f := range info.ReplicaSets {
 				if f.Master == "" && f.Trouble() != "" && !now.ownTrouble {
-					now.trouble, now.ownTrouble = f.Trouble(), f.Name == n.config.ReplicaSet
+					now.trouble = f.Trouble()
+					now.ownTrouble = f.Name == n.config.ReplicaSet
 				}
 			}
 			now.place = n.placeIn(info)

@@ -45,7 +45,8 @@ func (w *witness) marks(set string) *pgengine.Marks {
 	defer w.mu.Unlock()
 	m := w.sets[set]
 	if m == nil {
-		if m = new(pgengine.Marks); len(w.sets) < maxWitnessedSets && len(set) <= membership.MaxName {
+		m = new(pgengine.Marks)
+		if len(w.sets) < maxWitnessedSets && len(set) <= membership.MaxName {
 			w.sets[set] = m
 		}
 	}
@@ -81,7 +82,8 @@ func (w *witness) ExchangeMarks(_ context.Context, req *v1.ExchangeMarksRequest)
 // exchange is pgengine.Options.Exchange.
 func (w *witness) exchange(ctx context.Context, former []string) pgengine.Answers {
 	c := w.n.config
-	marks, names := w.marks(c.ReplicaSet), map[string]string{}
+	marks := w.marks(c.ReplicaSet)
+	names := map[string]string{}
 	for _, address := range former {
 		names[address] = ""
 	}
@@ -112,7 +114,7 @@ func (w *witness) exchange(ctx context.Context, former []string) pgengine.Answer
 	var working []string
 	for i, address := range addresses {
 		late := status.Code(errs[i]) == codes.DeadlineExceeded
-		answers.Late = answers.Late || late && names[address] != ""
+		answers.Late = answers.Late || (late && names[address] != "")
 		if lineage := replies[i].GetLeads(); lineage != "" {
 			answers.Masters[cmp.Or(names[address], address)] = lineage
 		}

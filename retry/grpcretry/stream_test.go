@@ -183,7 +183,8 @@ func TestStream_aCallerWhoLeavesIsIgnored(t *testing.T) {
 func TestStream_aMessageCanBeUsedAgainOnceItIsSent(t *testing.T) {
 	services := make(chan string, 3)
 	s := start(t, func(_ context.Context, service string) error {
-		if services <- service; len(services) == 1 && service != "second" {
+		services <- service
+		if len(services) == 1 && service != "second" {
 			return retry.WithSignal(status.Error(codes.Unavailable, ""), retry.Nack)
 		}
 		return nil

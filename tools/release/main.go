@@ -93,7 +93,7 @@ func (r *release) clear() error {
 	}
 	entries, err := os.ReadDir(r.out)
 	for _, e := range entries {
-		if e.Name() == checksumFile || releaseFile.MatchString(e.Name()) && e.Type().IsRegular() {
+		if e.Name() == checksumFile || (releaseFile.MatchString(e.Name()) && e.Type().IsRegular()) {
 			err = errors.Join(err, os.Remove(filepath.Join(r.out, e.Name())))
 		}
 	}

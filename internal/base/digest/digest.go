@@ -28,7 +28,7 @@ func Match(recorded, current []string) (indexes []int, changed bool) {
 			free[key] = free[key][1:]
 			matched[i] = true
 			taken[indexes[i]] = true
-			changed = changed || n == 0 && recorded[indexes[i]] != ""
+			changed = changed || (n == 0 && recorded[indexes[i]] != "")
 		}
 	}
 	return indexes, changed

@@ -44,7 +44,7 @@ func OverQuota(err error) bool { return reason.Of(err) == reason.QuotaExceeded }
 
 // RefusedForNow says whether a call had no effect and may succeed soon.
 func RefusedForNow(err error) bool {
-	return reason.Retryable(reason.Of(err)) || OverQuota(err) && Transient(err)
+	return reason.Retryable(reason.Of(err)) || (OverQuota(err) && Transient(err))
 }
 
 // FullDisk says whether the server refused tasks because its disks are full.
@@ -76,7 +76,8 @@ func (p *PastTries) Note(err error) {
 
 // Explain returns the error of a call whose last try ended with err.
 func (p *PastTries) Explain(err error) error {
-	switch e := reason.From(err); {
+	e := reason.From(err)
+	switch {
 	case Outage(err), OverQuota(err):
 		if p.Unsure {
 			return reason.Uncertain(err)

@@ -17,17 +17,23 @@ type Ramp struct {
 // Enter reports whether a further one may start, and counts it if so.
 func (r *Ramp) Enter(now time.Time) bool {
 	if r.running == 0 && now.Sub(r.left) > rampForgets {
-		r.allowed, r.doubled = 1, now
+		r.allowed = 1
+		r.doubled = now
 	}
 	if r.running >= r.allowed {
 		if now.Sub(r.doubled) < rampDoubles {
 			return false
 		}
-		r.allowed, r.doubled = 2*r.allowed, now
+		r.allowed = 2 * r.allowed
+		r.doubled = now
 	}
 	r.running++
 	return true
 }
 
 // Leave counts the end of one.
-func (r *Ramp) Leave(now time.Time) { r.running, r.allowed, r.left = r.running-1, r.allowed+1, now }
+func (r *Ramp) Leave(now time.Time) {
+	r.running = r.running - 1
+	r.allowed = r.allowed + 1
+	r.left = now
+}

@@ -52,7 +52,7 @@ func (t *Turns) Pick(room int, now time.Time) *Lane {
 		}
 		weights += l.weight
 		// A queue with a backlog is not overtaken while its poll is under way.
-		if (l.Asked == 0 || l.want == 0) && (first == nil || !t.Strict && l.next < first.next) {
+		if (l.Asked == 0 || l.want == 0) && (first == nil || (!t.Strict && l.next < first.next)) {
 			first = l
 		}
 	}
@@ -66,7 +66,9 @@ func (t *Turns) Pick(room int, now time.Time) *Lane {
 		room = min(room, first.want)
 	}
 	t.clock = max(t.clock, first.next)
-	first.Asked, first.start, first.next = room, now, t.clock+float64(room)/first.weight
+	first.Asked = room
+	first.start = now
+	first.next = t.clock + float64(room)/first.weight
 	return first
 }
 
@@ -77,10 +79,13 @@ func (t *Turns) Polled(l *Lane, got int) (reserved int) {
 	}
 	// An idle queue has saved up nothing, and its task counts.
 	l.next = max(l.next, t.clock) + float64(got-l.Asked)/l.weight
-	if l.want = 0; got < l.Asked {
+	l.want = 0
+	if got < l.Asked {
 		l.want = 2 * got
 	}
-	l.Idle, l.Asked, l.lapsed = got == 0, 0, false
+	l.Idle = got == 0
+	l.Asked = 0
+	l.lapsed = false
 	return reserved
 }
 

@@ -8,7 +8,8 @@ import (
 )
 
 func TestTurns_aTrickleInTheFirstQueueLeavesRoomForTheNext(t *testing.T) {
-	turns, now := NewTurns([]int{0, 0}, true), time.Now()
+	turns := NewTurns([]int{0, 0}, true)
+	now := time.Now()
 	high, low := turns.Lanes[0], turns.Lanes[1]
 	require.Same(t, high, turns.Pick(10, now))
 	require.Nil(t, turns.Pick(5, now), "it may have a backlog")
@@ -18,7 +19,8 @@ func TestTurns_aTrickleInTheFirstQueueLeavesRoomForTheNext(t *testing.T) {
 }
 
 func TestTurns_aQueueThatDoesNotAnswerLosesItsHandlers(t *testing.T) {
-	turns, now := NewTurns([]int{0, 0}, true), time.Now()
+	turns := NewTurns([]int{0, 0}, true)
+	now := time.Now()
 	down := turns.Pick(10, now)
 	require.Zero(t, turns.Lapse(now.Add(reservationLasts)))
 	require.Equal(t, 10, turns.Lapse(now.Add(2*reservationLasts)))
@@ -27,7 +29,8 @@ func TestTurns_aQueueThatDoesNotAnswerLosesItsHandlers(t *testing.T) {
 }
 
 func TestTurns_anIdleQueueSavesUpNothing(t *testing.T) {
-	turns, now := NewTurns([]int{0, 0}, false), time.Now()
+	turns := NewTurns([]int{0, 0}, false)
+	now := time.Now()
 	a := turns.Pick(1, now)
 	turns.Polled(a, 0)
 	for range 100 {

@@ -49,7 +49,8 @@ func (p *Wait) Polled(start, end time.Time, err error) {
 	took := end.Sub(start)
 	switch {
 	case err == nil && took > p.cutoff:
-		p.cutoff, p.shortUntil = 0, time.Time{}
+		p.cutoff = 0
+		p.shortUntil = time.Time{}
 	case err == nil, reason.Of(err) != "", took < earliestCutoff, took >= p.Next(start)+Grace: // nobody has cut it off
 	default:
 		if (took - p.cutoff).Abs() < took/4 {

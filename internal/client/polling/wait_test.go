@@ -13,7 +13,8 @@ import (
 
 func TestPollWait_staysBelowTheTimeoutOfAProxy(t *testing.T) {
 	const s = time.Second
-	cut, refused := status.Error(codes.Unavailable, "504"), reason.New(codes.Unavailable, reason.ShuttingDown, nil, "")
+	cut := status.Error(codes.Unavailable, "504")
+	refused := reason.New(codes.Unavailable, reason.ShuttingDown, nil, "")
 	type poll struct {
 		took time.Duration
 		err  error
@@ -34,7 +35,8 @@ func TestPollWait_staysBelowTheTimeoutOfAProxy(t *testing.T) {
 		"the timeout is still there":  {[]poll{{14 * s, cut}, {14 * s, cut}, {shortWaitFor, refused}, {14 * s, cut}}, 7 * s},
 		"the timeout has been halved": {[]poll{{14 * s, cut}, {14 * s, cut}, {6 * s, cut}}, 3 * s},
 	} {
-		waits, now := Wait{Wanted: 20 * s}, time.Unix(0, 0)
+		waits := Wait{Wanted: 20 * s}
+		now := time.Unix(0, 0)
 		for _, p := range c.polls {
 			waits.Polled(now, now.Add(p.took), p.err)
 			now = now.Add(p.took)

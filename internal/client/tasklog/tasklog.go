@@ -43,7 +43,8 @@ func (b *Buffer) Add(l *v1.LogLine) {
 		return
 	}
 	for b.lines, b.bytes = append(b.lines, l), b.bytes+sizeOf(l); b.bytes > api.MaxLogBatchBytes; b.dropped++ {
-		b.lines, b.bytes = b.lines[1:], b.bytes-sizeOf(b.lines[0])
+		b.bytes = b.bytes - sizeOf(b.lines[0])
+		b.lines = b.lines[1:]
 	}
 	if b.ctx == nil {
 		b.ctx, b.giveUp = context.WithCancel(context.Background())
@@ -62,7 +63,8 @@ func (b *Buffer) run() {
 		case <-b.hurry:
 		}
 		batch := b.take(lost)
-		if lost = 0; batch == nil {
+		lost = 0
+		if batch == nil {
 			return
 		}
 		if b.Send(b.ctx, batch) != nil {
@@ -75,13 +77,16 @@ func (b *Buffer) run() {
 func (b *Buffer) take(lost int32) *v1.AppendLogsRequest_Batch {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.dropped += lost; len(b.lines) == 0 {
+	b.dropped += lost
+	if len(b.lines) == 0 {
 		close(b.sent)
 		b.sent = nil
 		return nil
 	}
 	batch := &v1.AppendLogsRequest_Batch{Lines: b.lines, Dropped: b.dropped, Id: taskid.New()}
-	b.lines, b.bytes, b.dropped = nil, 0, 0
+	b.lines = nil
+	b.bytes = 0
+	b.dropped = 0
 	return batch
 }
 
@@ -95,7 +100,8 @@ func (b *Buffer) Close() {
 		return
 	}
 	defer b.giveUp()
-	if close(b.hurry); sent != nil {
+	close(b.hurry)
+	if sent != nil {
 		select {
 		case <-sent:
 		case <-time.After(lastWait):

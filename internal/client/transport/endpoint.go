@@ -71,7 +71,7 @@ func (e *endpoint) invoke(ctx context.Context, method string, args, reply any, o
 
 func (e *endpoint) shunned() bool {
 	at := e.failedAt.Load()
-	return e.silent.Load() || at != nil && time.Since(*at) < shunFor
+	return e.silent.Load() || (at != nil && time.Since(*at) < shunFor)
 }
 
 // wanted reports whether the address is still listed, or has calls to finish.
@@ -86,12 +86,18 @@ func (e *endpoint) keep() {
 		if conn, err := e.link.Connect(n.life); err == nil {
 			n.update(func() { e.connected = true })
 			began := time.Now()
-			if e.watch(conn); time.Since(began) > watchEvery {
+			e.watch(conn)
+			if time.Since(began) > watchEvery {
 				pause = first
 			}
 		}
-		n.update(func() { e.tried, e.connected, e.name = true, false, "" })
-		if n.lookAgain(); !pause.Sleep(n.life) {
+		n.update(func() {
+			e.tried = true
+			e.connected = false
+			e.name = ""
+		})
+		n.lookAgain()
+		if !pause.Sleep(n.life) {
 			return
 		}
 	}
@@ -112,15 +118,16 @@ func (e *endpoint) watch(conn link.Connection) {
 			return
 		case <-ticker.C:
 		}
-		if now := e.traffic.Load(); now != heard || quiet == 0 && e.calls.Load() == 0 {
-			heard, quiet = now, 0
+		if now := e.traffic.Load(); now != heard || (quiet == 0 && e.calls.Load() == 0) {
+			heard = now
+			quiet = 0
 		} else {
 			quiet++
 		}
 		e.setSilent(quiet > 1)
 		switch {
 		case quiet == 0:
-			named = named || period%askNameEvery == 0 && e.askName()
+			named = named || (period%askNameEvery == 0 && e.askName())
 		case quiet == 1:
 			e.link.Ping()
 		default:

@@ -83,7 +83,8 @@ func (n *Nodes) Close() error {
 }
 
 func (n *Nodes) open() {
-	if n.begun, n.begin = context.WithTimeout(n.life, firstDial); n.life.Err() != nil {
+	n.begun, n.begin = context.WithTimeout(n.life, firstDial)
+	if n.life.Err() != nil {
 		return
 	}
 	n.running.Go(func() {
@@ -156,9 +157,11 @@ func (n *Nodes) update(change func()) {
 	defer n.mu.Unlock()
 	change()
 	var connected []balance.Endpoint
-	named, tried := map[string]*endpoint{}, true
+	named := map[string]*endpoint{}
+	tried := true
 	for address, e := range n.endpoints {
-		if tried = tried && e.tried; e.connected {
+		tried = tried && e.tried
+		if e.connected {
 			connected = append(connected, balance.Endpoint{Address: address, Value: e})
 			named[e.name] = e
 		}
@@ -177,7 +180,8 @@ func (n *Nodes) Invoke(ctx context.Context, method string, args, reply any, opts
 
 // InvokeFor is Invoke for a call to the queue of route, which may be nil.
 func (n *Nodes) InvokeFor(ctx context.Context, route *Route, method string, args, reply any, opts ...grpc.CallOption) error {
-	if n.start.Do(n.open); n.begun.Err() == nil {
+	n.start.Do(n.open)
+	if n.begun.Err() == nil {
 		select {
 		case <-n.begun.Done():
 		case <-ctx.Done():
@@ -199,7 +203,8 @@ func (n *Nodes) InvokeFor(ctx context.Context, route *Route, method string, args
 	}
 	if p, err := n.balancer.Pick(); err == nil {
 		err := p.Value().(*endpoint).invoke(ctx, method, args, reply, opts)
-		if p.Done(outcome(err)); !link.NotSent(err) {
+		p.Done(outcome(err))
+		if !link.NotSent(err) {
 			return err
 		}
 	}
@@ -229,7 +234,7 @@ func (n *Nodes) hinted(route *Route, request any) *endpoint {
 // failed reports whether another node might have done better.
 func failed(err error) bool {
 	code := status.Code(err)
-	return code == codes.Unavailable || code == codes.DeadlineExceeded || err != nil && reason.Of(err) == reason.Overloaded
+	return code == codes.Unavailable || code == codes.DeadlineExceeded || (err != nil && reason.Of(err) == reason.Overloaded)
 }
 
 func outcome(err error) balance.Outcome {

@@ -74,7 +74,8 @@ func listing(names ...string) (s resolver.State) {
 
 func withFleet(t *testing.T, test func(*testing.T, *fleet)) {
 	bubble.Test(t, func(t *testing.T) {
-		f, codec := &fleet{t: t, dns: manual.NewBuilderWithScheme("dns"), nodes: map[string]*node{}}, encoding.GetCodecV2("proto")
+		f := &fleet{t: t, dns: manual.NewBuilderWithScheme("dns"), nodes: map[string]*node{}}
+		codec := encoding.GetCodecV2("proto")
 		for _, name := range []string{"a", "b", "c"} {
 			n := &node{name: name, listener: bufconn.Listen(1 << 16), server: link.NewServer(link.ServerOptions{Codec: codec, MaxMessage: 1 << 10})}
 			v1.RegisterServerServiceServer(n.server, n)

@@ -57,7 +57,8 @@ func ResolverOf(target string) (resolver.Builder, resolver.Target) {
 	if err != nil {
 		return nil, resolver.Target{}
 	}
-	switch parsed := (resolver.Target{URL: *u}); {
+	parsed := (resolver.Target{URL: *u})
+	switch {
 	case u.Scheme == "dns":
 		return resolver.Get("dns"), parsed
 	case u.Scheme == ListScheme && !slices.ContainsFunc(SplitTargets(parsed.Endpoint()), func(a string) bool { return !IsTCP(a) }):

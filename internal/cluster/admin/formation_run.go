@@ -91,7 +91,8 @@ func reportOf(info *v1.StorageInfoResponse) report {
 	}
 	// An empty database may have taken the place of one that other nodes remember.
 	warning := shard.Code(info.GetWarningCode())
-	r.hasData, r.silent = r.hasData || warning == shard.LostCommits, warning == shard.OutOfSync && state == engine.Starting
+	r.hasData = r.hasData || warning == shard.LostCommits
+	r.silent = warning == shard.OutOfSync && state == engine.Starting
 	for _, m := range info.GetMembers() {
 		r.members = append(r.members, m.GetId())
 	}

@@ -21,7 +21,8 @@ const maxSwitchTime = 24 * time.Hour
 
 func (s *Service) SetPlacement(ctx context.Context, req *v1.SetPlacementRequest) (*v1.SetPlacementResponse, error) {
 	return unary(ctx, func(ctx context.Context) (*v1.SetPlacementResponse, error) {
-		name, over := req.GetName(), req.GetOver().AsDuration()
+		name := req.GetName()
+		over := req.GetOver().AsDuration()
 		switch {
 		case name != placement.ByMaster && name != placement.ByRing:
 			return nil, invalid("the placement must be master or ring, not %.100q", name)
@@ -64,7 +65,8 @@ func (s *Service) recordPlacement(ctx context.Context, rule *v1.PlacementRule) (
 	err = &shard.Error{Code: shard.NoSuchReplicaSet, Reason: "this node knows of no replica set"}
 	for i, set := range sets {
 		if errs[i] != nil {
-			untold, err = append(untold, set), errs[i]
+			untold = append(untold, set)
+			err = errs[i]
 		}
 	}
 	if len(untold) == len(sets) {

@@ -115,7 +115,9 @@ func (x *Extract) keep(ref taskRef, body bool, r record.Record) error {
 	} else {
 		t.state = extent{x.size, int64(n)}
 	}
-	if x.tasks[ref], x.size = t, x.size+int64(n); len(x.tasks) > maxExtracted {
+	x.tasks[ref] = t
+	x.size = x.size + int64(n)
+	if len(x.tasks) > maxExtracted {
 		return refused("the queue has more than %d tasks; restore the whole backup into new nodes", maxExtracted)
 	}
 	return err
@@ -157,19 +159,27 @@ func restoredTask(body, state record.Record) *v1.RestoredTask {
 	if state.Key != nil {
 		key, _, value := state.Row()
 		found, err := rows.DecodeState(shard.Space(state.Space()), key, value)
-		f, known = found, err == nil
+		f = found
+		known = err == nil
 	}
 	t := &v1.RestoredTask{Attempts: f.Attempt, Started: f.Started()}
 	_, _, t.Body = body.Row()
-	switch at := max(f.At, f.Held.At); {
+	at := max(f.At, f.Held.At)
+	switch {
 	case !known:
-		t.Dead, t.Error = true, "restored from a damaged backup that lacks its state"
+		t.Dead = true
+		t.Error = "restored from a damaged backup that lacks its state"
 	case rows.BodyHasSteps(t.Body):
-		t.Waited, t.Dead, t.Error = true, true, "restored without its steps and signals; a redrive runs it from the start"
+		t.Waited = true
+		t.Dead = true
+		t.Error = "restored without its steps and signals; a redrive runs it from the start"
 	case f.State == rows.StoredDead:
-		t.Dead, t.Error = true, strings.ToValidUTF8(f.LastError, "")
+		t.Dead = true
+		t.Error = strings.ToValidUTF8(f.LastError, "")
 	case f.Blocked():
-		t.Waited, t.Dead, t.Error = true, true, "restored without its dependencies; redrive it once the tasks that it waited for are done"
+		t.Waited = true
+		t.Dead = true
+		t.Error = "restored without its dependencies; redrive it once the tasks that it waited for are done"
 	case at > 0:
 		t.RunAt = queues.Timestamp(at)
 	}

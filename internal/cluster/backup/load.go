@@ -104,7 +104,8 @@ func (l *loader) take(data []byte) error {
 		if err != nil || r.Deletes() || r.Bucket() == 0 || r.Bucket() > l.begin.GetSource().GetBucketCount() || bytes.Compare(r.Key, l.lastKey) <= 0 {
 			return invalid("record %d is malformed or out of order", l.rows+1)
 		}
-		data, l.lastKey = rest, append(l.lastKey[:0], r.Key...)
+		data = rest
+		l.lastKey = append(l.lastKey[:0], r.Key...)
 		l.rows++
 		if err := l.adapt(r); err != nil {
 			return err
@@ -163,15 +164,18 @@ func (l *loader) write(r record.Record) error {
 		if err := l.flush(); err != nil {
 			return err
 		}
-		l.bucket, l.args = b, attemptArgs(l.attempt)
+		l.bucket = b
+		l.args = attemptArgs(l.attempt)
 	}
 	l.args = r.Append(l.args)
 	return nil
 }
 
 func (l *loader) flush() error {
-	if bucket, args := l.bucket, l.args; args != nil {
-		l.bucket, l.args = 0, nil
+	bucket, args := l.bucket, l.args
+	if args != nil {
+		l.bucket = 0
+		l.args = nil
 		l.writes.Add(1)
 		l.calls.Go(func() error {
 			defer l.writes.Done()

@@ -19,7 +19,8 @@ func TestRestore_frozenChangesNothingUntilTheQueuesAreResumed(t *testing.T) {
 	call(old, old.PutSchedule, `"queue":"q","name":"s","spec":{"every":"86400s","task":{"kind":"k"}}`)
 	old.add("paused", `"timeToLive":"3600s"`)
 	call(old, old.PauseQueue, `"queue":"paused"`)
-	b, n := old.backUp(), start(t)
+	b := old.backUp()
+	n := start(t)
 	n.Advance(t, 48*time.Hour)
 	n.restore(b, true)
 	for range 2 {
@@ -54,7 +55,8 @@ func TestRestore_frozenHoldsOldOperationsAndRunsNewOnes(t *testing.T) {
 	}
 	call(old, old.CreateQueue, `"queue":"rescued"`)
 	call(old, old.UpdateTasks, `"queue":"q","filter":{"kinds":["k"]},"action":"TASK_ACTION_CANCEL","rateLimit":1`)
-	b, n := old.backUp(), start(t)
+	b := old.backUp()
+	n := start(t)
 	n.restore(b, true)
 	for range 5 {
 		n.Advance(t, time.Hour)

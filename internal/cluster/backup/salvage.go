@@ -124,7 +124,8 @@ func (s *Salvage) Add(r record.Record) {
 		if _, body, _ := rows.TaskRow(space, key); body {
 			p.tasks++
 			if t := rows.BodyTies(value); t.GetKey() != "" {
-				p.ordered, p.sequence = t.Lane == rows.GroupLane, max(p.sequence, t.Sequence)
+				p.ordered = t.Lane == rows.GroupLane
+				p.sequence = max(p.sequence, t.Sequence)
 			}
 		}
 	}
@@ -135,7 +136,7 @@ func (s *Salvage) Add(r record.Record) {
 func (s *Salvage) partitionOf(r record.Record) (uid uint64, ok bool) {
 	key, _, _ := r.Row()
 	uid, ok = rows.UIDOf(shard.Space(r.Space()), key)
-	return uid, ok && (!shard.Space(r.Space()).Shared() || uid != 0 && s.partitions[uid] != nil)
+	return uid, ok && (!shard.Space(r.Space()).Shared() || (uid != 0 && s.partitions[uid] != nil))
 }
 
 // touches reports whether a gap may have had rows whose keys begin with prefix.
@@ -159,7 +160,8 @@ func (s *Salvage) Plan(had *v1.BackupCounts, now time.Time) (*Loss, error) {
 		if err != nil {
 			return nil, err
 		}
-		if loss.Tasks -= q.Salvaged; q.Settings {
+		loss.Tasks -= q.Salvaged
+		if q.Settings {
 			loss.UnknownQueues--
 		}
 		if q.Settings || q.Tasks > 0 || q.Uncounted > 0 || len(s.Damaged) > damaged {
@@ -188,7 +190,8 @@ func (s *Salvage) bound(loss *Loss) {
 
 // identify names the partitions that have lost their meta rows, by the hash in their other rows. It returns the uids of each queue.
 func (s *Salvage) identify() map[routing.Partition][]uint64 {
-	byQueue, nameless := map[routing.Partition][]uint64{}, map[uint32]uint64{}
+	byQueue := map[routing.Partition][]uint64{}
+	nameless := map[uint32]uint64{}
 	for root := range s.queues {
 		byQueue[root] = nil
 	}
@@ -198,7 +201,8 @@ func (s *Salvage) identify() map[routing.Partition][]uint64 {
 		}
 	}
 	for uid, p := range s.partitions {
-		if root := p.id.Sibling(0); p.meta {
+		root := p.id.Sibling(0)
+		if p.meta {
 			byQueue[root] = append(byQueue[root], uid)
 		} else {
 			nameless[p.hash] = uid
@@ -209,7 +213,8 @@ func (s *Salvage) identify() map[routing.Partition][]uint64 {
 			id := root.Sibling(n)
 			if uid, ok := nameless[id.Hash()]; ok && s.touches(rows.SpaceMeta, id.Hash(), []byte(id.Key())) {
 				delete(nameless, id.Hash())
-				s.partitions[uid].id, byQueue[root] = id, append(byQueue[root], uid)
+				s.partitions[uid].id = id
+				byQueue[root] = append(byQueue[root], uid)
 				s.added = append(s.added, newRecord(s.buckets, rows.SpaceMeta, id.Hash(), []byte(id.Key()), rows.LostMeta(uid)))
 			}
 		}
@@ -229,8 +234,10 @@ func (s *Salvage) planQueue(root routing.Partition, uids []uint64, now time.Time
 		p := s.partitions[uid]
 		q.Salvaged += p.tasks
 		q.Tasks += max(p.counted-p.tasks, 0)
-		count, counted[p.id] = max(count, p.id.Number+1), p.meta
-		standIn.Config.Ordered, standIn.SequenceBase = standIn.Config.Ordered || p.ordered, max(standIn.SequenceBase, p.sequence)
+		count = max(count, p.id.Number+1)
+		counted[p.id] = p.meta
+		standIn.Config.Ordered = standIn.Config.Ordered || p.ordered
+		standIn.SequenceBase = max(standIn.SequenceBase, p.sequence)
 		prefix := binary.BigEndian.AppendUint64(nil, uid)
 		p.lacksTasks = p.mayLackTasks() && (s.touches(rows.SpaceBacklog, p.hash, prefix) || s.touches(rows.SpaceDeferred, p.hash, prefix))
 		if !p.meta || slices.ContainsFunc(rows.PartitionSpaces, func(space shard.Space) bool { return s.touches(space, p.hash, prefix) }) {

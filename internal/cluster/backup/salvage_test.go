@@ -63,7 +63,7 @@ func TestSalvage_givesASoundStoreAndCountsTheLossWhereverTheGapIs(t *testing.T) 
 					l := loss.Queues[i]
 					assert.True(t, int(l.Tasks) <= missing && missing <= int(l.AtMost) && (counts == nil || l.Tasks == l.AtMost), "%d missing: %+v", missing, l)
 				} else {
-					assert.True(t, missing == 0 || counts == nil && loss.UnknownQueues > 0, q)
+					assert.True(t, missing == 0 || (counts == nil && loss.UnknownQueues > 0), q)
 				}
 				lost += missing
 			}

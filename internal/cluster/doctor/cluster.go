@@ -86,7 +86,8 @@ func judgeBackup(r *report, f Facts) string {
 	if f.NoStore {
 		return ""
 	}
-	last, unrestored := int64(-1), ""
+	last := int64(-1)
+	unrestored := ""
 	for _, m := range f.answered() {
 		if m.Node.AwaitsRestore {
 			return "" // There is nothing to back up yet.

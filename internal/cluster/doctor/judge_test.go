@@ -47,7 +47,11 @@ func TestJudge_findsEachProblemAndNoOther(t *testing.T) {
 		{Warning, "nodes", "n2", "not checked: timeout", func(_ *Facts, m *Member, _ *Node) { m.Node, m.Error = nil, "timeout" }},
 		{Error, "nodes", "n2", "not ready: no master", func(f *Facts, _ *Member, n *Node) { n.NotReady, f.Level = "no master", 2 }},
 		{Error, "nodes", "n2", "at 127.0.1.1:7482", func(_ *Facts, _ *Member, n *Node) { n.LoopbackGossip = "127.0.1.1:7482" }},
-		{Error, "store", "", "no store yet", func(f *Facts, _ *Member, _ *Node) { f.NoStore, f.Level, f.Members[0].Node.LastBackup = true, 2, nil }},
+		{Error, "store", "", "no store yet", func(f *Facts, _ *Member, _ *Node) {
+			f.NoStore = true
+			f.Level = 2
+			f.Members[0].Node.LastBackup = nil
+		}},
 		{Error, "store", "", "timeout", func(f *Facts, _ *Member, _ *Node) { f.StoreError = "timeout" }},
 		{Error, "store", "", "replica set s1: 100% gone", func(f *Facts, _ *Member, _ *Node) { f.Alerts = []Alert{{ReplicaSet: "s1", Text: "100% gone"}} }},
 		{Warning, "store", "n2", "lags", func(f *Facts, _ *Member, _ *Node) { f.Alerts = []Alert{{Mild: true, Member: "n2", Text: "lags"}} }},

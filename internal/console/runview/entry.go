@@ -58,10 +58,12 @@ func newEntry(s *v1.Step, stopped bool, now time.Time) *Entry {
 	e := &Entry{Name: s.GetName(), Sort: sorts[s.GetType()], Note: note(s), Status: status(s, stopped), Bytes: d.GetValueBytes(),
 		Start: d.GetStartedAt().AsTime(), End: d.GetEndedAt().AsTime(), typ: s.GetType(), state: s.GetState()}
 	if e.typ != v1.StepType_STEP_TYPE_GATHER {
-		e.Task, e.Kind = s.GetTask(), d.GetKind()
+		e.Task = s.GetTask()
+		e.Kind = d.GetKind()
 	}
 	if e.Waiting() && !stopped {
-		if e.End = now; d.GetDeadline() != nil {
+		e.End = now
+		if d.GetDeadline() != nil {
 			e.Deadline = d.GetDeadline().AsTime()
 		}
 	}
@@ -81,12 +83,13 @@ func newEntry(s *v1.Step, stopped bool, now time.Time) *Entry {
 
 func status(s *v1.Step, stopped bool) Status {
 	typ := s.GetType()
-	switch state := s.GetState(); {
+	state := s.GetState()
+	switch {
 	case typ == v1.StepType_STEP_TYPE_MESSAGE:
 		return Status{"Unread", "ready", "right"}
 	case state == v1.StepState_STEP_STATE_ABANDONED:
 		return Status{"Abandoned", "muted", "stop"}
-	case !stopped && (state == v1.StepState_STEP_STATE_RETRYING || state == v1.StepState_STEP_STATE_WAITING && typ == v1.StepType_STEP_TYPE_RUN):
+	case !stopped && (state == v1.StepState_STEP_STATE_RETRYING || (state == v1.StepState_STEP_STATE_WAITING && typ == v1.StepType_STEP_TYPE_RUN)):
 		return Status{"Retrying", "retrying", "again"}
 	case state == v1.StepState_STEP_STATE_WAITING && stopped:
 		return Status{"Unfinished", "muted", "stop"}
@@ -105,7 +108,8 @@ func status(s *v1.Step, stopped bool) Status {
 }
 
 func note(s *v1.Step) string {
-	switch d := s.GetDetails(); {
+	d := s.GetDetails()
+	switch {
 	case s.GetSignal() != "":
 		return "received “" + s.GetSignal() + "”"
 	case len(d.GetSignals()) > 0:
@@ -142,7 +146,8 @@ func awaited(s *v1.Step) string {
 
 // Wait says what a task does at the step at which it is suspended: "sleeps".
 func Wait(s *v1.Step) string {
-	switch d := s.GetDetails(); s.GetType() {
+	d := s.GetDetails()
+	switch s.GetType() {
 	case v1.StepType_STEP_TYPE_SLEEP:
 		return "sleeps"
 	case v1.StepType_STEP_TYPE_RUN:

@@ -36,7 +36,8 @@ func NewLog(lines []*v1.LogLine, after, last int64) (log Log) {
 		lastOf[l.GetStep()] = l
 		repeats := before.GetStep() != "" && (before.GetRun() != l.GetRun() || before.GetStepAttempt() != l.GetStepAttempt())
 		log.Lines = append(log.Lines, Line{l, l.GetNumber() - after - 1, l.GetAttempt() != attempt, repeats})
-		after, attempt = l.GetNumber(), l.GetAttempt()
+		after = l.GetNumber()
+		attempt = l.GetAttempt()
 	}
 	log.Dropped = last - after
 	return log

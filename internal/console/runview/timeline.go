@@ -26,7 +26,8 @@ func (t *Timeline) Add(s *v1.Step) *Entry {
 		gather.Children = slices.Insert(gather.Children, at, e)
 		return e
 	}
-	if t.Entries = append(t.Entries, e); e.state == v1.StepState_STEP_STATE_FAILED {
+	t.Entries = append(t.Entries, e)
+	if e.state == v1.StepState_STEP_STATE_FAILED {
 		t.Failed = s
 	}
 	return e
@@ -84,7 +85,8 @@ func Rows(entries []*Entry) (rows []Row, span time.Duration) {
 	span = slices.MaxFunc(rows, func(a, b Row) int { return a.End.Compare(b.End) }).End.Sub(start)
 	scale := (100 - thinnest) / float64(max(span, 1))
 	for i, r := range rows {
-		rows[i].X, rows[i].Width = scale*float64(r.Start.Sub(start)), thinnest+scale*float64(r.Took())
+		rows[i].X = scale * float64(r.Start.Sub(start))
+		rows[i].Width = thinnest + scale*float64(r.Took())
 	}
 	return rows, span
 }

@@ -61,7 +61,7 @@ func (c *counters) addKindRuns(runs []partition.KindRuns) {
 	for i := range runs {
 		kind := strings.ToValidUTF8(runs[i].Kind, "\uFFFD")
 		sum, known := c.kindRuns[kind]
-		if kind == "" || !known && len(c.kindRuns) >= kinds {
+		if kind == "" || (!known && len(c.kindRuns) >= kinds) {
 			kind = otherKinds
 			sum = c.kindRuns[kind]
 		}

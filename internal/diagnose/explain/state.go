@@ -80,7 +80,8 @@ func (x *Explainer) stateOf(ctx context.Context, row *v1.StoredQueue) (lag.State
 	}
 	trend.SetWorkers(&s, workers)
 	unhandled := trend.Unhandled(workers)
-	s.Unhandled, s.Lingering = unhandled[:min(len(unhandled), checkedKinds)], s.Ready
+	s.Unhandled = unhandled[:min(len(unhandled), checkedKinds)]
+	s.Lingering = s.Ready
 	// The store counts every lease, but those of silent workers must not look like work in progress.
 	s.Leased -= s.Silent.Tasks
 	s.Burst = max(s.Recent.Added-float64(workers.GetAdded()), 0)
@@ -117,7 +118,8 @@ func (x *Explainer) addDetails(ctx context.Context, row *v1.StoredQueue, s *lag.
 		return err
 	})
 	// The activity names no kinds if a worker takes tasks that it has no handler for, or a node is of an earlier release.
-	if s.Lingering = lingering; len(s.Unhandled) == 0 {
+	s.Lingering = lingering
+	if len(s.Unhandled) == 0 {
 		s.Unhandled = x.unhandled(ctx, row, refused)
 	}
 	// A backlog is read only if it has deadlines.

@@ -19,7 +19,8 @@ var waitCauses = map[v1.StepType]forecast.Cause{
 // waitOf returns the wait of a task, or nil unless both the task and its later survey have one.
 func waitOf(task *v1.Task, surveyed *forecast.Task) *forecast.Wait {
 	step := task.GetRun().GetWaiting()
-	cause, d := waitCauses[step.GetType()], step.GetDetails()
+	cause := waitCauses[step.GetType()]
+	d := step.GetDetails()
 	if cause == forecast.NoCause || surveyed.Suspended == nil {
 		return nil
 	}
@@ -78,7 +79,9 @@ func (x *Explainer) setSuspendedAside(ctx context.Context, row *v1.StoredQueue, 
 			mu.Lock()
 			defer mu.Unlock()
 			found := min(survey.Suspended, s.Dependents)
-			s.Suspended, s.Held, s.Dependents = s.Suspended+found, s.Held-found, s.Dependents-found
+			s.Suspended = s.Suspended + found
+			s.Held = s.Held - found
+			s.Dependents = s.Dependents - found
 			s.SuspendedSampled = s.SuspendedSampled || survey.Sampled
 		}
 		return err

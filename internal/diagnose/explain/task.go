@@ -64,7 +64,9 @@ func (x *Explainer) ExplainTask(ctx context.Context, req *v1.ExplainTaskRequest)
 	e := sc.Explain()
 	e.Reasons = append(e.Reasons, journalReasons(task)...)
 	e.Start.AtLeast = e.Start.AtLeast || needsNewWorker(task) // The forecast counts on all workers.
-	resp.Start, resp.Reasons, resp.Basis = estimateProto(e.Start), reasonsProto(row, x.heedHandling(ctx, task, e.Reasons)...), basisProto(sc.Basis())
+	resp.Start = estimateProto(e.Start)
+	resp.Reasons = reasonsProto(row, x.heedHandling(ctx, task, e.Reasons)...)
+	resp.Basis = basisProto(sc.Basis())
 	resp.TasksAhead, resp.TasksAheadEstimated = int64(math.Round(t.Ahead)), t.AheadEstimated
 	if req.GetWhatIf() != nil {
 		resp.WhatIfStart = estimateProto(sc.Start(whatIfOf(req.GetWhatIf())))
@@ -110,7 +112,9 @@ func (x *Explainer) taskScene(ctx context.Context, row *v1.StoredQueue, id, key 
 		return nil, nil, err
 	}
 	if t, held := survey.Task, queues.HeldFor(row, &task.FairnessKey, x.queues.Now()).Seconds(); held > max(t.Due, 0) && !t.Leased {
-		t.Due, t.Ready, sc.HeldBack = held, false, true
+		t.Due = held
+		t.Ready = false
+		sc.HeldBack = true
 	}
 	sc.Wait = waitOf(task, survey.Task)
 	sc.Count(survey)

@@ -69,7 +69,7 @@ func (sc *Scene) explainDependencies(r *Reason, start Estimate) {
 // lastToEnd returns the scene whose task ends last, or nil if there are none.
 func lastToEnd(all []*Scene) (last *Scene, end Estimate) {
 	for _, p := range all {
-		if e := p.end(change{}); last == nil || end.Never == NoCause && (e.Never != NoCause || e.Wait > end.Wait) {
+		if e := p.end(change{}); last == nil || (end.Never == NoCause && (e.Never != NoCause || e.Wait > end.Wait)) {
 			last, end = p, e
 		}
 	}

@@ -201,7 +201,9 @@ func (r *reader) readParents(t *Task) error {
 	if _, err := rows.Get(r.View, r.Meta.UID, w); err != nil {
 		return err
 	}
-	t.Open, t.Joined, t.Missing = w.Left(), w.Joined, max(w.Size-w.Joined, 0)
+	t.Open = w.Left()
+	t.Joined = w.Joined
+	t.Missing = max(w.Size-w.Joined, 0)
 	// The members of a batch keep their edges when they end, so there may be many to skip.
 	left := r.Rows
 	return rows.Each(r.View, r.Meta.UID, &rows.Edge{Seq: seq}, &rows.Edge{Seq: seq + 1}, func(e *rows.Edge) bool {

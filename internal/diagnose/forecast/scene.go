@@ -480,10 +480,11 @@ func (w *world) due() (due Estimate) {
 	if t == nil {
 		return due
 	}
-	if due = w.resumption(); !w.without.has(Time) {
+	due = w.resumption()
+	if !w.without.has(Time) {
 		due.Wait = max(due.Wait, t.Due)
 	}
-	due.AtLeast = due.AtLeast || t.RunAgain && !w.without.has(RunAgain)
+	due.AtLeast = due.AtLeast || (t.RunAgain && !w.without.has(RunAgain))
 	if l := t.Line; l != nil && !w.without.has(Group) && (w.Limits.Ordered || !w.without.has(KeyConcurrency)) {
 		turn := w.turn(l)
 		if turn.Never != NoCause {
@@ -515,6 +516,7 @@ func (sc *Scene) end(c change) Estimate {
 	}
 	e := sc.estimate(c)
 	// A task that is suspended may have further waits.
-	e.Wait, e.AtLeast = e.Wait+w.runTime, e.AtLeast || w.guessed || sc.Trouble != nil || sc.Wait != nil
+	e.Wait = e.Wait + w.runTime
+	e.AtLeast = e.AtLeast || w.guessed || sc.Trouble != nil || sc.Wait != nil
 	return e
 }

@@ -42,7 +42,8 @@ func (r *reader) countSuspended() error {
 	var read, aside, suspended int64
 	err := rows.ScanHeldRows(r.View, r.Meta.UID, func(_ uint64, reasons rows.HoldReasons) bool {
 		h := rows.Held{Reasons: reasons}
-		if read++; h.Aside() {
+		read++
+		if h.Aside() {
 			aside++
 		}
 		if h.Suspended() {
@@ -51,7 +52,8 @@ func (r *reader) countSuspended() error {
 		return read < sampledHeld && aside < all
 	})
 	s := &r.survey
-	s.Suspended, s.Sampled = int64(math.Round(float64(all)*float64(suspended)/float64(max(aside, 1)))), aside < all
+	s.Suspended = int64(math.Round(float64(all) * float64(suspended) / float64(max(aside, 1))))
+	s.Sampled = aside < all
 	s.Waiting -= s.Suspended
 	return err
 }
@@ -78,7 +80,8 @@ func (w *world) resumption() Estimate {
 		if end.Never != NoCause || end.Wait >= wait.Left {
 			return Estimate{Wait: wait.Left}
 		}
-		e.Wait, e.AtLeast = max(e.Wait, end.Wait), e.AtLeast || end.AtLeast
+		e.Wait = max(e.Wait, end.Wait)
+		e.AtLeast = e.AtLeast || end.AtLeast
 	}
 	return e
 }

@@ -87,7 +87,8 @@ var stepValues = &Redaction{func(id *access.Identity, namespace, queue string, r
 }}
 
 func hideStep(s *v1.Step) {
-	if s.Value = nil; s.Error != nil {
+	s.Value = nil
+	if s.Error != nil {
 		s.Error.Details = nil
 	}
 	if s.Details != nil {

@@ -21,7 +21,8 @@ func (t *tenant) charge(ctx context.Context, need quota.Amounts) error {
 		return nil
 	}
 	taken, refusal, err := t.take(ctx, nil, quota.Demand{Fixed: need})
-	if t.release(taken, taken); err == nil && refusal != nil {
+	t.release(taken, taken)
+	if err == nil && refusal != nil {
 		return t.refuse(refusal)
 	}
 	return err
@@ -47,7 +48,8 @@ func (b *backend) RecordSteps(ctx context.Context, req *v1.RecordStepsRequest) (
 		if err := t.charge(ctx, need); err != nil {
 			results[i] = &v1.RecordStepsResponse_Result{Error: reason.Item(err)}
 		} else {
-			places, admitted.Records = append(places, i), append(admitted.Records, r)
+			places = append(places, i)
+			admitted.Records = append(admitted.Records, r)
 		}
 	}
 	resp, err := b.Backend.RecordSteps(ctx, admitted)
@@ -78,7 +80,8 @@ func (b *backend) SendMessage(ctx context.Context, req *v1.SendMessageRequest) (
 func (b *backend) AppendLogs(ctx context.Context, req *v1.AppendLogsRequest) (*v1.AppendLogsResponse, error) {
 	if t := b.service.tenant(req.Namespace); t != nil && t.charge(ctx, quota.Amounts{quota.Bytes: int64(proto.Size(req))}) != nil {
 		for _, batch := range req.Batches {
-			batch.Dropped, batch.Lines = batch.Dropped+int32(len(batch.Lines)), nil
+			batch.Dropped = batch.Dropped + int32(len(batch.Lines))
+			batch.Lines = nil
 		}
 	}
 	return b.Backend.AppendLogs(ctx, req)

@@ -6,7 +6,8 @@ import (
 
 // ReadRecord reads the body of a request that records what steps have returned.
 func ReadRecord(namespace, queue string, body []byte) (*v1.RecordStepsRequest, bool) {
-	r, req := &reader{rest: body}, &v1.RecordStepsRequest{Namespace: namespace, Queue: queue}
+	r := &reader{rest: body}
+	req := &v1.RecordStepsRequest{Namespace: namespace, Queue: queue}
 	var seen fieldSet
 	for name := range r.members() {
 		if string(name) != "records" {
@@ -46,7 +47,8 @@ func (w *writer) recorded(m *v1.RecordStepsResponse) {
 	for i, r := range m.GetResults() {
 		w.comma(i)
 		w.raw("{")
-		if w.itemError(`"error":`, r.GetError()); r.GetError() != nil {
+		w.itemError(`"error":`, r.GetError())
+		if r.GetError() != nil {
 			w.raw(",")
 		}
 		if s := r.GetStep(); s != nil {
@@ -84,7 +86,8 @@ func (w *writer) journal(j *v1.Journal) {
 }
 
 func (w *writer) step(s *v1.Step) {
-	kind, state := v1.StepType_name[int32(s.GetType())], v1.StepState_name[int32(s.GetState())]
+	kind := v1.StepType_name[int32(s.GetType())]
+	state := v1.StepState_name[int32(s.GetState())]
 	w.declined = w.declined || kind == "" || state == "" || s.GetDetails() != nil
 	w.string(`{"name":`, s.GetName())
 	w.string(`,"type":`, kind)

@@ -165,7 +165,8 @@ func (l *Ledger) ahead(now int64, partition int32) (n int, until int64) {
 			break
 		}
 		if !l.overtaking || now < w.due+turnTime {
-			n, until = n+1, max(until, w.due+turnTime)
+			n = n + 1
+			until = max(until, w.due+turnTime)
 		}
 	}
 	return n, until

@@ -177,7 +177,7 @@ func (p *Plan) index(phase uint8) (x rows.Index, ok bool) {
 	if p.Action == Release || p.Filter.NeedsLease() {
 		return rows.IndexLeased, phase == phaseMain && len(p.IDs) == 0
 	}
-	if p.Filter.OnlyDead() || p.redrivesOnlyDead() && !p.Filter.DeadLetters {
+	if p.Filter.OnlyDead() || (p.redrivesOnlyDead() && !p.Filter.DeadLetters) {
 		x = rows.IndexDead
 	} else if p.Filter.OnlyDeferred() && (p.Action != Move || !p.Ordered) {
 		// A move that releases the next task of a group sends it to the backlog, where it must still find it.

@@ -61,11 +61,17 @@ func failedTask(f rows.Failure, b *rows.Body, queue string) *v1.FailedTask {
 	}
 	switch f.Cause.Kind {
 	case 0:
-		t.Cause, t.ErrorType, t.ErrorMessage = api.CauseExpired, api.ErrorExpired, "no worker started the task within its time to live"
+		t.Cause = api.CauseExpired
+		t.ErrorType = api.ErrorExpired
+		t.ErrorMessage = "no worker started the task within its time to live"
 	case rows.CauseCancelled:
-		t.Cause, t.ErrorType, t.ErrorMessage = api.CauseCancelled, api.ErrorCancelled, "the task was cancelled, purged or dropped"
+		t.Cause = api.CauseCancelled
+		t.ErrorType = api.ErrorCancelled
+		t.ErrorMessage = "the task was cancelled, purged or dropped"
 	case rows.CauseDependency:
-		if t.Cause, t.ErrorType = api.CauseDependencyFailed, "DependencyFailed"; f.Cause.ParentQueue != "" {
+		t.Cause = api.CauseDependencyFailed
+		t.ErrorType = "DependencyFailed"
+		if f.Cause.ParentQueue != "" {
 			t.Dependency = &v1.TaskRef{Id: f.Cause.ParentID.String(), Queue: f.Cause.ParentQueue}
 		}
 	}

@@ -13,7 +13,9 @@ import (
 func Settings(q *v1.StoredQueue) partition.Settings {
 	c := q.GetConfig()
 	s := partition.DefaultSettings()
-	s.Paused, s.FrozenAt, s.SequenceBase = q.GetPaused(), q.GetFrozenAt(), q.GetSequenceBase()
+	s.Paused = q.GetPaused()
+	s.FrozenAt = q.GetFrozenAt()
+	s.SequenceBase = q.GetSequenceBase()
 	s.DeadLetterQueue = c.GetDeadLetterQueue()
 	s.Bounds = boundsOf(c)
 	if d := c.GetLeaseTime().AsDuration(); d > 0 {
@@ -29,7 +31,8 @@ func Settings(q *v1.StoredQueue) partition.Settings {
 	s.KeepCompletedSet = c.GetKeepCompleted() != nil
 	s.KeepBytes = cmp.Or(c.GetKeepCompletedBytes(), s.KeepBytes) / int64(max(q.GetWritePartitions(), 1))
 	s.KeyLimits, s.Ordered, s.SkipDead = keyLimitsOf(c), c.GetOrdered(), c.GetSkipDead()
-	s.Fairness, s.Burst = fairnessOf(c), c.GetRateBurst()
+	s.Fairness = fairnessOf(c)
+	s.Burst = c.GetRateBurst()
 	for _, h := range q.GetHolds() {
 		s.Holds = append(s.Holds, partition.Hold{FairKey: h.FairnessKey, Until: h.GetUntil().AsTime().UnixNano()})
 	}

@@ -22,7 +22,8 @@ func Restored(t *v1.RestoredTask, now int64, ttl time.Duration) (s *v1.TaskSpec,
 		return nil, m, err
 	}
 	f.Ties, f.AddedAt = b.Ties, b.AddedAt
-	s, m = MovedSpec(&f, "", false), rows.Message{Kind: rows.MessageMove, ID: b.ID}
+	s = MovedSpec(&f, "", false)
+	m = rows.Message{Kind: rows.MessageMove, ID: b.ID}
 	// It comes from no other queue, and a dead letter stays one.
 	clear(s.Headers)
 	maps.Copy(s.Headers, headerMap(b.Headers))
@@ -31,7 +32,8 @@ func Restored(t *v1.RestoredTask, now int64, ttl time.Duration) (s *v1.TaskSpec,
 		m.Cause = death.Cause
 	}
 	start := max(Start(t.GetRunAt(), nil, now), now)
-	switch s.RunAt = t.GetRunAt(); {
+	s.RunAt = t.GetRunAt()
+	switch {
 	case b.ExpiresAt != 0 && !t.GetStarted():
 		if b.ExpiresAt <= start {
 			return nil, m, nil
@@ -42,7 +44,8 @@ func Restored(t *v1.RestoredTask, now int64, ttl time.Duration) (s *v1.TaskSpec,
 	}
 	if t.GetDead() {
 		m.Kind = rows.MessageReturn
-		s.Headers[api.HeaderAttempts], s.Headers[api.HeaderLastError] = strconv.Itoa(int(t.GetAttempts())), t.GetError()
+		s.Headers[api.HeaderAttempts] = strconv.Itoa(int(t.GetAttempts()))
+		s.Headers[api.HeaderLastError] = t.GetError()
 		// The cause marks the death as one that its failure handler has heard of.
 		death, _ := rows.DecodeDeath(func(name string) string { return s.Headers[name] }, m.Cause)
 		m.Cause = death.Cause

@@ -150,7 +150,7 @@ func Leased(b *rows.Body, t *v1.LeasedTask) {
 	t.Key, t.Sequence = b.Ties.GetKey(), b.Ties.GetSequence()
 	t.Priority, t.FairnessKey = int32(cmp.Or(b.Priority, rows.DefaultPriority)), b.FairKey
 	t.JsonBytes, t.After = jsonBytes(b.Format), ParentsProto(b)
-	if b.HasUnlistedParents() || t.After == nil && t.Headers[api.HeaderParentsLost] != "" {
+	if b.HasUnlistedParents() || (t.After == nil && t.Headers[api.HeaderParentsLost] != "") {
 		t.AfterIncomplete = new(true)
 	}
 }
@@ -158,7 +158,8 @@ func Leased(b *rows.Body, t *v1.LeasedTask) {
 // DescribeOwnSettings adds the settings that a task has instead of its queue's. For the policy, it reverses Retry.
 func DescribeOwnSettings(b *rows.Body, t *v1.Task) {
 	t.Timeout, t.KeepResult, t.KeepCompleted = optionsProto(b)
-	t.LeaseTime, t.OnFailure = unlessZero(time.Duration(b.LeaseTime)), handlerOf(b)
+	t.LeaseTime = unlessZero(time.Duration(b.LeaseTime))
+	t.OnFailure = handlerOf(b)
 	t.ChildrenInherit = childrenInherit(b)
 	if p := b.Retry; p != nil {
 		t.Retry = &v1.RetryPolicy{InitialBackoff: unlessZero(p.Initial), MaxBackoff: unlessZero(p.Max), Multiplier: p.Multiplier, NoBackoff: p.Initial == rows.NoBackoff}

@@ -46,7 +46,8 @@ type Losses struct {
 
 // Look reads up to limit outcomes and notes of the parents' partition. A longer backlog counts as pending.
 func (l Losses) Look(s Site, limit, maxBytes int) (Losses, error) {
-	l.Pending, l.outcomes = false, cmp.Or(l.outcomes, s.NextSeq)
+	l.Pending = false
+	l.outcomes = cmp.Or(l.outcomes, s.NextSeq)
 	read := 0
 	err := rows.Each(s.View, s.UID, &rows.OutcomeRow{}, &rows.OutcomeRow{Number: l.outcomes}, func(o *rows.OutcomeRow) bool {
 		read++

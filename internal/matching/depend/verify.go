@@ -47,7 +47,8 @@ func (p *planner) verify(v Verification) {
 			break // Its outcome takes care of the watches.
 		}
 		e.Task = f.StoredTask
-		switch reply := v.Replies[i]; {
+		reply := v.Replies[i]
+		switch {
 		case !p.get(&w): // It was removed during the inquiry.
 		case reply == nil:
 			unanswered = true

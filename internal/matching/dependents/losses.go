@@ -58,7 +58,8 @@ func (c *CatchUp) Await(ctx context.Context, sources map[routing.Partition]bool)
 	defer cancel()
 	maps.Copy(c.awaited, sources)
 	_ = job.Each(c.svc.Node, maps.All(sources), func(source routing.Partition, _ bool) error {
-		losses, pause := depend.Losses{To: c.id}, pace.Doubling(time.Millisecond, postponedPause)
+		losses := depend.Losses{To: c.id}
+		pause := pace.Doubling(time.Millisecond, postponedPause)
 		for {
 			next, err := queues.ViewStored(ctx, c.svc.Queues, source, func(v *storage.View, uid uint64) (depend.Losses, error) {
 				m, err := queues.ViewMeta(v, source)

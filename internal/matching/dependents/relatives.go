@@ -28,10 +28,12 @@ func Relatives(v rows.View, uid uint64, f *rows.Found) (*v1.Relatives, error) {
 		return len(*list) <= maxRelatives
 	}
 	var ended []*v1.TaskRef
-	listed, left := all.Parents != nil, maxEdges
+	listed := all.Parents != nil
+	left := maxEdges
 	err := cmp.Or(
 		rows.Each(v, uid, &rows.Edge{Seq: f.Seq}, &rows.Edge{Seq: f.Seq + 1}, func(e *rows.Edge) bool {
-			switch left--; {
+			left--
+			switch {
 			case e.Done:
 				add(&ended, e.Parent)
 			case e.Joins > 0:
@@ -47,7 +49,8 @@ func Relatives(v rows.View, uid uint64, f *rows.Found) (*v1.Relatives, error) {
 	all.Members = append(all.Members, ended...)
 	for _, list := range []*[]*v1.TaskRef{&all.Parents, &all.Members, &all.Dependents} {
 		if len(*list) > maxRelatives {
-			*list, all.More = (*list)[:maxRelatives], true
+			*list = (*list)[:maxRelatives]
+			all.More = true
 		}
 	}
 	return all, err
@@ -69,7 +72,9 @@ func DescribeProgress(v rows.View, uid uint64, f *rows.Found, t *v1.Task) error 
 		if n < 2 {
 			return nil
 		}
-		what, w.Size, w.Done = "parents", n, max(n-w.Open, 0)
+		what = "parents"
+		w.Size = n
+		w.Done = max(n-w.Open, 0)
 	}
 	// No time is stored. This one grows with each member, and stays before the task's own reports.
 	t.Progress = &v1.Progress{Text: fmt.Sprintf("%d of %d %s", w.Done, max(w.Size, w.Joined), what), UpdatedAt: queues.Timestamp(f.AddedAt + w.Done*int64(time.Microsecond))}

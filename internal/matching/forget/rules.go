@@ -60,7 +60,12 @@ type remains struct {
 }
 
 func (k *remains) dropBody() {
-	k.BodyUntil, k.BodySize, k.Failures, k.StartedAt, k.Worker, k.Version = 0, 0, 0, 0, "", ""
+	k.BodyUntil = 0
+	k.BodySize = 0
+	k.Failures = 0
+	k.StartedAt = 0
+	k.Worker = ""
+	k.Version = ""
 	k.r = rows.Retention{Ending: k.r.Ending, Flags: k.r.Flags & rows.ExtraResult}
 }
 

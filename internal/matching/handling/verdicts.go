@@ -87,7 +87,7 @@ func (c *Case) openGather(v rows.View, uid uint64) (*rows.Step, error) {
 		return nil, err
 	}
 	head := &rows.Journal{Seq: child.Seq}
-	if _, err := rows.Get(v, uid, head); err != nil || gather.State == rows.StepFailed && gather.Advances < head.Advances {
+	if _, err := rows.Get(v, uid, head); err != nil || (gather.State == rows.StepFailed && gather.Advances < head.Advances) {
 		return nil, err
 	}
 	return gather, nil
@@ -119,7 +119,11 @@ func IsObsolete(v rows.View, uid uint64, handler, failed routing.TaskID, selects
 }
 
 // Skips reports whether a redrive leaves a task with this verdict alone.
-func (v Verdict) Skips(skipHandled bool) bool { return v == Obsolete || skipHandled && v != Unhandled }
+func (v Verdict) Skips(skipHandled bool) bool {
+	return v == Obsolete || (skipHandled && v != Unhandled)
+}
 
 // Counts reports whether a redrive counts the task as handled, be it among those that it skips or those that it takes.
-func (v Verdict) Counts(skipHandled bool) bool { return v == Handled || skipHandled && v == Undecided }
+func (v Verdict) Counts(skipHandled bool) bool {
+	return v == Handled || (skipHandled && v == Undecided)
+}

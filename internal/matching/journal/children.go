@@ -69,7 +69,10 @@ func (r *Run) childrenOf(s *entry) []*entry {
 // gather starts the children of a step. After a redrive, only the failed ones start again.
 func (r *Run) gather(s *entry, req *Record) {
 	specs := req.GetChildren()
-	s.IgnoreFailures, s.Children, s.Error, s.Task = req.GetIgnoreFailures(), int32(len(specs)), rows.ErrorParts{}, rows.StepTask{}
+	s.IgnoreFailures = req.GetIgnoreFailures()
+	s.Children = int32(len(specs))
+	s.Error = rows.ErrorParts{}
+	s.Task = rows.StepTask{}
 	if s.State != rows.StepRetrying {
 		for _, spec := range specs {
 			child := r.append(s.Name, rows.StepChild)
@@ -90,7 +93,8 @@ func (r *Run) gather(s *entry, req *Record) {
 		} else {
 			r.start(child, specs[child.Number-s.Number-1])
 		}
-		child.Dead, child.Error = false, rows.ErrorParts{}
+		child.Dead = false
+		child.Error = rows.ErrorParts{}
 		r.settle(s, child, rows.StepWaiting)
 	}
 }
@@ -203,8 +207,10 @@ func (r *Run) Report(report *rows.Report) {
 	if child.State != rows.StepWaiting && !child.Dead && !completedLate {
 		return
 	}
-	state, dead := rows.StepFailed, report.Outcome == rows.OutcomeDead
-	switch why := r.full(0, len(report.Value)); {
+	state := rows.StepFailed
+	dead := report.Outcome == rows.OutcomeDead
+	why := r.full(0, len(report.Value))
+	switch {
 	case report.Outcome != rows.OutcomeCompleted:
 		// A dead child that is removed has still failed of what it died of.
 		if dead || !child.Dead {
@@ -213,9 +219,12 @@ func (r *Run) Report(report *rows.Report) {
 	case why != "":
 		child.Error = rows.ErrorParts{Type: api.ErrorResultTooLarge, Message: why}
 	default:
-		state, child.Value, child.Error = rows.StepCompleted, report.Value, rows.ErrorParts{}
+		state = rows.StepCompleted
+		child.Value = report.Value
+		child.Error = rows.ErrorParts{}
 	}
-	child.Dead, r.edit.Progressed = dead, true
+	child.Dead = dead
+	r.edit.Progressed = true
 	r.settle(s, child, state)
 	r.save(s, s.State)
 	r.resolve(s)

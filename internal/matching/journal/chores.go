@@ -31,11 +31,14 @@ func (r *Run) Do(c *rows.Chore) {
 // remove deletes the journal and the log, unless the task is kept whole. The end of that brings another chore.
 func (r *Run) remove() {
 	kept, err := rows.GetKept(r.View, r.UID, r.task.Seq)
-	if r.err = cmp.Or(r.err, err); kept.Whole() {
+	r.err = cmp.Or(r.err, err)
+	if kept.Whole() {
 		return
 	}
 	keys, err := rows.JournalKeys(r.View, r.UID, r.task.Seq, fewRows)
-	r.err, r.edit.Bytes, r.Effort = cmp.Or(r.err, err), -r.head.Size(), r.Effort+r.head.Size()
+	r.err = cmp.Or(r.err, err)
+	r.edit.Bytes = -r.head.Size()
+	r.Effort = r.Effort + r.head.Size()
 	if r.edit.DeleteAll = len(keys) == fewRows; r.edit.DeleteAll {
 		return
 	}

@@ -17,7 +17,8 @@ func (r *Run) Log(batch *v1.AppendLogsRequest_Batch) {
 	r.mark(rows.TieLogged)
 	lines := make([]rows.LogLine, len(batch.GetLines()))
 	for i, l := range batch.GetLines() {
-		if lines[i] = (rows.LogLine{At: r.Wall, Level: l.GetLevel(), Step: l.GetStep(), Text: l.GetText()}); l.GetTime() != nil {
+		lines[i] = (rows.LogLine{At: r.Wall, Level: l.GetLevel(), Step: l.GetStep(), Text: l.GetText()})
+		if l.GetTime() != nil {
 			lines[i].At = l.GetTime().AsTime().UnixNano()
 		}
 	}
@@ -25,8 +26,10 @@ func (r *Run) Log(batch *v1.AppendLogsRequest_Batch) {
 		r.state.LogNonce = r.lease.Nonce
 		r.state.LogRuns++
 	}
-	h.LogBatch, r.edit.Logged = batch.GetId(), true
-	if h.LogLines += int64(batch.GetDropped()) + int64(len(lines)); len(lines) == 0 {
+	h.LogBatch = batch.GetId()
+	r.edit.Logged = true
+	h.LogLines += int64(batch.GetDropped()) + int64(len(lines))
+	if len(lines) == 0 {
 		return
 	}
 	chunk := &rows.LogChunk{Seq: h.Seq, Last: h.LogLines, Attempt: r.lease.Attempt}
@@ -35,10 +38,12 @@ func (r *Run) Log(batch *v1.AppendLogsRequest_Batch) {
 		chunk.SetOrigins(r.originsOf(batch))
 	}
 	r.put(chunk)
-	if h.LogBytes += chunk.Size(); h.LogBytes > api.MaxLogBytes {
+	h.LogBytes += chunk.Size()
+	if h.LogBytes > api.MaxLogBytes {
 		r.eachChunk(0, func(old *rows.LogChunk) bool {
 			r.delete(old)
-			h.LogFrom, h.LogBytes = old.Last+1, h.LogBytes-old.Size()
+			h.LogFrom = old.Last + 1
+			h.LogBytes = h.LogBytes - old.Size()
 			return h.LogBytes > api.MaxLogBytes
 		})
 	}

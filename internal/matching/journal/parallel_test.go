@@ -76,7 +76,8 @@ func (r *rig) endedAfter(order int32) map[string]int32 {
 }
 
 func (r *rig) describeDead(lastError string) *v1.Run {
-	r.task.State, r.task.LastError = rows.StoredDead, lastError
+	r.task.State = rows.StoredDead
+	r.task.LastError = lastError
 	run, _, err := journal.Describe(r.site, &r.task)
 	require.NoError(r, err)
 	return run
@@ -224,7 +225,8 @@ func TestOwnAttempts_waitBetweenFailuresAndCountEachOnce(t *testing.T) {
 	r.site.Retry = rows.RetryPolicy{Initial: time.Second, Max: time.Hour, Multiplier: 2}
 	try := func(n int32) v1.StepState {
 		record := parallel(failure("ship", false))
-		record.MaxAttempts, record.Attempt = 2, n
+		record.MaxAttempts = 2
+		record.Attempt = n
 		return r.record(record).GetState()
 	}
 	require.Equal(t, waiting, try(1))

@@ -77,16 +77,20 @@ func EndedAfter(s Site, seq, from uint64, after int32, room *int64) (_ *v1.Journ
 
 // List returns a page of a task's journal for people. It leaves out values above maxValue, unless that is 0.
 func List(s Site, f *rows.Found, from uint64, maxValue int32) (_ *v1.ListStepsResponse, err error) {
-	r, list, size := Open(s, f), &v1.ListStepsResponse{}, int64(0)
+	r := Open(s, f)
+	list := &v1.ListStepsResponse{}
+	size := int64(0)
 	list.NextPageToken, err = s.page(f.Seq, from, func(row *rows.Step) bool {
 		if size >= api.PageBytes || len(list.Steps) == listedSteps {
 			return false
 		}
 		step := r.forPeople(row)
 		if maxValue > 0 && step.Details.ValueBytes > maxValue {
-			step.Value, row.Value = nil, ""
+			step.Value = nil
+			row.Value = ""
 		}
-		list.Steps, size = append(list.Steps, step), size+row.Size()
+		list.Steps = append(list.Steps, step)
+		size = size + row.Size()
 		return true
 	})
 	return list, cmp.Or(r.err, err)
@@ -118,7 +122,8 @@ func (r *Run) forPeople(s *rows.Step) *v1.Step {
 	if s.Deadline != 0 {
 		d.Deadline = timestamp(r.deadline(s) + r.Drift)
 	}
-	step.Details, step.Error = d, convert.ErrorPartsProto(s.Error)
+	step.Details = d
+	step.Error = convert.ErrorPartsProto(s.Error)
 	return step
 }
 

@@ -105,7 +105,7 @@ func (r *Run) recordStep(req *Record) (*v1.Step, error) {
 	if err != nil {
 		return nil, err
 	}
-	isNew := s == nil || s.State == rows.StepRetrying && (req.GetMaxAttempts() == 0 || req.GetAttempt() > s.replay.Failures)
+	isNew := s == nil || (s.State == rows.StepRetrying && (req.GetMaxAttempts() == 0 || req.GetAttempt() > s.replay.Failures))
 	if isNew {
 		if why := r.objection(s, req); why != "" {
 			return nil, refusal(reason.InvalidStep, "%s", why)
@@ -153,9 +153,11 @@ func (r *Run) abandon(req *Record) (*v1.Step, error) {
 
 // objection says why a step cannot be stored, or returns "". old is what an earlier attempt has left of it, or nil.
 func (r *Run) objection(old *entry, req *Record) string {
-	entries, children := 1, req.GetChildren()
+	entries := 1
+	children := req.GetChildren()
 	if req.GetType() == v1.StepType_STEP_TYPE_GATHER {
-		if entries += len(children); old != nil && int(old.Children) != len(children) {
+		entries += len(children)
+		if old != nil && int(old.Children) != len(children) {
 			return fmt.Sprintf("it had %d children, and now has %d; redrive the task from this step", old.Children, len(children))
 		}
 		for _, c := range children {
@@ -173,7 +175,10 @@ func (r *Run) objection(old *entry, req *Record) string {
 // begin fills in a step that is new, or has been tried again.
 func (r *Run) begin(s *entry, req *Record) {
 	if l := r.lease; s.Nonce != l.Nonce || req.GetMaxAttempts() != 0 {
-		s.Attempts, s.Nonce, s.Worker, s.Version = s.Attempts+1, l.Nonce, l.Identity, l.Extensions.WorkerVersion()
+		s.Attempts = s.Attempts + 1
+		s.Nonce = l.Nonce
+		s.Worker = l.Identity
+		s.Version = l.Extensions.WorkerVersion()
 	}
 	if s.Attempts == 1 {
 		s.StartedAt = r.Wall - int64(req.GetElapsed().AsDuration())
@@ -203,8 +208,9 @@ func (r *Run) begin(s *entry, req *Record) {
 
 // count lets the attempts count anew after a success. A step that deals with a failure gets all of them too.
 func (r *Run) count(req *Record) {
-	succeeds, follows := req.GetError() == nil, req.GetAfterFailure()
-	if r.head.Failed && follows || !r.head.Failed && succeeds {
+	succeeds := req.GetError() == nil
+	follows := req.GetAfterFailure()
+	if (r.head.Failed && follows) || (!r.head.Failed && succeeds) {
 		r.advance()
 	}
 	if succeeds {
@@ -223,7 +229,8 @@ func (r *Run) advance() {
 // ran stores the outcome of a function. It returns the state of the step, and how long that waits.
 func (r *Run) ran(s *entry, req *Record) (rows.StepState, time.Duration) {
 	if req.GetError() == nil {
-		s.Value, s.Error = convert.Value(req.GetValue()).Pack(), rows.ErrorParts{Type: s.Error.Type, Message: s.Error.Message}
+		s.Value = convert.Value(req.GetValue()).Pack()
+		s.Error = rows.ErrorParts{Type: s.Error.Type, Message: s.Error.Message}
 		return rows.StepCompleted, 0
 	}
 	s.Error = convert.ErrorParts(req.GetError())
@@ -234,7 +241,7 @@ func (r *Run) ran(s *entry, req *Record) (rows.StepState, time.Duration) {
 		attempt = s.replay.Failures
 	}
 	switch limit := cmp.Or(req.GetMaxAttempts(), r.lease.Policy.MaxAttempts, r.MaxAttempts); {
-	case req.GetNotRetryable() || limit >= 0 && attempt >= limit:
+	case req.GetNotRetryable() || (limit >= 0 && attempt >= limit):
 		return rows.StepFailed, 0
 	case req.GetMaxAttempts() == 0:
 		return rows.StepRetrying, 0

@@ -50,7 +50,8 @@ func newRig(t *testing.T) *rig {
 
 // attempt gives the task a new lease.
 func (r *rig) attempt(n int32) {
-	r.task.State, r.task.Held = rows.StoredLeased, rows.Held{}
+	r.task.State = rows.StoredLeased
+	r.task.Held = rows.Held{}
 	r.lease = rows.Lease{ID: r.task.ID, Loc: r.task.Loc, Attempt: n, Nonce: r.lease.Nonce + 1}
 }
 

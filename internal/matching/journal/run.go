@@ -60,7 +60,8 @@ type entry struct {
 // Open begins an edit for a task that a lookup has found.
 func Open(s Site, f *rows.Found) *Run {
 	r := &Run{Site: s, task: f, head: rows.Journal{Seq: f.Seq}, steps: map[uint64]*entry{}, Effort: int64(f.Size)}
-	if r.edit.Task = f.StoredTask; f.Gone || f.Ties.Has(rows.TieSteps|rows.TieLogged) {
+	r.edit.Task = f.StoredTask
+	if f.Gone || f.Ties.Has(rows.TieSteps|rows.TieLogged) {
 		r.get(&r.head)
 	}
 	r.stored = r.head
@@ -75,7 +76,8 @@ func Open(s Site, f *rows.Found) *Run {
 // OpenLeased begins an edit for the worker of task seq.
 func OpenLeased(s Site, seq uint64, l *rows.Lease) *Run {
 	r := Open(s, &rows.Found{StoredTask: rows.StoredTask{Seq: seq, ID: l.ID, State: rows.StoredLeased, Loc: l.Loc, Ties: l.Ties}})
-	r.lease, r.edit.Nonce = l, l.Nonce
+	r.lease = l
+	r.edit.Nonce = l.Nonce
 	return r
 }
 
@@ -212,8 +214,10 @@ func (r *Run) append(name string, kind rows.StepType) *entry {
 	r.head.Last++
 	r.head.Entries++
 	s := &entry{Step: rows.Step{Seq: r.task.Seq, Number: r.head.Last, Name: name, Type: kind, Epoch: r.head.Epoch, StartedAt: r.Wall}}
-	if r.steps[s.Number] = s; kind.Indexed() {
-		if r.put(s.Index()); r.names == nil {
+	r.steps[s.Number] = s
+	if kind.Indexed() {
+		r.put(s.Index())
+		if r.names == nil {
 			r.names = map[rows.StepName]uint64{}
 		}
 		r.names[rows.StepName{Seq: s.Seq, Signal: kind == rows.StepSignal, Name: name}] = s.Number
@@ -227,7 +231,9 @@ func (r *Run) save(s *entry, state rows.StepState) {
 		r.enter(s, state)
 	}
 	// Callers tell by the time which progress they have seen.
-	s.State, s.ChangedAt, s.changed = state, max(r.Wall, s.ChangedAt+int64(time.Microsecond)), true
+	s.State = state
+	s.ChangedAt = max(r.Wall, s.ChangedAt+int64(time.Microsecond))
+	s.changed = true
 	r.head.Bytes += s.Size() - s.size
 	s.size = s.Size()
 }

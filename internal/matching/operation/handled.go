@@ -33,7 +33,8 @@ func sumFlagged(op *v1.Operation, parts []*v1.OperationPart) {
 	for _, p := range parts {
 		n += p.GetFlagged()
 	}
-	switch action := bulk.Action(op.GetRequest().GetAction()); {
+	action := bulk.Action(op.GetRequest().GetAction())
+	switch {
 	case n == 0:
 	case action == bulk.Cancel || action == bulk.Drop:
 		op.Started = &n
@@ -55,7 +56,7 @@ func (svc *Service) newScreening(id routing.Partition, preq *v1.RedrivePartition
 	return &screening{svc: svc, id: id, options: withdrawal.Options{
 		SkipHandled: req.GetSkipHandled(), DryRun: preq.GetLook(), Moves: req.GetToQueue() != "",
 		Selects: func(f *rows.Found) bool {
-			return req.GetAll() && req.GetLimit() == 0 || slices.Contains(req.GetIds(), f.ID.String())
+			return (req.GetAll() && req.GetLimit() == 0) || slices.Contains(req.GetIds(), f.ID.String())
 		},
 	}}
 }

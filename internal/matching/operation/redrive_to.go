@@ -39,7 +39,8 @@ func (svc *Service) redriveTo(ctx context.Context, s *screening, req *v1.Redrive
 	resp := &v1.RedrivePartitionResponse{}
 	read := rows.MovableRead{Limit: job.MaxLongestDead}
 	if limit := req.GetLimit(); limit > 0 {
-		read.Limit, read.ByTime = s.listLimit(limit), true
+		read.Limit = s.listLimit(limit)
+		read.ByTime = true
 	}
 	type listing struct {
 		tasks  []rows.Movable

@@ -128,7 +128,8 @@ func (svc *Service) step(ctx context.Context, p job.Partition, req *v1.StepOpera
 			plan.Adapt(m)
 		}
 		l.Part.Done = l.Part.Done || stopping
-		plan.Clock, plan.Paused = p.Clock(svc.Now()), p.Settings().Paused
+		plan.Clock = p.Clock(svc.Now())
+		plan.Paused = p.Settings().Paused
 		l.Page, err = plan.Read(v, p.UID(), l.Part, int(req.GetLimit()))
 		if err == nil && plan.Action == bulk.Redrive {
 			l.sources, err = catchUp.Sources(v, p.UID(), rows.Stored(l.Tasks))

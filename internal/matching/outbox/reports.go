@@ -38,7 +38,8 @@ func (svc *Service) sendReports(ctx context.Context, from routing.Partition, to 
 	req := &v1.DeliverMessagesRequest{Namespace: from.Namespace, Queue: to.Queue, Partition: to.Partition, SourceQueue: from.Queue, SourcePartition: from.Number}
 	for _, m := range page {
 		if m.Kind == rows.MessageReport {
-			sent, req.Messages = append(sent, m.Number), append(req.Messages, &v1.DeliverMessagesRequest_Message{Number: m.Number, Row: m.Append(nil)})
+			sent = append(sent, m.Number)
+			req.Messages = append(req.Messages, &v1.DeliverMessagesRequest_Message{Number: m.Number, Row: m.Append(nil)})
 		}
 	}
 	if sent == nil {
@@ -80,7 +81,8 @@ func (svc *Service) SendLastReports(ctx context.Context, id routing.Partition) e
 		byLane := map[rows.OutboxLane][]rows.Message{}
 		for _, g := range page {
 			lane := g.Caller.Lane()
-			from, byLane[lane] = g.Seq+1, append(byLane[lane], lostChild(&g.Caller, g.ID, "was deleted with its queue"))
+			from = g.Seq + 1
+			byLane[lane] = append(byLane[lane], lostChild(&g.Caller, g.ID, "was deleted with its queue"))
 		}
 		for lane, reports := range byLane {
 			err = cmp.Or(err, svc.sendLast(ctx, id, lane, reports))

@@ -335,7 +335,8 @@ func turnedBack(m *rows.Message, queue string) ([]byte, error) {
 		if last := h[api.HeaderLastError]; last != "" {
 			why += "\nits error before that: " + last
 		}
-		h[api.HeaderLastError], m.Cause = why, rows.Cause{Handler: m.Cause.Handler}
+		h[api.HeaderLastError] = why
+		m.Cause = rows.Cause{Handler: m.Cause.Handler}
 		delete(h, api.HeaderErrorType)
 	}
 	delete(s.Headers, api.HeaderDeadLetter)

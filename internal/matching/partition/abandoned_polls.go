@@ -72,7 +72,7 @@ func (c *Partition) freeSlotsOf(polls map[rows.PollID]bool) {
 // that was to send the answer is gone.
 func (c *Partition) abandonedBy(l *heldLease) int64 {
 	seconds := l.Poll().AbandonSeconds
-	if seconds == 0 || !l.inherited() && !lastAttempt(l.Attempt, c.maxAttempts(l)) {
+	if seconds == 0 || (!l.inherited() && !lastAttempt(l.Attempt, c.maxAttempts(l))) {
 		return 0
 	}
 	// The lease has not been extended, so this is its start, postponed by the time without an owner.

@@ -269,7 +269,8 @@ func (c *Partition) addOne(it *AddItem) {
 	}
 	if it.arrivesDead() {
 		c.countBytes(len(it.Arrival.Dead.LastError))
-		if t := (taskRef{seq, it.ID, it.Ties}); it.Arrival.Cause != (rows.Cause{}) {
+		t := (taskRef{seq, it.ID, it.Ties})
+		if it.Arrival.Cause != (rows.Cause{}) {
 			c.putDead(b, t, it.Arrival.Dead) // It was dead before.
 		} else {
 			c.die(b, t, it.Arrival.Dead, rows.ErrorParts{})

@@ -60,7 +60,7 @@ func (c *Partition) runningAttempt(l *heldLease) rows.Attempt {
 
 // archiveAttempts preserves the ended attempts of a task before they count anew. They must be durable. redrive may be nil.
 func (c *Partition) archiveAttempts(b *Batch, seq uint64, ended int32, redrive *rows.Redrive) {
-	if !c.keepsExtras() || ended == 0 && redrive == nil {
+	if !c.keepsExtras() || (ended == 0 && redrive == nil) {
 		return
 	}
 	b.ArchiveAttempts(c.m.UID, seq, ended, redrive)

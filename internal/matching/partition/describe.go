@@ -118,7 +118,8 @@ func (c *Partition) describe(d *Describe) {
 	}
 	d.SyncRate = c.stats.share(c.now, StatSyncMatched, StatDispatched)
 	d.Expired = c.stats.recentlyExpired(c.now)
-	d.SteadyAdds, d.Sending = c.stats.steady(c.now, StatAdded)+c.stats.steady(c.now, StatResumed), c.sendingTasks()
+	d.SteadyAdds = c.stats.steady(c.now, StatAdded) + c.stats.steady(c.now, StatResumed)
+	d.Sending = c.sendingTasks()
 	if d.Workers != nil {
 		*d.Workers = c.Workers()
 	}

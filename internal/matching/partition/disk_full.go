@@ -81,7 +81,7 @@ func (d *diskState) grow(n int) {
 }
 
 func (d *diskState) mayLease() bool {
-	return !d.isFull() || len(d.waiting) < maxWaiting && (d.growth <= maxGrowth || d.mayTry)
+	return !d.isFull() || (len(d.waiting) < maxWaiting && (d.growth <= maxGrowth || d.mayTry))
 }
 
 func (d *diskState) leased() {
@@ -154,7 +154,7 @@ func (c *Partition) mustWait(kind settleKind, l *heldLease, it *settleItem, grou
 }
 
 // admits reports whether a task that goes on running may add so many bytes.
-func (d *diskState) admits(n int64) bool { return n <= 0 || n <= SmallWrite && d.growth <= maxGrowth }
+func (d *diskState) admits(n int64) bool { return n <= 0 || (n <= SmallWrite && d.growth <= maxGrowth) }
 
 // resultGrowth returns how many bytes a result takes beyond those that its completion frees.
 func (c *Partition) resultGrowth(l *heldLease, result *rows.Value) int64 {

@@ -25,7 +25,8 @@ func (h *holds) apply(q Settings, wall int64) Settings {
 		if hold.Until <= wall {
 			continue
 		}
-		if h.next = min(h.next, hold.Until); h.without == nil {
+		h.next = min(h.next, hold.Until)
+		if h.without == nil {
 			h.without = new(q)
 			q.Keys = maps.Collect(maps.All(q.Keys))
 		}

@@ -96,7 +96,8 @@ func (c stepper) redrive(b *Batch, f *rows.Found, from string) {
 
 func (c stepper) putChore(b *Batch, chore *rows.Chore) {
 	b.Change(rows.Put(c.m.UID, chore))
-	c.m.FirstChore, c.choresSince = earliest(c.m.FirstChore, chore.At), earliest(c.choresSince, chore.At)
+	c.m.FirstChore = earliest(c.m.FirstChore, chore.At)
+	c.choresSince = earliest(c.choresSince, chore.At)
 }
 
 // dueAt returns when the job DoChores is needed, by the wall clock.
@@ -128,6 +129,7 @@ type ReviewChores struct {
 }
 
 func (r *ReviewChores) step(c *Partition) {
-	r.First, c.choresSince = c.m.FirstChore, 0
+	r.First = c.m.FirstChore
+	c.choresSince = 0
 	c.answerOnceDurable(r)
 }

@@ -25,7 +25,8 @@ func (r *ApplyEdits) step(c *Partition) {
 			l := c.leases.bySeq[t.Seq]
 			t.Changed = l == nil || l.Nonce != e.Nonce
 		}
-		if stale = stale || t.Changed; !t.Changed {
+		stale = stale || t.Changed
+		if !t.Changed {
 			c.stepper().apply(c.open(), e)
 		}
 	}
@@ -86,7 +87,8 @@ func (c stepper) changeLease(b *Batch, l *heldLease, e *rows.JournalEdit) {
 			c.unique.replaced[l.seq] = replacedBody{e.Body, b.number}
 		}
 		c.countBytes(len(e.Body) - int(l.Size))
-		l.Ties, l.Size = l.Ties.With(e.Flags), int32(len(e.Body))
+		l.Ties = l.Ties.With(e.Flags)
+		l.Size = int32(len(e.Body))
 	}
 	if e.FirstAttempt {
 		c.firstAttempt(b, l)
@@ -132,7 +134,8 @@ func (c stepper) resume(b *Batch, t *rows.StoredTask, body []byte) {
 	}
 	c.leaveState(b, t)
 	h.At = c.time() + rows.OwnTime
-	if h.Reasons &^= rows.HeldByWait | rows.HeldToRewind; h.Reasons != 0 {
+	h.Reasons &^= rows.HeldByWait | rows.HeldToRewind
+	if h.Reasons != 0 {
 		c.hold(b, t.Seq, &h)
 		return
 	}

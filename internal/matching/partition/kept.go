@@ -38,7 +38,7 @@ func (c *Partition) retention(own int64, how rows.Ending) (d int64, extra bool) 
 		d = int64(c.limits.KeepCompleted)
 		extra = true
 	}
-	if d <= 0 || extra && !c.keepsExtras() {
+	if d <= 0 || (extra && !c.keepsExtras()) {
 		return 0, false
 	}
 	return d, extra

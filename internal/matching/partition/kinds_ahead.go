@@ -373,7 +373,8 @@ func (c *Partition) missedFresh(t *task) {
 		}
 	}
 	for f := range c.ready.eachFilter {
-		if l := &f.lanes[p.Priority]; f.selects(t.body) {
+		l := &f.lanes[p.Priority]
+		if f.selects(t.body) {
 			l.missing = l.missing.with(span{p, p})
 		}
 	}

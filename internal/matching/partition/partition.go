@@ -154,7 +154,9 @@ func New(now, wall int64, id routing.Partition, q Settings, limits Limits, f For
 	if c.m.RangeID%sweepLoads == sweepLoads-1 {
 		c.nextSweep = now
 	}
-	c.limitStored, c.checkpoints, c.suspects.bySeq = from.Limit, from.Checkpoints, from.Suspects
+	c.limitStored = from.Limit
+	c.checkpoints = from.Checkpoints
+	c.suspects.bySeq = from.Suspects
 	c.loadPendingWork(from.PendingWork)
 	c.loadDependencies(from.Dependencies)
 	c.ready.init(now)

@@ -37,14 +37,17 @@ func (h *pollerHistory) named(identity string, kinds []string, now int64) {
 	if r == nil {
 		return
 	}
-	last, list := namedList{r.kinds, r.namedAt}, h.listOf(kinds)
-	if r.kinds, r.namedAt = list, now; list == nil || last.kindList == nil {
+	last := namedList{r.kinds, r.namedAt}
+	list := h.listOf(kinds)
+	r.kinds, r.namedAt = list, now
+	if list == nil || last.kindList == nil {
 		r.pools = nil
 		return
 	}
 	// A worker with several pools polls for different kinds at once, and handles them all.
 	if len(r.pools) < 2 {
-		if r.pools = nil; list == last.kindList || r.waiting < 2 {
+		r.pools = nil
+		if list == last.kindList || r.waiting < 2 {
 			return
 		}
 		r.pools = []namedList{last}
@@ -53,9 +56,12 @@ func (h *pollerHistory) named(identity string, kinds []string, now int64) {
 	r.pools = slices.DeleteFunc(r.pools, func(p namedList) bool { return now-p.at > kindsTTL })
 	if i := slices.IndexFunc(r.pools, func(p namedList) bool { return slices.Equal(p.kinds, kinds) }); i < 0 {
 		r.pools = append(r.pools[max(len(r.pools)+1-kindLists, 0):], namedList{list, now})
-	} else if r.pools[i].at = now; len(r.pools) == before {
-		r.kinds = last.kindList
-		return
+	} else {
+		r.pools[i].at = now
+		if len(r.pools) == before {
+			r.kinds = last.kindList
+			return
+		}
 	}
 	var all []string
 	for _, p := range r.pools {

@@ -89,7 +89,8 @@ func (c *Partition) setQueueLimit(rate *float64) {
 		c.limit = c.newQueueLimit(*rate, c.limitStored)
 	}
 	l := c.limit
-	if c.ready.limit = l; l.ledger != nil {
+	c.ready.limit = l
+	if l.ledger != nil {
 		l.ledger.SetBurst(int(c.queue.Burst))
 	}
 	if l.rate == *rate {

@@ -120,7 +120,8 @@ func (c *Partition) settle(e *Settle) {
 			c.history.finished(l.Identity, c.now, true)
 			b := c.open()
 			c.acquit(b, l.seq)
-			if u := c.failAttempt(b, l, it); !it.Dead {
+			u := c.failAttempt(b, l, it)
+			if !it.Dead {
 				back, it.Held = append(back, u), u == nil
 			}
 			failed++

@@ -135,7 +135,8 @@ func (s *sim) startJob(r *partitiontest.Runner, j partition.Job) {
 
 func (s *sim) doChores(r *partitiontest.Runner, j partition.Job) {
 	owner := r.Partition
-	review, apply := &partition.ReviewChores{}, &partition.ApplyEdits{}
+	review := &partition.ReviewChores{}
+	apply := &partition.ApplyEdits{}
 	r.Call(review, func() {
 		if review.Err != nil {
 			return
@@ -185,7 +186,8 @@ func (s *sim) checkJournal(st *simTask, f *rows.Found) {
 	list, err := journal.List(s.site(st.at), f, 1, 0)
 	require.NoError(s.t, err)
 	var signals []string
-	done, waiting := 0, ""
+	done := 0
+	waiting := ""
 	for _, step := range list.GetSteps() {
 		switch {
 		case step.GetType() == v1.StepType_STEP_TYPE_SIGNAL:

@@ -270,7 +270,8 @@ func (h *pollerHistory) ended(identity string, now int64) {
 func (h *pollerHistory) prune(now, keep int64) {
 	maps.DeleteFunc(h.left, func(_ string, last int64) bool { return now-last > goneTTL })
 	for id, r := range h.by {
-		switch silent := now - max(r.last, r.busyAt); {
+		silent := now - max(r.last, r.busyAt)
+		switch {
 		case r.waiting > 0:
 		case silent > keep:
 			delete(h.by, id)

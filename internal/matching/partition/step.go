@@ -80,5 +80,5 @@ func (c *Partition) plan() {
 // back for a moment. Until that is over, it is not certain that there is no task for a poll.
 func (c *Partition) loading() bool {
 	return c.freshComing() || c.linesMoving() || c.fetches > 0 || c.awaitsAllowance() || c.awaitsLoan() || c.awaitsSlots() || c.congested() || c.successorComing() ||
-		c.roomForUnfetched() || (c.delays.mayBeDue(c.timerNow(&c.delays)) || c.pauses.mayBeDue(c.timerNow(&c.pauses))) && c.roomForDue()
+		c.roomForUnfetched() || ((c.delays.mayBeDue(c.timerNow(&c.delays)) || c.pauses.mayBeDue(c.timerNow(&c.pauses))) && c.roomForDue())
 }

@@ -36,7 +36,7 @@ func (c *Partition) keepSlot(b *Batch, seq uint64, owesHandler bool) {
 		return
 	}
 	k := c.keyOf(l.Ties)
-	if !owesHandler && c.slots == nil && l.Ties.GetUnique() == "" && (k == nil || !k.Ordered() && !c.queue.KeyLimits.Limit(k.Name)) {
+	if !owesHandler && c.slots == nil && l.Ties.GetUnique() == "" && (k == nil || (!k.Ordered() && !c.queue.KeyLimits.Limit(k.Name))) {
 		return
 	}
 	s := &heldLease{seq: seq, Lease: l.Lease}

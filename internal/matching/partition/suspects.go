@@ -21,13 +21,14 @@ type suspects struct {
 // suspect notes that a lease is about to end without a word from its worker.
 func (c *Partition) suspect(b *Batch, l *heldLease) {
 	s := &c.suspects
-	if !s.enabled || len(s.bySeq) >= maxSuspects && s.bySeq[l.seq] == 0 {
+	if !s.enabled || (len(s.bySeq) >= maxSuspects && s.bySeq[l.seq] == 0) {
 		return
 	}
 	if s.bySeq == nil {
 		s.bySeq = map[uint64]rows.Suspicion{}
 	}
-	s.bySeq[l.seq], c.m.Suspects = min(s.bySeq[l.seq]+1, aloneFrom), true
+	s.bySeq[l.seq] = min(s.bySeq[l.seq]+1, aloneFrom)
+	c.m.Suspects = true
 	b.PutRow(rows.SpaceSuspects, c.m.UID, l.seq, s.bySeq[l.seq])
 	c.stats.count(c.now, StatSuspected, 1)
 }
@@ -44,7 +45,7 @@ func (c *Partition) acquit(b *Batch, seq uint64) {
 // isolate reports whether the task of a new lease is a suspect, and marks the lease if so.
 func (c *Partition) isolate(l *heldLease) bool {
 	n := c.suspects.bySeq[l.seq]
-	if n >= aloneFrom || n > 0 && lastAttempt(l.Attempt, c.maxAttempts(l)) {
+	if n >= aloneFrom || (n > 0 && lastAttempt(l.Attempt, c.maxAttempts(l))) {
 		l.SetIsolation(rows.NotBegun | rows.Alone)
 	} else if n > 0 {
 		l.SetIsolation(rows.NotBegun)

@@ -65,7 +65,7 @@ func Drift(wall, own int64) int64 {
 func (c *Partition) noteTime(b *Batch) {
 	// noteFrom keeps notes back while leases are being postponed; see loadLeases. Searches of a frozen queue need a note
 	// from before its time.
-	if b.number < c.noteFrom || c.frozen() || c.time()-c.noted.Time < noteTimeEvery && !c.jumped() {
+	if b.number < c.noteFrom || c.frozen() || (c.time()-c.noted.Time < noteTimeEvery && !c.jumped()) {
 		return
 	}
 	c.noted = rows.TimeNote{Time: c.time(), Wall: c.wall, Monotonic: c.now}

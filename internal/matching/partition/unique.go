@@ -54,7 +54,7 @@ func (c *Partition) merge(it *AddItem) (decided, sure bool) {
 		}
 		// Newer content must not die of parents that it has not named, so it waits behind them as a task of its own. And the place
 		// in the backlog belongs to the fairness key, and a signal to the old content.
-		if _, key, _ := rows.BodyShare(it.Body); t.Blocked() || t.Ties.Has(rows.TieSteps) || len(key) > 0 && string(key) != t.Body.FairKey {
+		if _, key, _ := rows.BodyShare(it.Body); t.Blocked() || t.Ties.Has(rows.TieSteps) || (len(key) > 0 && string(key) != t.Body.FairKey) {
 			return false, true
 		}
 		c.replace(b, t, it)

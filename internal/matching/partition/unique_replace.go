@@ -41,9 +41,11 @@ func (c *Partition) replace(b *Batch, t *waitingTask, it *AddItem) {
 		newer.ExpiresAt = 0
 	} else if newer.ExpiresAt != 0 && at > c.wall && at >= newer.ExpiresAt && it.rule().Mode != unique.Replace {
 		// The item's deadline would end the task before its start, and with it the earlier adds that it stands for.
-		newer.ExpiresAt, it.DeadlineIgnored = t.Body.ExpiresAt, true
+		newer.ExpiresAt = t.Body.ExpiresAt
+		it.DeadlineIgnored = true
 		if newer.ExpiresAt != 0 && at >= newer.ExpiresAt {
-			at, runAt = was, t.Body.RunAt
+			at = was
+			runAt = t.Body.RunAt
 		}
 	}
 	if newer.ExpiresAt != t.Body.ExpiresAt {
@@ -82,7 +84,8 @@ func (c *Partition) takeContent(b *Batch, t *waitingTask, newer *rows.Body) {
 	}
 	old.Ties = &ties
 	old.SetHandler(newer.Handler()) // It goes with the payload too.
-	t.Ties, t.whole = old.Ties, true
+	t.Ties = old.Ties
+	t.whole = true
 	c.storeBody(b, &t.StoredTask, old.Append(make([]byte, 0, len(newer.Payload)+128)))
 }
 

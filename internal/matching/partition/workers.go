@@ -32,7 +32,8 @@ type Workers struct {
 func (c *Partition) Workers() Workers {
 	w := Workers{Identities: map[string]struct{}{}, OutOfSlots: c.outOfSlots() && c.ready.len() > 0, Throttle: c.throttle()}
 	_, w.RateLimited = c.ready.limitedUntil()
-	w.Quiet, w.Completed = time.Duration(c.now-c.stats.completedAt), c.stats.total[StatCompleted]+c.stats.total[StatSuspended] > 0
+	w.Quiet = time.Duration(c.now - c.stats.completedAt)
+	w.Completed = c.stats.total[StatCompleted]+c.stats.total[StatSuspended] > 0
 	killed := c.killsWorkers()
 	for identity, r := range c.history.by {
 		if r.waiting > 0 || c.now-r.last <= presence && (!killed || r.lapsedAt == 0) {

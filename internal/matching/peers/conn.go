@@ -55,7 +55,8 @@ func (c *connection) Close() error {
 
 func connect(address string, dialOptions []grpc.DialOption) (*connection, error) {
 	pauses := backoff.DefaultConfig
-	pauses.BaseDelay, pauses.MaxDelay = 100*time.Millisecond, 5*time.Second
+	pauses.BaseDelay = 100 * time.Millisecond
+	pauses.MaxDelay = 5 * time.Second
 	options := append([]grpc.DialOption{
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: pauses, MinConnectTimeout: 5 * time.Second}),
 	}, dialOptions...)

@@ -235,18 +235,22 @@ func (p *Peers) run(sub *membership.Subscription, news storeNews) {
 	settling := time.After(p.untilSettling(time.Now()))
 	var rescan <-chan time.Time // set while the engine has yet to look into buckets that have moved
 	for {
-		old, changed := p.now.Load(), false
+		old := p.now.Load()
+		changed := false
 		select {
 		case <-p.stop:
 			return
 		case <-sub.C():
 			changed = true
 		case <-joined:
-			changed, joined = true, nil
+			changed = true
+			joined = nil
 		case <-settling:
-			changed, settling = true, time.After(p.untilSettling(time.Now()))
+			changed = true
+			settling = time.After(p.untilSettling(time.Now()))
 		case <-rescan:
-			changed, rescan = true, nil
+			changed = true
+			rescan = nil
 		case p.silent = <-p.setSilent:
 		case <-news.masters:
 		case <-news.buckets:
@@ -254,7 +258,9 @@ func (p *Peers) run(sub *membership.Subscription, news storeNews) {
 		}
 		news = p.storeNews() // before the state is read, so that no change is missed
 		p.refresh(time.Now())
-		switch e, shift := p.here.Load(), p.now.Load().seats.since(&old.seats, p.self); {
+		e := p.here.Load()
+		shift := p.now.Load().seats.since(&old.seats, p.self)
+		switch {
 		case e == nil:
 		case changed || shift == reseated:
 			(*e).OwnershipChanged()
@@ -370,7 +376,8 @@ func (p *Peers) link(address string) (*connection, error) {
 		return nil, err
 	}
 	if p.o.Stream != nil {
-		l.stream, l.level = p.o.Stream(address), p.o.Level
+		l.stream = p.o.Stream(address)
+		l.level = p.o.Level
 	}
 	p.links[address] = l
 	return l, nil

@@ -72,7 +72,8 @@ func (s *seats) next(sets []router.Mastership, ofBucket []int32, active []string
 	maps.Copy(n.deposed, s.deposed)
 	maps.DeleteFunc(n.deposed, func(_ string, at time.Time) bool { return now.Sub(at) >= successionTime })
 	for i, set := range sets {
-		was, holds := s.bySet[set.ReplicaSet].node, slices.Contains(active, set.Master)
+		was := s.bySet[set.ReplicaSet].node
+		holds := slices.Contains(active, set.Master)
 		if was != "" && was != set.Master {
 			n.deposed[was] = now
 		} else if was != "" && !holds && !set.Serving {

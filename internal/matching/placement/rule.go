@@ -21,7 +21,8 @@ const SwitchStep = time.Second
 
 // MasterPercent returns the percentage of partitions that follow their masters at a time. A nil rule stands for the ring.
 func MasterPercent(rule *v1.PlacementRule, now time.Time) uint32 {
-	from, to := float64(rule.GetFromPercent()), 0.0
+	from := float64(rule.GetFromPercent())
+	to := 0.0
 	if rule.GetMaster() {
 		to = 100
 	}
@@ -48,7 +49,8 @@ func Switch(old *v1.PlacementRule, master bool, now time.Time, over time.Duratio
 	rule := &v1.PlacementRule{Version: max(old.GetVersion()+1, uint64(now.UnixMicro())), Master: master}
 	if from := MasterPercent(old, now); over > 0 && from != MasterPercent(rule, now) {
 		start := now.Truncate(SwitchStep)
-		rule.FromPercent, rule.Start = from, timestamppb.New(start)
+		rule.FromPercent = from
+		rule.Start = timestamppb.New(start)
 		rule.End = timestamppb.New(start.Add(over + SwitchStep - 1).Truncate(SwitchStep))
 	}
 	return rule

@@ -342,7 +342,7 @@ func (q *Queues) addWaves(ctx context.Context, req *v1.AddTasksRequest, parts []
 		}
 		for k, r := range resp.GetResults() {
 			results[part[k]] = r
-			if code := codes.Code(r.GetError().GetCode()); code == codes.ResourceExhausted || code == codes.Unavailable && req.GetItemErrors() {
+			if code := codes.Code(r.GetError().GetCode()); code == codes.ResourceExhausted || (code == codes.Unavailable && req.GetItemErrors()) {
 				full = r.GetError()
 			}
 		}

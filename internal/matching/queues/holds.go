@@ -21,7 +21,8 @@ var errHeld = errors.New("the hold exists")
 
 // HoldQueue holds back a queue or a fairness key; see QueueService.
 func (q *Queues) HoldQueue(ctx context.Context, req *v1.HoldQueueRequest) (*v1.HoldQueueResponse, error) {
-	now, d := q.now(), min(req.GetDuration().AsDuration(), maxHold)
+	now := q.now()
+	d := min(req.GetDuration().AsDuration(), maxHold)
 	resp := &v1.HoldQueueResponse{}
 	_, err := q.ChangeRow(ctx, req.GetNamespace(), req.GetQueue(), func(row *v1.StoredQueue) (err error) {
 		resp.Until, err = addHold(row, req.FairnessKey, now, d)
@@ -65,7 +66,7 @@ func activeHolds(row *v1.StoredQueue, now int64) []*v1.QueueHold {
 // HeldFor returns for how long the tasks of a fairness key are held back, or all tasks if key is nil.
 func HeldFor(row *v1.StoredQueue, key *string, now int64) (d time.Duration) {
 	for _, h := range row.GetHolds() {
-		if h.FairnessKey == nil || key != nil && *key == *h.FairnessKey {
+		if h.FairnessKey == nil || (key != nil && *key == *h.FairnessKey) {
 			d = max(d, h.GetUntil().AsTime().Sub(time.Unix(0, now)))
 		}
 	}

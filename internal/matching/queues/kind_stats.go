@@ -97,7 +97,7 @@ func (q *Queues) readKinds(ctx context.Context, row *v1.StoredQueue, req *v1.Lis
 	kinds := map[string]kindstats.Series{}
 	add := func(page []rows.KindHour) error {
 		for _, h := range page {
-			if h.Hour-first >= int64(req.GetHours()) || req.GetKind() != "" && h.Kind != req.GetKind() {
+			if h.Hour-first >= int64(req.GetHours()) || (req.GetKind() != "" && h.Kind != req.GetKind()) {
 				continue
 			}
 			named := len(kinds) - min(len(kinds[""]), 1)

@@ -142,7 +142,8 @@ func (q *Queues) pollTurn(ctx context.Context, req *v1.PollTasksRequest, turns *
 
 func (q *Queues) pollFrom(ctx context.Context, e *queueEntry, k *known, id routing.Partition, req *v1.PollTasksRequest, turns *pollTurns) (*v1.PollTasksResponse, error) {
 	preq := &v1.PartitionPollTasksRequest{Header: &v1.PartitionHeader{Partition: id.Number, StickyWorker: id.Sticky, Counts: k.asHeader()}, Request: req}
-	preq.Waited, preq.Complete = int64(turns.waited), turns.completions.board(ctx, id)
+	preq.Waited = int64(turns.waited)
+	preq.Complete = turns.completions.board(ctx, id)
 	var resp *v1.PollTasksResponse
 	wait := newPollWait(req.GetWait().AsDuration())
 	err := q.callOwner(ctx, id, func(peer v1.MatchingServiceServer) error {

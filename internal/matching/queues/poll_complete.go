@@ -47,13 +47,15 @@ func (c *pollCompletions) board(ctx context.Context, polled routing.Partition) *
 	}
 	c.begun = true
 	var others []int
-	last, near := int32(-1), false
+	last := int32(-1)
+	near := false
 	for i, token := range c.req.LeaseTokens {
 		t, ok := routing.ParseToken(token)
 		if ok = ok && t.Sticky == polled.Sticky && t.Partition >= 0 && t.Partition < routing.MaxPartitions; ok && t.Partition != last {
 			id := polled
 			id.Number = t.Partition
-			last, near = t.Partition, c.q.sameOwner(id, polled)
+			last = t.Partition
+			near = c.q.sameOwner(id, polled)
 		}
 		if ok && near {
 			c.aboard = append(c.aboard, i)
@@ -74,7 +76,8 @@ func (c *pollCompletions) landed(ctx context.Context, resp *v1.PartitionPollTask
 		return
 	}
 	var undone []int
-	done, ok := resp.GetCompleted(), &v1.ItemResult{}
+	done := resp.GetCompleted()
+	ok := &v1.ItemResult{}
 	for n, i := range c.aboard {
 		if n < len(done) && done[n] {
 			c.results[i] = ok

@@ -222,7 +222,11 @@ func (q *Queues) ResumeQueue(ctx context.Context, req *v1.ResumeQueueRequest) (*
 		if err := q.checkResume(ctx, row); err != nil {
 			return err
 		}
-		row.Paused, row.PausedAt, row.PausedBy, row.FrozenAt, row.Holds = false, nil, "", 0, nil
+		row.Paused = false
+		row.PausedAt = nil
+		row.PausedBy = ""
+		row.FrozenAt = 0
+		row.Holds = nil
 		return nil
 	})
 	if err != nil {

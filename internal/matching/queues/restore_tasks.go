@@ -35,7 +35,8 @@ func (q *Queues) RestoreTasks(ctx context.Context, req *v1.RestoreTasksRequest) 
 	if err != nil {
 		return nil, err
 	}
-	resp, count := &v1.RestoreTasksResponse{}, int64(len(req.GetTasks()))
+	resp := &v1.RestoreTasksResponse{}
+	count := int64(len(req.GetTasks()))
 	if row.GetRestoredBackup() == req.GetBackup() && !req.GetAgain() {
 		resp.Repeated = min(max(row.GetRestoredTasks()-req.GetOffset(), 0), count)
 	}
@@ -48,7 +49,8 @@ func (q *Queues) RestoreTasks(ctx context.Context, req *v1.RestoreTasksRequest) 
 		if err != nil {
 			return nil, reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "a task of the backup cannot be read: %v", err)
 		}
-		if m.Number = uint64(i + 1); spec == nil {
+		m.Number = uint64(i + 1)
+		if spec == nil {
 			resp.Expired++
 		} else {
 			tasks = append(tasks, &returning{Message: m, waited: t.GetWaited(), key: keyhome.Of(spec.GetKey(), spec.GetUnique().GetValue())})
@@ -66,12 +68,14 @@ func (q *Queues) RestoreTasks(ctx context.Context, req *v1.RestoreTasksRequest) 
 	if err != nil {
 		return nil, err
 	}
-	resp.Restored, resp.RestoredWaited = int64(len(tasks)-len(left)), countWaited(tasks)-countWaited(left)
+	resp.Restored = int64(len(tasks) - len(left))
+	resp.RestoredWaited = countWaited(tasks) - countWaited(left)
 	if len(left) > 0 { // The next run begins with the first task that is missing.
 		count = resp.Repeated + int64(left[0].Number) - 1
 	}
 	_, err = q.ChangeRow(ctx, row.GetNamespace(), row.GetName(), func(row *v1.StoredQueue) error {
-		row.RestoredBackup, row.RestoredTasks = req.GetBackup(), req.GetOffset()+count
+		row.RestoredBackup = req.GetBackup()
+		row.RestoredTasks = req.GetOffset() + count
 		return nil
 	})
 	return resp, err
@@ -87,7 +91,8 @@ func countWaited(tasks []*returning) (n int64) {
 }
 
 func (q *Queues) queueToRestore(ctx context.Context, req *v1.RestoreTasksRequest) (*v1.StoredQueue, error) {
-	namespace, queue := req.GetNamespace(), req.GetQueue()
+	namespace := req.GetNamespace()
+	queue := req.GetQueue()
 	row, err := q.GetRow(ctx, namespace, queue)
 	if reason.Of(err) == reason.QueueNotFound {
 		_, err = q.CreateQueue(ctx, &v1.CreateQueueRequest{Namespace: namespace, Queue: queue, Config: req.GetConfig()})
@@ -141,11 +146,13 @@ func (q *Queues) onlyMissing(ctx context.Context, row *v1.StoredQueue, tasks []*
 // deliverRestored returns when all tasks have arrived.
 func (q *Queues) deliverRestored(ctx context.Context, row *v1.StoredQueue, tasks []*returning) (err error) {
 	for pause := pace.Doubling(firstPause, lastPause); ; {
-		byHome, placement := map[int32][]*returning{}, PlacementOf(row)
+		byHome := map[int32][]*returning{}
+		placement := PlacementOf(row)
 		for _, t := range tasks {
 			home := placement.Home(t.ID)
 			if t.home != nil {
-				home, t.home = *t.home, nil
+				home = *t.home
+				t.home = nil
 			} else if t.key != "" {
 				home = keyhome.Home(t.key, CountsOf(row).GetWrite())
 			}
@@ -189,7 +196,8 @@ func (q *Queues) deliverTo(ctx context.Context, row *v1.StoredQueue, home int32,
 	req.Ticket = resp.GetTicket()
 	byNumber := map[uint64]*returning{}
 	for _, t := range tasks {
-		req.Messages, byNumber[t.Number] = append(req.Messages, &v1.DeliverMessagesRequest_Message{Number: t.Number, Row: t.Append(nil)}), t
+		req.Messages = append(req.Messages, &v1.DeliverMessagesRequest_Message{Number: t.Number, Row: t.Append(nil)})
+		byNumber[t.Number] = t
 	}
 	if err := q.callOwner(ctx, id, call); err != nil {
 		return nil, err

@@ -63,7 +63,9 @@ func (r Restore) Row(row []byte) ([]byte, error) {
 // Encode is Row for a row that is decoded already, which it changes.
 func (r Restore) Encode(q *v1.StoredQueue) ([]byte, error) {
 	if r.PausedBy != "" && !q.GetPaused() {
-		q.Paused, q.PausedAt, q.PausedBy = true, timestamppb.New(r.Now), r.PausedBy
+		q.Paused = true
+		q.PausedAt = timestamppb.New(r.Now)
+		q.PausedBy = r.PausedBy
 	}
 	if r.Frozen && q.GetFrozenAt() == 0 {
 		q.FrozenAt = r.Backup.UnixNano()
@@ -81,7 +83,8 @@ func RowOf(root routing.Partition) (hash uint32, key []byte) {
 
 // LostRow returns a row for a queue of which only partitions are left. Any of them may have any ID or key.
 func LostRow(q *v1.StoredQueue, partitions int32, now time.Time) ([]byte, error) {
-	q.CreatedAt, q.WritePartitions = timestamppb.New(now), partitions
+	q.CreatedAt = timestamppb.New(now)
+	q.WritePartitions = partitions
 	if err := overtake(q, Revision{partitions: partitions}, now.UnixNano()); err != nil {
 		return nil, err
 	}
@@ -92,7 +95,8 @@ func LostRow(q *v1.StoredQueue, partitions int32, now time.Time) ([]byte, error)
 func (q *Queues) StoreRestored(sequenceBase uint64) {
 	q.sequenceBase.Store(sequenceBase)
 	q.table.mu.Lock()
-	q.table.now, q.table.before = map[QueueName]*queueEntry{}, nil
+	q.table.now = map[QueueName]*queueEntry{}
+	q.table.before = nil
 	q.table.mu.Unlock()
 	if q.restored != nil {
 		q.restored()

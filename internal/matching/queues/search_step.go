@@ -185,7 +185,10 @@ func (s *searchStep) describe(e *rows.Entry) (*v1.Task, error) {
 		return nil, err
 	}
 	task := TaskProto(f, s.id, s.maxAttempts, s.clock)
-	task.Payload, task.PayloadFormat, task.JsonBytes, task.Headers = nil, nil, nil, nil
+	task.Payload = nil
+	task.PayloadFormat = nil
+	task.JsonBytes = nil
+	task.Headers = nil
 	if task.State == v1.TaskState_TASK_STATE_MOVED {
 		task.Death = nil // as in GetTask
 	}

@@ -70,7 +70,7 @@ func (q *Queues) SearchTasks(ctx context.Context, req *v1.SearchTasksRequest) (*
 	s := &taskSearch{q: q, req: req, filter: string(filter), resp: &v1.SearchTasksResponse{}, partitions: map[uint64]*searchedPartition{}}
 	s.token.At = cmp.Or(boundOf(req.GetFilter().GetAddedBefore()), rows.Never)
 	list := fmt.Sprintf("newest tasks of %s %q %q %s", req.GetNamespace(), req.GetQueue(), req.GetText(), filter)
-	if b, err := readPageToken(req.GetPageToken(), list); err != nil || b != nil && rows.Decode(b, &s.token) != nil {
+	if b, err := readPageToken(req.GetPageToken(), list); err != nil || (b != nil && rows.Decode(b, &s.token) != nil) {
 		return nil, errPageToken
 	}
 	if err := s.open(ctx); err != nil {
@@ -138,7 +138,7 @@ func (s *taskSearch) openPartition(ctx context.Context, row *v1.StoredQueue, id 
 	for part := range rows.Parts {
 		// A task of an earlier part may get here during the call.
 		tasks += sources.Count(&m, part)
-		if tasks == 0 || part == rows.PartKept && !sources.Kept {
+		if tasks == 0 || (part == rows.PartKept && !sources.Kept) {
 			source.Skip(part)
 		}
 	}
@@ -227,7 +227,7 @@ func (s *taskSearch) listFronts(ctx context.Context) (bool, error) {
 			}
 			t.frontCursor = res.cursor
 			done = res.done
-			if err != nil || !done && s.room() <= 0 {
+			if err != nil || (!done && s.room() <= 0) {
 				return false, err
 			}
 		}

@@ -117,8 +117,10 @@ func (q *Queues) RedriveFromStep(ctx context.Context, req *v1.RedriveFromStepReq
 	var unsure error // A second try could discard what the task has done since the first.
 	err = q.find(ctx, req.GetNamespace(), req.GetQueue(), req.GetId(), req.GetKey(), func(peer v1.MatchingServiceServer, h *v1.PartitionHeader) (outcome, error) {
 		r, err := peer.PartitionRedriveFromStep(ctx, &v1.PartitionRedriveFromStepRequest{Header: h, Request: req})
-		if resp = r.GetResponse(); reason.Of(err) == reason.OutcomeUnknown {
-			unsure, err = err, nil
+		resp = r.GetResponse()
+		if reason.Of(err) == reason.OutcomeUnknown {
+			unsure = err
+			err = nil
 		}
 		return refusedOutcome(err), err
 	})

@@ -42,7 +42,8 @@ func EndedTask(f *rows.Found, id routing.Partition) *v1.Task {
 		t.ErrorHeadline = errorgroup.TypedHeadline(f.ErrorType, t.LastError)
 	}
 	if k.HasResult() {
-		t.ResultState, t.ResultKeptUntil = v1.ResultState_RESULT_STATE_KEPT, Timestamp(k.ResultKeptUntil())
+		t.ResultState = v1.ResultState_RESULT_STATE_KEPT
+		t.ResultKeptUntil = Timestamp(k.ResultKeptUntil())
 	} else if k.ResultUntil != 0 {
 		t.ResultState = v1.ResultState_RESULT_STATE_EXPIRED
 	}
@@ -88,7 +89,8 @@ func TaskProto(f *rows.Found, id routing.Partition, maxAttempts int32, c search.
 		t.WorkerVersion = f.WorkerVersion
 		t.LeasedAt, t.LeaseRenewedAt = Timestamp(f.StartedAt+c.Drift), Timestamp(f.RenewedAt+c.Drift)
 	case search.Held:
-		if t.HeldBy = holdReasonProto(&f.Held); f.Held.Suspended() {
+		t.HeldBy = holdReasonProto(&f.Held)
+		if f.Held.Suspended() {
 			t.RunAt = Timestamp(rows.WallTime(f.Held.At, c.Drift))
 		}
 	case search.Dead:

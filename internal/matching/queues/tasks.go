@@ -107,7 +107,8 @@ func (q *Queues) addTogether(ctx context.Context, req *v1.AddTasksRequest) (*v1.
 
 // addSplit adds the tasks of a batch that have no result yet, split by partition.
 func (q *Queues) addSplit(ctx context.Context, e *queueEntry, k *known, req *v1.AddTasksRequest, out *v1.AddTasksResponse) error {
-	tasks, results := req.GetTasks(), out.Results
+	tasks := req.GetTasks()
+	results := out.Results
 	n := k.counts.GetWrite()
 	at := make([]int32, len(tasks))
 	same := true

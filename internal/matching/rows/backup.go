@@ -12,7 +12,7 @@ import (
 // TaskRow reports whether a row is the body or the state of a task, and of which one.
 func TaskRow(space keyspace.Space, key []byte) (seq uint64, body, ok bool) {
 	_, state := stateOfSpace[space]
-	if body = space == SpaceBacklog || space == SpaceDeferred; !body && !state || len(key) < 16 {
+	if body = space == SpaceBacklog || space == SpaceDeferred; (!body && !state) || len(key) < 16 {
 		return 0, false, false
 	}
 	return LastSeq(key), body, true

@@ -19,7 +19,8 @@ func (c *checker) journal(key, _ []byte) {
 		c.intact(&Gathered{}, "")
 	case key[partAt] == partHead:
 		j := new(Journal)
-		if seq := c.seqOf(key[:partAt], partAt); c.intact(j, "") {
+		seq := c.seqOf(key[:partAt], partAt)
+		if c.intact(j, "") {
 			c.Census.Bytes += j.Size()
 		} else {
 			c.needHead(seq)
@@ -50,7 +51,8 @@ func (c *checker) step() {
 	if !c.intact(s, "; a step runs again, a signal or message is lost, or a wait for children lasts until its deadline") {
 		return
 	}
-	if c.needHead(s.Seq); s.Type.Indexed() && c.lacks(s.Index()) {
+	c.needHead(s.Seq)
+	if s.Type.Indexed() && c.lacks(s.Index()) {
 		c.report(fmt.Sprintf("step %q cannot be found by its name", s.Name), "rebuild the index")
 		c.put(s.Index())
 	}
@@ -67,8 +69,11 @@ func (c *checker) needHead(seq uint64) {
 	extended := false
 	err := c.view.Scan(SpaceJournals, journalKey(c.UID, seq, partSteps), journalKey(c.UID, seq, partSent), false, func(_, value []byte) bool {
 		if s := new(Step); Decode(value, s) == nil {
-			j.Last, j.Entries, j.Bytes = max(j.Last, s.Number), j.Entries+1, j.Bytes+s.Size()
-			if j.Epoch, j.Advances = max(j.Epoch, s.Epoch), max(j.Advances, s.Advances); s.State == StepWaiting && s.Type.Called() {
+			j.Last = max(j.Last, s.Number)
+			j.Entries = j.Entries + 1
+			j.Bytes = j.Bytes + s.Size()
+			j.Epoch, j.Advances = max(j.Epoch, s.Epoch), max(j.Advances, s.Advances)
+			if s.State == StepWaiting && s.Type.Called() {
 				j.Waiting = s.Number
 			}
 			extended = extended || s.Extensions != ""
@@ -77,14 +82,16 @@ func (c *checker) needHead(seq uint64) {
 				unread = append(unread, s.AsUnread())
 			}
 		} else if chunk := new(LogChunk); Decode(value, chunk) == nil {
-			j.LogLines, j.LogBytes = chunk.Last, j.LogBytes+chunk.Size()
+			j.LogLines = chunk.Last
+			j.LogBytes = j.LogBytes + chunk.Size()
 		}
 		return true
 	})
 	if extended {
 		j.Extend(state, nil, unread)
 	}
-	if c.err = cmp.Or(c.err, err); j.Size() > 0 {
+	c.err = cmp.Or(c.err, err)
+	if j.Size() > 0 {
 		c.report("the counts of a task's steps and log are missing", "recompute them")
 		c.put(j)
 		c.Census.Bytes += j.Size()

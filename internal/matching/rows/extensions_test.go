@@ -37,9 +37,13 @@ var versionsWithExtensions = map[string]any{
 		b.Extensions, b.Format = b.Extensions.WithOptions(Options{1, 2, -1}), FormatJSONBytes
 		b.SetParents([]Parent{{sampleID, "parents", "key"}})
 	}),
-	"meta 7, with kept tasks": sample(plainMeta, tagged, func(m *Meta) { m.LastEnded, m.Kept, m.Checkpoints = 1, KeptCounts{2, 3, [KeptLanes]int64{4, 5}, 0}, 6 }),
-	"kept 1":                  &Kept{1, sampleID, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, "worker", "v1", ""},
-	"fires 2, with an owner":  sample(ScheduleState{CreatedAt: 1}, func(s *ScheduleState) { s.SetOwner("shop", 2) }),
+	"meta 7, with kept tasks": sample(plainMeta, tagged, func(m *Meta) {
+		m.LastEnded = 1
+		m.Kept = KeptCounts{2, 3, [KeptLanes]int64{4, 5}, 0}
+		m.Checkpoints = 6
+	}),
+	"kept 1":                 &Kept{1, sampleID, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, "worker", "v1", ""},
+	"fires 2, with an owner": sample(ScheduleState{CreatedAt: 1}, func(s *ScheduleState) { s.SetOwner("shop", 2) }),
 	"journal 2": sample(Journal{Seq: 1}, func(j *Journal) {
 		j.Extend(RunState{1, 2, true, 3, 4, 5, "step", true, true, 6, 7, 8}, []OpenWait{{9, StepSleep, 10}}, []UnreadMessage{{11, MessageNameHash("name"), 12}})
 	}),

@@ -59,8 +59,14 @@ func (b *Batch) attachFailure(bodySpace keyspace.Space, bodyKey, messageKey []by
 // Failure reads a MessageFailure.
 func (m *Message) Failure() (f Failure, task Body, err error) {
 	r := Reader{Rest: m.Body}
-	f.Cause, f.Error.DetailsFormat, f.Attempts = m.Cause, r.Byte(), int32(r.uvarint())
-	if f.Error.Type, f.Error.Message, f.Error.Stack, f.Error.Details = r.str(), r.str(), r.str(), r.str(); r.Bad {
+	f.Cause = m.Cause
+	f.Error.DetailsFormat = r.Byte()
+	f.Attempts = int32(r.uvarint())
+	f.Error.Type = r.str()
+	f.Error.Message = r.str()
+	f.Error.Stack = r.str()
+	f.Error.Details = r.str()
+	if r.Bad {
 		return f, task, Corrupt("failure in the outbox")
 	}
 	err = task.Decode(r.Rest)
@@ -71,7 +77,8 @@ func (m *Message) Failure() (f Failure, task Body, err error) {
 // key with a length, and its beginning.
 func attachRow(to Writer, before []byte, space keyspace.Space, key, target []byte) error {
 	r := Reader{Rest: target}
-	newSpace, newKey := keyspace.Space(r.Byte()), r.strBytes()
+	newSpace := keyspace.Space(r.Byte())
+	newKey := r.strBytes()
 	if r.Bad {
 		return Corrupt("operation")
 	}

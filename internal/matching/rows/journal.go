@@ -158,7 +158,8 @@ func (s *Step) Key(uid uint64) (keyspace.Space, []byte) {
 // Size is what the entry counts towards limits. It is part of the format, since the Journal has the sum.
 func (s *Step) Size() int64 {
 	const fixed = 128
-	e, t := &s.Error, &s.Task
+	e := &s.Error
+	t := &s.Task
 	return int64(fixed + 2*len(s.Name) + len(s.Value) + len(s.Signals) + len(e.Type) + len(e.Message) + len(e.Stack) + len(e.Details) +
 		len(t.Queue) + len(t.Key) + len(t.Kind))
 }
@@ -252,7 +253,8 @@ func (c *LogChunk) SetLines(lines []LogLine) {
 func (c *LogChunk) Lines() (lines []LogLine) {
 	for r := (Reader{Rest: []byte(c.Text)}); len(r.Rest) > 0; {
 		var l LogLine
-		if r.fields(l.Fields()); r.Bad {
+		r.fields(l.Fields())
+		if r.Bad {
 			break
 		}
 		lines = append(lines, l)

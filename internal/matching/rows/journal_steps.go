@@ -23,7 +23,7 @@ func (r *RewindTo) Key(uid uint64) (keyspace.Space, []byte) {
 
 // CanRewind reports whether a task can be redriven from a step: it is dead, suspended or waiting for a retry.
 func (t *StoredTask) CanRewind() bool {
-	return t.State == StoredDead || t.State == StoredScheduled && t.Attempt > 0 || t.Held.Reasons&HeldByWait != 0
+	return t.State == StoredDead || (t.State == StoredScheduled && t.Attempt > 0) || t.Held.Reasons&HeldByWait != 0
 }
 
 // ReadSteps sets Steps, with at most limit waits.
@@ -105,7 +105,7 @@ func (j *Journal) failedAt(v View, uid uint64) (string, error) {
 	}
 	last := &Step{Seq: j.Seq, Number: j.Last}
 	_, err := Get(v, uid, last)
-	if last.State == StepFailed || last.State == StepRetrying || last.Type == StepChild && j.Failed {
+	if last.State == StepFailed || last.State == StepRetrying || (last.Type == StepChild && j.Failed) {
 		return last.Name, err
 	}
 	return "", err

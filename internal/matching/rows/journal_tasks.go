@@ -64,9 +64,11 @@ func FindLease(v View, t routing.Token) (*Lease, error) {
 
 // FindDeferred finds a task by its sequence number. It counts as Gone unless its body is deferred.
 func FindDeferred(v View, uid, seq uint64) (f Found, err error) {
-	f.Seq, f.Loc = seq, deferred
+	f.Seq = seq
+	f.Loc = deferred
 	ok, err := f.fillBody(v, uid)
-	if f.Gone = !ok; ok {
+	f.Gone = !ok
+	if ok {
 		err = f.findState(v, uid)
 	}
 	return f, err
@@ -87,7 +89,8 @@ func (c *Caller) Lane() OutboxLane { return NoteLane(c.Queue, c.Partition) }
 
 // SetCaller makes a task a child.
 func (t *Body) SetCaller(c *Caller) {
-	if t.Ties = t.Ties.With(0); c.Gathers {
+	t.Ties = t.Ties.With(0)
+	if c.Gathers {
 		t.Ties.Flags |= TieGathered
 	}
 	t.Ties.Caller = string(Encode(c))
@@ -197,7 +200,8 @@ func OpenChildren(v View, uid uint64, from []byte, limit int) (children []StepTa
 		from = first
 	}
 	err = v.Scan(SpaceJournals, from, journalKey(uid, SeqEnd, partHead), false, func(key, value []byte) bool {
-		if limit--; limit < 0 {
+		limit--
+		if limit < 0 {
 			next = bytes.Clone(key)
 		} else if s := new(Step); len(key) > len(first) && key[len(first)-1] == partSteps && Decode(value, s) == nil && s.Type == StepChild && (s.State == StepWaiting || s.Dead) {
 			children = append(children, s.Task)

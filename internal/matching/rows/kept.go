@@ -83,7 +83,7 @@ const (
 func (k *Kept) Due() (due [KeptLanes]int64) {
 	r := k.Retention()
 	due[ResultLane] = k.ResultDue()
-	if r.Has(Unmeasured) || !k.HasResult() && !k.Whole() {
+	if r.Has(Unmeasured) || (!k.HasResult() && !k.Whole()) {
 		due[ResultLane] = min(cmp.Or(due[ResultLane], Never), k.CompletedAt+OutcomeWindow)
 	}
 	if !r.Has(ExtraBody) {

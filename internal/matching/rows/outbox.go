@@ -115,7 +115,7 @@ func DecodeMessage(number uint64, b []byte) (Message, error) {
 		m.Cause = r.extensions(r.strBytes()).cause()
 	}
 	// An unknown kind is an error. Skipping the message could lose a task that exists nowhere else.
-	if r.Bad || version != FormatV1 && version != extendedRecord || m.Kind == 0 || m.Kind > MessageReport {
+	if r.Bad || (version != FormatV1 && version != extendedRecord) || m.Kind == 0 || m.Kind > MessageReport {
 		return Message{}, Corrupt("message")
 	}
 	m.Body = r.Rest

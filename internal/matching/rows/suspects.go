@@ -19,7 +19,7 @@ func readSuspects(v View, uid uint64) (map[uint64]Suspicion, error) {
 
 func (c *checker) suspect(key, value []byte) {
 	seq := c.seqOf(key, 16)
-	if _, leased := c.lease(seq); len(value) != 2 || !leased && c.bodyAt(deferred, seq) == nil {
+	if _, leased := c.lease(seq); len(value) != 2 || (!leased && c.bodyAt(deferred, seq) == nil) {
 		c.discard("the row is damaged, or leads to no task")
 	}
 }

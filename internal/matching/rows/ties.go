@@ -125,7 +125,8 @@ func readTies(r *Reader) *Ties {
 		t.Flags, t.Origin = t.Flags&^tieOrigin, int64(r.uvarint())
 	}
 	if t.Has(tieCaller) {
-		t.Flags, t.Caller = t.Flags&^tieCaller, r.str()
+		t.Flags = t.Flags &^ tieCaller
+		t.Caller = r.str()
 	}
 	if t.Has(tieAge) {
 		t.Flags &^= tieAge

@@ -449,7 +449,7 @@ func (e *Entry) ReadHead() error {
 		return err
 	}
 	e.haveHead, e.ID, e.AddedAt, e.Size = true, routing.TaskID(body[2:]), BodyAddedAt(body), len(body)
-	if e.State == StoredFresh && !e.Gone || e.keptBody {
+	if (e.State == StoredFresh && !e.Gone) || e.keptBody {
 		return nil
 	}
 	// The head must outlast ReadState. Leaving out the payload keeps the copy small.

@@ -31,7 +31,8 @@ func (svc *Service) doChores(ctx context.Context, p job.Partition) error {
 	var next int64
 	now := p.Time()
 	due, err := job.View(ctx, p, func(v *storage.View) (due []*rows.Chore, err error) {
-		seqs, next = nil, 0
+		seqs = nil
+		next = 0
 		err = rows.Each(v, p.UID(), &rows.Chore{At: review.First}, &rows.Chore{At: rows.Never}, func(c *rows.Chore) bool {
 			// A second chore of a task has to see what the first has done.
 			if c.At > now || len(due) == job.PageRows || slices.Contains(seqs, c.Seq) {
@@ -48,7 +49,8 @@ func (svc *Service) doChores(ctx context.Context, p job.Partition) error {
 	}
 	_, err = svc.edit(ctx, p, seqs, func(pl *plan) error {
 		for _, c := range due {
-			if pl.NextChore = &c.At; pl.full() {
+			pl.NextChore = &c.At
+			if pl.full() {
 				return nil
 			}
 			f, err := rows.FindDeferred(pl.View, pl.UID, c.Seq)

@@ -42,12 +42,14 @@ func (all *locks) use(seq uint64, n int) *lock {
 	defer all.mu.Unlock()
 	l := all.held[seq]
 	if l == nil {
-		if l = (&lock{turn: make(chan struct{}, 1)}); all.held == nil {
+		l = (&lock{turn: make(chan struct{}, 1)})
+		if all.held == nil {
 			all.held = map[uint64]*lock{}
 		}
 		all.held[seq] = l
 	}
-	if l.users += n; l.users == 0 {
+	l.users += n
+	if l.users == 0 {
 		delete(all.held, seq)
 	}
 	return l

@@ -33,7 +33,8 @@ func New(n *job.Node, e Engine) *Service { return &Service{n, e} }
 
 // Site describes a partition to package journal.
 func (svc *Service) Site(v rows.View, p job.Partition) journal.Site {
-	now, q := svc.Now(), p.Settings()
+	now := svc.Now()
+	q := p.Settings()
 	return journal.Site{View: v, ID: p.ID(), UID: p.UID(), Wall: now, Time: p.Time(), Drift: p.Clock(now).Drift, MaxAttempts: q.MaxAttempts, Ordered: q.Ordered,
 		Retry: q.Retry, OldFormat: svc.Level.Level() < feature.Fifth}
 }
@@ -50,7 +51,8 @@ type plan struct {
 
 func (pl *plan) add(r *journal.Run) error {
 	e, err := r.Finish()
-	pl.Edits, pl.effort = append(pl.Edits, e), pl.effort+r.Effort+int64(len(e.Body))
+	pl.Edits = append(pl.Edits, e)
+	pl.effort = pl.effort + r.Effort + int64(len(e.Body))
 	return err
 }
 

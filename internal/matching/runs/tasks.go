@@ -53,7 +53,8 @@ func (svc *Service) editTask(ctx context.Context, h *v1.PartitionHeader, req job
 }
 
 func (svc *Service) PartitionSignalTask(ctx context.Context, preq *v1.PartitionSignalTaskRequest) (*v1.PartitionSignalTaskResponse, error) {
-	req, resp := preq.GetRequest(), &v1.PartitionSignalTaskResponse{}
+	req := preq.GetRequest()
+	resp := &v1.PartitionSignalTaskResponse{}
 	err := svc.editTask(ctx, preq.GetHeader(), req, func(r *journal.Run, f *rows.Found) (err error) {
 		if resp.Response, err = r.Signal(req.GetName(), req.GetValue()); resp.Response == nil {
 			return cmp.Or(err, queues.GoneError(req.GetId(), f))
@@ -104,7 +105,8 @@ func (svc *Service) PartitionResumeTask(ctx context.Context, preq *v1.PartitionR
 }
 
 func (svc *Service) PartitionRedriveFromStep(ctx context.Context, preq *v1.PartitionRedriveFromStepRequest) (*v1.PartitionRedriveFromStepResponse, error) {
-	req, resp := preq.GetRequest(), &v1.RedriveFromStepResponse{}
+	req := preq.GetRequest()
+	resp := &v1.RedriveFromStepResponse{}
 	err := svc.editTask(ctx, preq.GetHeader(), req, func(r *journal.Run, f *rows.Found) (err error) {
 		if f.Gone {
 			return queues.GoneError(req.GetId(), f)

@@ -50,7 +50,8 @@ func editLeased[T leased](ctx context.Context, svc *Service, at routing.Partitio
 		places := map[routing.Token][]int{}
 		for i, item := range items {
 			t, err := parseToken(p, item.GetLeaseToken())
-			if errs[i] = err; err != nil {
+			errs[i] = err
+			if err != nil {
 				continue
 			}
 			if places[t] = append(places[t], i); len(places[t]) == 1 {
@@ -61,7 +62,8 @@ func editLeased[T leased](ctx context.Context, svc *Service, at routing.Partitio
 		err := locked(ctx, p, seqs, func() (err error) {
 			refusals, err = svc.underLeases(ctx, p, leases, func(r *journal.Run, t routing.Token) {
 				for _, i := range places[t] {
-					if errs[i] = errLater; r.Effort < maxEffort {
+					errs[i] = errLater
+					if r.Effort < maxEffort {
 						errs[i] = decide(r, i)
 					}
 				}
@@ -103,14 +105,17 @@ func (svc *Service) underLeases(ctx context.Context, p job.Partition, leases []r
 	pl, err := job.View(ctx, p, func(v *storage.View) (*plan, error) {
 		pl := &plan{Site: svc.Site(v, p)}
 		for k, t := range leases {
-			if refusals[k] = errLater; pl.full() {
+			refusals[k] = errLater
+			if pl.full() {
 				continue
 			}
 			l, err := rows.FindLease(v, t)
-			if refusals[k] = errLost; l != nil {
+			refusals[k] = errLost
+			if l != nil {
 				r := journal.OpenLeased(pl.Site, t.Seq, l)
 				decide(r, t)
-				refusals[k], err = nil, pl.add(r)
+				refusals[k] = nil
+				err = pl.add(r)
 			}
 			if err != nil {
 				return nil, err
@@ -269,7 +274,8 @@ func (svc *Service) AddJournals(ctx context.Context, p job.Partition, poll *part
 
 func (svc *Service) readJournals(ctx context.Context, p job.Partition, poll *partition.Poll, tasks []*v1.LeasedTask) error {
 	return svc.StoreError(p.View(ctx, func(v *storage.View) (err error) {
-		site, room := svc.Site(v, p), int64(polledBytes)
+		site := svc.Site(v, p)
+		room := int64(polledBytes)
 		for i := 0; i < len(tasks) && err == nil; i++ {
 			if g := &poll.Granted[i]; g.HasSteps {
 				tasks[i].Journal, err = journal.ForWorker(site, g.Seq, 1, &room)

@@ -60,7 +60,9 @@ func Explain(s *v1.Schedule) {
 	if err != nil {
 		return
 	}
-	if s.Description, s.Warnings = intervalWords(time.Duration(t.every)), doubts(s.Spec); t.cron != nil {
+	s.Description = intervalWords(time.Duration(t.every))
+	s.Warnings = doubts(s.Spec)
+	if t.cron != nil {
 		s.Description = t.cron.Words()
 	}
 }

@@ -95,7 +95,7 @@ func (f *Filter) match(e *rows.Entry, c Clock) (bool, error) {
 	}
 	err = e.ReadSteps()
 	prefix, open := strings.CutSuffix(f.Step, "*")
-	return slices.ContainsFunc(e.Steps, func(name string) bool { return name == f.Step || open && strings.HasPrefix(name, prefix) }), err
+	return slices.ContainsFunc(e.Steps, func(name string) bool { return name == f.Step || (open && strings.HasPrefix(name, prefix)) }), err
 }
 
 func (f *Filter) matchTask(e *rows.Entry, c Clock) (bool, error) {

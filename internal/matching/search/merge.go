@@ -90,7 +90,7 @@ func (s *Source) unread() (rows.Part, bool) {
 // peek returns the next item, whose Seq is 0 if there is none. Of a task that has gone on between two reads, the later state counts.
 func (s *Source) peek() (next Item) {
 	for _, items := range s.items {
-		if len(items) > 0 && (items[0].Seq > next.Seq || items[0].Seq == next.Seq && items[0].Match != "") {
+		if len(items) > 0 && (items[0].Seq > next.Seq || (items[0].Seq == next.Seq && items[0].Match != "")) {
 			next = items[0]
 		}
 	}
@@ -189,7 +189,7 @@ func (m *Merge) Take() string {
 		return ""
 	}
 	s.NotAfter = rows.Never
-	if item.AddedAt < m.place.At || item.AddedAt == m.place.At && s.UID < m.place.UID {
+	if item.AddedAt < m.place.At || (item.AddedAt == m.place.At && s.UID < m.place.UID) {
 		m.place = Place{At: item.AddedAt, UID: s.UID}
 	}
 	m.Advanced = true

@@ -60,7 +60,8 @@ func (q *Query) matchText(e *rows.Entry) (bool, error) {
 }
 
 func (q *Query) inHead(e *rows.Entry) bool {
-	t, h := q.text, &e.Head
+	t := q.text
+	h := &e.Head
 	if t.In(h.Kind) || t.In(h.Key) || t.In(e.Unique()) || t.In(h.FairKey) || t.In([]byte(e.LastError)) {
 		return true
 	}

@@ -50,7 +50,7 @@ func fold(buffer, text []byte) []byte {
 	for i, c := range text {
 		bits |= c
 		if c <= ' ' && isSpace(c) {
-			if n > 0 && isPunctuation(out[n-1]) || i+1 < len(text) && (isSpace(text[i+1]) || isPunctuation(text[i+1])) {
+			if (n > 0 && isPunctuation(out[n-1])) || (i+1 < len(text) && (isSpace(text[i+1]) || isPunctuation(text[i+1]))) {
 				continue
 			}
 			c = ' '

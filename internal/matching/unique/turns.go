@@ -70,7 +70,7 @@ type Value struct {
 // for it, and so for its parents.
 func (v *Value) heir(t *Task) (heir *Task) {
 	// Dependents must not be passed to a task that may be waiting for them, as a dependent or in a group.
-	if t.Stepped || t.binds() || t.Watched && v.Grouped {
+	if t.Stepped || t.binds() || (t.Watched && v.Grouped) {
 		return nil
 	}
 	for i := range v.Tasks {

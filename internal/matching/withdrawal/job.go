@@ -31,7 +31,8 @@ func (svc *Service) Withdraw(p job.Partition) job.Round {
 			}
 			next = nil
 			if len(page) > job.PageRows {
-				page, next = page[:job.PageRows], page[job.PageRows]
+				next = page[job.PageRows]
+				page = page[:job.PageRows]
 			}
 			open, err := svc.withdrawPage(ctx, p, page)
 			problem = cmp.Or(problem, err)

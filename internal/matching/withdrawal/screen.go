@@ -57,7 +57,7 @@ func (svc *Service) NewScreen(at routing.Partition, o Options) *Screen {
 // Verdict returns what is known about a task of the view.
 func (s *Screen) Verdict(v rows.View, uid uint64, f *rows.Found) (handling.Verdict, error) {
 	// A dead letter that stays in its queue does not go back to its work.
-	if s == nil || !handling.Concerns(&f.StoredTask) || !isDead(f) || !s.Moves && f.Body.IsLetter() {
+	if s == nil || !handling.Concerns(&f.StoredTask) || !isDead(f) || (!s.Moves && f.Body.IsLetter()) {
 		return handling.Unhandled, nil
 	}
 	key := death{f.Seq, f.DeadAt}
@@ -169,7 +169,7 @@ func (s *Screen) findObsolete(ctx context.Context) error {
 
 // surelyTakes is Selects without the tasks that may be skipped because of others.
 func (s *Screen) surelyTakes(f *rows.Found) bool {
-	if s.Moves && (f.Ties.Has(rows.TieSteps|rows.TieGathered) || f.DiedOfDependency()) || s.SkipHandled && f.Ties.Has(rows.TieGathered) {
+	if (s.Moves && (f.Ties.Has(rows.TieSteps|rows.TieGathered) || f.DiedOfDependency())) || (s.SkipHandled && f.Ties.Has(rows.TieGathered)) {
 		return false
 	}
 	return s.Selects(f)

@@ -102,7 +102,7 @@ func (svc *Service) judgeByCallers(ctx context.Context, at routing.Partition, ch
 // DescribeHandling adds to a task whether its failure was handled, and where its handler is now. What cannot be read is left out.
 func (svc *Service) DescribeHandling(ctx context.Context, p job.Partition, f *rows.Found, t *v1.Task) {
 	held := f.Held.Reasons&rows.HeldByHandler != 0
-	if !held && (!isDead(f) || !handling.Concerns(&f.StoredTask)) || svc.Level.Level() < feature.Fifth {
+	if (!held && (!isDead(f) || !handling.Concerns(&f.StoredTask))) || svc.Level.Level() < feature.Fifth {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, adviceTime)

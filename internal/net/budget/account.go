@@ -107,7 +107,8 @@ func (a *Account) take(k kind, n int64) (Hold, error) {
 // tryTake holds n bytes, or returns the limit that has no room for them.
 func (a *Account) tryTake(k kind, n int64, reserve bool) (Hold, *limit) {
 	p := a.pool
-	bytes, ceiling := p.counted(n), amount{p.node.ceiling(n), p.connection.ceiling(n)}
+	bytes := p.counted(n)
+	ceiling := amount{p.node.ceiling(n), p.connection.ceiling(n)}
 	if reserve {
 		ceiling = amount{p.node.reserveCeiling(), p.connection.reserveCeiling()}
 	}

@@ -51,12 +51,14 @@ func (a *Account) Reserve(ctx context.Context, method string, request *Hold, n i
 	if a == nil || n == 0 {
 		return Hold{}, nil
 	}
-	p, t := a.pool, &a.pool.turns
+	p := a.pool
+	t := &a.pool.turns
 	w := &waiter{account: a, wants: int64(n), holds: waiterBytes + request.bytes.node, admitted: make(chan struct{})}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	l := t.join(w, method)
-	if t.serve(); w.room.account != nil {
+	t.serve()
+	if w.room.account != nil {
 		return w.room, nil
 	}
 	full := t.overflows(l, a)
@@ -99,7 +101,8 @@ func (t *turns) join(w *waiter, method string) *lane {
 	a.mu.Unlock()
 	i := slices.IndexFunc(t.lanes, func(l *lane) bool { return l.owner == owner && l.method == method })
 	if i < 0 {
-		i, t.lanes = len(t.lanes), append(t.lanes, &lane{owner: owner, method: method})
+		i = len(t.lanes)
+		t.lanes = append(t.lanes, &lane{owner: owner, method: method})
 	}
 	l := t.lanes[i]
 	l.waiters = append(l.waiters, w)
@@ -146,8 +149,10 @@ func (t *turns) serve() {
 		case &w.account.pool.node:
 			return
 		default:
-			if k++; k == len(l.waiters) {
-				i, k = i+1, 0
+			k++
+			if k == len(l.waiters) {
+				i = i + 1
+				k = 0
 			}
 		}
 	}
@@ -155,7 +160,8 @@ func (t *turns) serve() {
 
 // admit gives a waiter its room, or returns the limit that has none.
 func (t *turns) admit(w *waiter) (full *limit) {
-	a, p := w.account, w.account.pool
+	a := w.account
+	p := w.account.pool
 	n := p.counted(w.wants)
 	switch {
 	case a.turns.reserved > 0 && a.turns.reserved+n.connection > p.connection.forReserved():

@@ -161,10 +161,12 @@ func (c *Client) dial() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	// A server that is stopping or frozen looks the same as one that does not know the protocol.
-	if c.pause = retry.Doubling(notSpokenAtFirst, notSpokenFor).After(c.pause); !errors.Is(err, ErrNotSpoken) {
+	c.pause = retry.Doubling(notSpokenAtFirst, notSpokenFor).After(c.pause)
+	if !errors.Is(err, ErrNotSpoken) {
 		c.pause = redialPause
 	}
-	c.failed, c.retryAt = err, time.Now().Add(c.pause)
+	c.failed = err
+	c.retryAt = time.Now().Add(c.pause)
 	if c.closed {
 		if c.failed = errClosed; err == nil {
 			x.Close()

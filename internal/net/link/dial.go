@@ -32,7 +32,8 @@ func Secure(host string, config func() *tls.Config, dial Dialer) Dialer {
 		}
 		settings := cmp.Or(config().Clone(), &tls.Config{})
 		// HTTP/2 is there for those that know only gRPC: without it, they would end the handshake.
-		settings.ServerName, settings.NextProtos = cmp.Or(settings.ServerName, host), []string{ALPN, "h2"}
+		settings.ServerName = cmp.Or(settings.ServerName, host)
+		settings.NextProtos = []string{ALPN, "h2"}
 		c := tls.Client(plain, settings)
 		if err = c.HandshakeContext(ctx); err == nil && c.ConnectionState().NegotiatedProtocol != ALPN {
 			err = ErrNotSpoken

@@ -18,7 +18,9 @@ func TestSend_framesThatWaitAreCopiedOnceAndKeepTheirOrder(t *testing.T) {
 		const frames, size = 64, 250_000
 		near, far := net.Pipe()
 		defer near.Close()
-		from, to, body := newConn(near, size, false), newConn(far, size, false), make([]byte, size)
+		from := newConn(near, size, false)
+		to := newConn(far, size, false)
+		body := make([]byte, size)
 		go func() { _ = from.send(kindResponse, 0, body) }()
 		synctest.Wait()
 

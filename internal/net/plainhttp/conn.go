@@ -94,7 +94,8 @@ func (c *conn) await() bool {
 	if c.SetReadDeadline(time.Now().Add(c.server.IdleTimeout)) != nil {
 		return false
 	}
-	if c.idle.Store(true); c.server.stopping.Load() {
+	c.idle.Store(true)
+	if c.server.stopping.Load() {
 		return false
 	}
 	// Like net/http, it allows for clients that send a line break after a body.

@@ -113,7 +113,8 @@ func (s *Server) remove(c *conn) {
 	c.cancel()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if delete(s.conns, c); s.stopping.Load() && len(s.conns) == 0 {
+	delete(s.conns, c)
+	if s.stopping.Load() && len(s.conns) == 0 {
 		close(s.drained)
 	}
 }

@@ -27,7 +27,7 @@ func (r *Rebalancer) spreadQueues(ctx context.Context, changed <-chan struct{}, 
 		return false
 	}
 	skew := spread.Skew(layout)
-	if skew == 0 || skew == r.futile.skew && changed == r.futile.changed && time.Since(r.futile.at) < spreadRetry {
+	if skew == 0 || (skew == r.futile.skew && changed == r.futile.changed && time.Since(r.futile.at) < spreadRetry) {
 		return false
 	}
 	moved, err := r.exchange(ctx, changed, layout, sets, target)

@@ -64,7 +64,8 @@ func (s *replicaSet) confirm(m *member, rule *v1.PlacementRule) {
 	s.mu.Lock()
 	news := s.master.Load() == m && (s.confirmed != m.ID || s.placement.GetVersion() != rule.GetVersion())
 	if news {
-		s.confirmed, s.placement = m.ID, rule
+		s.confirmed = m.ID
+		s.placement = rule
 	}
 	s.mu.Unlock()
 	if news {

@@ -53,7 +53,8 @@ func RemainsOf(said map[string]*v1.StorageInfoResponse) (r Remains) {
 	}
 	slices.Sort(r.Holders)
 	slices.Sort(r.Damaged)
-	if r.Shared = latest.GetShared(); !r.KeepsStoppedMembers() {
+	r.Shared = latest.GetShared()
+	if !r.KeepsStoppedMembers() {
 		r.Voters, r.Present = len(r.Holders), len(r.Holders)
 		return r
 	}

@@ -31,7 +31,7 @@ func CheckName(fn string) error {
 // checkSize limits the rows that users write directly. Those of other spaces are bounded by their
 // owners, such as tasks by limits.payload_bytes.
 func (t *Tx) checkSize(space Space, keyLen, valueLen int) error {
-	if keyLen <= maxKey && valueLen <= maxValue || space < FirstUserSpace && space != SpaceKV || t.writesTaskRow(space) {
+	if (keyLen <= maxKey && valueLen <= maxValue) || (space < FirstUserSpace && space != SpaceKV) || t.writesTaskRow(space) {
 		return nil
 	}
 	return &shard.Error{Code: shard.ArgumentsTooLarge, Bucket: t.bucket,

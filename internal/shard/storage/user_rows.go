@@ -86,7 +86,7 @@ func (t UserTx) DeleteRange(space Space, from, to []byte) error {
 			}
 		}
 		end := prefixEnd(uid)
-		if end == nil || to != nil && bytes.Compare(to, end) <= 0 {
+		if end == nil || (to != nil && bytes.Compare(to, end) <= 0) {
 			return nil
 		}
 		if bytes.Compare(from, end) < 0 {

@@ -13,7 +13,8 @@ import (
 )
 
 func TestBubbles_comeFromPackageBubble(t *testing.T) {
-	root, plain := os.DirFS(filepath.Join("..", "..", "..")), regexp.MustCompile(`\bsynctest\.Test\(`)
+	root := os.DirFS(filepath.Join("..", "..", ".."))
+	plain := regexp.MustCompile(`\bsynctest\.Test\(`)
 	var found []string
 	require.NoError(t, fs.WalkDir(root, ".", func(path string, d fs.DirEntry, err error) error {
 		switch {

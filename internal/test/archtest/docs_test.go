@@ -214,7 +214,7 @@ func TestDocs_keepThePlacesThatReleasesLinkTo(t *testing.T) {
 	}
 	for place := range strings.FieldsSeq(string(places)) {
 		page, anchor, _ := strings.Cut(place, "#")
-		if text, err := os.ReadFile("../../../" + page); err != nil || anchor != "" && !slices.Contains(anchors(string(text)), anchor) {
+		if text, err := os.ReadFile("../../../" + page); err != nil || (anchor != "" && !slices.Contains(anchors(string(text)), anchor)) {
 			t.Errorf("%s is gone", place)
 		}
 	}

@@ -67,7 +67,8 @@ func (s *scene) fillRuns(suffix string) (paths []string) {
 	id := s.upload(suffix)
 	s.must(s.Call(s.t.Context(), "/queues/uploads/tasks/"+id+":signal", Object{"name": "review", "value": Object{"json": "fine" + suffix}}, nil))
 	s.loseChild(suffix)
-	dead, waiting := "?queue=uploads&id="+id, "?queue=uploads&id="+s.upload(suffix)
+	dead := "?queue=uploads&id=" + id
+	waiting := "?queue=uploads&id=" + s.upload(suffix)
 	return []string{"/task" + dead, "/task/step" + dead + "&entry=step:sizes", "/task" + waiting, "/task/signal" + waiting}
 }
 

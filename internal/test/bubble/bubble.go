@@ -30,7 +30,8 @@ var (
 func enter() {
 	mu.Lock()
 	defer mu.Unlock()
-	if open++; open == 1 {
+	open++
+	if open == 1 {
 		threads = runtime.GOMAXPROCS(1)
 	}
 }
@@ -38,7 +39,8 @@ func enter() {
 func leave() {
 	mu.Lock()
 	defer mu.Unlock()
-	if open--; open == 0 {
+	open--
+	if open == 0 {
 		runtime.GOMAXPROCS(threads)
 	}
 }

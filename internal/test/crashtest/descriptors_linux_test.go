@@ -26,7 +26,8 @@ func TestAttacks_clusterPortsLeaveDescriptorsAndLetNodesIn(t *testing.T) {
 	const limit = 256
 	n, cluster, gossip := newNode(t, t.TempDir()), ports.Address(t), ports.Address(t)
 	n.Set("NODE_NAME=n1", "CLUSTER_ID=c", "CLUSTER_LISTEN="+cluster, "CLUSTER_GOSSIP="+gossip)
-	n.Under, n.Args = withDescriptors(limit), []string{"server"}
+	n.Under = withDescriptors(limit)
+	n.Args = []string{"server"}
 	n.launch()
 	await.NoError(t, "the node serves", func() error { return n.said("serving") })
 	for range 400 {

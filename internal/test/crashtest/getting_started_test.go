@@ -103,7 +103,8 @@ func TestGettingStarted_printsWhatItSays(t *testing.T) {
 			continue
 		default:
 			run := harness.Command(t.Context(), "sh", "-c", here(s.command))
-			run.Dir, run.Env = n.Dir, append(run.Env, "PATH="+path, "SWITCHYARD_ADDRESS="+n.Addr)
+			run.Dir = n.Dir
+			run.Env = append(run.Env, "PATH="+path, "SWITCHYARD_ADDRESS="+n.Addr)
 			out, _ := run.CombinedOutput() // exit codes other than 0 are part of the tour
 			said = string(out)
 		}

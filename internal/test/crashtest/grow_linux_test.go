@@ -28,7 +28,8 @@ func TestDevDirectory_becomesAClusterOfThreeUnderLoad(t *testing.T) {
 	for i := range nodes {
 		addr := fmt.Sprintf("%s:%d", host, 17480+10*i)
 		nodes[i] = newNode(t, filepath.Join(dir, "dev"), "--listen", addr)
-		nodes[i].Addr, nodes[i].Env = addr, nil
+		nodes[i].Addr = addr
+		nodes[i].Env = nil
 	}
 	launch := func(i int) {
 		nodes[i].Args = []string{"server", "--config", fmt.Sprintf("%s/switchyard-cluster/n%d/switchyard.yaml", dir, i+1)}

@@ -101,7 +101,9 @@ func (r *run) judge(res *result) {
 		r.fault("only %d results and %d checkpoints were seen, which proves little", res.report.Results, res.report.Resumed)
 	}
 	r.say("%v", res.report)
-	res.wrong, res.took, res.timedOut = r.wrong, time.Since(r.began), r.ctx.Err() != nil
+	res.wrong = r.wrong
+	res.took = time.Since(r.began)
+	res.timedOut = r.ctx.Err() != nil
 	if !res.right() {
 		if err := writeHistory(filepath.Join(r.dir, "history.jsonl"), records); err != nil {
 			r.say("%v", err)

@@ -48,7 +48,9 @@ func (r *run) keepLedger() *ledger {
 		adding.Go(func() {
 			for recorded.Pause(ctx, 200*time.Millisecond) {
 				outcome := history.NewRecorder()
-				c, task, began := recorded.New(n.conn, outcome, ledgerQueue, n.name), recorded.NewTask(10), time.Now()
+				c := recorded.New(n.conn, outcome, ledgerQueue, n.name)
+				task := recorded.NewTask(10)
+				began := time.Now()
 				c.Limit = callTime
 				_, _ = c.Add(ctx, []*v1.TaskSpec{task}) // The record says more.
 				if _, added := firstAdd(outcome.Records(), 0); added {

@@ -78,7 +78,8 @@ func (n *node) launch() error {
 	if err != nil {
 		return err
 	}
-	n.process, n.frozen = p, false
+	n.process = p
+	n.frozen = false
 	n.wires.runs(n.name, p.Pid())
 	return nil
 }

@@ -60,7 +60,8 @@ func workOnPipelines(addresses string) error {
 // pipeline returns the signals that it has received. It need not check errors, because after one all steps return at once, and its
 // result is ignored.
 func pipeline(ctx context.Context, job *switchyard.Job, _ any) (map[string]string, error) {
-	began, received := time.Now().UnixNano(), map[string]string{}
+	began := time.Now().UnixNano()
+	received := map[string]string{}
 	passed := func(op history.RunOp, name, value string, err error) {
 		if err == nil {
 			witness(os.Stdout, history.RunEvent{Op: op, Task: job.ID, Name: name, Value: value})

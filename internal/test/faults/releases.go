@@ -78,7 +78,8 @@ func (r *run) keptOut(n *node, who string) (ended bool) {
 	}
 	err = n.waitReady(r.ctx, refusalTime)
 	n.kill()
-	if ended = errors.Is(err, harness.ErrEnded); err == nil {
+	ended = errors.Is(err, harness.ErrEnded)
+	if err == nil {
 		r.fault("%s is ready", who)
 	} else if code, _ := n.stop(); ended && code == 0 {
 		r.fault("%s has ended with exit code 0", who)

@@ -171,7 +171,8 @@ func (o options) perform(ctx context.Context, s scenario, variant string, seed u
 		return untested(err)
 	}
 	defer r.close()
-	r.engine, r.placement = s.engineOf(o.engine), o.placement
+	r.engine = s.engineOf(o.engine)
+	r.placement = o.placement
 	if err := r.prepare(); err != nil {
 		return untested(err)
 	}

@@ -61,7 +61,8 @@ func (r *run) writeURL(n *node, hosts ...*machine) error {
 	for _, m := range hosts {
 		addresses = append(addresses, m.entrance())
 	}
-	url, file := strings.Replace(hosts[0].URL(), hosts[0].Addr(), strings.Join(addresses, ","), 1), r.urlFile(n)
+	url := strings.Replace(hosts[0].URL(), hosts[0].Addr(), strings.Join(addresses, ","), 1)
+	file := r.urlFile(n)
 	return errors.Join(os.WriteFile(file+".new", []byte(url), 0o600), os.Rename(file+".new", file))
 }
 
@@ -97,7 +98,8 @@ func inTurn(steps ...func() error) error {
 
 // bounce stops or kills a node, calls meanwhile, and waits until the node answers again, ready or not.
 func (d *dba) bounce(n *node, meanwhile ...func() error) error {
-	if d.say("restart %s", n.name); d.chance(0.5) {
+	d.say("restart %s", n.name)
+	if d.chance(0.5) {
 		n.kill()
 	} else {
 		n.unsupervise()
@@ -274,7 +276,8 @@ func (d *dba) limit() error {
 		{"REVOKE INSERT ON " + all + " FROM " + pgtest.Role, "GRANT ALL ON " + all + " TO " + pgtest.Role, "permission denied"},
 	}
 	l := limits[d.rnd.IntN(len(limits))]
-	if d.say("%s", l.set); d.primary.pooler != nil && l == limits[3] {
+	d.say("%s", l.set)
+	if d.primary.pooler != nil && l == limits[3] {
 		l.cause = "PostgreSQL" // PgBouncer does not pass on why it cannot log in.
 	}
 	// Vacuum may be changing the same row of the catalogue.

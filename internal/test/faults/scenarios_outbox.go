@@ -111,7 +111,8 @@ func (s *outboxLoad) startRelay(i int) error {
 // sell makes one transaction after the other, with keys that no other clerk uses.
 func (s *outboxLoad) sell(ctx context.Context, clerk int, rnd *rand.Rand) {
 	for done, number := 0, 0; done < shopTransactions/shopClerks && ctx.Err() == nil; {
-		key, script := fmt.Sprint(clerk, "-", rnd.IntN(50)), "BEGIN;"
+		key := fmt.Sprint(clerk, "-", rnd.IntN(50))
+		script := "BEGIN;"
 		for more := true; more; more = rnd.IntN(10) == 0 {
 			number++
 			script += fmt.Sprintf(`INSERT INTO orders VALUES (switchyard_outbox.add('%s', 'ship', NULL, '{"key": "%s"}'), '%[2]s', %d);`, shopQueue, key, number)

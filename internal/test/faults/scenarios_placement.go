@@ -55,7 +55,8 @@ func (r *run) placedBy(name string) error {
 // switches changes the placement back and forth, often before the last switch is over.
 func switches(r *run) {
 	r.setQueue(mainQueue, 16)
-	wait, now := r.killing(), r.placement
+	wait := r.killing()
+	now := r.placement
 	for r.more() {
 		now = map[string]string{placement.ByMaster: placement.ByRing, placement.ByRing: placement.ByMaster}[now]
 		r.must(r.switchPlacement(now))

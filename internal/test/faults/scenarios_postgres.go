@@ -237,7 +237,8 @@ func (r *run) acceptLoss(command, url string) {
 		n.unsupervise()
 	}
 	out, err := harness.Command(r.ctx, r.program, "postgres", command, "--postgres-url", url, "--postgres-schema", r.nodes[0].schema(), "--yes").CombinedOutput()
-	if r.say("%s: %s", command, out); err != nil {
+	r.say("%s: %s", command, out)
+	if err != nil {
 		r.fault("%s: %v: %s", command, err, out)
 	}
 	r.must(r.eventually(waitLimit, func() error {

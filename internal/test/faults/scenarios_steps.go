@@ -48,7 +48,8 @@ func stepsUnderFaults(r *run) {
 	r.operate("add s3", exists, addSet("s3"))
 	runs := make([]switchyard.TaskRef, pipelineRuns)
 	for i := range runs {
-		if runs[i] = (switchyard.TaskRef{Queue: runsQueue, ID: switchyard.NewID()}); i%3 == 0 {
+		runs[i] = (switchyard.TaskRef{Queue: runsQueue, ID: switchyard.NewID()})
+		if i%3 == 0 {
 			runs[i].Key = fmt.Sprint("customer-", i%100)
 		}
 	}
@@ -56,7 +57,8 @@ func stepsUnderFaults(r *run) {
 		r.putQueue(queue, &v1.QueueConfig{Partitions: 4, KeyConcurrency: proto.Int32(1), LeaseTime: durationpb.New(leaseTime),
 			MaxAttempts: api.UnlimitedAttempts, Retry: &v1.RetryPolicy{NoBackoff: true}})
 	}
-	p, keeper := &pipelines{run: r}, &tied{run: r}
+	p := &pipelines{run: r}
+	keeper := &tied{run: r}
 	var backup taken
 	events, err := p.drive(runs, func() {
 		defer r.keepMoving()()
@@ -83,7 +85,8 @@ func (p *pipelines) disturb(round int) {
 		_, err := p.client.Queues().Update(p.ctx, []string{runsQueue, partsQueue}[round%2], switchyard.QueueConfig{Partitions: int(partitions)}, "partitions")
 		return err
 	})
-	worker, victim := round%len(p.workers), p.masterOr(0.6)
+	worker := round % len(p.workers)
+	victim := p.masterOr(0.6)
 	p.say("%d runs have ended; %d partitions; kill worker %d and %s", p.ended.Load(), partitions, worker, victim.name)
 	p.workers[worker].Kill()
 	victim.kill()
@@ -105,7 +108,9 @@ func (p *pipelines) hire(i int) error {
 		return err
 	}
 	cmd := harness.Command(p.ctx, self)
-	cmd.Env, cmd.Stdout, cmd.Stderr = append(cmd.Env, workerVariable+"="+p.addresses), p.output, p.output
+	cmd.Env = append(cmd.Env, workerVariable+"="+p.addresses)
+	cmd.Stdout = p.output
+	cmd.Stderr = p.output
 	p.workers[i], err = harness.Spawn(cmd, p.output.Name())
 	return err
 }
@@ -212,7 +217,8 @@ func (p *pipelines) finishRestored(keeper *tied, b taken, runs []switchyard.Task
 	defer r.close()
 	next := &pipelines{run: r}
 	for _, e := range events {
-		if e.Undone = e.At >= b.began-int64(clockError); e.At <= b.done+int64(clockError) && e.Op != history.RunEnded && e.Op != history.SignalReceived {
+		e.Undone = e.At >= b.began-int64(clockError)
+		if e.At <= b.done+int64(clockError) && e.Op != history.RunEnded && e.Op != history.SignalReceived {
 			next.before = append(next.before, e)
 		}
 	}

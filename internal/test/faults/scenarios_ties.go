@@ -306,7 +306,8 @@ func (t *tied) uniqueTask(rnd *rand.Rand) *v1.TaskSpec {
 func (t *tied) addVersions(versions, followers *client) {
 	const n = 4
 	rnd := versions.rnd
-	key, followerAt := t.someName(rnd, 4), rnd.IntN(n)
+	key := t.someName(rnd, 4)
+	followerAt := rnd.IntN(n)
 	var added []*v1.TaskRef
 	for i := range n {
 		task := t.load.newTask(rnd)
@@ -325,7 +326,8 @@ func (t *tied) addVersions(versions, followers *client) {
 // fanOut adds some tasks to one queue, and to another a task that waits for them, by name or as a batch.
 func (t *tied) fanOut(limited, joined *client) {
 	rnd := limited.rnd
-	parts, last := t.handled(append(t.keyed(rnd, 3), t.load.newTask(rnd))), t.keyed(rnd, 1)[0]
+	parts := t.handled(append(t.keyed(rnd, 3), t.load.newTask(rnd)))
+	last := t.keyed(rnd, 1)[0]
 	last.IgnoreFailedDependencies = rnd.IntN(2) == 0
 	ref := func(q *tiedQueue, task *v1.TaskSpec) *v1.TaskRef {
 		return &v1.TaskRef{Queue: q.name, Id: task.Id, Key: []string{"", task.Key}[rnd.IntN(2)]}
@@ -439,7 +441,8 @@ func (t *tied) check(q *tiedQueue) (history.Report, []history.Record) {
 	rules.AllSuperseded = t.tracksSuperseded(q)
 	switch q {
 	case t.followers:
-		rules.Others, rules.OthersOrdered = t.versions.recorder.Records(), true
+		rules.Others = t.versions.recorder.Records()
+		rules.OthersOrdered = true
 	case t.limited:
 		records, _ = history.DeadLetters(records, t.letters.recorder.Records())
 	case t.letters:

@@ -85,7 +85,8 @@ func (r *run) checkProgram(t *testing.T, serverFlags ...string) {
 		}
 	}
 	startWorker("Start a worker")
-	if program := r.start(t, r.command...); strings.Contains(r.source, "until Ctrl-C") {
+	program := r.start(t, r.command...)
+	if strings.Contains(r.source, "until Ctrl-C") {
 		worker = program
 	} else {
 		require.NoError(t, program.Wait())
@@ -114,8 +115,10 @@ func (r *run) checkProgram(t *testing.T, serverFlags ...string) {
 
 // checkEndpoint pushes one task with a wrong secret, and one with two secrets, as during a rotation.
 func (r *run) checkEndpoint(t *testing.T) {
-	right, wrong := "whsec_"+strings.Repeat("good", 8), "whsec_"+strings.Repeat("evil", 8)
-	node, addr := harness.StartDev(t, "--memory"), ports.Address(t)
+	right := "whsec_" + strings.Repeat("good", 8)
+	wrong := "whsec_" + strings.Repeat("evil", 8)
+	node := harness.StartDev(t, "--memory")
+	addr := ports.Address(t)
 	_, port, err := net.SplitHostPort(addr)
 	require.NoError(t, err)
 	r.env = []string{"PORT=" + port, "SWITCHYARD_PUSH_SECRET=" + right}
@@ -141,7 +144,10 @@ func (r *run) start(t *testing.T, command ...string) *exec.Cmd {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	cmd := harness.Command(ctx, command[0], command[1:]...)
 	cmd.Env = append(append(cmd.Env, "PYTHONUNBUFFERED=1", "PYTHONDONTWRITEBYTECODE=", "FORCE_COLOR=0"), r.env...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = r.dir, stdout, t.Output(), time.Minute
+	cmd.Dir = r.dir
+	cmd.Stdout = stdout
+	cmd.Stderr = t.Output()
+	cmd.WaitDelay = time.Minute
 	t.Cleanup(func() {
 		cancel()
 		_ = cmd.Wait() // It was killed, or the test has waited for it.

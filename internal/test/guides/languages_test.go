@@ -33,7 +33,8 @@ func goExamples(t *testing.T) (examples []example) {
 			func Main() { testing.Main(regexp.MatchString, []testing.InternalTest{{Name: "TestSignUp", F: TestSignUp}}, nil, nil) }`
 	)
 	dir := t.TempDir()
-	program, texts := filepath.Join(dir, "all"), map[string]string{}
+	program := filepath.Join(dir, "all")
+	texts := map[string]string{}
 	var imports, cases string
 	for i, g := range append(readAll(t), goInREADME(t)) {
 		source := g.first(t, "go")
@@ -57,7 +58,8 @@ func goExamples(t *testing.T) (examples []example) {
 func pythonExamples(t *testing.T) (examples []example) {
 	python := interpreter(t, "SWITCHYARD_PYTHON")
 	for _, g := range readAll(t) {
-		source, dir := g.first(t, "python"), t.TempDir()
+		source := g.first(t, "python")
+		dir := t.TempDir()
 		name := fileName(source)
 		write(t, dir, name, source)
 		command := []string{python, name}
@@ -70,7 +72,9 @@ func pythonExamples(t *testing.T) (examples []example) {
 }
 
 func typeScriptExamples(t *testing.T) (examples []example) {
-	node, sdk, outer := interpreter(t, "SWITCHYARD_NODE"), filepath.Join(root(t), "sdk", "typescript"), t.TempDir()
+	node := interpreter(t, "SWITCHYARD_NODE")
+	sdk := filepath.Join(root(t), "sdk", "typescript")
+	outer := t.TempDir()
 	app := filepath.Join(outer, "app")
 	require.NoError(t, os.Symlink(filepath.Join(sdk, "node_modules"), filepath.Join(outer, "node_modules")))
 	require.NoError(t, os.MkdirAll(filepath.Join(app, "node_modules", "@switchyard"), 0o755))

@@ -112,6 +112,7 @@ func compile(ctx context.Context, source string, args ...string) error {
 func goTool(ctx context.Context, dir string, args ...string) (string, error) {
 	cmd := Command(ctx, "go", args...)
 	// Without PWD, go resolves symbolic links in dir, and the paths of an overlay match nothing.
-	cmd.Dir, cmd.Env = dir, append(cmd.Env, "PWD="+dir)
+	cmd.Dir = dir
+	cmd.Env = append(cmd.Env, "PWD="+dir)
 	return Output(cmd)
 }

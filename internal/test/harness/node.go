@@ -57,7 +57,8 @@ func (n *Node) reserve(addrs ...*string) error {
 		if err != nil {
 			return err
 		}
-		*into, n.releases = addr, append(n.releases, release)
+		*into = addr
+		n.releases = append(n.releases, release)
 	}
 	return nil
 }
@@ -95,7 +96,8 @@ func (n *Node) Launch() (err error) {
 	}
 	line := slices.Concat(n.Under, []string{n.Program}, n.Args, []string{"--address-file", n.addressFile()})
 	cmd := Command(context.Background(), line[0], line[1:]...)
-	cmd.Dir, cmd.Env = n.Dir, append(cmd.Env, n.Env...)
+	cmd.Dir = n.Dir
+	cmd.Env = append(cmd.Env, n.Env...)
 	n.Process, err = Spawn(cmd, n.LogFile())
 	return err
 }
@@ -120,7 +122,8 @@ func (n *Node) Start(ctx context.Context) error { return Cluster{n}.Start(ctx) }
 // Command prepares a run of the program as a client of the node.
 func (n *Node) Command(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := Command(ctx, n.Program, args...)
-	cmd.Dir, cmd.Env = n.Dir, slices.Concat(cmd.Env, []string{"SWITCHYARD_ADDRESS=" + n.Addr, "SWITCHYARD_API_KEY=" + n.Key}, n.ClientEnv)
+	cmd.Dir = n.Dir
+	cmd.Env = slices.Concat(cmd.Env, []string{"SWITCHYARD_ADDRESS=" + n.Addr, "SWITCHYARD_API_KEY=" + n.Key}, n.ClientEnv)
 	return cmd
 }
 

@@ -52,7 +52,8 @@ func Spawn(cmd *exec.Cmd, log string) (*Process, error) {
 		runtime.LockOSThread() // Linux ends the process with the thread that started it.
 		defer runtime.UnlockOSThread()
 		err := cmd.Start()
-		if started <- err; err != nil {
+		started <- err
+		if err != nil {
 			return
 		}
 		_ = cmd.Wait() // State has the outcome.

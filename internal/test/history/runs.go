@@ -57,7 +57,8 @@ func CheckRuns(events []RunEvent) (violations []Violation) {
 		op         RunOp
 		task, name string
 	}
-	exists, first := map[RunEvent]bool{}, map[subject]RunEvent{}
+	exists := map[RunEvent]bool{}
+	first := map[subject]RunEvent{}
 	for _, e := range events {
 		exists[RunEvent{Op: e.Op, Task: e.Task, Name: e.Name, Value: e.Value}] = true
 		if old, ok := first[subject{e.Op, e.Task, e.Name}]; !e.Undone && (!ok || e.At < old.At) {
@@ -69,7 +70,8 @@ func CheckRuns(events []RunEvent) (violations []Violation) {
 			violations = append(violations, Violation{rule, e.Task, fmt.Sprintf("%q: ", e.Name) + fmt.Sprintf(format, args...)})
 		}
 		same, recorded := first[subject{e.Op, e.Task, e.Name}], first[subject{StepReturned, e.Task, e.Name}]
-		switch next, ok := follows[e.Op]; {
+		next, ok := follows[e.Op]
+		switch {
 		case e.Undone:
 		case ok && !exists[RunEvent{Op: next.op, Task: e.Task, Name: e.Name, Value: e.Value}]:
 			report(next.rule, "there is %q with %q, but no %q", e.Op, e.Value, next.op)

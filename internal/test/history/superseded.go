@@ -17,7 +17,8 @@ func (c *checker) checkSuperseded(tasks []*task) {
 			return o.id == seen.Into && o.mergedInto() == "" && o.spec().Start <= seen.End && (redriven || o.maySupersede(t))
 		}
 		completions := t.results(func(r *Record) bool { return r.Op == Complete && r.Outcome == OK })
-		switch later := t.after(seen.End); {
+		later := t.after(seen.End)
+		switch {
 		case !slices.ContainsFunc(byValue[uniqueName(t.spec())], isHeir):
 			c.violate(BadSupersede, t.id, "%s; %s is no newer task with its value", c.tell(seen), seen.Into)
 		case len(completions) > 0:

@@ -37,14 +37,17 @@ func within(t *testing.T, addresses []string, tasks int, bounds map[string]float
 	var err error
 	for range 10 {
 		err = nil
-		before, began := read(), time.Now()
+		before := read()
+		began := time.Now()
 		work()
-		took, after := time.Since(began), read()
+		took := time.Since(began)
+		after := read()
 		time.Sleep(took)
 		rested := read()
 		for name, most := range bounds {
 			each := (after[name] - before[name] - (rested[name] - after[name])) / float64(tasks)
-			if t.Logf("%s: %.2f per task", name, each); each > most {
+			t.Logf("%s: %.2f per task", name, each)
+			if each > most {
 				err = errors.Join(err, fmt.Errorf("%s: %.2f per task, want at most %v", name, each, most))
 			}
 		}

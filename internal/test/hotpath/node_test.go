@@ -63,11 +63,19 @@ func startCluster(t *testing.T, sets, members int) (c cluster) {
 	var nodes []*server.Server
 	for i := range sets * members {
 		config := server.DefaultConfig()
-		config.Listen, config.Admin.Shared, config.DataDir = ports.Address(t), true, t.TempDir()
-		config.Node.Name, config.BucketCount = fmt.Sprint("n", i), 32
+		config.Listen = ports.Address(t)
+		config.Admin.Shared = true
+		config.DataDir = t.TempDir()
+		config.Node.Name = fmt.Sprint("n", i)
+		config.BucketCount = 32
 		cl := &config.Cluster
-		cl.ID, cl.ReplicaSet, cl.Listen, cl.Gossip, cl.Seeds = "test", fmt.Sprint("s", i/members), ports.Address(t), ports.Address(t), seeds
-		cl.AlignChanges, cl.Detection = 0, 10*time.Second
+		cl.ID = "test"
+		cl.ReplicaSet = fmt.Sprint("s", i/members)
+		cl.Listen = ports.Address(t)
+		cl.Gossip = ports.Address(t)
+		cl.Seeds = seeds
+		cl.AlignChanges = 0
+		cl.Detection = 10 * time.Second
 		node, stop := run(t, config)
 		seeds, nodes = append(seeds, cl.Gossip), append(nodes, node)
 		c.addresses, c.stops = append(c.addresses, node.Addr()), append(c.stops, stop)

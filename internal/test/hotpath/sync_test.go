@@ -87,7 +87,8 @@ func (f *file) Sync() error {
 	err := f.File.Sync()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.durable[f.dir], d.newest = append(d.durable[f.dir], data...), max(d.newest, last)
+	d.durable[f.dir] = append(d.durable[f.dir], data...)
+	d.newest = max(d.newest, last)
 	return err
 }
 
@@ -250,7 +251,8 @@ func TestWorkersCalls_areAcknowledgedOnlyAfterTheirSyncs(t *testing.T) {
 }
 
 func TestWorkersCalls_areAcknowledgedOnlyAfterAMajoritysSync(t *testing.T) {
-	disk, ctx := watchDisk(t), t.Context()
+	disk := watchDisk(t)
+	ctx := t.Context()
 	addresses := startCluster(t, 1, 3).addresses
 	// Each call leaves a text of its own in the log.
 	synced := func(texts ...string) {
@@ -261,7 +263,8 @@ func TestWorkersCalls_areAcknowledgedOnlyAfterAMajoritysSync(t *testing.T) {
 	for round := range 12 {
 		queue := fmt.Sprint("q", round)
 		client := dial(t, addresses[round%3], queue)
-		tasks, text := client.TaskService(), func(what string) string { return fmt.Sprintf("(%s %d)", what, round) }
+		tasks := client.TaskService()
+		text := func(what string) string { return fmt.Sprintf("(%s %d)", what, round) }
 		completion := func(token []byte, result string) *v1.CompleteTasksRequest {
 			return &v1.CompleteTasksRequest{Queue: queue, LeaseTokens: [][]byte{token}, Results: []*v1.Value{{Payload: []byte(text(result))}}}
 		}

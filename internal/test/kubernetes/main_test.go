@@ -70,7 +70,9 @@ func runInNamespace() error {
 		append([]string{"ip", "netns", "exec", name}, os.Args...),
 	} {
 		c := exec.Command(args[0], args[1:]...)
-		c.Env, c.Stdout, c.Stderr = append(os.Environ(), "KUBERNETES_TEST_SANDBOX="+dir), os.Stdout, os.Stderr
+		c.Env = append(os.Environ(), "KUBERNETES_TEST_SANDBOX="+dir)
+		c.Stdout = os.Stdout
+		c.Stderr = os.Stderr
 		if err := c.Run(); err != nil {
 			return fmt.Errorf("%s: %w", strings.Join(args, " "), err)
 		}

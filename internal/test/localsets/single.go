@@ -18,7 +18,8 @@ import (
 func Single(t testing.TB, register func(*storage.Registry)) *router.Router {
 	t.Helper()
 	const buckets = 16
-	logger, registry := slog.New(slog.DiscardHandler), storage.NewRegistry()
+	logger := slog.New(slog.DiscardHandler)
+	registry := storage.NewRegistry()
 	register(registry)
 	s, err := storage.Open(t.Context(), storage.Options{
 		Registry: registry, BucketCount: buckets, ReplicaSet: "main", Logger: logger,

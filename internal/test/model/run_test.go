@@ -241,7 +241,8 @@ func (r *run) learn(now time.Time) (again bool, err error) {
 				return true, err
 			}
 			if late && got != v1.TaskState_TASK_STATE_LEASED {
-				if r.q.runOut(t, time.Now()); t.state != dead {
+				r.q.runOut(t, time.Now())
+				if t.state != dead {
 					return true, nil
 				}
 			}

@@ -165,7 +165,8 @@ func (s *sagas) poll() {
 	for _, task := range send(&s.trial, (*node).PollTasks, &v1.PollTasksRequest{Queue: "runs", MaxTasks: 3, Wait: durationpb.New(10 * time.Millisecond)}).GetTasks() {
 		g := s.all[slices.IndexFunc(s.all, func(g *saga) bool { return g.id == task.Id })]
 		s.require(!g.ended, "%s is back", g.id)
-		g.token, g.journal = task.LeaseToken, map[string][]*v1.Step{}
+		g.token = task.LeaseToken
+		g.journal = map[string][]*v1.Step{}
 		for _, step := range task.Journal.GetSteps() {
 			g.journal[step.Name] = append(g.journal[step.Name], step)
 		}
@@ -181,7 +182,8 @@ func (s *sagas) poll() {
 // advance takes the next step of a leased task, or completes it.
 func (s *sagas) advance(g *saga) {
 	name := fmt.Sprint(len(g.done))
-	switch stored := g.journal[name]; {
+	stored := g.journal[name]
+	switch {
 	case g.token == nil:
 	case len(g.done) == len(g.script):
 		results := send(&s.trial, (*node).CompleteTasks, &v1.CompleteTasksRequest{Queue: "runs", LeaseTokens: [][]byte{g.token}}).GetResults()
@@ -214,7 +216,8 @@ func (s *sagas) record(g *saga, name string) {
 		r.Children = append(r.Children, part(0))
 	default:
 		// Half of the signals are worth waiting for.
-		if r.Wait = durationpb.New(7 * time.Second); r.Type == v1.StepType_STEP_TYPE_RECEIVE && len(g.done)%2 == 0 {
+		r.Wait = durationpb.New(7 * time.Second)
+		if r.Type == v1.StepType_STEP_TYPE_RECEIVE && len(g.done)%2 == 0 {
 			r.Wait = durationpb.New(time.Hour)
 		}
 		g.deadlines[name] = cmp.Or(g.deadlines[name], time.Now().Add(r.Wait.AsDuration()))
@@ -237,7 +240,8 @@ func (s *sagas) pass(g *saga, step *v1.Step, children []*v1.Step) {
 	name := step.Name
 	g.done[name] = step
 	sentAt, sent := g.signals[name]
-	switch deadline, waits := g.deadlines[name]; {
+	deadline, waits := g.deadlines[name]
+	switch {
 	case step.Signal != "":
 		s.require(sent && string(step.Value.GetPayload()) == name, "%s has got %v, which nobody has sent", g.id, step)
 	case waits:
@@ -272,7 +276,8 @@ func (s *sagas) finish() {
 		}
 		s.runParts()
 		violations := history.CheckRuns(s.events)
-		if s.require(round < 400, "%v", violations); len(violations) == 0 {
+		s.require(round < 400, "%v", violations)
+		if len(violations) == 0 {
 			quiet++
 		} else {
 			quiet = 0
@@ -294,7 +299,7 @@ func (s *sagas) checkRows(empty bool) {
 		s.require(err == nil, "the rows of %s: %v", queue, err)
 		for n := range int32(4) {
 			m, _, err := e.StoredMeta(context.Background(), routing.Root("default", queue).Sibling(n))
-			s.require(err == nil && (!empty || m.Bytes == 0 && m.FirstChore == 0), "partition %d of %s is left with %+v: %v", n, queue, m, err)
+			s.require(err == nil && (!empty || (m.Bytes == 0 && m.FirstChore == 0)), "partition %d of %s is left with %+v: %v", n, queue, m, err)
 		}
 	}
 }

@@ -179,10 +179,13 @@ func (t *trial) added(j, final *job, result *v1.AddTasksResponse_Result) {
 		i := slices.IndexFunc(standIns, func(o *job) bool { return o.Id == result.GetId() })
 		t.require(result.GetMerged() && i >= 0 && !apart(standIns[i]), "%v should be merged into one of %v", j, standIns)
 		into := standIns[i]
-		deadline, expires, late := into.deadline, into.expires, into.tooLateFor(j)
+		deadline := into.deadline
+		expires := into.expires
+		late := into.tooLateFor(j)
 		t.require(late || result.Warning == nil, "%v could honour the deadline of %v", into, j)
 		// The answer to a repeated add has no warning.
-		if t.merge(into, j); result.Warning != nil || late && result.AlreadyAdded {
+		t.merge(into, j)
+		if result.Warning != nil || (late && result.AlreadyAdded) {
 			into.deadline, into.expires = deadline, expires
 		}
 		return

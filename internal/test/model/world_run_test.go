@@ -200,7 +200,8 @@ func (t *trial) rest() {
 		j.purged, j.surplus, j.mayRevive = false, false, false
 	}
 	for _, s := range t.sites {
-		if s.purging, s.movedDead = false, false; len(t.in(s, waiting))+len(t.in(s, leased)) == 0 {
+		s.purging, s.movedDead = false, false
+		if len(t.in(s, waiting))+len(t.in(s, leased)) == 0 {
 			s.spared = 0
 		}
 	}

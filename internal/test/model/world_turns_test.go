@@ -72,7 +72,7 @@ func (w *world) standIns(j *job) []*job {
 		switch {
 		case j.Unique.Window != nil:
 			// A moved job brings its value, but no window that outlasts it.
-			return j.added.Before(o.window) && (o.live() || !o.failed && !o.sent)
+			return j.added.Before(o.window) && (o.live() || (!o.failed && !o.sent))
 		case replaces(j.Unique) && j.hasOpenParents():
 			return false
 		}
@@ -131,7 +131,7 @@ func (w *world) newer(j *job) []*job {
 
 // mayInherit reports whether the dependents of j can be passed to an heir without the risk of a cycle.
 func (w *world) mayInherit(j, heir *job) bool {
-	return len(w.dependents(j)) == 0 || !w.awaitsParents(heir) && !(j.site.Ordered && j.Key != "")
+	return len(w.dependents(j)) == 0 || (!w.awaitsParents(heir) && !(j.site.Ordered && j.Key != ""))
 }
 
 // awaitsParents reports whether a job waits for parents: its own, or those of an older one with its value that has not
@@ -172,7 +172,7 @@ func (w *world) supersede(j *job, id string) bool {
 	// The heir may have ended in the same step.
 	heir := cmp.Or(w.twins(j, func(o *job) bool { return o.Id == id && o.state != onTheWay && (!o.gone || j.outlived) })...)
 	taker := w.taker(j, heir)
-	if taker == nil || j.blocked() && !j.redriven || !(heir.latest && (heir.age > j.age || j.closeCall(heir)) || j.keepsFirst() && (j.redriven || j.started && j.attempt == 0)) {
+	if taker == nil || (j.blocked() && !j.redriven) || !((heir.latest && (heir.age > j.age || j.closeCall(heir))) || (j.keepsFirst() && (j.redriven || (j.started && j.attempt == 0)))) {
 		return false
 	}
 	w.reached["a retry is superseded"] = w.reached["a retry is superseded"] || j.attempt > 0
@@ -185,7 +185,8 @@ func (w *world) supersede(j *job, id string) bool {
 		}
 		w.reached["an heir gets dependents"] = true
 		o.parents = slices.DeleteFunc(o.parents, func(p *job) bool { return p == j || p == taker.standIn() })
-		if o.parents = append(o.parents, taker.standIn()); !taker.standIn().live() {
+		o.parents = append(o.parents, taker.standIn())
+		if !taker.standIn().live() {
 			w.hear(o, taker.standIn())
 		}
 	}
@@ -213,7 +214,7 @@ func (w *world) hasTurn(j *job, got []*job) (may, certain bool) {
 		}
 		// The oldest one goes first, unless a redrive has brought it back behind another.
 		behind := slices.Index(w.jobs, o) > slices.Index(w.jobs, j) && o.state == waiting && (o.blocked() || o.latest && !o.started && o.age > j.age)
-		certain = certain && (behind || !j.exclusive() && !w.wasOutdated(j))
+		certain = certain && (behind || (!j.exclusive() && !w.wasOutdated(j)))
 	}
 	return true, certain
 }
@@ -221,5 +222,5 @@ func (w *world) hasTurn(j *job, got []*job) (may, certain bool) {
 // wasOutdated reports whether j has had newer content behind it. Once it has started, it takes turns from then on, even if
 // that content is cancelled.
 func (w *world) wasOutdated(j *job) bool {
-	return len(w.newer(j)) > 0 || j.started && len(w.twins(j, func(o *job) bool { return o.latest && o.age > j.age })) > 0
+	return len(w.newer(j)) > 0 || (j.started && len(w.twins(j, func(o *job) bool { return o.latest && o.age > j.age })) > 0)
 }

@@ -74,9 +74,11 @@ const countsAge = 100 * time.Millisecond
 // seemsFull reports whether a partition may take its queue for too full for j. It adds its own count to older ones of the
 // others, and so may count both a job that has just left and one that has come since.
 func (w *world) seemsFull(j *job, dependent bool) bool {
-	limit, at := int(j.site.MaxLength), func(o *job) time.Time { return o.queuedAt }
+	limit := int(j.site.MaxLength)
+	at := func(o *job) time.Time { return o.queuedAt }
 	if dependent {
-		limit, at = j.site.dependentsLimit(j.Batch != nil), func(o *job) time.Time { return o.asideAt }
+		limit = j.site.dependentsLimit(j.Batch != nil)
+		at = func(o *job) time.Time { return o.asideAt }
 	} else if j.site.DropOldest {
 		return false
 	}

@@ -44,7 +44,8 @@ func forEachRelease(t *testing.T, test func(t *testing.T, commit string)) {
 // run runs a program in a directory and returns all that it prints.
 func run(t *testing.T, dir, program string, args ...string) (string, error) {
 	cmd := harness.Command(t.Context(), program, args...)
-	cmd.Dir, cmd.Env = dir, append(cmd.Env, "GOWORK=off")
+	cmd.Dir = dir
+	cmd.Env = append(cmd.Env, "GOWORK=off")
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }

@@ -82,7 +82,8 @@ func venv() string { return filepath.Join(root, "sdk", "python", ".venv", "bin")
 
 func TestPython_programsOfAReleasePassWithItsSDKAndTheCurrentOne(t *testing.T) {
 	forEachSDK(t, "python", func(t *testing.T, commit, dir, from string) {
-		python, env := filepath.Join(venv(), "python"), []string{"PYTHONPATH=" + filepath.Join(from, "src"), "PYTHONPYCACHEPREFIX=" + t.TempDir(), "PYTHONDONTWRITEBYTECODE="}
+		python := filepath.Join(venv(), "python")
+		env := []string{"PYTHONPATH=" + filepath.Join(from, "src"), "PYTHONPYCACHEPREFIX=" + t.TempDir(), "PYTHONDONTWRITEBYTECODE="}
 		require.Contains(t, runWithServer(t, dir, env, python, "-c", "import switchyard_sdk as s; print(s.__file__)"), from)
 		args := []string{"-m", "pytest", "-q", "-n", "4"}
 		if names := leftOut(t, commit, "python", from); names != nil {

@@ -27,7 +27,8 @@ func TestReleaseAll_givesEverythingOneVersion(t *testing.T) {
 			if c.tag != "" {
 				run(t, "git", "-C", source, "update-ref", "refs/tags/"+c.tag, "HEAD")
 			}
-			out, app := source+"/dist", t.TempDir()
+			out := source + "/dist"
+			app := t.TempDir()
 			run(t, "make", "-C", source, "release-all", "PLATFORMS=linux/"+runtime.GOARCH, "DIST=dist")
 			assert.Equal(t, "!! dist/", run(t, "git", "-C", source, "status", "--porcelain", "--ignored"))
 			checkSums(t, out)

@@ -100,7 +100,8 @@ func (s *site) secure() *site {
 	source, err := certs.Open(certs.Files{CA: ca}, nil)
 	require.NoError(s.t, err)
 	require.NoError(s.t, s.node.RequireKey(s.t.Context()))
-	s.key, s.tls = s.node.Key, source.Client(tls.VersionTLS12)
+	s.key = s.node.Key
+	s.tls = source.Client(tls.VersionTLS12)
 	s.node.Set("TLS_CERT=node.pem", "TLS_KEY=node.pem")
 	return s
 }
@@ -123,7 +124,8 @@ func (s *site) startProxy(p proxy, edits ...edit) {
 	}
 	require.NoError(s.t, err, "install the Debian package %s", p.program)
 	cmd := exec.Command(program, p.args...)
-	cmd.Dir, cmd.Env = s.node.Dir, []string{"HOME=" + s.node.Dir, "PATH=" + os.Getenv("PATH")}
+	cmd.Dir = s.node.Dir
+	cmd.Env = []string{"HOME=" + s.node.Dir, "PATH=" + os.Getenv("PATH")}
 	require.NoError(s.t, harness.StartProcess(s.t, cmd).Await(s.t.Context(), await.Limit, harness.Listening(s.front)))
 }
 
@@ -144,6 +146,7 @@ func (s *site) command(args ...string) command {
 		args = append([]string{"--ca", "ca.pem"}, args...)
 	}
 	cmd := harness.Command(s.t.Context(), currentProgram(s.t), args...)
-	cmd.Dir, cmd.Env = s.node.Dir, append(cmd.Env, "SWITCHYARD_ADDRESS="+s.front, "SWITCHYARD_API_KEY="+s.key)
+	cmd.Dir = s.node.Dir
+	cmd.Env = append(cmd.Env, "SWITCHYARD_ADDRESS="+s.front, "SWITCHYARD_API_KEY="+s.key)
 	return command{harness.StartProcess(s.t, cmd), s.t}
 }

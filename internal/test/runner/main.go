@@ -50,7 +50,8 @@ func run(dir, only, events string, args []string, out io.Writer) error {
 
 	// The Makefile runs vet separately. The timeout is for tests that hang, not for a busy machine.
 	cmd := exec.Command("go", append([]string{"test", "-json", "-vet=off", "-timeout=30m"}, args...)...)
-	cmd.Dir, cmd.Stderr = dir, os.Stderr
+	cmd.Dir = dir
+	cmd.Stderr = os.Stderr
 	stream, err := cmd.StdoutPipe()
 	if err != nil {
 		return err

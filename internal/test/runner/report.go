@@ -105,7 +105,8 @@ func (r *report) endTest(action string, done result) {
 func (r *report) endPackage(action string, done result) {
 	switch action {
 	case "pass":
-		if r.packages++; done.seconds >= noticeSeconds {
+		r.packages++
+		if done.seconds >= noticeSeconds {
 			fmt.Fprintf(r.out, "ok   %5.0f s  %s\n", done.seconds, done.dir)
 		}
 	case "fail":

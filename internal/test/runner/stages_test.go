@@ -19,7 +19,8 @@ func TestStages_goOnAfterAFailureEndWithItAndResume(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "Makefile"), []byte(makefile), 0o600))
 	stages := func(state string) (string, error) {
 		cmd := exec.Command(script, "verify", "bad", "good")
-		cmd.Dir, cmd.Env = dir, []string{"PATH=" + os.Getenv("PATH"), "RESUME=" + state}
+		cmd.Dir = dir
+		cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "RESUME=" + state}
 		out, err := cmd.CombinedOutput()
 		return string(out), err
 	}

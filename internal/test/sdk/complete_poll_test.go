@@ -19,7 +19,11 @@ import (
 )
 
 func TestCompleteAndPoll_answersEachCompletionAsCompleteDoes(t *testing.T) {
-	client, ctx := connect(t, func(c *server.Config) { c.Matching.Partitions, c.Limits.MinLeaseTime = 4, time.Millisecond }), within(t)
+	client := connect(t, func(c *server.Config) {
+		c.Matching.Partitions = 4
+		c.Limits.MinLeaseTime = time.Millisecond
+	})
+	ctx := within(t)
 	tasks := client.TaskService()
 	lease := func(d time.Duration) *v1.LeasedTask {
 		add(t, client, "q", 1, switchyard.Task{Kind: "k"})
@@ -32,7 +36,10 @@ func TestCompleteAndPoll_answersEachCompletionAsCompleteDoes(t *testing.T) {
 		require.NoError(t, err)
 		return resp.Task
 	}
-	good, cancelled, badResult, expired := lease(time.Hour), lease(time.Hour), lease(time.Hour), lease(time.Millisecond)
+	good := lease(time.Hour)
+	cancelled := lease(time.Hour)
+	badResult := lease(time.Hour)
+	expired := lease(time.Millisecond)
 	_, err := tasks.CancelTask(ctx, &v1.CancelTaskRequest{Queue: "q", Id: cancelled.Id})
 	require.NoError(t, err)
 	await.True(t, "the lease expires", func() bool { return get(expired).State != v1.TaskState_TASK_STATE_LEASED })
@@ -54,7 +61,8 @@ func TestCompleteAndPoll_answersEachCompletionAsCompleteDoes(t *testing.T) {
 		{elsewhere, "1", reason.InvalidLeaseToken},
 		{expired.LeaseToken, `"late"`, ""},
 	} {
-		complete.LeaseTokens, want = append(complete.LeaseTokens, item.token), append(want, item.reason)
+		complete.LeaseTokens = append(complete.LeaseTokens, item.token)
+		want = append(want, item.reason)
 		complete.Results = append(complete.Results, &v1.Value{Payload: []byte(item.result), PayloadFormat: v1.PayloadFormat_PAYLOAD_FORMAT_JSON.Enum()})
 	}
 	// The expired task must not be leased again by this very poll.
@@ -69,7 +77,8 @@ func TestCompleteAndPoll_answersEachCompletionAsCompleteDoes(t *testing.T) {
 }
 
 func TestCompleteAndPoll_getsTheTaskThatTheCompletionLetsStart(t *testing.T) {
-	client, ctx := connect(t), within(t)
+	client := connect(t)
+	ctx := within(t)
 	for queue, config := range map[string]*v1.QueueConfig{"ordered": {Ordered: true}, "limited": {Concurrency: new(int32(1))}} {
 		_, err := client.QueueService().CreateQueue(ctx, &v1.CreateQueueRequest{Queue: queue, Config: config})
 		require.NoError(t, err)
@@ -86,7 +95,8 @@ func TestCompleteAndPoll_getsTheTaskThatTheCompletionLetsStart(t *testing.T) {
 }
 
 func TestCompleteAndPoll_aRefusedPollStillReportsItsCompletions(t *testing.T) {
-	client, ctx := connect(t), within(t)
+	client := connect(t)
+	ctx := within(t)
 	add(t, client, "q", 1, switchyard.Task{Kind: "k"})
 	poll := &v1.PollTasksRequest{Queue: "q", Identity: "w"}
 	resp, err := client.TaskService().PollTasks(ctx, poll)

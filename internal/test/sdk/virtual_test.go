@@ -25,7 +25,9 @@ func inVirtualTime(t *testing.T, test func(*testing.T, *switchyard.Client)) {
 	emptyPools()
 	defer emptyPools()
 	bubble.Test(t, func(t *testing.T) {
-		f, server, listener := newFrontend(t), grpc.NewServer(), bufconn.Listen(1<<20)
+		f := newFrontend(t)
+		server := grpc.NewServer()
+		listener := bufconn.Listen(1 << 20)
 		v1.RegisterTaskServiceServer(server, f)
 		v1.RegisterQueueServiceServer(server, f)
 		v1.RegisterServerServiceServer(server, f)
@@ -47,7 +49,8 @@ func emptyPools() {
 }
 
 func newFrontend(t *testing.T) *frontend.Frontend {
-	r, logger := localsets.Single(t, matching.RegisterFunctions), slog.New(slog.DiscardHandler)
+	r := localsets.Single(t, matching.RegisterFunctions)
+	logger := slog.New(slog.DiscardHandler)
 	queues, err := matching.New(matching.Options{Router: r, AutoCreateQueues: true, Logger: logger})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, queues.Stop(context.Background())) })

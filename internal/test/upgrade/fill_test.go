@@ -27,7 +27,9 @@ const (
 func fill(t *testing.T, commit string, database *pgtest.Server) (archive []byte, r report) {
 	require.Contains(t, releases.Commits(), commit, "add it to releases.txt first")
 	f := &filler{node: newNode(t, patient(t, commit)), commit: commit}
-	f.Env, f.buckets, f.database = append(f.Env, agesAllowed...), 250, database
+	f.Env = append(f.Env, agesAllowed...)
+	f.buckets = 250
+	f.database = database
 	f.start()
 	if f.since(third) {
 		f.restored()
@@ -75,7 +77,8 @@ func fill(t *testing.T, commit string, database *pgtest.Server) (archive []byte,
 	f.noteOrder("rows")
 	f.noteOrder("log")
 	f.stop()
-	f.Buckets, f.Key = f.buckets, f.node.Key
+	f.Buckets = f.buckets
+	f.Key = f.node.Key
 	return archive, f.report
 }
 

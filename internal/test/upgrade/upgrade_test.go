@@ -58,7 +58,8 @@ type upgraded struct {
 
 func newUpgraded(t *testing.T, program, commit string, r report) upgraded {
 	u := upgraded{newNode(t, program), r, commit}
-	u.buckets, u.node.Key = r.Buckets, r.Key
+	u.buckets = r.Buckets
+	u.node.Key = r.Key
 	return u
 }
 

@@ -150,7 +150,8 @@ func fetch(ctx context.Context, client v1.BackupServiceClient, rate int64, s *ar
 			*s = archive.Source{Time: from.GetTime().AsTime(), Cluster: from.GetCluster(), Store: from.GetStore(),
 				BucketCount: from.GetBucketCount(), FeatureLevel: from.GetFeatureLevel(), Version: from.GetVersion(), RestoredFrom: from.GetRestoredFrom()}
 		}
-		counts, s.OldestQueue = resp.GetCounts(), backup.OldestQueue(resp.GetRows(), s.OldestQueue)
+		counts = resp.GetCounts()
+		s.OldestQueue = backup.OldestQueue(resp.GetRows(), s.OldestQueue)
 		return cmp.Or(add(resp.GetRows()), census.Add(resp.GetRows()))
 	})
 	if err == nil && counts == nil {

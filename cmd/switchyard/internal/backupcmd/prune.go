@@ -46,7 +46,9 @@ until you name it.`,
 				case c.Flags().Changed("keep-last") && last < 1 || c.Flags().Changed("keep-within") && within <= 0:
 					return cli.Usagef("--keep-last and --keep-within must be positive")
 				case within > 0:
-					r.Last, r.Within, r.Now = max(last, 1), within, time.Now()
+					r.Last = max(last, 1)
+					r.Within = within
+					r.Now = time.Now()
 				case last == 0 && len(ids) == 0:
 					return cli.Usagef("say what to keep with --keep-last or --keep-within, or name the backups to remove")
 				}

@@ -79,7 +79,8 @@ that is in use. Running it twice adds nothing twice. See docs/restore.md.`,
 }
 
 func (o *restoreOptions) runE(c *cobra.Command, args []string) error {
-	switch one := c.Flags().Changed("queue"); {
+	one := c.Flags().Changed("queue")
+	switch {
 	case o.abort && o.resume:
 		return cli.Usagef("pass either --abort or --resume-queues")
 	case one && o.queue == "", !one && o.again:
@@ -172,7 +173,10 @@ type restoredView struct {
 
 func (s *source) restore(ctx context.Context, begin *v1.RestoreBackupRequest_Begin) (err error) {
 	a, m := s.a, s.m
-	begin.Id, begin.CheckOnly, begin.AnyBucketCount, begin.Source = m.ID, true, true, &v1.BackupSource{
+	begin.Id = m.ID
+	begin.CheckOnly = true
+	begin.AnyBucketCount = true
+	begin.Source = &v1.BackupSource{
 		Cluster: m.Cluster, BucketCount: m.BucketCount, FeatureLevel: m.FeatureLevel, Time: timestamppb.New(m.Time), Version: m.Version,
 	}
 	// The nodes refuse at once, and verifying takes long.
@@ -230,8 +234,11 @@ func (s *source) printRestored(begin *v1.RestoreBackupRequest_Begin) error {
 	notes := fmt.Sprintf("Tasks added since %s are lost, and tasks completed since then will run again.", cli.TimeText(&m.Time))
 	left := *m
 	if loss != nil {
-		left.Tasks, left.Queues, left.APIKeys = m.Tasks-loss.Tasks, m.Queues-loss.UnknownQueues, m.APIKeys-loss.APIKeys
-		if notes += "\n" + lossText(loss); loss.APIKeys > 0 && left.APIKeys == 0 {
+		left.Tasks = m.Tasks - loss.Tasks
+		left.Queues = m.Queues - loss.UnknownQueues
+		left.APIKeys = m.APIKeys - loss.APIKeys
+		notes += "\n" + lossText(loss)
+		if loss.APIKeys > 0 && left.APIKeys == 0 {
 			notes += "\nNo API key is left, so the server may be open to anyone until you create one."
 		}
 	}

@@ -51,7 +51,8 @@ func (c *conversation) exchange(req *v1.RestoreBackupRequest, mayRemain int) err
 	defer c.silence.Stop()
 	err := c.stream.Send(req)
 	if errors.Is(err, io.EOF) { // The node has ended the call, and says why after its responses.
-		err, mayRemain = nil, 0
+		err = nil
+		mayRemain = 0
 	}
 	for c.unanswered++; err == nil && c.unanswered > mayRemain; c.unanswered-- {
 		_, err = c.stream.Recv()

@@ -63,14 +63,16 @@ func (s *source) restoreQueue(ctx context.Context, req *v1.RestoreTasksRequest) 
 	} else if x.Queue == nil {
 		return cli.Exitf(cli.ExitNotFound, "backup %s has no queue %q in namespace %q", s.m.ID, req.GetQueue(), req.GetNamespace())
 	}
-	req.Backup, req.Config = s.m.ID, x.Queue.GetConfig()
+	req.Backup = s.m.ID
+	req.Config = x.Queue.GetConfig()
 	v := &queueView{Backup: s.m.ID, Namespace: req.GetNamespace(), Queue: req.GetQueue(), Tasks: x.Len(), Left: x.Left}
 	if s.loss != nil {
 		v.LostInAll = s.loss.Tasks
 		if i := slices.IndexFunc(s.loss.Queues, func(q *backup.QueueLoss) bool { return q.Namespace == v.Namespace && q.Queue == v.Queue }); i >= 0 {
 			v.Lost = s.loss.Queues[i]
 			// A position among these tasks says nothing about those of an intact copy.
-			req.Backup, req.Paused = fmt.Sprintf("%s/%d", s.m.ID, x.Len()), req.GetPaused() || v.Lost.Settings
+			req.Backup = fmt.Sprintf("%s/%d", s.m.ID, x.Len())
+			req.Paused = req.GetPaused() || v.Lost.Settings
 		}
 	}
 	if err := s.a.WithBackups(func(client v1.BackupServiceClient) error { return s.sendTasks(ctx, client, x, req, v) }); err != nil {
@@ -90,7 +92,8 @@ func (s *source) sendTasks(ctx context.Context, client v1.BackupServiceClient, x
 		return fmt.Sprintf("restoring: %d of %s", done.Load(), text.Plural(v.Tasks, "task"))
 	}).End()
 	size := 0
-	req.Tasks, req.Offset = nil, 0
+	req.Tasks = nil
+	req.Offset = 0
 	send := func() error {
 		call, cancel := context.WithTimeout(ctx, maxSilence)
 		defer cancel()
@@ -98,19 +101,23 @@ func (s *source) sendTasks(ctx context.Context, client v1.BackupServiceClient, x
 		if err != nil {
 			return err
 		}
-		if v.add(resp); resp.GetRefusal() != "" {
+		v.add(resp)
+		if resp.GetRefusal() != "" {
 			return cli.Exitf(cli.ExitRefused, "%s", cli.Printable(resp.GetRefusal(), cli.Unlimited))
 		}
 		err = s.limit.Wait(ctx, size)
-		req.Offset, req.Tasks, size = done.Add(int64(len(req.Tasks))), nil, 0
+		req.Offset = done.Add(int64(len(req.Tasks)))
+		req.Tasks = nil
+		size = 0
 		return err
 	}
 	err := x.Each(func(t *v1.RestoredTask) (err error) {
 		n := proto.Size(t)
-		if len(req.Tasks) == backup.MaxRestoredTasks || size > 0 && size+n > requestBytes {
+		if len(req.Tasks) == backup.MaxRestoredTasks || (size > 0 && size+n > requestBytes) {
 			err = send()
 		}
-		req.Tasks, size = append(req.Tasks, t), size+n
+		req.Tasks = append(req.Tasks, t)
+		size = size + n
 		return err
 	})
 	if err != nil {

@@ -34,13 +34,15 @@ type source struct {
 // verify reads the whole backup, and reports whether its rows fit any bucket_count.
 func (s *source) verify(ctx context.Context) (movable bool, err error) {
 	defer s.showProgress("verifying "+s.m.ID, s.ar, s.m.Bytes)()
-	movable, s.census = true, backup.NewCensus()
+	movable = true
+	s.census = backup.NewCensus()
 	look := func(records []byte) error {
 		if err := s.census.Add(records); err != nil {
 			return err
 		}
 		return row.Each(records, func(r row.Record) error {
-			if movable = movable && backup.Movable(r, s.m.BucketCount); s.salvage != nil {
+			movable = movable && backup.Movable(r, s.m.BucketCount)
+			if s.salvage != nil {
 				s.salvage.Add(r)
 			}
 			return nil

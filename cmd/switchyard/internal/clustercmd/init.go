@@ -158,7 +158,7 @@ func (l *layout) plan(addresses []string, o *initOptions, getenv func(string) st
 		l.Postgres = &databases{URLs: map[string]string{firstSet: url}, Adopted: o.fromSchema}
 	}
 	// Nodes never bootstrap themselves around a directory that exists.
-	if l.Secure && l.From == "" || o.postgres {
+	if (l.Secure && l.From == "") || o.postgres {
 		l.Bootstrap = server.BootstrapConfig{ReplicaSets: o.replicaSets, Members: members}
 	}
 	if o.profile == cli.None {

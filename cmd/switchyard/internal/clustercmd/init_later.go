@@ -37,7 +37,8 @@ one of them with "cluster add-set".`,
 			if err := checkSetName(set); err != nil {
 				return cli.UsageOf(c, err)
 			}
-			old, isNew := len(l.Nodes), !slices.ContainsFunc(l.Nodes, func(n node) bool { return n.ReplicaSet == set })
+			old := len(l.Nodes)
+			isNew := !slices.ContainsFunc(l.Nodes, func(n node) bool { return n.ReplicaSet == set })
 			if url != "" && l.Postgres == nil {
 				return cli.Usagef("--postgres-url needs a cluster from: switchyard cluster init --postgres")
 			} else if url != "" {

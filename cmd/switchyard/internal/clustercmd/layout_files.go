@@ -54,7 +54,7 @@ func (l *layout) parse(text string) error {
 	if err := json.Unmarshal([]byte(text), l); err != nil {
 		return err
 	}
-	if l.ID == "" || l.Secret == "" || len(l.Nodes) == 0 || l.Postgres != nil && l.Postgres.URLs[firstSet] == "" {
+	if l.ID == "" || l.Secret == "" || len(l.Nodes) == 0 || (l.Postgres != nil && l.Postgres.URLs[firstSet] == "") {
 		return errors.New("it does not describe a cluster")
 	}
 	for _, n := range l.Nodes {

@@ -55,7 +55,7 @@ needs feature level 4. See docs/partitions.md.`,
   switchyard cluster placement ring --over 10m`,
 		ValidArgs: []string{"master", "ring"},
 		Args: func(c *cobra.Command, args []string) error {
-			if len(args) > 1 || cobra.OnlyValidArgs(c, args) != nil || len(args) == 0 && c.Flags().Changed("over") {
+			if len(args) > 1 || cobra.OnlyValidArgs(c, args) != nil || (len(args) == 0 && c.Flags().Changed("over")) {
 				return cli.UsageOf(c, errors.New("name one placement to switch to: master or ring"))
 			}
 			return nil
@@ -81,7 +81,8 @@ needs feature level 4. See docs/partitions.md.`,
 
 func showPlacement(a *cli.App, c *cobra.Command) error {
 	resp, err := a.Cluster().DescribeCluster(c.Context(), &v1.DescribeClusterRequest{})
-	switch v := viewPlacement(resp.GetPlacement()); {
+	v := viewPlacement(resp.GetPlacement())
+	switch {
 	case err != nil:
 		return err
 	case v != nil:

@@ -97,7 +97,7 @@ var advisoryChecks = []string{"elections", "load"}
 
 func (v reportView) passes(strict bool) bool {
 	return !slices.ContainsFunc(v.Findings, func(f doctor.Finding) bool {
-		return f.Level == doctor.Error || strict && f.Level == doctor.Warning && !slices.Contains(advisoryChecks, f.Check)
+		return f.Level == doctor.Error || (strict && f.Level == doctor.Warning && !slices.Contains(advisoryChecks, f.Check))
 	})
 }
 

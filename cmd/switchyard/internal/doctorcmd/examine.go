@@ -52,7 +52,8 @@ func examine(ctx context.Context, a *cli.App) *examination {
 		e.code, e.facts.Unreachable = a.Explain(err)
 		return e
 	}
-	e.facts.Level, e.facts.NoStore = e.cluster.GetLevel(), cli.NoStore(e.store)
+	e.facts.Level = e.cluster.GetLevel()
+	e.facts.NoStore = cli.NoStore(e.store)
 	for _, alert := range e.store.GetAlerts() {
 		e.facts.Alerts = append(e.facts.Alerts, doctor.Alert{Mild: alert.GetLevel() == "yellow", ReplicaSet: alert.GetReplicaSet(), Member: alert.GetMember(), Text: alert.GetText()})
 	}

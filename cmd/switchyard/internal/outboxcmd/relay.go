@@ -46,7 +46,8 @@ been silent for 30 seconds, or you run "switchyard outbox take-over".`,
 			if r.DB, err = from.open(c, relay.ForRelay); err != nil {
 				return err
 			}
-			if r.Log = slog.New(slog.NewTextHandler(a.Stderr, nil)); a.JSON() {
+			r.Log = slog.New(slog.NewTextHandler(a.Stderr, nil))
+			if a.JSON() {
 				r.Log = slog.New(slog.NewJSONHandler(a.Stderr, nil))
 			}
 			if listen != "" {
@@ -106,7 +107,8 @@ func serveMetrics(r *relay.Relay, address string) (stop func(), _ error) {
 	if err != nil {
 		return nil, err
 	}
-	metrics, mux := prometheus.NewRegistry(), http.NewServeMux()
+	metrics := prometheus.NewRegistry()
+	mux := http.NewServeMux()
 	metrics.MustRegister(r, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	// Each scrape takes one of the relay's connections.
 	mux.Handle("GET /metrics", promhttp.HandlerFor(metrics, promhttp.HandlerOpts{MaxRequestsInFlight: 2}))

@@ -88,7 +88,7 @@ func (u *urlState) failure(now, took time.Duration, c candidate, o outcome, othe
 	run := u.run
 	// Once the URL has recovered, a task that fails again is probably bad. That is not assumed when it would die of a 502.
 	failsAgain := c.retry && u.raised[o] > thresholds[o].initial && !(c.lastAttempt && o == gatewayError)
-	if failsAgain || run.tasks[c.id] && o != unreachable {
+	if failsAgain || (run.tasks[c.id] && o != unreachable) {
 		return
 	}
 	run.tasks[c.id] = true
@@ -101,7 +101,7 @@ func (u *urlState) failure(now, took time.Duration, c candidate, o outcome, othe
 	// A URL that fails only often is still better than none.
 	if othersHealthy && !c.retry {
 		_, often := u.successRate.Failure(now)
-		eject = eject || often && len(run.tasks) > 1
+		eject = eject || (often && len(run.tasks) > 1)
 	}
 	if eject {
 		u.ejection = newEjection(now, o, run, u.healthChecks)

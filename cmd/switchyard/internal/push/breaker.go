@@ -142,7 +142,7 @@ func (b *breaker) maxWait() time.Duration {
 
 // putBack returns the snooze of a task that has found no URL.
 func (b *breaker) putBack(now time.Duration, c candidate) time.Duration {
-	if b.newest.id == "" || c.addedAt > b.newest.addedAt || c.addedAt == b.newest.addedAt && c.id > b.newest.id {
+	if b.newest.id == "" || c.addedAt > b.newest.addedAt || (c.addedAt == b.newest.addedAt && c.id > b.newest.id) {
 		b.newest = c
 	}
 	// Some tasks return soon, so that the next probe has one.

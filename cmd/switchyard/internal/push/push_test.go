@@ -114,7 +114,8 @@ func TestPost_balancesOverTheHostsThatAreUp(t *testing.T) {
 	echo := func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, "http://"+r.Host+r.RequestURI) }
 	const path = "/a%2Fb?c=d"
 	a, b := serve(t, echo)+path, serve(t, echo)+path
-	s, seen := sender(t, "http://"+ports.Address(t)+path, a, b), map[string]bool{}
+	s := sender(t, "http://"+ports.Address(t)+path, a, b)
+	seen := map[string]bool{}
 	for range 100 {
 		seen[string(s.Post(t.Context(), job, 100).Body)] = true
 	}
@@ -144,7 +145,8 @@ func TestNew_refusesBadURLsWithoutQuotingThem(t *testing.T) {
 }
 
 func TestFollowSecrets_takesOnlyValidFiles(t *testing.T) {
-	s, file := sender(t, "http://"+ports.Address(t)), filepath.Join(t.TempDir(), "secrets")
+	s := sender(t, "http://"+ports.Address(t))
+	file := filepath.Join(t.TempDir(), "secrets")
 	bubble.Test(t, func(t *testing.T) {
 		said := make(chan string)
 		go s.FollowSecrets(t.Context(), file, func(line string) { said <- line })

@@ -49,7 +49,8 @@ func parseTarget(urls []string) (t target, err error) {
 	if first.User != nil {
 		password, _ := first.User.Password()
 		token := base64.StdEncoding.EncodeToString([]byte(first.User.Username() + ":" + password))
-		t.authorization, t.credentials = "Basic "+token, append(t.credentials, token, password)
+		t.authorization = "Basic " + token
+		t.credentials = append(t.credentials, token, password)
 	}
 	for pair := range strings.SplitSeq(first.RawQuery, "&") {
 		// Hiding every "1" would garble the text.
@@ -64,7 +65,7 @@ func parseTarget(urls []string) (t target, err error) {
 func parseURL(text string) (*url.URL, error) {
 	u, err := url.Parse(text)
 	switch {
-	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || strings.ContainsAny(text, "# "):
+	case err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" || strings.ContainsAny(text, "# "):
 		return nil, errors.New("must look like https://HOST/PATH or http://HOST:PORT/PATH, with special characters percent-encoded")
 	case strings.Contains(text, ","+u.Scheme+"://"):
 		return nil, errors.New("is a list; repeat --url instead")

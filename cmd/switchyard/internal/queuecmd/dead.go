@@ -187,7 +187,7 @@ To filter the tasks or limit the rate, use "task update --redrive".`,
 				_, err = fmt.Fprintf(a.Stdout, "redrove %s in %s\n", text.Plural(redriven, "task"), args[0])
 			}
 			sparing.ReportHandled(a, handled)
-			if err != nil || !all || sparing.SkipHandled && handled > 0 {
+			if err != nil || !all || (sparing.SkipHandled && handled > 0) {
 				return err
 			}
 			return reportNotRedriven(c.Context(), a, args[0], to, redriven, limit)

@@ -142,7 +142,7 @@ func (c *checker) candidate(ctx context.Context, target Target) (self candidate,
 func (c *checker) publish(ctx context.Context) {
 	problems := c.problems()
 	same := maps.EqualFunc(problems, c.stored, func(a, b Problem) bool { return a.Reason == b.Reason })
-	if c.version < ownerVersion || same && (len(problems) == 0 || time.Since(c.storedAt) < problemLife/3) {
+	if c.version < ownerVersion || (same && (len(problems) == 0 || time.Since(c.storedAt) < problemLife/3)) {
 		return
 	}
 	if c.DB.storeProblems(ctx, c.name, problems) == nil {

@@ -15,7 +15,7 @@ const shortWait = time.Second
 
 // hasExpired includes a task that has arrived after its deadline, which the server takes a moment to end.
 func hasExpired(t *v1.Task) bool {
-	return t.GetState() == v1.TaskState_TASK_STATE_EXPIRED || t.GetExpiresAt() != nil && t.ExpiresAt.AsTime().Before(t.AddedAt.AsTime())
+	return t.GetState() == v1.TaskState_TASK_STATE_EXPIRED || (t.GetExpiresAt() != nil && t.ExpiresAt.AsTime().Before(t.AddedAt.AsTime()))
 }
 
 // announceExpiries adds those of some expired rows that a batch or a dependent waits for, so that these learn of it. The rows stay rejected.

@@ -50,7 +50,7 @@ func (h *health) noteRound(lock int, o outcome, err error) {
 	for _, r := range o.rows {
 		// A key that has added tasks is only barred from some queues.
 		code := reason.From(r.why).Code()
-		general := code == codes.Unavailable || code == codes.DeadlineExceeded || code == codes.PermissionDenied && !h.hasAdded
+		general := code == codes.Unavailable || code == codes.DeadlineExceeded || (code == codes.PermissionDenied && !h.hasAdded)
 		if r.fate == left && general && h.refusal == nil {
 			h.refusal = r.why
 			h.refusedAt = time.Now()

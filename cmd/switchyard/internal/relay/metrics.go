@@ -31,10 +31,12 @@ func (t *tally) isNews(trouble ...string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if time.Since(t.since) > warnInterval {
-		t.since, t.warned = time.Now(), map[[3]string]bool{}
+		t.since = time.Now()
+		t.warned = map[[3]string]bool{}
 	}
 	var key [3]string
-	if copy(key[:], trouble); t.warned[key] || len(t.warned) == mostWarnings {
+	copy(key[:], trouble)
+	if t.warned[key] || len(t.warned) == mostWarnings {
 		return false
 	}
 	t.warned[key] = true
@@ -54,7 +56,8 @@ func (r *Relay) report(o outcome, err error) {
 		r.Log.Warn("taking no rows for now", "reason", reason.Of(err), "error", reason.From(err).Message())
 	}
 	for _, row := range o.rows {
-		if r.tally.rows[row.fate].Add(1); row.fate != added && r.tally.isNews(troubles[row.fate], row.queue, reason.Of(row.why)) {
+		r.tally.rows[row.fate].Add(1)
+		if row.fate != added && r.tally.isNews(troubles[row.fate], row.queue, reason.Of(row.why)) {
 			r.Log.Warn(troubles[row.fate], "queue", row.queue, "id", row.task.Id, "reason", reason.Of(row.why), "error", reason.From(row.why).Message())
 		}
 	}

@@ -62,8 +62,12 @@ func (r *row) decode(id, kind string, payload, options []byte) {
 			r.reject(reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "the options cannot be read: %v", err))
 		}
 	}
-	if r.task, t.Id, t.Kind = t, id, kind; payload != nil {
-		if t.Payload = payload; !t.JsonBytes {
+	r.task = t
+	t.Id = id
+	t.Kind = kind
+	if payload != nil {
+		t.Payload = payload
+		if !t.JsonBytes {
 			t.PayloadFormat = v1.PayloadFormat_PAYLOAD_FORMAT_JSON.Enum()
 		}
 	}
@@ -144,7 +148,8 @@ func waves(page, outside []*row) (all []map[string][]*row) {
 		}
 		for _, name := range r.refs() {
 			if parent := byName[name]; parent != nil && parent.seq < r.seq {
-				r.parents, n = append(r.parents, parent), max(n, parent.wave+1)
+				r.parents = append(r.parents, parent)
+				n = max(n, parent.wave+1)
 			}
 		}
 		for len(all) <= n {
@@ -215,18 +220,19 @@ func judge(rows []*row, results []*v1.AddTasksResponse_Result) {
 			r.fate = added
 			continue
 		}
-		code, key := codes.Code(e.Code), r.task.Key
+		code := codes.Code(e.Code)
+		key := r.task.Key
 		alone := code == codes.InvalidArgument || code == codes.PermissionDenied || e.Reason == reason.TaskExpired ||
 			e.Reason == reason.FeatureNotEnabled
 		// Right after an upgrade has finished, one node may offer ages while another refuses them.
 		if e.Reason == reason.FeatureNotEnabled && r.task.Relayed != nil {
 			alone = false
 		}
-		if alone || !stopped[key] && (e.Reason == reason.BatchClosed || code == codes.NotFound && len(r.refs()) > 0) {
+		if alone || (!stopped[key] && (e.Reason == reason.BatchClosed || (code == codes.NotFound && len(r.refs()) > 0))) {
 			r.reject(reason.FromItem(e))
 		} else {
 			r.leave(r.queue, reason.FromItem(e))
 		}
-		stopped[key] = stopped[key] || key != "" && !alone
+		stopped[key] = stopped[key] || (key != "" && !alone)
 	}
 }

@@ -113,7 +113,8 @@ func parentsOutside(ctx context.Context, tx pgx.Tx, page []*row) ([]*row, error)
 func followGroups(ctx context.Context, tx pgx.Tx, page []*row) error {
 	groups := map[string][]*row{}
 	for _, r := range page {
-		if name := r.sideLane() + r.group(); r.lane == r.queue && r.group() != "" && r.fate == undecided {
+		name := r.sideLane() + r.group()
+		if r.lane == r.queue && r.group() != "" && r.fate == undecided {
 			groups[name] = append(groups[name], r)
 		}
 	}

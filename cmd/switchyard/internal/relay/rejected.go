@@ -48,7 +48,8 @@ func (db *DB) Retry(ctx context.Context, s Selection) (retried, superseded int64
 	if err != nil {
 		return 0, 0, err
 	}
-	marked, options := "superseded", datedOptions
+	marked := "superseded"
+	options := datedOptions
 	if version < ownerVersion {
 		marked, options = "false", "options" // An older relay would reject the note.
 	}

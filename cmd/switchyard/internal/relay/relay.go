@@ -73,7 +73,8 @@ func (r *Relay) Run(ctx context.Context) {
 	loops.Go(func() { r.retryHeld(ctx) })
 	loops.Go(func() { r.keepUp(ctx) })
 	defer loops.Wait()
-	idle, failing := pace.Doubling(busyPause, idlePause), pace.Jittered(idlePause, longestPause)
+	idle := pace.Doubling(busyPause, idlePause)
+	failing := pace.Jittered(idlePause, longestPause)
 	for ctx.Err() == nil {
 		if !r.health.mayRelay() {
 			idle.Sleep(ctx)
@@ -84,7 +85,8 @@ func (r *Relay) Run(ctx context.Context) {
 			failing.Sleep(ctx)
 			continue
 		}
-		if failing.Reset(); len(o.rows) > 0 {
+		failing.Reset()
+		if len(o.rows) > 0 {
 			idle.Reset()
 		}
 		if !o.full {
@@ -95,12 +97,15 @@ func (r *Relay) Run(ctx context.Context) {
 
 func (r *Relay) mainRound(ctx context.Context) (outcome, error) {
 	r.mu.Lock()
-	at, rewinds, held := r.at, r.rewinds, slices.AppendSeq([]string{}, maps.Keys(r.held))
+	at := r.at
+	rewinds := r.rewinds
+	held := slices.AppendSeq([]string{}, maps.Keys(r.held))
 	r.mu.Unlock()
 	o, err := r.round(ctx, nextRound, at.cursor, at.snapshot, held)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.hold(o.rows); err != nil {
+	r.hold(o.rows)
+	if err != nil {
 		r.rewind(position{})
 	} else if o.locked && rewinds == r.rewinds {
 		r.at = o.next
@@ -122,7 +127,10 @@ func (r *Relay) sameDatabase(database string) bool {
 }
 
 // rewind and hold need mu.
-func (r *Relay) rewind(to position) { r.at, r.rewinds = to, r.rewinds+1 }
+func (r *Relay) rewind(to position) {
+	r.at = to
+	r.rewinds = r.rewinds + 1
+}
 
 func (r *Relay) hold(rows []*row) {
 	if r.held == nil {
@@ -165,7 +173,8 @@ func (r *Relay) laneRound(ctx context.Context, name string, lane *heldLane) (mor
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.hold(o.rows); slices.ContainsFunc(o.rows, func(r *row) bool { return r.fate != left }) {
+	r.hold(o.rows)
+	if slices.ContainsFunc(o.rows, func(r *row) bool { return r.fate != left }) {
 		lane.pause.Reset()
 	}
 	if !o.locked || slices.ContainsFunc(o.rows, func(r *row) bool { return r.fate == left && r.blocker == name }) {

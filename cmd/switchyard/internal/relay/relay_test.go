@@ -122,7 +122,8 @@ var succeed = switchyard.HandlerFunc(func(context.Context, *switchyard.Job) erro
 // Rounds are taken by hand, so no full scan can make up for a row that a position has missed.
 func TestRounds_findEachCommittedRowInOrderHoweverTransactionsOverlap(t *testing.T) {
 	for seed := range uint64(3) {
-		r, rng := newRig(t), rand.New(rand.NewPCG(seed, 0))
+		r := newRig(t)
+		rng := rand.New(rand.NewPCG(seed, 0))
 		relays := []*Relay{r.relay(), r.relay()}
 		newChecker(relays[0]).check(t.Context())
 		round := func() {
@@ -134,9 +135,11 @@ func TestRounds_findEachCommittedRowInOrderHoweverTransactionsOverlap(t *testing
 		conns := []*pgx.Conn{r.conn, r.connect(), r.connect(), r.connect()}
 		var open, committed [4][]string
 		for range 200 {
-			switch i, what := rng.IntN(4), rng.IntN(10); {
+			i, what := rng.IntN(4), rng.IntN(10)
+			switch {
 			case what < 5:
-				if r.conn = conns[i]; open[i] == nil {
+				r.conn = conns[i]
+				if open[i] == nil {
 					r.exec("BEGIN")
 				}
 				n := 1 + rng.IntN(40)/39*pageRows
@@ -145,10 +148,13 @@ func TestRounds_findEachCommittedRowInOrderHoweverTransactionsOverlap(t *testing
 				require.NoError(t, err)
 				open[i] = append(open[i], ids...)
 			case what < 7:
-				r.conn, committed[i], open[i] = conns[i], append(committed[i], open[i]...), nil
+				r.conn = conns[i]
+				committed[i] = append(committed[i], open[i]...)
+				open[i] = nil
 				r.exec("COMMIT")
 			case what < 8:
-				r.conn, open[i] = conns[i], nil
+				r.conn = conns[i]
+				open[i] = nil
 				r.exec("ROLLBACK")
 			default:
 				round()

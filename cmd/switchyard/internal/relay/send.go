@@ -66,7 +66,7 @@ func (s *sender) sendToQueue(ctx context.Context, rows []*row) {
 	}
 	why := reason.Of(err)
 	// gRPC itself refuses a message that is too large without a reason.
-	tooLarge := why == reason.BatchTooLarge || why == reason.RequestTooLarge || why == "" && status.Code(err) == codes.ResourceExhausted
+	tooLarge := why == reason.BatchTooLarge || why == reason.RequestTooLarge || (why == "" && status.Code(err) == codes.ResourceExhausted)
 	if tooLarge && len(rows) > 1 {
 		s.sendToQueue(ctx, rows[:len(rows)/2])
 		s.sendToQueue(ctx, rows[len(rows)/2:])
@@ -126,7 +126,7 @@ func (s *sender) add(ctx context.Context, rows []*row) error {
 	for i, r := range rows {
 		if r.fate == rejected && reason.Of(r.why) == reason.TaskExpired {
 			expired = append(expired, r)
-		} else if results[i].GetAlreadyAdded() || results[i].GetMerged() && r.age >= shortWait {
+		} else if results[i].GetAlreadyAdded() || (results[i].GetMerged() && r.age >= shortWait) {
 			doubtful = append(doubtful, r)
 		}
 	}

@@ -113,7 +113,7 @@ func (s *Status) explain(problems []Problem) {
 		why := byQueue[q.Queue]
 		silent := s.Owner == nil || s.Owner.silence() > 2*renewInterval
 		failing := unserved.Reason != reasonNoRelay && unserved.Reason != reasonOtherServer
-		if silent || failing && why.Reason == "" {
+		if silent || (failing && why.Reason == "") {
 			why = unserved
 		}
 		if q.Waiting > 0 {

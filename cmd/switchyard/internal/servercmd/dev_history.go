@@ -26,7 +26,7 @@ func devKeepsTasks(cfg server.Config) bool {
 		return true
 	}
 	entries, err := os.ReadDir(cfg.DataDir)
-	return errors.Is(err, fs.ErrNotExist) || err == nil && len(entries) == 0
+	return errors.Is(err, fs.ErrNotExist) || (err == nil && len(entries) == 0)
 }
 
 // markKeepingTasks must wait until the server has created its store.

@@ -68,23 +68,26 @@ stop until this node has restarted or the reservation has expired.`,
 			if err != nil {
 				return cli.UsageOf(c, err)
 			}
-			verb, path := http.MethodGet, "/readyz"
+			verb := http.MethodGet
+			path := "/readyz"
 			switch {
 			case live && canStop:
 				return cli.UsageOf(c, errors.New("use --live or --can-stop, not both"))
 			case reserve && !canStop:
 				return cli.UsageOf(c, errors.New("--reserve needs --can-stop"))
-			case reserveFor <= 0 || !reserve && c.Flags().Changed("reserve-for"):
+			case reserveFor <= 0 || (!reserve && c.Flags().Changed("reserve-for")):
 				return cli.UsageOf(c, errors.New("--reserve-for needs --reserve, and must be positive"))
 			case reserve:
-				verb, path = http.MethodPut, canStopPath+"?for="+url.QueryEscape((max(pause, 0)+reserveFor).String())
+				verb = http.MethodPut
+				path = canStopPath + "?for=" + url.QueryEscape((max(pause, 0) + reserveFor).String())
 			case live:
 				path = "/healthz"
 			case canStop:
 				path = canStopPath
 			}
 			v := awaitHealth(c.Context(), verb, address, path, a.Timeout, wait)
-			if v.Reserved = reserve && v.Healthy; reserve && v.code == http.StatusMethodNotAllowed {
+			v.Reserved = reserve && v.Healthy
+			if reserve && v.code == http.StatusMethodNotAllowed {
 				fmt.Fprintln(a.Stderr, "warning: the node runs a version without reservations, so this is only a check")
 				v = awaitHealth(c.Context(), http.MethodGet, address, canStopPath, a.Timeout, wait)
 			}

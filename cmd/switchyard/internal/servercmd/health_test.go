@@ -25,7 +25,8 @@ func TestHealth_exitsWithOneUntilTheNodeIsReady(t *testing.T) {
 	expect := func(code int, text string, args ...string) {
 		t.Helper()
 		var out bytes.Buffer
-		a, root := &cli.App{Stdout: &out, Stderr: &out, Getenv: os.Getenv}, &cobra.Command{SilenceErrors: true, SilenceUsage: true}
+		a := &cli.App{Stdout: &out, Stderr: &out, Getenv: os.Getenv}
+		root := &cobra.Command{SilenceErrors: true, SilenceUsage: true}
 		a.Bind(root)
 		root.AddCommand(NewHealthCommand(a))
 		root.SetArgs(append([]string{"health"}, args...))

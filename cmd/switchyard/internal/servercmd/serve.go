@@ -249,7 +249,7 @@ func serve(parent context.Context, a *cli.App, cfg server.Config, how serving) e
 		case s = <-started:
 		case <-tick.C:
 		}
-		if s == nil || s.Ready() != nil && !s.AwaitsRestore() {
+		if s == nil || (s.Ready() != nil && !s.AwaitsRestore()) {
 			continue
 		}
 		tick.Stop()

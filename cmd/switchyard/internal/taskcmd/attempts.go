@@ -57,7 +57,8 @@ func printAttempts(a *cli.App, task *taskView) error {
 		for len(redrives) > 0 && (i >= len(task.EarlierAttempts) || v.follows(redrives[0])) {
 			printRedrive()
 		}
-		took, msg := "-", cli.Printable(errorgroup.Headline(v.Error), 100)
+		took := "-"
+		msg := cli.Printable(errorgroup.Headline(v.Error), 100)
 		if v.StartedAt != nil && v.EndedAt != nil {
 			took = text.Duration(v.EndedAt.Sub(*v.StartedAt))
 		}

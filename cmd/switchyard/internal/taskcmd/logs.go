@@ -72,7 +72,8 @@ func printLog(ctx context.Context, a *cli.App, task switchyard.TaskRef, cursor i
 		return err
 	}
 	defer client.Close()
-	read, attempt := client.Log, 1
+	read := client.Log
+	attempt := 1
 	if follow {
 		read = client.FollowLog
 	}

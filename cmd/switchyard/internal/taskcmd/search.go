@@ -49,7 +49,7 @@ Payloads are searched and shown only with the "payloads" right.`,
 				s.text = args[0]
 			}
 			// These usually come from a shell variable that is not set.
-			if len(args) > 0 && strings.TrimSpace(s.text) == "" || c.Flags().Changed("queue") && s.queue == "" {
+			if (len(args) > 0 && strings.TrimSpace(s.text) == "") || (c.Flags().Changed("queue") && s.queue == "") {
 				return cli.UsageOf(c, errors.New("TEXT and --queue must not be empty; leave them out to list all tasks"))
 			}
 			return s.start(a, c)

@@ -90,7 +90,8 @@ func refText(ref *v1.TaskRef) string {
 }
 
 func viewStep(s *v1.Step) stepView {
-	d, e := s.GetDetails(), s.GetError()
+	d := s.GetDetails()
+	e := s.GetError()
 	return stepView{
 		Name: s.GetName(), Order: s.GetOrder(), Value: viewValue(valueOf(s.GetValue())),
 		Type:  strings.ToLower(strings.TrimPrefix(s.GetType().String(), "STEP_TYPE_")),
@@ -113,14 +114,16 @@ func listSteps(ctx context.Context, a *cli.App, t *v1.Task) (all []*v1.Step, _ e
 		if err != nil {
 			return nil, err
 		}
-		all, req.PageToken = append(all, page.GetSteps()...), page.GetNextPageToken()
+		all = append(all, page.GetSteps()...)
+		req.PageToken = page.GetNextPageToken()
 	}
 	return all, nil
 }
 
 // awaited says what ends a wait.
 func awaited(s *v1.Step) string {
-	switch d := s.GetDetails(); s.GetType() {
+	d := s.GetDetails()
+	switch s.GetType() {
 	case v1.StepType_STEP_TYPE_RECEIVE:
 		return "signal " + strings.Join(cli.Map(d.GetSignals(), strconv.Quote), " or ")
 	case v1.StepType_STEP_TYPE_NEXT_MESSAGE:
@@ -136,7 +139,8 @@ func awaited(s *v1.Step) string {
 
 // outcomeText returns the last column of a step.
 func outcomeText(s *v1.Step) string {
-	d, lead := s.GetDetails(), ""
+	d := s.GetDetails()
+	lead := ""
 	switch {
 	case s.GetState() == v1.StepState_STEP_STATE_ABANDONED:
 		return "the handler has gone on without it"
@@ -177,7 +181,8 @@ func abridge(all []*v1.Step) []*v1.Step {
 		if n > 1+shownChildren {
 			slices.SortStableFunc(group[1:], func(a, b *v1.Step) int { return slices.Index(order, a.GetState()) - slices.Index(order, b.GetState()) })
 		}
-		groups, all = append(groups, group[:min(n, 1+shownChildren)]), all[n:]
+		groups = append(groups, group[:min(n, 1+shownChildren)])
+		all = all[n:]
 	}
 	return slices.Concat(groups[max(len(groups)-shownSteps, 0):]...)
 }
@@ -188,9 +193,11 @@ func printSteps(a *cli.App, all []*v1.Step) error {
 		return nil
 	}
 	fmt.Fprintln(a.Stdout)
-	t, shown := a.NewTable("STEP", "TYPE", "STATE", "STARTED", "TOOK", "OUTCOME"), abridge(all)
+	t := a.NewTable("STEP", "TYPE", "STATE", "STARTED", "TOOK", "OUTCOME")
+	shown := abridge(all)
 	for _, s := range shown {
-		v, took := viewStep(s), "-"
+		v := viewStep(s)
+		took := "-"
 		if v.StartedAt != nil && v.EndedAt != nil && v.EndedAt.After(*v.StartedAt) {
 			took = text.Duration(v.EndedAt.Sub(*v.StartedAt))
 		}

@@ -158,7 +158,8 @@ func (h *taskHandler) HandleTask(ctx context.Context, job *switchyard.Job) error
 		h.dead.Add(1)
 		err = switchyard.NotRetryable(err)
 	case failure.later != nil:
-		outcome, err = outcomeSnoozed, failure.later
+		outcome = outcomeSnoozed
+		err = failure.later
 	case failure.temporary && h.snooze > 0:
 		outcome, err = outcomeSnoozed, switchyard.Snooze(h.snooze)
 	case job.LastAttempt():

@@ -49,9 +49,11 @@ func (f *pushFlags) bind(c *cobra.Command) {
 }
 
 func (f *pushFlags) check(given func(string) bool) error {
-	refused, why := []string{"secret-file", "unsigned", "url-ca", "url-token-file", "url-health-path", "metrics-listen", "no-result"}, "needs --url"
+	refused := []string{"secret-file", "unsigned", "url-ca", "url-token-file", "url-health-path", "metrics-listen", "no-result"}
+	why := "needs --url"
 	if f.urls != nil {
-		refused, why = []string{"dead-exit-code", "snooze", "task-logs"}, "is for a command, not for --url"
+		refused = []string{"dead-exit-code", "snooze", "task-logs"}
+		why = "is for a command, not for --url"
 	}
 	for _, name := range refused {
 		if given(name) {

@@ -36,7 +36,7 @@ func (p *pusher) chooseLeaseTime(ctx context.Context, client *switchyard.Client,
 			p.limits = info.Limits
 			break
 		}
-		if !retry || ctx.Err() != nil || !timedOut && !errclass.Transient(err) {
+		if !retry || ctx.Err() != nil || (!timedOut && !errclass.Transient(err)) {
 			break // If it matters, the first poll reports it.
 		}
 		p.sayRarely("server", "cannot reach the server; retrying: "+err.Error())

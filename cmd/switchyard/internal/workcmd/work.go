@@ -211,7 +211,7 @@ func work(parent context.Context, a *cli.App, queues []switchyard.WorkerQueue, c
 	// All output goes through the progress line, which would otherwise end up in the middle of it.
 	h := &taskHandler{start: time.Now(), json: a.JSON(), snooze: f.snooze, manyQueues: len(queues) > 1}
 	var kept *results
-	if f.result != cli.None || sender != nil && !f.push.noResult {
+	if f.result != cli.None || (sender != nil && !f.push.noResult) {
 		kept = &results{format: f.result, client: client, timeout: a.Timeout}
 	}
 	if f.onlyKinds {

@@ -67,7 +67,8 @@ func (c *awsCredentials) search(cc *credentials.CredContext) (credentials.Value,
 	for i, source := range sources {
 		v, err := source.get(cc)
 		// All sources but the last are used only if they are configured.
-		switch configured := i < len(sources)-1; {
+		configured := i < len(sources)-1
+		switch {
 		case err == nil && v.AccessKeyID != "":
 			c.found = &source
 			c.advice.Store("check " + source.name + ", and the rights" + failures)
@@ -132,7 +133,7 @@ func (s *awsSettings) fromProfile(cc *credentials.CredContext, name string, via 
 		return v, fmt.Errorf("no profile is named %q; check AWS_PROFILE, ~/.aws/config and ~/.aws/credentials", name)
 	case p["credential_process"] != "" && p["role_arn"] == "" && p["sso_role_name"] == "" && (p["aws_access_key_id"] == "" || p["aws_secret_access_key"] == ""):
 		return fromProcess(cc, p["credential_process"])
-	case p["role_arn"] == "" || via != nil && p["aws_access_key_id"] != "":
+	case p["role_arn"] == "" || (via != nil && p["aws_access_key_id"] != ""):
 		v, err = (&credentials.FileAWSCredentials{Profile: name}).RetrieveWithCredContext(cc)
 		if ini.IsErrDelimiterNotFound(err) || ini.IsErrEmptyKeyName(err) {
 			err = errors.New("a file of profiles has an invalid line") // It may be a secret.
@@ -155,7 +156,8 @@ func (s *awsSettings) fromProfile(cc *credentials.CredContext, name string, via 
 func (s *awsSettings) assumeRole(cc *credentials.CredContext, p map[string]string, via []string) (v credentials.Value, err error) {
 	endpoint, region := s.sts()
 	seconds, _ := strconv.Atoi(p["duration_seconds"]) // 0 is the role's default.
-	switch source := p["credential_source"]; {
+	source := p["credential_source"]
+	switch {
 	case p["mfa_serial"] != "":
 		return v, errors.New(`mfa_serial is not supported; set the variables that "aws configure export-credentials --format env" prints`)
 	case p["web_identity_token_file"] != "":

@@ -56,14 +56,16 @@ func splitCommand(command string, windows bool) (words []string) {
 			continue
 		}
 		if between {
-			words, between = append(words, ""), false
+			words = append(words, "")
+			between = false
 		}
-		switch rest := command[i+1:]; {
+		rest := command[i+1:]
+		switch {
 		case c == quote:
 			quote = 0
-		case quote == 0 && (c == '"' || c == '\'' && !windows):
+		case quote == 0 && (c == '"' || (c == '\'' && !windows)):
 			quote = c
-		case c == '\\' && quote != '\'' && rest != "" && (rest[0] == '"' || !windows && (quote == 0 || rest[0] == '\\')):
+		case c == '\\' && quote != '\'' && rest != "" && (rest[0] == '"' || (!windows && (quote == 0 || rest[0] == '\\'))):
 			i++
 			fallthrough
 		default:

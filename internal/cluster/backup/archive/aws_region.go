@@ -20,8 +20,11 @@ func (f regionFallback) RoundTrip(r *http.Request) (*http.Response, error) {
 		return answer, err
 	}
 	// Amazon tells anybody who asks in this way.
-	probe, region := r.Clone(r.Context()), f.region
-	probe.Method, probe.URL.RawQuery, probe.Header = http.MethodHead, "", http.Header{}
+	probe := r.Clone(r.Context())
+	region := f.region
+	probe.Method = http.MethodHead
+	probe.URL.RawQuery = ""
+	probe.Header = http.Header{}
 	if head, err := f.RoundTripper.RoundTrip(probe); err == nil {
 		defer head.Body.Close()
 		region = cmp.Or(head.Header.Get(regionHeader), region)

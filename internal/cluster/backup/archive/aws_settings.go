@@ -45,7 +45,8 @@ func (s *awsSettings) warn(format string, args ...any) {
 
 // readFile adds the profiles of a file, whose sections have a prefix.
 func (s *awsSettings) readFile(variable, base, prefix string) {
-	path, home := s.getenv(variable), cmp.Or(s.getenv("HOME"), s.getenv("USERPROFILE"))
+	path := s.getenv(variable)
+	home := cmp.Or(s.getenv("HOME"), s.getenv("USERPROFILE"))
 	if path == "" && home == "" {
 		return
 	}
@@ -102,7 +103,8 @@ func (s *awsSettings) bucketRegion() string {
 // sts returns where roles are assumed.
 func (s *awsSettings) sts() (endpoint, region string) {
 	region = cmp.Or(s.bucketRegion(), s.get("region"), "us-east-1")
-	if endpoint = "https://sts." + region + ".amazonaws.com"; strings.HasPrefix(region, "cn-") {
+	endpoint = "https://sts." + region + ".amazonaws.com"
+	if strings.HasPrefix(region, "cn-") {
 		endpoint += ".cn"
 	}
 	return cmp.Or(s.endpoint("STS"), endpoint), region

@@ -23,7 +23,8 @@ type patient struct {
 
 func (p patient) retry(ctx context.Context, request func() error) error {
 	err := request()
-	failed, told := time.Now(), false
+	failed := time.Now()
+	told := false
 	for pause := pace.Jittered(100*time.Millisecond, 10*time.Second); errors.Is(err, errPassing); err = request() {
 		if waited := time.Since(failed); waited > retryTime {
 			return fmt.Errorf("%w; gave up after %v", err, retryTime)

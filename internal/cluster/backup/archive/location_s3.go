@@ -51,7 +51,7 @@ func newBucket(where string, getenv func(string) string, notify func(string)) (L
 	}
 	settings := readAWSSettings(getenv, notify)
 	endpoint, err := url.Parse(cmp.Or(settings.endpoint("S3"), "https://s3.amazonaws.com"))
-	if err != nil || endpoint.Scheme != "http" && endpoint.Scheme != "https" || endpoint.Host == "" || strings.Trim(endpoint.Path, "/") != "" {
+	if err != nil || (endpoint.Scheme != "http" && endpoint.Scheme != "https") || endpoint.Host == "" || strings.Trim(endpoint.Path, "/") != "" {
 		return nil, errors.New("AWS_ENDPOINT_URL, or the profile's endpoint_url, must be like https://HOST or http://HOST:PORT, without a path")
 	}
 	transport, err := settings.transport()
@@ -111,7 +111,8 @@ func (b *bucket) List(ctx context.Context, dir string, fn func(Object) error) er
 	defer stalled.Stop()
 	prefix := path.Join(b.prefix, dir) + "/"
 	for o := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: prefix, Recursive: true}) {
-		if stalled.Reset(stallTime); o.Err != nil {
+		stalled.Reset(stallTime)
+		if o.Err != nil {
 			return b.explain(o.Err)
 		}
 		if err := fn(Object{dir + "/" + strings.TrimPrefix(o.Key, prefix), o.Size, o.LastModified}); err != nil {
@@ -155,7 +156,7 @@ func (b *bucket) explain(err error) error {
 func passing(err error, reached bool) bool {
 	if answer, ok := errors.AsType[minio.ErrorResponse](err); ok {
 		status := answer.StatusCode
-		return status >= http.StatusInternalServerError && status != http.StatusNotImplemented && status != http.StatusInsufficientStorage ||
+		return (status >= http.StatusInternalServerError && status != http.StatusNotImplemented && status != http.StatusInsufficientStorage) ||
 			status == http.StatusRequestTimeout || status == http.StatusTooManyRequests ||
 			slices.Contains([]string{"RequestTimeout", "IncompleteBody", "BadDigest", "OperationAborted", "SlowDown", "Throttling"}, answer.Code)
 	}
@@ -166,7 +167,7 @@ func passing(err error, reached bool) bool {
 		return reached || op.Op != "remote error" // a refused TLS handshake
 	}
 	if request, ok := errors.AsType[*url.Error](err); ok {
-		return reached || !errors.As(request, new(*tls.CertificateVerificationError)) && !errors.Is(request, http.ErrSchemeMismatch)
+		return reached || (!errors.As(request, new(*tls.CertificateVerificationError)) && !errors.Is(request, http.ErrSchemeMismatch))
 	}
 	return reached || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }

@@ -121,9 +121,11 @@ func TestCreate_outlastsAnOutageOfMinutesButNotOfHours(t *testing.T) {
 		for _, outage := range []time.Duration{time.Second, 4 * time.Minute, time.Hour} {
 			a, files := inMemory(nil)
 			a.Location = patient{files, func(string) {}}
-			changes, end := 0, time.Now().Add(outage)
+			changes := 0
+			end := time.Now().Add(outage)
 			files.fail = func() error {
-				if changes++; changes > 2 && time.Now().Before(end) {
+				changes++
+				if changes > 2 && time.Now().Before(end) {
 					return errPassing
 				}
 				return nil

@@ -14,7 +14,8 @@ import (
 )
 
 func TestCreate_leavesEverythingToTheOwnerOfTheDirectory(t *testing.T) {
-	dir, owner := t.TempDir(), os.Geteuid()
+	dir := t.TempDir()
+	owner := os.Geteuid()
 	if os.Chown(dir, 65534, 65534) == nil { // Only root can.
 		owner = 65534
 	}

@@ -152,7 +152,8 @@ func (a *Archive) garbage(ctx context.Context, kept []Entry) (garbage []Object, 
 		switch m := e.Manifest; {
 		case errors.Is(err, ErrDamaged) && i < len(kept)-1:
 			a.notify("warning: %v; it stays, with the files that are older than the damage, until you add to this command: %s", err, e.ID)
-			lost, err = append(lost, manifestPath(e.ID)), nil
+			lost = append(lost, manifestPath(e.ID))
+			err = nil
 		case err != nil:
 		case !m.Encrypted():
 			err = a.mark(ctx, nil, m, files, needed)

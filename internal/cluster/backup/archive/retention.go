@@ -32,7 +32,8 @@ func (r Retention) since(times []time.Time) (_ time.Time, leapt bool) {
 // split returns the backups to keep and to remove. Each store counts by itself, so that the nightly backups of a new,
 // empty cluster cannot push out those that are waiting to be restored.
 func (r Retention) split(all []Entry) (keep, remove []Entry) {
-	stores, times := Stores(all), plausibleTimes(all, r.Now)
+	stores := Stores(all)
+	times := plausibleTimes(all, r.Now)
 	since, _ := r.since(times)
 	later := map[*Manifest]int{}
 	for i, e := range slices.Backward(all) {
@@ -59,7 +60,8 @@ func (r Retention) split(all []Entry) (keep, remove []Entry) {
 // plausibleTimes returns the times of backups, which are in order. One from the future gets that of the next, and one that
 // seems older than the previous one gets that one's.
 func plausibleTimes(all []Entry, now time.Time) []time.Time {
-	times, next := make([]time.Time, len(all)), now
+	times := make([]time.Time, len(all))
+	next := now
 	for i, e := range slices.Backward(all) {
 		if !e.time().After(now) {
 			next = e.time()

@@ -34,7 +34,8 @@ func (a *Archive) Salvage(ctx context.Context, m *Manifest, fn func(records []by
 		}
 		switch err = a.unlessRemoved(ctx, m, err); {
 		case err == nil:
-			if gap.To = p.From; gap.Err != nil {
+			gap.To = p.From
+			if gap.Err != nil {
 				lost(gap)
 			}
 			if err := cmp.Or(ctx.Err(), fn(rows)); err != nil {

@@ -86,7 +86,8 @@ func lastOfEach(all []Entry) (last []*Manifest) {
 	seen := map[string]bool{}
 	for _, e := range slices.Backward(all) {
 		if m := e.Manifest; m != nil && !seen[m.Origin()] {
-			seen[m.Origin()], last = true, append(last, m)
+			seen[m.Origin()] = true
+			last = append(last, m)
 		}
 	}
 	slices.Reverse(last)
@@ -101,7 +102,8 @@ func predecessors(earlier []Entry, s Source) map[string]Handover {
 			restored = e.Manifest.Origin()
 		}
 	}
-	found, last := map[string]Handover{}, lastOfEach(earlier)
+	found := map[string]Handover{}
+	last := lastOfEach(earlier)
 	// A restore also replaces the store that had carried on that data. Only the first backup after it can tell which that was.
 	var replaced *Manifest
 	if restored != "" && !slices.ContainsFunc(last, func(m *Manifest) bool { return m.Origin() == s.Origin() || renamed(m, s) }) {
@@ -143,16 +145,17 @@ func renamed(m *Manifest, s Source) bool {
 		return m.Store == s.Store
 	}
 	// A single server loses its ID with its data. A cluster does not, so it must show that it has the data from then.
-	return single && !grown || m.Queues == 0 || !s.OldestQueue.IsZero() && s.OldestQueue.Before(m.Time)
+	return (single && !grown) || m.Queues == 0 || (!s.OldestQueue.IsZero() && s.OldestQueue.Before(m.Time))
 }
 
 // Stores maps the origin of each of some backups, which are in order, to the last backup of the store that has its data now.
 func Stores(all []Entry) map[string]*Manifest {
-	stores, last := map[string]*Manifest{}, lastOfEach(all)
+	stores := map[string]*Manifest{}
+	last := lastOfEach(all)
 	for i, m := range slices.Backward(last) {
 		stores[m.Origin()] = m
 		for _, later := range last[i+1:] {
-			if h, ok := later.Succeeds[m.Origin()]; ok && m.Sequence <= h.Sequence || later.Sequence == 0 && renamed(m, later.Source) {
+			if h, ok := later.Succeeds[m.Origin()]; (ok && m.Sequence <= h.Sequence) || (later.Sequence == 0 && renamed(m, later.Source)) {
 				stores[m.Origin()] = stores[later.Origin()]
 			}
 		}

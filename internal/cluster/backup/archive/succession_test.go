@@ -98,7 +98,8 @@ func TestList_placesTheBackupsOfReleasesWithoutNumbers(t *testing.T) {
 	var made []string
 	for i, n := range []int{4000, 2, 3, 4, 5} {
 		m := backUpOn(t, a, n, Source{})
-		if made = append(made, m.ID); i%2 == 0 {
+		made = append(made, m.ID)
+		if i%2 == 0 {
 			m.Succession = Succession{}
 			require.NoError(t, a.putManifest(t.Context(), m))
 		}
@@ -115,7 +116,8 @@ func TestStores_followARestoreThatGoesBackPastOthers(t *testing.T) {
 	}
 	first := backUpOn(t, a, 1, Source{Cluster: "a"})
 	second := backUpOn(t, a, 2, Source{Cluster: "b", RestoredFrom: first.ID})
-	left, back := backUpOn(t, a, 3, Source{Cluster: "c", RestoredFrom: second.ID}), Source{Cluster: "d", RestoredFrom: first.ID}
+	left := backUpOn(t, a, 3, Source{Cluster: "c", RestoredFrom: second.ID})
+	back := Source{Cluster: "d", RestoredFrom: first.ID}
 	for n := range 2 {
 		m := backUpOn(t, a, 4+n, back)
 		assert.Equal(t, 1, stores())

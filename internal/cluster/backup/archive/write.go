@@ -65,7 +65,8 @@ func (a *Archive) create(ctx context.Context, full bool, rows Rows) (*Manifest, 
 		if err := a.write(ctx, m, previous, rows); err != nil {
 			return err
 		}
-		m.Succession, m.Census = succession(earlier, m.Source), packCensus(a.Key, m.ByQueue)
+		m.Succession = succession(earlier, m.Source)
+		m.Census = packCensus(a.Key, m.ByQueue)
 		m.ID = fmt.Sprintf("%s-%06x", m.Time.UTC().Format(idTime), rand.Uint32()>>8)
 		if err := held(); err != nil {
 			return err

@@ -118,7 +118,7 @@ func parse(text string) (*Line, error) {
 
 // doubt keeps the first of the gravest doubts.
 func (l *Line) doubt(misread bool, why error) {
-	if l.Doubt == nil || misread && !l.Misread {
+	if l.Doubt == nil || (misread && !l.Misread) {
 		l.Doubt, l.Misread = why, misread
 	}
 }
@@ -131,7 +131,7 @@ func (l *Line) doubtPositions(fields []string) {
 	}
 	for i, f := range fields {
 		switch left, right := strings.TrimLeft(f, joiners) != f, strings.TrimRight(f, joiners) != f; {
-		case left && continues(i-1) || right && continues(i+1) || strings.Trim(f, "-/") != f || strings.Trim(f, ",") == "":
+		case (left && continues(i-1)) || (right && continues(i+1)) || strings.Trim(f, "-/") != f || strings.Trim(f, ",") == "":
 			l.doubt(true, fmt.Errorf("%.40q is incomplete, and a blank starts the next field; write lists and ranges without blanks, as in 8,18", f))
 		case left || right:
 			l.doubt(false, fmt.Errorf("%.40q has a stray comma, which is ignored; write lists without blanks, as in 8,18", f))

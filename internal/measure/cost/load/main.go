@@ -114,9 +114,11 @@ func (s scenario) run(address string, tasks int64) error {
 		}
 	}
 	// The SDK gets all addresses. Other callers are spread over them.
-	dial, targets := s.dial, strings.Split(address, ",")
+	dial := s.dial
+	targets := strings.Split(address, ",")
 	if dial == nil {
-		dial, targets = s.dialSDK, []string{address}
+		dial = s.dialSDK
+		targets = []string{address}
 	}
 	callers := make([]caller, s.adders+s.workers)
 	for i := range callers {

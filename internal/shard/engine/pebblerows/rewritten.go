@@ -34,30 +34,37 @@ func (r *rewritten) get(key []byte) ([]byte, bool) {
 	return nil, false
 }
 
-func (r *rewritten) forget() { r.rows, r.lengths = nil, 0 }
+func (r *rewritten) forget() {
+	r.rows = nil
+	r.lengths = 0
+}
 
 // follow takes the records that a command has left in the batch.
 func (r *rewritten) follow(records batchrepr.Reader) {
 	for len(records) > 0 {
 		kind, key, value, ok, _ := records.Next()
-		if !ok || kind != pebble.InternalKeyKindSet && kind != pebble.InternalKeyKindDelete {
+		if !ok || (kind != pebble.InternalKeyKindSet && kind != pebble.InternalKeyKindDelete) {
 			r.forget()
 			break
 		}
-		length, wanted := uint64(1)<<(len(key)%64), bytes.Equal(key, r.missed)
+		length := uint64(1) << (len(key) % 64)
+		wanted := bytes.Equal(key, r.missed)
 		if r.lengths&length == 0 && !wanted {
 			continue
 		}
-		switch kept := r.rows[string(key)]; {
+		kept := r.rows[string(key)]
+		switch {
 		case kind == pebble.InternalKeyKindDelete || len(key)+len(value) > maxRewrittenBytes:
 			delete(r.rows, string(key))
 		case kept != nil:
 			*kept = bytes.Clone(value)
 		case wanted:
 			if r.rows == nil || len(r.rows) >= maxRewritten {
-				r.rows, r.lengths = map[string]*[]byte{}, 0
+				r.rows = map[string]*[]byte{}
+				r.lengths = 0
 			}
-			r.rows[string(key)], r.lengths = new(bytes.Clone(value)), r.lengths|length
+			r.rows[string(key)] = new(bytes.Clone(value))
+			r.lengths = r.lengths | length
 		}
 	}
 	r.missed = r.missed[:0]

@@ -34,7 +34,8 @@ func putText(tx *Tx, key, value string) {
 
 func TestTx_readsWhatTheCommandsBeforeItLeft(t *testing.T) {
 	db, tx, _ := newTestTx(t)
-	random, rows := rand.New(rand.NewPCG(1, 2)), map[string]string{}
+	random := rand.New(rand.NewPCG(1, 2))
+	rows := map[string]string{}
 	for command := range 5000 {
 		tx.Mark()
 		next := maps.Clone(rows)
@@ -61,7 +62,8 @@ func TestTx_readsWhatTheCommandsBeforeItLeft(t *testing.T) {
 			}
 		}
 		failed := random.IntN(10) == 0
-		if require.NoError(t, tx.End(failed)); !failed {
+		require.NoError(t, tx.End(failed))
+		if !failed {
 			rows = next
 		}
 	}

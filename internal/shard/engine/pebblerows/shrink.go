@@ -45,12 +45,14 @@ func (s *Shrinker) ShrinkNow(ctx context.Context, db *pebble.DB, position uint64
 	levels, err := db.SSTables()
 	tables := slices.DeleteFunc(slices.Concat(levels...), func(t pebble.SSTableInfo) bool { return t.Size < 4*sampleBytes })
 	rand.Shuffle(len(tables), func(i, j int) { tables[i], tables[j] = tables[j], tables[i] })
-	live, found := 0, false
+	live := 0
+	found := false
 	for i := 0; i < len(tables) && live < liveTables && err == nil; i++ {
 		from, to := tables[i].Smallest.UserKey, append(slices.Clone(tables[i].Largest.UserKey), 0)
 		var dead bool
 		if dead, err = mostlyDead(ctx, db, from, to, tables[i].Size); dead {
-			found, err = true, db.Compact(ctx, from, to, false)
+			found = true
+			err = db.Compact(ctx, from, to, false)
 		} else {
 			live++
 		}

@@ -14,7 +14,9 @@ func TestShrink_dropsADrainedBacklogAndLeavesALiveOne(t *testing.T) {
 	const rows, rowBytes = 400, 16 << 10
 	for _, deleted := range []int{rows / 20, rows} {
 		o := Options(1<<20, 16<<20)
-		o.FS, o.Logger, o.DisableAutomaticCompactions = vfs.NewMem(), NoLog{}, true
+		o.FS = vfs.NewMem()
+		o.Logger = NoLog{}
+		o.DisableAutomaticCompactions = true
 		db, err := pebble.Open("", o)
 		require.NoError(t, err)
 		key := func(i int) []byte { return binary.BigEndian.AppendUint32(nil, uint32(i)) }
@@ -31,7 +33,8 @@ func TestShrink_dropsADrainedBacklogAndLeavesALiveOne(t *testing.T) {
 		for range 2 {
 			require.NoError(t, s.Shrink(t.Context(), db, 1, 1))
 		}
-		if m := db.Metrics(); deleted == rows {
+		m := db.Metrics()
+		if deleted == rows {
 			require.Less(t, m.Total().TablesSize, int64(rowBytes))
 		} else {
 			require.Zero(t, m.Compact.Count)

@@ -22,7 +22,8 @@ const (
 func (e *Engine) probeHosts() {
 	beat := e.opts.beat()
 	for probed := e.uptime(); pace.Sleep(e.life, beat); {
-		k, every := e.knows(), probeBeats*beat
+		k := e.knows()
+		every := probeBeats * beat
 		switch idle := k.lineage == "" || k.stopped != ""; {
 		case e.db.URLChanged(), k.unreachable != "", !idle && e.uptime()-k.progressed >= stallBeats*beat:
 			every = 0

@@ -27,7 +27,10 @@ func TestMaster_resignsIfItCannotWork(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			db := fresh(t, pgtest.Shared(t).URL())
-			m := bootstrap(t, db, "a", func(o *Options) { o.Stuck, o.CheckpointBytes = 2*time.Second, 1<<10 })
+			m := bootstrap(t, db, "a", func(o *Options) {
+				o.Stuck = 2 * time.Second
+				o.CheckpointBytes = 1 << 10
+			})
 			m.must("add", "kept")
 			conn := connect(t, db.URL+"&search_path="+db.Schema)
 			run := func(sql string) {

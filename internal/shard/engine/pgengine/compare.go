@@ -35,7 +35,8 @@ func (e *Engine) compare(former []string) {
 	for first := time.Now(); ; {
 		began := time.Now()
 		if a := e.exchange(e.life, former); !a.Late || e.compared.Load() != nil || began.Sub(first) >= firstPatience*e.opts.Silence {
-			if former = nil; e.compared.Swap(&round{began, a.Masters}) == nil {
+			former = nil
+			if e.compared.Swap(&round{began, a.Masters}) == nil {
 				e.wakeUp()
 			}
 		}

@@ -133,10 +133,12 @@ func (f *follower) probeMaster(ctx context.Context) {
 
 // noteWork records the outcome of what follows a look. The journal can be read, so an error neither ends a term nor delays the next.
 func (f *follower) noteWork(err error) {
-	e, failing := f.e, ""
+	e := f.e
+	failing := ""
 	if err != nil && e.life.Err() == nil {
 		e.metrics.errors.Inc()
-		f.announced, failing = time.Time{}, e.db.Explain(err).Error()
+		f.announced = time.Time{}
+		failing = e.db.Explain(err).Error()
 		e.warnings.Warn("a statement has failed; retrying", "error", failing)
 	}
 	if failing != e.knows().failing {
@@ -216,7 +218,8 @@ func (f *follower) checkTerm() {
 	}
 	select {
 	case <-t.stopped:
-		if f.term = nil; t.failed.Load() {
+		f.term = nil
+		if t.failed.Load() {
 			f.humbleUntil = time.Now().Add(humbleFor * f.silence)
 		}
 	default:
@@ -236,10 +239,14 @@ func (f *follower) publish(l pgdb.Look, v verdict, now time.Time) {
 		if k.term != l.Head.Term {
 			f.termSeen = now
 		}
-		k.lineage, k.stopped, k.unreachable, k.hesitant = f.lineage, v.why, "", v.step == hesitate
+		k.lineage = f.lineage
+		k.stopped = v.why
+		k.unreachable = ""
+		k.hesitant = v.step == hesitate
 		k.master, k.term, k.commands = master, l.Head.Term, l.Head.Commands
 		if m := markOf(l); m != f.mark && m.Seq > 0 {
-			f.mark, k.progressed = m, f.e.uptime()
+			f.mark = m
+			k.progressed = f.e.uptime()
 			// By now, another master has a warning of its own if it fares no better.
 			if m.Writer != f.own && now.Sub(f.termSeen) >= f.silence {
 				k.ended = ""
@@ -291,7 +298,8 @@ func (f *follower) takeOver(l pgdb.Look) {
 	switch {
 	case err == nil:
 		first := pgdb.Entry{Position: pgdb.Position{Seq: l.Head.Seq + 1, Term: l.Head.Term + 1, Writer: f.own}, Commands: l.Head.Commands}
-		f.term, f.announced = e.beginTerm(l.Lineage, first, began), time.Time{}
+		f.term = e.beginTerm(l.Lineage, first, began)
+		f.announced = time.Time{}
 	case !errors.Is(err, pgdb.ErrFenced):
 		e.metrics.errors.Inc()
 		f.announced = time.Time{}

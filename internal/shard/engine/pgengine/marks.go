@@ -53,7 +53,7 @@ func (m *Marks) add(mark pgdb.Mark) {
 
 // outdates reports whether a makes b superfluous.
 func outdates(a, b pgdb.Mark) bool {
-	return outranks(a.Lineage, b.Lineage) || a.Lineage == b.Lineage && a.Writer == b.Writer && a.Seq >= b.Seq
+	return outranks(a.Lineage, b.Lineage) || (a.Lineage == b.Lineage && a.Writer == b.Writer && a.Seq >= b.Seq)
 }
 
 // related reports whether two lineages descend from the same store.

@@ -26,8 +26,9 @@ var errSingleRuns = errors.New("the cluster adopts it once the single server and
 func Open(ctx context.Context, o Options) (*Engine, error) {
 	o.setDefaults()
 	e, err := start(ctx, o)
-	for errors.Is(err, errSingleRuns) || o.Wait && pgdb.MayPass(err) {
-		if o.Waiting(err); !pace.Sleep(ctx, o.beat()) {
+	for errors.Is(err, errSingleRuns) || (o.Wait && pgdb.MayPass(err)) {
+		o.Waiting(err)
+		if !pace.Sleep(ctx, o.beat()) {
 			return nil, ctx.Err()
 		}
 		e, err = start(ctx, o)
@@ -118,7 +119,9 @@ func (e *Engine) join(ctx context.Context, report pgdb.Report) (former []string,
 	if o.single() {
 		e.self.ID = o.ReplicaSet
 	}
-	e.known.lineage, e.known.stopped, e.known.hesitant = store.Lineage, store.Stopped, o.Exchange != nil
+	e.known.lineage = store.Lineage
+	e.known.stopped = store.Stopped
+	e.known.hesitant = o.Exchange != nil
 	if o.Exchange == nil || store.Lineage == "" {
 		return nil, e.announce(ctx)
 	}

@@ -40,8 +40,11 @@ func TestOpen_refusesASchemaThatIsNotItsOwn(t *testing.T) {
 		"primary keys are missing: journal": func(t *testing.T, o *Options) {
 			execute(t, o.Database, "ALTER TABLE @.journal DROP CONSTRAINT journal_pkey")
 		},
-		"postgres.must_exist is set": func(_ *testing.T, o *Options) { o.Database.Schema, o.MustExist = "absent", true },
-		"synchronous_commit is off":  func(_ *testing.T, o *Options) { o.Database.URL += "&synchronous_commit=off" },
+		"postgres.must_exist is set": func(_ *testing.T, o *Options) {
+			o.Database.Schema = "absent"
+			o.MustExist = true
+		},
+		"synchronous_commit is off": func(_ *testing.T, o *Options) { o.Database.URL += "&synchronous_commit=off" },
 	} {
 		t.Run(want, func(t *testing.T) {
 			t.Parallel()

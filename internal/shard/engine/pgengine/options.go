@@ -70,7 +70,9 @@ type Start struct {
 
 func (o *Options) setDefaults() {
 	o.Silence = cmp.Or(o.Silence, 2*time.Second)
-	o.Stuck, o.Marks, o.Wait = cmp.Or(o.Stuck, max(4*o.Silence, 8*time.Second)), cmp.Or(o.Marks, new(Marks)), o.Wait || o.Standby
+	o.Stuck = cmp.Or(o.Stuck, max(4*o.Silence, 8*time.Second))
+	o.Marks = cmp.Or(o.Marks, new(Marks))
+	o.Wait = o.Wait || o.Standby
 	if o.Waiting == nil {
 		o.Waiting = func(error) {}
 	}

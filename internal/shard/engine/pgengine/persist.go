@@ -25,13 +25,14 @@ func (t *term) persist(ctx context.Context, statement func(context.Context) erro
 	if t.ctx.Err() != nil {
 		return context.Cause(t.ctx)
 	}
-	e, began := t.e, time.Now()
+	e := t.e
+	began := time.Now()
 	slowness := e.slowness.Load()
 	limited, cancel := context.WithTimeout(ctx, e.opts.Stuck<<slowness)
 	defer cancel()
 	defer context.AfterFunc(t.ctx, cancel)()
 	defer t.work.end(&began)
-	for pause := pace.Doubling(e.opts.beat()/20, e.opts.beat()); time.Since(began) < e.opts.Stuck/2 && limited.Err() == nil || err == nil; pause.Sleep(limited) {
+	for pause := pace.Doubling(e.opts.beat()/20, e.opts.beat()); (time.Since(began) < e.opts.Stuck/2 && limited.Err() == nil) || err == nil; pause.Sleep(limited) {
 		t.work.note(&began, err)
 		if err = statement(limited); err == nil || ctx.Err() != nil || t.ctx.Err() != nil || errors.Is(err, pgdb.ErrFenced) || errors.Is(err, pgdb.ErrMissing) {
 			return err

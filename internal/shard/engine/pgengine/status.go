@@ -98,10 +98,14 @@ func (e *Engine) Status() engine.Status {
 	s.WarningCode, s.Warning = e.warning(k)
 	switch t := e.serving(); {
 	case k.lineage == "" && t == nil:
-		s.State, s.Voteless, s.Incomplete, k.members = engine.Starting, true, true, nil
+		s.State = engine.Starting
+		s.Voteless = true
+		s.Incomplete = true
+		k.members = nil
 		s.Warning, s.WarningCode = cmp.Or(s.Warning, engine.WarningNoGroup), cmp.Or(s.WarningCode, shard.LowRedundancy)
 	case k.stopped != "":
-		s.State, s.Master = engine.Damaged, ""
+		s.State = engine.Damaged
+		s.Master = ""
 	case t != nil:
 		t.describe(&s)
 	}
@@ -125,7 +129,8 @@ func (e *Engine) warning(k known) (shard.Code, string) {
 	if t := e.latest.Load(); t != nil {
 		stuck = t.work.stuck(e.opts.Silence)
 	}
-	switch refused := e.db.ConnectError(); {
+	refused := e.db.ConnectError()
+	switch {
 	case k.stopped != "":
 		text := fmt.Sprintf("%s has lost commits, so no node uses it: %s; see docs/postgres.md#lost-commits", e.db, k.stopped)
 		if k.unreachable != "" {

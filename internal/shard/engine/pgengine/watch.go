@@ -94,7 +94,8 @@ func (w *watch) see(l pgdb.Look, v evidence, leading bool, now time.Time) verdic
 	if doubt := w.doubt(l, v); doubt.step != stay {
 		return doubt
 	}
-	w.lineage, w.trusted = l.Lineage, l.Lineage != ""
+	w.lineage = l.Lineage
+	w.trusted = l.Lineage != ""
 	switch {
 	case leading && h.Writer != w.own:
 		return verdict{step: stepDown}

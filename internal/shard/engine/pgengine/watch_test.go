@@ -87,7 +87,8 @@ func TestWatch_trustsOnlyADatabaseThatHasAllMarks(t *testing.T) {
 		"a store that was bootstrapped again":     {knew: "h", has: "h", lacks: "g", want: takeOver},
 		"another store beside a master":           {knew: "h", has: "h", master: "g", want: shun},
 	} {
-		w, v := watch{lineage: c.knew, silence: time.Second}, evidence{}
+		w := watch{lineage: c.knew, silence: time.Second}
+		v := evidence{}
 		if c.lacks != "" {
 			v.marks = []pgdb.Mark{{Lineage: c.lacks}}
 		}

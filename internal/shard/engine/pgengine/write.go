@@ -58,7 +58,8 @@ func (t *term) write(out chan<- committed) {
 			t.end(errResigned)
 		}
 		// Only the next entry tells the other members that this one was acknowledged.
-		if beat.Reset(t.e.opts.beat()); entry.Body != nil {
+		beat.Reset(t.e.opts.beat())
+		if entry.Body != nil {
 			beat.Reset(t.e.opts.poll())
 		}
 	}

@@ -377,7 +377,8 @@ func (e *Engine) HoldsBack() bool {
 //
 // The attempts of all its terms add up. On a busy machine or a poor network, no single term may last long enough.
 func (e *Engine) passOn() {
-	term, since := e.raft.CurrentTerm(), time.Now()
+	term := e.raft.CurrentTerm()
+	since := time.Now()
 	tried := func() time.Duration {
 		before := since
 		since = time.Now()

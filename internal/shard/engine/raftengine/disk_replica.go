@@ -50,7 +50,7 @@ func (e *Engine) owedNow() uint64 { return min(uint64(max(e.room.unflushed(), 0)
 // AdmitEntries implements raftrpc.Host.
 func (e *Engine) AdmitEntries(ctx context.Context, bytes uint64) error {
 	// Elections and the truncation of the log need entries without data.
-	if bytes == 0 || e.raftUp.Load() == nil || e.room.now() == roomAmple && bytes < e.room.left.Load()/leftShare {
+	if bytes == 0 || e.raftUp.Load() == nil || (e.room.now() == roomAmple && bytes < e.room.left.Load()/leftShare) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, admitWait)

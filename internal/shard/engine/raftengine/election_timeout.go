@@ -90,6 +90,7 @@ func (e *Engine) setElectionTimeout(timeout time.Duration) error {
 		t.AwaitVotesFor(2 * timeout) // Raft draws each election's length from up to twice the timeout.
 	}
 	rc := e.raft.ReloadableConfig()
-	rc.HeartbeatTimeout, rc.ElectionTimeout = e.opts.HeartbeatTimeout, timeout
+	rc.HeartbeatTimeout = e.opts.HeartbeatTimeout
+	rc.ElectionTimeout = timeout
 	return e.raft.ReloadConfig(rc)
 }

@@ -22,10 +22,11 @@ func TestQueue_aRoundWaitsForTheCallersOfTheLastOne(t *testing.T) {
 	} {
 		bubble.Test(t, func(t *testing.T) {
 			sent := make(chan *raft.Log, window)
-			q, clock := newQueue(window, 1<<30, func(p *proposal) raft.ApplyFuture {
+			q := newQueue(window, 1<<30, func(p *proposal) raft.ApplyFuture {
 				sent <- &raft.Log{Extensions: p.head, Data: p.args}
 				return nil
-			}), &stamp{now: time.Now}
+			})
+			clock := &stamp{now: time.Now}
 			q.open(clock, 0)
 			propose := func(n int) {
 				for range n {

@@ -117,7 +117,7 @@ func (e *Engine) WouldVote(candidate string, term, lastIndex, lastTerm uint64) (
 		return current, false
 	}
 	own := lastEntry(r)
-	yes = lastTerm > own.term || lastTerm == own.term && lastIndex >= own.index
+	yes = lastTerm > own.term || (lastTerm == own.term && lastIndex >= own.index)
 	if yes && candidate < e.Identity() {
 		e.voting.yielded.Add(1)
 	}

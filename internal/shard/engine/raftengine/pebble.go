@@ -14,7 +14,10 @@ import (
 func (e *Engine) pebbleOptions(fsys vfs.FS, r *rows) *pebble.Options {
 	o := pebblerows.Options(e.opts.CacheBytes, e.opts.MemTableBytes)
 	fsys = progressFS{fsys, &e.tablesWritten}
-	o.FS, o.Logger, o.MaxOpenFiles, o.EventListener = pebblerows.BufferTables(fsys), pebbleLog{e}, e.opts.MaxOpenFiles, e.pebbleEvents(r)
+	o.FS = pebblerows.BufferTables(fsys)
+	o.Logger = pebbleLog{e}
+	o.MaxOpenFiles = e.opts.MaxOpenFiles
+	o.EventListener = e.pebbleEvents(r)
 	return o
 }
 

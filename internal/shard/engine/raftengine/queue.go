@@ -127,7 +127,7 @@ func (q *queue) live() int { return q.count - q.gaps + q.taken }
 
 // pump hands waiting proposals to Raft while the window has room.
 func (q *queue) pump() {
-	if q.paused || q.holds.Load() > 0 || q.syncing.Load() && q.sent > q.gaps || q.gathers() {
+	if q.paused || q.holds.Load() > 0 || (q.syncing.Load() && q.sent > q.gaps) || q.gathers() {
 		return
 	}
 	// Proposals beyond the window stay here, where they can still be failed with the certainty that nothing was done.

@@ -64,7 +64,8 @@ func (s *slowMaster) observe(sample syncSample, term uint64, now time.Time) bool
 
 // attempt records an attempt to hand over, unless it is too early for one.
 func (s *slowMaster) attempt(term uint64, now time.Time) bool {
-	switch since := now.Sub(s.attempted); {
+	since := now.Sub(s.attempted)
+	switch {
 	case term == s.term: // The last one has failed.
 	case s.handOvers > 0 && since < retry.Doubling(minSlowPause, maxSlowPause).Delay(s.handOvers, 0):
 		return false

@@ -69,7 +69,7 @@ func (q *queue) endThrottle() {
 // setWriteRate follows the free space, from when the disks are full until there is plenty again.
 func (e *Engine) setWriteRate() {
 	var rate int64
-	if e.NoRoom() || e.queue.throttle.rate.Load() > 0 && e.room.now() != roomAmple {
+	if e.NoRoom() || (e.queue.throttle.rate.Load() > 0 && e.room.now() != roomAmple) {
 		limits, _ := e.room.measure()
 		rate = limits.writeRate(e.room.left.Load())
 	}

@@ -130,7 +130,8 @@ func (p *peer) heard(err error) {
 		p.misses = 0
 		return
 	}
-	if p.misses++; p.misses >= missesBeforeRedial && !p.t.copying(p.id) {
+	p.misses++
+	if p.misses >= missesBeforeRedial && !p.t.copying(p.id) {
 		p.dropLocked()
 	}
 }

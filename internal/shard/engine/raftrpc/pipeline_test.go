@@ -8,7 +8,8 @@ import (
 )
 
 func TestPipeline_sendsNewsAtOnceAndRepetitionsSeldom(t *testing.T) {
-	a, b := bare(t, "a", "c1", nil), start(t, "b", "", nil)
+	a := bare(t, "a", "c1", nil)
+	b := start(t, "b", "", nil)
 	l, err := a.t.AppendEntriesPipeline("b", b.t.LocalAddr())
 	require.NoError(t, err)
 	defer l.Close()

@@ -34,8 +34,9 @@ type spareness struct {
 func (s *spareness) pausesAfter(req *raft.AppendEntriesRequest, size int64) bool {
 	n := len(req.Entries)
 	// Behind a pause, the first entry shows whether the others have gone on without this one.
-	spare := n > 0 && (s.pauses == 0 && s.late.Load() || s.pauses > 0 && req.Entries[0].Index <= req.LeaderCommitIndex)
-	switch s.pauses++; {
+	spare := n > 0 && ((s.pauses == 0 && s.late.Load()) || (s.pauses > 0 && req.Entries[0].Index <= req.LeaderCommitIndex))
+	s.pauses++
+	switch {
 	case s.pauses > sparePauses:
 		s.pauses = -contest
 	case !spare || n >= spareEntries || size >= spareBytes:

@@ -234,7 +234,8 @@ func (l *Log) writeFrame(h *frameHeader, logs []*raft.Log, last uint64) error {
 	if h.kind == kindEntries {
 		l.pending = append(l.pending, position{h.first, seg.seq, seg.end})
 	}
-	if seg.end += total; seg.end > seg.size/2 {
+	seg.end += total
+	if seg.end > seg.size/2 {
 		l.spares.urgent.Store(true)
 	}
 	l.seq, l.lastKind = h.seq, h.kind

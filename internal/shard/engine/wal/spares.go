@@ -167,7 +167,8 @@ func (s *spares) fill(path string, size int64) error {
 	for off, synced := int64(0), int64(0); off < size && err == nil; {
 		chunk, unsynced := int64(fillChunk), int64(fillSync)
 		if !s.urgent.Load() {
-			if chunk, unsynced = gentleChunk, gentleChunk; off > 0 {
+			chunk, unsynced = gentleChunk, gentleChunk
+			if off > 0 {
 				pace.Sleep(context.Background(), gentlePause)
 			}
 		}
@@ -178,8 +179,10 @@ func (s *spares) fill(path string, size int64) error {
 		default:
 		}
 		_, err = f.WriteAt(zeroChunk[:min(chunk, size-off)], off)
-		if off += chunk; err == nil && off < size && off-synced >= unsynced {
-			synced, err = off, f.Sync()
+		off += chunk
+		if err == nil && off < size && off-synced >= unsynced {
+			synced = off
+			err = f.Sync()
 		}
 	}
 	if err == nil {

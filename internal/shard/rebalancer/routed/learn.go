@@ -57,7 +57,7 @@ func (s *store) learnRemovals(ctx context.Context, info *v1.StorageInfoResponse,
 	own := s.storage.Generations()
 	for _, name := range info.GetRemovedReplicaSets() {
 		generation := info.GetGenerations()[name]
-		recorded := own[name] > generation || own[name] == generation && slices.Contains(removed, name)
+		recorded := own[name] > generation || (own[name] == generation && slices.Contains(removed, name))
 		if !recorded && name != s.storage.ReplicaSet() && !router.HasBuckets(said[name]) {
 			err = errors.Join(err, s.storage.ForgetReplicaSet(ctx, name, generation))
 		}

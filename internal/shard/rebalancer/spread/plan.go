@@ -160,7 +160,7 @@ func (p *planner) best(rank int) (best Move, found bool) {
 			}
 			m := Move{id, b.Set, to}
 			gain, ok := p.gain(m, rank)
-			if ok && (!found || gain > bestGain || gain == bestGain && p.compare(m, best) < 0) {
+			if ok && (!found || gain > bestGain || (gain == bestGain && p.compare(m, best) < 0)) {
 				best = m
 				bestGain = gain
 				found = true
@@ -174,7 +174,7 @@ func (p *planner) best(rank int) (best Move, found bool) {
 func (p *planner) gain(m Move, rank int) (sum int, ok bool) {
 	for other, n := range p.partitions[m.Bucket] {
 		gain := p.tallies[other].gain(m, n)
-		if other == rank && gain <= 0 || other < rank && gain < 0 {
+		if (other == rank && gain <= 0) || (other < rank && gain < 0) {
 			return 0, false
 		}
 		sum += gain

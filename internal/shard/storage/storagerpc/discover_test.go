@@ -24,7 +24,8 @@ func TestDiscover_readsTheBucketsOnlyAfterAChange(t *testing.T) {
 	st := newStorage(t, "", storage.NewRegistry())
 	s, _ := serve(t, ServerOptions{Storage: st})
 	counter := &stateCounter{Storage: st}
-	w, unchanged := watcher{s: s, storage: counter}, st.Changed()
+	w := watcher{s: s, storage: counter}
+	unchanged := st.Changed()
 	for range 10 {
 		w.look(unchanged)
 	}

@@ -18,7 +18,8 @@ import (
 func TestMove_everyMemberGetsTheRowsOfTables(t *testing.T) {
 	ctx, dir := testContext(t), ""
 	c, r := start(t, 3, func(o *localsets.Options) {
-		if dir = o.Dir; tier.Long() {
+		dir = o.Dir
+		if tier.Long() {
 			o.Engine.SnapshotBytes, o.Engine.TrailingBytes = 1<<20, 1
 		}
 	})

@@ -121,7 +121,8 @@ type Safeguards struct{ fullPages, standby bool }
 // Weakened takes the present settings, and returns what has made them unsafe, or "".
 func (g *Safeguards) Weakened(s Settings) string {
 	synchronous := s.StandbyNames != "" && s.SynchronousCommit != "local"
-	g.fullPages, g.standby = g.fullPages || s.FullPageWrites, g.standby || synchronous
+	g.fullPages = g.fullPages || s.FullPageWrites
+	g.standby = g.standby || synchronous
 	switch {
 	case !s.Fsync:
 		return warnFsync

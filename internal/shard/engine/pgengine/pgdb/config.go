@@ -80,7 +80,10 @@ func hostsOf(conn *pgconn.Config) (hosts []string) {
 // keepHost drops all hosts but one of those that conn has.
 func keepHost(conn *pgconn.Config, address string) {
 	left := slices.DeleteFunc(attemptsOf(conn), func(f *pgconn.FallbackConfig) bool { return addressOf(f) != address })
-	conn.Host, conn.Port, conn.TLSConfig, conn.Fallbacks = left[0].Host, left[0].Port, left[0].TLSConfig, left[1:]
+	conn.Host = left[0].Host
+	conn.Port = left[0].Port
+	conn.TLSConfig = left[0].TLSConfig
+	conn.Fallbacks = left[1:]
 }
 
 func (c Config) parse() (*pgxpool.Config, error) {
@@ -106,7 +109,9 @@ func (c Config) parse() (*pgxpool.Config, error) {
 	conn.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe
 	conn.RuntimeParams["application_name"] = cmp.Or(conn.RuntimeParams["application_name"], "switchyard")
 	conn.OnNotice = noteCancelledWait
-	p.MinConns, p.MinIdleConns, p.MaxConnIdleTime = 0, 0, time.Minute
+	p.MinConns = 0
+	p.MinIdleConns = 0
+	p.MaxConnIdleTime = time.Minute
 	return p, nil
 }
 

@@ -39,20 +39,23 @@ func (db *DB) reconnectLocked() {
 // rereadLocked takes over the present URL. A file that is just being replaced must not stop the node, so the last valid URL stays.
 func (db *DB) rereadLocked() {
 	p, err := db.config.reread()
-	if db.urlErr = err; err != nil {
+	db.urlErr = err
+	if err != nil {
 		return
 	}
 	db.conn = p.ConnConfig
 	// A node must never be connected to two databases.
 	if name := db.config.name(&db.conn.Config); name != db.name {
-		db.name, db.hosts = name, newHosts(hostsOf(&db.conn.Config))
+		db.name = name
+		db.hosts = newHosts(hostsOf(&db.conn.Config))
 		db.reconnectLocked()
 	}
 }
 
 // configLocked returns the configuration of a connection to one host, which checks the server that answers.
 func (db *DB) configLocked(at *host) *pgx.ConnConfig {
-	c, among := db.conn.Copy(), db.hosts
+	c := db.conn.Copy()
+	among := db.hosts
 	keepHost(&c.Config, at.address)
 	c.ValidateConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
 		found, err := identify(ctx, conn)
@@ -142,7 +145,8 @@ func (db *DB) Probe(ctx context.Context) {
 			db.mu.Lock()
 			defer db.mu.Unlock()
 			// Commits also stall on a primary that is overloaded, and probes must not add to that.
-			if at.probing = false; at.writable {
+			at.probing = false
+			if at.writable {
 				at.rests = time.Now().Add(probeRest * time.Since(began))
 			}
 		})
@@ -161,7 +165,8 @@ func (db *DB) URLChanged() bool {
 	if bytes.Equal(text, db.urlText) || db.hosts.chosen.probing {
 		return false
 	}
-	db.urlText, db.hosts.chosen.rests = text, time.Time{}
+	db.urlText = text
+	db.hosts.chosen.rests = time.Time{}
 	return true
 }
 

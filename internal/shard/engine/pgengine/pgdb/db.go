@@ -40,7 +40,8 @@ func Connect(ctx context.Context, c Config) (_ *DB, err error) {
 	}
 	db := &DB{config: c, conn: p.ConnConfig, name: c.String(), hosts: newHosts(hostsOf(&p.ConnConfig.Config))}
 	db.era, db.endEra = context.WithCancel(context.Background())
-	p.BeforeConnect, p.BeforeClose = db.beforeConnect, beforeClose
+	p.BeforeConnect = db.beforeConnect
+	p.BeforeClose = beforeClose
 	urgent := p.Copy()
 	urgent.MaxConns, p.MaxConns = urgentConns, bulkConns
 	// The pools outlive ctx.

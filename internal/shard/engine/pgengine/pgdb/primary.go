@@ -58,7 +58,9 @@ func (h *hosts) see(at *host, found server, err error) (moved bool) {
 	if err == nil && found.replacedBy(h.newest) {
 		err = errReplaced
 	}
-	at.err, at.server, at.writable = err, found, err == nil
+	at.err = err
+	at.server = found
+	at.writable = err == nil
 	best := h.chosen
 	for _, other := range h.all {
 		if other.writable && !other.server.replacedBy(h.newest) && (best.err != nil || cmp.Or(best.server, h.newest).replacedBy(other.server)) {
@@ -68,8 +70,9 @@ func (h *hosts) see(at *host, found server, err error) (moved bool) {
 	if !best.writable {
 		return false
 	}
-	moved = best != h.chosen || h.newest != server{} && best.server != h.newest
-	h.chosen, h.newest = best, best.server
+	moved = best != h.chosen || (h.newest != server{} && best.server != h.newest)
+	h.chosen = best
+	h.newest = best.server
 	return moved
 }
 

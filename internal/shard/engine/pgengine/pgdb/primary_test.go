@@ -27,7 +27,8 @@ func TestHosts_chooseTheNewestPrimaryAndStayWithIt(t *testing.T) {
 		"an unrelated server":                 {[]answer{{0, old, nil}, {1, other, nil}}, "a", false},
 		"servers that do not tell":            {[]answer{{0, server{}, nil}, {0, server{}, errReadOnly}, {1, server{}, nil}}, "b", true},
 	} {
-		h, moved := newHosts([]string{"a", "b"}), false
+		h := newHosts([]string{"a", "b"})
+		moved := false
 		for _, a := range c.answers {
 			moved = h.see(h.all[a.host], a.found, a.err)
 		}
@@ -43,7 +44,8 @@ func TestSafeguards_areMissedOnlyIfTheyWereThere(t *testing.T) {
 		warnLocal:        func(s *Settings) { s.SynchronousCommit = "local" },
 		warnAsynchronous: func(s *Settings) { s.StandbyNames = "" },
 	} {
-		weak, g := safe, Safeguards{}
+		weak := safe
+		g := Safeguards{}
 		weaken(&weak)
 		assert.Equal(t, []string{"", "", want}, []string{g.Weakened(weak), g.Weakened(safe), g.Weakened(weak)})
 	}

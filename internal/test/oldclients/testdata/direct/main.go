@@ -22,7 +22,8 @@ func main() {
 		name, address, _ := strings.Cut(arg, "=")
 		o.Nodes = append(o.Nodes, direct.Node{Name: name, Address: address})
 	}
-	ctx, tasks := context.Background(), v1.NewTaskServiceClient(must(direct.New(o)))
+	ctx := context.Background()
+	tasks := v1.NewTaskServiceClient(must(direct.New(o)))
 	left := map[string]bool{}
 	for range 50 {
 		added := must(tasks.AddTasks(ctx, &v1.AddTasksRequest{Queue: "q", Tasks: []*v1.TaskSpec{{Kind: "k"}}})).Results[0]
