@@ -31,8 +31,10 @@ while read -r file; do
 		stale=1
 	}
 done < <(generated "$fresh")
-go run ./internal/matching/peers/gen "$fresh/client_methods.go"
-diff "$fresh/client_methods.go" internal/matching/peers/client_methods.go >&2 || stale=1
+go run ./internal/matching/peers/gen "$fresh"
+for file in client_methods.go relay_methods.go; do
+	diff "$fresh/$file" "internal/matching/peers/$file" >&2 || stale=1
+done
 if [ "$stale" = 1 ]; then
 	echo "generated code does not match proto/ (run: make proto)" >&2
 	exit 1

@@ -70,7 +70,7 @@ func change[Req, Resp any](ctx context.Context, timeout time.Duration, fn func(c
 	}, req)
 }
 
-//go:generate go run ./gen client_methods.go
+//go:generate go run ./gen .
 
 // These rpcs can be repeated after a lost connection. Any other counts as a change with an unknown outcome, so a new one
 // needs no entry.

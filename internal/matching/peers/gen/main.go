@@ -1,10 +1,14 @@
-// Command gen writes the methods of peers.Client, one for each rpc of MatchingService, to the file that it is given.
+// Command gen writes the methods of peers.Client and peers.Relay for the rpcs of MatchingService, into the directory that it is given.
 package main
 
 import (
 	"fmt"
 	"log"
 	"os"
+	"path/filepath"
+	"slices"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
@@ -20,23 +24,58 @@ import (
 )
 `
 
-const method = `
+const clientMethod = `
 func (c *Client) %[1]s(ctx context.Context, req *v1.%[2]s) (*v1.%[3]s, error) {
 	return invoke(ctx, %[1]q, c.client.%[1]s, req)
 }
 `
 
+const relayMethod = `
+func (r Relay) %[1]s(ctx context.Context, req *v1.%[2]s) (*v1.%[3]s, error) {
+	return relay(ctx, r, addressed(%[4]s), req, service.%[1]s)
+}
+`
+
+// notRelayed lists the rpcs that are served where they arrive, because package direct does not need them passed on. Every other rpc
+// gets a forwarder, which compiles only if the request names a partition.
+var notRelayed = []protoreflect.Name{
+	"OfferTasks", "DeliverMessages", "WithdrawHandlers",
+	"TakeAllowance", "ReturnAllowance", "LendTokens", "ShareSlots", "CollectSlots", "GrantSlots",
+	"ReportActivity", "RankQueues", "ReadTrends", "SampleLoad",
+	"ChangeSchedule", "ChangeOperation", "StepOperation",
+	"ForceLoadPartition", "ForceUnloadPartition", "ConfigurePartition", "PublishCounts", "DropPartition", "RepairPartition",
+	"PurgePartition", "TrimPartition", "ListPartitionDeadTasks", "RedrivePartition",
+}
+
+// addressArgs returns the expressions for the parts of a request that name its queue and its partition.
+func addressArgs(request protoreflect.MessageDescriptor) string {
+	if request.Fields().ByName("header") != nil {
+		return "req.GetRequest(), req.GetHeader()"
+	}
+	return "req, req"
+}
+
 func main() {
 	if len(os.Args) != 2 {
-		log.Fatal("usage: gen FILE")
+		log.Fatal("usage: gen DIRECTORY")
 	}
-	out := []byte(head)
 	methods := v1.File_switchyard_v1_matching_proto.Services().ByName("MatchingService").Methods()
+	for _, name := range notRelayed {
+		if methods.ByName(name) == nil {
+			log.Fatalf("notRelayed lists %s, which is not an rpc of MatchingService", name)
+		}
+	}
+	client, relay := []byte(head), []byte(head)
 	for i := range methods.Len() {
 		m := methods.Get(i)
-		out = fmt.Appendf(out, method, string(m.Name()), m.Input().Name(), m.Output().Name())
+		client = fmt.Appendf(client, clientMethod, string(m.Name()), m.Input().Name(), m.Output().Name())
+		if !slices.Contains(notRelayed, m.Name()) {
+			relay = fmt.Appendf(relay, relayMethod, m.Name(), m.Input().Name(), m.Output().Name(), addressArgs(m.Input()))
+		}
 	}
-	if err := os.WriteFile(os.Args[1], out, 0o644); err != nil {
-		log.Fatal(err)
+	for name, source := range map[string][]byte{"client_methods.go": client, "relay_methods.go": relay} {
+		if err := os.WriteFile(filepath.Join(os.Args[1], name), source, 0o644); err != nil {
+			log.Fatal(err)
+		}
 	}
 }
