@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/diagnose/depth"
+	"github.com/switchyard-dev/switchyard/internal/matching/depth"
 	"github.com/switchyard-dev/switchyard/internal/matching/fence"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"

@@ -37,7 +37,8 @@
 //	schedules                             schedules          schedules.go
 //
 // Background jobs see a partition only as a job.Partition. Searches bypass the Engine: queues/scan.go runs package search
-// in the store. The packages of internal/diagnose observe the queues; metrics.go, survey.go and trends.go feed them.
+// in the store. Packages activity, depth, trend, forecast and explain observe the queues; metrics.go, survey.go and trends.go
+// feed them. The rules of diagnosis that know neither rows nor partitions are a layer below, in internal/diagnose.
 //
 // docs/design/how-a-task-survives.md follows a task through all these steps, and docs/design/one-owner.md follows its lease.
 package matching

@@ -1,8 +1,8 @@
 package matching
 
 import (
-	"github.com/switchyard-dev/switchyard/internal/diagnose/depth"
 	"github.com/switchyard-dev/switchyard/internal/matching/alarm"
+	"github.com/switchyard-dev/switchyard/internal/matching/depth"
 	"github.com/switchyard-dev/switchyard/internal/matching/fence"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/repair"

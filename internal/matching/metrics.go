@@ -4,12 +4,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/diagnose/activity"
-	"github.com/switchyard-dev/switchyard/internal/diagnose/depth"
-	"github.com/switchyard-dev/switchyard/internal/diagnose/trend"
+	"github.com/switchyard-dev/switchyard/internal/matching/activity"
+	"github.com/switchyard-dev/switchyard/internal/matching/depth"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/runner"
+	"github.com/switchyard-dev/switchyard/internal/matching/trend"
 )
 
 // counted is a partition that no queue has. Its owner counts the tasks of all queues for the metrics, so that exactly one

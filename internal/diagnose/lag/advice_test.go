@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/internal/diagnose/finding"
-	"github.com/switchyard-dev/switchyard/internal/matching/meter"
 )
 
 type found = finding.Finding
@@ -59,7 +58,7 @@ func TestExplain_findingsAndTheNextStep(t *testing.T) {
 		"concurrency":                     {busy(State{Concurrency: 2}), causes{finding.ConcurrencyLimit}, remedy{Action: finding.RaiseConcurrency, Value: 13}},
 		"silent workers use up the limit": {busy(State{Concurrency: 4, Silent: silent}), causes{finding.ConcurrencyLimit, finding.SilentWorkers}, remedy{Action: finding.ReleaseSilent}},
 		"only silent workers":             {State{Silent: silent}, causes{finding.SilentWorkers}, remedy{Action: finding.ReleaseSilent}},
-		"no heartbeat":                    {State{Leased: 1, Workers: 1, Unheard: meter.Unheard{Tasks: 1, For: time.Minute}}, causes{finding.NoRatesYet, finding.NoHeartbeat}, remedy{Action: finding.ListUnheard, Time: time.Minute}},
+		"no heartbeat":                    {State{Leased: 1, Workers: 1, Unheard: Unheard{Tasks: 1, For: time.Minute}}, causes{finding.NoRatesYet, finding.NoHeartbeat}, remedy{Action: finding.ListUnheard, Time: time.Minute}},
 		"stopped keys":                    {State{Held: 3, KeysStopped: true}, causes{finding.KeysStopped}, remedy{Action: finding.RaiseKeyConcurrency, Value: 1}},
 		"behind a dead task":              {State{Held: 3, Dead: 1}, causes{finding.TasksBlocked, finding.TasksDead}, remedy{Action: finding.ListDead}},
 		"only dead tasks":                 {State{Dead: 1}, causes{finding.TasksDead}, remedy{Action: finding.ShowErrors}},

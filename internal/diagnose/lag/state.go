@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/diagnose/finding"
-	"github.com/switchyard-dev/switchyard/internal/matching/meter"
 )
 
 // NoLimit stands for a rate limit or a concurrency limit that is not set.
@@ -72,7 +71,7 @@ type State struct {
 	// Dependents are the held tasks that MaxLength does not count.
 	Dependents int64
 	// Unheard has the leases whose workers may have died without becoming silent.
-	Unheard meter.Unheard
+	Unheard Unheard
 	// Operation is a running operation that feeds or drains the queue, or nil.
 	Operation *finding.Finding
 	// Move is the ID of a running operation that moves tasks out of the queue, or empty.

@@ -5,6 +5,8 @@ import (
 	"hash/fnv"
 	"slices"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/diagnose/lag"
 )
 
 // Activity is what the owner of a partition knows beyond its rows. It is zero for a partition that is not loaded.
@@ -16,7 +18,7 @@ type Activity struct {
 	// Silent is the number of leases whose workers are silent.
 	Silent int64 `json:",omitempty"`
 	// Unheard has the other leases whose workers may have died.
-	Unheard Unheard `json:",omitzero"`
+	Unheard lag.Unheard `json:",omitzero"`
 	// RunTime and RunSquare are the mean and the mean square of the durations of about the last Runs attempts.
 	Runs, RunTime, RunSquare float64
 	// Finished counts the attempts that ended in the last FinishedIn seconds. Behind is set if tasks were ready throughout.
@@ -92,19 +94,3 @@ func FirstWorkers(all []Worker, n int) []Worker {
 
 // LeastSilence is how long a worker that promised no heartbeat can go without a sign of life before it is doubted.
 const LeastSilence = 30 * time.Second
-
-// Unheard sums up leases whose workers promised no heartbeat and have not extended them for unusually long. These
-// workers do not count as silent, because no other worker shows that the tasks should have ended.
-type Unheard struct {
-	Tasks int64
-	// For is the time since the latest of the leases was granted or extended.
-	For time.Duration
-}
-
-// Add includes more leases.
-func (u *Unheard) Add(o Unheard) {
-	if u.Tasks == 0 || o.Tasks > 0 && o.For < u.For {
-		u.For = o.For
-	}
-	u.Tasks += o.Tasks
-}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/diagnose/lag"
 	"github.com/switchyard-dev/switchyard/internal/matching/meter"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -86,7 +87,7 @@ func (c *Partition) surveyWorkers(s *Survey) {
 			continue
 		}
 		if d := c.unheardOf(l); d > 0 {
-			a.Unheard.Add(meter.Unheard{Tasks: 1, For: d})
+			a.Unheard.Add(lag.Unheard{Tasks: 1, For: d})
 		}
 		if len(present) < surveyedItems {
 			present[l.Identity] = true

@@ -16,5 +16,5 @@
 // tokens, so a repeated call is recognised. outcomes.go determines what its answer means for the
 // caller.
 //
-// Package diagnose/explain reads the queues through an Inspector (inspect.go).
+// Package explain reads the queues through an Inspector (inspect.go).
 package queues

@@ -3,7 +3,7 @@ package explain
 import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/finding"
-	"github.com/switchyard-dev/switchyard/internal/diagnose/forecast"
+	"github.com/switchyard-dev/switchyard/internal/matching/forecast"
 )
 
 // heedJournal corrects the redrive of a dead task that would repeat an effect, or do nothing.

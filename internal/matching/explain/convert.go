@@ -9,8 +9,8 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/finding"
-	"github.com/switchyard-dev/switchyard/internal/diagnose/forecast"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/lag"
+	"github.com/switchyard-dev/switchyard/internal/matching/forecast"
 )
 
 func explanationProto(row *v1.StoredQueue, s *lag.State, e *lag.Explanation) *v1.QueueExplanation {

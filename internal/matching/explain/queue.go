@@ -10,9 +10,9 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
-	"github.com/switchyard-dev/switchyard/internal/diagnose/forecast"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/lag"
-	"github.com/switchyard-dev/switchyard/internal/diagnose/trend"
+	"github.com/switchyard-dev/switchyard/internal/matching/forecast"
+	"github.com/switchyard-dev/switchyard/internal/matching/trend"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/diagnose/depth"
+	"github.com/switchyard-dev/switchyard/internal/matching/depth"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 )
 

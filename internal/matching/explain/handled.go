@@ -7,7 +7,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/finding"
-	"github.com/switchyard-dev/switchyard/internal/diagnose/forecast"
+	"github.com/switchyard-dev/switchyard/internal/matching/forecast"
 )
 
 // surveyHandler adds the failure handler that a redriven task waits for, if there is one.

@@ -10,8 +10,8 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/finding"
-	"github.com/switchyard-dev/switchyard/internal/diagnose/forecast"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/lag"
+	"github.com/switchyard-dev/switchyard/internal/matching/forecast"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 )
 

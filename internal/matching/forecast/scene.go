@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/diagnose/finding"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/lag"
 	"github.com/switchyard-dev/switchyard/internal/matching/meter"
 )
 
@@ -120,7 +121,7 @@ type Scene struct {
 	workers                  map[uint64]meter.Worker
 	waiting, leased, asked   float64
 	silent                   float64 // leases of silent workers, which are not in leased
-	unheard                  meter.Unheard
+	unheard                  lag.Unheard
 	runs, runSum, runSquares float64
 	finished, finishRate     float64
 	behind                   bool

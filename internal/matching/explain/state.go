@@ -10,10 +10,10 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/finding"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/lag"
-	"github.com/switchyard-dev/switchyard/internal/diagnose/trend"
 	"github.com/switchyard-dev/switchyard/internal/matching/meter"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/trend"
 )
 
 const (

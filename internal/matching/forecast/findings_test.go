@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/internal/diagnose/finding"
-	"github.com/switchyard-dev/switchyard/internal/matching/meter"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/lag"
 )
 
 type (
@@ -63,7 +63,7 @@ func TestExplain_firstReason(t *testing.T) {
 		"backlog": {queued(Limits{}, nil),
 			findings{{Cause: finding.TasksAhead, Tasks: 1000, Partitions: 1}}, remedies{{Action: finding.Prioritize, Queue: "q", Task: "t"}}},
 		"a limit that is used by workers without a heartbeat": {
-			queued(Limits{Concurrency: new(int32(2))}, func(sc *Scene) { sc.unheard = meter.Unheard{Tasks: 2, For: time.Minute} }),
+			queued(Limits{Concurrency: new(int32(2))}, func(sc *Scene) { sc.unheard = lag.Unheard{Tasks: 2, For: time.Minute} }),
 			findings{{Cause: finding.ConcurrencyLimit, Queue: "q", Tasks: 2}, {Cause: finding.NoHeartbeat, Tasks: 2, Time: time.Minute}},
 			remedies{{Action: finding.ReleaseUnheard, Queue: "q", Time: time.Minute}, {Action: finding.RemoveConcurrency, Queue: "q"}}},
 		"no workers": {queued(Limits{}, func(sc *Scene) { sc.workers = nil }),
