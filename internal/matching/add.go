@@ -13,6 +13,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/dependents"
 	"github.com/switchyard-dev/switchyard/internal/matching/homes"
@@ -56,7 +57,7 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 	}
 	if full {
 		e.noRoom.Inc()
-		return nil, queues.ErrNoRoom(id.Queue)
+		return nil, apierr.ErrNoRoom(id.Queue)
 	}
 	if err := e.LearnPlacement(ctx, r, preq.GetPlacement()); err != nil {
 		return nil, err
@@ -159,7 +160,7 @@ func (e *Engine) encodeItems(a *partition.Add, queue string, tasks []*v1.TaskSpe
 	buf := make([]byte, 0, size)
 	for i, t := range tasks {
 		it := &a.Items[i]
-		if it.ID, err = queues.ParseUUID(t.GetId()); err != nil {
+		if it.ID, err = apierr.ParseUUID(t.GetId()); err != nil {
 			return err
 		}
 		it.AddedAt = now

@@ -7,10 +7,10 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/outbox"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/runner"
 	"github.com/switchyard-dev/switchyard/internal/matching/trim"
@@ -22,7 +22,7 @@ import (
 func (e *Engine) receiveTasks(ctx context.Context, to job.Partition, placement int64, all []outbox.Incoming) (refusals []*outbox.Refusal, err error) {
 	p := to.(*runner.Runner)
 	if e.Router.NoRoom(e.BucketOf(p.ID())) {
-		return nil, queues.ErrNoRoom(p.ID().Queue)
+		return nil, apierr.ErrNoRoom(p.ID().Queue)
 	}
 	if err := e.LearnPlacement(ctx, p, placement); err != nil {
 		return nil, err

@@ -8,6 +8,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/dependents"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/journal"
@@ -90,7 +92,7 @@ func (e *Engine) PartitionAwaitTasks(ctx context.Context, preq *v1.PartitionAwai
 	n := len(req.GetTasks())
 	w := &taskWatcher{e: e, req: req, ids: make([]routing.TaskID, n), results: make([]*v1.AwaitTasksResponse_Result, n)}
 	for i, item := range req.GetTasks() {
-		if w.ids[i], err = queues.ParseUUID(item.GetId()); err != nil {
+		if w.ids[i], err = apierr.ParseUUID(item.GetId()); err != nil {
 			return nil, err
 		}
 	}
@@ -218,7 +220,7 @@ func (w *taskWatcher) read(v rows.View, p job.Partition, i int) (*rows.Found, er
 		err = readValues(v, p.UID(), &f, task)
 	}
 	if err == nil && result.Done && !w.room.Full() {
-		task.ErrorParts, err = queues.ErrorPartsProto(v, p.UID(), &f)
+		task.ErrorParts, err = convert.LastErrorProto(v, p.UID(), &f)
 	}
 	if err == nil {
 		w.ids[i], w.results[i] = f.ID, w.room.Fit(result)
@@ -227,7 +229,7 @@ func (w *taskWatcher) read(v rows.View, p job.Partition, i int) (*rows.Found, er
 }
 
 func (w *taskWatcher) notFound(i int) *v1.AwaitTasksResponse_Result {
-	return &v1.AwaitTasksResponse_Result{Error: reason.Item(queues.TaskNotFound(w.req.GetQueue(), w.req.GetTasks()[i].GetId()))}
+	return &v1.AwaitTasksResponse_Result{Error: reason.Item(apierr.TaskNotFound(w.req.GetQueue(), w.req.GetTasks()[i].GetId()))}
 }
 
 func (e *Engine) PartitionWatchLeases(ctx context.Context, preq *v1.PartitionWatchLeasesRequest) (*v1.PartitionWatchLeasesResponse, error) {

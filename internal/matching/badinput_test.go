@@ -7,7 +7,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
@@ -125,7 +125,7 @@ func TestBadInput_counts_in_headers_that_lie_change_nothing(t *testing.T) {
 	} {
 		_, err := poll(lie)
 		require.Equal(t, reason.StalePartitionCounts, reason.Of(err), "%v", lie)
-		require.EqualValues(t, 4, queues.CountsFromError(err).GetRead(), "and is told the right ones")
+		require.EqualValues(t, 4, queuerow.CountsFromError(err).GetRead(), "and is told the right ones")
 	}
 	for _, nonsense := range []*v1.PartitionCounts{{Read: -5, Write: -5}, {Read: 1, Write: 2}, {BacklogCap: -1}, {Read: 4, Write: 4, Version: -9, BacklogVersion: -9}} {
 		resp, err := poll(nonsense)

@@ -9,11 +9,11 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/owner"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/runner"
@@ -83,9 +83,9 @@ func (e *Engine) changeTask(ctx context.Context, h *v1.PartitionHeader, req job.
 				case err != nil:
 					return f, err
 				case !ok:
-					return f, queues.TaskNotFound(req.GetQueue(), req.GetId())
+					return f, apierr.TaskNotFound(req.GetQueue(), req.GetId())
 				case f.Gone:
-					return f, queues.GoneError(req.GetId(), &f)
+					return f, apierr.GoneError(req.GetId(), &f)
 				}
 				return f, nil
 			}, func(f rows.Found, look uint64) (next partition.AnyRequest) {

@@ -6,7 +6,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/runner"
 )
@@ -52,7 +52,7 @@ func (e *Engine) PublishCounts(_ context.Context, req *v1.PublishCountsRequest) 
 	if r == nil {
 		return &v1.PublishCountsResponse{}, nil
 	}
-	if c := req.GetCounts(); queues.Plausible(c) && c.GetRead() <= routing.MaxPartitions && c.GetVersion() > 0 {
+	if c := req.GetCounts(); queuerow.Plausible(c) && c.GetRead() <= routing.MaxPartitions && c.GetVersion() > 0 {
 		r.LearnCounts(c)
 	}
 	drained := id.Number >= r.Counts().GetWrite() && !r.Status.Working.Load()

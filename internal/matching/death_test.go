@@ -10,17 +10,19 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
 // storedCause reports whether a task in a root partition has a cause in its body or its dead row.
 func (f *fixture) storedCause(queue, id string) (recorded bool) {
-	task, err := queues.ParseUUID(id)
+	task, err := apierr.ParseUUID(id)
 	require.NoError(f, err)
-	recorded, err = queues.ViewStored(f.ctx, f.Queues, routing.Root("default", queue), func(v *storage.View, uid uint64) (bool, error) {
+	recorded, err = views.Stored(f.ctx, f.Queues, routing.Root("default", queue), func(v *storage.View, uid uint64) (bool, error) {
 		found, _, err := rows.FindTask(v, uid, task)
 		return found.Cause.Kind != 0 || found.Body.Extensions != "", err
 	})
@@ -104,6 +106,6 @@ func TestMoveSources_keepARunningMoveAmongTheLatest(t *testing.T) {
 		}
 		row, err := f.GetRow(f.ctx, "default", "to")
 		require.NoError(f, err)
-		require.Contains(f, queues.LatestMoveSources(row), "q")
+		require.Contains(f, queuerow.LatestMoveSources(row), "q")
 	})
 }

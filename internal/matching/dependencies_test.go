@@ -9,11 +9,12 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/depend"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
@@ -85,7 +86,7 @@ func (r dependencyRig) awaitNoRows(spaces ...storage.Space) {
 	for _, space := range spaces {
 		for i, queue := range []string{"p", "p", "q", "q"} {
 			await.True(r, "the rows are gone", func() bool {
-				found, err := queues.ViewStored(r.ctx, r.Queues, routing.Root("default", queue).Sibling(int32(i%2)), func(v *storage.View, uid uint64) (found bool, err error) {
+				found, err := views.Stored(r.ctx, r.Queues, routing.Root("default", queue).Sibling(int32(i%2)), func(v *storage.View, uid uint64) (found bool, err error) {
 					err = v.Scan(space, rows.UIDEnd(uid-1), rows.UIDEnd(uid), false, func(_, _ []byte) bool { found = true; return false })
 					return found, err
 				})
@@ -203,7 +204,7 @@ func TestAfter_deadTasksStayOutOfTheDeadLetterQueueWhileTheyAreLinked(t *testing
 
 	// An add that is cut short after its first step leaves a watch without a dependent.
 	watchForNobody := func() {
-		id, err := queues.ParseUUID(parent.GetId())
+		id, err := apierr.ParseUUID(parent.GetId())
 		require.NoError(t, err)
 		replies, err := r.ApplyNotes(r.ctx, "default", []depend.Note{
 			{Verb: depend.Watch, To: rows.Address{Queue: "p", ID: id}, From: rows.Address{Queue: "q", ID: routing.TaskID{1}}, Token: 1},
@@ -283,7 +284,7 @@ func TestAfter_aWatchThatAnEarlierReleaseLeftDoesNotKeepADeadTask(t *testing.T) 
 	r.killNext("p")
 	r.killNext("p")
 	r.awaitDead(child)
-	id, err := queues.ParseUUID(left.GetId())
+	id, err := apierr.ParseUUID(left.GetId())
 	require.NoError(t, err)
 	require.NoError(t, r.With(r.ctx, routing.Root("default", "p"), func(p job.Partition) error {
 		return r.Plan(r.ctx, p, func(s depend.Site) (depend.Plan, error) {

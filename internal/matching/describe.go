@@ -11,14 +11,15 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/owner"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/runner"
 	"github.com/switchyard-dev/switchyard/internal/matching/scaler"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
@@ -77,7 +78,7 @@ func (e *Engine) DescribePartition(ctx context.Context, req *v1.DescribePartitio
 	}
 	if d.Sending {
 		// A store that fails is when the rest of the description is needed most.
-		resp.Outgoing, _ = queues.ViewStored(ctx, e.Queues, id, func(v *storage.View, uid uint64) (int64, error) {
+		resp.Outgoing, _ = views.Stored(ctx, e.Queues, id, func(v *storage.View, uid uint64) (int64, error) {
 			return rows.CountMoving(v, uid, api.CountedOutgoing)
 		})
 	}
@@ -99,8 +100,8 @@ func (e *Engine) describeStored(ctx context.Context, id routing.Partition) (*v1.
 		kept     rows.KeptCounts
 	}
 	now := e.Now()
-	found, err := queues.ViewRows(ctx, e.Router, e.BucketOf(id), router.CallMR, func(v *storage.View) (s stored, err error) {
-		m, err := queues.ViewMeta(v, id)
+	found, err := views.Rows(ctx, e.Router, e.BucketOf(id), router.CallMR, func(v *storage.View) (s stored, err error) {
+		m, err := views.Meta(v, id)
 		if err != nil || m == nil {
 			return s, err
 		}
@@ -166,7 +167,7 @@ func describeProto(d *partition.Describe, id routing.Partition) (*v1.PartitionDe
 	slices.SortFunc(d.Pollers, func(a, b partition.PollerInfo) int { return strings.Compare(a.Identity, b.Identity) })
 	pollers := make([]*v1.Poller, len(d.Pollers))
 	for i, p := range d.Pollers {
-		pollers[i] = &v1.Poller{Identity: p.Identity, LastPollAt: queues.Timestamp(p.Last), Waiting: int32(p.Waiting), Kinds: p.Kinds, OnlyKinds: p.OnlyKinds, WorkerVersion: p.Version}
+		pollers[i] = &v1.Poller{Identity: p.Identity, LastPollAt: convert.Timestamp(p.Last), Waiting: int32(p.Waiting), Kinds: p.Kinds, OnlyKinds: p.OnlyKinds, WorkerVersion: p.Version}
 		if l := p.Load; l != nil {
 			load := &v1.WorkerLoad{Held: int32(l.Held), Free: int32(l.Free), FinishRate: l.FinishRate, FailRate: l.FailRate, LostLeases: int32(l.Lost), PollsEnded: l.Ended, Silent: int32(l.Silent), HeldMillis: make([]int64, len(l.HeldFor))}
 			for j, age := range l.HeldFor {

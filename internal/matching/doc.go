@@ -36,6 +36,9 @@
 //	calls that wait for a worker                             calls
 //	schedules                             schedules          schedules.go
 //
+// Four packages below queues serve all features: apierr has their errors, queuerow interprets a queue's row, views reads a
+// partition's rows without its owner, and convert translates to and from the protocol.
+//
 // Background jobs see a partition only as a job.Partition. Searches bypass the Engine: queues/scan.go runs package search
 // in the store. Packages activity, depth, trend, forecast and explain observe the queues; metrics.go, survey.go and trends.go
 // feed them. The rules of diagnosis that know neither rows nor partitions are a layer below, in internal/diagnose.

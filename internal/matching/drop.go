@@ -10,10 +10,11 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/outbox"
 	"github.com/switchyard-dev/switchyard/internal/matching/owner"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/runner"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
@@ -121,7 +122,7 @@ func (e *Engine) dropStored(ctx context.Context, id routing.Partition) (empty bo
 
 // holdsAnyKey reports whether the rows of a partition have a key or a unique value.
 func (e *Engine) holdsAnyKey(ctx context.Context, id routing.Partition) (bool, error) {
-	return queues.ViewStored(ctx, e.Queues, id, func(v *storage.View, uid uint64) (found bool, err error) {
+	return views.Stored(ctx, e.Queues, id, func(v *storage.View, uid uint64) (found bool, err error) {
 		err = rows.Holdings(v, uid, func(string) bool { found = true; return false })
 		return found, err
 	})
@@ -135,7 +136,7 @@ func (e *Engine) dropLeft(ctx context.Context, home routing.Partition, now int64
 	if err != nil || row.GetLeftPartitions() == 0 {
 		return
 	}
-	for n := queues.CountsOf(row).GetRead(); n < row.GetLeftPartitions(); n++ {
+	for n := queuerow.CountsOf(row).GetRead(); n < row.GetLeftPartitions(); n++ {
 		m, ok, err := e.StoredMeta(ctx, home.Sibling(n))
 		if err != nil || ok && m.Young(now) {
 			return

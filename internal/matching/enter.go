@@ -7,6 +7,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/owner"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/runner"
@@ -41,7 +42,7 @@ func (e *Engine) enter(ctx context.Context, h *v1.PartitionHeader, id routing.Pa
 	if err != nil {
 		return nil, err
 	}
-	if queues.SameCounts(counts, h.GetCounts()) {
+	if queuerow.SameCounts(counts, h.GetCounts()) {
 		counts = nil
 	}
 	return counts, nil
@@ -52,18 +53,18 @@ type callKind uint8
 
 // checkCounts rejects a call whose partition counts are too stale. Calls that are already waiting are not affected.
 func checkCounts(right, client *v1.PartitionCounts, id routing.Partition, op callKind) error {
-	if !queues.Plausible(right) {
+	if !queuerow.Plausible(right) {
 		return nil
 	}
 	switch {
 	case id.Number >= right.GetRead():
-		return queues.StaleCounts(right, id, "has no partition %d", id.Number)
+		return queuerow.StaleCounts(right, id, "has no partition %d", id.Number)
 	case op == opWrite && id.Number >= right.GetWrite():
-		return queues.StaleCounts(right, id, "accepts no new tasks in partition %d, which is being emptied", id.Number)
-	case !queues.Plausible(client):
+		return queuerow.StaleCounts(right, id, "accepts no new tasks in partition %d, which is being emptied", id.Number)
+	case !queuerow.Plausible(client):
 		return nil
 	case op == opWrite && drifted(client.GetWrite(), right.GetWrite()), op == opRead && drifted(client.GetRead(), right.GetRead()):
-		return queues.StaleCounts(right, id, "was called with outdated partition counts (read %d, write %d)", client.GetRead(), client.GetWrite())
+		return queuerow.StaleCounts(right, id, "was called with outdated partition counts (read %d, write %d)", client.GetRead(), client.GetWrite())
 	}
 	return nil
 }
@@ -93,7 +94,7 @@ type countsReadAt struct{ atomic.Int64 }
 // it may have heard of a change before the partition. It reports whether it found any.
 func (e *Engine) lookUpCounts(ctx context.Context, r *runner.Runner, client *v1.PartitionCounts) bool {
 	mine := r.Counts()
-	if v := client.GetVersion(); !queues.Plausible(client) || v < mine.GetVersion() || v == mine.GetVersion() && v > 0 {
+	if v := client.GetVersion(); !queuerow.Plausible(client) || v < mine.GetVersion() || v == mine.GetVersion() && v > 0 {
 		return false // those without a version come from the row alone: either may be the newer
 	}
 	at := job.State[countsReadAt](r)
@@ -102,5 +103,5 @@ func (e *Engine) lookUpCounts(ctx context.Context, r *runner.Runner, client *v1.
 		return false // Clients must not be able to force reads.
 	}
 	_, err := r.Reload(ctx)
-	return err == nil && !queues.SameCounts(mine, r.Counts())
+	return err == nil && !queuerow.SameCounts(mine, r.Counts())
 }

@@ -17,6 +17,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
@@ -26,7 +27,7 @@ import (
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	queues.ViewsRunTwice = flag.Lookup("test.bench").Value.String() == "" // they would be measured twice
+	views.RunTwice = flag.Lookup("test.bench").Value.String() == "" // they would be measured twice
 	goleak.VerifyTestMain(m)
 }
 

@@ -5,11 +5,11 @@ import (
 	"context"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/dependents"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/journal"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
@@ -32,20 +32,20 @@ func (e *Engine) PartitionGetTask(ctx context.Context, preq *v1.PartitionGetTask
 			return nil, err
 		}
 		if !ok {
-			return nil, queues.TaskNotFound(req.GetQueue(), req.GetId())
+			return nil, apierr.TaskNotFound(req.GetQueue(), req.GetId())
 		}
 		task := job.TaskProto(&f, p, e.Now())
 		convert.DescribeOwnSettings(&f.Body, task)
-		if task.Attempts, err = queues.AttemptsProto(v, p.UID(), &f, p.Clock(e.Now())); err != nil {
+		if task.Attempts, err = convert.AttemptsProto(v, p.UID(), &f, p.Clock(e.Now())); err != nil {
 			return nil, err
 		}
-		if task.Earlier, err = queues.EarlierProto(v, p.UID(), &f); err != nil {
+		if task.Earlier, err = convert.EarlierProto(v, p.UID(), &f); err != nil {
 			return nil, err
 		}
 		if err := readValues(v, p.UID(), &f, task); err != nil {
 			return nil, err
 		}
-		if task.ErrorParts, err = queues.ErrorPartsProto(v, p.UID(), &f); err != nil {
+		if task.ErrorParts, err = convert.LastErrorProto(v, p.UID(), &f); err != nil {
 			return nil, err
 		}
 		if req.GetWithRelatives() {

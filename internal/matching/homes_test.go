@@ -15,7 +15,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/homes"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
@@ -166,7 +166,7 @@ func TestPartition_refuses_an_add_that_a_confirmation_has_overtaken(t *testing.T
 	version := func() int64 {
 		row, err := f.GetRow(f.ctx, "default", "q")
 		require.NoError(t, err)
-		return queues.PlacementVersion(row)
+		return queuerow.PlacementVersion(row)
 	}
 	late := &partition.Add{Placement: version()}
 	f.setPartitionCount("q", 2)
@@ -201,7 +201,7 @@ func TestRepeatedAdd_is_recognised_after_more_changes_than_a_row_lists(t *testin
 	f.add("q", tasks...)
 	row, err := f.ChangeRow(f.ctx, "default", "q", func(q *v1.StoredQueue) error {
 		for n := int32(70); n > 0; n-- {
-			queues.SetPlacement(q, n, nil, 0, f.Now())
+			queuerow.SetPlacement(q, n, nil, 0, f.Now())
 		}
 		return nil
 	})
@@ -288,7 +288,7 @@ func (l *lagging) Owner(routing.Partition) (v1.MatchingServiceServer, bool, erro
 
 func (l *lagging) PartitionAddTasks(ctx context.Context, req *v1.PartitionAddTasksRequest) (*v1.PartitionAddTasksResponse, error) {
 	if req.GetHeader().GetPartition() == 1 && !l.refused.Swap(true) {
-		return nil, queues.StaleCounts(&v1.PartitionCounts{Read: 1, Write: 1}, routing.Root("default", "q"), "has no partition 1")
+		return nil, queuerow.StaleCounts(&v1.PartitionCounts{Read: 1, Write: 1}, routing.Root("default", "q"), "has no partition 1")
 	}
 	return l.Engine.PartitionAddTasks(ctx, req)
 }

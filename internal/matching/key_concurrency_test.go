@@ -17,9 +17,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/tier"
@@ -115,8 +115,8 @@ func TestKeys_underLoad(t *testing.T) {
 	}
 	measured := tasks > 10_000
 	if measured {
-		queues.ViewsRunTwice = false
-		defer func() { queues.ViewsRunTwice = true }()
+		views.RunTwice = false
+		defer func() { views.RunTwice = true }()
 	}
 	for _, l := range []*keyedLoad{
 		{name: "plain", config: &v1.QueueConfig{}},

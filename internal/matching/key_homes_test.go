@@ -16,9 +16,10 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/homes"
 	"github.com/switchyard-dev/switchyard/internal/matching/keyhome"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
@@ -46,7 +47,7 @@ func tasksOfKeys(keys ...string) (tasks []*v1.TaskSpec) {
 // holders returns the partitions of queue q that hold a key.
 func (f *fixture) holders(key string) (numbers []int32) {
 	for n := range int32(16) {
-		held, err := queues.ViewStored(f.ctx, f.Queues, homesRoot.Sibling(n), func(v *storage.View, uid uint64) (bool, error) { return rows.Holds(v, uid, key) })
+		held, err := views.Stored(f.ctx, f.Queues, homesRoot.Sibling(n), func(v *storage.View, uid uint64) (bool, error) { return rows.Holds(v, uid, key) })
 		require.NoError(f, err)
 		if held {
 			numbers = append(numbers, n)
@@ -213,7 +214,7 @@ func TestKey_ignoresTheBacklogCap(t *testing.T) {
 	f, key := newFixture(t, newStore(t, ""), nil), wanderers(1)[0]
 	f.makeQueue("q", 4)
 	row, err := f.ChangeRow(f.ctx, "default", "q", func(q *v1.StoredQueue) error {
-		require.True(t, queues.SetPlacement(q, 4, []byte{0, 0, 0, 200}, 64, f.Now()))
+		require.True(t, queuerow.SetPlacement(q, 4, []byte{0, 0, 0, 200}, 64, f.Now()))
 		return nil
 	})
 	require.NoError(t, err)
@@ -275,7 +276,7 @@ func TestFormerHomes_areAskedOnlyAboutTheirStrays_andForgottenWhenTheseHaveLeft(
 		require.NoError(t, f.SettleKeys(f.ctx, homesRoot))
 		row, err := f.GetRow(f.ctx, "default", "q")
 		require.NoError(t, err)
-		return queues.KeyPlacementOf(row, f.Now()+after).Fewest == 4
+		return queuerow.KeyPlacementOf(row, f.Now()+after).Fewest == 4
 	}
 	f.makeQueue("q", 4)
 	f.add("q", tasksOfKeys(keys[0])...)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
@@ -78,7 +78,7 @@ func TestLoading_an_idle_partition_with_work_is_kept_while_its_root_is_used(t *t
 	f := newFixture(t, newStore(t, ""), func(o *Options) { o.IdleTime = 200 * time.Millisecond })
 	f.makeQueue("q", 2)
 	later := spec("later")
-	later.RunAt = queues.Timestamp(time.Now().Add(1500 * time.Millisecond).UnixNano())
+	later.RunAt = convert.Timestamp(time.Now().Add(1500 * time.Millisecond).UnixNano())
 	f.addTo("q", 1, later)
 	p, err := f.PartitionPollTasks(f.ctx, &v1.PartitionPollTasksRequest{Request: pollRequest("q", 1, 30*time.Second)}) // at the root
 	require.NoError(t, err)

@@ -10,8 +10,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -57,7 +57,7 @@ func (e *Engine) explainLoss(v rows.View, r job.Partition, t routing.Token) (why
 	case !ok || f.Seq != t.Seq:
 		why = reason.New(codes.NotFound, reason.TaskNotFound, meta, "task %s does not exist; tasks are remembered for 10 minutes after their end", id)
 	case f.Gone:
-		why = queues.GoneError(id, &f)
+		why = apierr.GoneError(id, &f)
 	case f.State == rows.StoredDead && timeout > 0:
 		why = reason.New(codes.FailedPrecondition, reason.TaskDead, meta,
 			"task %s is dead, and its last attempt has run beyond its timeout of %v; redrive it to run it again", id, timeout)

@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/runner"
@@ -260,7 +260,7 @@ func benchLatency(b *testing.B, rate int) {
 	for range 64 {
 		wg.Go(func() {
 			q.work(ctx, 0, 1, func(t *v1.LeasedTask) bool {
-				id, _ := queues.ParseUUID(t.GetId())
+				id, _ := apierr.ParseUUID(t.GetId())
 				d := time.Duration(time.Now().UnixNano() - int64(binary.BigEndian.Uint64(id[:8])))
 				mu.Lock()
 				defer mu.Unlock()

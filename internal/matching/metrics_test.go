@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
@@ -69,7 +69,7 @@ func TestMetrics_count_tasks_whatever_is_loaded(t *testing.T) {
 			f.addTo("q", n, spec("a"), spec("b"))
 		}
 		later := spec("later")
-		later.RunAt = queues.Timestamp(time.Now().Add(time.Hour).UnixNano())
+		later.RunAt = convert.Timestamp(time.Now().Add(time.Hour).UnixNano())
 		f.addTo("q", 2, later)
 		require.Len(t, f.poll("q", 1, time.Second, time.Hour), 1)
 		want := map[string]float64{"tasks q ready": 7, "tasks q leased": 1, "tasks q delayed": 1}

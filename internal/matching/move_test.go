@@ -14,11 +14,12 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/owner"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
@@ -124,7 +125,7 @@ func (r *mailRig) addDead(queue string, tasks ...*v1.TaskSpec) {
 }
 
 func (f *fixture) pending(queue string, n int32) rows.PendingWork {
-	d, err := queues.ViewStored(f.ctx, f.Queues, routing.Root("default", queue).Sibling(n), func(v *storage.View, uid uint64) (rows.PendingWork, error) {
+	d, err := views.Stored(f.ctx, f.Queues, routing.Root("default", queue).Sibling(n), func(v *storage.View, uid uint64) (rows.PendingWork, error) {
 		return rows.ReadPendingWork(v, uid)
 	})
 	require.NoError(f, err)
@@ -140,7 +141,7 @@ func (r *mailRig) awaitLanes(queue string, some bool) {
 func specAt(n int32) *v1.TaskSpec {
 	for {
 		s := spec("p")
-		if id, _ := queues.ParseUUID(s.GetId()); routing.NewPlacement(2, nil, 0).Home(id) == n {
+		if id, _ := apierr.ParseUUID(s.GetId()); routing.NewPlacement(2, nil, 0).Home(id) == n {
 			return s
 		}
 	}
@@ -343,7 +344,7 @@ func TestOutbox_addsMergeAndACancelWaitsForItsAdd(t *testing.T) {
 	r.set("q", nil)
 	r.set("to", &v1.QueueConfig{Partitions: 2})
 	message := func(number uint64, to int32, kind rows.MessageKind, s *v1.TaskSpec) partition.Diverted {
-		id, _ := queues.ParseUUID(s.GetId())
+		id, _ := apierr.ParseUUID(s.GetId())
 		body, _ := proto.Marshal(s)
 		return partition.Diverted{To: rows.OutboxLane{Queue: "to", Partition: to, Tasks: true}, Message: rows.Message{Number: number, Kind: kind, ID: id, Body: body}}
 	}

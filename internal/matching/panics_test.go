@@ -10,8 +10,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/runner"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
@@ -99,7 +99,7 @@ func TestPanic_ofARead_dropsThePartitionToo(t *testing.T) {
 	// Only the body of a task that was delayed has to be fetched.
 	f.makeQueue("q", 1)
 	s := spec("x")
-	s.RunAt = queues.Timestamp(time.Now().Add(time.Minute).UnixNano())
+	s.RunAt = convert.Timestamp(time.Now().Add(time.Minute).UnixNano())
 	f.add("q", s)
 	ahead.Store(int64(time.Minute))
 	await.True(t, "it panics, and is delivered", func() bool {

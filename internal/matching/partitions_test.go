@@ -14,7 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
@@ -35,7 +35,7 @@ func TestCounts_a_client_that_is_too_far_off_is_refused_with_the_right_ones(t *t
 		resp, err := add(0, &v1.PartitionCounts{Read: max(c.write, 1), Write: c.write})
 		if !c.ok {
 			require.Equal(t, reason.StalePartitionCounts, reason.Of(err), "write count %d", c.write)
-			require.Equal(t, int32(8), queues.CountsFromError(err).GetWrite())
+			require.Equal(t, int32(8), queuerow.CountsFromError(err).GetWrite())
 			continue
 		}
 		require.NoError(t, err, "write count %d", c.write)

@@ -14,7 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/runner"
@@ -63,7 +63,7 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 		return nil, err
 	}
 	defer e.polls.end(preq.GetPollId(), p)
-	if counts != nil && h.GetForward() == v1.Forward_FORWARD_UNSPECIFIED && r.Status.Backlog.Load() == 0 && queues.HasBacklog(counts) && queues.OlderCounts(h.GetCounts(), counts) {
+	if counts != nil && h.GetForward() == v1.Forward_FORWARD_UNSPECIFIED && r.Status.Backlog.Load() == 0 && queuerow.HasBacklog(counts) && queuerow.OlderCounts(h.GetCounts(), counts) {
 		// The client does not know of a backlog elsewhere: it is told soon.
 		wait = min(wait, routing.EmptyWait)
 	}
@@ -206,7 +206,7 @@ func (e *Engine) pollResponse(r *runner.Runner, p *partition.Poll) (*v1.PollTask
 	}
 	resp := &answer.PollTasksResponse
 	resp.ServerTime = &answer.now
-	queues.SetTimestamp(resp.ServerTime, now)
+	convert.SetTimestamp(resp.ServerTime, now)
 	if n == 0 {
 		return resp, nil
 	}
@@ -230,8 +230,8 @@ func (e *Engine) pollResponse(r *runner.Runner, p *partition.Poll) (*v1.PollTask
 			t.Timeout = durationpb.New(g.Timeout)
 		}
 		t.AddedAt, t.LeaseDeadline = &tasks[i].addedAt, &tasks[i].deadline
-		queues.SetTimestamp(t.AddedAt, b.AddedAt)
-		queues.SetTimestamp(t.LeaseDeadline, g.Deadline+jumps)
+		convert.SetTimestamp(t.AddedAt, b.AddedAt)
+		convert.SetTimestamp(t.LeaseDeadline, g.Deadline+jumps)
 		at := len(tokens)
 		tokens = routing.Token{Partition: r.ID().Number, UID: r.UID(), Seq: g.Seq, Nonce: g.Nonce, ID: b.ID, Sticky: r.ID().Sticky}.Append(tokens)
 		t.LeaseToken = tokens[at:len(tokens):len(tokens)]

@@ -16,10 +16,10 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/fence"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/repair"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
@@ -68,7 +68,7 @@ func (p *patient) readAll() {
 	p.meta, _, err = p.StoredMeta(p.ctx, p.id)
 	require.NoError(p, err)
 	for _, space := range rows.PartitionSpaces {
-		p.rows[space], err = queues.ViewRows(p.ctx, p.Router, p.BucketOf(p.id), router.CallMR, func(v *storage.View) (all []rows.Change, err error) {
+		p.rows[space], err = views.Rows(p.ctx, p.Router, p.BucketOf(p.id), router.CallMR, func(v *storage.View) (all []rows.Change, err error) {
 			err = v.Scan(space, p.key(""), rows.UIDEnd(p.meta.UID), false, func(key, value []byte) bool {
 				all = append(all, rows.Change{Space: space, Key: bytes.Clone(key), Value: bytes.Clone(value)})
 				return true

@@ -11,6 +11,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -101,7 +102,7 @@ func TestRestore_a_queue_reclaims_the_partitions_that_its_row_has_forgotten(t *t
 			switch kind {
 			case "managed":
 				backup.Config.Scaling = &v1.QueueScaling{Mode: v1.QueueScaling_MODE_ON, FixedPartitions: 2}
-				m, err := scaling.New(queues.ScalingSettings(backup, 2), nil, 0, 0)
+				m, err := scaling.New(queuerow.ScalingSettings(backup, 2), nil, 0, 0)
 				require.NoError(t, err)
 				backup.ScalingState = m.Propose(0, 1).Row
 			case "only ids":
@@ -127,7 +128,7 @@ func TestRestore_a_queue_reclaims_the_partitions_that_its_row_has_forgotten(t *t
 			}
 			counting.Store(true)
 			await.True(t, "the tasks are counted", func() bool { _, ok := values(t, reg)["tasks_counted_timestamp_seconds"]; return ok })
-			require.EqualValues(t, 5, queues.KnownPartitions(f.queueRow("q")))
+			require.EqualValues(t, 5, queuerow.KnownPartitions(f.queueRow("q")))
 			require.Zero(t, f.addAgain("q", tasks))
 			f.completeAll("q", waiting+1)
 		})
@@ -171,6 +172,6 @@ func TestReclaim_leaves_a_queue_alone_that_changed_while_it_was_counted(t *testi
 	f.addTo("q", 1, spec("x"))
 	root, before := routing.Root("default", "q"), f.queueRow("q")
 	f.ReclaimPartitions(f.ctx, []routing.Partition{root.Sibling(1), root.Sibling(3)})
-	require.NoError(t, f.CatchUp(f.ctx, root, queues.RevisionOf(before)))
+	require.NoError(t, f.CatchUp(f.ctx, root, queuerow.RevisionOf(before)))
 	require.True(t, proto.Equal(before, f.queueRow("q")))
 }

@@ -12,9 +12,9 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
@@ -44,8 +44,8 @@ func (f *fixture) requireForgotten(s *v1.TaskSpec) {
 func (f *fixture) requireNothingKept() {
 	f.Helper()
 	root := routing.Root("default", "q")
-	_, err := queues.ViewStored(f.ctx, f.Queues, root, func(v *storage.View, uid uint64) (any, error) {
-		m, err := queues.ViewMeta(v, root)
+	_, err := views.Stored(f.ctx, f.Queues, root, func(v *storage.View, uid uint64) (any, error) {
+		m, err := views.Meta(v, root)
 		if err == nil && (m.Bytes != 0 || m.Kept != rows.KeptCounts{}) {
 			err = fmt.Errorf("%d bytes and %+v are counted", m.Bytes, m.Kept)
 		}

@@ -16,10 +16,10 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access/quota"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/activity"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/owner"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/runner"
@@ -31,7 +31,7 @@ import (
 func (e *Engine) ChangeSchedule(ctx context.Context, req *v1.ChangeScheduleRequest) (*v1.ChangeScheduleResponse, error) {
 	root, put := routing.Root(req.GetNamespace(), req.GetQueue()), req.GetPut() != nil
 	if put && e.Router.NoRoom(e.BucketOf(root)) {
-		return nil, queues.ErrNoRoom(root.Queue)
+		return nil, apierr.ErrNoRoom(root.Queue)
 	}
 	edit, err := editOf(req, e.options.Level.Level())
 	if err != nil {
@@ -62,7 +62,7 @@ func (e *Engine) ChangeSchedule(ctx context.Context, req *v1.ChangeScheduleReque
 		s.LastTaskPending = change.Pending
 		return &v1.ChangeScheduleResponse{Schedule: s, TaskId: change.New.RunTask.String()}, nil
 	case change.Old == nil:
-		return nil, queues.ScheduleNotFound(root.Queue, change.Name)
+		return nil, apierr.ScheduleNotFound(root.Queue, change.Name)
 	}
 	return &v1.ChangeScheduleResponse{}, nil
 }
@@ -80,7 +80,7 @@ func editOf(req *v1.ChangeScheduleRequest, level feature.Level) (func(old *rows.
 	case *v1.ChangeScheduleRequest_Paused:
 		return func(old *rows.Schedule, now int64) *rows.Schedule { return schedules.SetPaused(old, c.Paused, now) }, nil
 	case *v1.ChangeScheduleRequest_Run:
-		id, err := queues.ParseUUID(c.Run)
+		id, err := apierr.ParseUUID(c.Run)
 		return func(old *rows.Schedule, now int64) *rows.Schedule { return schedules.RequestRun(old, id, now) }, err
 	case *v1.ChangeScheduleRequest_Keep:
 		return func(old *rows.Schedule, _ int64) *rows.Schedule { return schedules.Keep(old, req.GetOwner()) }, nil

@@ -6,11 +6,11 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/owner"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/runner"
@@ -59,7 +59,7 @@ func (e *Engine) end(ctx context.Context, h *v1.PartitionHeader, namespace, queu
 			it := &c.Items[i]
 			switch {
 			case it.Invalid:
-				fail(i, queues.ErrInvalidToken)
+				fail(i, apierr.ErrInvalidToken)
 			case it.Waits:
 				fail(i, job.ErrMustWait)
 			case it.Lost:
@@ -209,7 +209,7 @@ func (e *Engine) PartitionFailTasks(ctx context.Context, preq *v1.PartitionFailT
 		case c.Items[i].Held && e.superseded(ctx, preq, c.Items[i].ID):
 			r.State = v1.TaskState_TASK_STATE_SUPERSEDED
 		default:
-			r.State, r.RetryAt = v1.TaskState_TASK_STATE_RETRYING, queues.Timestamp(c.Items[i].At)
+			r.State, r.RetryAt = v1.TaskState_TASK_STATE_RETRYING, convert.Timestamp(c.Items[i].At)
 		}
 		resp.Results = append(resp.Results, r)
 	}
@@ -241,7 +241,7 @@ func (e *Engine) PartitionExtendLeases(ctx context.Context, preq *v1.PartitionEx
 	resp := &v1.ExtendLeasesResponse{}
 	jumps := e.Now() - e.Monotonic()
 	for i := range c.Items {
-		r := &v1.ExtendLeasesResponse_Result{LeaseDeadline: queues.Timestamp(c.Items[i].At + jumps)}
+		r := &v1.ExtendLeasesResponse_Result{LeaseDeadline: convert.Timestamp(c.Items[i].At + jumps)}
 		if errs != nil && errs[i] != nil {
 			r = &v1.ExtendLeasesResponse_Result{Error: errs[i]}
 		}

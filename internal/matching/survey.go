@@ -5,13 +5,14 @@ import (
 	"encoding/json"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/explain"
 	"github.com/switchyard-dev/switchyard/internal/matching/forecast"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
@@ -45,7 +46,7 @@ func (e *Engine) SurveyPartition(ctx context.Context, req *v1.SurveyPartitionReq
 		if err := e.surveyOwner(ctx, id, req.GetKind(), &src); err != nil {
 			return err
 		}
-		survey, err = queues.ViewRows(ctx, e.Router, e.BucketOf(id), router.CallMR, func(v *storage.View) (*forecast.Survey, error) {
+		survey, err = views.Rows(ctx, e.Router, e.BucketOf(id), router.CallMR, func(v *storage.View) (*forecast.Survey, error) {
 			return surveyRows(v, id, req.GetTaskId(), src)
 		})
 		return e.StoreError(err)
@@ -59,7 +60,7 @@ func (e *Engine) SurveyPartition(ctx context.Context, req *v1.SurveyPartitionReq
 		return nil, err
 	}
 	if survey == nil {
-		return nil, queues.TaskNotFound(id.Queue, req.GetTaskId())
+		return nil, apierr.TaskNotFound(id.Queue, req.GetTaskId())
 	}
 	survey.Root = id.Number == 0
 	encoded, err := json.Marshal(survey)
@@ -91,14 +92,14 @@ func (e *Engine) surveyOwner(ctx context.Context, id routing.Partition, kind str
 // surveyRows reads a survey. It returns nil if it is to be about a task that the partition does not know.
 func surveyRows(v rows.View, id routing.Partition, task string, src forecast.Source) (_ *forecast.Survey, err error) {
 	src.View = v
-	if src.Meta, err = queues.ViewMeta(v, id); err != nil {
+	if src.Meta, err = views.Meta(v, id); err != nil {
 		return nil, err
 	}
 	if src.Meta == nil {
 		src.Meta = &rows.Meta{}
 	}
 	if task != "" {
-		taskID, err := queues.ParseUUID(task)
+		taskID, err := apierr.ParseUUID(task)
 		if err != nil {
 			return nil, err
 		}

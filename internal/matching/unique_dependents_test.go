@@ -9,9 +9,10 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/depend"
 	"github.com/switchyard-dev/switchyard/internal/matching/keyhome"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -53,7 +54,7 @@ func (f *fixture) retryAtOnce(l *v1.LeasedTask) {
 // leaveWatches stores what n adds of a dependent to a queue leave at their parent in q if their node is killed.
 func (f *fixture) leaveWatches(n uint64, parent *v1.TaskSpec, queue string, dependent *v1.TaskSpec) {
 	address := func(queue string, s *v1.TaskSpec) rows.Address {
-		id, err := queues.ParseUUID(s.GetId())
+		id, err := apierr.ParseUUID(s.GetId())
 		require.NoError(f, err)
 		return rows.Address{Queue: queue, ID: id}
 	}
@@ -215,7 +216,7 @@ func TestUnique_aDependentOfASupersededTaskRunsAfterItsPartitionIsGone(t *testin
 		f.complete("q", f.only("new"))
 		f.setPartitionCount("q", 1)
 		time.Sleep(5 * time.Minute)
-		require.EqualValues(f, 1, queues.CountsOf(f.queueRow("q")).GetRead())
+		require.EqualValues(f, 1, queuerow.CountsOf(f.queueRow("q")).GetRead())
 
 		f.add("q", after(spec("dependent"), old))
 		f.only("dependent")

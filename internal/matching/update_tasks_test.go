@@ -14,9 +14,9 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
@@ -352,7 +352,7 @@ func TestUpdateTasks_aLateStepOfAFormerRootChangesNothing(t *testing.T) {
 		root := routing.Root("default", "q")
 		stored, err := f.StoredOperation(f.ctx, root, id)
 		require.NoError(f, err)
-		row, err := queues.ViewStored(f.ctx, f.Queues, root, func(v *storage.View, uid uint64) (*rows.Operation, error) { return rows.GetOperation(v, uid, id) })
+		row, err := views.Stored(f.ctx, f.Queues, root, func(v *storage.View, uid uint64) (*rows.Operation, error) { return rows.GetOperation(v, uid, id) })
 		require.NoError(f, err)
 		late := &v1.StepOperationRequest{Operation: stored.GetOperation(), Number: row.Number, Part: stored.GetParts()[0], Limit: 10}
 		f.endOf(id)

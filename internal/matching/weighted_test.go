@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/scaler"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
@@ -170,7 +170,7 @@ func TestWeighted_a_waiting_poll_finds_a_backlog_that_its_client_did_not_know(t 
 	for n := range int32(8) {
 		await.True(t, "the root has told of the backlog", func() bool {
 			o := f.Present(routing.Partition{Namespace: "default", Queue: "q", Number: n})
-			return o != nil && queues.HasBacklog(o.Counts())
+			return o != nil && queuerow.HasBacklog(o.Counts())
 		})
 	}
 	// Fewer than 32 that are left cannot be told from none.

@@ -14,10 +14,10 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/handling"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -105,12 +105,12 @@ var waysBack = map[string]func(f *fixture, skip bool, ids ...string) (string, in
 	},
 	"operation": func(f *fixture, skip bool, _ ...string) (string, int64) {
 		op := f.endOf(f.startUpdate(&taskUpdate{All: true, Action: v1.TaskAction_TASK_ACTION_REDRIVE, SkipHandled: &skip}))
-		return "q", op.GetHandled() + queues.Skipped(op, v1.Skip_REASON_HANDLED)
+		return "q", op.GetHandled() + convert.Skipped(op, v1.Skip_REASON_HANDLED)
 	},
 	"move": func(f *fixture, skip bool, _ ...string) (string, int64) {
 		f.makeQueue("other", 2)
 		op := f.endOf(f.startUpdate(&taskUpdate{All: true, Action: v1.TaskAction_TASK_ACTION_MOVE, ToQueue: "other", SkipHandled: &skip}))
-		return "other", op.GetHandled() + queues.Skipped(op, v1.Skip_REASON_HANDLED)
+		return "other", op.GetHandled() + convert.Skipped(op, v1.Skip_REASON_HANDLED)
 	},
 }
 

@@ -2,6 +2,7 @@ package backup
 
 import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -40,7 +41,7 @@ func (c *Census) Add(records []byte) error {
 		key, _, value := r.Row()
 		switch space := shard.Space(r.Space()); space {
 		case rows.SpaceQueues:
-			if q, err := queues.DecodeRow(value); err == nil {
+			if q, err := queuerow.Decode(value); err == nil {
 				c.count(routing.Root(q.GetNamespace(), q.GetName()).Key(), 0)
 				c.SequenceCeiling = max(c.SequenceCeiling, queues.SequenceCeiling(q))
 				if q.GetFrozenAt() != 0 {

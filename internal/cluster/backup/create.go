@@ -14,7 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	"github.com/switchyard-dev/switchyard/internal/base/version"
 	"github.com/switchyard-dev/switchyard/internal/cluster/admin"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/record"
@@ -139,7 +139,7 @@ func OldestQueue(records []byte, known time.Time) time.Time {
 			return nil
 		}
 		_, _, value := r.Row()
-		if q, err := queues.DecodeRow(value); err == nil && (known.IsZero() || q.GetCreatedAt().AsTime().Before(known)) {
+		if q, err := queuerow.Decode(value); err == nil && (known.IsZero() || q.GetCreatedAt().AsTime().Before(known)) {
 			known = q.GetCreatedAt().AsTime()
 		}
 		return nil

@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -69,7 +71,7 @@ func (x *Extract) Add(r record.Record) (err error) {
 	switch space := shard.Space(r.Space()); space {
 	case rows.SpaceQueues:
 		if _, wanted := queues.RowOf(x.root); bytes.Equal(key, wanted) {
-			x.Queue, err = queues.DecodeRow(value)
+			x.Queue, err = queuerow.Decode(value)
 		}
 	case rows.SpaceMeta:
 		if id, _ := routing.ParseKey(string(key)); id.Sibling(0) == x.root {
@@ -181,7 +183,7 @@ func restoredTask(body, state record.Record) *v1.RestoredTask {
 		t.Dead = true
 		t.Error = "restored without its dependencies; redrive it once the tasks that it waited for are done"
 	case at > 0:
-		t.RunAt = queues.Timestamp(at)
+		t.RunAt = convert.Timestamp(at)
 	}
 	return t
 }

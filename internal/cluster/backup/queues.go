@@ -10,8 +10,9 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/cluster/admin"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -26,9 +27,9 @@ func (s *Service) queuesIn(ctx context.Context, used map[shard.BucketID][]byte, 
 		if !slices.Contains(spaces, byte(rows.SpaceQueues)) {
 			continue
 		}
-		some, err := queues.ViewRows(ctx, s.o.Router, b, router.CallMR, func(v *storage.View) (some []*v1.StoredQueue, err error) {
+		some, err := views.Rows(ctx, s.o.Router, b, router.CallMR, func(v *storage.View) (some []*v1.StoredQueue, err error) {
 			err = v.Scan(rows.SpaceQueues, nil, nil, false, func(_, row []byte) bool {
-				if q, err := queues.DecodeRow(row); err == nil && wanted(q) && len(all)+len(some) < limit {
+				if q, err := queuerow.Decode(row); err == nil && wanted(q) && len(all)+len(some) < limit {
 					some = append(some, q)
 				}
 				return len(all)+len(some) < limit

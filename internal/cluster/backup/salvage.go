@@ -12,6 +12,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -99,8 +100,8 @@ func (s *Salvage) Add(r record.Record) {
 	case keys.SpaceKeys:
 		s.apiKeys++
 	case rows.SpaceQueues:
-		if q, err := queues.DecodeRow(value); err == nil {
-			s.queues[routing.Root(q.GetNamespace(), q.GetName())] = queues.KnownPartitions(q)
+		if q, err := queuerow.Decode(value); err == nil {
+			s.queues[routing.Root(q.GetNamespace(), q.GetName())] = queuerow.KnownPartitions(q)
 		}
 	case rows.SpaceMeta:
 		var m rows.Meta

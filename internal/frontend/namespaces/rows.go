@@ -12,8 +12,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
@@ -79,7 +79,7 @@ func decode(row []byte) (*v1.Namespace, error) {
 func (s *Service) bucket() shard.BucketID { return shard.BucketOf(hash, s.router.BucketCount()) }
 
 func (s *Service) list(ctx context.Context, mode router.Mode) ([]*v1.Namespace, error) {
-	all, err := queues.ViewRows(ctx, s.router, s.bucket(), mode, func(v *storage.View) (all []*v1.Namespace, bad error) {
+	all, err := views.Rows(ctx, s.router, s.bucket(), mode, func(v *storage.View) (all []*v1.Namespace, bad error) {
 		err := v.Scan(space, nil, nil, false, func(_, row []byte) bool {
 			var n *v1.Namespace
 			n, bad = decode(row)
@@ -93,7 +93,7 @@ func (s *Service) list(ctx context.Context, mode router.Mode) ([]*v1.Namespace, 
 
 // get returns a namespace and its row.
 func (s *Service) get(ctx context.Context, name string) (n *v1.Namespace, row []byte, err error) {
-	row, err = queues.ViewRows(ctx, s.router, s.bucket(), router.CallMR, func(v *storage.View) ([]byte, error) {
+	row, err = views.Rows(ctx, s.router, s.bucket(), router.CallMR, func(v *storage.View) ([]byte, error) {
 		row, ok, err := v.Get(space, []byte(name))
 		if err == nil && !ok {
 			err = reason.New(codes.NotFound, reason.NamespaceNotFound, map[string]string{"namespace": name},

@@ -11,9 +11,10 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
@@ -180,17 +181,17 @@ func (svc *Service) PartitionPollCalls(ctx context.Context, preq *v1.PartitionPo
 
 func nonNil(r *v1.PollCallsResponse) *v1.PollCallsResponse {
 	if r == nil {
-		return &v1.PollCallsResponse{ServerTime: queues.Timestamp(time.Now().UnixNano())}
+		return &v1.PollCallsResponse{ServerTime: convert.Timestamp(time.Now().UnixNano())}
 	}
 	return r
 }
 
 func (p *callPoll) response(id routing.Partition) *v1.PollCallsResponse {
-	resp := &v1.PollCallsResponse{ServerTime: queues.Timestamp(time.Now().UnixNano())}
+	resp := &v1.PollCallsResponse{ServerTime: convert.Timestamp(time.Now().UnixNano())}
 	for _, c := range p.calls {
 		r := c.request
 		resp.Calls = append(resp.Calls, &v1.WaitingCall{Kind: r.GetKind(), Payload: r.GetPayload(), PayloadFormat: r.PayloadFormat, Headers: r.GetHeaders(),
-			Deadline: queues.Timestamp(c.deadline.UnixNano()), CallToken: routing.CallToken(id.Number, c.id)})
+			Deadline: convert.Timestamp(c.deadline.UnixNano()), CallToken: routing.CallToken(id.Number, c.id)})
 	}
 	return resp
 }
@@ -242,7 +243,7 @@ func (svc *Service) PartitionAnswerCalls(_ context.Context, preq *v1.PartitionAn
 		var failed error
 		n, call, ok := routing.ParseCallToken(a.GetCallToken())
 		if !ok || n != id.Number {
-			failed = queues.ErrInvalidCallToken
+			failed = apierr.ErrInvalidCallToken
 		} else if !svc.table.answer(id, call, a, req.GetIdentity()) {
 			failed = errCallGone
 		}

@@ -9,12 +9,12 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/depend"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/outbox"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/retry/pace"
@@ -26,7 +26,7 @@ const registerGrace = 2 * time.Second
 // ReadNeeds gives the items of an add the dependencies and batches of their tasks.
 func ReadNeeds(a *partition.Add, req *v1.AddTasksRequest) (err error) {
 	ref := func(r *v1.TaskRef) depend.Ref {
-		id, bad := queues.ParseUUID(r.GetId())
+		id, bad := apierr.ParseUUID(r.GetId())
 		err = cmp.Or(err, bad)
 		return depend.Ref{Address: rows.Address{Queue: cmp.Or(r.GetQueue(), req.GetQueue()), ID: id}, Key: r.GetKey()}
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/outbox"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
@@ -62,7 +62,7 @@ func (svc *Service) planLocked(ctx context.Context, p job.Partition, fn func(dep
 		return err
 	}
 	plan, err := job.View(ctx, p, func(v *storage.View) (depend.Plan, error) {
-		m, err := queues.ViewMeta(v, p.ID())
+		m, err := views.Meta(v, p.ID())
 		if err != nil {
 			return nil, err
 		}
@@ -160,7 +160,7 @@ func (svc *Service) LinkTasks(ctx context.Context, req *v1.LinkTasksRequest) (*v
 
 // findIDs answers depend.Find. Most partitions of a search have nothing, so it neither loads them nor waits for their plans.
 func (svc *Service) findIDs(ctx context.Context, at routing.Partition, ids []routing.TaskID) (*v1.LinkTasksResponse, error) {
-	replies, err := queues.ViewStored(ctx, svc.Queues, at, func(v *storage.View, uid uint64) (replies [][]byte, err error) {
+	replies, err := views.Stored(ctx, svc.Queues, at, func(v *storage.View, uid uint64) (replies [][]byte, err error) {
 		ahead := job.IDsAhead(v, uid, ids)
 		for _, id := range ids {
 			var r depend.Reply
@@ -226,7 +226,7 @@ func (svc *Service) answerNotes(ctx context.Context, p job.Partition, notes []de
 func (svc *Service) SendLastNotes(ctx context.Context, id routing.Partition) error {
 	err := svc.sendLeftNotes(ctx, id)
 	for page := (depend.LastNotes{}); err == nil; {
-		page, err = queues.ViewStored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) (depend.LastNotes, error) {
+		page, err = views.Stored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) (depend.LastNotes, error) {
 			return page.Next(depend.Site{View: v, ID: id, UID: uid}, job.PageRows)
 		})
 		if err != nil || len(page.Notes) == 0 {

@@ -5,10 +5,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/depend"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
@@ -95,11 +96,11 @@ func (f *follower) release(ctx context.Context, from *uint64, idle bool) error {
 
 // removals returns the numbers of the queue's running operations that remove tasks.
 func (f *follower) removals(ctx context.Context) ([]uint64, error) {
-	return queues.ViewStored(ctx, f.svc.Queues, f.ID().Sibling(0), func(v *storage.View, uid uint64) (numbers []uint64, err error) {
+	return views.Stored(ctx, f.svc.Queues, f.ID().Sibling(0), func(v *storage.View, uid uint64) (numbers []uint64, err error) {
 		running, err := rows.RunningOperations(v, uid)
 		for _, row := range running {
 			// An operation that cannot be read takes no further step.
-			if s, _ := queues.DecodeOperation(row); queues.RemovesTasks(s.GetOperation()) {
+			if s, _ := convert.DecodeOperation(row); convert.RemovesTasks(s.GetOperation()) {
 				numbers = append(numbers, row.Number)
 			}
 		}

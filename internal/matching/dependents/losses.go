@@ -7,9 +7,9 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/matching/depend"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
@@ -61,8 +61,8 @@ func (c *CatchUp) Await(ctx context.Context, sources map[routing.Partition]bool)
 		losses := depend.Losses{To: c.id}
 		pause := pace.Doubling(time.Millisecond, postponedPause)
 		for {
-			next, err := queues.ViewStored(ctx, c.svc.Queues, source, func(v *storage.View, uid uint64) (depend.Losses, error) {
-				m, err := queues.ViewMeta(v, source)
+			next, err := views.Stored(ctx, c.svc.Queues, source, func(v *storage.View, uid uint64) (depend.Losses, error) {
+				m, err := views.Meta(v, source)
 				if err != nil {
 					return losses, err
 				}

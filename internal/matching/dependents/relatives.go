@@ -7,7 +7,6 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/convert"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -77,7 +76,7 @@ func DescribeProgress(v rows.View, uid uint64, f *rows.Found, t *v1.Task) error 
 		w.Done = max(n-w.Open, 0)
 	}
 	// No time is stored. This one grows with each member, and stays before the task's own reports.
-	t.Progress = &v1.Progress{Text: fmt.Sprintf("%d of %d %s", w.Done, max(w.Size, w.Joined), what), UpdatedAt: queues.Timestamp(f.AddedAt + w.Done*int64(time.Microsecond))}
+	t.Progress = &v1.Progress{Text: fmt.Sprintf("%d of %d %s", w.Done, max(w.Size, w.Joined), what), UpdatedAt: convert.Timestamp(f.AddedAt + w.Done*int64(time.Microsecond))}
 	if w.Size > 0 {
 		t.Progress.Fraction = new(min(float64(w.Done)/float64(w.Size), 1))
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -124,7 +124,7 @@ func (p *pager) queues(from []byte) error {
 			return false
 		}
 		p.cost++
-		q, err := queues.DecodeRow(value)
+		q, err := queuerow.Decode(value)
 		if bad = err; bad != nil {
 			return false
 		}
@@ -133,8 +133,8 @@ func (p *pager) queues(from []byte) error {
 			flags = flagPaused
 		}
 		p.items = append(appendKey(p.items, key), flags)
-		p.items = binary.BigEndian.AppendUint16(p.items, uint16(queues.CountsOf(q).GetRead()))
-		p.items = binary.BigEndian.AppendUint16(p.items, uint16(queues.KnownPartitions(q)))
+		p.items = binary.BigEndian.AppendUint16(p.items, uint16(queuerow.CountsOf(q).GetRead()))
+		p.items = binary.BigEndian.AppendUint16(p.items, uint16(queuerow.KnownPartitions(q)))
 		p.items = appendLimits(p.items, q.GetConfig())
 		return true
 	})

@@ -6,14 +6,14 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/finding"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/lag"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
 // judge explains a queue from its state and from the disks of its partitions.
 func (x *Explainer) judge(row *v1.StoredQueue, s *lag.State, minutes []lag.Minute, o lag.Options) lag.Explanation {
 	e := lag.Explain(*s, minutes, o)
-	for n := range queues.CountsOf(row).GetRead() {
+	for n := range queuerow.CountsOf(row).GetRead() {
 		if x.queues.DiskFull(routing.Root(row.GetNamespace(), row.GetName()).Sibling(n)) {
 			reportFullDisk(s, &e)
 			break

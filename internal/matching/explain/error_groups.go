@@ -14,6 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/errorgroup"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -242,8 +243,8 @@ func errorGroupProto(g *errorGroup, first int64, mark errorgroup.Mark, now int64
 	status, cameBack := g.Status(mark, now)
 	newest := &g.Newest
 	p := &v1.ErrorGroup{
-		Id: g.ID, Pattern: g.Pattern(), Text: g.Text(), Retrying: g.Retrying, Dead: g.Dead, FirstAt: queues.Timestamp(first), NewestAt: queues.Timestamp(newest.At),
-		Kinds: valuesProto("kind", &g.Kinds), Status: v1.ErrorStatus(status), MarkedAt: queues.Timestamp(mark.At), CameBack: cameBack,
+		Id: g.ID, Pattern: g.Pattern(), Text: g.Text(), Retrying: g.Retrying, Dead: g.Dead, FirstAt: convert.Timestamp(first), NewestAt: convert.Timestamp(newest.At),
+		Kinds: valuesProto("kind", &g.Kinds), Status: v1.ErrorStatus(status), MarkedAt: convert.Timestamp(mark.At), CameBack: cameBack,
 		Sample: &v1.ErrorGroup_Sample{TaskId: newest.Task.task.ID.String(), Kind: newest.Kind, Error: strings.ToValidUTF8(newest.Error, ""),
 			Attempts: newest.Task.attempts, WorkerIdentity: newest.Task.worker, WorkerVersion: newest.Version},
 		ErrorType: newest.Type,
@@ -268,7 +269,7 @@ func historyProto(h errorgroup.History) *v1.ErrorGroup_History {
 	for len(tasks) > 0 && tasks[0] == 0 {
 		tasks, h.Start = tasks[1:], h.Start+int64(h.Step)
 	}
-	return &v1.ErrorGroup_History{Start: queues.Timestamp(h.Start), Step: durationpb.New(h.Step), Tasks: tasks}
+	return &v1.ErrorGroup_History{Start: convert.Timestamp(h.Start), Step: durationpb.New(h.Step), Tasks: tasks}
 }
 
 func valuesProto(name string, c *errorgroup.Counter) *v1.ErrorGroup_Values {

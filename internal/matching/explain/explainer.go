@@ -7,6 +7,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/keyhome"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -75,7 +76,7 @@ func acquire(ctx context.Context, semaphore chan struct{}) (release func(), err 
 // eachPartition calls fn with the owner of each partition of a queue, concurrently. It skips partitions that the queue
 // has just given up, which are empty.
 func (x *Explainer) eachPartition(ctx context.Context, row *v1.StoredQueue, fn func(ctx context.Context, owner v1.MatchingServiceServer, n int32) error) error {
-	return x.queues.Each(ctx, queues.CountsOf(row).GetRead(), func(ctx context.Context, n int32) error {
+	return x.queues.Each(ctx, queuerow.CountsOf(row).GetRead(), func(ctx context.Context, n int32) error {
 		id := routing.Root(row.GetNamespace(), row.GetName()).Sibling(n)
 		err := x.queues.CallOwner(ctx, id, func(owner v1.MatchingServiceServer) error { return fn(ctx, owner, n) })
 		if reason.Of(err) == reason.StalePartitionCounts {

@@ -10,8 +10,9 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/finding"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/lag"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/meter"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/trend"
 )
@@ -27,7 +28,7 @@ const (
 func (x *Explainer) stateOf(ctx context.Context, row *v1.StoredQueue) (lag.State, error) {
 	s := lag.State{Paused: row.GetPaused(), RateLimit: lag.NoLimit, Concurrency: lag.NoLimit, Recent: lag.Work{Seconds: rateSeconds}}
 	if !s.Paused {
-		s.HeldFor = queues.HeldFor(row, nil, x.queues.Now())
+		s.HeldFor = queuerow.HeldFor(row, nil, x.queues.Now())
 		s.Paused = s.HeldFor > 0
 	}
 	if c := row.GetConfig(); c != nil && c.RateLimit != nil {
@@ -72,9 +73,9 @@ func (x *Explainer) stateOf(ctx context.Context, row *v1.StoredQueue) (lag.State
 		trend.Merge(workers, a)
 		return nil
 	})
-	for _, source := range queues.LatestMoveSources(row) {
+	for _, source := range queuerow.LatestMoveSources(row) {
 		running, _ := x.queues.RunningOperations(ctx, row.GetNamespace(), source) // An error only costs a finding.
-		if queues.MovesTo(running, row.GetName()) {
+		if convert.MovesTo(running, row.GetName()) {
 			s.Operators = append(s.Operators, source)
 		}
 	}
@@ -157,7 +158,7 @@ func (x *Explainer) addOperation(ctx context.Context, row *v1.StoredQueue, s *la
 		}
 		running, _ := x.queues.RunningOperations(ctx, row.GetNamespace(), source)
 		// A move matters most, since it restricts what else may be done.
-		if i := slices.IndexFunc(running, queues.Moves); i > 0 {
+		if i := slices.IndexFunc(running, convert.Moves); i > 0 {
 			running[0], running[i] = running[i], running[0]
 		}
 		for _, op := range running {
@@ -167,7 +168,7 @@ func (x *Explainer) addOperation(ctx context.Context, row *v1.StoredQueue, s *la
 			}
 			f.Rate = op.GetRequest().GetRateLimit()
 			f.Remedies = []finding.Remedy{{Action: finding.ShowOperation, Queue: source, Operation: op.GetId()}}
-			if s.Operation = &f; source == row.GetName() && queues.Moves(op) {
+			if s.Operation = &f; source == row.GetName() && convert.Moves(op) {
 				s.Move = op.GetId()
 			}
 			return

@@ -9,7 +9,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/finding"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/lag"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
@@ -47,9 +47,9 @@ func (x *Explainer) countStrayKeys(ctx context.Context, row *v1.StoredQueue) str
 	ctx, cancel := context.WithTimeout(ctx, historyWait)
 	defer cancel()
 	count := strayCount{at: x.queues.Now()}
-	placement := queues.KeyPlacementOf(row, count.at)
+	placement := queuerow.KeyPlacementOf(row, count.at)
 	root := routing.Root(row.GetNamespace(), row.GetName())
-	partitions := queues.CountsOf(row).GetRead()
+	partitions := queuerow.CountsOf(row).GetRead()
 	for i := range partitions {
 		// Partitions that are being removed have nothing but strays, so they come first, and then the oldest.
 		id := root.Sibling((placement.Partitions + i) % partitions)

@@ -12,7 +12,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/forecast"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
@@ -32,7 +32,7 @@ func newScene(row *v1.StoredQueue) *forecast.Scene {
 // surveyOthers adds all partitions but one to a scene.
 func (x *Explainer) surveyOthers(ctx context.Context, row *v1.StoredQueue, sc *forecast.Scene, but int32) error {
 	var others []int32
-	for n := range queues.CountsOf(row).GetRead() {
+	for n := range queuerow.CountsOf(row).GetRead() {
 		if n != but {
 			others = append(others, n)
 		}
@@ -93,7 +93,7 @@ func askSurvey(ctx context.Context, peer v1.MatchingServiceServer, req *v1.Surve
 
 // Limits returns the settings of a queue that a forecast depends on.
 func Limits(row *v1.StoredQueue) forecast.Limits {
-	l := forecast.Limits{Paused: row.GetPaused(), Partitions: int(queues.CountsOf(row).GetRead())}
+	l := forecast.Limits{Paused: row.GetPaused(), Partitions: int(queuerow.CountsOf(row).GetRead())}
 	c := row.GetConfig()
 	if c == nil {
 		return l

@@ -11,8 +11,9 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/finding"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/lag"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/forecast"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 )
 
 // surveyedParents limits the dependencies and children, direct or not, whose own starts are forecast.
@@ -111,7 +112,7 @@ func (x *Explainer) taskScene(ctx context.Context, row *v1.StoredQueue, id, key 
 	if err != nil {
 		return nil, nil, err
 	}
-	if t, held := survey.Task, queues.HeldFor(row, &task.FairnessKey, x.queues.Now()).Seconds(); held > max(t.Due, 0) && !t.Leased {
+	if t, held := survey.Task, queuerow.HeldFor(row, &task.FairnessKey, x.queues.Now()).Seconds(); held > max(t.Due, 0) && !t.Leased {
 		t.Due = held
 		t.Ready = false
 		sc.HeldBack = true
@@ -138,7 +139,7 @@ func (x *Explainer) taskScene(ctx context.Context, row *v1.StoredQueue, id, key 
 		if err != nil {
 			return nil, nil, err
 		}
-		if i := slices.IndexFunc(running, func(op *v1.Operation) bool { return queues.Moves(op) && op.GetState() == v1.Operation_STATE_RUNNING }); i >= 0 {
+		if i := slices.IndexFunc(running, func(op *v1.Operation) bool { return convert.Moves(op) && op.GetState() == v1.Operation_STATE_RUNNING }); i >= 0 {
 			sc.Move = running[i].GetId()
 		}
 	}
@@ -185,7 +186,7 @@ func (x *Explainer) noteRemoval(ctx context.Context, namespace string, p forecas
 	running, err := x.queues.RunningOperations(ctx, namespace, p.Queue)
 	removed := &forecast.Removal{Parent: p}
 	for _, op := range running {
-		if queues.RemovesTasks(op) {
+		if convert.RemovesTasks(op) {
 			removed.Operations, sc.Removed = append(removed.Operations, op.GetId()), removed
 		}
 	}

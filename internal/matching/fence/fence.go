@@ -8,7 +8,6 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard"
@@ -26,7 +25,7 @@ const (
 
 // Register adds the functions to a store's registry. Those that change a partition's tasks call written with its key.
 func Register(reg *storage.Registry, written func(key []byte)) {
-	reg.RegisterVersioned(fnTake, take, queues.KnownArgs)
+	reg.RegisterVersioned(fnTake, take, rows.KnownArgs)
 	reg.RegisterVersioned(Write, func(tx *storage.Tx, args []byte) ([]byte, error) { return write(tx, args, written) }, knownWrite)
 	reg.RegisterVersioned(fnDrop, func(tx *storage.Tx, args []byte) ([]byte, error) { return drop(tx, args, written) }, knownWrite)
 }
@@ -55,7 +54,7 @@ func call(ctx context.Context, store *router.Router, id routing.Partition, fn st
 // knownWrite is KnownArgs of a batch. The partition's meta row in it is read by the writes that follow, so
 // its version counts, too.
 func knownWrite(args []byte) error {
-	if err := queues.KnownArgs(args); err != nil && args[0] != rows.AttachVersion && args[0] != rows.ArchiveVersion {
+	if err := rows.KnownArgs(args); err != nil && args[0] != rows.AttachVersion && args[0] != rows.ArchiveVersion {
 		return err
 	}
 	var w rows.Write

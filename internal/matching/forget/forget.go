@@ -7,9 +7,9 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/dependents"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
@@ -177,7 +177,7 @@ func (t *due) readLinks(v rows.View, uid uint64) (err error) {
 func (f *forgetter) endedReaders(ctx context.Context, readers []rows.ResultReader, now int64) (int, error) {
 	for i, r := range readers {
 		at := routing.Root(f.ID().Namespace, r.Dependent.Queue).Sibling(r.Dependent.Partition)
-		found, err := queues.ViewStored(ctx, f.svc.Queues, at, func(v *storage.View, uid uint64) (*rows.Found, error) {
+		found, err := views.Stored(ctx, f.svc.Queues, at, func(v *storage.View, uid uint64) (*rows.Found, error) {
 			if task, ok, err := rows.FindTask(v, uid, r.Dependent.ID); ok || err != nil {
 				return &task, err
 			}

@@ -12,10 +12,11 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/keyhome"
 	"github.com/switchyard-dev/switchyard/internal/matching/owner"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/runner"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
@@ -64,8 +65,8 @@ type formerHome struct {
 // Place takes over the placement of a queue's row, unless a newer one was first.
 func (svc *Service) Place(r *runner.Runner, q *v1.StoredQueue) {
 	h := &placement{
-		Placement: queues.PlacementOf(q), version: queues.PlacementVersion(q), past: q.GetPastPartitions(), former: &sync.Map{},
-		keys: queues.KeyPlacementOf(q, svc.Early()), formerKeyHomes: &formerKeyHomes{by: map[int32]formerKeyHome{}}, moves: q.GetKeyPlacement().GetChanges(),
+		Placement: queuerow.PlacementOf(q), version: queuerow.PlacementVersion(q), past: q.GetPastPartitions(), former: &sync.Map{},
+		keys: queuerow.KeyPlacementOf(q, svc.Early()), formerKeyHomes: &formerKeyHomes{by: map[int32]formerKeyHome{}}, moves: q.GetKeyPlacement().GetChanges(),
 	}
 	if old := current(r).Load(); old != nil {
 		if old.version > h.version {
@@ -91,7 +92,7 @@ func (svc *Service) LearnPlacement(ctx context.Context, r *runner.Runner, versio
 		return err
 	}
 	if current(r).Load().version < version {
-		return queues.StaleCounts(queues.CountsOf(q), r.ID(), "has no placement %d", version)
+		return queuerow.StaleCounts(queuerow.CountsOf(q), r.ID(), "has no placement %d", version)
 	}
 	return nil
 }
@@ -208,10 +209,10 @@ func WhomToAsk(p job.Partition, items []partition.AddItem, now int64) map[int32]
 func (h *placement) whomToAsk(self int32, items []partition.AddItem, now int64) (ask map[int32][]int) {
 	for i := range items {
 		for _, p := range h.past {
-			if items[i].Result != partition.NeedsLookup || Key(&items[i]) != "" || queues.Forgotten(p, now) {
+			if items[i].Result != partition.NeedsLookup || Key(&items[i]) != "" || queuerow.Forgotten(p, now) {
 				continue
 			}
-			for n, last := queues.OutlineOf(p).Homes(items[i].ID); n <= last; n++ {
+			for n, last := queuerow.OutlineOf(p).Homes(items[i].ID); n <= last; n++ {
 				if n != self && h.formerHome(n).mayHave(items[i].ID) {
 					ask = addIndex(ask, n, i)
 				}
@@ -256,7 +257,7 @@ func (svc *Service) awaitConfirmation(ctx context.Context, id routing.Partition,
 // askFormerHome returns those of the indices whose items a partition has.
 func (svc *Service) askFormerHome(ctx context.Context, id routing.Partition, items []partition.AddItem, indices []int) ([]int, error) {
 	now := svc.Early()
-	return queues.ViewStored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) (found []int, err error) {
+	return views.Stored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) (found []int, err error) {
 		ahead := rows.ReadAhead(v, len(indices), func(v rows.View, k int) { _, _, _ = rows.GetID(v, uid, items[indices[k]].ID) })
 		for _, i := range indices {
 			if ok, err := storedID(ahead, uid, items[i].ID, items[i].LookupTime(now)); err != nil {
@@ -298,6 +299,6 @@ func (svc *Service) refuseOlder(ctx context.Context, r *runner.Runner, version i
 }
 
 func (svc *Service) highestID(ctx context.Context, id routing.Partition) ([]byte, error) {
-	highest, err := queues.ViewStored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) (routing.TaskID, error) { return rows.HighestID(v, uid) })
+	highest, err := views.Stored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) (routing.TaskID, error) { return rows.HighestID(v, uid) })
 	return highest[:], err
 }

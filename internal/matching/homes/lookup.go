@@ -6,10 +6,10 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/runner"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
@@ -61,7 +61,7 @@ func (svc *Service) RecallAnswers(ctx context.Context, id routing.Partition, ite
 	if !slices.ContainsFunc(items, repeated) {
 		return nil
 	}
-	found, err := queues.ViewStored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) (found []rows.IDRow, err error) {
+	found, err := views.Stored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) (found []rows.IDRow, err error) {
 		found = make([]rows.IDRow, len(items))
 		for i := 0; i < len(items) && err == nil; i++ {
 			if repeated(items[i]) {

@@ -10,7 +10,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/keyhome"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/runner"
@@ -72,7 +72,7 @@ func (svc *Service) findKeys(ctx context.Context, r *runner.Runner, req *v1.Find
 	}
 	p := current(r).Load().keys
 	if p.Version != req.GetPlacement() { // Other keys are strays now.
-		return queues.StaleCounts(r.Counts(), r.ID(), "has replaced placement %d", req.GetPlacement())
+		return queuerow.StaleCounts(r.Counts(), r.ID(), "has replaced placement %d", req.GetPlacement())
 	}
 	held, err := job.View(ctx, r, func(v *storage.View) ([]string, error) { return heldKeys(v, r.UID(), req.GetKeys()) })
 	list := &strayList{}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
@@ -81,12 +81,12 @@ type NamedTask interface {
 // Locate returns the partition that a request is aimed at, or an error if it is known to lack the task.
 func (n *Node) Locate(ctx context.Context, h *v1.PartitionHeader, req NamedTask) (routing.Partition, routing.TaskID, error) {
 	at, err := PartitionOf(h, req.GetNamespace(), req.GetQueue())
-	id, invalid := queues.ParseUUID(req.GetId())
+	id, invalid := apierr.ParseUUID(req.GetId())
 	if err = cmp.Or(err, invalid); err != nil {
 		return at, id, err
 	}
 	if unknown, err := n.UnknownTask(ctx, at, id); err != nil || unknown {
-		return at, id, cmp.Or(err, queues.TaskNotFound(req.GetQueue(), req.GetId()))
+		return at, id, cmp.Or(err, apierr.TaskNotFound(req.GetQueue(), req.GetId()))
 	}
 	return at, id, nil
 }

@@ -4,7 +4,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
@@ -15,7 +15,7 @@ var ErrMustWait error = reason.New(codes.ResourceExhausted, reason.DiskFull, map
 // CheckRoom returns an error if a partition must not grow, because its disks are full.
 func (n *Node) CheckRoom(id routing.Partition) error {
 	if n.Router.NoRoom(n.BucketOf(id)) {
-		return queues.ErrNoRoom(id.Queue)
+		return apierr.ErrNoRoom(id.Queue)
 	}
 	return nil
 }

@@ -6,7 +6,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 )
@@ -38,7 +38,7 @@ func TooManyPolls(id routing.Partition, limit int) error {
 
 // GivenUp reports whether an error says that the queue no longer has a partition.
 func GivenUp(err error, id routing.Partition) bool {
-	counts := queues.CountsFromError(err)
+	counts := queuerow.CountsFromError(err)
 	return counts != nil && id.Number >= counts.GetRead()
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/retry"
@@ -135,7 +136,7 @@ func (n *Node) UnknownTask(ctx context.Context, at routing.Partition, ids ...rou
 	if !n.Owns(at) || n.InMemory(at) {
 		return false, nil
 	}
-	known, err := queues.ViewStored(ctx, n.Queues, at, func(v *storage.View, uid uint64) (bool, error) {
+	known, err := views.Stored(ctx, n.Queues, at, func(v *storage.View, uid uint64) (bool, error) {
 		ahead := IDsAhead(v, uid, ids)
 		for _, id := range ids {
 			if _, ok, err := rows.FindOutcome(ahead, uid, id); ok || err != nil {

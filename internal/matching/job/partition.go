@@ -5,8 +5,8 @@ import (
 	"sync"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/search"
@@ -88,5 +88,5 @@ func into[T any](found *T, fn func(*storage.View) (T, error)) func(*storage.View
 
 // TaskProto returns a task as users see it.
 func TaskProto(f *rows.Found, p Partition, now int64) *v1.Task {
-	return queues.TaskProto(f, p.ID(), p.Settings().MaxAttempts, p.Clock(now))
+	return convert.TaskProto(f, p.ID(), p.Settings().MaxAttempts, p.Clock(now))
 }

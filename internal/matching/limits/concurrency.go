@@ -11,7 +11,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/owner"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/runner"
 	"github.com/switchyard-dev/switchyard/internal/matching/slots"
@@ -109,7 +109,7 @@ func (svc *Service) shareSlots(r *runner.Runner, callers map[int32]bool) error {
 	}
 	if at := row.GetUpdatedAt().AsTime().UnixNano(); at != rounds.configured {
 		rounds.configured = at
-		rounds.ledger.Reset(int(row.GetConfig().GetConcurrency()), queues.CountsOf(row).GetRead())
+		rounds.ledger.Reset(int(row.GetConfig().GetConcurrency()), queuerow.CountsOf(row).GetRead())
 	}
 	// A partition that does not answer keeps its slots. The others can still share the rest.
 	missed := svc.collectSlots(ctx, r, rounds.ledger.Begin(callers))

@@ -7,12 +7,13 @@ import (
 	"slices"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/dependents"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/matching/withdrawal"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
@@ -47,7 +48,7 @@ func selected(s rows.Selection) findTasks {
 }
 
 func (find findTasks) in(v *storage.View, p job.Partition) (chunk, error) {
-	m, err := queues.ViewMeta(v, p.ID())
+	m, err := views.Meta(v, p.ID())
 	if err != nil || m == nil {
 		return chunk{}, err
 	}
@@ -131,7 +132,7 @@ func failedAfter(tasks int64, err error) error {
 func parseIDs(ids []string) ([]routing.TaskID, error) {
 	out := make([]routing.TaskID, len(ids))
 	for i, s := range ids {
-		u, err := queues.ParseUUID(s)
+		u, err := apierr.ParseUUID(s)
 		if err != nil {
 			return nil, err
 		}

@@ -9,7 +9,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/bulk"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
@@ -40,11 +40,11 @@ func (r *operationRun) meetsDeadlines(ctx context.Context, s *v1.StoredOperation
 		id := r.ID().Sibling(part.GetPartition())
 		id.Sticky = part.GetStickyWorker()
 		// An error only costs the remark.
-		found, _ := queues.ViewStored(ctx, r.svc.Queues, id, func(v *storage.View, uid uint64) (bool, error) {
+		found, _ := views.Stored(ctx, r.svc.Queues, id, func(v *storage.View, uid uint64) (bool, error) {
 			if some, err := plan.CanRisk(v, uid); err != nil || !some {
 				return false, err
 			}
-			m, err := queues.ViewMeta(v, id)
+			m, err := views.Meta(v, id)
 			if err != nil || m == nil {
 				return false, err
 			}

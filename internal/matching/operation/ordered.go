@@ -10,9 +10,9 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/text"
 	"github.com/switchyard-dev/switchyard/internal/matching/bulk"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
@@ -52,8 +52,8 @@ func (svc *Service) checkPaused(ctx context.Context, s *v1.StoredOperation) erro
 			continue
 		}
 		id := routing.Root(op.GetNamespace(), op.GetQueue()).Sibling(part.GetPartition())
-		page, err := queues.ViewStored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) (bulk.Page, error) {
-			m, err := queues.ViewMeta(v, id)
+		page, err := views.Stored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) (bulk.Page, error) {
+			m, err := views.Meta(v, id)
 			if err != nil || m == nil || m.Counts.Tasks() == m.Counts.Dead {
 				return bulk.Page{}, err
 			}

@@ -13,9 +13,9 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
@@ -37,7 +37,7 @@ func (svc *Service) ListPartitionDeadTasks(ctx context.Context, preq *v1.ListPar
 	}
 	resp, err := job.Durable(ctx, svc.Node, id, func(v *storage.View, p job.Partition) (*v1.ListDeadTasksResponse, error) {
 		page := &v1.ListDeadTasksResponse{}
-		m, err := queues.ViewMeta(v, id)
+		m, err := views.Meta(v, id)
 		if err != nil || m == nil {
 			return page, err
 		}

@@ -11,9 +11,9 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/depend"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
@@ -48,7 +48,7 @@ func (svc *Service) redriveTo(ctx context.Context, s *screening, req *v1.Redrive
 	}
 	for {
 		found, err := job.Durable(ctx, svc.Node, s.id, func(v *storage.View, p job.Partition) (listing, error) {
-			m, err := queues.ViewMeta(v, p.ID())
+			m, err := views.Meta(v, p.ID())
 			if err != nil || m == nil {
 				return listing{}, err
 			}

@@ -12,8 +12,8 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/bulk"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/retry/pace"
@@ -63,7 +63,7 @@ func (r *operationRun) round(ctx context.Context, _ *uint64) (idle bool, err err
 	if err != nil || row == nil || row.EndedAt != 0 {
 		return err == nil, err
 	}
-	seen, err := queues.DecodeOperation(row)
+	seen, err := convert.DecodeOperation(row)
 	if err != nil {
 		return false, err
 	}
@@ -236,7 +236,7 @@ func sumUp(s *v1.StoredOperation, now int64) {
 		op.Examined += p.GetExamined()
 		op.Skipped += p.GetSkipped()
 	}
-	op.Total, op.Skips = max(op.GetTotal(), op.GetExamined()), queues.SumSkips(s.GetParts())
+	op.Total, op.Skips = max(op.GetTotal(), op.GetExamined()), convert.SumSkips(s.GetParts())
 	sumFlagged(op, s.GetParts())
 	if !allDone(s.GetParts()) {
 		return
@@ -249,5 +249,5 @@ func sumUp(s *v1.StoredOperation, now int64) {
 	default:
 		op.State, op.Total = v1.Operation_STATE_DONE, op.GetExamined()
 	}
-	op.EndedAt, op.Problem, op.Request.Ids, s.Parts = queues.Timestamp(now), s.GetFailure(), nil, nil
+	op.EndedAt, op.Problem, op.Request.Ids, s.Parts = convert.Timestamp(now), s.GetFailure(), nil, nil
 }

@@ -15,11 +15,12 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/bulk"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/dependents"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/withdrawal"
@@ -53,7 +54,7 @@ func (svc *Service) ChangeOperation(ctx context.Context, req *v1.ChangeOperation
 	if err != nil {
 		return nil, err
 	}
-	return &v1.ChangeOperationResponse{Operation: queues.ShowOperation(stored)}, nil
+	return &v1.ChangeOperationResponse{Operation: convert.ShowOperation(stored)}, nil
 }
 
 func (svc *Service) startOperation(ctx context.Context, req *v1.UpdateTasksRequest, by string) (stored *v1.StoredOperation, err error) {
@@ -86,7 +87,7 @@ func (svc *Service) startOperation(ctx context.Context, req *v1.UpdateTasksReque
 func (svc *Service) newOperation(ctx context.Context, root routing.Partition, req *v1.UpdateTasksRequest) (*v1.StoredOperation, error) {
 	op := &v1.Operation{
 		Id: req.GetOperationId(), Namespace: root.Namespace, Queue: root.Queue, Request: req,
-		State: v1.Operation_STATE_RUNNING, StartedAt: queues.Timestamp(svc.Now()),
+		State: v1.Operation_STATE_RUNNING, StartedAt: convert.Timestamp(svc.Now()),
 	}
 	plan, err := planOf(op)
 	if err != nil {
@@ -128,7 +129,7 @@ func (svc *Service) newOperation(ctx context.Context, root routing.Partition, re
 	if op.GetIdCount() > 0 {
 		op.Total = int64(op.GetIdCount())
 	}
-	if !queues.Moves(op) {
+	if !convert.Moves(op) {
 		return stored, nil
 	}
 	if err := svc.checkPaused(ctx, stored); err != nil {
@@ -163,12 +164,12 @@ func (svc *Service) insertOperation(ctx context.Context, p job.Partition, fresh 
 	}, func(k known) (_ *partition.PutOperation, err error) {
 		for _, row := range slices.Concat(k.running, k.ended) {
 			if row.ID == id {
-				stored, err = queues.DecodeOperation(row)
+				stored, err = convert.DecodeOperation(row)
 				return nil, err
 			}
 		}
-		if queues.Moves(fresh.GetOperation()) {
-			if err := queues.CheckNoMove(k.running); err != nil {
+		if convert.Moves(fresh.GetOperation()) {
+			if err := convert.CheckNoMove(k.running); err != nil {
 				return nil, err
 			}
 		}
@@ -202,9 +203,9 @@ func (svc *Service) editOperation(ctx context.Context, p job.Partition, id strin
 		return rows.GetOperation(v, p.UID(), id)
 	}, func(old *rows.Operation) (_ *partition.PutOperation, err error) {
 		if old == nil {
-			return nil, queues.OperationNotFound(p.ID().Queue, id)
+			return nil, apierr.OperationNotFound(p.ID().Queue, id)
 		}
-		if stored, err = queues.DecodeOperation(old); err != nil || old.EndedAt != 0 {
+		if stored, err = convert.DecodeOperation(old); err != nil || old.EndedAt != 0 {
 			return nil, err
 		}
 		edit(stored)

@@ -19,9 +19,9 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/outbox"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/matching/withdrawal"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
@@ -122,7 +122,7 @@ func (svc *Service) step(ctx context.Context, p job.Partition, req *v1.StepOpera
 		} else if l.others, err = rows.OperationParts(v, p.UID()); err != nil {
 			return l, err
 		}
-		if m, err := queues.ViewMeta(v, p.ID()); err != nil {
+		if m, err := views.Meta(v, p.ID()); err != nil {
 			return l, err
 		} else if m != nil {
 			plan.Adapt(m)
@@ -189,7 +189,7 @@ func (svc *Service) beginPart(ctx context.Context, root routing.Partition, numbe
 
 // runningOperations returns the numbers of the operations of a queue that have not ended.
 func (svc *Service) runningOperations(ctx context.Context, root routing.Partition) (map[uint64]bool, error) {
-	all, err := queues.ViewStored(ctx, svc.Queues, root, func(v *storage.View, uid uint64) ([]*rows.Operation, error) { return rows.RunningOperations(v, uid) })
+	all, err := views.Stored(ctx, svc.Queues, root, func(v *storage.View, uid uint64) ([]*rows.Operation, error) { return rows.RunningOperations(v, uid) })
 	numbers := map[uint64]bool{}
 	for _, o := range all {
 		numbers[o.Number] = true
@@ -199,7 +199,7 @@ func (svc *Service) runningOperations(ctx context.Context, root routing.Partitio
 
 // CountsForOperation reports whether a partition has a part that its root may still ask for.
 func (svc *Service) CountsForOperation(ctx context.Context, id routing.Partition) (bool, error) {
-	parts, err := queues.ViewStored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) ([]*rows.OperationPart, error) { return rows.OperationParts(v, uid) })
+	parts, err := views.Stored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) ([]*rows.OperationPart, error) { return rows.OperationParts(v, uid) })
 	if err != nil || len(parts) == 0 {
 		return false, err
 	}
@@ -225,7 +225,7 @@ func planOf(op *v1.Operation) (*bulk.Plan, error) {
 	}
 	var err error
 	p.FromStep = req.GetFromStep()
-	p.Filter = queues.FilterOf(req.GetFilter())
+	p.Filter = convert.FilterOf(req.GetFilter())
 	p.IDs, err = parseIDs(req.GetIds())
 	return p, err
 }
@@ -238,7 +238,7 @@ func (svc *Service) movedSpecs(p *bulk.Plan, tasks []rows.Found, from string) (s
 		f := &tasks[i]
 		f.Cause.Handler = f.HandlerLink()
 		s, start := svc.movedSpec(f, from, false), p.Start(f)
-		s.RunAt = queues.Timestamp(start)
+		s.RunAt = convert.Timestamp(start)
 		if f.Body.ExpiresAt != 0 && !f.Started() {
 			// The destination refuses a task that can never start, and would do so for ever.
 			s.TimeToLive = durationpb.New(time.Duration(max(f.Body.ExpiresAt, start+1, p.Now+1) - p.Now))

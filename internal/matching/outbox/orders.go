@@ -11,9 +11,9 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
@@ -90,7 +90,7 @@ func (c *relay) redriveTask(ctx context.Context, m *rows.Message) error {
 func (svc *Service) CancelChildren(ctx context.Context, id routing.Partition) error {
 	for from, more := []byte(nil), true; more; more = from != nil {
 		var next []byte
-		children, err := queues.ViewStored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) (children []rows.StepTask, err error) {
+		children, err := views.Stored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) (children []rows.StepTask, err error) {
 			children, next, err = rows.OpenChildren(v, uid, from, job.PageRows)
 			return children, err
 		})

@@ -13,9 +13,9 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
@@ -99,7 +99,7 @@ func AwaitArrival(ctx context.Context, p job.Partition, queue string, limit time
 func (svc *Service) StoredLanes(ctx context.Context, id routing.Partition) ([]rows.StoredLane, error) {
 	ctx, cancel := context.WithTimeout(ctx, DeliveryTime)
 	defer cancel()
-	return queues.ViewStored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) ([]rows.StoredLane, error) { return rows.Lanes(v, uid) })
+	return views.Stored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) ([]rows.StoredLane, error) { return rows.Lanes(v, uid) })
 }
 
 // EachLeftPage calls fn for the notes and reports that a partition without an owner has yet to deliver.
@@ -108,7 +108,7 @@ func (svc *Service) EachLeftPage(ctx context.Context, id routing.Partition, fn f
 	for _, l := range lanes {
 		for from := uint64(0); err == nil && !l.Tasks; {
 			var page []rows.Message
-			page, err = queues.ViewStored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) ([]rows.Message, error) {
+			page, err = views.Stored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) ([]rows.Message, error) {
 				return rows.Messages(v, uid, l.OutboxLane, from, job.PageRows, job.PageBytes)
 			})
 			if err != nil || len(page) == 0 {

@@ -14,9 +14,9 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/delivery"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
@@ -81,7 +81,7 @@ func (svc *Service) DeliverMessages(ctx context.Context, req *v1.DeliverMessages
 		}
 	} else if job.NoSuchPartition(err, id) {
 		// A partition that its queue has given up keeps its rows while a source may ask for them; see owesReceipts.
-		resp.Applied, err = queues.ViewStored(ctx, svc.Queues, id, applied)
+		resp.Applied, err = views.Stored(ctx, svc.Queues, id, applied)
 	}
 	if err != nil {
 		return nil, err
@@ -167,7 +167,7 @@ func (svc *Service) SweepReceipts(ctx context.Context, p job.Partition) (idle bo
 func (svc *Service) OwesReceipts(ctx context.Context, id routing.Partition, forget func([]rows.Receipt) error) (owed bool, err error) {
 	unreachable := map[routing.Partition]bool{}
 	for after := (rows.Receipt{}); ; {
-		page, err := queues.ViewStored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) ([]rows.Receipt, error) {
+		page, err := views.Stored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) ([]rows.Receipt, error) {
 			return rows.Receipts(v, uid, after, receiptRows)
 		})
 		if err != nil || len(page) == 0 {

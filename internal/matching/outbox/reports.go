@@ -7,9 +7,9 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
@@ -68,7 +68,7 @@ func (svc *Service) SendLastReports(ctx context.Context, id routing.Partition) e
 	err := svc.EachLeftPage(ctx, id, func(l rows.OutboxLane, page []rows.Message) error { return svc.sendLast(ctx, id, l, page) })
 	for from := uint64(0); err == nil; {
 		var page []*rows.Gathered
-		page, err = queues.ViewStored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) (page []*rows.Gathered, err error) {
+		page, err = views.Stored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) (page []*rows.Gathered, err error) {
 			err = rows.Each(v, uid, &rows.Gathered{Seq: from}, &rows.Gathered{Seq: rows.SeqEnd}, func(g *rows.Gathered) bool {
 				page = append(page, g)
 				return len(page) < job.PageRows

@@ -20,7 +20,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/keyhome"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -161,7 +161,7 @@ func (c *relay) send(ctx context.Context, page []rows.Message) error {
 		if err != nil {
 			return err
 		}
-		req.Placement = queues.PlacementVersion(q)
+		req.Placement = queuerow.PlacementVersion(q)
 	}
 	for i := range page {
 		req.Messages = append(req.Messages, &v1.DeliverMessagesRequest_Message{Number: page[i].Number, Row: page[i].Append(nil)})
@@ -280,7 +280,7 @@ func (c *relay) sort(ctx context.Context, page []rows.Message) error {
 	case q.GetDeleting():
 		return job.ErrDeleting // The deletion may still be called off.
 	}
-	placement := queues.PlacementOf(q)
+	placement := queuerow.PlacementOf(q)
 	u := &partition.UpdateLane{}
 	for _, m := range page {
 		spec, err := SpecOf(&m)
@@ -289,7 +289,7 @@ func (c *relay) sort(ctx context.Context, page []rows.Message) error {
 		}
 		home := placement.Home(m.ID)
 		if key := keyhome.Of(spec.GetKey(), spec.GetUnique().GetValue()); key != "" {
-			home = keyhome.Home(key, queues.CountsOf(q).GetWrite())
+			home = keyhome.Home(key, queuerow.CountsOf(q).GetWrite())
 		}
 		u.Divert = append(u.Divert, partition.Diverted{To: c.laneTo(home), Message: m})
 	}

@@ -7,10 +7,11 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/fence"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/runner"
@@ -155,7 +156,7 @@ func (t *Table) load(e *entry, why Purpose) {
 func (t *Table) take(ctx context.Context, e *entry, why Purpose) (_ *partition.Partition, err error) {
 	defer func() {
 		if v := recover(); v != nil {
-			err = queues.Caught(v)
+			err = apierr.Caught(v)
 		}
 	}()
 	id := e.ID()
@@ -214,8 +215,8 @@ func (t *Table) QueueToLoad(ctx context.Context, id routing.Partition, why Purpo
 	case q.GetDeleting():
 		return nil, job.ErrDeleting
 	}
-	if counts := queues.CountsOf(q); id.Number >= counts.GetRead() {
-		return nil, queues.StaleCounts(counts, id, "has no partition %d", id.Number)
+	if counts := queuerow.CountsOf(q); id.Number >= counts.GetRead() {
+		return nil, queuerow.StaleCounts(counts, id, "has no partition %d", id.Number)
 	}
 	return q, nil
 }

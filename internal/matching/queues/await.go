@@ -13,6 +13,8 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
@@ -83,7 +85,7 @@ func (q *Queues) AwaitTasks(ctx context.Context, req *v1.AwaitTasksRequest) (*v1
 	}
 	a := &await{q, req, make([]int32, n), make([]*awaited, n)}
 	for i, item := range req.GetTasks() {
-		id, err := ParseUUID(item.GetId())
+		id, err := apierr.ParseUUID(item.GetId())
 		if err != nil {
 			return nil, err
 		}
@@ -208,7 +210,7 @@ func (a *await) replaced(ctx context.Context, items []int) ([]int, error) {
 	}
 	ids := make([]routing.TaskID, len(items))
 	for k, i := range items {
-		ids[k], _ = ParseUUID(a.req.GetTasks()[i].GetId()) // AwaitTasks has parsed it
+		ids[k], _ = apierr.ParseUUID(a.req.GetTasks()[i].GetId()) // AwaitTasks has parsed it
 	}
 	places, err := a.q.locate(ctx, routing.Root(a.req.GetNamespace(), a.req.GetQueue()), x, ids)
 	var replaced []int
@@ -226,7 +228,7 @@ func (a *await) find(ctx context.Context, i int) error {
 		if err := a.askPeer(ctx, peer, h, []int{i}, time.Time{}); err != nil {
 			return outcome{}, err
 		} else if a.results[i].GetTask() == nil {
-			return outcome{}, TaskNotFound(queue, item.GetId())
+			return outcome{}, apierr.TaskNotFound(queue, item.GetId())
 		}
 		return outcomeOf(a.results[i].Task), nil
 	})
@@ -234,10 +236,10 @@ func (a *await) find(ctx context.Context, i int) error {
 		return err
 	}
 	a.results[i] = &awaited{Error: reason.Item(err)}
-	id, _ := ParseUUID(item.GetId()) // find has parsed it
+	id, _ := apierr.ParseUUID(item.GetId()) // find has parsed it
 	f, ok, err := a.q.leftBehind(ctx, namespace, queue, id, 1)
 	if ok && !f.Kept.HasResult() {
-		a.results[i] = &awaited{Task: EndedTask(&f, routing.Root(namespace, queue)), Done: true}
+		a.results[i] = &awaited{Task: convert.EndedTask(&f, routing.Root(namespace, queue)), Done: true}
 	}
 	return err
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
@@ -63,7 +64,7 @@ func (q *Queues) AnswerCalls(ctx context.Context, req *v1.AnswerCallsRequest) (*
 	for i, a := range req.GetAnswers() {
 		n, _, ok := routing.ParseCallToken(a.GetCallToken())
 		if !ok {
-			resp.Results[i] = &v1.ItemResult{Error: reason.Item(ErrInvalidCallToken)}
+			resp.Results[i] = &v1.ItemResult{Error: reason.Item(apierr.ErrInvalidCallToken)}
 			continue
 		}
 		groups[n] = append(groups[n], i)

@@ -3,8 +3,6 @@ package queues
 import (
 	"context"
 	"math/rand/v2"
-	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,120 +11,16 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
-	"github.com/switchyard-dev/switchyard/internal/matching/scaling"
 )
 
 // How many partitions a queue has is known to its partitions; clients learn it from
 // them. A request says what its client believes and is refused when that is too far
 // off, so that a client cannot go on for long with counts that are out of date.
 
-// CountsOf are the counts that a queue's row says: managed ones if there are any.
-func CountsOf(q *v1.StoredQueue) *v1.PartitionCounts {
-	if Managed(q) {
-		if c, err := scaling.DecodeCounts(q.GetScalingState()); err == nil && c.Managed() {
-			return CountsProto(c, c.Version)
-		}
-	}
-	c := &v1.PartitionCounts{Read: max(q.GetReadPartitions(), 1), Write: max(q.GetWritePartitions(), 1)}
-	c.Read = min(c.Read, routing.MaxPartitions)
-	c.Write = min(c.Write, c.Read)
-	return c
-}
-
-// Plausible says whether counts can be right; others count as unknown.
-func Plausible(c *v1.PartitionCounts) bool {
-	return c.GetWrite() >= 1 && c.GetRead() >= c.GetWrite()
-}
-
 // CountsPause is the least time between two looks for newer counts.
 const CountsPause = 50 * time.Millisecond
-
-func StaleCounts(right *v1.PartitionCounts, id routing.Partition, format string, args ...any) error {
-	args = append([]any{id.Queue}, args...)
-	args = append(args, right.GetRead(), right.GetWrite())
-	return reason.New(codes.Aborted, reason.StalePartitionCounts, map[string]string{
-		"queue": id.Queue, "read": strconv.Itoa(int(right.GetRead())), "write": strconv.Itoa(int(right.GetWrite())),
-	}, "queue %q "+format+": it has %d partitions to poll and %d to add to", args...)
-}
-
-// CountsFromError returns the right counts from an error with the reason
-// STALE_PARTITION_COUNTS, nil from any other.
-func CountsFromError(err error) *v1.PartitionCounts {
-	if reason.Of(err) != reason.StalePartitionCounts {
-		return nil
-	}
-	meta := reason.From(err).Meta()
-	read, err1 := strconv.ParseInt(meta["read"], 10, 32)
-	write, err2 := strconv.ParseInt(meta["write"], 10, 32)
-	c := &v1.PartitionCounts{Read: int32(read), Write: int32(write)}
-	if err1 != nil || err2 != nil || !Plausible(c) || c.GetRead() > routing.MaxPartitions {
-		return nil
-	}
-	return c
-}
-
-// SameCounts says whether a client, or a partition, knows the newest. A client's own
-// leave the backlog out.
-func SameCounts(a, b *v1.PartitionCounts) bool {
-	return a == b || a.GetRead() == b.GetRead() && a.GetWrite() == b.GetWrite() && a.GetVersion() == b.GetVersion() &&
-		a.GetBacklogCap() == b.GetBacklogCap() && a.GetBacklogVersion() == b.GetBacklogVersion()
-}
-
-// HasBacklog says whether there is a known backlog anywhere by which polls are chosen.
-func HasBacklog(c *v1.PartitionCounts) bool {
-	return c.GetBacklogCap() > 0 && slices.ContainsFunc(c.GetBacklog(), func(priority byte) bool { return priority > 0 })
-}
-
-// OlderCounts says whether counts are older than others. Counts that are not managed have
-// no version; they come from the queue's row alone, and it is the newest that was read.
-func OlderCounts(c, than *v1.PartitionCounts) bool {
-	switch v := c.GetVersion(); {
-	case v == 0:
-		return false
-	case v != than.GetVersion():
-		return v < than.GetVersion()
-	}
-	return c.GetBacklogVersion() < than.GetBacklogVersion()
-}
-
-// Managed says whether a queue's counts are managed: if not, they are as configured.
-func Managed(q *v1.StoredQueue) bool { return len(q.GetScalingState()) > 0 }
-
-// CountsProto is how counts travel. backlogs is the version of the backlogs: a wall time, as
-// the counts' own; those in the queue's row are as old as the counts.
-func CountsProto(c scaling.Counts, backlogs int64) *v1.PartitionCounts {
-	return &v1.PartitionCounts{Read: c.Read, Write: c.Write, Version: c.Version, BacklogCap: c.BacklogCap, Backlog: c.Backlog, BacklogVersion: backlogs}
-}
-
-// ScalingSettings are what a queue's row says about scaling.
-func ScalingSettings(q *v1.StoredQueue, partitions int) scaling.Settings {
-	c := q.GetConfig().GetScaling()
-	s := scaling.Settings{
-		Min: c.GetMinPartitions(), Max: c.GetMaxPartitions(), Fixed: c.GetFixedPartitions(),
-		BacklogBase: c.GetBacklogBase(), BacklogReset: c.GetBacklogReset(), BacklogCap: c.GetBacklogCap(),
-		Configured: q.GetConfig().GetPartitions(),
-	}
-	switch c.GetMode() {
-	case v1.QueueScaling_MODE_ON:
-		s.Mode = scaling.On
-	case v1.QueueScaling_MODE_SHADOW:
-		s.Mode = scaling.Shadow
-	}
-	for _, r := range c.GetUp() {
-		s.Up = append(s.Up, scaling.Rule{Window: r.GetWindow().AsDuration(), Rate: r.GetRate()})
-	}
-	for _, r := range c.GetDown() {
-		s.Down = append(s.Down, scaling.Rule{Window: r.GetWindow().AsDuration(), Rate: r.GetRate()})
-	}
-	if !Managed(q) {
-		s.Configured, s.ConfiguredRead = q.GetWritePartitions(), q.GetReadPartitions()
-	}
-	if s.Configured == 0 {
-		s.Configured = int32(partitions)
-	}
-	return s
-}
 
 // QueueName is a queue's key in memory.
 type QueueName struct{ Namespace, Queue string }
@@ -160,11 +54,11 @@ func knownCounts(c *v1.PartitionCounts) *known {
 	k := &known{counts: c, header: &v1.PartitionCounts{
 		Read: c.GetRead(), Write: c.GetWrite(), Version: c.GetVersion(), BacklogCap: c.GetBacklogCap(), BacklogVersion: c.GetBacklogVersion(),
 	}}
-	k.placement = routing.NewPlacement(c.GetWrite(), backlogsOf(c.GetBacklog()), c.GetBacklogCap())
+	k.placement = routing.NewPlacement(c.GetWrite(), queuerow.BacklogsOf(c.GetBacklog()), c.GetBacklogCap())
 	if c.GetBacklogCap() <= 0 || len(c.GetBacklog()) < int(c.GetRead()) {
 		return k
 	}
-	k.backlogs = backlogsOf(c.GetBacklog()[:c.GetRead()])
+	k.backlogs = queuerow.BacklogsOf(c.GetBacklog()[:c.GetRead()])
 	k.polls, k.bare, k.byBacklog = routing.PollWeights(c.GetRead(), k.backlogs, c.GetBacklogCap())
 	return k
 }
@@ -228,9 +122,9 @@ func (q *Queues) partitionsOf(ctx context.Context, namespace, queue string, crea
 	if err != nil {
 		return nil, nil, err
 	}
-	c := CountsOf(row)
+	c := queuerow.CountsOf(row)
 	if c.GetBacklogCap() > 0 { // the row's backlogs are those of the last change
-		if newer, err := q.rootCounts(ctx, namespace, queue, false); err == nil && Plausible(newer) && !OlderCounts(newer, c) {
+		if newer, err := q.rootCounts(ctx, namespace, queue, false); err == nil && queuerow.Plausible(newer) && !queuerow.OlderCounts(newer, c) {
 			c = newer
 		}
 	}
@@ -262,7 +156,7 @@ func (q *Queues) rootCounts(ctx context.Context, namespace, queue string, load b
 			err = ask(peer)
 		}
 	}
-	if err == nil && (!Plausible(c) || c.GetRead() > routing.MaxPartitions) {
+	if err == nil && (!queuerow.Plausible(c) || c.GetRead() > routing.MaxPartitions) {
 		err = reason.New(codes.Unavailable, reason.NotReady, map[string]string{"queue": queue}, "the root partition of queue %q does not know the number of partitions", queue)
 	}
 	return c, err
@@ -275,13 +169,13 @@ func (q *Queues) forgetCounts(namespace, queue string) {
 
 // learn takes over what an answer says about the counts, unless something newer is known.
 func (e *queueEntry) learn(c *v1.PartitionCounts) {
-	if !Plausible(c) || c.GetRead() > routing.MaxPartitions {
+	if !queuerow.Plausible(c) || c.GetRead() > routing.MaxPartitions {
 		return
 	}
 	var fresh *known
 	for {
 		old := e.known.Load()
-		if old != nil && (OlderCounts(c, old.counts) || SameCounts(c, old.counts)) {
+		if old != nil && (queuerow.OlderCounts(c, old.counts) || queuerow.SameCounts(c, old.counts)) {
 			return
 		}
 		if fresh == nil {

@@ -4,12 +4,13 @@ import (
 	"context"
 	"time"
 
-	"google.golang.org/grpc/codes"
-
 	"github.com/google/uuid"
+	"google.golang.org/grpc/codes"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
@@ -38,7 +39,7 @@ func (q *Queues) checkDeadLetterQueue(ctx context.Context, namespace, queue, tar
 func (q *Queues) loadAffected(ctx context.Context, row *v1.StoredQueue) {
 	c := row.GetConfig()
 	dead := c.GetDeadLetterQueue() != "" || c.GetDeadMaxAge() != nil || c.GetDeadMaxCount() > 0
-	_ = q.each(ctx, CountsOf(row).GetRead(), func(ctx context.Context, n int32) error {
+	_ = q.each(ctx, queuerow.CountsOf(row).GetRead(), func(ctx context.Context, n int32) error {
 		id := routing.Root(row.GetNamespace(), row.GetName()).Sibling(n)
 		if m, _, err := q.StoredMeta(ctx, id); err == nil && (m.Counts.Held > 0 || dead && m.Counts.Dead > 0 || c.GetDropOldest() && m.Counts.Waiting() > 0) {
 			q.LoadPartitions(ctx, []routing.Partition{id})
@@ -49,7 +50,7 @@ func (q *Queues) loadAffected(ctx context.Context, row *v1.StoredQueue) {
 
 // purgeSome purges a queue with an operation, because only that tells dead letters and started runs from other waiting tasks.
 func (q *Queues) purgeSome(ctx context.Context, req *v1.PurgeQueueRequest) (*v1.PurgeQueueResponse, error) {
-	drop := DropWaiting(req.GetQueue())
+	drop := convert.DropWaiting(req.GetQueue())
 	if req.GetKeepStarted() {
 		drop.KeepStarted = new(true)
 	}
@@ -77,13 +78,6 @@ func (q *Queues) purgeSome(ctx context.Context, req *v1.PurgeQueueRequest) (*v1.
 		return nil, reason.New(codes.Canceled, reason.RequestCancelled, map[string]string{"operation": op.GetId()},
 			"the purge is incomplete, because operation %q was stopped; tasks removed: %d", op.GetId(), op.GetChanged())
 	}
-	kept := Skipped(op, v1.Skip_REASON_STARTED)
+	kept := convert.Skipped(op, v1.Skip_REASON_STARTED)
 	return &v1.PurgeQueueResponse{Purged: op.GetChanged(), KeptDeadLetters: op.GetSkipped() - kept, Started: countOrNil(kept + op.GetStarted())}, nil
-}
-
-// DropWaiting returns the request that removes the waiting tasks of a queue and skips its dead letters.
-func DropWaiting(queue string) *v1.UpdateTasksRequest {
-	return &v1.UpdateTasksRequest{Queue: queue, Action: v1.TaskAction_TASK_ACTION_DROP, Filter: &v1.TaskFilter{States: []v1.TaskState{
-		v1.TaskState_TASK_STATE_READY, v1.TaskState_TASK_STATE_DELAYED, v1.TaskState_TASK_STATE_RETRYING, v1.TaskState_TASK_STATE_HELD,
-	}}}
 }

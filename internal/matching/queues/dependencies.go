@@ -11,6 +11,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/depend"
 	"github.com/switchyard-dev/switchyard/internal/matching/keyhome"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -22,7 +23,7 @@ const notesPerCall = 500
 
 // CloseBatch sets the size of a batch; see TaskService.
 func (q *Queues) CloseBatch(ctx context.Context, req *v1.CloseBatchRequest) (*v1.CloseBatchResponse, error) {
-	id, err := ParseUUID(req.GetId())
+	id, err := apierr.ParseUUID(req.GetId())
 	if err != nil {
 		return nil, err
 	}

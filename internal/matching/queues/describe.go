@@ -14,9 +14,12 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/retry/pace"
@@ -25,7 +28,7 @@ import (
 // describePartitions asks all partitions of a queue how they are; those that are not
 // in memory are read from the store. The root is loaded.
 func (q *Queues) describePartitions(ctx context.Context, row *v1.StoredQueue, workers bool) ([]*v1.DescribePartitionResponse, error) {
-	all := make([]*v1.DescribePartitionResponse, CountsOf(row).GetRead())
+	all := make([]*v1.DescribePartitionResponse, queuerow.CountsOf(row).GetRead())
 	err := q.each(ctx, int32(len(all)), func(ctx context.Context, n int32) (err error) {
 		all[n], err = q.describePartition(ctx, row, n, n == 0, workers)
 		return err
@@ -48,7 +51,7 @@ func (q *Queues) countTasks(ctx context.Context, queues ...*v1.StoredQueue) ([]*
 	sums, ends := make([]*v1.ListQueuesResponse_Entry, len(queues)), make([]int32, len(queues))
 	var total int32
 	for i, row := range queues {
-		total += CountsOf(row).GetRead()
+		total += queuerow.CountsOf(row).GetRead()
 		sums[i], ends[i] = &v1.ListQueuesResponse_Entry{Counts: &v1.QueueCounts{}}, total
 	}
 	var mu sync.Mutex
@@ -177,7 +180,7 @@ func inForce(c *v1.QueueConfig) *v1.QueueConfig {
 		out.Retry = &v1.RetryPolicy{NoBackoff: true}
 	}
 	if s := out.Scaling; s != nil {
-		all := ScalingSettings(&v1.StoredQueue{Config: c}, 1).WithDefaults()
+		all := queuerow.ScalingSettings(&v1.StoredQueue{Config: c}, 1).WithDefaults()
 		s.MinPartitions, s.MaxPartitions, s.BacklogReset = all.Min, all.Max, all.BacklogReset
 	}
 	return out
@@ -324,8 +327,8 @@ func (q *Queues) outgoing(ctx context.Context, row *v1.StoredQueue) (map[string]
 	var mu sync.Mutex
 	sums := map[string]int64{}
 	return sums, q.each(ctx, int32(len(ids)), func(ctx context.Context, n int32) error {
-		found, err := ViewRows(ctx, q.router, q.BucketOf(ids[n]), router.CallMR, func(v *storage.View) (map[string]int64, error) {
-			m, err := ViewMeta(v, ids[n])
+		found, err := views.Rows(ctx, q.router, q.BucketOf(ids[n]), router.CallMR, func(v *storage.View) (map[string]int64, error) {
+			m, err := views.Meta(v, ids[n])
 			if err != nil || m == nil {
 				return nil, err
 			}
@@ -392,7 +395,7 @@ func (q *Queues) countFairnessKeys(ctx context.Context, ids []routing.Partition)
 		}
 	}
 	for key, n := range byKey {
-		counts.Top = append(counts.Top, &v1.FairnessKeyCounts_Count{Key: validText(key), Ready: n})
+		counts.Top = append(counts.Top, &v1.FairnessKeyCounts_Count{Key: convert.ValidText(key), Ready: n})
 	}
 	slices.SortFunc(counts.Top, func(a, b *v1.FairnessKeyCounts_Count) int {
 		return cmp.Or(cmp.Compare(b.Ready, a.Ready), strings.Compare(a.Key, b.Key))

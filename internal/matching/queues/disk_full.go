@@ -7,6 +7,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 )
 
 // smallSettings is by how many bytes settings may grow on a full disk. An operator may need a new limit to free space.
@@ -19,14 +20,14 @@ func (q *Queues) checkRoomForQueue(ctx context.Context, namespace, queue string)
 	}
 	_, err := q.GetRow(ctx, namespace, queue)
 	if reason.Of(err) == reason.QueueNotFound {
-		return ErrNoRoom(queue)
+		return apierr.ErrNoRoom(queue)
 	}
 	return err
 }
 
 func (q *Queues) checkRoomForSettings(row *v1.StoredQueue, config *v1.QueueConfig) error {
 	if q.router.NoRoom(q.NamespaceBucket(row.GetNamespace())) && proto.Size(config) > proto.Size(row.GetConfig())+smallSettings {
-		return ErrNoRoom(row.GetName())
+		return apierr.ErrNoRoom(row.GetName())
 	}
 	return nil
 }

@@ -5,8 +5,10 @@ import (
 	"sync"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
@@ -20,7 +22,7 @@ func (q *Queues) FindTasks(ctx context.Context, req *v1.FindTasksRequest) (*v1.F
 	var mu sync.Mutex
 	best := map[string]*rows.Found{}
 	err = q.eachTaskPartition(ctx, queues, func(ctx context.Context, _ *v1.StoredQueue, id routing.Partition) error {
-		f, err := ViewStored(ctx, q, id, func(v *storage.View, uid uint64) (*rows.Found, error) { return findRequested(v, uid, req) })
+		f, err := views.Stored(ctx, q, id, func(v *storage.View, uid uint64) (*rows.Found, error) { return findRequested(v, uid, req) })
 		mu.Lock()
 		defer mu.Unlock()
 		if f != nil && f.Outranks(best[id.Queue]) {
@@ -50,7 +52,7 @@ func findRequested(v rows.View, uid uint64, req *v1.FindTasksRequest) (*rows.Fou
 	if req.GetUnique() != "" {
 		return rows.FindNamed(v, uid, rows.UniqueName{Key: req.GetKey(), Value: req.GetUnique()}, req.GetKind())
 	}
-	id, err := ParseUUID(req.GetId())
+	id, err := apierr.ParseUUID(req.GetId())
 	if err != nil {
 		return nil, err
 	}

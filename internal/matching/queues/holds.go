@@ -12,6 +12,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 )
 
 // maxHold bounds what a wrong Retry-After can do.
@@ -37,7 +38,7 @@ func (q *Queues) HoldQueue(ctx context.Context, req *v1.HoldQueueRequest) (*v1.H
 // addHold makes sure of a hold that lasts for d, and returns its end. The error is errHeld if the row had one.
 func addHold(row *v1.StoredQueue, key *string, now int64, d time.Duration) (*timestamppb.Timestamp, error) {
 	// All workers hear a 429 at about the same time. With a little more than the first one asks for, the others need no write.
-	hold := &v1.QueueHold{FairnessKey: key, Until: Timestamp(now + int64(d+min(d/10, time.Second)))}
+	hold := &v1.QueueHold{FairnessKey: key, Until: convert.Timestamp(now + int64(d+min(d/10, time.Second)))}
 	row.Holds = activeHolds(row, now)
 	i := slices.IndexFunc(row.Holds, func(h *v1.QueueHold) bool {
 		return (h.FairnessKey == nil) == (key == nil) && h.GetFairnessKey() == hold.GetFairnessKey()
@@ -61,14 +62,4 @@ func addHold(row *v1.StoredQueue, key *string, now int64, d time.Duration) (*tim
 // activeHolds returns the holds of a queue that have not ended.
 func activeHolds(row *v1.StoredQueue, now int64) []*v1.QueueHold {
 	return slices.DeleteFunc(slices.Clone(row.GetHolds()), func(h *v1.QueueHold) bool { return h.GetUntil().AsTime().UnixNano() <= now })
-}
-
-// HeldFor returns for how long the tasks of a fairness key are held back, or all tasks if key is nil.
-func HeldFor(row *v1.StoredQueue, key *string, now int64) (d time.Duration) {
-	for _, h := range row.GetHolds() {
-		if h.FairnessKey == nil || (key != nil && *key == *h.FairnessKey) {
-			d = max(d, h.GetUntil().AsTime().Sub(time.Unix(0, now)))
-		}
-	}
-	return d
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/keyhome"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
@@ -58,7 +59,7 @@ func (q Inspector) QueueNames(ctx context.Context, namespace, prefix string, lim
 		return nil, errNoStore
 	}
 	from := queueKey(namespace, prefix)
-	names, err := ViewRows(ctx, q.router, q.NamespaceBucket(namespace), router.CallMR, func(v *storage.View) (names []string, err error) {
+	names, err := views.Rows(ctx, q.router, q.NamespaceBucket(namespace), router.CallMR, func(v *storage.View) (names []string, err error) {
 		err = v.Scan(rows.SpaceQueues, from, append(slices.Clone(from), 0xff), false, func(key, _ []byte) bool {
 			if name := string(key[len(namespace)+1:]); keep(name) {
 				names = append(names, name)
@@ -72,7 +73,7 @@ func (q Inspector) QueueNames(ctx context.Context, namespace, prefix string, lim
 
 // CountStrays reads up to limit keys of a partition, and counts those whose home is another. The numbers also hold after an error.
 func (q Inspector) CountStrays(ctx context.Context, id routing.Partition, p keyhome.Placement, limit int) (strays, read int, partial bool, err error) {
-	partial, err = ViewStored(ctx, q.Queues, id, func(v *storage.View, uid uint64) (bool, error) {
+	partial, err = views.Stored(ctx, q.Queues, id, func(v *storage.View, uid uint64) (bool, error) {
 		// A view can run more than once.
 		strays = 0
 		read = 0
@@ -95,13 +96,13 @@ func (q Inspector) CountStrays(ctx context.Context, id routing.Partition, p keyh
 
 // Attempts reads the recorded attempts of a task.
 func (q Inspector) Attempts(ctx context.Context, id routing.Partition, task *rows.StoredTask) ([]rows.Attempt, error) {
-	return ViewStored(ctx, q.Queues, id, func(v *storage.View, uid uint64) ([]rows.Attempt, error) { return rows.Attempts(v, uid, task) })
+	return views.Stored(ctx, q.Queues, id, func(v *storage.View, uid uint64) ([]rows.Attempt, error) { return rows.Attempts(v, uid, task) })
 }
 
 // LastAttempts reads the last recorded attempt of each task in brief, which is zero if there is none. It returns nothing
 // if the partition has no rows.
 func (q Inspector) LastAttempts(ctx context.Context, id routing.Partition, tasks []rows.Found) ([]rows.Attempt, error) {
-	return ViewStored(ctx, q.Queues, id, func(stored *storage.View, uid uint64) (all []rows.Attempt, err error) {
+	return views.Stored(ctx, q.Queues, id, func(stored *storage.View, uid uint64) (all []rows.Attempt, err error) {
 		v := rows.ReadAhead(stored, len(tasks), func(v rows.View, i int) { _, _, _ = rows.LastAttempt(v, uid, &tasks[i].StoredTask) })
 		all = make([]rows.Attempt, len(tasks))
 		for i := 0; i < len(tasks) && err == nil; i++ {
@@ -110,10 +111,4 @@ func (q Inspector) LastAttempts(ctx context.Context, id routing.Partition, tasks
 		}
 		return all, err
 	})
-}
-
-// RemovesTasks reports whether an operation cancels or drops tasks.
-func RemovesTasks(op *v1.Operation) bool {
-	a := op.GetRequest().GetAction()
-	return !op.GetRequest().GetDryRun() && (a == v1.TaskAction_TASK_ACTION_CANCEL || a == v1.TaskAction_TASK_ACTION_DROP)
 }

@@ -10,9 +10,12 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/kindstats"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
@@ -33,7 +36,7 @@ func (q *Queues) EachKindHours(ctx context.Context, id routing.Partition, hour i
 		next *rows.KindHour
 	}
 	for from := (&rows.KindHour{Hour: max(hour, 0)}); from != nil; {
-		p, err := ViewStored(ctx, q, id, func(v *storage.View, uid uint64) (p page, err error) {
+		p, err := views.Stored(ctx, q, id, func(v *storage.View, uid uint64) (p page, err error) {
 			p.rows, p.next, err = rows.ReadKindHours(v, uid, *from, rows.KindHour{Hour: math.MaxUint32}, statsPage)
 			return p, err
 		})
@@ -66,7 +69,7 @@ func (q *Queues) ListKindStats(ctx context.Context, req *v1.ListKindStatsRequest
 	}
 	end := rows.HourOf(q.now()) + 1
 	first := end - int64(req.GetHours())
-	resp := &v1.ListKindStatsResponse{Start: Timestamp(first * int64(time.Hour)), End: Timestamp(end * int64(time.Hour)), StepHours: req.GetStepHours(), MoreQueues: more}
+	resp := &v1.ListKindStatsResponse{Start: convert.Timestamp(first * int64(time.Hour)), End: convert.Timestamp(end * int64(time.Hour)), StepHours: req.GetStepHours(), MoreQueues: more}
 	limit := int(min(req.GetLimit(), statsPoints*req.GetStepHours()/req.GetHours()))
 	var ranked []rankedKind
 	for _, row := range queues {
@@ -77,7 +80,7 @@ func (q *Queues) ListKindStats(ctx context.Context, req *v1.ListKindStatsRequest
 		for name, series := range kinds {
 			kind := rankKind(series, first, int(req.GetStepHours()))
 			kind.Queue = row.GetName()
-			kind.Kind = validText(name)
+			kind.Kind = convert.ValidText(name)
 			at, _ := slices.BinarySearchFunc(ranked, kind, compareKinds)
 			ranked = slices.Insert(ranked, at, kind)
 			if len(ranked) > limit {
@@ -113,7 +116,7 @@ func (q *Queues) readKinds(ctx context.Context, row *v1.StoredQueue, req *v1.Lis
 	}
 	root := routing.Root(row.GetNamespace(), row.GetName())
 	// A retired partition keeps its rows for a moment after the root has copied them.
-	for n := range KnownPartitions(row) {
+	for n := range queuerow.KnownPartitions(row) {
 		if err := q.EachKindHours(ctx, root.Sibling(n), first, add); err != nil {
 			return nil, err
 		}
@@ -145,6 +148,6 @@ func periodProto(hour int64, c rows.KindCounts) *v1.KindPeriod {
 		return durationpb.New(time.Duration(micros) * time.Microsecond)
 	}
 	runs := max(c.Runs, 1)
-	return &v1.KindPeriod{Start: Timestamp(hour * int64(time.Hour)), Runs: c.Runs, Completed: c.Completed, Failed: c.Failed, Dead: c.Dead,
+	return &v1.KindPeriod{Start: convert.Timestamp(hour * int64(time.Hour)), Runs: c.Runs, Completed: c.Completed, Failed: c.Failed, Dead: c.Dead,
 		MeanRunTime: duration(c.RunTime / runs), LongestRunTime: duration(c.LongestRun), MeanWait: duration(c.WaitTime / runs), LongestWait: duration(c.LongestWait)}
 }

@@ -17,10 +17,12 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/search"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
@@ -134,7 +136,7 @@ func (q *Queues) fillPage(ctx context.Context, resp *v1.ListTasksResponse, req *
 				return nil, err
 			}
 			for i := range page.Tasks {
-				task := TaskProto(&page.Tasks[i], id, maxAttempts, page.Clock)
+				task := convert.TaskProto(&page.Tasks[i], id, maxAttempts, page.Clock)
 				if !s.Payloads {
 					task.Payload, task.PayloadFormat, task.JsonBytes = nil, nil, nil // An empty payload is not valid in every format.
 				}
@@ -165,7 +167,7 @@ func (q *Queues) readErrorTypes(ctx context.Context, id routing.Partition, tasks
 	if !slices.ContainsFunc(tasks, func(f rows.Found) bool { return !f.Gone && f.Failed() }) {
 		return nil
 	}
-	typed, err := ViewStored(ctx, q, id, func(v *storage.View, uid uint64) ([]rows.Found, error) { return rows.WithErrorTypes(v, uid, tasks) })
+	typed, err := views.Stored(ctx, q, id, func(v *storage.View, uid uint64) ([]rows.Found, error) { return rows.WithErrorTypes(v, uid, tasks) })
 	copy(tasks, typed)
 	return err
 }

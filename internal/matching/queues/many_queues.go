@@ -6,8 +6,10 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
@@ -32,7 +34,7 @@ func (q *Queues) namedOrReadable(ctx context.Context, namespace, name string) (q
 		queues []*v1.StoredQueue
 		more   bool
 	}
-	found, err := ViewRows(ctx, q.router, q.NamespaceBucket(namespace), router.CallMR, func(v *storage.View) (p page, bad error) {
+	found, err := views.Rows(ctx, q.router, q.NamespaceBucket(namespace), router.CallMR, func(v *storage.View) (p page, bad error) {
 		size := 0
 		err := v.Scan(rows.SpaceQueues, queueKey(namespace, ""), append([]byte(namespace), 1), false, func(key, value []byte) bool {
 			if !viewer.May(access.Read, namespace, string(key[len(namespace)+1:])) {
@@ -43,7 +45,7 @@ func (q *Queues) namedOrReadable(ctx context.Context, namespace, name string) (q
 				return false
 			}
 			var row *v1.StoredQueue
-			row, bad = DecodeRow(value)
+			row, bad = queuerow.Decode(value)
 			p.queues = append(p.queues, row)
 			size += len(value)
 			return bad == nil

@@ -9,8 +9,11 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
@@ -19,40 +22,20 @@ import (
 // maxMoveSources bounds the sources that the row of a queue remembers.
 const maxMoveSources = 100
 
-// Moves reports whether an operation takes tasks to another queue.
-func Moves(op *v1.Operation) bool {
-	return op.GetRequest().GetToQueue() != "" && !op.GetRequest().GetDryRun()
-}
-
-// CheckNoMove refuses a move if one of the running operations of its queue is a move too. Each could take some tasks of a key.
-func CheckNoMove(running []*rows.Operation) error {
-	for _, row := range running {
-		s, err := DecodeOperation(row)
-		if err != nil {
-			return err
-		}
-		if op := s.GetOperation(); Moves(op) {
-			return reason.New(codes.FailedPrecondition, reason.TooManyOperations, map[string]string{"queue": op.GetQueue(), "operation": op.GetId()},
-				"operation %q is moving tasks out of queue %q, and a second move could mix up their order; wait for it to end, or stop it", op.GetId(), op.GetQueue())
-		}
-	}
-	return nil
-}
-
-// checkNoMoveFrom is CheckNoMove for a redrive into another queue.
+// checkNoMoveFrom is convert.CheckNoMove for a redrive into another queue.
 func (q *Queues) checkNoMoveFrom(ctx context.Context, root routing.Partition) error {
-	running, err := ViewStored(ctx, q, root, func(v *storage.View, uid uint64) ([]*rows.Operation, error) { return rows.RunningOperations(v, uid) })
+	running, err := views.Stored(ctx, q, root, func(v *storage.View, uid uint64) ([]*rows.Operation, error) { return rows.RunningOperations(v, uid) })
 	if err != nil {
 		return err
 	}
-	return CheckNoMove(running)
+	return convert.CheckNoMove(running)
 }
 
 // runningMove returns the ID of the operation that moves tasks out of a queue, or "". One that is stopping takes no more.
 func (q *Queues) runningMove(ctx context.Context, row *v1.StoredQueue) (string, error) {
 	running, err := q.readOperations(ctx, routing.Root(row.GetNamespace(), row.GetName()), true)
 	for _, op := range running {
-		if Moves(op) && op.GetState() == v1.Operation_STATE_RUNNING {
+		if convert.Moves(op) && op.GetState() == v1.Operation_STATE_RUNNING {
 			return op.GetId(), nil
 		}
 	}
@@ -82,8 +65,8 @@ func (q *Queues) NoteMoveSource(ctx context.Context, source routing.Partition, t
 	}
 	// Sources that are still moving stay among the latest, which are the ones that explanations look at.
 	var latest []string
-	for _, name := range LatestMoveSources(row) {
-		if running, _ := q.readOperations(ctx, routing.Root(source.Namespace, name), true); name != source.Queue && MovesTo(running, to) {
+	for _, name := range queuerow.LatestMoveSources(row) {
+		if running, _ := q.readOperations(ctx, routing.Root(source.Namespace, name), true); name != source.Queue && convert.MovesTo(running, to) {
 			latest = append(latest, name)
 		}
 	}
@@ -94,17 +77,6 @@ func (q *Queues) NoteMoveSource(ctx context.Context, source routing.Partition, t
 		return nil
 	})
 	return err
-}
-
-// LatestMoveSources returns the few sources that an explanation can afford to ask, since autoscalers call often.
-func LatestMoveSources(row *v1.StoredQueue) []string {
-	all := row.GetMoveSources()
-	return all[max(len(all)-3, 0):]
-}
-
-// MovesTo reports whether one of the operations moves tasks to a queue.
-func MovesTo(operations []*v1.Operation, to string) bool {
-	return slices.ContainsFunc(operations, func(op *v1.Operation) bool { return Moves(op) && op.GetRequest().GetToQueue() == to })
 }
 
 // checkNoMoveTo refuses to delete a queue that is the destination of a running move, or of tasks that a stopped one has left
@@ -127,7 +99,7 @@ func (q *Queues) checkNoMoveTo(ctx context.Context, row *v1.StoredQueue) error {
 		if err != nil {
 			return err
 		}
-		if outgoing[to] == 0 && !MovesTo(running, to) {
+		if outgoing[to] == 0 && !convert.MovesTo(running, to) {
 			continue
 		}
 		from := "another queue"

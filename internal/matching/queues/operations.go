@@ -8,47 +8,26 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/switchyard-dev/switchyard/api"
-	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
 // The calls about operations. Changes go to the owner of the queue's root. Reads go to the store, so that watching an
 // operation costs the root nothing.
 
-// OperationNotFound is the error for an operation that never existed, or has been forgotten.
-func OperationNotFound(queue, id string) error {
-	return reason.New(codes.NotFound, reason.OperationNotFound, map[string]string{"queue": queue, "operation": id}, "queue %q has no operation %q", queue, id)
-}
-
-// DecodeOperation returns the content of an operation's row.
-func DecodeOperation(row *rows.Operation) (*v1.StoredOperation, error) {
-	s := &v1.StoredOperation{}
-	if proto.Unmarshal([]byte(row.Data), s) != nil || s.GetOperation().GetRequest() == nil {
-		return nil, rows.Corrupt("operation")
-	}
-	return s, nil
-}
-
-// ShowOperation returns an operation as users see it. It shares no memory with s.
-func ShowOperation(s *v1.StoredOperation) *v1.Operation {
-	op := proto.CloneOf(s.GetOperation())
-	op.Request.Ids = nil
-	describeSkips(op)
-	return op
-}
-
 // UpdateTasks starts an operation; see QueueService.
 func (q *Queues) UpdateTasks(ctx context.Context, req *v1.UpdateTasksRequest) (*v1.UpdateTasksResponse, error) {
 	op, err := q.changeOperation(ctx, routing.Root(req.GetNamespace(), req.GetQueue()), &v1.ChangeOperationRequest{
-		Change: &v1.ChangeOperationRequest_Start{Start: req}, StartedBy: validText(access.Viewer(ctx).Name),
+		Change: &v1.ChangeOperationRequest_Start{Start: req}, StartedBy: convert.ValidText(access.Viewer(ctx).Name),
 	})
 	if err != nil {
 		return nil, err
@@ -76,12 +55,12 @@ func (q *Queues) changeOperation(ctx context.Context, root routing.Partition, re
 
 // StoredOperation reads an operation of a root. It returns nil if there is none with this ID.
 func (q *Queues) StoredOperation(ctx context.Context, root routing.Partition, id string) (*v1.StoredOperation, error) {
-	return ViewStored(ctx, q, root, func(v *storage.View, uid uint64) (*v1.StoredOperation, error) {
+	return views.Stored(ctx, q, root, func(v *storage.View, uid uint64) (*v1.StoredOperation, error) {
 		row, err := rows.GetOperation(v, uid, id)
 		if err != nil || row == nil {
 			return nil, err
 		}
-		return DecodeOperation(row)
+		return convert.DecodeOperation(row)
 	})
 }
 
@@ -93,9 +72,9 @@ func (q *Queues) GetOperation(ctx context.Context, req *v1.GetOperationRequest) 
 	}
 	if s == nil {
 		_, err := q.GetRow(ctx, req.GetNamespace(), req.GetQueue())
-		return nil, cmp.Or(err, OperationNotFound(req.GetQueue(), req.GetId()))
+		return nil, cmp.Or(err, apierr.OperationNotFound(req.GetQueue(), req.GetId()))
 	}
-	return &v1.GetOperationResponse{Operation: ShowOperation(s)}, nil
+	return &v1.GetOperationResponse{Operation: convert.ShowOperation(s)}, nil
 }
 
 // ListOperations lists the operations of a queue or a namespace; see QueueService. Its page token has a queue, and the
@@ -147,7 +126,7 @@ func placeOf(op *v1.Operation) string {
 }
 
 func (q *Queues) readOperations(ctx context.Context, root routing.Partition, runningOnly bool) ([]*v1.Operation, error) {
-	found, err := ViewStored(ctx, q, root, func(v *storage.View, uid uint64) ([]*rows.Operation, error) {
+	found, err := views.Stored(ctx, q, root, func(v *storage.View, uid uint64) ([]*rows.Operation, error) {
 		running, err := rows.RunningOperations(v, uid)
 		if err != nil || runningOnly {
 			return running, err
@@ -157,11 +136,11 @@ func (q *Queues) readOperations(ctx context.Context, root routing.Partition, run
 	})
 	all := make([]*v1.Operation, len(found))
 	for i, row := range found {
-		s, err := DecodeOperation(row)
+		s, err := convert.DecodeOperation(row)
 		if err != nil {
 			return nil, err
 		}
-		all[i] = ShowOperation(s)
+		all[i] = convert.ShowOperation(s)
 	}
 	slices.SortFunc(all, func(a, b *v1.Operation) int { return strings.Compare(placeOf(a), placeOf(b)) })
 	return all, err

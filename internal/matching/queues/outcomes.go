@@ -11,8 +11,10 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
@@ -126,14 +128,14 @@ func (q *Queues) repeatedAdd(ctx context.Context, id routing.Partition, tasks []
 	if q.router == nil || !slices.ContainsFunc(results, (*v1.AddTasksResponse_Result).GetAlreadyAdded) {
 		return
 	}
-	own, _ := ViewRows(ctx, q.router, q.BucketOf(id), router.CallMR, func(v *storage.View) (own []int, err error) {
-		m, err := ViewMeta(v, id)
+	own, _ := views.Rows(ctx, q.router, q.BucketOf(id), router.CallMR, func(v *storage.View) (own []int, err error) {
+		m, err := views.Meta(v, id)
 		if err != nil || m == nil {
 			return nil, err
 		}
 		seen := map[routing.TaskID]bool{} // of two tasks with one id, only the first can be new
 		for i, r := range results {
-			task, _ := ParseUUID(tasks[i].GetId()) // the partition has parsed it
+			task, _ := apierr.ParseUUID(tasks[i].GetId()) // the partition has parsed it
 			if r.GetAlreadyAdded() && !seen[task] {
 				row, ok, err := rows.GetID(v, m.UID, task)
 				if err != nil {

@@ -16,6 +16,8 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
@@ -136,7 +138,7 @@ func (q *Queues) each(ctx context.Context, n int32, fn func(ctx context.Context,
 // configure tells a queue's partitions in memory that its row has changed. One that
 // cannot be told finds out by itself a little later.
 func (q *Queues) configure(ctx context.Context, row *v1.StoredQueue) {
-	_ = q.each(ctx, CountsOf(row).GetRead(), func(ctx context.Context, n int32) error {
+	_ = q.each(ctx, queuerow.CountsOf(row).GetRead(), func(ctx context.Context, n int32) error {
 		id := routing.Partition{Namespace: row.GetNamespace(), Queue: row.GetName(), Number: n}
 		peer, _, err := q.peers.Owner(id)
 		if err == nil {
@@ -182,7 +184,7 @@ func (q *Queues) PurgeQueue(ctx context.Context, req *v1.PurgeQueueRequest) (*v1
 	if err != nil {
 		return nil, err
 	}
-	for n := range CountsOf(row).GetRead() {
+	for n := range queuerow.CountsOf(row).GetRead() {
 		ids = append(ids, root.Sibling(n))
 	}
 	before := q.nextSequences(ctx, ids)
@@ -240,7 +242,7 @@ func (q *Queues) ListDeadTasks(ctx context.Context, req *v1.ListDeadTasksRequest
 		n, inner = int32(binary.BigEndian.Uint32(b)), string(b[4:])
 	}
 	resp := &v1.ListDeadTasksResponse{}
-	last, size := CountsOf(row).GetRead()-1, 0
+	last, size := queuerow.CountsOf(row).GetRead()-1, 0
 	for ; n <= last; n++ {
 		room := int(req.GetPageSize()) - len(resp.GetTasks())
 		if room <= 0 || size >= api.PageBytes {
@@ -251,7 +253,7 @@ func (q *Queues) ListDeadTasks(ctx context.Context, req *v1.ListDeadTasksRequest
 		part := &v1.ListDeadTasksRequest{Namespace: id.Namespace, Queue: id.Queue, PageSize: int32(room), PageToken: inner}
 		err := q.callRemaining(ctx, id, func(peer v1.MatchingServiceServer) error {
 			got, err := peer.ListPartitionDeadTasks(ctx, &v1.ListPartitionDeadTasksRequest{Partition: n, Request: part})
-			FillDeaths(got.GetResponse().GetTasks()...)
+			convert.FillDeaths(got.GetResponse().GetTasks()...)
 			resp.Tasks = append(resp.Tasks, got.GetResponse().GetTasks()...)
 			size += proto.Size(got.GetResponse())
 			inner = got.GetResponse().GetNextPageToken()
@@ -307,7 +309,7 @@ func (q *Queues) DeleteQueue(ctx context.Context, req *v1.DeleteQueueRequest) (*
 	var mu sync.Mutex
 	var left int64
 	// Partitions from before the queue shrank may still have rows.
-	err = q.each(ctx, max(CountsOf(row).GetRead(), row.GetLeftPartitions()), func(ctx context.Context, n int32) error {
+	err = q.each(ctx, max(queuerow.CountsOf(row).GetRead(), row.GetLeftPartitions()), func(ctx context.Context, n int32) error {
 		tasks, err := q.DropPartition(ctx, routing.Partition{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Number: n}, req.GetForce())
 		mu.Lock()
 		left += tasks
@@ -370,10 +372,10 @@ func (q *Queues) Shrink(ctx context.Context, id routing.Partition) {
 	if err != nil {
 		return
 	}
-	if Managed(row) {
+	if queuerow.Managed(row) {
 		return
 	}
-	counts := CountsOf(row)
+	counts := queuerow.CountsOf(row)
 	n := counts.GetRead()
 	for n > counts.GetWrite() {
 		m, ok, err := q.StoredMeta(ctx, id.Sibling(n-1))
@@ -391,8 +393,8 @@ func (q *Queues) Shrink(ctx context.Context, id routing.Partition) {
 		return
 	}
 	_, err = q.ChangeRow(ctx, id.Namespace, id.Queue, func(row *v1.StoredQueue) error {
-		if row.GetReadPartitions() == counts.GetRead() && !Managed(row) { // else it was changed meanwhile
-			SetReadPartitions(row, max(n, row.GetWritePartitions()))
+		if row.GetReadPartitions() == counts.GetRead() && !queuerow.Managed(row) { // else it was changed meanwhile
+			queuerow.SetReadPartitions(row, max(n, row.GetWritePartitions()))
 		}
 		return nil
 	})
@@ -413,7 +415,7 @@ func (q *Queues) EndWorkerPolls(ctx context.Context, req *v1.EndWorkerPollsReque
 	if err != nil {
 		return nil, err
 	}
-	for n := range CountsOf(row).GetRead() {
+	for n := range queuerow.CountsOf(row).GetRead() {
 		ids = append(ids, home.Sibling(n))
 	}
 	var ended atomic.Int32

@@ -8,6 +8,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
@@ -23,7 +24,7 @@ func MayHaveLeased(err error) bool {
 
 // AskToAbandon returns the answer that ends a poll wherever it is, and has its worker abandon it.
 func AskToAbandon(now int64) *v1.PartitionPollTasksResponse {
-	return &v1.PartitionPollTasksResponse{Stale: true, Response: &v1.PollTasksResponse{ServerTime: Timestamp(now), Abandon: new(true)}}
+	return &v1.PartitionPollTasksResponse{Stale: true, Response: &v1.PollTasksResponse{ServerTime: convert.Timestamp(now), Abandon: new(true)}}
 }
 
 // emptyInsteadOf returns the answer to a poll whose worker is not to see err.
@@ -31,7 +32,7 @@ func (q *Queues) emptyInsteadOf(req *v1.PollTasksRequest, err error) *v1.PollTas
 	if req.GetPollId() != "" && MayHaveLeased(err) {
 		return AskToAbandon(q.now()).Response
 	}
-	return &v1.PollTasksResponse{ServerTime: Timestamp(q.now())}
+	return &v1.PollTasksResponse{ServerTime: convert.Timestamp(q.now())}
 }
 
 // AbandonPolls tells all partitions, since polls are forwarded; see TaskService. It does not need the queue's row, which may be on a

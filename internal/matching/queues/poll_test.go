@@ -12,6 +12,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
@@ -86,7 +87,7 @@ func (w *wanderer) PartitionPollCalls(_ context.Context, r *v1.PartitionPollCall
 func TestPoll_oneWhosePartitionMovesDoesNotWaitAnew(t *testing.T) {
 	for name, err := range map[string]error{
 		"moved":           reason.New(codes.Unavailable, reason.PartitionMoved, nil, "moved"),
-		"outdated counts": StaleCounts(&v1.PartitionCounts{Read: 1, Write: 1}, routing.Root("n", "q"), "moved"),
+		"outdated counts": queuerow.StaleCounts(&v1.PartitionCounts{Read: 1, Write: 1}, routing.Root("n", "q"), "moved"),
 	} {
 		for _, calls := range []bool{false, true} {
 			t.Run(name, func(t *testing.T) {

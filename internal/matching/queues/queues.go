@@ -16,8 +16,11 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/access/quota"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -139,8 +142,8 @@ func (q *Queues) public(row *v1.StoredQueue) *v1.Queue {
 // setPartitions follows a change of the configured number. More partitions are
 // there at once; fewer are added to at once, and polled until the others are empty.
 func (q *Queues) setPartitions(row *v1.StoredQueue) {
-	if n := row.GetConfig().GetPartitions(); n > 0 && !Managed(row) {
-		SetPlacement(row, n, nil, 0, q.now())
+	if n := row.GetConfig().GetPartitions(); n > 0 && !queuerow.Managed(row) {
+		queuerow.SetPlacement(row, n, nil, 0, q.now())
 		row.ReadPartitions = max(n, row.GetReadPartitions())
 	}
 }
@@ -183,7 +186,7 @@ func (q *Queues) UpdateQueue(ctx context.Context, req *v1.UpdateQueueRequest) (*
 		}
 		// A call that changes nothing, such as a repeated one, must not hide the change before it.
 		if change := changeOf(row, config); change != nil {
-			change.ChangedAt, change.ChangedBy = Timestamp(q.now()), callerName(ctx)
+			change.ChangedAt, change.ChangedBy = convert.Timestamp(q.now()), callerName(ctx)
 			row.LastChange = change
 		}
 		row.Config = config
@@ -206,7 +209,7 @@ func (q *Queues) UpdateQueue(ctx context.Context, req *v1.UpdateQueueRequest) (*
 func (q *Queues) PauseQueue(ctx context.Context, req *v1.PauseQueueRequest) (*v1.PauseQueueResponse, error) {
 	row, err := q.ChangeRow(ctx, req.GetNamespace(), req.GetQueue(), func(row *v1.StoredQueue) error {
 		if !row.GetPaused() {
-			row.Paused, row.PausedAt, row.PausedBy = true, Timestamp(q.now()), callerName(ctx)
+			row.Paused, row.PausedAt, row.PausedBy = true, convert.Timestamp(q.now()), callerName(ctx)
 		}
 		return nil
 	})
@@ -250,7 +253,7 @@ func (q *Queues) ListQueues(ctx context.Context, req *v1.ListQueuesRequest) (*v1
 		rows []*v1.StoredQueue
 		next string
 	}
-	found, err := ViewRows(ctx, q.router, q.NamespaceBucket(ns), router.CallMR, func(v *storage.View) (p page, err error) {
+	found, err := views.Rows(ctx, q.router, q.NamespaceBucket(ns), router.CallMR, func(v *storage.View) (p page, err error) {
 		from := queueKey(ns, string(after))
 		if len(after) > 0 {
 			from = append(from, 0)
@@ -269,7 +272,7 @@ func (q *Queues) ListQueues(ctx context.Context, req *v1.ListQueuesRequest) (*v1
 				return false
 			}
 			var row *v1.StoredQueue
-			if row, bad = DecodeRow(value); bad != nil {
+			if row, bad = queuerow.Decode(value); bad != nil {
 				return false
 			}
 			p.rows = append(p.rows, row)
@@ -305,7 +308,7 @@ func checkScaling(c *v1.QueueConfig) error {
 		return reason.New(codes.InvalidArgument, reason.InvalidScaling, map[string]string{"field": "config.scaling.mode"},
 			"scaling.mode is %d; it must be one of MODE_OFF, MODE_ON, MODE_SHADOW", c.GetScaling().GetMode())
 	}
-	if err := ScalingSettings(&v1.StoredQueue{Config: c, WritePartitions: 1, ReadPartitions: 1}, 1).Check(); err != nil {
+	if err := queuerow.ScalingSettings(&v1.StoredQueue{Config: c, WritePartitions: 1, ReadPartitions: 1}, 1).Check(); err != nil {
 		return reason.New(codes.InvalidArgument, reason.InvalidScaling, map[string]string{"field": "config.scaling"}, "%v", err)
 	}
 	return nil
@@ -320,7 +323,7 @@ const (
 // callerName returns the name under which a change is recorded.
 func callerName(ctx context.Context) string {
 	name := access.Viewer(ctx).Name
-	return validText(name[:min(len(name), callerBytes)])
+	return convert.ValidText(name[:min(len(name), callerBytes)])
 }
 
 // changeOf returns what a new configuration changes in a row, without the time and the caller, or nil if it changes nothing.
@@ -334,7 +337,7 @@ func changeOf(row *v1.StoredQueue, config *v1.QueueConfig) *v1.SettingsChange {
 		_ = updatePath(previous.ProtoReflect(), row.GetConfig().ProtoReflect(), path) // The paths are those of fields.
 	}
 	// A return to 0 partitions would leave their number as it is, so the way back has to name the old one.
-	if row.GetConfig().GetPartitions() == 0 && config.GetPartitions() != 0 && !Managed(row) {
+	if row.GetConfig().GetPartitions() == 0 && config.GetPartitions() != 0 && !queuerow.Managed(row) {
 		previous.Partitions = row.GetWritePartitions()
 	}
 	if proto.Size(previous) > previousBytes {

@@ -12,9 +12,11 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/quota"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/scaling"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -26,7 +28,7 @@ type Quota func(namespace string, r quota.Resource) (limit int64, refuse func() 
 
 // mostPartitions returns how many partitions a queue can get without another change of its configuration.
 func (q *Queues) mostPartitions(row *v1.StoredQueue) int32 {
-	s := ScalingSettings(row, q.partitions).WithDefaults()
+	s := queuerow.ScalingSettings(row, q.partitions).WithDefaults()
 	if s.Mode != scaling.On {
 		return s.Configured
 	}
@@ -72,7 +74,7 @@ func (q *Queues) putLimited(ctx context.Context, l limitedRows, namespace string
 		return q.StoreError(err)
 	}
 	// Looking first keeps a flood of refused requests out of the log.
-	full, err := ViewRows(ctx, q.router, bucket, router.CallMR, func(v *storage.View) (bool, error) { return l.exceeds(v, key, limit) })
+	full, err := views.Rows(ctx, q.router, bucket, router.CallMR, func(v *storage.View) (bool, error) { return l.exceeds(v, key, limit) })
 	if err != nil {
 		return q.StoreError(err)
 	}
@@ -124,11 +126,11 @@ func (q *Queues) Usage(ctx context.Context, namespace string) (Usage, error) {
 		name       string
 		partitions int32
 	}
-	all, err := ViewRows(ctx, q.router, q.NamespaceBucket(namespace), router.CallMR, func(v *storage.View) (all []queue, bad error) {
+	all, err := views.Rows(ctx, q.router, q.NamespaceBucket(namespace), router.CallMR, func(v *storage.View) (all []queue, bad error) {
 		err := scanQueues(v, namespace, func(_, value []byte) bool {
 			var row *v1.StoredQueue
-			row, bad = DecodeRow(value)
-			all = append(all, queue{row.GetName(), CountsOf(row).GetRead()})
+			row, bad = queuerow.Decode(value)
+			all = append(all, queue{row.GetName(), queuerow.CountsOf(row).GetRead()})
 			return bad == nil
 		})
 		return all, cmp.Or(err, bad)
@@ -172,8 +174,8 @@ func (q *Queues) Usage(ctx context.Context, namespace string) (Usage, error) {
 
 // partitionUsage includes the outbox, where a tenant could otherwise keep tasks for as long as their destination is full.
 func (q *Queues) partitionUsage(ctx context.Context, id routing.Partition) (Usage, error) {
-	u, err := ViewRows(ctx, q.router, q.BucketOf(id), router.CallMR, func(v *storage.View) (Usage, error) {
-		m, err := ViewMeta(v, id)
+	u, err := views.Rows(ctx, q.router, q.BucketOf(id), router.CallMR, func(v *storage.View) (Usage, error) {
+		m, err := views.Meta(v, id)
 		if err != nil || m == nil {
 			return Usage{}, err
 		}

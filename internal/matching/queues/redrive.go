@@ -11,6 +11,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
@@ -21,7 +22,7 @@ func (q *Queues) RedriveDeadTasks(ctx context.Context, req *v1.RedriveDeadTasksR
 	if err != nil {
 		return nil, err
 	}
-	r := redrive{q: q, id: routing.Root(req.GetNamespace(), req.GetQueue()), partitions: CountsOf(row).GetRead(), skipHandled: req.GetSkipHandled()}
+	r := redrive{q: q, id: routing.Root(req.GetNamespace(), req.GetQueue()), partitions: queuerow.CountsOf(row).GetRead(), skipHandled: req.GetSkipHandled()}
 	if to := req.GetToQueue(); to != "" && to != req.GetQueue() {
 		// A mistyped name must not create a queue that nobody polls.
 		if _, err := q.GetRow(ctx, req.GetNamespace(), to); err != nil {

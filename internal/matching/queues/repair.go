@@ -11,8 +11,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
-	"github.com/switchyard-dev/switchyard/internal/matching/scaling"
 )
 
 // repairTime bounds the repair of one partition, which reads all of its rows.
@@ -53,7 +53,7 @@ func (q *Queues) partitionsToRepair(ctx context.Context, req *v1.RepairQueueRequ
 		return nil, err
 	}
 	// Partitions that the queue has given up still answer for their ids.
-	for n := range max(CountsOf(row).GetRead(), row.GetLeftPartitions()) {
+	for n := range max(queuerow.CountsOf(row).GetRead(), row.GetLeftPartitions()) {
 		ids = append(ids, root.Sibling(n))
 	}
 	if req.Partition == nil {
@@ -70,57 +70,11 @@ func (q *Queues) partitionsToRepair(ctx context.Context, req *v1.RepairQueueRequ
 // A queue's row can go back in time or vanish while its partitions on other replica sets do not. Whoever finds that a
 // partition is ahead of the row moves the row forward. "After a restore" in docs/partitions.md has the rule.
 
-// Revision is what a partition remembers of its queue's row, to notice when the row goes back.
-type Revision struct {
-	created, updated, placement, counts int64 // in unix nanoseconds; counts is 0 unless they are managed
-	partitions                          int32
-}
-
-// RevisionOf returns the revision of a row.
-func RevisionOf(q *v1.StoredQueue) Revision {
-	return Revision{
-		created: q.GetCreatedAt().AsTime().UnixNano(), updated: q.GetUpdatedAt().AsTime().UnixNano(),
-		placement: PlacementVersion(q), counts: CountsOf(q).GetVersion(), partitions: KnownPartitions(q),
-	}
-}
-
-// AheadOf reports whether r has something that a row lacks. Each version is compared, because a restored row may have
-// been changed again, and a lost one created again.
-func (r Revision) AheadOf(q *v1.StoredQueue) bool {
-	row := RevisionOf(q)
-	return r.updated > row.updated || r.placement > row.placement || row.counts != 0 && r.counts > row.counts ||
-		r.created != row.created && r.partitions > row.partitions
-}
-
-// KnownPartitions returns how many partitions have tasks or ids, as far as a row knows.
-func KnownPartitions(q *v1.StoredQueue) int32 {
-	return max(CountsOf(q).GetRead(), q.GetLeftPartitions())
-}
-
-// overtake makes a row newer than r, and has it poll all partitions of r.
-func overtake(q *v1.StoredQueue, r Revision, now int64) (err error) {
-	old := RevisionOf(q)
-	version := 1 + max(now, r.updated, r.placement, r.counts, old.updated, old.placement, old.counts)
-	q.UpdatedAt, q.ReadPartitions = Timestamp(version), max(q.GetReadPartitions(), r.partitions)
-	if q.Placement == nil {
-		q.Placement = &v1.StoredPlacement{}
-	}
-	q.Placement.Version = version
-	// The lost placements are unknown, so any partition may have any id.
-	all := max(old.partitions, r.partitions)
-	q.PastPartitions = []*v1.PastPartitions{{WritePartitions: all, Reach: all}}
-	q.KeyPlacement = &v1.StoredKeyPlacement{Version: version, Fewest: 1, Most: all, Changes: q.GetKeyPlacement().GetChanges() + 1}
-	if Managed(q) {
-		q.ScalingState, err = scaling.Widen(q.GetScalingState(), r.partitions, version)
-	}
-	return err
-}
-
 var errNotBehind = errors.New("matching: the queue's row is not behind its partitions")
 
 // reclaim has a queue's row overtake r if behind says so. The row is swapped against the one that behind has seen, so
 // an ordinary change at the same time is not mistaken for a restore.
-func (q *Queues) reclaim(ctx context.Context, id routing.Partition, r Revision, behind func(*v1.StoredQueue) (bool, error)) error {
+func (q *Queues) reclaim(ctx context.Context, id routing.Partition, r queuerow.Revision, behind func(*v1.StoredQueue) (bool, error)) error {
 	var polled int32
 	row, err := q.ChangeRow(ctx, id.Namespace, id.Queue, func(row *v1.StoredQueue) error {
 		if is, err := behind(row); err != nil {
@@ -128,8 +82,8 @@ func (q *Queues) reclaim(ctx context.Context, id routing.Partition, r Revision, 
 		} else if !is || row.GetDeleting() {
 			return errNotBehind
 		}
-		polled = CountsOf(row).GetRead()
-		return overtake(row, r, q.now())
+		polled = queuerow.CountsOf(row).GetRead()
+		return queuerow.Overtake(row, r, q.now())
 	})
 	if err == errNotBehind {
 		return nil
@@ -140,7 +94,7 @@ func (q *Queues) reclaim(ctx context.Context, id routing.Partition, r Revision, 
 		"namespace", id.Namespace, "queue", id.Queue, "read_before", polled, "read", row.GetReadPartitions())
 	// Only loaded partitions offer their tasks to the polls that are already waiting.
 	var found []routing.Partition
-	for n := polled; n < r.partitions; n++ {
+	for n := polled; n < r.Partitions; n++ {
 		found = append(found, id.Sibling(n))
 	}
 	q.LoadPartitions(ctx, found)
@@ -148,7 +102,7 @@ func (q *Queues) reclaim(ctx context.Context, id routing.Partition, r Revision, 
 }
 
 // CatchUp moves a queue's row forward if it is behind a revision that the partition id has read earlier.
-func (q *Queues) CatchUp(ctx context.Context, id routing.Partition, r Revision) error {
+func (q *Queues) CatchUp(ctx context.Context, id routing.Partition, r queuerow.Revision) error {
 	return q.reclaim(ctx, id, r, func(row *v1.StoredQueue) (bool, error) { return r.AheadOf(row), nil })
 }
 
@@ -160,9 +114,9 @@ func (q *Queues) ReclaimPartitions(ctx context.Context, ids []routing.Partition)
 	defer cancel()
 	_ = q.each(ctx, int32(len(ids)), func(ctx context.Context, i int32) error {
 		id := ids[i]
-		err := q.reclaim(ctx, id, Revision{partitions: id.Number + 1}, func(row *v1.StoredQueue) (bool, error) {
+		err := q.reclaim(ctx, id, queuerow.Revision{Partitions: id.Number + 1}, func(row *v1.StoredQueue) (bool, error) {
 			m, _, err := q.StoredMeta(ctx, id)
-			return id.Number >= CountsOf(row).GetRead() && m.Counts.Tasks() > 0 || id.Number >= KnownPartitions(row) && m.Young(q.now()), err
+			return id.Number >= queuerow.CountsOf(row).GetRead() && m.Counts.Tasks() > 0 || id.Number >= queuerow.KnownPartitions(row) && m.Young(q.now()), err
 		})
 		if reason.Of(err) == reason.QueueNotFound {
 			if m, _, _ := q.StoredMeta(ctx, id); m.Counts.Tasks() > 0 {

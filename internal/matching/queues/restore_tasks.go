@@ -11,8 +11,10 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/keyhome"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
@@ -118,7 +120,7 @@ func (q *Queues) onlyMissing(ctx context.Context, row *v1.StoredQueue, tasks []*
 	ids, err := q.TaskPartitions(ctx, row)
 	for i := 0; i < len(ids) && len(tasks) > 0 && err == nil; i++ {
 		var gone map[*returning]bool
-		gone, err = ViewStored(ctx, q, ids[i], func(v *storage.View, uid uint64) (map[*returning]bool, error) {
+		gone, err = views.Stored(ctx, q, ids[i], func(v *storage.View, uid uint64) (map[*returning]bool, error) {
 			ahead := rows.ReadAhead(v, len(tasks), func(v rows.View, k int) { _, _, _ = rows.FindTask(v, uid, tasks[k].ID) })
 			gone := map[*returning]bool{}
 			for _, t := range tasks {
@@ -147,14 +149,14 @@ func (q *Queues) onlyMissing(ctx context.Context, row *v1.StoredQueue, tasks []*
 func (q *Queues) deliverRestored(ctx context.Context, row *v1.StoredQueue, tasks []*returning) (err error) {
 	for pause := pace.Doubling(firstPause, lastPause); ; {
 		byHome := map[int32][]*returning{}
-		placement := PlacementOf(row)
+		placement := queuerow.PlacementOf(row)
 		for _, t := range tasks {
 			home := placement.Home(t.ID)
 			if t.home != nil {
 				home = *t.home
 				t.home = nil
 			} else if t.key != "" {
-				home = keyhome.Home(t.key, CountsOf(row).GetWrite())
+				home = keyhome.Home(t.key, queuerow.CountsOf(row).GetWrite())
 			}
 			byHome[home] = append(byHome[home], t)
 		}
@@ -184,7 +186,7 @@ func (q *Queues) deliverRestored(ctx context.Context, row *v1.StoredQueue, tasks
 // deliverTo offers tasks to a partition, and returns those that it may not have taken.
 func (q *Queues) deliverTo(ctx context.Context, row *v1.StoredQueue, home int32, tasks []*returning) ([]*returning, error) {
 	id := routing.Root(row.GetNamespace(), row.GetName()).Sibling(home)
-	req := &v1.DeliverMessagesRequest{Namespace: id.Namespace, Queue: id.Queue, Partition: home, SourceQueue: id.Queue, Placement: PlacementVersion(row)}
+	req := &v1.DeliverMessagesRequest{Namespace: id.Namespace, Queue: id.Queue, Partition: home, SourceQueue: id.Queue, Placement: queuerow.PlacementVersion(row)}
 	var resp *v1.DeliverMessagesResponse
 	call := func(peer v1.MatchingServiceServer) (err error) {
 		resp, err = peer.DeliverMessages(ctx, req)

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -43,7 +44,7 @@ func (r Restore) SequenceBase(q *v1.StoredQueue) uint64 {
 // SequenceCeiling is the part of Restore.SequenceBase that follows from a queue's row.
 func SequenceCeiling(q *v1.StoredQueue) uint64 {
 	changes := uint64(lostChanges)
-	if Managed(q) {
+	if queuerow.Managed(q) {
 		changes = lostManagedChanges
 	}
 	// A key keeps the epoch in which it began, but in the lost store it may have begun again in the latest.
@@ -53,7 +54,7 @@ func SequenceCeiling(q *v1.StoredQueue) uint64 {
 
 // Row returns the row of a queue as the restored store gets it.
 func (r Restore) Row(row []byte) ([]byte, error) {
-	q, err := DecodeRow(row)
+	q, err := queuerow.Decode(row)
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +74,7 @@ func (r Restore) Encode(q *v1.StoredQueue) ([]byte, error) {
 	if r.Jump {
 		q.SequenceBase = r.SequenceBase(q)
 	}
-	return encodeQueue(q)
+	return queuerow.Encode(q)
 }
 
 // RowOf returns the hash and the key of a queue's row.
@@ -85,10 +86,10 @@ func RowOf(root routing.Partition) (hash uint32, key []byte) {
 func LostRow(q *v1.StoredQueue, partitions int32, now time.Time) ([]byte, error) {
 	q.CreatedAt = timestamppb.New(now)
 	q.WritePartitions = partitions
-	if err := overtake(q, Revision{partitions: partitions}, now.UnixNano()); err != nil {
+	if err := queuerow.Overtake(q, queuerow.Revision{Partitions: partitions}, now.UnixNano()); err != nil {
 		return nil, err
 	}
-	return encodeQueue(q)
+	return queuerow.Encode(q)
 }
 
 // StoreRestored says that a backup has replaced all queues. sequenceBase is for new ones, which the lost store may have had too.

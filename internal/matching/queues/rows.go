@@ -5,39 +5,22 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"fmt"
 	"time"
 
 	"google.golang.org/grpc/codes"
-	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/quota"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
-
-// A queue's row is a version byte and a switchyard.v1.StoredQueue.
-
-func encodeQueue(q *v1.StoredQueue) ([]byte, error) {
-	return proto.MarshalOptions{Deterministic: true}.MarshalAppend([]byte{rows.FormatV1}, q)
-}
-
-// DecodeRow reads a queue's row.
-func DecodeRow(row []byte) (*v1.StoredQueue, error) {
-	if len(row) == 0 || row[0] != rows.FormatV1 {
-		return nil, rows.Corrupt("queue")
-	}
-	q := &v1.StoredQueue{}
-	if err := proto.Unmarshal(row[1:], q); err != nil {
-		return nil, fmt.Errorf("%w: %w", rows.Corrupt("queue"), err)
-	}
-	return q, nil
-}
 
 // NamespaceBucket is the bucket that has the rows of a namespace's queues.
 func (q *Queues) NamespaceBucket(namespace string) shard.BucketID {
@@ -62,7 +45,7 @@ func (q *Queues) getQueueRow(ctx context.Context, namespace, queue string) (deco
 	if q.router == nil {
 		return nil, nil, errNoStore
 	}
-	stored, err = ViewRows(ctx, q.router, q.NamespaceBucket(namespace), router.CallMR, func(v *storage.View) ([]byte, error) {
+	stored, err = views.Rows(ctx, q.router, q.NamespaceBucket(namespace), router.CallMR, func(v *storage.View) ([]byte, error) {
 		row, ok, err := v.Get(rows.SpaceQueues, queueKey(namespace, queue))
 		if err == nil && !ok {
 			err = queueNotFound(queue)
@@ -70,14 +53,14 @@ func (q *Queues) getQueueRow(ctx context.Context, namespace, queue string) (deco
 		return bytes.Clone(row), err
 	})
 	if err == nil {
-		decoded, err = DecodeRow(stored)
+		decoded, err = queuerow.Decode(stored)
 	}
 	return decoded, stored, q.StoreError(err)
 }
 
 // callQueue runs one of the functions on queue rows.
 func (q *Queues) callQueue(ctx context.Context, fn string, queue *v1.StoredQueue) error {
-	row, err := encodeQueue(queue)
+	row, err := queuerow.Encode(queue)
 	if err != nil {
 		return err
 	}
@@ -98,7 +81,7 @@ func (q *Queues) callQueueRow(ctx context.Context, fn string, queue *v1.StoredQu
 // nearly full: the write could wait for space for as long as its caller does.
 func (q *Queues) CreateOnUse(ctx context.Context, namespace, queue string) (*v1.StoredQueue, error) {
 	if q.router.NoRoom(q.NamespaceBucket(namespace)) {
-		return nil, ErrNoRoom(queue)
+		return nil, apierr.ErrNoRoom(queue)
 	}
 	row, err := q.CreateRow(ctx, namespace, queue, nil)
 	if reason.Of(err) == reason.QueueAlreadyExists {
@@ -127,7 +110,7 @@ func (q *Queues) rowToUse(ctx context.Context, e *queueEntry, namespace, queue s
 	}
 	changes := q.changes.Load()
 	if q.router.NoRoom(q.NamespaceBucket(namespace)) {
-		err = ErrNoRoom(queue)
+		err = apierr.ErrNoRoom(queue)
 	} else if row, err = q.CreateRow(ctx, namespace, queue, nil); err == nil {
 		q.created.Add(1)
 		e.created.Store(&newRow{row, changes})
@@ -160,12 +143,6 @@ func (q *Queues) NewRow(namespace, queue string) *v1.StoredQueue {
 // RowChanged says that the row of some queue has been changed.
 func (q *Queues) RowChanged() { q.changes.Add(1) }
 
-// ErrNoRoom refuses what would fill the disks of the store.
-func ErrNoRoom(queue string) error {
-	return reason.New(codes.ResourceExhausted, reason.DiskFull, map[string]string{"queue": queue},
-		"the disks of the store are nearly full, so it accepts no new tasks or other data; process or purge tasks, or free space on the disks")
-}
-
 // checkNewName refuses a name that HTTP cannot reach. The frontend lets it pass, because queues of an earlier release may
 // have it.
 func checkNewName(r, field, name string) error {
@@ -179,7 +156,7 @@ func (q *Queues) CreateRow(ctx context.Context, namespace, queue string, c *v1.Q
 	if err := cmp.Or(checkNewName(reason.InvalidNamespace, "namespace", namespace), checkNewName(reason.InvalidQueueName, "queue", queue)); err != nil {
 		return nil, err
 	}
-	now := Timestamp(q.now())
+	now := convert.Timestamp(q.now())
 	if c == nil {
 		c = &v1.QueueConfig{}
 	}
@@ -195,7 +172,7 @@ func (q *Queues) CreateRow(ctx context.Context, namespace, queue string, c *v1.Q
 	if err := q.admitPartitions(row, 0); err != nil {
 		return nil, err
 	}
-	encoded, err := encodeQueue(row)
+	encoded, err := queuerow.Encode(row)
 	if err != nil {
 		return nil, err
 	}
@@ -224,8 +201,8 @@ func (q *Queues) ChangeRow(ctx context.Context, namespace, queue string, change 
 			return nil, err
 		}
 		// Partitions tell the newer row by it, so it grows also when clocks differ.
-		row.UpdatedAt = Timestamp(max(q.now(), row.GetUpdatedAt().AsTime().UnixNano()+1))
-		fresh, err := encodeQueue(row)
+		row.UpdatedAt = convert.Timestamp(max(q.now(), row.GetUpdatedAt().AsTime().UnixNano()+1))
+		fresh, err := queuerow.Encode(row)
 		if err != nil {
 			return nil, err
 		}
@@ -257,27 +234,6 @@ func queueKey(namespace, queue string) []byte {
 // namespaceHash decides the bucket of a namespace's queue rows.
 func namespaceHash(namespace string) uint32 { return shard.MPCRC32String(namespace) }
 
-// SetReadPartitions changes how many partitions are polled.
-func SetReadPartitions(q *v1.StoredQueue, n int32) {
-	if old := q.GetReadPartitions(); n < old {
-		q.LeftPartitions = max(q.GetLeftPartitions(), old)
-	}
-	q.ReadPartitions = n
-}
-
-func Timestamp(ns int64) *timestamppb.Timestamp {
-	if ns == 0 {
-		return nil
-	}
-	t := &timestamppb.Timestamp{}
-	SetTimestamp(t, ns)
-	return t
-}
-
-func SetTimestamp(t *timestamppb.Timestamp, ns int64) {
-	t.Seconds, t.Nanos = ns/1e9, int32(ns%1e9)
-}
-
 // Names of the functions on the rows of queues.
 const (
 	FnQueueCreate       = "matching.queue.create"
@@ -300,13 +256,13 @@ func RegisterFunctions(reg *storage.Registry, written func(key []byte)) {
 			return fn(tx, args)
 		}
 	}
-	reg.RegisterVersioned(FnQueueCreate, noted(createQueueRow), KnownArgs)
-	reg.RegisterVersioned(FnQueueCreateWithin, noted(queueRows.putWithin), KnownArgs)
-	reg.RegisterVersioned(FnQueueSwap, noted(swapQueueRow), KnownArgs)
-	reg.RegisterVersioned(FnQueueDelete, noted(deleteQueueRow), KnownArgs)
-	reg.RegisterVersioned(FnStickyUse, useSticky, KnownArgs)
-	reg.RegisterVersioned(FnStickyUseWithin, stickyRows.putWithin, KnownArgs)
-	reg.RegisterVersioned(FnStickyForget, forgetStickyRow, KnownArgs)
+	reg.RegisterVersioned(FnQueueCreate, noted(createQueueRow), rows.KnownArgs)
+	reg.RegisterVersioned(FnQueueCreateWithin, noted(queueRows.putWithin), rows.KnownArgs)
+	reg.RegisterVersioned(FnQueueSwap, noted(swapQueueRow), rows.KnownArgs)
+	reg.RegisterVersioned(FnQueueDelete, noted(deleteQueueRow), rows.KnownArgs)
+	reg.RegisterVersioned(FnStickyUse, useSticky, rows.KnownArgs)
+	reg.RegisterVersioned(FnStickyUseWithin, stickyRows.putWithin, rows.KnownArgs)
+	reg.RegisterVersioned(FnStickyForget, forgetStickyRow, rows.KnownArgs)
 	reg.RegisterRead(fnScan, scanRows)
 	reg.RegisterRead(fnScanText, scanText)
 	reg.RegisterRead(fnSearch, searchRows)
@@ -391,12 +347,3 @@ var (
 	errQueueExists = reason.New(codes.AlreadyExists, reason.QueueAlreadyExists, nil, "the queue already exists")
 	errNoQueue     = reason.New(codes.NotFound, reason.QueueNotFound, nil, "the queue does not exist")
 )
-
-// KnownArgs returns an error for arguments in a version that this program does not know; see
-// storage.Registry.RegisterVersioned. Whatever else is wrong with them is the function's own error.
-func KnownArgs(args []byte) error {
-	if len(args) > 0 && args[0] != rows.WriteVersion {
-		return fmt.Errorf("matching: the arguments have version %d, but this program supports only version %d", args[0], rows.WriteVersion)
-	}
-	return nil
-}

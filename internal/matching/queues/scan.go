@@ -6,17 +6,17 @@ import (
 	"encoding/binary"
 	"errors"
 	"math"
-	"strings"
-	"time"
 
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/search"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -174,11 +174,11 @@ func scanStep(v *storage.View, encoded []byte, verbatim bool) ([]byte, error) {
 	if !ok {
 		return nil, rows.Corrupt("partition of a search")
 	}
-	m, err := ViewMeta(v, id)
+	m, err := views.Meta(v, id)
 	if err != nil || m == nil {
 		return (&scanResult{done: true}).with(nil), err
 	}
-	step := search.Step{Filter: FilterOf(&filter), From: rows.Cursor(args.from), Reverse: args.reverse, MaxTasks: int(args.maxScanned), MaxEffort: int(args.maxEffort)}
+	step := search.Step{Filter: convert.FilterOf(&filter), From: rows.Cursor(args.from), Reverse: args.reverse, MaxTasks: int(args.maxScanned), MaxEffort: int(args.maxEffort)}
 	step.Filter.BeforeSeq, step.Filter.Verbatim = args.beforeSeq, verbatim
 	step.Filter.SilentLeases = decodeSeqs(args.silent)
 	if step.Clock, err = ClockOf(v, m, args.now); err != nil {
@@ -203,40 +203,12 @@ func ClockOf(v rows.View, m *rows.Meta, now int64) (search.Clock, error) {
 	return search.Clock{Now: now, Drift: partition.Drift(now, own)}, err
 }
 
-// FilterOf converts a filter that the frontend has checked.
-func FilterOf(p *v1.TaskFilter) search.Filter {
-	f := search.Filter{Kinds: p.GetKinds(), Key: p.GetKey(), FairKey: p.GetFairnessKey(), Error: strings.ToLower(p.GetErrorContains()),
-		AddedFrom: boundOf(p.GetAddedAfter()), AddedBefore: boundOf(p.GetAddedBefore()), AttemptsFrom: int64(p.GetMinAttempts())}
-	f.ErrorGroup, f.Payload = p.GetErrorGroup(), strings.ToLower(p.GetPayloadContains())
-	f.Step = p.GetStep()
-	f.Workers, f.SilentFor, f.Silent = p.GetWorkers(), int64(p.GetSilentFor().AsDuration()), p.GetSilent()
-	for _, s := range p.GetStates() {
-		f.States |= 1 << search.State(s)
-	}
-	for name, value := range p.GetHeaders() {
-		f.Headers = append(f.Headers, rows.Header{Key: name, Value: value})
-	}
-	if p != nil && p.MaxAttempts != nil {
-		f.AttemptsBelow = int64(p.GetMaxAttempts()) + 1
-	}
-	return f
-}
-
-// boundOf returns a time in unix nanoseconds. It is 0 only if there is none, and does not overflow for distant years.
-func boundOf(t *timestamppb.Timestamp) int64 {
-	if t == nil {
-		return 0
-	}
-	// Sub saturates, and no task is as old as the epoch.
-	return max(1, int64(t.AsTime().Sub(time.Unix(0, 0))))
-}
-
 // TaskPartitions returns all partitions in which a queue can have tasks or remember them: the numbered ones in their order,
 // those that it has given up included, and then its sticky queues by name.
 func (q *Queues) TaskPartitions(ctx context.Context, row *v1.StoredQueue) ([]routing.Partition, error) {
 	root := routing.Root(row.GetNamespace(), row.GetName())
 	var ids []routing.Partition
-	for n := range max(CountsOf(row).GetRead(), row.GetLeftPartitions()) {
+	for n := range max(queuerow.CountsOf(row).GetRead(), row.GetLeftPartitions()) {
 		ids = append(ids, root.Sibling(n))
 	}
 	sticky, err := q.StickyQueues(ctx, root, math.MaxInt64)

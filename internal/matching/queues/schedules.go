@@ -15,9 +15,12 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/schedules"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/retry/pace"
@@ -25,11 +28,6 @@ import (
 
 // The calls of ScheduleService. Changes go to the owner of the queue's root. Reads go to the store, so that looking at
 // schedules loads no partition.
-
-// ScheduleNotFound is the error for a schedule that does not exist.
-func ScheduleNotFound(queue, name string) error {
-	return reason.New(codes.NotFound, reason.ScheduleNotFound, map[string]string{"queue": queue, "schedule": name}, "queue %q has no schedule %q", queue, name)
-}
 
 type scheduleAddress interface {
 	GetNamespace() string
@@ -196,13 +194,13 @@ func (q *Queues) checkRun(ctx context.Context, root routing.Partition, c *rows.S
 		return err
 	}
 	var waiting atomic.Int64
-	err = q.each(ctx, CountsOf(row).GetRead(), func(ctx context.Context, n int32) error {
+	err = q.each(ctx, queuerow.CountsOf(row).GetRead(), func(ctx context.Context, n int32) error {
 		m, _, err := q.StoredMeta(ctx, root.Sibling(n))
 		waiting.Add(m.Length())
 		return err
 	})
 	if waiting.Load() >= limit {
-		return QueueFull(root.Queue, limit)
+		return apierr.QueueFull(root.Queue, limit)
 	}
 	return err
 }
@@ -221,7 +219,7 @@ func (q *Queues) LastTask(ctx context.Context, root routing.Partition, c *rows.S
 		v1.TaskState_TASK_STATE_LEASED, v1.TaskState_TASK_STATE_RETRYING:
 		unfinished = true
 	}
-	id, err = ParseUUID(resp.GetTask().GetId())
+	id, err = apierr.ParseUUID(resp.GetTask().GetId())
 	return id, unfinished, err
 }
 
@@ -242,19 +240,19 @@ func (q *Queues) getSchedule(ctx context.Context, root routing.Partition, name s
 	}
 	if len(found) == 0 || found[0].Name != name {
 		_, err := q.GetRow(ctx, root.Namespace, root.Queue)
-		return nil, cmp.Or(err, ScheduleNotFound(root.Queue, name))
+		return nil, cmp.Or(err, apierr.ScheduleNotFound(root.Queue, name))
 	}
 	return found[0], nil
 }
 
 func (q *Queues) readSchedules(ctx context.Context, root routing.Partition, from string, limit, size int) ([]*rows.Schedule, error) {
-	return ViewStored(ctx, q, root, func(v *storage.View, uid uint64) ([]*rows.Schedule, error) {
+	return views.Stored(ctx, q, root, func(v *storage.View, uid uint64) ([]*rows.Schedule, error) {
 		return rows.ReadSchedules(v, uid, from, limit, size)
 	})
 }
 
 func (q *Queues) countSchedules(ctx context.Context, root routing.Partition) (int64, error) {
-	return ViewStored(ctx, q, root, func(v *storage.View, uid uint64) (int64, error) { return rows.CountSchedules(v, uid) })
+	return views.Stored(ctx, q, root, func(v *storage.View, uid uint64) (int64, error) { return rows.CountSchedules(v, uid) })
 }
 
 // pageQueues bounds the queues that one page of schedules covers, because each of them costs a read.
@@ -310,7 +308,7 @@ func (q *Queues) visibleQueues(ctx context.Context, right access.Right, namespac
 		return nil, errNoStore
 	}
 	viewer := access.Viewer(ctx)
-	names, err := ViewRows(ctx, q.router, q.NamespaceBucket(namespace), router.CallMR, func(v *storage.View) (names []string, err error) {
+	names, err := views.Rows(ctx, q.router, q.NamespaceBucket(namespace), router.CallMR, func(v *storage.View) (names []string, err error) {
 		err = v.Scan(rows.SpaceQueues, queueKey(namespace, from), append([]byte(namespace), 1), false, func(key, _ []byte) bool {
 			if name := string(key[len(namespace)+1:]); viewer.May(right, namespace, name) {
 				names = append(names, name)

@@ -12,9 +12,11 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/search"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
@@ -98,11 +100,11 @@ func searchRows(v *storage.View, encoded []byte) ([]byte, error) {
 	if s.id, ok = routing.ParseKey(s.partition); !ok {
 		return nil, rows.Corrupt("partition of a search")
 	}
-	m, err := ViewMeta(v, s.id)
+	m, err := views.Meta(v, s.id)
 	if err != nil || m == nil || m.UID != s.uid {
 		return rows.Encode(&searchResult{done: true}), err
 	}
-	f := FilterOf(&filter)
+	f := convert.FilterOf(&filter)
 	f.SilentLeases = decodeSeqs(s.silent)
 	s.addedFrom = f.AddedFrom
 	s.query = search.NewQuery(f, s.text, s.readsPayloads, m)
@@ -184,7 +186,7 @@ func (s *searchStep) describe(e *rows.Entry) (*v1.Task, error) {
 	if err = cmp.Or(err, f.ReadErrorType(s.v, s.uid), f.ReadSteps(s.v, s.uid, 1), f.ReadEnding(s.v, s.uid), f.ReadKeptError(s.v, s.uid)); err != nil {
 		return nil, err
 	}
-	task := TaskProto(f, s.id, s.maxAttempts, s.clock)
+	task := convert.TaskProto(f, s.id, s.maxAttempts, s.clock)
 	task.Payload = nil
 	task.PayloadFormat = nil
 	task.JsonBytes = nil

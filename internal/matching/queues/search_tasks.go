@@ -14,6 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -68,7 +69,7 @@ func (q *Queues) SearchTasks(ctx context.Context, req *v1.SearchTasksRequest) (*
 		return nil, err
 	}
 	s := &taskSearch{q: q, req: req, filter: string(filter), resp: &v1.SearchTasksResponse{}, partitions: map[uint64]*searchedPartition{}}
-	s.token.At = cmp.Or(boundOf(req.GetFilter().GetAddedBefore()), rows.Never)
+	s.token.At = cmp.Or(convert.BoundOf(req.GetFilter().GetAddedBefore()), rows.Never)
 	list := fmt.Sprintf("newest tasks of %s %q %q %s", req.GetNamespace(), req.GetQueue(), req.GetText(), filter)
 	if b, err := readPageToken(req.GetPageToken(), list); err != nil || (b != nil && rows.Decode(b, &s.token) != nil) {
 		return nil, errPageToken
@@ -88,7 +89,7 @@ func (q *Queues) SearchTasks(ctx context.Context, req *v1.SearchTasksRequest) (*
 		return nil, err
 	}
 	if s.token.At != rows.Never {
-		s.resp.Reached = Timestamp(s.token.At)
+		s.resp.Reached = convert.Timestamp(s.token.At)
 	}
 	if !done {
 		s.resp.NextPageToken = pageToken(list, rows.Encode(&s.token))
@@ -121,7 +122,7 @@ func (s *taskSearch) openPartition(ctx context.Context, row *v1.StoredQueue, id 
 	if err != nil || !ok {
 		return err
 	}
-	sources := search.NewQuery(FilterOf(s.req.GetFilter()), "", false, &m).Sources()
+	sources := search.NewQuery(convert.FilterOf(s.req.GetFilter()), "", false, &m).Sources()
 	p := &searchedPartition{id: id, hasFresh: sources.Count(&m, rows.PartTail) > 0, args: searchArgs{
 		partition: id.Key(), uid: m.UID, filter: s.filter, text: s.req.GetText(), readsPayloads: readsPayloads(ctx, row), matches: firstMatches,
 		maxAttempts: cmp.Or(row.GetConfig().GetMaxAttempts(), partition.DefaultSettings().MaxAttempts), now: cmp.Or(row.GetFrozenAt(), s.q.now()),

@@ -12,6 +12,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
@@ -132,7 +133,7 @@ func (q *Queues) ReadSteps(ctx context.Context, id routing.Partition, tasks []ro
 	if !slices.ContainsFunc(tasks, func(f rows.Found) bool { return f.Ties.Has(rows.TieSteps) }) {
 		return nil
 	}
-	with, err := ViewStored(ctx, q, id, func(v *storage.View, uid uint64) ([]rows.Found, error) { return rows.WithSteps(v, uid, tasks) })
+	with, err := views.Stored(ctx, q, id, func(v *storage.View, uid uint64) ([]rows.Found, error) { return rows.WithSteps(v, uid, tasks) })
 	copy(tasks, with)
 	return err
 }

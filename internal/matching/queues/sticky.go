@@ -6,6 +6,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -29,7 +30,7 @@ func (q *Queues) NoteSticky(ctx context.Context, id routing.Partition, now int64
 // StickyQueues lists the sticky queues beside a queue that were last used before a
 // time.
 func (q *Queues) StickyQueues(ctx context.Context, home routing.Partition, before int64) (ids []routing.Partition, err error) {
-	ids, err = ViewRows(ctx, q.router, q.BucketOf(home), router.CallMR, func(v *storage.View) (ids []routing.Partition, err error) {
+	ids, err = views.Rows(ctx, q.router, q.BucketOf(home), router.CallMR, func(v *storage.View) (ids []routing.Partition, err error) {
 		from := stickyPrefix(home)
 		to := append(queueKey(home.Namespace, home.Queue), 1)
 		var bad error

@@ -8,7 +8,10 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/keyhome"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/retry"
@@ -37,7 +40,7 @@ func (q *Queues) withCounts(ctx context.Context, namespace, queue string, create
 		}
 		switch reason.Of(err) {
 		case reason.StalePartitionCounts:
-			if c := CountsFromError(err); c != nil {
+			if c := queuerow.CountsFromError(err); c != nil {
 				e.known.CompareAndSwap(k, knownCounts(c))
 			} else {
 				e.known.CompareAndSwap(k, nil)
@@ -86,7 +89,7 @@ func (q *Queues) Lane(namespace, queue string, task *v1.TaskSpec) (int32, bool) 
 	if k.counts.GetWrite() <= 1 {
 		return 0, true
 	}
-	id, err := ParseUUID(task.GetId())
+	id, err := apierr.ParseUUID(task.GetId())
 	return k.writeTo(id), err == nil
 }
 
@@ -116,7 +119,7 @@ func (q *Queues) addSplit(ctx context.Context, e *queueEntry, k *known, req *v1.
 		if key := homeKey(t); key != "" {
 			at[i] = keyhome.Home(key, n)
 		} else if n > 1 {
-			id, err := ParseUUID(t.GetId())
+			id, err := apierr.ParseUUID(t.GetId())
 			if err != nil {
 				return err
 			}
@@ -371,7 +374,7 @@ func (q *Queues) currentExtent(ctx context.Context, namespace, queue string) (ex
 		return extent{PartitionCounts: counts, stored: counts.GetRead()}, err
 	}
 	row, err := q.GetRow(ctx, namespace, queue)
-	counts := CountsOf(row)
+	counts := queuerow.CountsOf(row)
 	return extent{counts, max(counts.GetRead(), row.GetLeftPartitions()), row.GetPlacement() == nil, row.GetDeleting()}, err
 }
 
@@ -388,10 +391,10 @@ func outcomeOf(t *v1.Task) outcome {
 	return outcome{t.AddedAt.AsTime().UnixNano(), t.CompletedAt != nil || t.ResultState != 0, t.State == v1.TaskState_TASK_STATE_MOVED}
 }
 
-// refusedOutcome reads an error of GoneError, which does not tell the age of the task.
+// refusedOutcome reads an error of apierr.GoneError, which does not tell the age of the task.
 func refusedOutcome(err error) outcome {
-	if why := reason.Of(err); slices.Contains(goneReasons, why) {
-		return outcome{1, reason.From(err).Meta()[metaKept] != "", why == reason.TaskMoved}
+	if why := reason.Of(err); slices.Contains(apierr.GoneReasons, why) {
+		return outcome{1, reason.From(err).Meta()[apierr.MetaKept] != "", why == reason.TaskMoved}
 	}
 	return outcome{}
 }
@@ -419,7 +422,7 @@ func likelyHome(id routing.TaskID, key string, counts *v1.PartitionCounts) int32
 // goes on with the others: the number of partitions may have changed since the add. A task in a partition that was given up
 // is not found; see leftBehind.
 func (q *Queues) find(ctx context.Context, namespace, queue, task, key string, fn func(v1.MatchingServiceServer, *v1.PartitionHeader) (outcome, error)) error {
-	id, err := ParseUUID(task)
+	id, err := apierr.ParseUUID(task)
 	if err != nil {
 		return err
 	}
@@ -434,7 +437,7 @@ func (q *Queues) find(ctx context.Context, namespace, queue, task, key string, f
 			return err
 		})
 		if reason.Of(err) == reason.StalePartitionCounts { // given up, which happens only to empty ones
-			err = TaskNotFound(queue, task)
+			err = apierr.TaskNotFound(queue, task)
 		}
 		return o, err
 	}
@@ -457,7 +460,7 @@ func (q *Queues) find(ctx context.Context, namespace, queue, task, key string, f
 		}
 		break
 	}
-	return TaskNotFound(queue, task)
+	return apierr.TaskNotFound(queue, task)
 }
 
 // GetTask looks a task up; see TaskService.
@@ -465,13 +468,13 @@ func (q *Queues) GetTask(ctx context.Context, req *v1.GetTaskRequest) (resp *v1.
 	err = q.find(ctx, req.GetNamespace(), req.GetQueue(), req.GetId(), req.GetKey(), func(peer v1.MatchingServiceServer, h *v1.PartitionHeader) (outcome, error) {
 		r, err := peer.PartitionGetTask(ctx, &v1.PartitionGetTaskRequest{Header: h, Request: req})
 		resp = r.GetResponse()
-		FillDeaths(resp.GetTask())
+		convert.FillDeaths(resp.GetTask())
 		return outcomeOf(resp.GetTask()), err
 	})
 	if reason.Of(err) == reason.TaskNotFound {
-		id, _ := ParseUUID(req.GetId()) // find has parsed it
+		id, _ := apierr.ParseUUID(req.GetId()) // find has parsed it
 		if f, ok, _ := q.leftBehind(ctx, req.GetNamespace(), req.GetQueue(), id, 1); ok {
-			resp, err = &v1.GetTaskResponse{Task: EndedTask(&f, routing.Root(req.GetNamespace(), req.GetQueue()))}, nil
+			resp, err = &v1.GetTaskResponse{Task: convert.EndedTask(&f, routing.Root(req.GetNamespace(), req.GetQueue()))}, nil
 		}
 	}
 	if err != nil {
@@ -510,9 +513,9 @@ func (q *Queues) RescheduleTask(ctx context.Context, req *v1.RescheduleTaskReque
 // orGone returns the error of find, or how the task has ended if a partition that was given up remembers it.
 func (q *Queues) orGone(ctx context.Context, namespace, queue, task string, err error) error {
 	if reason.Of(err) == reason.TaskNotFound {
-		id, _ := ParseUUID(task) // find has parsed it
+		id, _ := apierr.ParseUUID(task) // find has parsed it
 		if f, ok, _ := q.leftBehind(ctx, namespace, queue, id, 1); ok {
-			return GoneError(task, &f)
+			return apierr.GoneError(task, &f)
 		}
 	}
 	return err

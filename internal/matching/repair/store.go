@@ -6,9 +6,9 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/fence"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -27,7 +27,7 @@ func InStore(ctx context.Context, store *router.Router, id routing.Partition, no
 		Partition: id, PageRows: pageRows, Now: now, Log: log,
 		Report: &v1.RepairReport{Partition: id.Number, StickyWorker: id.Sticky},
 		ReadMeta: func() ([]byte, error) {
-			return queues.ViewRows(ctx, store, bucket, router.CallMR, func(v *storage.View) ([]byte, error) {
+			return views.Rows(ctx, store, bucket, router.CallMR, func(v *storage.View) ([]byte, error) {
 				row, ok, err := v.Get(rows.SpaceMeta, []byte(id.Key()))
 				if !ok {
 					return nil, err

@@ -8,7 +8,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 )
 
 // config is what a runner knows of its queue's row. The state machine has its own copy of the settings.
@@ -16,7 +16,7 @@ type config struct {
 	configuring sync.Mutex
 	configured  int64 // when the row was changed, in unix nanoseconds; guarded by configuring
 	settings    atomic.Pointer[partition.Settings]
-	revision    atomic.Pointer[queues.Revision]    // nil while loading
+	revision    atomic.Pointer[queuerow.Revision]  // nil while loading
 	counts      atomic.Pointer[v1.PartitionCounts] // from the row or the root
 }
 
@@ -73,12 +73,12 @@ func (r *Runner) Configure(q *v1.StoredQueue) {
 }
 
 func (r *Runner) takeRow(q *v1.StoredQueue) partition.Settings {
-	settings, revision := convert.Settings(q), queues.RevisionOf(q)
+	settings, revision := convert.Settings(q), queuerow.RevisionOf(q)
 	r.configured = q.GetUpdatedAt().AsTime().UnixNano()
 	r.settings.Store(&settings)
 	r.revision.Store(&revision)
 	if r.id.Sticky == "" {
-		r.LearnCounts(queues.CountsOf(q))
+		r.LearnCounts(queuerow.CountsOf(q))
 		r.Host.Place(q) // last, so that whoever sees the placement also sees its counts
 	}
 	return settings
@@ -88,7 +88,7 @@ func (r *Runner) takeRow(q *v1.StoredQueue) partition.Settings {
 func (r *Runner) LearnCounts(c *v1.PartitionCounts) {
 	for {
 		old := r.counts.Load()
-		if queues.OlderCounts(c, old) {
+		if queuerow.OlderCounts(c, old) {
 			return
 		}
 		if r.counts.CompareAndSwap(old, c) {

@@ -9,9 +9,9 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/internal/base/stack"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 )
 
 // loop is what turns are taken with. Only the goroutine that takes a turn uses it.
@@ -100,7 +100,7 @@ func (r *Runner) guardedTurn(stopped bool) (last bool) {
 	}
 	defer func() {
 		if v := recover(); v != nil {
-			last = r.abandon(c, t, queues.Caught(v))
+			last = r.abandon(c, t, apierr.Caught(v))
 		}
 	}()
 	r.turn(c, t)

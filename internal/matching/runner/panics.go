@@ -9,9 +9,9 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
@@ -103,14 +103,14 @@ func errPartitionFailed(id routing.Partition, what string) error {
 
 // PartitionError is StoreError for the partition's own work, which may also have panicked.
 func (env *Env) PartitionError(id routing.Partition, err error) error {
-	if p, ok := errors.AsType[*queues.PanicError](err); ok {
+	if p, ok := errors.AsType[*apierr.PanicError](err); ok {
 		return env.panicked(id, p)
 	}
 	return env.StoreError(err)
 }
 
 // panicked records a panic, and returns the error for the partition's callers.
-func (env *Env) panicked(id routing.Partition, p *queues.PanicError) error {
+func (env *Env) panicked(id routing.Partition, p *apierr.PanicError) error {
 	suspended := env.Panics.add(id, env.Monotonic(), p.Value)
 	env.Activity.Panicked(job.QueueOf(id))
 	env.Log.Error("a partition panicked and was unloaded; please report this", "partition", id.String(), "stays_away", suspended, "panic", p.Value, "stack", string(p.Stack))
@@ -127,7 +127,7 @@ func (env *Env) Suspended(id routing.Partition) error {
 }
 
 // abandon gives up a partition that has panicked. It reports whether all its work has ended.
-func (r *Runner) abandon(c *partition.Partition, t *turn, p *queues.PanicError) (over bool) {
+func (r *Runner) abandon(c *partition.Partition, t *turn, p *apierr.PanicError) (over bool) {
 	r.loop.abandoned = true
 	r.fail(r.env.panicked(r.id, p))
 	c.Abandon(r.fault, &t.work, append(t.results, t.calls...))
@@ -153,7 +153,7 @@ func (r *Runner) Go(work func() partition.Event, failed func(error) partition.Ev
 	go func() {
 		defer func() {
 			if v := recover(); v != nil {
-				err := r.env.panicked(r.id, queues.Caught(v))
+				err := r.env.panicked(r.id, apierr.Caught(v))
 				r.Post(failed(err))
 				r.Post(partition.Fail{Err: err})
 			}

@@ -6,11 +6,12 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/internal/base/stack"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/fence"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
@@ -28,7 +29,7 @@ type claim struct {
 func (r *Runner) write(b *partition.Batch) {
 	defer func() {
 		if v := recover(); v != nil { // on the way to the store
-			r.wrote(b, r.env.panicked(r.id, queues.Caught(v)))
+			r.wrote(b, r.env.panicked(r.id, apierr.Caught(v)))
 		}
 	}()
 	r.env.batchOps.Observe(float64(b.Ops))
@@ -72,7 +73,7 @@ func (r *Runner) startRead(read partition.Read) {
 func (r *Runner) read(ctx context.Context, read partition.Read) (partition.Event, error) {
 	run := func(v *storage.View) (partition.Event, error) { return read.Run(v, r.uid) }
 	written := r.written.Load()
-	result, ok := queues.ViewLocalRows(ctx, r.env.Router, r.bucket, func(v *storage.View) (partition.Event, error) {
+	result, ok := views.LocalRows(ctx, r.env.Router, r.bucket, func(v *storage.View) (partition.Event, error) {
 		if partition.ReadsLines(read) {
 			if err := r.env.lineReads.Acquire(ctx, 1); err != nil {
 				return nil, err
@@ -92,7 +93,7 @@ func (r *Runner) read(ctx context.Context, read partition.Read) (partition.Event
 
 func (r *Runner) View(ctx context.Context, fn func(*storage.View) error) error {
 	written := r.written.Load()
-	_, err := queues.ViewRows(ctx, r.env.Router, r.bucket, router.CallMR, func(v *storage.View) (none struct{}, _ error) {
+	_, err := views.Rows(ctx, r.env.Router, r.bucket, router.CallMR, func(v *storage.View) (none struct{}, _ error) {
 		err := r.checkView(v, written)
 		if err == nil {
 			return none, fn(v)

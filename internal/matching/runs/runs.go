@@ -5,10 +5,11 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/journal"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -86,7 +87,7 @@ func (svc *Service) edit(ctx context.Context, p job.Partition, seqs []uint64, de
 func Find(v rows.View, p job.Partition, id routing.TaskID) (*rows.Found, error) {
 	f, ok, err := rows.FindOutcome(v, p.UID(), id)
 	if err == nil && !ok {
-		err = queues.TaskNotFound(p.ID().Queue, id.String())
+		err = apierr.TaskNotFound(p.ID().Queue, id.String())
 	}
 	return &f, err
 }
@@ -96,5 +97,5 @@ func Ended(f *rows.Found, at routing.Partition) *v1.Task {
 	if !f.Gone {
 		return nil
 	}
-	return queues.EndedTask(f, at)
+	return convert.EndedTask(f, at)
 }

@@ -6,9 +6,9 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/journal"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/search"
@@ -57,7 +57,7 @@ func (svc *Service) PartitionSignalTask(ctx context.Context, preq *v1.PartitionS
 	resp := &v1.PartitionSignalTaskResponse{}
 	err := svc.editTask(ctx, preq.GetHeader(), req, func(r *journal.Run, f *rows.Found) (err error) {
 		if resp.Response, err = r.Signal(req.GetName(), req.GetValue()); resp.Response == nil {
-			return cmp.Or(err, queues.GoneError(req.GetId(), f))
+			return cmp.Or(err, apierr.GoneError(req.GetId(), f))
 		}
 		resp.Response.State = v1.TaskState(search.StateOf(f, search.Clock{Now: r.Wall, Drift: r.Drift}))
 		resp.Ended = Ended(f, r.ID)
@@ -75,7 +75,7 @@ func (svc *Service) PartitionSendMessage(ctx context.Context, preq *v1.Partition
 	err := svc.editTask(ctx, preq.GetHeader(), req, func(r *journal.Run, f *rows.Found) (err error) {
 		resp.Response, err = r.Send(req.GetName(), req.GetMessageId(), req.GetValue())
 		if resp.Response == nil {
-			return cmp.Or(err, queues.GoneError(req.GetId(), f))
+			return cmp.Or(err, apierr.GoneError(req.GetId(), f))
 		}
 		resp.Response.State = v1.TaskState(search.StateOf(f, search.Clock{Now: r.Wall, Drift: r.Drift}))
 		resp.Ended = Ended(f, r.ID)
@@ -91,7 +91,7 @@ func (svc *Service) PartitionResumeTask(ctx context.Context, preq *v1.PartitionR
 	req := preq.GetRequest()
 	token, ok := routing.ParseToken(req.GetLeaseToken())
 	if !ok {
-		return nil, queues.ErrInvalidToken
+		return nil, apierr.ErrInvalidToken
 	}
 	task := &v1.GetTaskRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Id: token.ID.String()}
 	err := svc.editTask(ctx, preq.GetHeader(), task, func(r *journal.Run, _ *rows.Found) error {
@@ -109,7 +109,7 @@ func (svc *Service) PartitionRedriveFromStep(ctx context.Context, preq *v1.Parti
 	resp := &v1.RedriveFromStepResponse{}
 	err := svc.editTask(ctx, preq.GetHeader(), req, func(r *journal.Run, f *rows.Found) (err error) {
 		if f.Gone {
-			return queues.GoneError(req.GetId(), f)
+			return apierr.GoneError(req.GetId(), f)
 		}
 		if req.GetKeepLater() {
 			resp.Discarded = 1

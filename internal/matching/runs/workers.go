@@ -10,10 +10,10 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/journal"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -32,7 +32,7 @@ func parseToken(p job.Partition, token []byte) (routing.Token, error) {
 	t, ok := routing.ParseToken(token)
 	switch {
 	case !ok || t.UID != p.UID() || t.Partition != p.ID().Number || t.Sticky != p.ID().Sticky:
-		return t, queues.ErrInvalidToken
+		return t, apierr.ErrInvalidToken
 	case p.ID().Sticky != "":
 		return t, errSticky
 	}

@@ -13,7 +13,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/scaling"
 )
@@ -127,7 +127,7 @@ func (s *scaler) step(ctx context.Context) time.Duration {
 
 // take applies the queue's row, and reports whether a change may be due.
 func (s *scaler) take(row *v1.StoredQueue) bool {
-	set := queues.ScalingSettings(row, s.svc.options.Partitions)
+	set := queuerow.ScalingSettings(row, s.svc.options.Partitions)
 	pace := s.svc.options.Scaling
 	set.Interval, set.DrainBuffer, set.Cooldown = pace.Interval, pace.DrainBuffer, pace.Cooldown
 	if set.BacklogCap > 0 && set.Mode == scaling.On {
@@ -212,7 +212,7 @@ func (s *scaler) round(ctx context.Context) {
 // counts returns the current counts in their wire form.
 func (s *scaler) counts() *v1.PartitionCounts {
 	c := s.m.Counts()
-	return queues.CountsProto(c, max(s.toldVer, c.Version))
+	return queuerow.CountsProto(c, max(s.toldVer, c.Version))
 }
 
 // tellBacklogs brings new backlogs to all partitions in memory, for their clients.
@@ -247,7 +247,7 @@ func (s *scaler) place(ctx context.Context, c scaling.Counts) bool {
 		if !bytes.Equal(q.GetScalingState(), s.state) || q.GetDeleting() {
 			return errScalingMoved
 		}
-		if !queues.SetPlacement(q, c.Write, c.Backlog, c.BacklogCap, svc.Now()) {
+		if !queuerow.SetPlacement(q, c.Write, c.Backlog, c.BacklogCap, svc.Now()) {
 			return errSamePlacement
 		}
 		return nil
@@ -316,15 +316,15 @@ func (s *scaler) change(ctx context.Context) {
 			q.Config = &v1.QueueConfig{}
 		}
 		if q.Config.Partitions == 0 { // where to go back to
-			q.Config.Partitions = queues.CountsOf(q).GetWrite()
+			q.Config.Partitions = queuerow.CountsOf(q).GetWrite()
 		}
 		q.ScalingState = p.Row
 		read, write := p.After.Read, p.After.Write
 		if !p.After.Managed() {
 			read, write = q.Config.Partitions, q.Config.Partitions
 		}
-		queues.SetReadPartitions(q, read)
-		queues.SetPlacement(q, write, p.After.Backlog, p.After.BacklogCap, svc.Now())
+		queuerow.SetReadPartitions(q, read)
+		queuerow.SetPlacement(q, write, p.After.Backlog, p.After.BacklogCap, svc.Now())
 		return nil
 	})
 	if err != nil {
@@ -342,7 +342,7 @@ func (s *scaler) change(ctx context.Context) {
 	svc.Activity.Rescaled(job.QueueOf(s.root.ID()))
 	svc.Log.Info("partition counts changed", "queue", s.root.ID().String(), "read", row.GetReadPartitions(), "write", row.GetWritePartitions())
 	// Those that are not polled any more are not among the queue's partitions.
-	s.tellLeaving(ctx, queues.CountsOf(row).GetRead(), max(p.Before.Read, before.GetRead()))
+	s.tellLeaving(ctx, queuerow.CountsOf(row).GetRead(), max(p.Before.Read, before.GetRead()))
 }
 
 // tellLeaving sends the counts to the partitions in [n, before), so that they reject further calls.

@@ -10,7 +10,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/activity"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/scaling"
 )
@@ -66,7 +66,7 @@ func (svc *Service) Scale(root Root, q *v1.StoredQueue) {
 	}
 	s := scalerOf(root).Load()
 	if s == nil {
-		if m := q.GetConfig().GetScaling().GetMode(); !queues.Managed(q) && m != v1.QueueScaling_MODE_ON && m != v1.QueueScaling_MODE_SHADOW {
+		if m := q.GetConfig().GetScaling().GetMode(); !queuerow.Managed(q) && m != v1.QueueScaling_MODE_ON && m != v1.QueueScaling_MODE_SHADOW {
 			return
 		}
 		s = &scaler{root: root, svc: svc, signal: make(chan struct{}, 1), missed: map[int32]int{}}

@@ -10,10 +10,10 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/bound"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -108,7 +108,7 @@ func (svc *Service) storedCounts(ctx context.Context, p job.Partition) (map[int3
 func QueueFull(p job.Partition, a *partition.Add) *v1.ItemError {
 	b, queue := p.Settings().Bounds, p.ID().Queue
 	if !a.Crowded {
-		return reason.Item(queues.QueueFull(queue, max(b.RefuseAt, b.DropAbove)))
+		return reason.Item(apierr.QueueFull(queue, max(b.RefuseAt, b.DropAbove)))
 	}
 	return reason.Item(reason.New(codes.ResourceExhausted, reason.QueueFull, map[string]string{"queue": queue},
 		"queue %q has reached its max_dependents of %d tasks that wait for parents or members; retry when some have started, or raise the limit", queue, b.Dependents))

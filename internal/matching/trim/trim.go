@@ -11,9 +11,9 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/bound"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
@@ -126,7 +126,7 @@ func (t *trimmer) cutAll(ctx context.Context, of map[int32]rows.Meta, limit int6
 	stocks, began := make([]bound.Stock, last+1), svc.Monotonic()
 	err := job.Each(svc.Node, maps.All(of), func(n int32, _ rows.Meta) (err error) {
 		id := t.ID().Sibling(n)
-		stocks[n], err = queues.ViewStored(ctx, svc.Queues, id, func(v *storage.View, _ uint64) (bound.Stock, error) { return t.stock(v, id, page) })
+		stocks[n], err = views.Stored(ctx, svc.Queues, id, func(v *storage.View, _ uint64) (bound.Stock, error) { return t.stock(v, id, page) })
 		return err
 	})
 	if err != nil {
@@ -147,7 +147,7 @@ func (t *trimmer) cutAll(ctx context.Context, of map[int32]rows.Meta, limit int6
 
 // stock counts and lists in one view. Otherwise tasks that another partition has had removed would count twice.
 func (t *trimmer) stock(v rows.View, id routing.Partition, page int) (s bound.Stock, err error) {
-	m, err := queues.ViewMeta(v, id)
+	m, err := views.Meta(v, id)
 	if err != nil || m == nil {
 		return s, err
 	}
@@ -198,7 +198,7 @@ func (t *trimmer) cutWaiting(ctx context.Context, cut bound.Cut) error {
 		var excess int64
 		r := &partition.Trim{Keep: cut.Keep, InOrder: try < orderedTries}
 		err := t.remove(ctx, r, func(v *storage.View) ([]rows.StoredTask, error) {
-			m, err := queues.ViewMeta(v, t.ID())
+			m, err := views.Meta(v, t.ID())
 			if err != nil || m == nil || m.Droppable() <= cut.Keep {
 				return nil, err
 			}
@@ -219,7 +219,7 @@ func (t *trimmer) cutDead(ctx context.Context, cut bound.Cut) (oldest int64, err
 	err = svc.WithPage(ctx, func() error {
 		began := svc.Monotonic()
 		dead, err := job.View(ctx, t.Partition, func(v *storage.View) ([]rows.DeadSince, error) {
-			m, err := queues.ViewMeta(v, t.ID())
+			m, err := views.Meta(v, t.ID())
 			if err != nil || m == nil || m.Counts.Dead <= cut.Keep {
 				return nil, err
 			}

@@ -6,10 +6,10 @@ import (
 	"sync"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/handling"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -85,7 +85,7 @@ func findHandlers(v rows.View, uid uint64, req *v1.WithdrawHandlersRequest) (*pa
 		state handling.State
 	}
 	found, err := readAhead(v, len(req.GetIds()), func(v rows.View, i int) (h handler, err error) {
-		id, err := queues.ParseUUID(req.GetIds()[i])
+		id, err := apierr.ParseUUID(req.GetIds()[i])
 		if err == nil {
 			h.task, h.state, err = handling.Find(v, uid, id)
 		}

@@ -8,9 +8,10 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/internal/matching/handling"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
@@ -65,7 +66,7 @@ func groupBy[T any, K comparable](all []T, key func(T) K) map[K][]T {
 func readEach[T any](ctx context.Context, svc *Service, at routing.Partition, n int, read func(v rows.View, uid uint64, i int) (T, error)) ([]T, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTime)
 	defer cancel()
-	return queues.ViewStored(ctx, svc.Queues, at, func(v *storage.View, uid uint64) ([]T, error) {
+	return views.Stored(ctx, svc.Queues, at, func(v *storage.View, uid uint64) ([]T, error) {
 		return readAhead(v, n, func(v rows.View, i int) (T, error) { return read(v, uid, i) })
 	})
 }
@@ -137,7 +138,7 @@ func (svc *Service) searchNamespace(ctx context.Context, namespace string, all [
 func (svc *Service) searchOutbox(ctx context.Context, source routing.Partition, all []*sighting) {
 	ctx, cancel := context.WithTimeout(ctx, callTime)
 	defer cancel()
-	unsent, err := queues.ViewStored(ctx, svc.Queues, source, func(v *storage.View, uid uint64) ([]bool, error) {
+	unsent, err := views.Stored(ctx, svc.Queues, source, func(v *storage.View, uid uint64) ([]bool, error) {
 		lanes, err := rows.Lanes(v, uid)
 		if err != nil {
 			return nil, err
@@ -163,7 +164,7 @@ func (svc *Service) searchQueue(ctx context.Context, root routing.Partition, all
 		}
 		return ""
 	}
-	for _, at := range job.Siblings(root, 0, max(queues.CountsOf(row).GetRead(), row.GetLeftPartitions())) {
+	for _, at := range job.Siblings(root, 0, max(queuerow.CountsOf(row).GetRead(), row.GetLeftPartitions())) {
 		all = missing(all)
 		if len(all) == 0 {
 			break

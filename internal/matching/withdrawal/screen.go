@@ -13,7 +13,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/handling"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/retry/pace"
@@ -151,7 +151,7 @@ func (s *Screen) findObsolete(ctx context.Context) error {
 		return err
 	}
 	handlers := slices.Collect(maps.Keys(s.failed))
-	for _, at := range job.Siblings(s.at, 0, queues.CountsOf(row).GetRead()) {
+	for _, at := range job.Siblings(s.at, 0, queuerow.CountsOf(row).GetRead()) {
 		obsolete, err := readEach(ctx, s.svc, at, len(handlers), func(v rows.View, uid uint64, i int) (bool, error) {
 			return handling.IsObsolete(v, uid, handlers[i].ID, s.failed[handlers[i]], s.surelyTakes)
 		})

@@ -13,7 +13,6 @@ import (
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/internal/base/text"
 	"github.com/switchyard-dev/switchyard/internal/matching/convert"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 )
 
 // Hints that lead from a queue to its dead letters, and from those to the command that sends them back. If a lookup fails,
@@ -181,7 +180,7 @@ func deadOf(ctx context.Context, a *cli.App, conn *cli.Conn, s Selection) (tasks
 		page, _ := conn.Tasks.ListTasks(ctx, &v1.ListTasksRequest{Namespace: a.Namespace, Queue: s.Queue, Filter: filter, PageSize: cli.PageSize, ScanLimit: hintScanLimit})
 		tasks = page.GetTasks()
 	}
-	queues.FillDeaths(tasks...) // The server may be older.
+	convert.FillDeaths(tasks...) // The server may be older.
 	return slices.DeleteFunc(tasks, func(t *v1.Task) bool { return len(s.IDs) > 0 && t.GetDeath() == nil })
 }
 

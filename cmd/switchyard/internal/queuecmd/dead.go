@@ -15,7 +15,7 @@ import (
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/taskcmd"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/base/text"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 )
 
 func newQueueDeadCommand(a *cli.App) *cobra.Command {
@@ -271,7 +271,7 @@ func redrive(ctx context.Context, a *cli.App, sparing taskcmd.Sparing, req *v1.R
 	// The other forms promise what an operation does not: all IDs or none, the longest dead first, dead letters too.
 	if req.GetAll() && req.GetLimit() == 0 && req.GetToQueue() == "" {
 		op, err := taskcmd.RunOperation(ctx, a, update, taskcmd.Following{Impatient: true})
-		return op.GetChanged(), op.GetHandled() + queues.Skipped(op, v1.Skip_REASON_HANDLED), err
+		return op.GetChanged(), op.GetHandled() + convert.Skipped(op, v1.Skip_REASON_HANDLED), err
 	}
 	resp, err := a.Queues().RedriveDeadTasks(ctx, req)
 	// The call works in chunks, and has ended before the server could say how far it got.

@@ -10,7 +10,7 @@ import (
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/hints"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/taskcmd"
 	"github.com/switchyard-dev/switchyard/internal/base/text"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 )
 
 func newQueuePurgeCommand(a *cli.App) *cobra.Command {
@@ -38,7 +38,7 @@ To delete only some tasks, use "task update --drop".`,
 			}
 			// This is the operation behind keep_dead_letters. Starting it here works with older servers too, and lets
 			// the command show progress and stop it.
-			req := queues.DropWaiting(args[0])
+			req := convert.DropWaiting(args[0])
 			if dead {
 				req.Filter, req.All = nil, true
 			}
@@ -50,7 +50,7 @@ To delete only some tasks, use "task update --drop".`,
 				return err
 			}
 			defer taskcmd.HintLeftOut(c.Context(), a, hints.Selection{Queue: args[0], Filter: req.GetFilter()}, req)
-			kept := queues.Skipped(op, v1.Skip_REASON_STARTED)
+			kept := convert.Skipped(op, v1.Skip_REASON_STARTED)
 			started := kept + op.GetStarted()
 			defer sparing.ReportStarted(a, started)
 			if left := op.GetSkipped() - kept; left > 0 && !dead {

@@ -12,7 +12,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 )
 
 // lookup lets a command that takes QUEUE ID name its task in other ways.
@@ -71,7 +71,7 @@ func resolveTask(a *cli.App, c *cobra.Command, args []string) ([]string, error) 
 }
 
 func isTaskID(word string) bool {
-	_, err := queues.ParseUUID(word)
+	_, err := apierr.ParseUUID(word)
 	return err == nil
 }
 

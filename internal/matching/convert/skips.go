@@ -1,4 +1,4 @@
-package queues
+package convert
 
 import (
 	"slices"

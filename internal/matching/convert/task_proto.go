@@ -1,11 +1,10 @@
-package queues
+package convert
 
 import (
 	"cmp"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/errorgroup"
-	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/search"
@@ -26,7 +25,7 @@ func EndedTask(f *rows.Found, id routing.Partition) *v1.Task {
 	if d := f.Departure; d != nil {
 		dead := rows.Found{StoredTask: rows.StoredTask{State: rows.StoredDead, Attempt: d.Attempts, Cause: d.Cause}, LastError: d.Error}
 		t.DeadLetterQueue, t.Kind, t.Attempt, t.DeadAt, t.Death = d.To, d.Kind, d.Attempts, Timestamp(d.DeadAt), deathProto(&dead, id.Queue)
-		t.LastError, t.ErrorHeadline, t.ErrorParts = d.Error, errorgroup.TypedHeadline(d.Parts.Type, d.Error), convert.ErrorPartsProto(d.Parts)
+		t.LastError, t.ErrorHeadline, t.ErrorParts = d.Error, errorgroup.TypedHeadline(d.Parts.Type, d.Error), ErrorPartsProto(d.Parts)
 	}
 	k := f.Kept
 	if k == nil {
@@ -38,7 +37,7 @@ func EndedTask(f *rows.Found, id routing.Partition) *v1.Task {
 	if f.Ended == rows.EndingNone {
 		t.CompletedAt = Timestamp(k.CompletedAt)
 	} else if f.Departure == nil && f.LastError != "" {
-		t.LastError = validText(f.LastError)
+		t.LastError = ValidText(f.LastError)
 		t.ErrorHeadline = errorgroup.TypedHeadline(f.ErrorType, t.LastError)
 	}
 	if k.HasResult() {
@@ -48,7 +47,7 @@ func EndedTask(f *rows.Found, id routing.Partition) *v1.Task {
 		t.ResultState = v1.ResultState_RESULT_STATE_EXPIRED
 	}
 	if f.Body.Kind != "" {
-		convert.Describe(&f.Body, t)
+		Describe(&f.Body, t)
 	}
 	return t
 }
@@ -60,9 +59,9 @@ func TaskProto(f *rows.Found, id routing.Partition, maxAttempts int32, c search.
 	if f.Gone {
 		return t
 	}
-	convert.Describe(&f.Body, t)
+	Describe(&f.Body, t)
 	t.Attempt, t.LastError = f.Attempt, f.LastError
-	t.FailureHandler = convert.HandlerRef(f.HandlerLink())
+	t.FailureHandler = HandlerRef(f.HandlerLink())
 	if t.Death = deathProto(f, id.Queue); t.Death != nil {
 		t.LastError = t.Death.Error
 	}
@@ -99,18 +98,18 @@ func TaskProto(f *rows.Found, id routing.Partition, maxAttempts int32, c search.
 	return t
 }
 
-// ErrorPartsProto returns Task.error_parts, or nil. Of the error that a dead letter has brought along, only the type is known.
-func ErrorPartsProto(v rows.View, uid uint64, f *rows.Found) (*v1.TaskError, error) {
+// LastErrorProto returns Task.error_parts, or nil. Of the error that a dead letter has brought along, only the type is known.
+func LastErrorProto(v rows.View, uid uint64, f *rows.Found) (*v1.TaskError, error) {
 	if f.Departure != nil {
-		return convert.ErrorPartsProto(f.Departure.Parts), nil
+		return ErrorPartsProto(f.Departure.Parts), nil
 	} else if f.Gone {
 		return nil, nil
 	}
 	if d, ok := f.Death(); ok && f.State != rows.StoredDead {
-		return convert.ErrorPartsProto(rows.ErrorParts{Type: d.ErrorType}), nil
+		return ErrorPartsProto(rows.ErrorParts{Type: d.ErrorType}), nil
 	}
 	parts, err := rows.LastErrorParts(v, uid, &f.StoredTask)
-	return convert.ErrorPartsProto(parts), err
+	return ErrorPartsProto(parts), err
 }
 
 // deathProto returns nil unless a task of the queue is dead or counts as dead.
