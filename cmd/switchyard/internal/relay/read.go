@@ -25,12 +25,14 @@ type position struct {
 	snapshot *string
 }
 
-// pageOf makes the query for a page. Its first row has the position that follows a page that is not full, and the time.
+// pageOf makes the query for a page. One extra row, the head, has the database's time, and the cursor and snapshot that follow a page
+// that is not full. It comes from the same statement, so that its snapshot is exactly the one in which the page was read.
 func pageOf(candidates, cursor string) string {
-	return fmt.Sprintf(`SELECT true AS head, (%s)::bigint AS seq, 0::bigint, pg_current_snapshot()::text, '', 0::bigint, '', '', NULL, NULL, '', statement_timestamp()
+	return fmt.Sprintf(`SELECT true AS head, (%s)::bigint AS seq, 0::bigint, '', '', 0::bigint, '', '', NULL, NULL, '', statement_timestamp(),
+		pg_current_snapshot()::text AS snapshot
 	UNION ALL (SELECT false, seq, total, lane, queue, (date_part('epoch', statement_timestamp() - created_at) * 1e6)::bigint, id::text, kind, payload::text,
 		nullif(CASE WHEN options ? 'firstAddedAt' THEN options - 'firstAddedAt' ELSE options END - 'namespace', '{}')::text,
-		coalesce(options ->> 'namespace', ''), CASE WHEN options ? 'unique' THEN `+contentTime+` END
+		coalesce(options ->> 'namespace', ''), CASE WHEN options ? 'unique' THEN `+contentTime+` END, ''::text
 		FROM (SELECT *, sum(bytes) OVER (ORDER BY seq) AS total FROM (%s ORDER BY seq LIMIT %d) c) p WHERE total - bytes < %d ORDER BY seq)`,
 		cursor, candidates, pageRows, pageBytes)
 }
@@ -55,23 +57,24 @@ func seconds(s float64) time.Duration {
 
 func (o *outcome) read(ctx context.Context, tx pgx.Tx, query string, args []any) error {
 	var (
-		head                         bool
-		seq, total                   int64
-		ageMicros                    int64
-		lane, queue, id, kind, meant string
-		payload, options             []byte
-		at                           pgtype.Timestamptz
-		now                          time.Time
+		head                             bool
+		seq, total                       int64
+		ageMicros                        int64
+		lane, queue, id, kind, namespace string
+		snapshot                         string
+		payload, options                 []byte
+		at                               pgtype.Timestamptz
+		now                              time.Time
 	)
 	o.readAt = time.Now()
 	rows, _ := tx.Query(ctx, query, args...) // ForEachRow returns its error.
-	_, err := pgx.ForEachRow(rows, []any{&head, &seq, &total, &lane, &queue, &ageMicros, &id, &kind, &payload, &options, &meant, &at}, func() error {
+	_, err := pgx.ForEachRow(rows, []any{&head, &seq, &total, &lane, &queue, &ageMicros, &id, &kind, &payload, &options, &namespace, &at, &snapshot}, func() error {
 		if head {
-			o.next = position{seq, new(lane)}
+			o.next = position{cursor: seq, snapshot: new(snapshot)}
 			now = at.Time
 			return nil
 		}
-		r := &row{seq: seq, lane: lane, queue: queue, namespace: meant, age: seconds(float64(ageMicros) / 1e6), contentAt: at.Time}
+		r := &row{seq: seq, lane: lane, queue: queue, namespace: namespace, age: seconds(float64(ageMicros) / 1e6), contentAt: at.Time}
 		r.decode(id, kind, payload, options)
 		o.rows = append(o.rows, r)
 		o.full = o.full || len(o.rows) == pageRows || total >= pageBytes
