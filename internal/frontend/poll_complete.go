@@ -15,8 +15,8 @@ const completingWait = time.Second
 
 // checkedCompletions is what is left to know of a poll's completions once the invalid ones are taken out of it.
 type checkedCompletions struct {
-	asked bool
-	n     int
+	asked bool // the poll had the field, so its answer needs one too
+	n     int  // all completions, valid or not
 	bad   faults
 }
 
@@ -43,7 +43,8 @@ func (f *Frontend) checkPollCompletions(ctx context.Context, c *call, poll *v1.P
 	if checked.bad, err = f.checkCompletions(ctx, c, req); err != nil {
 		return checked, err
 	}
-	if req.LeaseTokens = right(req.LeaseTokens, checked.bad); len(req.LeaseTokens) == 0 {
+	req.LeaseTokens = right(req.LeaseTokens, checked.bad)
+	if len(req.LeaseTokens) == 0 {
 		poll.Complete = nil
 	}
 	return checked, nil

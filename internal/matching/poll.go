@@ -52,11 +52,11 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 	if id.Sticky != "" && req.GetQueueMustExist() {
 		op = opEnd // for a sticky queue, the only difference is that this creates nothing
 	}
-	riders := e.prepareCompletions(ctx, id, preq.GetComplete())
+	acks := e.prepareCompletions(ctx, id, preq.GetComplete())
 	counts, err := e.enter(ctx, h, id, op, func(to *runner.Runner) error {
 		r = to
 		return e.polls.enter(preq.GetPollId(), r, p, func() error {
-			return riders.submitBefore(e.Env, func() error { return r.Submit(p, h.GetForward() != v1.Forward_FORWARD_TO_CHILD) })
+			return acks.submitBefore(e.Env, func() error { return r.Submit(p, h.GetForward() != v1.Forward_FORWARD_TO_CHILD) })
 		})
 	})
 	if err != nil {
@@ -69,7 +69,7 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 	}
 	r.Status.PolledAt.Store(e.Monotonic())
 	defer func() { r.Status.PolledAt.Store(e.Monotonic()) }()
-	if !riders.wait(ctx) {
+	if !acks.wait(ctx) {
 		wait = 0 // The caller has to see to the rest.
 	}
 	var over <-chan time.Time // never for a poll that does not wait: the partition ends it
@@ -91,10 +91,10 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 	}
 	countPoll(r, p, call.elsewhere, ctx.Err())
 	if call.mayHaveLost {
-		return e.askToAbandon(&riders), nil
+		return e.askToAbandon(&acks), nil
 	}
 	if p.Err != nil && len(p.Granted) > 0 {
-		return e.undelivered(req, &riders, p.Err)
+		return e.undelivered(req, &acks, p.Err)
 	}
 	if p.Err != nil {
 		return nil, p.Err
@@ -102,11 +102,11 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 	resp := call.elsewhere
 	if resp == nil {
 		if resp, err = e.pollResponse(r, p); err != nil {
-			return e.undelivered(req, &riders, err)
+			return e.undelivered(req, &acks, err)
 		}
 		if err := cmp.Or(e.addCheckpoints(ctx, r, p, resp.Tasks), e.AddJournals(ctx, r, p, resp.Tasks)); err != nil {
 			e.UndoPoll(id.Namespace, id.Queue, resp.Tasks, nil)
-			return e.undelivered(req, &riders, err)
+			return e.undelivered(req, &acks, err)
 		}
 	}
 	stale, head := p.Stale, p.Head
@@ -124,13 +124,13 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 			e.Background(giveBack)
 		}
 		if len(tasks) > 0 && req.GetPollId() != "" {
-			return e.askToAbandon(&riders), nil // Giving them back may fail.
+			return e.askToAbandon(&acks), nil // Giving them back may fail.
 		}
 		return nil, err
 	}
 	return &v1.PartitionPollTasksResponse{
 		Response: resp, Counts: counts, Stale: stale, TaskWaited: int64(head.Waited), TaskPriority: head.Priority,
-		Completed: riders.done, CompletedUnsure: riders.unsure,
+		Completed: acks.done, CompletedUnsure: acks.unsure,
 	}, nil
 }
 

@@ -24,7 +24,7 @@ type pollCompletions struct {
 // completionPart is the share of one partition.
 type completionPart struct {
 	runner *runner.Runner
-	items  []int
+	items  []int // indexes into the request
 	settle *partition.Settle
 	sent   bool
 }
@@ -76,6 +76,7 @@ func (e *Engine) prepareCompletions(ctx context.Context, polled routing.Partitio
 }
 
 // submitBefore submits the completions that have not been sent yet, and then calls poll.
+// Both happen in one runner.Group, so that the completions and the new leases can share a sync. poll must not block.
 func (c *pollCompletions) submitBefore(env *runner.Env, poll func() error) error {
 	if len(c.parts) == 0 {
 		return poll()
@@ -97,6 +98,7 @@ func (c *pollCompletions) wait(ctx context.Context) bool {
 			continue
 		}
 		if runner.Wait(ctx, p.settle) != nil {
+			// The write may still take effect, and the partition may still use the request, which therefore is not reused.
 			c.unsure = true
 			continue
 		}

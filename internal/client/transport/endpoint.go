@@ -20,8 +20,8 @@ const (
 	// That is within 3.5 s, by when a silent master has been replaced.
 	watchEvery    = 700 * time.Millisecond
 	silentPeriods = 4
-	// shunFor is how long hints at a node are ignored after a call has failed there.
-	shunFor = time.Second
+	// avoidFor is how long hints at a node are ignored after a call has failed there.
+	avoidFor = time.Second
 	// askNameEvery is how many periods pass before a node that has not told its name is asked again.
 	askNameEvery = 5
 )
@@ -53,7 +53,7 @@ func newEndpoint(n *Nodes, address string) *endpoint {
 		if err != nil {
 			return nil, err
 		}
-		return watched{c, &e.traffic}, nil
+		return countingConn{c, &e.traffic}, nil
 	})
 	e.link = link.NewClient(o)
 	return e
@@ -69,16 +69,17 @@ func (e *endpoint) invoke(ctx context.Context, method string, args, reply any, o
 	return err
 }
 
-func (e *endpoint) shunned() bool {
+// avoided reports whether hints at the endpoint are ignored for now.
+func (e *endpoint) avoided() bool {
 	at := e.failedAt.Load()
-	return e.silent.Load() || (at != nil && time.Since(*at) < shunFor)
+	return e.silent.Load() || (at != nil && time.Since(*at) < avoidFor)
 }
 
 // wanted reports whether the address is still listed, or has calls to finish.
 func (e *endpoint) wanted() bool { return !e.unlisted.Load() || e.calls.Load() > 0 }
 
-// keep keeps the endpoint connected.
-func (e *endpoint) keep() {
+// stayConnected reconnects with backoff for as long as the endpoint is wanted.
+func (e *endpoint) stayConnected() {
 	defer e.link.Close()
 	n := e.nodes
 	first := pace.Doubling(50*time.Millisecond, 2*time.Second)
@@ -96,7 +97,7 @@ func (e *endpoint) keep() {
 			e.connected = false
 			e.name = ""
 		})
-		n.lookAgain()
+		n.resolveAgain()
 		if !pause.Sleep(n.life) {
 			return
 		}
@@ -109,7 +110,7 @@ func (e *endpoint) watch(conn link.Connection) {
 	ticker := time.NewTicker(watchEvery)
 	defer ticker.Stop()
 	named := e.askName()
-	var heard, others int64
+	var lastTraffic, othersTraffic int64
 	for period, quiet := 0, 0; e.wanted(); period++ {
 		select {
 		case <-e.nodes.life.Done():
@@ -118,8 +119,8 @@ func (e *endpoint) watch(conn link.Connection) {
 			return
 		case <-ticker.C:
 		}
-		if now := e.traffic.Load(); now != heard || (quiet == 0 && e.calls.Load() == 0) {
-			heard = now
+		if now := e.traffic.Load(); now != lastTraffic || (quiet == 0 && e.calls.Load() == 0) {
+			lastTraffic = now
 			quiet = 0
 		} else {
 			quiet++
@@ -127,12 +128,16 @@ func (e *endpoint) watch(conn link.Connection) {
 		e.setSilent(quiet > 1)
 		switch {
 		case quiet == 0:
-			named = named || (period%askNameEvery == 0 && e.askName())
+			if !named && period%askNameEvery == 0 {
+				named = e.askName()
+			}
 		case quiet == 1:
 			e.link.Ping()
 		default:
-			before := others
-			if others = e.pingOthers(); quiet >= silentPeriods && others != before {
+			before := othersTraffic
+			othersTraffic = e.pingOthers()
+			// The connection is closed only while another one shows life. If all are silent, its calls have nowhere better to go.
+			if quiet >= silentPeriods && othersTraffic != before {
 				_ = conn.Close()
 			}
 		}
@@ -173,14 +178,14 @@ func (e *endpoint) askName() bool {
 	return !failed(err)
 }
 
-// watched counts the signs that a connection is alive: whatever is read, and the progress of a large write, behind which a ping
+// countingConn counts the signs that a connection is alive: whatever is read, and the progress of a large write, behind which a ping
 // has to wait. Small writes prove nothing, because the kernel buffers them for a long time.
-type watched struct {
+type countingConn struct {
 	net.Conn
 	traffic *atomic.Int64
 }
 
-func (w watched) Read(p []byte) (int, error) {
+func (w countingConn) Read(p []byte) (int, error) {
 	n, err := w.Conn.Read(p)
 	if n > 0 {
 		w.traffic.Add(1)
@@ -188,7 +193,7 @@ func (w watched) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (w watched) Write(p []byte) (sent int, err error) {
+func (w countingConn) Write(p []byte) (sent int, err error) {
 	const large, piece = 16 << 10, 128 << 10 // TLS writes at most about the first at once.
 	for n := 0; sent < len(p) && err == nil; sent += n {
 		if n, err = w.Conn.Write(p[sent:min(len(p), sent+piece)]); n >= large {

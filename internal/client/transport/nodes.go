@@ -82,6 +82,7 @@ func (n *Nodes) Close() error {
 	return nil
 }
 
+// open starts the resolver. It runs once, at the first call or in Close.
 func (n *Nodes) open() {
 	n.begun, n.begin = context.WithTimeout(n.life, firstDial)
 	if n.life.Err() != nil {
@@ -105,8 +106,8 @@ func (n *Nodes) open() {
 	})
 }
 
-// lookAgain has the target resolved again. gRPC's resolver for DNS does that at most every 30 s.
-func (n *Nodes) lookAgain() {
+// resolveAgain has the target resolved again. gRPC's resolver for DNS does that at most every 30 s.
+func (n *Nodes) resolveAgain() {
 	select {
 	case n.lookup <- struct{}{}:
 	default:
@@ -144,7 +145,7 @@ func (a addresses) UpdateState(s resolver.State) error {
 			if n.endpoints[address] == nil {
 				e := newEndpoint(n, address)
 				n.endpoints[address] = e
-				n.running.Go(e.keep)
+				n.running.Go(e.stayConnected)
 			}
 		}
 	})
@@ -179,6 +180,9 @@ func (n *Nodes) Invoke(ctx context.Context, method string, args, reply any, opts
 }
 
 // InvokeFor is Invoke for a call to the queue of route, which may be nil.
+//
+// It tries the hinted node, then the balancer's choice, then gRPC. It goes on to the next only if the request was certainly not
+// sent, so it never repeats a call that may have taken effect.
 func (n *Nodes) InvokeFor(ctx context.Context, route *Route, method string, args, reply any, opts ...grpc.CallOption) error {
 	n.start.Do(n.open)
 	if n.begun.Err() == nil {
@@ -223,9 +227,9 @@ func (n *Nodes) hinted(route *Route, request any) *endpoint {
 	name := cmp.Or(route.owner(request), n.guess.owner(request))
 	e := (*n.named.Load())[name]
 	if e == nil && name != "" {
-		n.lookAgain() // It may be a new node.
+		n.resolveAgain() // It may be a new node.
 	}
-	if e == nil || e.shunned() {
+	if e == nil || e.avoided() {
 		return nil
 	}
 	return e

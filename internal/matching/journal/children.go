@@ -174,8 +174,8 @@ func (r *Run) gathered(s *entry) {
 	r.save(s, rows.StepFailed)
 }
 
-// giveUp ends a gather at its deadline. The children that are left fail.
-func (r *Run) giveUp(s *entry) {
+// timeOutGather ends a gather at its deadline. The children that are left fail.
+func (r *Run) timeOutGather(s *entry) {
 	r.failWaiting(s, rows.ErrorParts{Type: api.ErrorTimeout, Message: "it did not end within the timeout of the step, and was cancelled"})
 	if s.Ended < s.Children { // A repair has removed one.
 		s.Error = rows.ErrorParts{Type: api.ErrorInvalidStep, Message: "the record of a child is lost; redrive the task from this step"}

@@ -39,8 +39,8 @@ func (r *Run) continueAsNew(req *Record) error {
 		r.discardSignalOf(s)
 		r.discard(s)
 	}
-	r.mark(rows.TieSteps)
-	r.mark(rows.TieParallel)
+	r.setFlag(rows.TieSteps)
+	r.setFlag(rows.TieParallel)
 	r.edit.Continued = true
 	r.head.Epoch++
 	r.advance()

@@ -35,6 +35,7 @@ func (r *Run) Record(req *Record) (*result, error) {
 	return &result{Step: step, Attempt: r.lease.Attempt}, nil
 }
 
+// recordParallel is Record for a worker that can have several open waits.
 func (r *Run) recordParallel(req *Record) (*result, error) {
 	r.OldFormat = false // The frontend has checked the level.
 	r.edit.WaitUntil = new(int64(0))
@@ -58,6 +59,7 @@ func (r *Run) recordParallel(req *Record) (*result, error) {
 	return &result{Step: step, Attempt: r.lease.Attempt, Order: new(r.state.Order), Warning: r.newWarning()}, nil
 }
 
+// recordCall stores what a record says about its step. A record without a name has none.
 func (r *Run) recordCall(req *Record) (step *v1.Step, err error) {
 	switch {
 	case req.GetName() == "":
@@ -66,7 +68,7 @@ func (r *Run) recordCall(req *Record) (step *v1.Step, err error) {
 		}
 		return nil, nil
 	case req.GetUnrecorded():
-		r.mark(rows.TieSteps)
+		r.setFlag(rows.TieSteps)
 		r.noteFailure(req.GetName())
 		r.state.Unrecorded = true
 		return nil, nil
@@ -76,7 +78,7 @@ func (r *Run) recordCall(req *Record) (step *v1.Step, err error) {
 		step, err = r.recordStep(req)
 	}
 	if err == nil && r.needsParallel(req, step) {
-		r.mark(rows.TieParallel)
+		r.setFlag(rows.TieParallel)
 	}
 	return step, err
 }
@@ -107,7 +109,7 @@ func (r *Run) recordStep(req *Record) (*v1.Step, error) {
 	}
 	isNew := s == nil || (s.State == rows.StepRetrying && (req.GetMaxAttempts() == 0 || req.GetAttempt() > s.replay.Failures))
 	if isNew {
-		if why := r.objection(s, req); why != "" {
+		if why := r.whyInvalid(s, req); why != "" {
 			return nil, refusal(reason.InvalidStep, "%s", why)
 		}
 		if s == nil {
@@ -151,8 +153,8 @@ func (r *Run) abandon(req *Record) (*v1.Step, error) {
 	return forWorker(r.row(s)), nil
 }
 
-// objection says why a step cannot be stored, or returns "". old is what an earlier attempt has left of it, or nil.
-func (r *Run) objection(old *entry, req *Record) string {
+// whyInvalid says why a step cannot be stored, or returns "". old is what an earlier attempt has left of it, or nil.
+func (r *Run) whyInvalid(old *entry, req *Record) string {
 	entries := 1
 	children := req.GetChildren()
 	if req.GetType() == v1.StepType_STEP_TYPE_GATHER {
@@ -183,13 +185,13 @@ func (r *Run) begin(s *entry, req *Record) {
 	if s.Attempts == 1 {
 		s.StartedAt = r.Wall - int64(req.GetElapsed().AsDuration())
 	}
-	r.count(req)
+	r.countAttempt(req)
 	s.replay.Order = 0
 	state := rows.StepWaiting
 	wait := req.GetWait().AsDuration()
 	switch s.Type {
 	case rows.StepRun:
-		state, wait = r.ran(s, req)
+		state, wait = r.storeOutcome(s, req)
 	case rows.StepAdd:
 		state = rows.StepCompleted
 		if s.Task.Queue == "" { // One that was abandoned may have its task.
@@ -206,8 +208,8 @@ func (r *Run) begin(s *entry, req *Record) {
 	r.save(s, state)
 }
 
-// count lets the attempts count anew after a success. A step that deals with a failure gets all of them too.
-func (r *Run) count(req *Record) {
+// countAttempt lets the attempts count anew after a success. A step that deals with a failure gets all of them too.
+func (r *Run) countAttempt(req *Record) {
 	succeeds := req.GetError() == nil
 	follows := req.GetAfterFailure()
 	if (r.head.Failed && follows) || (!r.head.Failed && succeeds) {
@@ -226,8 +228,8 @@ func (r *Run) advance() {
 	r.head.Advances++
 }
 
-// ran stores the outcome of a function. It returns the state of the step, and how long that waits.
-func (r *Run) ran(s *entry, req *Record) (rows.StepState, time.Duration) {
+// storeOutcome stores the outcome of a function. It returns the state of the step, and how long that waits.
+func (r *Run) storeOutcome(s *entry, req *Record) (rows.StepState, time.Duration) {
 	if req.GetError() == nil {
 		s.Value = convert.Value(req.GetValue()).Pack()
 		s.Error = rows.ErrorParts{Type: s.Error.Type, Message: s.Error.Message}

@@ -34,15 +34,16 @@ type Run struct {
 	lease *rows.Lease // under which the edit is made, or nil
 	err   error
 
+	// head is the journal's summary row with the changes of this run, and stored is that row as it was read.
 	head, stored rows.Journal
 	// These are parts of the head.
 	state  rows.RunState
-	waits  []rows.OpenWait
-	unread []rows.UnreadMessage
+	waits  []rows.OpenWait      // sorted by deadline
+	unread []rows.UnreadMessage // sorted by number
 
-	body    *rows.Body   // once it has been read
-	content *v1.TaskSpec // with which the task continues
-	steps   map[uint64]*entry
+	body    *rows.Body               // once it has been read
+	content *v1.TaskSpec             // with which the task continues
+	steps   map[uint64]*entry        // nil for one that was discarded
 	names   map[rows.StepName]uint64 // of new entries
 	edit    rows.JournalEdit
 	// Effort is about how many bytes have been read.
@@ -108,12 +109,13 @@ func (r *Run) row(s *entry) *rows.Step {
 	return &s.Step
 }
 
+// completeHead copies the decoded parts of the head back into its row.
 func (r *Run) completeHead() {
 	r.head.Waiting = 0
 	if len(r.waits) > 0 {
 		r.head.Waiting = r.waits[0].Number
 	}
-	// Nothing would remove the head of a task that is not marked.
+	// Nothing would remove the head of a task that has neither flag.
 	if !r.OldFormat && (r.edit.Flags != 0 || r.task.Ties.Has(rows.TieSteps|rows.TieLogged)) {
 		r.head.Extend(r.state, r.waits, r.unread)
 	}
@@ -141,7 +143,8 @@ func (r *Run) newBody() []byte {
 	return b.Append(nil)
 }
 
-func (r *Run) mark(flag rows.TieFlags) {
+// setFlag gives the task a flag in the same write as the edit, unless it has it.
+func (r *Run) setFlag(flag rows.TieFlags) {
 	if !r.task.Ties.Has(flag) {
 		r.edit.Flags |= flag
 	}
@@ -168,6 +171,8 @@ func (r *Run) step(number uint64) *entry {
 	return nil
 }
 
+// remember returns the one entry that the run has for a row, or nil if it has discarded it. Every read of an entry passes through
+// here, which is why a run sees its own changes.
 func (r *Run) remember(row *rows.Step) *entry {
 	s, known := r.steps[row.Number]
 	if !known {
@@ -210,7 +215,7 @@ func (r *Run) between(from, to uint64) (all []*entry) {
 
 // append adds an entry, which the caller has yet to save.
 func (r *Run) append(name string, kind rows.StepType) *entry {
-	r.mark(rows.TieSteps)
+	r.setFlag(rows.TieSteps)
 	r.head.Last++
 	r.head.Entries++
 	s := &entry{Step: rows.Step{Seq: r.task.Seq, Number: r.head.Last, Name: name, Type: kind, Epoch: r.head.Epoch, StartedAt: r.Wall}}
@@ -226,6 +231,7 @@ func (r *Run) append(name string, kind rows.StepType) *entry {
 }
 
 // save notes that an entry has changed, and gives it a state.
+// Every change of an entry has to end here, which keeps the head's size and its list of waits in step with the entries.
 func (r *Run) save(s *entry, state rows.StepState) {
 	if s.State != state && s.Type.Called() {
 		r.enter(s, state)
@@ -273,6 +279,7 @@ func (r *Run) noteFailure(name string) {
 	r.state.Unrecorded = false
 }
 
+// discard deletes an entry with its index row, and subtracts it from the head.
 func (r *Run) discard(s *entry) {
 	if s.State == rows.StepWaiting {
 		r.closeWait(s.Number)

@@ -119,7 +119,7 @@ func (r *Run) resolve(s *entry) {
 		r.gathered(s)
 	case r.Time < s.Deadline:
 	case s.Type == rows.StepGather:
-		r.giveUp(s)
+		r.timeOutGather(s)
 	case s.Type == rows.StepRun:
 		r.save(s, rows.StepRetrying)
 		r.number(s)

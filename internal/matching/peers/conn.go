@@ -20,7 +20,7 @@ type connection struct {
 	stream *link.Client // nil for none
 	level  *feature.Gate
 	client *Client
-	gone   time.Time // when its node went, zero while it is there; of the goroutine only
+	gone   time.Time // when its node went, zero while it is there; used only by Peers.run
 }
 
 // lastAnswer lets a poll that is cancelled bring back the tasks that it has just leased, so that they can be released.

@@ -70,12 +70,12 @@ type Peers struct {
 	here atomic.Pointer[Engine]
 
 	disagreeing atomic.Int64                 // see Disagreeing
-	told        map[string]membership.Spread // of nodes that disagree; of the goroutine only
+	told        map[string]membership.Spread // of nodes that disagree; used only by Peers.run
 
-	silent    []string // see SetSilent; of the goroutine only
+	silent    []string // see SetSilent; used only by Peers.run
 	setSilent chan []string
 
-	links map[string]*connection // by address; of the goroutine only
+	links map[string]*connection // by address; used only by Peers.run
 	stop  chan struct{}
 	done  chan struct{}
 	once  sync.Once
@@ -116,7 +116,7 @@ func New(o Options) (*Peers, error) {
 	if o.Logger == nil {
 		o.Logger = slog.Default()
 	}
-	o.DialOptions = append(slices.Clip(o.DialOptions), grpc.WithChainUnaryInterceptor(markAsNode))
+	o.DialOptions = append(slices.Clip(o.DialOptions), grpc.WithChainUnaryInterceptor(addNodeHeader))
 	p := &Peers{
 		o: o, self: o.Members.Self().Name, log: o.Logger,
 		links: map[string]*connection{}, setSilent: make(chan []string), stop: make(chan struct{}), done: make(chan struct{}),
@@ -262,7 +262,7 @@ func (p *Peers) run(sub *membership.Subscription, news storeNews) {
 		shift := p.now.Load().seats.since(&old.seats, p.self)
 		switch {
 		case e == nil:
-		case changed || shift == reseated:
+		case changed || shift == reassigned:
 			(*e).OwnershipChanged()
 		case shift != unmoved:
 			(*e).PartitionsMoved()

@@ -11,11 +11,15 @@ import (
 )
 
 // nodeHeader marks the gRPC calls of nodes. They find owners by themselves, so their calls are never relayed. A relayed call
-// has the mark too, which rules out loops.
+// has the header too, which rules out loops.
 const nodeHeader = "switchyard-node"
 
-func markAsNode(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+func addNodeHeader(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 	return invoke(metadata.AppendToOutgoingContext(ctx, nodeHeader, "1"), method, req, reply, conn, opts...)
+}
+
+func fromNode(ctx context.Context) bool {
+	return len(metadata.ValueFromIncomingContext(ctx, nodeHeader)) > 0
 }
 
 // Partitions is the engine behind a Relay.
@@ -34,7 +38,8 @@ type Relay struct {
 // relay makes a call where it belongs.
 func relay[Req, Resp any](ctx context.Context, r Relay, id routing.Partition, req Req, method func(service, context.Context, Req) (*Resp, error)) (*Resp, error) {
 	// Where the ring decides, a refusal makes the caller refresh its list of nodes.
-	if master := r.Peers.now.Load().seats.owner(id); master == "" || master == r.Peers.self || len(metadata.ValueFromIncomingContext(ctx, nodeHeader)) > 0 {
+	master := r.Peers.now.Load().seats.owner(id)
+	if master == "" || master == r.Peers.self || fromNode(ctx) {
 		return method(r.Partitions, ctx, req)
 	}
 	owner, _, err := r.Peers.Owner(id)

@@ -29,6 +29,8 @@ type seat struct {
 }
 
 // seats says which partitions belong to masters. It never changes. The zero value leaves all of them to the ring.
+//
+// Nodes compute it independently, and may disagree for a moment. That is safe, because the store fences all owners but the newest.
 type seats struct {
 	bySet map[string]seat // only those that a master holds
 	// list has the seats of all replica sets, and ofBucket the index into it, or -1.
@@ -73,19 +75,19 @@ func (s *seats) next(sets []router.Mastership, ofBucket []int32, active []string
 	maps.DeleteFunc(n.deposed, func(_ string, at time.Time) bool { return now.Sub(at) >= successionTime })
 	for i, set := range sets {
 		was := s.bySet[set.ReplicaSet].node
-		holds := slices.Contains(active, set.Master)
+		owns := slices.Contains(active, set.Master)
 		if was != "" && was != set.Master {
 			n.deposed[was] = now
-		} else if was != "" && !holds && !set.Serving {
+		} else if was != "" && !owns && !set.Serving {
 			since, ok := s.vacant[set.ReplicaSet]
 			if !ok {
 				since = now
 			}
-			if holds = now.Sub(since) < successionTime; holds {
+			if owns = now.Sub(since) < successionTime; owns {
 				n.vacant[set.ReplicaSet] = since
 			}
 		}
-		if percent := placement.MasterPercent(set.Placement, now); holds && percent > 0 {
+		if percent := placement.MasterPercent(set.Placement, now); owns && percent > 0 {
 			n.list[i] = seat{set.Master, percent}
 			n.bySet[set.ReplicaSet] = n.list[i]
 		}
@@ -113,14 +115,14 @@ const (
 	movedElsewhere
 	// movedHere: buckets have moved, and may have brought or taken partitions of this node.
 	movedHere
-	// reseated: a replica set has another owner, or a switch has taken a step.
-	reseated
+	// reassigned: a replica set has another owner, or a switch has taken a step.
+	reassigned
 )
 
 // since compares the seats with earlier ones, from the point of view of a node.
 func (s *seats) since(old *seats, self string) (found shift) {
 	if !maps.Equal(s.bySet, old.bySet) {
-		return reseated
+		return reassigned
 	}
 	foreign := func(at seat) bool { return at.node != self && at.percent == 100 }
 	for b := range shard.BucketID(len(s.ofBucket)) {

@@ -67,7 +67,7 @@ func TestSeats_tellMovedBucketsFromNewMasters(t *testing.T) {
 	require.Equal(t, movedHere, in(1).since(old, "b"))
 	require.Equal(t, movedElsewhere, in(1).since(old, "c"))
 	sets[0].Master = "c"
-	require.Equal(t, reseated, in(0).since(old, "b"))
+	require.Equal(t, reassigned, in(0).since(old, "b"))
 }
 
 func TestSeats_findTheBucketOfAKeyWithoutAllocating(t *testing.T) {

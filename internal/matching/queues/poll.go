@@ -143,7 +143,7 @@ func (q *Queues) pollTurn(ctx context.Context, req *v1.PollTasksRequest, turns *
 func (q *Queues) pollFrom(ctx context.Context, e *queueEntry, k *known, id routing.Partition, req *v1.PollTasksRequest, turns *pollTurns) (*v1.PollTasksResponse, error) {
 	preq := &v1.PartitionPollTasksRequest{Header: &v1.PartitionHeader{Partition: id.Number, StickyWorker: id.Sticky, Counts: k.asHeader()}, Request: req}
 	preq.Waited = int64(turns.waited)
-	preq.Complete = turns.completions.board(ctx, id)
+	preq.Complete = turns.completions.split(ctx, id)
 	var resp *v1.PollTasksResponse
 	wait := newPollWait(req.GetWait().AsDuration())
 	err := q.callOwner(ctx, id, func(peer v1.MatchingServiceServer) error {
@@ -154,7 +154,7 @@ func (q *Queues) pollFrom(ctx context.Context, e *queueEntry, k *known, id routi
 		r, err := peer.PartitionPollTasks(ctx, preq)
 		if preq.Complete != nil {
 			preq.Complete = nil
-			turns.completions.landed(ctx, r)
+			turns.completions.handleAnswer(ctx, r)
 		}
 		if err != nil {
 			// Of the errors that callOwner repeats, this one may hide leases.

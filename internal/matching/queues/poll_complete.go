@@ -13,14 +13,17 @@ import (
 )
 
 // pollCompletions takes the completions of a poll to their partitions. Those that have the same owner as the poll's first
-// partition travel with it. The others, and those that come back undone, go in a call of their own beside the poll.
+// partition are piggybacked on it. The others, and those that come back undone, go in a call of their own beside the poll.
+//
+// Invariant: once split has run, each item is either piggybacked or in exactly one separate call, and only that path writes its
+// result. So results needs no lock, and is complete when the poll and the separate calls have returned.
 type pollCompletions struct {
-	q       *Queues
-	req     *v1.CompleteTasksRequest
-	results []*v1.ItemResult
-	begun   bool
-	aboard  []int // the items that are with the poll
-	apart   sync.WaitGroup
+	q           *Queues
+	req         *v1.CompleteTasksRequest
+	results     []*v1.ItemResult
+	begun       bool
+	piggybacked []int // the items that are with the poll
+	separate    sync.WaitGroup
 }
 
 // completeAndPoll is PollTasks for a request with completions.
@@ -32,71 +35,72 @@ func (q *Queues) completeAndPoll(ctx context.Context, req *v1.PollTasksRequest) 
 	}
 	if err != nil {
 		// The error would say that nothing was done. If it lasts, the next poll gets it.
-		c.landed(ctx, nil)
+		c.handleAnswer(ctx, nil)
 		resp = q.emptyInsteadOf(req, err)
 	}
-	c.apart.Wait()
+	c.separate.Wait()
 	resp.Completed = &v1.CompleteTasksResponse{Results: c.results}
 	return resp, nil
 }
 
-// board returns the completions that go with a poll of a partition, and sends the others. It does so once, and then returns nil.
-func (c *pollCompletions) board(ctx context.Context, polled routing.Partition) *v1.CompleteTasksRequest {
+// split returns the completions that go with a poll of a partition, and sends the others. It does so once, and then returns nil.
+func (c *pollCompletions) split(ctx context.Context, polled routing.Partition) *v1.CompleteTasksRequest {
 	if c == nil || c.begun {
 		return nil
 	}
 	c.begun = true
 	var others []int
 	last := int32(-1)
-	near := false
+	sameOwner := false
 	for i, token := range c.req.LeaseTokens {
 		t, ok := routing.ParseToken(token)
-		if ok = ok && t.Sticky == polled.Sticky && t.Partition >= 0 && t.Partition < routing.MaxPartitions; ok && t.Partition != last {
+		ok = ok && t.Sticky == polled.Sticky && t.Partition >= 0 && t.Partition < routing.MaxPartitions
+		if ok && t.Partition != last {
 			id := polled
 			id.Number = t.Partition
 			last = t.Partition
-			near = c.q.sameOwner(id, polled)
+			sameOwner = c.q.sameOwner(id, polled)
 		}
-		if ok && near {
-			c.aboard = append(c.aboard, i)
+		if ok && sameOwner {
+			c.piggybacked = append(c.piggybacked, i)
 		} else {
 			others = append(others, i)
 		}
 	}
-	c.send(ctx, others, false)
-	if c.aboard == nil {
+	c.sendSeparately(ctx, others, false)
+	if c.piggybacked == nil {
 		return nil
 	}
-	return someCompletions(c.req, c.aboard)
+	return someCompletions(c.req, c.piggybacked)
 }
 
-// landed takes the answer to the poll, which is nil after an error.
-func (c *pollCompletions) landed(ctx context.Context, resp *v1.PartitionPollTasksResponse) {
-	if c == nil || c.aboard == nil {
+// handleAnswer takes the answer to the poll, which is nil after an error.
+func (c *pollCompletions) handleAnswer(ctx context.Context, resp *v1.PartitionPollTasksResponse) {
+	if c == nil || c.piggybacked == nil {
 		return
 	}
 	var undone []int
 	done := resp.GetCompleted()
 	ok := &v1.ItemResult{}
-	for n, i := range c.aboard {
+	for n, i := range c.piggybacked {
 		if n < len(done) && done[n] {
 			c.results[i] = ok
 		} else {
 			undone = append(undone, i)
 		}
 	}
-	c.aboard = nil
-	c.send(ctx, undone, resp == nil || resp.CompletedUnsure)
+	c.piggybacked = nil
+	c.sendSeparately(ctx, undone, resp == nil || resp.CompletedUnsure)
 }
 
-// send completes items in the background. repeated says that an earlier try may have done that. An error becomes that of the
+// sendSeparately completes items in the background. repeated says that an earlier try may have done that. An error becomes that of the
 // items, because the poll may have leased tasks.
-func (c *pollCompletions) send(ctx context.Context, items []int, repeated bool) {
+func (c *pollCompletions) sendSeparately(ctx context.Context, items []int, repeated bool) {
 	if items == nil {
 		return
 	}
-	c.apart.Go(func() {
-		ctx, cancel := context.WithTimeout(ctx, apartTime)
+	c.separate.Go(func() {
+		ctx, cancel := context.WithTimeout(ctx, separateTimeout)
 		defer cancel()
 		resp, err := c.q.CompleteTasks(ctx, someCompletions(c.req, items))
 		for n, i := range items {
@@ -112,8 +116,8 @@ func (c *pollCompletions) send(ctx context.Context, items []int, repeated bool) 
 	})
 }
 
-// apartTime is how long the tasks of a poll wait for completions whose partition is in trouble.
-const apartTime = time.Second
+// separateTimeout is how long the tasks of a poll wait for completions whose partition is in trouble.
+const separateTimeout = time.Second
 
 // someCompletions returns the request for some of its items, or for all if items is nil.
 func someCompletions(req *v1.CompleteTasksRequest, items []int) *v1.CompleteTasksRequest {

@@ -84,6 +84,7 @@ func (svc *Service) ReceiveReports(ctx context.Context, p job.Partition, all []r
 		if err != nil {
 			return err
 		}
+		// The reports to a task that has changed meanwhile, or did not fit into the write, stay for the next round.
 		for _, e := range edits {
 			if !e.Task.Changed {
 				delete(byCaller, e.Task.Seq)
@@ -109,6 +110,7 @@ func (pl *plan) report(reports []*rows.Report) error {
 			return pl.add(r)
 		}
 	}
+	// The caller no longer exists. An empty edit lets its reports count as handled.
 	pl.Edits = append(pl.Edits, &rows.JournalEdit{Task: rows.StoredTask{Seq: seq}})
 	return nil
 }

@@ -10,8 +10,8 @@ import (
 
 // locks has the journals of a partition that are being edited, by the sequence numbers of their tasks.
 type locks struct {
-	mu   sync.Mutex
-	held map[uint64]*lock
+	mu    sync.Mutex
+	bySeq map[uint64]*lock
 }
 
 // lock goes to its users in the order of their arrival, so that a stream of steps cannot keep out a signal.
@@ -25,8 +25,8 @@ func locked(ctx context.Context, p job.Partition, seqs []uint64, fn func() error
 	all := job.State[locks](p)
 	slices.Sort(seqs) // One order for all rules out a deadlock.
 	for _, seq := range slices.Compact(seqs) {
-		l := all.use(seq, 1)
-		defer all.use(seq, -1)
+		l := all.addUsers(seq, 1)
+		defer all.addUsers(seq, -1)
 		select {
 		case l.turn <- struct{}{}:
 			defer func() { <-l.turn }()
@@ -37,20 +37,21 @@ func locked(ctx context.Context, p job.Partition, seqs []uint64, fn func() error
 	return fn()
 }
 
-func (all *locks) use(seq uint64, n int) *lock {
+// addUsers changes the number of callers that hold or await a lock, and returns the lock. It exists exactly while it has users.
+func (all *locks) addUsers(seq uint64, n int) *lock {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	l := all.held[seq]
+	l := all.bySeq[seq]
 	if l == nil {
 		l = (&lock{turn: make(chan struct{}, 1)})
-		if all.held == nil {
-			all.held = map[uint64]*lock{}
+		if all.bySeq == nil {
+			all.bySeq = map[uint64]*lock{}
 		}
-		all.held[seq] = l
+		all.bySeq[seq] = l
 	}
 	l.users += n
 	if l.users == 0 {
-		delete(all.held, seq)
+		delete(all.bySeq, seq)
 	}
 	return l
 }

@@ -50,6 +50,7 @@ type plan struct {
 	effort int64
 }
 
+// add finishes a run, and appends exactly one edit for it.
 func (pl *plan) add(r *journal.Run) error {
 	e, err := r.Finish()
 	pl.Edits = append(pl.Edits, e)

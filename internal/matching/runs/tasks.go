@@ -31,10 +31,11 @@ func (svc *Service) editTask(ctx context.Context, h *v1.PartitionHeader, req job
 		})
 		for err = svc.StoreError(err); err == nil; {
 			var edits []*rows.JournalEdit
-			held := seq
-			edits, err = svc.edit(ctx, p, []uint64{held}, func(pl *plan) error {
+			lockedSeq := seq
+			edits, err = svc.edit(ctx, p, []uint64{lockedSeq}, func(pl *plan) error {
 				f, err := Find(pl.View, p, id)
-				if seq = f.Seq; err != nil || seq != held {
+				seq = f.Seq
+				if err != nil || seq != lockedSeq {
 					return err
 				}
 				if err := svc.CheckRoom(at); err != nil && !f.Gone {

@@ -22,9 +22,9 @@ import (
 // The calls that name a task by its lease.
 
 var (
-	errSticky = reason.New(codes.InvalidArgument, reason.InvalidStep, nil, "a task in a sticky queue can have neither steps nor a log")
-	errLater  = reason.New(codes.ResourceExhausted, reason.Overloaded, nil, "the request has more work than one write can take; send the rest again")
-	errLost   = errors.New("the lease is over")
+	errSticky    = reason.New(codes.InvalidArgument, reason.InvalidStep, nil, "a task in a sticky queue can have neither steps nor a log")
+	errWriteFull = reason.New(codes.ResourceExhausted, reason.Overloaded, nil, "the request has more work than one write can take; send the rest again")
+	errLeaseLost = errors.New("the lease is over")
 )
 
 // parseToken returns a token of a partition.
@@ -47,24 +47,27 @@ func editLeased[T leased](ctx context.Context, svc *Service, at routing.Partitio
 	return errs, svc.With(ctx, at, func(p job.Partition) error {
 		var leases []routing.Token
 		var seqs []uint64
-		places := map[routing.Token][]int{}
+		indexes := map[routing.Token][]int{}
 		for i, item := range items {
 			t, err := parseToken(p, item.GetLeaseToken())
 			errs[i] = err
 			if err != nil {
 				continue
 			}
-			if places[t] = append(places[t], i); len(places[t]) == 1 {
-				leases, seqs = append(leases, t), append(seqs, t.Seq)
+			indexes[t] = append(indexes[t], i)
+			if len(indexes[t]) == 1 {
+				leases = append(leases, t)
+				seqs = append(seqs, t.Seq)
 			}
 		}
 		var refusals []error
 		err := locked(ctx, p, seqs, func() (err error) {
 			refusals, err = svc.underLeases(ctx, p, leases, func(r *journal.Run, t routing.Token) {
-				for _, i := range places[t] {
-					errs[i] = errLater
+				for _, i := range indexes[t] {
 					if r.Effort < maxEffort {
 						errs[i] = decide(r, i)
+					} else {
+						errs[i] = errWriteFull
 					}
 				}
 			})
@@ -74,7 +77,7 @@ func editLeased[T leased](ctx context.Context, svc *Service, at routing.Partitio
 			err = svc.explainLost(ctx, p, leases, refusals)
 		}
 		for k, why := range refusals {
-			for _, i := range places[leases[k]] {
+			for _, i := range indexes[leases[k]] {
 				errs[i] = cmp.Or(why, errs[i])
 			}
 		}
@@ -82,39 +85,41 @@ func editLeased[T leased](ctx context.Context, svc *Service, at routing.Partitio
 	})
 }
 
-// explainLost replaces each errLost among the refusals of some leases by its cause.
+// explainLost replaces each errLeaseLost among the refusals of some leases by its cause.
 func (svc *Service) explainLost(ctx context.Context, p job.Partition, leases []routing.Token, refusals []error) error {
-	var places []int
+	var indexes []int
 	var lost []routing.Token
 	for k, why := range refusals {
-		if why == errLost {
-			places = append(places, k)
+		if why == errLeaseLost {
+			indexes = append(indexes, k)
 			lost = append(lost, leases[k])
 		}
 	}
 	whys, err := svc.engine.WhyLost(ctx, p, lost)
 	for i, why := range whys {
-		refusals[places[i]] = why
+		refusals[indexes[i]] = why
 	}
 	return err
 }
 
-// underLeases edits the journals of leased tasks, whose locks the caller holds. It returns why it has left one alone.
+// underLeases edits the journals of leased tasks, whose locks the caller holds. For each lease it returns nil, or why
+// its journal is unchanged.
 func (svc *Service) underLeases(ctx context.Context, p job.Partition, leases []routing.Token, decide func(*journal.Run, routing.Token)) ([]error, error) {
 	refusals := make([]error, len(leases))
 	pl, err := job.View(ctx, p, func(v *storage.View) (*plan, error) {
 		pl := &plan{Site: svc.Site(v, p)}
 		for k, t := range leases {
-			refusals[k] = errLater
 			if pl.full() {
+				refusals[k] = errWriteFull
 				continue
 			}
 			l, err := rows.FindLease(v, t)
-			refusals[k] = errLost
-			if l != nil {
+			if l == nil {
+				refusals[k] = errLeaseLost
+			} else {
 				r := journal.OpenLeased(pl.Site, t.Seq, l)
 				decide(r, t)
-				refusals[k] = nil
+				refusals[k] = nil // An earlier run of the view may have set it.
 				err = pl.add(r)
 			}
 			if err != nil {
@@ -130,11 +135,12 @@ func (svc *Service) underLeases(ctx context.Context, p job.Partition, leases []r
 	if err := p.Do(context.Background(), &pl.ApplyEdits); err != nil {
 		return nil, err
 	}
+	// Each lease without a refusal has exactly one edit, in the same order. The partition has dropped those whose lease had ended.
 	edits := pl.Edits
 	for k := range refusals {
 		if refusals[k] == nil {
 			if edits[0].Task.Changed {
-				refusals[k] = errLost
+				refusals[k] = errLeaseLost
 			}
 			edits = edits[1:]
 		}
@@ -187,8 +193,9 @@ func (svc *Service) PartitionAppendLogs(ctx context.Context, preq *v1.PartitionA
 	}
 	var last *journal.Run
 	errs, err := editLeased(ctx, svc, at, req.GetBatches(), func(r *journal.Run, i int) error {
+		// A write takes only one batch of lines for each task.
 		if r == last {
-			return errLater
+			return errWriteFull
 		}
 		last = r
 		r.Log(req.GetBatches()[i])

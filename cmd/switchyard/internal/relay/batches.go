@@ -70,7 +70,7 @@ func (db *DB) batchBlockers(ctx context.Context, queue string) ([]int64, error) 
 }
 
 // unblockBatches sends the rows that block the batches of a full queue, and returns them.
-func (r *Relay) unblockBatches(ctx context.Context, queue string, lane *heldLane) []*row {
+func (r *Relay) unblockBatches(ctx context.Context, queue string, lane *blockedLane) []*row {
 	began := time.Now()
 	if began.Before(lane.searchDue) {
 		return nil

@@ -149,7 +149,7 @@ func explain(err error) error {
 	return err
 }
 
-func (db *DB) removeMarks(ctx context.Context, keep time.Duration) error {
+func (db *DB) removeIdempotencyKeys(ctx context.Context, keep time.Duration) error {
 	const atOnce = 10_000
 	ctx, cancel := context.WithTimeout(ctx, upkeepInterval)
 	defer cancel()

@@ -18,7 +18,8 @@
 //
 // # Lanes
 //
-// A row waits in the lane of its queue. If that queue does not take it, the lane is held: the main loop leaves it out, and a second loop
+// The column "lane" names the line in which a row waits, at first that of its queue.
+// If that queue does not take it, the lane is blocked: the main loop leaves it out, and a second loop
 // retries it until it is empty. A dependent moves to the lane of its waiting parent, so that its own queue goes on. One with a key or a
 // unique value must not be overtaken: it moves to its queue's side lane for good, and the later rows of its group follow it there.
 package relay

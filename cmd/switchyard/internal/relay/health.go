@@ -22,7 +22,7 @@ type health struct {
 	checked bool
 	// check is the result of the last check, and rounds that of each loop's last round.
 	check  error
-	rounds [heldLock + 1]error
+	rounds [retryLock + 1]error
 	// refusal is why the server has taken no row since refusedAt, unless that is due to the state of a queue.
 	refusal   error
 	refusedAt time.Time
@@ -58,7 +58,7 @@ func (h *health) noteRound(lock int, o outcome, err error) {
 	}
 }
 
-// noteReleased is called when a held lane is empty, perhaps thanks to another relay.
+// noteReleased is called when a blocked lane is empty, perhaps thanks to another relay.
 func (h *health) noteReleased() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -79,7 +79,7 @@ func (h *health) blocker() error {
 	if !h.checked {
 		return errStarting
 	}
-	return cmp.Or(h.check, h.rounds[mainLock], h.rounds[heldLock])
+	return cmp.Or(h.check, h.rounds[mainLock], h.rounds[retryLock])
 }
 
 // Health returns nil if the relay can pass tasks on, and otherwise why not. A full or missing queue does not count.

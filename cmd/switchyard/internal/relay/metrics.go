@@ -43,7 +43,7 @@ func (t *tally) isNews(trouble ...string) bool {
 	return true
 }
 
-var troubles = map[fate]string{rejected: `a task is rejected; "switchyard outbox status" lists them`, left: "the tasks of a queue stay in the outbox for now"}
+var troubles = map[rowState]string{rejected: `a task is rejected; "switchyard outbox status" lists them`, left: "the tasks of a queue stay in the outbox for now"}
 
 // report counts and logs a round or a check.
 func (r *Relay) report(o outcome, err error) {
@@ -87,7 +87,7 @@ func (r *Relay) Describe(to chan<- *prometheus.Desc) {
 // Collect asks the database, so all relays report the same rows.
 func (r *Relay) Collect(to chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, v float64) { to <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v) }
-	for f, name := range map[fate]string{added: "added", rejected: "rejected", left: "left"} {
+	for f, name := range map[rowState]string{added: "added", rejected: "rejected", left: "left"} {
 		to <- prometheus.MustNewConstMetric(rowsDesc, prometheus.CounterValue, float64(r.tally.rows[f].Load()), name)
 	}
 	to <- prometheus.MustNewConstMetric(failuresDesc, prometheus.CounterValue, float64(r.tally.failures.Load()))

@@ -33,19 +33,20 @@ type row struct {
 	// wave is the index of its request among the results of waves.
 	wave int
 
-	fate fate
-	// why is set for a row that is rejected or left, and blocker is the lane for which a left one waits.
+	fate rowState
+	// why is set for a row that is rejected or deferred, and blocker is the lane for which a deferred one waits.
 	why     error
 	blocker string
 }
 
-type fate int
+// rowState is what a round has decided about a row.
+type rowState int
 
 const (
-	undecided fate = iota
-	added
-	rejected
-	left
+	undecided rowState = iota
+	added              // the server has the task
+	rejected           // for good, unless an operator retries it
+	left               // stays in the outbox for a later round
 )
 
 func (r *row) reject(why error)                { r.fate, r.why = rejected, why }
@@ -125,6 +126,8 @@ func (r *row) group() string {
 
 // waves links the rows of a page, and divides them into requests by queue. Those of one wave can be sent at once. outside has the
 // parents that are in the outbox, but not in the page.
+//
+// Invariant: a row is in a later wave than its parents, and in no earlier one than the previous row of its group.
 func waves(page, outside []*row) (all []map[string][]*row) {
 	byName := make(map[taskName]*row, len(page)+len(outside))
 	last := map[[2]string]*row{}
@@ -167,8 +170,8 @@ var errParentWaits = reason.New(codes.FailedPrecondition, reasonParentWaits, nil
 // sideLane can be no queue's name.
 func (r *row) sideLane() string { return r.queue + "/" }
 
-// leftBefore returns the previous row of the group, if that is left.
-func (r *row) leftBefore() *row {
+// deferredBefore returns the previous row of the group, if that is deferred.
+func (r *row) deferredBefore() *row {
 	for before := r.previous; before != nil; before = before.previous {
 		if before.fate == left {
 			return before
@@ -179,10 +182,10 @@ func (r *row) leftBefore() *row {
 	return nil
 }
 
-// keepGroupsTogether puts the left rows of a group into one lane, once all rows are decided.
+// keepGroupsTogether puts the deferred rows of a group into one lane, once all rows are decided.
 func keepGroupsTogether(page []*row) {
 	for _, r := range page {
-		if before := r.leftBefore(); before != nil {
+		if before := r.deferredBefore(); before != nil {
 			r.blocker = before.blocker
 		} else if r.group() != "" && r.lane == r.sideLane() {
 			r.blocker = r.lane
@@ -190,10 +193,10 @@ func keepGroupsTogether(page []*row) {
 	}
 }
 
-// unblocked leaves the rows that must follow one that is left, and returns the undecided ones.
+// unblocked defers the rows that must follow one that is deferred, and returns the undecided ones.
 func unblocked(rows []*row) (rest []*row) {
 	for _, r := range rows {
-		before := r.leftBefore()
+		before := r.deferredBefore()
 		parent := slices.IndexFunc(r.parents, func(p *row) bool { return p.fate == left })
 		switch {
 		case r.fate != undecided:

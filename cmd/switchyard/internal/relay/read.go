@@ -18,7 +18,7 @@ import (
 // A page ends at either limit.
 const pageRows, pageBytes = 1000, 4 << 20
 
-// A position says that all rows up to cursor that the snapshot can see are gone, in a held lane, or for another namespace.
+// A position says that all rows up to cursor that the snapshot can see are gone, in a blocked lane, or for another namespace.
 // The zero value is the start.
 type position struct {
 	cursor   int64
@@ -112,7 +112,7 @@ func parentsOutside(ctx context.Context, tx pgx.Tx, page []*row) ([]*row, error)
 	})
 }
 
-// followGroups leaves the rows whose groups have rows in a side lane.
+// followGroups defers the rows whose groups have rows in a side lane.
 func followGroups(ctx context.Context, tx pgx.Tx, page []*row) error {
 	groups := map[string][]*row{}
 	for _, r := range page {

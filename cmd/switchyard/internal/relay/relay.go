@@ -16,11 +16,11 @@ import (
 const (
 	// The pause after a page that is not full grows from busyPause to idlePause.
 	busyPause, idlePause = 5 * time.Millisecond, 100 * time.Millisecond
-	// longestPause is that of a held lane, and of a database that fails.
+	// longestPause is that of a blocked lane, and of a database that fails.
 	longestPause = 2 * time.Second
-	// A queue that is slower than mainPatience is held, and then gets more time.
-	mainPatience, heldPatience = time.Second, 5 * time.Second
-	// upkeepInterval is how often the whole table is read, and old marks are removed.
+	// A queue that is slower than mainTimeout is blocked, and then gets more time.
+	mainTimeout, retryTimeout = time.Second, 5 * time.Second
+	// upkeepInterval is how often the whole table is read, and old idempotency keys are removed.
 	upkeepInterval = time.Minute
 )
 
@@ -50,16 +50,18 @@ type Relay struct {
 	at position
 	// database identifies the one to which at applies.
 	database string
-	// rewinds counts how often at was set back.
+	// rewinds counts how often at was set back. A round may store a position only if the count has not changed since it began.
+	// Otherwise it would undo the rewind, and rows would be skipped.
 	rewinds int
-	held    map[string]*heldLane
+	held    map[string]*blockedLane
 }
 
-type heldLane struct {
+// blockedLane is the retry state of a lane that the main loop leaves out.
+type blockedLane struct {
 	pause pace.Pause
 	// due is the time of the next round, and searchDue that of the next search for rows that block batches.
 	due, searchDue time.Time
-	// why says for each queue why its rows in the lane were last left.
+	// why says for each queue why its rows in the lane were last deferred.
 	why map[string]*reason.Error
 }
 
@@ -70,8 +72,8 @@ func (r *Relay) Run(ctx context.Context) {
 	defer checks.leave()
 	var loops sync.WaitGroup
 	loops.Go(func() { checks.run(ctx) })
-	loops.Go(func() { r.retryHeld(ctx) })
-	loops.Go(func() { r.keepUp(ctx) })
+	loops.Go(func() { r.retryBlocked(ctx) })
+	loops.Go(func() { r.maintain(ctx) })
 	defer loops.Wait()
 	idle := pace.Doubling(busyPause, idlePause)
 	failing := pace.Jittered(idlePause, longestPause)
@@ -95,6 +97,7 @@ func (r *Relay) Run(ctx context.Context) {
 	}
 }
 
+// mainRound relays the next page of the lanes that are not blocked, and advances the position.
 func (r *Relay) mainRound(ctx context.Context) (outcome, error) {
 	r.mu.Lock()
 	at := r.at
@@ -126,15 +129,17 @@ func (r *Relay) sameDatabase(database string) bool {
 	return same
 }
 
-// rewind and hold need mu.
+// rewind sets the position back, which is always safe: it only makes the main loop read more. The caller holds mu.
 func (r *Relay) rewind(to position) {
 	r.at = to
 	r.rewinds = r.rewinds + 1
 }
 
+// blockLanes hands the lanes of deferred rows to the retry loop. The position must not pass such a row before that, or neither
+// loop would find it. The caller holds mu.
 func (r *Relay) hold(rows []*row) {
 	if r.held == nil {
-		r.held = map[string]*heldLane{}
+		r.held = map[string]*blockedLane{}
 	}
 	// The first row of a queue has the cause, and the others may only wait for it.
 	for _, row := range slices.Backward(rows) {
@@ -142,13 +147,14 @@ func (r *Relay) hold(rows []*row) {
 			continue
 		}
 		if r.held[row.blocker] == nil {
-			r.held[row.blocker] = &heldLane{pause: pace.Jittered(idlePause, longestPause), why: map[string]*reason.Error{}}
+			r.held[row.blocker] = &blockedLane{pause: pace.Jittered(idlePause, longestPause), why: map[string]*reason.Error{}}
 		}
 		r.held[row.blocker].why[row.queue] = reason.From(row.why)
 	}
 }
 
-func (r *Relay) retryHeld(ctx context.Context) {
+// retryBlocked is the second loop. It retries each blocked lane with its own backoff, so that one failing queue delays no other.
+func (r *Relay) retryBlocked(ctx context.Context) {
 	for more := false; ctx.Err() == nil && (more || pace.Sleep(ctx, idlePause)); {
 		r.mu.Lock()
 		lanes := maps.Clone(r.held)
@@ -162,12 +168,12 @@ func (r *Relay) retryHeld(ctx context.Context) {
 	}
 }
 
-// laneRound relays a page of a held lane, and reports whether the next one can follow at once.
-func (r *Relay) laneRound(ctx context.Context, name string, lane *heldLane) (more bool) {
+// laneRound relays a page of a blocked lane, and reports whether the next one can follow at once.
+func (r *Relay) laneRound(ctx context.Context, name string, lane *blockedLane) (more bool) {
 	r.mu.Lock()
 	before, rewinds := r.at, r.rewinds
 	r.mu.Unlock()
-	o, _ := r.round(ctx, heldRound, name, r.ImplicitNamespace, r.Namespace) // It has reported its error.
+	o, _ := r.round(ctx, retryRound, name, r.ImplicitNamespace, r.Namespace) // It has reported its error.
 	if i := slices.IndexFunc(o.rows, func(r *row) bool { return reason.Of(r.why) == reason.QueueFull }); i >= 0 {
 		o.rows = append(o.rows, r.unblockBatches(ctx, o.rows[i].queue, lane)...)
 	}
@@ -190,16 +196,17 @@ func (r *Relay) laneRound(ctx context.Context, name string, lane *heldLane) (mor
 	return o.full
 }
 
-func (r *Relay) keepUp(ctx context.Context) {
+// maintain regularly rescans the table from its start, and removes old idempotency keys.
+func (r *Relay) maintain(ctx context.Context) {
 	for ok := true; ok; ok = pace.Sleep(ctx, upkeepInterval) {
 		r.mu.Lock()
 		r.rewind(position{})
 		r.mu.Unlock()
-		// Only the owner says how long marks are kept.
+		// Only the owner says how long idempotency keys are kept.
 		if !r.health.mayRelay() {
 			continue
 		}
-		if err := r.DB.removeMarks(ctx, r.KeepMarks); err != nil && ctx.Err() == nil {
+		if err := r.DB.removeIdempotencyKeys(ctx, r.KeepMarks); err != nil && ctx.Err() == nil {
 			r.Log.Warn("cannot remove old marks of first_time", "error", explain(err))
 		}
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 // The advisory locks of the two loops, and of a change of owner. The migration has the same first number.
-const lockSpace, mainLock, heldLock, ownerLock = 1398361922, 1, 2, 3
+const lockSpace, mainLock, retryLock, ownerLock = 1398361922, 1, 2, 3
 
 // roundLimit is how long a round may take, and how long a frozen relay keeps its lock.
 const roundLimit = 20 * time.Second
@@ -35,9 +35,9 @@ type roundKind struct {
 }
 
 var (
-	nextRound    = roundKind{lock: mainLock, patience: mainPatience, query: mainPage}
-	heldRound    = roundKind{lock: heldLock, patience: heldPatience, query: lanePage}
-	blockerRound = roundKind{lock: heldLock, patience: heldPatience, query: chosenPage, blocksBatch: true}
+	nextRound    = roundKind{lock: mainLock, patience: mainTimeout, query: mainPage}
+	retryRound   = roundKind{lock: retryLock, patience: retryTimeout, query: lanePage}
+	blockerRound = roundKind{lock: retryLock, patience: retryTimeout, query: chosenPage, blocksBatch: true}
 )
 
 // An outcome is what a round has done.
@@ -48,7 +48,7 @@ type outcome struct {
 	next         position
 	// readAt is when the ages of the rows were measured.
 	readAt time.Time
-	// unsettled is why only the fates of the added rows could be stored.
+	// unsettled is why only the states of the added rows could be stored.
 	unsettled error
 }
 
@@ -88,6 +88,10 @@ func (r *Relay) round(ctx context.Context, kind roundKind, args ...any) (o outco
 	return o, err
 }
 
+// relayPage sends the rows of a page and stores what has become of each.
+//
+// Invariant: the transaction commits the deletion of a row only if the server has its task, or the row is stored as rejected.
+// After a crash the rows are sent again, and the server recognises their IDs.
 func (r *Relay) relayPage(ctx context.Context, tx pgx.Tx, kind roundKind, version int, o *outcome) error {
 	for _, row := range o.rows {
 		row.checkNamespace(r.Namespace, r.ImplicitNamespace)
@@ -171,7 +175,7 @@ func take(ctx context.Context, tx pgx.Tx, page []*row, version int) (owner *Owne
 	return nil, errors.New("a policy, rule or trigger keeps the rows of switchyard_outbox.tasks from being deleted")
 }
 
-// keepUnadded undoes take for the rows that the server does not have.
+// keepUnadded undoes deletePage for the rows that the server does not have.
 func keepUnadded(ctx context.Context, tx pgx.Tx, page []*row) error {
 	var gone []int64
 	for _, r := range page {

@@ -132,15 +132,15 @@ func (s *sender) add(ctx context.Context, rows []*row) error {
 	}
 	// A retried row counts as added if the server still remembers its expiry. So does an expired one that has replaced older content.
 	if err := s.lookUp(ctx, doubtful); err != nil {
-		leaveAll(doubtful, err)
+		deferAll(doubtful, err)
 	}
 	if err := s.announceExpiries(ctx, expired); err != nil {
-		leaveAll(expired, err)
+		deferAll(expired, err)
 	}
 	return nil
 }
 
-func leaveAll(rows []*row, why error) {
+func deferAll(rows []*row, why error) {
 	for _, r := range rows {
 		r.leave(r.queue, why)
 	}

@@ -8,11 +8,11 @@ import (
 // An outbox of version 1 has no owner, and a migrated one has none until a relay claims it. A development server has to tell from
 // other signs that it feeds a production server.
 
-// productionMark is a key in the table of marks. Relays of 229672a9 do not set it.
-const productionMark = "switchyard: this outbox feeds a production server"
+// productionKey is a key in the table of marks. Relays of 229672a9 do not set it.
+const productionKey = "switchyard: this outbox feeds a production server"
 
 func (db *DB) markProduction(ctx context.Context) error {
-	_, err := db.pool.Exec(ctx, "SELECT switchyard_outbox.first_time($1)", productionMark)
+	_, err := db.pool.Exec(ctx, "SELECT switchyard_outbox.first_time($1)", productionKey)
 	return err
 }
 
@@ -25,7 +25,7 @@ var watchRounds = fmt.Sprintf(`DO $$ BEGIN WHILE clock_timestamp() < statement_t
 // seemsUsed reports whether an outbox without an owner has such signs.
 func (c *checker) seemsUsed(ctx context.Context) (used bool, err error) {
 	pool := c.DB.pool
-	err = pool.QueryRow(ctx, "SELECT EXISTS (SELECT FROM switchyard_outbox.marks WHERE key = $1)", productionMark).Scan(&used)
+	err = pool.QueryRow(ctx, "SELECT EXISTS (SELECT FROM switchyard_outbox.marks WHERE key = $1)", productionKey).Scan(&used)
 	if sqlState(err) == forbidden {
 		err = nil
 	}

@@ -16,8 +16,8 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
-// markingServices give each of their errors a reason, in every release, or have none of their own.
-var markingServices = []*grpc.ServiceDesc{
+// servicesWithReasons give each of their errors a reason, in every release, or have none of their own.
+var servicesWithReasons = []*grpc.ServiceDesc{
 	&v1.TaskService_ServiceDesc, &v1.QueueService_ServiceDesc, &v1.CallService_ServiceDesc, &v1.ScheduleService_ServiceDesc,
 	&v1.StepService_ServiceDesc, &v1.NamespaceService_ServiceDesc, &v1.ServerService_ServiceDesc, &healthpb.Health_ServiceDesc,
 }
@@ -33,8 +33,8 @@ func UnmarkedAsUnavailable(codec encoding.CodecV2) grpc.UnaryClientInterceptor {
 		default:
 			return err
 		}
-		marks := slices.ContainsFunc(markingServices, func(s *grpc.ServiceDesc) bool { return strings.HasPrefix(method, "/"+s.ServiceName+"/") })
-		if !marks || reason.Of(err) != "" || ctx.Err() != nil || conn.GetState() == connectivity.Shutdown {
+		givesReasons := slices.ContainsFunc(servicesWithReasons, func(s *grpc.ServiceDesc) bool { return strings.HasPrefix(method, "/"+s.ServiceName+"/") })
+		if !givesReasons || reason.Of(err) != "" || ctx.Err() != nil || conn.GetState() == connectivity.Shutdown {
 			return err
 		}
 		// gRPC has the same code for a request that it cannot encode.
