@@ -11,8 +11,8 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
-// tied reports whether a task has a field that relates it to other tasks.
-func tied(t *v1.TaskSpec) bool {
+// constrained reports whether a task has a field that relates it to other tasks.
+func constrained(t *v1.TaskSpec) bool {
 	return t.Key != "" || t.Unique != nil || dependent(t)
 }
 
@@ -21,12 +21,12 @@ func dependent(t *v1.TaskSpec) bool {
 	return len(t.After) > 0 || t.Batch != nil || t.BatchSize != 0 || t.IgnoreFailedDependencies
 }
 
-// errTiedSticky exists because a sticky queue is a partition of its own, which knows nothing about the queue's other tasks.
-var errTiedSticky = invalid(reason.InvalidRequest, "sticky_worker",
+// errConstrainedSticky exists because a sticky queue is a partition of its own, which knows nothing about the queue's other tasks.
+var errConstrainedSticky = invalid(reason.InvalidRequest, "sticky_worker",
 	"a task for a sticky queue cannot have a key, a unique value, dependencies, a batch or a failure handler; add it without sticky_worker")
 
-// checkTies checks the key, the unique value and the dependencies of a task.
-func (l *limits) checkTies(t *v1.TaskSpec) error {
+// checkConstraints checks the key, the unique value and the dependencies of a task.
+func (l *limits) checkConstraints(t *v1.TaskSpec) error {
 	return cmp.Or(checkKey("key", t.Key), l.checkUnique(t.Unique), l.checkDependencies(t))
 }
 
@@ -149,8 +149,8 @@ func shortenRefs(t *v1.TaskSpec, queue string) {
 	}
 }
 
-// tiesBytes estimates the size of the fields that checkTies checks.
-func tiesBytes(t *v1.TaskSpec) int {
+// constraintsBytes estimates the size of the fields that checkConstraints checks.
+func constraintsBytes(t *v1.TaskSpec) int {
 	size := func(ref *v1.TaskRef) int { return len(ref.GetId()) + len(ref.GetQueue()) + len(ref.GetKey()) }
 	n := len(t.Key) + len(t.Unique.GetValue()) + size(t.Batch)
 	for _, ref := range t.After {

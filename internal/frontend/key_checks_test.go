@@ -67,7 +67,7 @@ func TestAdd_keysUniqueValuesAndDependenciesAreChecked(t *testing.T) {
 			assert.Equal(t, want, reason.Of(err), task)
 		}
 	}
-	assert.Equal(t, errTiedSticky, c.checkAdd(&v1.AddTasksRequest{Queue: "q", StickyWorker: "w"}, &v1.TaskSpec{Kind: "k", Key: "a"}))
+	assert.Equal(t, errConstrainedSticky, c.checkAdd(&v1.AddTasksRequest{Queue: "q", StickyWorker: "w"}, &v1.TaskSpec{Kind: "k", Key: "a"}))
 
 	twice := parsed(t, &v1.TaskSpec{}, `kind: "k" after: [{ID}, {ID queue: "q"}]`)
 	assert.NoError(t, c.checkAdd(&v1.AddTasksRequest{Queue: "q"}, twice))

@@ -95,8 +95,8 @@ func (l *limits) checkTask(t *v1.TaskSpec, now time.Time) error {
 			return err
 		}
 	}
-	if tied(t) {
-		if err := l.checkTies(t); err != nil {
+	if constrained(t) {
+		if err := l.checkConstraints(t); err != nil {
 			return err
 		}
 	}
@@ -286,8 +286,8 @@ func (l *limits) checkRetry(p *v1.RetryPolicy) error {
 // taskBytes estimates the size of a task in a request.
 func taskBytes(t *v1.TaskSpec) int64 {
 	n := int64(itemOverhead + len(t.Payload) + len(t.Kind) + len(t.FairnessKey) + len(t.OnFailure.GetKind()) + len(t.OnFailure.GetQueue()))
-	if tied(t) {
-		n += int64(tiesBytes(t))
+	if constrained(t) {
+		n += int64(constraintsBytes(t))
 	}
 	for name, value := range t.Headers {
 		n += int64(len(name) + len(value))

@@ -108,11 +108,11 @@ func giveID(t *v1.TaskSpec) error {
 // unrelated callers into one request.
 func (c *call) checkAdd(req *v1.AddTasksRequest, t *v1.TaskSpec) error {
 	l := c.f.limits.Load()
-	if t == nil || (!tied(t) && t.OnFailure == nil) {
+	if t == nil || (!constrained(t) && t.OnFailure == nil) {
 		return l.checkTask(t, c.start)
 	}
 	if req.StickyWorker != "" {
-		return errTiedSticky
+		return errConstrainedSticky
 	}
 	shortenRefs(t, req.Queue)
 	if err := l.checkTask(t, c.start); err != nil {

@@ -117,7 +117,7 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 	resp.Results = make([]*v1.AddTasksResponse_Result, len(a.Items))
 	for i := range a.Items {
 		res := &results[i]
-		res.Id, res.Sequence = req.GetTasks()[i].GetId(), a.Items[i].Ties.GetSequence()
+		res.Id, res.Sequence = req.GetTasks()[i].GetId(), a.Items[i].Constraints.GetSequence()
 		if into := a.Items[i].Into; into != nil {
 			res.Id, res.Merged, res.Sequence = into.ID.String(), true, into.Sequence
 			if a.Items[i].DeadlineIgnored {
@@ -172,13 +172,13 @@ func (e *Engine) encodeItems(a *partition.Add, queue string, tasks []*v1.TaskSpe
 		convert.Body(&b, it.ID, now, ttl, t)
 		if r := t.GetRelayed(); r != nil {
 			it.Relayed = relayedOf(r)
-			it.Relayed.Mark(b.Ties, now)
+			it.Relayed.Mark(b.Constraints, now)
 		}
 		if it.Arrival != nil && it.Arrival.Moved && t.GetUnique() != nil {
 			convert.Returned(&b, t)
 		}
 		if it.Arrival != nil && it.Arrival.Moved && t.GetHeaders()[api.HeaderFailure] != "" && e.Level.Level() >= feature.Fifth {
-			b.Ties = b.Ties.With(rows.TieIsHandler)
+			b.Constraints = b.Constraints.With(rows.FlagIsHandler)
 		}
 		if it.Arrival != nil && it.Arrival.Caller != nil {
 			b.SetCaller(it.Arrival.Caller)
@@ -190,9 +190,9 @@ func (e *Engine) encodeItems(a *partition.Add, queue string, tasks []*v1.TaskSpe
 			}
 		}
 		if steps := t.GetJournal().GetSteps(); len(steps) > 0 {
-			var flags rows.TieFlags
+			var flags rows.TaskFlags
 			it.Journal, flags = journal.Copy(steps)
-			b.Ties = b.Ties.With(flags)
+			b.Constraints = b.Constraints.With(flags)
 		}
 		it.QueueTTL = ttl > 0 && t.GetTimeToLive() == nil
 		if it.QueueTTL && convert.Waits(t) {
@@ -202,7 +202,7 @@ func (e *Engine) encodeItems(a *partition.Add, queue string, tasks []*v1.TaskSpe
 		if b.ExpiresAt != 0 {
 			b.ExpiresAt += max(e.Monotonic()-now, 0) // the wall clock is behind, perhaps for a while
 		}
-		it.RunAt, it.Ties, it.Rule = b.RunAt, b.Ties, convert.Rule(t)
+		it.RunAt, it.Constraints, it.Rule = b.RunAt, b.Constraints, convert.Rule(t)
 		at := len(buf)
 		buf = b.Append(buf)
 		it.Body = buf[at:len(buf):len(buf)]

@@ -19,7 +19,7 @@ func reuseAdd(a *partition.Add) {
 	runner.Recycle(a)
 	for i := range a.Items {
 		// Work for tasks with ties can outlast the answer.
-		if it := &a.Items[i]; it.Ties != nil || it.Dependencies != nil {
+		if it := &a.Items[i]; it.Constraints != nil || it.Dependencies != nil {
 			return
 		}
 	}

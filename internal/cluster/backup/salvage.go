@@ -124,7 +124,7 @@ func (s *Salvage) Add(r record.Record) {
 		}
 		if _, body, _ := rows.TaskRow(space, key); body {
 			p.tasks++
-			if t := rows.BodyTies(value); t.GetKey() != "" {
+			if t := rows.BodyConstraints(value); t.GetKey() != "" {
 				p.ordered = t.Lane == rows.GroupLane
 				p.sequence = max(p.sequence, t.Sequence)
 			}

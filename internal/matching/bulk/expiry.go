@@ -18,7 +18,9 @@ func (p *Plan) outlasts(f *rows.Found) bool {
 	return f.Body.ExpiresAt != 0 && p.At >= f.Body.ExpiresAt && !f.Started()
 }
 
-func inGroup(f *rows.Found) bool { return f.Ties.GetKey() != "" && f.Ties.Lane == rows.GroupLane }
+func inGroup(f *rows.Found) bool {
+	return f.Constraints.GetKey() != "" && f.Constraints.Lane == rows.GroupLane
+}
 
 // expiresBehind reports whether delaying a task would let one of the next tasks of its group expire.
 func (r *reader) expiresBehind(f *rows.Found) (bool, error) {
@@ -35,7 +37,7 @@ func (r *reader) expiresBehind(f *rows.Found) (bool, error) {
 	if !r.deadlines {
 		return false, nil
 	}
-	ids, err := rows.Behind(r.v, r.uid, f.Ties.Key, f.Seq, groupLookahead)
+	ids, err := rows.Behind(r.v, r.uid, f.Constraints.Key, f.Seq, groupLookahead)
 	if err != nil {
 		return false, err
 	}
@@ -96,11 +98,11 @@ func (p *Plan) Risks(v rows.View, uid uint64, tasks []rows.Found) (bool, error) 
 			}
 		}
 		// A task that is to run again waits until the one that has started is done.
-		if deadlines && f.Ties.GetUnique() != "" && f.Started() {
+		if deadlines && f.Constraints.GetUnique() != "" && f.Started() {
 			return true, nil
 		}
 		if deadlines && inGroup(f) {
-			if ids, err := rows.Behind(v, uid, f.Ties.Key, f.Seq, groupLookahead+1); len(ids) > groupLookahead || err != nil {
+			if ids, err := rows.Behind(v, uid, f.Constraints.Key, f.Seq, groupLookahead+1); len(ids) > groupLookahead || err != nil {
 				return err == nil, err
 			}
 		}

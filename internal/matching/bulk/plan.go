@@ -93,7 +93,7 @@ func (p *Plan) selects(f *rows.Found) (bool, error) {
 		}
 	}
 	// An add that was merged into an older task is as new as any other, and would be lost with it.
-	if (p.Action == Cancel || p.Action == Drop) && len(p.IDs) == 0 && f.Body.Ties != nil && f.Body.Ties.Replaced >= p.Before {
+	if (p.Action == Cancel || p.Action == Drop) && len(p.IDs) == 0 && f.Body.Constraints != nil && f.Body.Constraints.Replaced >= p.Before {
 		return false, nil
 	}
 	// A lease granted after a release began has a live worker, and may exist only because the release freed its key.
@@ -105,7 +105,7 @@ func (p *Plan) selects(f *rows.Found) (bool, error) {
 		return ok, err
 	}
 	// A move that takes the held tasks of a group must also take the one that it has released, or the others overtake it.
-	keepsOrder := p.Action == Move && p.Ordered && f.Ties.GetKey() != ""
+	keepsOrder := p.Action == Move && p.Ordered && f.Constraints.GetKey() != ""
 	if err != nil || !ok && !keepsOrder || !p.released(f) {
 		return ok, err
 	}
@@ -121,7 +121,7 @@ func (p *Plan) selects(f *rows.Found) (bool, error) {
 // released reports whether a task may have been held when the operation started, and is no longer.
 func (p *Plan) released(f *rows.Found) bool {
 	switch {
-	case f.State == rows.StoredHeld || f.Ties.GetKey() == "" && f.Ties.GetUnique() == "" && !f.Ties.Has(rows.TieWaits):
+	case f.State == rows.StoredHeld || f.Constraints.GetKey() == "" && f.Constraints.GetUnique() == "" && !f.Constraints.Has(rows.FlagWaits):
 		return false
 	case f.AdmittedAt >= p.StartedAt:
 		return true
@@ -152,7 +152,7 @@ const (
 // their order already.
 func (p *Plan) wait(f *rows.Found) Wait {
 	switch {
-	case p.Action != Move || p.DryRun || !p.Ordered || p.Sticky || f.Ties.GetKey() == "" || f.State == rows.StoredDead || f.Body.IsLetter():
+	case p.Action != Move || p.DryRun || !p.Ordered || p.Sticky || f.Constraints.GetKey() == "" || f.State == rows.StoredDead || f.Body.IsLetter():
 		return NoWait
 	case !p.Paused:
 		return ForPause

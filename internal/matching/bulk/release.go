@@ -30,7 +30,7 @@ func (p *Page) Passed(ids map[routing.TaskID]bool) {
 // wouldChange returns how many tasks a dry run counts for one that it would change. The leases of a group count at the
 // first of them that is selected, which makes the sum independent of where pages end.
 func (r *reader) wouldChange(f *rows.Found) (n int64, err error) {
-	if r.Action != Release || !r.Ordered || f.Ties.GetKey() == "" {
+	if r.Action != Release || !r.Ordered || f.Constraints.GetKey() == "" {
 		return 1, nil
 	}
 	if r.runs == nil {
@@ -38,7 +38,7 @@ func (r *reader) wouldChange(f *rows.Found) (n int64, err error) {
 			return 0, err
 		}
 	}
-	run := r.runs[f.Ties.Key]
+	run := r.runs[f.Constraints.Key]
 	for _, id := range slices.Backward(run[:max(slices.Index(run, f.ID), 0)]) {
 		if selected, err := r.selectsID(id); selected || err != nil {
 			return 0, err

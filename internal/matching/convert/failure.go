@@ -53,7 +53,7 @@ func HandlerSpec(f rows.Failure, b *rows.Body, queue string) (_ *v1.TaskSpec, to
 func failedTask(f rows.Failure, b *rows.Body, queue string) *v1.FailedTask {
 	valid := func(s string) string { return strings.ToValidUTF8(s, "") }
 	t := &v1.FailedTask{
-		Id: b.ID.String(), Queue: queue, Kind: valid(b.Kind), Key: valid(b.Ties.GetKey()), Attempts: f.Attempts, Cause: api.CauseFailed,
+		Id: b.ID.String(), Queue: queue, Kind: valid(b.Kind), Key: valid(b.Constraints.GetKey()), Attempts: f.Attempts, Cause: api.CauseFailed,
 		ErrorType: valid(f.Error.Type), ErrorMessage: valid(f.Error.Message), ErrorStack: valid(f.Error.Stack),
 	}
 	if f.Error.DetailsFormat == uint8(v1.PayloadFormat_PAYLOAD_FORMAT_JSON) {
@@ -88,7 +88,7 @@ func HandlerRef(l *rows.HandlerLink) *v1.TaskRef {
 
 // FailedRef returns the task that a failure handler was added for, or nil for any other task.
 func FailedRef(b *rows.Body) *v1.TaskRef {
-	if !b.Ties.Has(rows.TieIsHandler) {
+	if !b.Constraints.Has(rows.FlagIsHandler) {
 		return nil
 	}
 	var t v1.FailedTask

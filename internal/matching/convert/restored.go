@@ -21,7 +21,7 @@ func Restored(t *v1.RestoredTask, now int64, ttl time.Duration) (s *v1.TaskSpec,
 	if err := b.Decode(t.GetBody()); err != nil {
 		return nil, m, err
 	}
-	f.Ties, f.AddedAt = b.Ties, b.AddedAt
+	f.Constraints, f.AddedAt = b.Constraints, b.AddedAt
 	s = MovedSpec(&f, "", false)
 	m = rows.Message{Kind: rows.MessageMove, ID: b.ID}
 	// It comes from no other queue, and a dead letter stays one.
@@ -49,7 +49,7 @@ func Restored(t *v1.RestoredTask, now int64, ttl time.Duration) (s *v1.TaskSpec,
 		// The cause marks the death as one that its failure handler has heard of.
 		death, _ := rows.DecodeDeath(func(name string) string { return s.Headers[name] }, m.Cause)
 		m.Cause = death.Cause
-	} else if b.Ties.GetUnique() != "" {
+	} else if b.Constraints.GetUnique() != "" {
 		noteUnique(s.Headers, &f)
 		ReturnUnique(s)
 	}

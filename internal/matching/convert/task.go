@@ -28,8 +28,8 @@ func BodySize(t *v1.TaskSpec) int {
 	if t.GetTimeout() != nil || t.GetKeepResult() != nil || t.GetKeepCompleted() != nil {
 		n += 40
 	}
-	if tied := len(t.GetKey()) + len(t.GetUnique().GetValue()); tied > 0 || Waits(t) {
-		n += 16 + tied
+	if constrained := len(t.GetKey()) + len(t.GetUnique().GetValue()); constrained > 0 || Waits(t) {
+		n += 16 + constrained
 	}
 	if h := t.GetOnFailure(); h != nil {
 		n += 24 + proto.Size(h)
@@ -75,13 +75,13 @@ func Body(t *rows.Body, id routing.TaskID, now int64, ttl time.Duration, s *v1.T
 		t.Format = rows.FormatJSONBytes
 	}
 	t.Extensions = t.Extensions.WithOptions(optionsOf(s))
-	t.Ties = tiesOf(s)
+	t.Constraints = constraintsOf(s)
 	if h := s.GetOnFailure(); h != nil {
 		encoded, _ := proto.Marshal(h) // The frontend has checked its strings.
 		t.SetHandler(encoded)
 	}
 	if s.GetChildrenInherit() {
-		t.Ties = t.Ties.With(rows.TieInherit)
+		t.Constraints = t.Constraints.With(rows.FlagInherit)
 	}
 	t.MaxAttempts = s.GetMaxAttempts()
 	if d := s.GetLeaseTime(); d != nil {
@@ -96,16 +96,16 @@ func Body(t *rows.Body, id routing.TaskID, now int64, ttl time.Duration, s *v1.T
 	}
 }
 
-// tiesOf returns what connects a task with others, or nil for a plain task.
-func tiesOf(s *v1.TaskSpec) *rows.Ties {
+// constraintsOf returns what connects a task with others, or nil for a plain task.
+func constraintsOf(s *v1.TaskSpec) *rows.Constraints {
 	key, value := s.GetKey(), s.GetUnique().GetValue()
 	if key == "" && s.GetUnique() == nil && !Waits(s) {
 		return nil
 	}
 	// The frontend refuses longer ones.
-	t := &rows.Ties{Key: key[:min(len(key), rows.MaxKey)], Unique: value[:min(len(value), rows.MaxKey)]}
+	t := &rows.Constraints{Key: key[:min(len(key), rows.MaxKey)], Unique: value[:min(len(value), rows.MaxKey)]}
 	if Waits(s) {
-		t.Flags = rows.TieWaits
+		t.Flags = rows.FlagWaits
 	}
 	if r := Rule(s); r != nil {
 		t.Flags |= r.Flags()
@@ -134,12 +134,12 @@ func Retry(r *v1.RetryPolicy) rows.RetryPolicy {
 // Describe sets the fields of a task that come from its body.
 func Describe(b *rows.Body, t *v1.Task) {
 	t.Kind, t.Payload, t.PayloadFormat, t.Headers = b.Kind, b.Payload, formatProto(b.Format), headerMap(b.Headers)
-	t.Key, t.Unique, t.Sequence = b.Ties.GetKey(), b.Ties.GetUnique(), b.Ties.GetSequence()
+	t.Key, t.Unique, t.Sequence = b.Constraints.GetKey(), b.Constraints.GetUnique(), b.Constraints.GetSequence()
 	t.Priority, t.FairnessKey, t.FairnessWeight = int32(cmp.Or(b.Priority, rows.DefaultPriority)), b.FairKey, cmp.Or(b.Weight, 1)
-	t.MaxAttempts, t.UniqueReplaces = b.MaxAttempts, b.Ties.Has(rows.TieLatest)
+	t.MaxAttempts, t.UniqueReplaces = b.MaxAttempts, b.Constraints.Has(rows.FlagLatest)
 	t.FailedTask = FailedRef(b)
 	t.JsonBytes = jsonBytes(b.Format)
-	if c := b.Ties.GetCaller(); c != nil {
+	if c := b.Constraints.GetCaller(); c != nil {
 		t.Caller = &v1.TaskRef{Id: c.ID.String(), Queue: c.Queue, Key: c.Key}
 	}
 }
@@ -147,7 +147,7 @@ func Describe(b *rows.Body, t *v1.Task) {
 // Leased is like Describe for the fields that a worker gets.
 func Leased(b *rows.Body, t *v1.LeasedTask) {
 	t.Id, t.Kind, t.Payload, t.PayloadFormat, t.Headers = b.ID.String(), b.Kind, b.Payload, formatProto(b.Format), headerMap(b.Headers)
-	t.Key, t.Sequence = b.Ties.GetKey(), b.Ties.GetSequence()
+	t.Key, t.Sequence = b.Constraints.GetKey(), b.Constraints.GetSequence()
 	t.Priority, t.FairnessKey = int32(cmp.Or(b.Priority, rows.DefaultPriority)), b.FairKey
 	t.JsonBytes, t.After = jsonBytes(b.Format), ParentsProto(b)
 	if b.HasUnlistedParents() || (t.After == nil && t.Headers[api.HeaderParentsLost] != "") {
@@ -174,7 +174,7 @@ func DescribeOwnSettings(b *rows.Body, t *v1.Task) {
 func MovedSpec(f *rows.Found, origin string, deadLetter bool) *v1.TaskSpec {
 	b := &f.Body
 	s := &v1.TaskSpec{
-		Kind: b.Kind, Payload: b.Payload, PayloadFormat: formatProto(b.Format), Key: b.Ties.GetKey(), Headers: map[string]string{},
+		Kind: b.Kind, Payload: b.Payload, PayloadFormat: formatProto(b.Format), Key: b.Constraints.GetKey(), Headers: map[string]string{},
 		Priority: int32(b.Priority), FairnessKey: b.FairKey, FairnessWeight: b.Weight, MaxAttempts: b.MaxAttempts, OnFailure: handlerOf(b),
 	}
 	s.ChildrenInherit = childrenInherit(b)
@@ -214,14 +214,14 @@ func MovedSpec(f *rows.Found, origin string, deadLetter bool) *v1.TaskSpec {
 }
 
 func childrenInherit(b *rows.Body) *bool {
-	if b.Ties.Has(rows.TieInherit) {
+	if b.Constraints.Has(rows.FlagInherit) {
 		return new(true)
 	}
 	return nil
 }
 
 func noteParentsLost(headers map[string]string, b *rows.Body) {
-	if b.Ties.Has(rows.TieWaits) {
+	if b.Constraints.Has(rows.FlagWaits) {
 		headers[api.HeaderParentsLost] = "true"
 	}
 }

@@ -17,9 +17,9 @@ import (
 
 // noteUnique writes the header, if the task has a unique value.
 func noteUnique(headers map[string]string, f *rows.Found) {
-	if f.Ties.GetUnique() != "" {
-		flags := f.Ties.Flags & (rows.TieLatest | rows.TieFirst)
-		headers[api.HeaderOriginUnique] = fmt.Sprintf("%d %d %s", flags, cmp.Or(f.Ties.Origin, f.AddedAt), f.Ties.Unique)
+	if f.Constraints.GetUnique() != "" {
+		flags := f.Constraints.Flags & (rows.FlagLatest | rows.FlagFirst)
+		headers[api.HeaderOriginUnique] = fmt.Sprintf("%d %d %s", flags, cmp.Or(f.Constraints.Origin, f.AddedAt), f.Constraints.Unique)
 	}
 }
 
@@ -34,7 +34,7 @@ func originUnique(headers map[string]string) (u *v1.Unique, addedAt int64) {
 		return nil, 0
 	}
 	u = &v1.Unique{Value: parts[2], UntilStarted: flags == 0}
-	if rows.TieFlags(flags) == rows.TieLatest {
+	if rows.TaskFlags(flags) == rows.FlagLatest {
 		u.Mode = v1.Unique_MODE_RUN_AGAIN
 	}
 	return u, addedAt
@@ -45,7 +45,7 @@ func ReturnUnique(s *v1.TaskSpec) { s.Unique, _ = originUnique(s.Headers) }
 
 // Returned completes the body of a task that ReturnUnique has prepared.
 func Returned(b *rows.Body, s *v1.TaskSpec) {
-	_, b.Ties.Origin = originUnique(s.GetHeaders())
+	_, b.Constraints.Origin = originUnique(s.GetHeaders())
 }
 
 // ShowUnique moves the unique value of a dead letter from its header to the fields in which other tasks have it. It leaves

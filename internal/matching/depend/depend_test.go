@@ -26,7 +26,7 @@ var (
 func siteWith(t *testing.T, records ...rows.Row) depend.Site {
 	var b rows.Batch
 	deferred := rows.Location{Deferred: true}
-	b.PutBody(deferred, uid, seq, (&rows.Body{ID: self.ID, Ties: &rows.Ties{Flags: rows.TieWaits}}).Append(nil))
+	b.PutBody(deferred, uid, seq, (&rows.Body{ID: self.ID, Constraints: &rows.Constraints{Flags: rows.FlagWaits}}).Append(nil))
 	b.PutID(uid, self.ID, &rows.IDRow{Seq: seq, Loc: deferred})
 	b.PutRow(rows.SpaceHeld, uid, seq, &rows.Held{Reasons: rows.HeldByDependency})
 	for _, r := range records {

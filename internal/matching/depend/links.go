@@ -15,10 +15,10 @@ type Links struct {
 // Has reports whether a task has links. It reads least if tasks come in the order of their sequence numbers.
 func (l *Links) Has(t *rows.StoredTask) (bool, error) {
 	// A move would also repeat every step of a task, and keep a child from being redriven with its caller.
-	if t.Ties.Has(rows.TieSteps | rows.TieGathered) {
+	if t.Constraints.Has(rows.FlagSteps | rows.FlagGathered) {
 		return true, nil
 	}
-	if w := (&rows.Wait{Seq: t.Seq}); t.Ties.Has(rows.TieWaits) {
+	if w := (&rows.Wait{Seq: t.Seq}); t.Constraints.Has(rows.FlagWaits) {
 		if ok, err := rows.Get(l.View, l.UID, w); err != nil || ok && w.Left() != 0 {
 			return ok, err
 		}

@@ -18,7 +18,7 @@ const sampledEdges = 10_000
 // ParentPartitions calls fn, possibly more than once, for each partition from which a task may yet hear of a loss.
 func ParentPartitions(v rows.View, uid uint64, t *rows.StoredTask, fn func(queue string, partition int32)) error {
 	w := &rows.Wait{Seq: t.Seq}
-	if !t.Ties.Has(rows.TieWaits) {
+	if !t.Constraints.Has(rows.FlagWaits) {
 		return nil
 	}
 	if ok, err := rows.Get(v, uid, w); !ok || err != nil || w.Left() == 0 || w.IgnoreFailures {

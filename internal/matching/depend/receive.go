@@ -56,7 +56,7 @@ func (p *planner) addressee(n *Note) *rows.Found {
 
 func (p *planner) receive(e *Effect, n *Note) Reply {
 	w := rows.Wait{Seq: e.Task.Seq}
-	waits := e.Task.Ties.Has(rows.TieWaits) && p.get(&w)
+	waits := e.Task.Constraints.Has(rows.FlagWaits) && p.get(&w)
 	before := w
 	r := Reply{Verdict: Accepted, Task: p.address(e.Task.ID), Token: w.Token, Size: max(w.Size, w.Joined)}
 	// A task that waits for nothing any more cannot be part of a cycle.
@@ -136,7 +136,7 @@ func (p *planner) join(e *Effect, w *rows.Wait, n *Note) Verdict {
 		return Full
 	case n.Rank >= w.Rank, again && edge.Joins == 0: // In the second case, the final task names it in after.
 		return Cycle
-	case p.Ordered && n.From.Queue == p.ID.Queue && n.Key != "" && n.Key == e.Task.Ties.Key:
+	case p.Ordered && n.From.Queue == p.ID.Queue && n.Key != "" && n.Key == e.Task.Constraints.Key:
 		return SameGroup
 	case !again:
 		w.Joined++

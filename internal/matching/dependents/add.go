@@ -55,7 +55,7 @@ func (svc *Service) AddDependents(ctx context.Context, p job.Partition, a *parti
 		for i := range a.Items {
 			it := &a.Items[i]
 			if l := it.Dependencies; l != nil && l.Wanted && l.Registration == nil {
-				self := depend.Ref{Address: rows.Address{Queue: p.ID().Queue, Partition: p.ID().Number, ID: it.ID}, Key: it.Ties.GetKey()}
+				self := depend.Ref{Address: rows.Address{Queue: p.ID().Queue, Partition: p.ID().Number, ID: it.ID}, Key: it.Constraints.GetKey()}
 				l.Registration = &depend.Registration{Needs: l.Needs, Self: self, Token: rand.Uint64(), Now: it.AddedAt}
 				job.State[state](p).adding.Store(l.Registration.Token, nil)
 				made = append(made, l)

@@ -254,7 +254,7 @@ func (svc *Service) sendLeftNotes(ctx context.Context, id routing.Partition) err
 // DescribeWait adds to the description of a task what it waits for.
 func DescribeWait(v rows.View, uid uint64, f *rows.Found, t *v1.Task) (err error) {
 	if t.GetHeldBy() == v1.HoldReason_HOLD_REASON_GROUP {
-		if t.BlockedBy, err = rows.FirstAhead(v, uid, f.Ties.GetKey(), f.Seq); err != nil {
+		if t.BlockedBy, err = rows.FirstAhead(v, uid, f.Constraints.GetKey(), f.Seq); err != nil {
 			return err
 		}
 	}
@@ -263,7 +263,7 @@ func DescribeWait(v rows.View, uid uint64, f *rows.Found, t *v1.Task) (err error
 			return err
 		}
 	}
-	if !f.Ties.Has(rows.TieWaits) {
+	if !f.Constraints.Has(rows.FlagWaits) {
 		return nil
 	}
 	w := &rows.Wait{Seq: f.Seq}

@@ -157,7 +157,7 @@ func (r *reader) readTask() error {
 	if f == nil || f.Gone || f.State == rows.StoredDead {
 		return nil
 	}
-	t := &Task{ID: f.ID.String(), Key: f.Ties.GetKey(), Attempts: f.Attempt, Leased: f.State == rows.StoredLeased}
+	t := &Task{ID: f.ID.String(), Key: f.Constraints.GetKey(), Attempts: f.Attempt, Leased: f.State == rows.StoredLeased}
 	r.survey.Task, r.mine, r.readyAt = t, r.streamOf(&f.Body), f.AddedAt
 	t.From = r.seconds(f.AddedAt)
 	switch f.State {

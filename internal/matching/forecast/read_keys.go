@@ -32,18 +32,18 @@ func (r *reader) readLine(t *Task) error {
 	inLine := f.Held.Reasons == rows.HeldByKey
 	for l := &key.Lanes; l != nil; l = l.Next {
 		// Ready tasks with a lower priority do not block a slot. readLeases counts the running ones.
-		if l.Number <= f.Ties.Lane {
+		if l.Number <= f.Constraints.Lane {
 			line.Admitted += int64(l.Admitted)
 		}
 	}
-	for lane := uint8(1); lane <= f.Ties.Lane; lane++ {
+	for lane := uint8(1); lane <= f.Constraints.Lane; lane++ {
 		l, end := key.Lane(lane), rows.Position{Priority: lane + 1}
 		if l.Waiting == 0 {
 			continue
 		}
 		// A lane that is entirely ahead does not have to be counted.
 		limit, n := keptLine, int(l.Waiting)
-		if inLine && lane == f.Ties.Lane {
+		if inLine && lane == f.Constraints.Lane {
 			limit, end = lineRows*r.Rows, f.Held.Place.Position(f.Seq)
 		}
 		counted, err := r.scanLine(rows.Position{Priority: lane, Pass: l.Low}, end, limit)

@@ -58,7 +58,7 @@ func Find(v rows.View, uid uint64, id routing.TaskID) (rows.Found, State, error)
 
 // hasRecorded reports whether a task has got past a step or begun a wait. Signals and failed tries of a step do not count.
 func hasRecorded(v rows.View, uid uint64, t *rows.StoredTask) (found bool, err error) {
-	if !t.Ties.Has(rows.TieSteps) {
+	if !t.Constraints.Has(rows.FlagSteps) {
 		return false, nil
 	}
 	head := &rows.Journal{Seq: t.Seq}
@@ -81,7 +81,7 @@ func Started(v rows.View, uid uint64, t *rows.StoredTask) (bool, error) {
 	if t.State == rows.StoredDead {
 		return false, nil
 	}
-	if t.Ties.Has(rows.TieGathered) {
+	if t.Constraints.Has(rows.FlagGathered) {
 		return true, nil
 	}
 	return hasRecorded(v, uid, t)

@@ -20,7 +20,7 @@ const (
 
 // Concerns reports whether a task can have another verdict than Unhandled.
 func Concerns(t *rows.StoredTask) bool {
-	return t.Ties.Has(rows.TieHandled | rows.TieGathered | rows.TieIsHandler)
+	return t.Constraints.Has(rows.FlagHandled | rows.FlagGathered | rows.FlagIsHandler)
 }
 
 // Case is what has to be looked up for the verdict on a dead task or a dead letter.
@@ -35,9 +35,9 @@ type Case struct {
 // CaseOf returns the case of a task.
 func CaseOf(f *rows.Found) Case {
 	c := Case{ID: f.ID, Handler: f.HandlerLink()}
-	c.Unlinked = c.Handler == nil && f.Ties.Has(rows.TieHandled)
-	if f.Ties.Has(rows.TieGathered) {
-		c.Caller = f.Ties.GetCaller()
+	c.Unlinked = c.Handler == nil && f.Constraints.Has(rows.FlagHandled)
+	if f.Constraints.Has(rows.FlagGathered) {
+		c.Caller = f.Constraints.GetCaller()
 	}
 	return c
 }

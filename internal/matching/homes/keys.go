@@ -42,7 +42,9 @@ func (h *formerKeyHomes) heard(n int32) (listed bool, highest routing.TaskID) {
 }
 
 // Key returns what decides the home of an item, or "" if its id does.
-func Key(it *partition.AddItem) string { return keyhome.Of(it.Ties.GetKey(), it.Ties.GetUnique()) }
+func Key(it *partition.AddItem) string {
+	return keyhome.Of(it.Constraints.GetKey(), it.Constraints.GetUnique())
+}
 
 // OnlyHome reports whether a partition is loaded here, is the home of a key, and no other one can have tasks of it. It does not block.
 func (svc *Service) OnlyHome(id routing.Partition, key string) bool {

@@ -57,7 +57,7 @@ func storedID(v rows.View, uid uint64, id routing.TaskID, now int64) (bool, erro
 // RecallAnswers gives repeated adds the sequence numbers and originals that a partition gave their first tries, which
 // must be durable.
 func (svc *Service) RecallAnswers(ctx context.Context, id routing.Partition, items []partition.AddItem) error {
-	repeated := func(it partition.AddItem) bool { return it.Result == partition.AlreadyAdded && it.Ties != nil }
+	repeated := func(it partition.AddItem) bool { return it.Result == partition.AlreadyAdded && it.Constraints != nil }
 	if !slices.ContainsFunc(items, repeated) {
 		return nil
 	}
@@ -74,7 +74,7 @@ func (svc *Service) RecallAnswers(ctx context.Context, id routing.Partition, ite
 		if row.Ending == rows.EndingMerged {
 			items[i].Into = &rows.Original{ID: row.Into, Sequence: row.Sequence}
 		} else if row.Sequence != 0 {
-			items[i].Ties.Sequence = row.Sequence
+			items[i].Constraints.Sequence = row.Sequence
 		}
 	}
 	return err

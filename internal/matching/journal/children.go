@@ -22,14 +22,14 @@ func (r *Run) start(s *entry, c *v1.RecordStepsRequest_Child) {
 	spec, err := proto.Marshal(t)
 	r.err = cmp.Or(r.err, invalid, err)
 	s.Task = rows.StepTask{ID: routing.TaskID(id), Queue: c.GetQueue(), Key: t.GetKey(), Kind: t.GetKind()}
-	caller := &rows.Caller{Address: rows.Address{Queue: r.ID.Queue, Partition: r.ID.Number, ID: r.task.ID}, Key: r.task.Ties.GetKey(),
+	caller := &rows.Caller{Address: rows.Address{Queue: r.ID.Queue, Partition: r.ID.Number, ID: r.task.ID}, Key: r.task.Constraints.GetKey(),
 		Seq: s.Seq, Number: s.Number, Gathers: s.Type == rows.StepChild}
 	r.edit.Messages = append(r.edit.Messages, rows.QueueMessage{Queue: s.Task.Queue, Message: rows.ChildMessage(caller, s.Task.ID, spec)})
 }
 
 // inherit returns a child with what it gets from its caller.
 func (r *Run) inherit(child *v1.TaskSpec) *v1.TaskSpec {
-	if !r.task.Ties.Has(rows.TieInherit) {
+	if !r.task.Constraints.Has(rows.FlagInherit) {
 		return child
 	}
 	caller := r.storedBody()

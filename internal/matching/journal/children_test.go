@@ -79,7 +79,7 @@ func TestGather_refusesAChildInTheGroupOfItsCaller(t *testing.T) {
 	r := newRig(t)
 	r.site.Ordered = true
 	record := gather(1)
-	record.Children[0].Task.Key = r.task.Ties.Key
+	record.Children[0].Task.Key = r.task.Constraints.Key
 	_, err := r.tryRecord(record)
 	require.Equal(t, reason.InvalidStep, reason.Of(err))
 	record.Children[0].Queue = "other"

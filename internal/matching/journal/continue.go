@@ -39,8 +39,8 @@ func (r *Run) continueAsNew(req *Record) error {
 		r.discardSignalOf(s)
 		r.discard(s)
 	}
-	r.setFlag(rows.TieSteps)
-	r.setFlag(rows.TieParallel)
+	r.setFlag(rows.FlagSteps)
+	r.setFlag(rows.FlagParallel)
 	r.edit.Continued = true
 	r.head.Epoch++
 	r.advance()

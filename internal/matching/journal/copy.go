@@ -12,9 +12,9 @@ import (
 )
 
 // Copy reverses List, for the task that a rerun adds. It also returns the flags of that task.
-func Copy(steps []*v1.Step) ([]rows.Step, rows.TieFlags) {
+func Copy(steps []*v1.Step) ([]rows.Step, rows.TaskFlags) {
 	entries := make([]rows.Step, len(steps))
-	flags := rows.TieSteps
+	flags := rows.FlagSteps
 	var gather uint64
 	for i, step := range steps {
 		s := entryOf(step)
@@ -25,7 +25,7 @@ func Copy(steps []*v1.Step) ([]rows.Step, rows.TieFlags) {
 			gather = s.Number
 		}
 		if s.Type == rows.StepNextMessage || s.State == rows.StepAbandoned {
-			flags |= rows.TieParallel
+			flags |= rows.FlagParallel
 		}
 		entries[i] = s
 	}

@@ -11,7 +11,7 @@ import (
 // Describe returns the summary of a task's journal, and the progress of the children that it waits for. Either may be nil.
 func Describe(s Site, f *rows.Found) (*v1.Run, *v1.Progress, error) {
 	r := Open(s, f)
-	if r.head.Entries+r.head.LogLines == 0 && !f.Ties.Has(rows.TieSteps) {
+	if r.head.Entries+r.head.LogLines == 0 && !f.Constraints.Has(rows.FlagSteps) {
 		return nil, nil, r.err
 	}
 	_, bytes := r.usage()
@@ -21,7 +21,7 @@ func Describe(s Site, f *rows.Found) (*v1.Run, *v1.Progress, error) {
 	}
 	run.Waits = unlessZero(int32(len(r.waits)))
 	run.Warning = r.warning()
-	if f.Ties.Has(rows.TieParallel) {
+	if f.Constraints.Has(rows.FlagParallel) {
 		run.JournalVersion = new(int32(api.JournalParallel))
 	}
 	if r.state.Unrecorded {

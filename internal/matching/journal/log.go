@@ -14,7 +14,7 @@ func (r *Run) Log(batch *v1.AppendLogsRequest_Batch) {
 	if id := batch.GetId(); id != "" && id == h.LogBatch {
 		return
 	}
-	r.setFlag(rows.TieLogged)
+	r.setFlag(rows.FlagLogged)
 	lines := make([]rows.LogLine, len(batch.GetLines()))
 	for i, l := range batch.GetLines() {
 		lines[i] = (rows.LogLine{At: r.Wall, Level: l.GetLevel(), Step: l.GetStep(), Text: l.GetText()})

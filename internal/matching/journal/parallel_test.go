@@ -141,7 +141,7 @@ func TestJournal_isClosedToOldWorkersOnlyIfTheyWouldMisreadIt(t *testing.T) {
 		for _, record := range c.records {
 			r.record(record)
 		}
-		require.Equal(t, c.closed, r.task.Ties.Has(rows.TieParallel), name)
+		require.Equal(t, c.closed, r.task.Constraints.Has(rows.FlagParallel), name)
 	}
 }
 

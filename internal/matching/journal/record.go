@@ -68,7 +68,7 @@ func (r *Run) recordCall(req *Record) (step *v1.Step, err error) {
 		}
 		return nil, nil
 	case req.GetUnrecorded():
-		r.setFlag(rows.TieSteps)
+		r.setFlag(rows.FlagSteps)
 		r.noteFailure(req.GetName())
 		r.state.Unrecorded = true
 		return nil, nil
@@ -78,7 +78,7 @@ func (r *Run) recordCall(req *Record) (step *v1.Step, err error) {
 		step, err = r.recordStep(req)
 	}
 	if err == nil && r.needsParallel(req, step) {
-		r.setFlag(rows.TieParallel)
+		r.setFlag(rows.FlagParallel)
 	}
 	return step, err
 }
@@ -163,7 +163,7 @@ func (r *Run) whyInvalid(old *entry, req *Record) string {
 			return fmt.Sprintf("it had %d children, and now has %d; redrive the task from this step", old.Children, len(children))
 		}
 		for _, c := range children {
-			if key := c.GetTask().GetKey(); r.Ordered && c.GetQueue() == r.ID.Queue && key != "" && key == r.task.Ties.GetKey() {
+			if key := c.GetTask().GetKey(); r.Ordered && c.GetQueue() == r.ID.Queue && key != "" && key == r.task.Constraints.GetKey() {
 				return fmt.Sprintf("a child in the caller's own group %q could never start; give it another key or queue", key)
 			}
 		}

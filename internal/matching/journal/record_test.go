@@ -16,7 +16,7 @@ import (
 func TestRecord_keepsTheFirstResultOfAStep(t *testing.T) {
 	r := newRig(t)
 	require.Nil(t, r.record(success("charge", "first")))
-	require.Equal(t, rows.TieSteps, r.last.Flags)
+	require.Equal(t, rows.FlagSteps, r.last.Flags)
 	r.attempt(2)
 	require.Equal(t, "first", string(r.record(success("charge", "second")).GetValue().GetPayload()))
 	require.Empty(t, r.last.Changes)

@@ -39,8 +39,8 @@ type rig struct {
 func newRig(t *testing.T) *rig {
 	r := &rig{T: t, store: &partitiontest.Store{}}
 	r.site = journal.Site{View: r.store, ID: routing.Root("default", "q"), UID: uid, Wall: 1e18, Time: 1e9, MaxAttempts: 3}
-	r.task.Body = rows.Body{ID: routing.TaskID{1}, Ties: &rows.Ties{Key: "group"}}
-	r.task.StoredTask = rows.StoredTask{Seq: seq, ID: r.task.Body.ID, Ties: r.task.Body.Ties, Loc: rows.Location{Deferred: true}}
+	r.task.Body = rows.Body{ID: routing.TaskID{1}, Constraints: &rows.Constraints{Key: "group"}}
+	r.task.StoredTask = rows.StoredTask{Seq: seq, ID: r.task.Body.ID, Constraints: r.task.Body.Constraints, Loc: rows.Location{Deferred: true}}
 	var b rows.Batch
 	b.PutBody(r.task.Loc, uid, seq, r.task.Body.Append(nil))
 	require.NoError(t, (&rows.Write{Ops: b.Args}).Apply(r.store))
@@ -71,7 +71,7 @@ func (r *rig) redrive() {
 func (r *rig) open() *journal.Run { return journal.Open(r.site, &r.task) }
 
 func (r *rig) openLeased() *journal.Run {
-	r.lease.Ties = r.task.Ties
+	r.lease.Constraints = r.task.Constraints
 	return journal.OpenLeased(r.site, seq, &r.lease)
 }
 
@@ -88,7 +88,7 @@ func (r *rig) apply(run *journal.Run) {
 		b.DeleteJournal(uid, seq)
 	}
 	require.NoError(r, (&rows.Write{Ops: b.Args}).Apply(r.store))
-	r.task.Ties = r.task.Ties.With(edit.Flags)
+	r.task.Constraints = r.task.Constraints.With(edit.Flags)
 	r.last = edit
 	r.bytes += edit.Bytes
 

@@ -62,7 +62,7 @@ type entry struct {
 func Open(s Site, f *rows.Found) *Run {
 	r := &Run{Site: s, task: f, head: rows.Journal{Seq: f.Seq}, steps: map[uint64]*entry{}, Effort: int64(f.Size)}
 	r.edit.Task = f.StoredTask
-	if f.Gone || f.Ties.Has(rows.TieSteps|rows.TieLogged) {
+	if f.Gone || f.Constraints.Has(rows.FlagSteps|rows.FlagLogged) {
 		r.get(&r.head)
 	}
 	r.stored = r.head
@@ -76,7 +76,7 @@ func Open(s Site, f *rows.Found) *Run {
 
 // OpenLeased begins an edit for the worker of task seq.
 func OpenLeased(s Site, seq uint64, l *rows.Lease) *Run {
-	r := Open(s, &rows.Found{StoredTask: rows.StoredTask{Seq: seq, ID: l.ID, State: rows.StoredLeased, Loc: l.Loc, Ties: l.Ties}})
+	r := Open(s, &rows.Found{StoredTask: rows.StoredTask{Seq: seq, ID: l.ID, State: rows.StoredLeased, Loc: l.Loc, Constraints: l.Constraints}})
 	r.lease = l
 	r.edit.Nonce = l.Nonce
 	return r
@@ -116,7 +116,7 @@ func (r *Run) completeHead() {
 		r.head.Waiting = r.waits[0].Number
 	}
 	// Nothing would remove the head of a task that has neither flag.
-	if !r.OldFormat && (r.edit.Flags != 0 || r.task.Ties.Has(rows.TieSteps|rows.TieLogged)) {
+	if !r.OldFormat && (r.edit.Flags != 0 || r.task.Constraints.Has(rows.FlagSteps|rows.FlagLogged)) {
 		r.head.Extend(r.state, r.waits, r.unread)
 	}
 }
@@ -136,7 +136,7 @@ func (r *Run) storedBody() *rows.Body {
 // newBody returns the task's body with what it gains.
 func (r *Run) newBody() []byte {
 	b := *r.storedBody()
-	b.Ties = b.Ties.With(r.edit.Flags)
+	b.Constraints = b.Constraints.With(r.edit.Flags)
 	if r.content != nil {
 		replaceContent(&b, r.content)
 	}
@@ -144,8 +144,8 @@ func (r *Run) newBody() []byte {
 }
 
 // setFlag gives the task a flag in the same write as the edit, unless it has it.
-func (r *Run) setFlag(flag rows.TieFlags) {
-	if !r.task.Ties.Has(flag) {
+func (r *Run) setFlag(flag rows.TaskFlags) {
+	if !r.task.Constraints.Has(flag) {
 		r.edit.Flags |= flag
 	}
 }
@@ -215,7 +215,7 @@ func (r *Run) between(from, to uint64) (all []*entry) {
 
 // append adds an entry, which the caller has yet to save.
 func (r *Run) append(name string, kind rows.StepType) *entry {
-	r.setFlag(rows.TieSteps)
+	r.setFlag(rows.FlagSteps)
 	r.head.Last++
 	r.head.Entries++
 	s := &entry{Step: rows.Step{Seq: r.task.Seq, Number: r.head.Last, Name: name, Type: kind, Epoch: r.head.Epoch, StartedAt: r.Wall}}

@@ -52,16 +52,16 @@ func (t *Table) Get(name string) *Key {
 	return t.last
 }
 
-// Add counts a new task, and sets its sequence number in ties. seq is its number in the partition. epoch counts only
+// Add counts a new task, and sets its sequence number in constraints. seq is its number in the partition. epoch counts only
 // if the key is new, and must then be above those that the key had in other partitions.
-func (t *Table) Add(ties *rows.Ties, seq uint64, epoch uint32) *Key {
-	k := t.Get(ties.Key)
+func (t *Table) Add(constraints *rows.Constraints, seq uint64, epoch uint32) *Key {
+	k := t.Get(constraints.Key)
 	if k == nil {
-		k = &Key{Name: ties.Key, KeyRow: rows.KeyRow{Epoch: epoch, Lanes: rows.Lane{Number: ties.Lane, Low: seq}}}
+		k = &Key{Name: constraints.Key, KeyRow: rows.KeyRow{Epoch: epoch, Lanes: rows.Lane{Number: constraints.Lane, Low: seq}}}
 		t.insert(k)
 	}
 	t.Change(k).Tasks++
-	ties.Sequence = uint64(k.Epoch)<<rows.EpochShift + seq
+	constraints.Sequence = uint64(k.Epoch)<<rows.EpochShift + seq
 	return k
 }
 
@@ -69,12 +69,12 @@ func (t *Table) Add(ties *rows.Ties, seq uint64, epoch uint32) *Key {
 const epochLead = 32
 
 // Rebase follows Table.Add in a restored queue, whose sequence numbers begin at base.
-func (k *Key) Rebase(ties *rows.Ties, seq uint64, epoch uint32, base uint64) {
+func (k *Key) Rebase(constraints *rows.Constraints, seq uint64, epoch uint32, base uint64) {
 	// A repair takes the epoch from the numbers of the key's tasks, which include a base already.
 	if k.Epoch > epoch+epochLead {
 		k.Epoch = epoch
 	}
-	ties.Sequence = base + uint64(k.Epoch)<<rows.EpochShift + seq
+	constraints.Sequence = base + uint64(k.Epoch)<<rows.EpochShift + seq
 }
 
 // Change returns the row of a key for a change that the next Flush writes.

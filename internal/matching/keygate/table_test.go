@@ -29,7 +29,7 @@ func TestTable_takesLittleMemoryForAWaitingKey_andNoneForAnIdleOne(t *testing.T)
 		return (heap() - before) / n
 	}
 	waiting := bytesAfter(func(name string) {
-		k := table.Add(&rows.Ties{Key: name, Lane: rows.DefaultPriority}, 1, 0)
+		k := table.Add(&rows.Constraints{Key: name, Lane: rows.DefaultPriority}, 1, 0)
 		k.NextPass(rows.DefaultPriority, []byte(name), rows.UnitPass, 2)
 	})
 	idle := bytesAfter(func(name string) { table.Change(table.Get(name)).Tasks-- })

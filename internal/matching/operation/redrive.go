@@ -118,7 +118,7 @@ func (svc *Service) RedrivePartition(ctx context.Context, preq *v1.RedrivePartit
 			c.changed, absent, ids = c.changed+int64(len(found.revived)), append(absent, found.absent...), nil
 			// A dependent may have been revived since it was found.
 			for _, t := range found.tasks {
-				if t.Changed && t.Ties.Has(rows.TieWaits) {
+				if t.Changed && t.Constraints.Has(rows.FlagWaits) {
 					ids = append(ids, t.ID)
 				}
 			}
@@ -189,7 +189,7 @@ func withoutRevived(v rows.View, uid uint64, ids []routing.TaskID, look bool) (r
 		if err != nil {
 			return nil, nil, err
 		}
-		if ok && f.State != rows.StoredDead && (f.Held.Reasons&rows.HeldRevived != 0 || !look && f.Ties.Has(rows.TieWaits)) {
+		if ok && f.State != rows.StoredDead && (f.Held.Reasons&rows.HeldRevived != 0 || !look && f.Constraints.Has(rows.FlagWaits)) {
 			revived = append(revived, id)
 		} else {
 			rest = append(rest, id)

@@ -35,8 +35,8 @@ type AddItem struct {
 	Body    []byte
 	AddedAt int64 // unix nanoseconds; the partition may set a later one
 	RunAt   int64 // unix nanoseconds; 0: at once
-	// Ties are those in Body. If they are nil, the partition reads them from there.
-	Ties *rows.Ties
+	// Constraints are those in Body. If they are nil, the partition reads them from there.
+	Constraints *rows.Constraints
 	// Rule applies if the task has a unique value. nil stands for the zero Rule.
 	Rule *unique.Rule
 	Into *rows.Original // result: the task that stands for one that was Merged
@@ -126,11 +126,11 @@ func (c *Partition) add(a *Add) {
 	n, behind := 0, false
 	var clashed map[string]bool // the keys of moved tasks whose ids are taken
 	noteClash := func(it *AddItem) {
-		if it.Result == AlreadyAdded && it.moved() && it.Ties.GetKey() != "" {
+		if it.Result == AlreadyAdded && it.moved() && it.Constraints.GetKey() != "" {
 			if clashed == nil {
 				clashed = map[string]bool{}
 			}
-			clashed[it.Ties.GetKey()] = true
+			clashed[it.Constraints.GetKey()] = true
 		}
 	}
 	for i := range a.Items {
@@ -141,15 +141,15 @@ func (c *Partition) add(a *Add) {
 			continue
 		}
 		// A task must not overtake one of its key that has to wait for a lookup.
-		if known, sure := c.knowsID(it); it.awaitsRegistration(sure && !known) || !sure || behind && it.Ties != nil {
-			behind = behind || it.Ties != nil
+		if known, sure := c.knowsID(it); it.awaitsRegistration(sure && !known) || !sure || behind && it.Constraints != nil {
+			behind = behind || it.Constraints != nil
 			it.Looked, it.generation = false, c.ids.generation
 			continue
 		} else if known {
 			it.Result = AlreadyAdded
 			noteClash(it)
 			continue
-		} else if clashed[it.Ties.GetKey()] {
+		} else if clashed[it.Constraints.GetKey()] {
 			it.Result = TooEarly
 			continue
 		}
@@ -158,7 +158,7 @@ func (c *Partition) add(a *Add) {
 			continue
 		}
 		c.noteRelayed(it)
-		if it.Ties.GetUnique() != "" {
+		if it.Constraints.GetUnique() != "" {
 			if decided, sure := c.merge(it); decided || !sure {
 				behind, it.generation = !sure, c.ids.generation
 				continue
@@ -171,7 +171,7 @@ func (c *Partition) add(a *Add) {
 		if c.refuses(a, it) {
 			continue
 		}
-		if it.Ties.GetUnique() == "" {
+		if it.Constraints.GetUnique() == "" {
 			c.addHeld(it)
 		} else {
 			c.addUnique(it)
@@ -231,8 +231,8 @@ func (c *Partition) addOne(it *AddItem) {
 	if a := it.Arrival; a != nil && a.DeadLetter && a.Cause.Kind != 0 {
 		it.Body = rows.BodyWithCause(it.Body, a.Cause)
 	}
-	if it.Ties == nil {
-		it.Ties = rows.BodyTies(it.Body)
+	if it.Constraints == nil {
+		it.Constraints = rows.BodyConstraints(it.Body)
 	}
 	priority, key, weight := rows.BodyShare(it.Body)
 	c.stats.countPriority(c.now, priority, StatAdded, 1)
@@ -240,11 +240,11 @@ func (c *Partition) addOne(it *AddItem) {
 	// in the meantime.
 	loc := rows.Location{Deferred: true}
 	expiresAt := rows.BodyExpiresAt(it.Body)
-	start := c.startOf(it.Ties, it.RunAt, expiresAt)
+	start := c.startOf(it.Constraints, it.RunAt, expiresAt)
 	delayed := start > c.wall
 	hold := it.Hold | c.beginWithdrawal(b, seq, it.formerHandler())
 	couldStart := !delayed && hold == 0 && !it.arrivesDead()
-	blocked := it.Ties.GetKey() != "" && c.joinKey(b, it, priority, couldStart)
+	blocked := it.Constraints.GetKey() != "" && c.joinKey(b, it, priority, couldStart)
 	if couldStart && !blocked {
 		loc = rows.Location{Priority: priority, Pass: c.assignPass(b, priority, key, weight)}
 	}
@@ -257,19 +257,19 @@ func (c *Partition) addOne(it *AddItem) {
 	stored := b.PutBody(loc, c.m.UID, seq, it.Body)
 	rows.SetBodyAddedAt(stored, it.AddedAt)
 	rows.SetBodyAddedAt(it.Body, it.AddedAt) // this copy goes to the worker
-	b.PutID(c.m.UID, it.ID, &rows.IDRow{Seq: seq, AddedAt: it.AddedAt, Loc: loc, Sequence: it.Ties.GetSequence()})
+	b.PutID(c.m.UID, it.ID, &rows.IDRow{Seq: seq, AddedAt: it.AddedAt, Loc: loc, Sequence: it.Constraints.GetSequence()})
 	c.ids.add(it.ID, it.AddedAt)
 	if expiresAt != 0 {
 		c.expires(b, expiresAt, it.ID, seq)
 	}
-	c.onAdded(b, taskRef{seq, it.ID, it.Ties}, it)
+	c.onAdded(b, taskRef{seq, it.ID, it.Constraints}, it)
 	c.received(b, it.receipt())
 	if it.Arrival != nil && it.Arrival.DeadLetter {
 		c.m.NoteLetter(seq)
 	}
 	if it.arrivesDead() {
 		c.countBytes(len(it.Arrival.Dead.LastError))
-		t := (taskRef{seq, it.ID, it.Ties})
+		t := (taskRef{seq, it.ID, it.Constraints})
 		if it.Arrival.Cause != (rows.Cause{}) {
 			c.putDead(b, t, it.Arrival.Dead) // It was dead before.
 		} else {
@@ -278,7 +278,7 @@ func (c *Partition) addOne(it *AddItem) {
 		return
 	}
 	if it.Dependencies != nil && it.Dependencies.Registration.Failure != nil {
-		c.failDependent(b, taskRef{seq, it.ID, it.Ties}, it.Dependencies.Registration.Failure, false)
+		c.failDependent(b, taskRef{seq, it.ID, it.Constraints}, it.Dependencies.Registration.Failure, false)
 		return
 	}
 	if hold != 0 {
@@ -286,7 +286,7 @@ func (c *Partition) addOne(it *AddItem) {
 		return
 	}
 	if blocked {
-		c.holdForKey(b, &task{seq: seq, body: it.Body, outside: true}, taskRef{seq, it.ID, it.Ties})
+		c.holdForKey(b, &task{seq: seq, body: it.Body, outside: true}, taskRef{seq, it.ID, it.Constraints})
 		return
 	}
 	if delayed {

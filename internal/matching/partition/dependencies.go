@@ -128,7 +128,7 @@ func (c *Partition) failDependent(b *Batch, t taskRef, death *rows.Death, wasDea
 
 // noteOutcome writes one row, however many dependents there are. A background job does the rest.
 func (c *Partition) noteOutcome(b *Batch, t taskRef, outcome rows.Outcome) {
-	if c.watches.total > 0 && c.watches.bySeq[t.seq] > 0 || t.ties.Has(rows.TieWaits) {
+	if c.watches.total > 0 && c.watches.bySeq[t.seq] > 0 || t.constraints.Has(rows.FlagWaits) {
 		c.putOutcome(b, &rows.OutcomeRow{Seq: t.seq, ID: t.id, Outcome: outcome, Operation: c.operation})
 	}
 }

@@ -133,7 +133,7 @@ func (c *Partition) mustWait(kind settleKind, l *heldLease, it *settleItem, grou
 	var waits bool
 	switch {
 	case kind == SettleComplete:
-		waits = c.resultGrowth(l, it.Value) > SmallWrite || groups[l.Ties.GetKey()]
+		waits = c.resultGrowth(l, it.Value) > SmallWrite || groups[l.Constraints.GetKey()]
 	case kind == SettleReport && it.Value != nil:
 		waits = !c.disk.admits(it.Value.Size() - int64(c.checkpoints[l.seq]))
 	case kind == SettleAdmit:
@@ -143,7 +143,7 @@ func (c *Partition) mustWait(kind settleKind, l *heldLease, it *settleItem, grou
 		return false
 	}
 	if c.runOf(l) != nil {
-		groups[l.Ties.GetKey()] = true
+		groups[l.Constraints.GetKey()] = true
 	}
 	c.disk.waiting[l.seq] = true
 	// This is stored ahead of time, for a next owner that finds space on the disk.
@@ -162,7 +162,7 @@ func (c *Partition) resultGrowth(l *heldLease, result *rows.Value) int64 {
 	switch {
 	case result == nil || !c.keeps(result, o):
 		return 0
-	case c.keeps(nil, o) || l.Ties.Has(rows.TieGathered): // The body stays, or the caller gets a copy.
+	case c.keeps(nil, o) || l.Constraints.Has(rows.FlagGathered): // The body stays, or the caller gets a copy.
 		return result.Size()
 	}
 	return result.Size() - int64(l.Size)

@@ -13,7 +13,7 @@ import (
 // die makes a task dead that has just left its state.
 func (c *Partition) die(b *Batch, t taskRef, row *rows.DeadRow, parts rows.ErrorParts) {
 	parts.Message = cmp.Or(parts.Message, row.LastError)
-	if t.ties.Has(rows.TieHandled) && c.withdrawals.enabled {
+	if t.constraints.Has(rows.FlagHandled) && c.withdrawals.enabled {
 		row.Cause.Handler = c.newHandlerLink()
 	}
 	c.postFailure(b, t, row.Loc, rows.Failure{Cause: row.Cause, Attempts: row.Attempt, Error: parts})
@@ -26,7 +26,7 @@ const attachedBytes = 64 << 10
 
 // postFailure tells the task's failure handler, if it has one. Its body must still be at loc.
 func (c *Partition) postFailure(b *Batch, t taskRef, loc rows.Location, f rows.Failure) {
-	if !t.ties.Has(rows.TieHandled) {
+	if !t.constraints.Has(rows.FlagHandled) {
 		return
 	}
 	b.PutFailure(c.m.UID, rows.TaskLane(c.id.Queue), c.m.NextSeq, loc, t.seq, f)
@@ -46,7 +46,7 @@ func (c *Partition) sendFailure(b *Batch) {
 func (c *Partition) handlesEnding(t *rows.StoredTask, how rows.Ending) bool {
 	cancelled := how == rows.EndingCancelled || how == rows.EndingPurged || how == rows.EndingSelected
 	handled := t.State == rows.StoredDead || t.Held.Reasons&rows.HeldByStartedHandler != 0
-	return cancelled && t.Ties.Has(rows.TieOnCancel) && !handled && c.withdrawals.enabled
+	return cancelled && t.Constraints.Has(rows.FlagOnCancel) && !handled && c.withdrawals.enabled
 }
 
 func cancellation(attempts int32) rows.Failure {
@@ -55,12 +55,12 @@ func cancellation(attempts int32) rows.Failure {
 
 // owesHandlers reports whether a failure handler waits for a cancelled task to stop.
 func (c *Partition) owesHandlers() bool {
-	return slices.ContainsFunc(c.stopping.heap, func(l *heldLease) bool { return l.Ties.Has(rows.TieOwesHandler) })
+	return slices.ContainsFunc(c.stopping.heap, func(l *heldLease) bool { return l.Constraints.Has(rows.FlagOwesHandler) })
 }
 
 // watchExpiry is called with each body that is written.
-func (c *Partition) watchExpiry(ties *rows.Ties, body []byte) {
-	if ties.Has(rows.TieHandled|rows.TieGathered) && rows.BodyExpiresAt(body) != 0 {
+func (c *Partition) watchExpiry(constraints *rows.Constraints, body []byte) {
+	if constraints.Has(rows.FlagHandled|rows.FlagGathered) && rows.BodyExpiresAt(body) != 0 {
 		c.m.ExpiringHandled = true
 	}
 }

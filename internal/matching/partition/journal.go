@@ -16,17 +16,17 @@ func (c stepper) added(b *Batch, t taskRef, journal []rows.Step) {
 	if len(journal) > 0 {
 		c.countBytes(int(b.PutJournal(c.m.UID, t.seq, journal)))
 	}
-	if t.ties.Has(rows.TieGathered) {
-		b.Change(rows.Put(c.m.UID, &rows.Gathered{Seq: t.seq, ID: t.id, Caller: *t.ties.GetCaller()}))
+	if t.constraints.Has(rows.FlagGathered) {
+		b.Change(rows.Put(c.m.UID, &rows.Gathered{Seq: t.seq, ID: t.id, Caller: *t.constraints.GetCaller()}))
 	}
 }
 
 // report tells the caller of a gathered task that it has died or ended.
 func (c stepper) report(b *Batch, t taskRef, outcome rows.Outcome, result *rows.Value, failure rows.ErrorParts) {
-	if !t.ties.Has(rows.TieGathered) {
+	if !t.constraints.Has(rows.FlagGathered) {
 		return
 	}
-	if caller := t.ties.GetCaller(); caller != nil {
+	if caller := t.constraints.GetCaller(); caller != nil {
 		r := rows.Report{Caller: *caller, Child: t.id, Outcome: outcome, Value: result.Pack(), Error: failure}
 		c.post(b, caller.Lane(), new(r.Message()))
 	}
@@ -36,10 +36,10 @@ func (c stepper) report(b *Batch, t taskRef, outcome rows.Outcome, result *rows.
 }
 
 func (c stepper) ended(b *Batch, t taskRef, how rows.Ending) {
-	if !t.ties.Has(rows.TieSteps | rows.TieLogged) {
+	if !t.constraints.Has(rows.FlagSteps | rows.FlagLogged) {
 		return
 	}
-	if how != rows.EndingNone && t.ties.Has(rows.TieSteps) {
+	if how != rows.EndingNone && t.constraints.Has(rows.FlagSteps) {
 		c.putChore(b, &rows.Chore{At: c.time(), Seq: t.seq, Kind: rows.ChoreCancel})
 	}
 	c.removeAfter(b, t.seq, rows.OutcomeWindow)

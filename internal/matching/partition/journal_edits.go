@@ -66,7 +66,7 @@ func (c stepper) apply(b *Batch, e *rows.JournalEdit) {
 	case t.State == rows.StoredLeased:
 		c.changeLease(b, c.leases.bySeq[t.Seq], e)
 	case e.Flags != 0:
-		t.Ties = t.Ties.With(e.Flags)
+		t.Constraints = t.Constraints.With(e.Flags)
 		c.storeBody(b, t, e.Body)
 		c.touch(t.Seq)
 	case e.Resume:
@@ -87,7 +87,7 @@ func (c stepper) changeLease(b *Batch, l *heldLease, e *rows.JournalEdit) {
 			c.unique.replaced[l.seq] = replacedBody{e.Body, b.number}
 		}
 		c.countBytes(len(e.Body) - int(l.Size))
-		l.Ties = l.Ties.With(e.Flags)
+		l.Constraints = l.Constraints.With(e.Flags)
 		l.Size = int32(len(e.Body))
 	}
 	if e.FirstAttempt {

@@ -57,18 +57,18 @@ func (c *Partition) newKept(t *rows.StoredTask, attempt int32) *rows.Kept {
 
 // name makes the unique value of a task that ends lead to what is kept of it, or to nothing if k is nil.
 func (c *Partition) name(b *Batch, t *rows.StoredTask, k *rows.Kept, how rows.Ending) {
-	if !c.keepsHistory || t.Ties.GetUnique() == "" || how == rows.EndingSuperseded {
+	if !c.keepsHistory || t.Constraints.GetUnique() == "" || how == rows.EndingSuperseded {
 		return
 	}
 	if k != nil {
-		k.SetName(t.Ties.UniqueName(), t.State == rows.StoredDead)
+		k.SetName(t.Constraints.UniqueName(), t.State == rows.StoredDead)
 		key := k.NameKey(c.m.UID)
 		b.PutName(key, t.Seq)
 		if c.namedSince != nil {
 			c.namedSince[key] = true
 		}
 	} else if c.m.Kept.Tasks > 0 {
-		for _, key := range t.Ties.UniqueName().IndexKeys(c.m.UID) {
+		for _, key := range t.Constraints.UniqueName().IndexKeys(c.m.UID) {
 			b.DeleteName(key)
 		}
 	}
@@ -82,7 +82,7 @@ func (c *Partition) keepWhole(b *Batch, k *rows.Kept, t *rows.StoredTask, last r
 	k.StartedAt = last.StartedAt
 	k.Worker = last.Worker
 	k.Version = last.Extensions.WorkerVersion()
-	k.NoteJournal(t.Ties)
+	k.NoteJournal(t.Constraints)
 	if t.Seq <= c.m.LastArchived {
 		r.Flags |= rows.MayHaveArchive | rows.Unmeasured
 	}
@@ -137,7 +137,7 @@ func (c *Partition) keep(b *Batch, t *rows.StoredTask, done *Completion) {
 		c.keepWhole(b, k, t, done.Attempt, whole, r)
 	} else {
 		c.deleteWhole(b, t)
-		if c.keepsHistory && t.Ties.GetUnique() != "" {
+		if c.keepsHistory && t.Constraints.GetUnique() != "" {
 			k.Extensions = k.Extensions.WithKind(done.Kind)
 		}
 	}

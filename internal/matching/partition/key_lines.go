@@ -201,11 +201,11 @@ func (c *Partition) advanceLine(k *keygate.Key, line []rows.InLine, take func(*r
 // admit gives the first task in line a slot and makes it ready, if there is still room.
 func (c *Partition) admit(k *keygate.Key, t *rows.InLine) bool {
 	// The limit may have been lowered during the read, or a more urgent task may have arrived.
-	if c.keys.Room(k, t.Ties.Lane) == 0 {
+	if c.keys.Room(k, t.Constraints.Lane) == 0 {
 		return false
 	}
 	b, h, before := c.open(), &t.Held, c.touched[t.Seq]
-	c.takeKeySlot(t.Ties)
+	c.takeKeySlot(t.Constraints)
 	c.leaveState(b, &t.StoredTask)
 	c.keys.Reached(k, h.Place)
 	// The backlog cannot record attempts, and its reads would ignore a task that has only just left it.
@@ -219,7 +219,7 @@ func (c *Partition) admit(k *keygate.Key, t *rows.InLine) bool {
 	loc := rows.Location{Priority: priority, Pass: c.assignPass(b, priority, fairKey, weight)}
 	c.rewriteBody(b, t.Seq, t.Body, t.Loc, loc)
 	// A body in the backlog can be found only by its position, which the id row has to follow.
-	b.PutID(c.m.UID, t.ID, &rows.IDRow{Seq: t.Seq, AddedAt: t.AddedAt, Loc: loc, Sequence: t.Ties.Sequence, AdmittedAt: c.wall})
+	b.PutID(c.m.UID, t.ID, &rows.IDRow{Seq: t.Seq, AddedAt: t.AddedAt, Loc: loc, Sequence: t.Constraints.Sequence, AdmittedAt: c.wall})
 	c.m.Count(priority, 1)
 	c.noteAdmitted(t.Seq, before, loc, fairKey)
 	c.keepFresh(&task{seq: t.Seq, loc: loc, readyAt: t.AddedAt, body: t.Body, batch: b.number}, fairKey, weight)

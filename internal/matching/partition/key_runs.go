@@ -22,8 +22,8 @@ func (r groupRun) read(skipDead bool) rows.LineRead {
 }
 
 // beginRun reserves room in a poll for the tasks behind the one that it has just been given.
-func (c *Partition) beginRun(p *Poll, seq uint64, ties *rows.Ties) {
-	k := c.keyOf(ties)
+func (c *Partition) beginRun(p *Poll, seq uint64, constraints *rows.Constraints) {
+	k := c.keyOf(constraints)
 	if k == nil || !k.Ordered() {
 		return
 	}
@@ -72,9 +72,9 @@ func (c *Partition) leaseFollower(p *Poll, f *rows.InLine) bool {
 	}
 	// The end of every lease frees a slot. Taking one for each task keeps the group closed until the whole run has
 	// ended.
-	c.takeKeySlot(f.Ties)
+	c.takeKeySlot(f.Constraints)
 	c.leaveState(b, &f.StoredTask)
-	c.lease(b, t, f.Ties, p)
+	c.lease(b, t, f.Constraints, p)
 	return true
 }
 

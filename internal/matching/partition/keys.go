@@ -13,11 +13,11 @@ import (
 // A task has a slot if it is fresh, leased, or scheduled with the mark Admitted.
 
 // keyOf returns the key of a task, or nil if it has none.
-func (c *Partition) keyOf(ties *rows.Ties) *keygate.Key {
-	if ties.GetKey() == "" {
+func (c *Partition) keyOf(constraints *rows.Constraints) *keygate.Key {
+	if constraints.GetKey() == "" {
 		return nil
 	}
-	return c.mustKey(ties.Key)
+	return c.mustKey(constraints.Key)
 }
 
 func (c *Partition) mustKey(name string) *keygate.Key {
@@ -33,7 +33,7 @@ func (c *Partition) loadKeys(from *rows.Loaded) {
 	c.keys.Load(from.Keys)
 	// Counting leases here saves writing the key's row with every poll.
 	for i := range from.Leases {
-		c.countLease(from.Leases[i].Ties)
+		c.countLease(from.Leases[i].Constraints)
 	}
 }
 
@@ -56,28 +56,28 @@ func (c *Partition) tooManyKeys(a *Add) (refuse bool) {
 	return refuse
 }
 
-// joinKey counts a new task for its key, and completes its ties. If the task could start now, it gets a slot or is
+// joinKey counts a new task for its key, and completes its constraints. If the task could start now, it gets a slot or is
 // blocked.
 func (c *Partition) joinKey(b *Batch, it *AddItem, priority uint8, couldStart bool) (blocked bool) {
 	// A group has a single lane, so that priority cannot reorder it.
-	if it.Ties.Lane = priority; c.queue.Ordered {
-		it.Ties.Lane = rows.GroupLane
+	if it.Constraints.Lane = priority; c.queue.Ordered {
+		it.Constraints.Lane = rows.GroupLane
 	}
 	// Between two changes of the number of partitions, a key can only go from a former home to its home.
 	epoch := 2 * it.Moves
 	if it.Stray && epoch > 0 {
 		epoch--
 	}
-	k := c.keys.Add(it.Ties, it.Seq, epoch)
+	k := c.keys.Add(it.Constraints, it.Seq, epoch)
 	if base := c.queue.SequenceBase; base != 0 {
-		k.Rebase(it.Ties, it.Seq, epoch, base)
+		k.Rebase(it.Constraints, it.Seq, epoch, base)
 	}
 	// The caller has encoded the body, outside the partition's turn, before the number was known.
-	rows.NumberBody(it.Body, it.Ties)
+	rows.NumberBody(it.Body, it.Constraints)
 	// Even a task that cannot start yet takes its place now, or later ones would overtake it.
-	c.joinGroup(b, taskRef{it.Seq, it.ID, it.Ties})
-	if couldStart && c.keys.MayPass(k, it.Ties.Lane) {
-		c.takeKeySlot(it.Ties)
+	c.joinGroup(b, taskRef{it.Seq, it.ID, it.Constraints})
+	if couldStart && c.keys.MayPass(k, it.Constraints.Lane) {
+		c.takeKeySlot(it.Constraints)
 		return false
 	}
 	// A delayed or dependent task is not blocked yet. It meets its key when it comes due; see passesKey.
@@ -86,7 +86,7 @@ func (c *Partition) joinKey(b *Batch, it *AddItem, priority uint8, couldStart bo
 
 // joinGroup gives a task its place in its group. A redriven task returns to the place that it had.
 func (c *Partition) joinGroup(b *Batch, t taskRef) {
-	if k := c.keyOf(t.ties); k != nil && k.Ordered() {
+	if k := c.keyOf(t.constraints); k != nil && k.Ordered() {
 		c.putInLine(b, k, t, rows.GroupPlace(t.seq), false)
 	}
 }
@@ -104,7 +104,7 @@ func (c *Partition) leaveGroup(b *Batch, k *keygate.Key, seq uint64) {
 
 // leaveKey takes a task that has ended out of the accounts.
 func (c *Partition) leaveKey(b *Batch, t taskRef) {
-	if k := c.keyOf(t.ties); k != nil {
+	if k := c.keyOf(t.constraints); k != nil {
 		// Outside of groups, a task is in line only while it is held, and leaveKeyState has taken it out.
 		if c.keys.Change(k).Tasks--; k.Ordered() {
 			c.leaveGroup(b, k, t.seq)
@@ -112,60 +112,60 @@ func (c *Partition) leaveKey(b *Batch, t taskRef) {
 	}
 }
 
-func (c *Partition) wakeKey(b *Batch, ties *rows.Ties) {
-	if k := c.keyOf(ties); k != nil {
+func (c *Partition) wakeKey(b *Batch, constraints *rows.Constraints) {
+	if k := c.keyOf(constraints); k != nil {
 		c.keys.Wake(k, b.number)
 	}
 }
 
-func (c *Partition) takeKeySlot(ties *rows.Ties) {
-	c.keys.Change(c.keyOf(ties)).Lane(ties.Lane).Admitted++
+func (c *Partition) takeKeySlot(constraints *rows.Constraints) {
+	c.keys.Change(c.keyOf(constraints)).Lane(constraints.Lane).Admitted++
 }
 
-func (c *Partition) freeKeySlot(b *Batch, ties *rows.Ties) {
-	if k := c.keyOf(ties); k != nil {
-		c.keys.Change(k).Lane(ties.Lane).Admitted--
+func (c *Partition) freeKeySlot(b *Batch, constraints *rows.Constraints) {
+	if k := c.keyOf(constraints); k != nil {
+		c.keys.Change(k).Lane(constraints.Lane).Admitted--
 		c.keys.Wake(k, b.number)
 		// The next read is likely to find a task, so it is worth waiting for; see linesMoving.
 		c.lines.inVain = 0
 	}
 }
 
-func (c *Partition) countLease(ties *rows.Ties) {
-	if k := c.keyOf(ties); k != nil {
-		k.Lane(ties.Lane).Leased++
+func (c *Partition) countLease(constraints *rows.Constraints) {
+	if k := c.keyOf(constraints); k != nil {
+		k.Lane(constraints.Lane).Leased++
 	}
 }
 
-func (c *Partition) endKeyLease(b *Batch, ties *rows.Ties) {
-	if k := c.keyOf(ties); k != nil {
-		lane := k.Lane(ties.Lane)
+func (c *Partition) endKeyLease(b *Batch, constraints *rows.Constraints) {
+	if k := c.keyOf(constraints); k != nil {
+		lane := k.Lane(constraints.Lane)
 		if lane.Leased--; lane.Leased == 0 {
 			delete(c.leases.extendedAt, k.Name)
 		}
-		c.freeKeySlot(b, ties)
+		c.freeKeySlot(b, constraints)
 	}
 }
 
 // regainKeySlot gives a released task its slot back, so that it keeps its place, and reports whether it has one. In a
 // group the line keeps the place, and an earlier task may have been released too.
-func (c *Partition) regainKeySlot(ties *rows.Ties) bool {
-	if k := c.keyOf(ties); k == nil || k.Ordered() {
+func (c *Partition) regainKeySlot(constraints *rows.Constraints) bool {
+	if k := c.keyOf(constraints); k == nil || k.Ordered() {
 		return false
 	}
-	c.takeKeySlot(ties)
+	c.takeKeySlot(constraints)
 	return true
 }
 
 // leaveKeyState is the key's part of leaveState.
 func (c *Partition) leaveKeyState(b *Batch, t *rows.StoredTask) {
 	// Leased tasks are missing here because endKeyLease frees their slots, however the lease ends.
-	switch k := c.keyOf(t.Ties); {
+	switch k := c.keyOf(t.Constraints); {
 	case k == nil:
 	case t.State == rows.StoredFresh, t.State == rows.StoredScheduled && t.Admitted:
-		c.freeKeySlot(b, t.Ties)
+		c.freeKeySlot(b, t.Constraints)
 	case t.State == rows.StoredHeld && t.Held.Reasons == rows.HeldByKey:
-		c.keys.Change(k).Lane(t.Ties.Lane).Waiting--
+		c.keys.Change(k).Lane(t.Constraints.Lane).Waiting--
 		// In a group, the task keeps its place through all of its states.
 		if !k.Ordered() {
 			b.DeleteFromLine(c.m.UID, k.Name, t.Held.Place.Position(t.Seq))
@@ -177,7 +177,7 @@ func (c *Partition) leaveKeyState(b *Batch, t *rows.StoredTask) {
 
 // holdForKey lets a task without a state wait for a slot. Its body must be deferred.
 func (c *Partition) holdForKey(b *Batch, t *task, ref taskRef) {
-	k, lane := c.keyOf(ref.ties), ref.ties.Lane
+	k, lane := c.keyOf(ref.constraints), ref.constraints.Lane
 	place := rows.GroupPlace(t.seq)
 	if !k.Ordered() {
 		// A task that had a slot goes to the front.
@@ -201,14 +201,14 @@ func (c *Partition) passesKey(t *task) bool {
 		return true
 	}
 	b, ref := c.open(), t.ref()
-	if !c.keys.MayPass(c.keyOf(ref.ties), ref.ties.Lane) {
+	if !c.keys.MayPass(c.keyOf(ref.constraints), ref.constraints.Lane) {
 		c.leaveReady(b, t)
 		c.holdForKey(b, t, ref)
 		return false
 	}
 	// A lookup that has read the old row would remove the task without freeing its slot.
 	c.touch(t.seq)
-	c.takeKeySlot(ref.ties)
+	c.takeKeySlot(ref.constraints)
 	t.outside = false
 	// The key's row now counts this slot. Without the mark, the next owner would make the task take a second one.
 	b.PutTimer(c.m.UID, t.dueAt, t.seq, &rows.Scheduled{Admitted: true, Attempt: t.attempt, Loc: t.loc, LastError: t.lastError})
@@ -216,8 +216,8 @@ func (c *Partition) passesKey(t *task) bool {
 }
 
 // sentBack puts the next ready task back into line if its key allows no further lease, and reports whether it did.
-func (c *Partition) sentBack(b *Batch, t *task, ties *rows.Ties) bool {
-	if k := c.keyOf(ties); k == nil || c.keys.MayLease(k, ties.Lane) {
+func (c *Partition) sentBack(b *Batch, t *task, constraints *rows.Constraints) bool {
+	if k := c.keyOf(constraints); k == nil || c.keys.MayLease(k, constraints.Lane) {
 		return false
 	}
 	c.ready.pop(t, false)

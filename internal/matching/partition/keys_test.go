@@ -28,7 +28,7 @@ func (a arguments) keyLimits() (l keygate.Limits) {
 	return l
 }
 
-func ofKey(key string) rows.Body { return rows.Body{Ties: &rows.Ties{Key: key}} }
+func ofKey(key string) rows.Body { return rows.Body{Constraints: &rows.Constraints{Key: key}} }
 
 func TestKeys_aPollThatDoesNotWait_getsTheSuccessorOfACompletedTask(t *testing.T) {
 	r := newRig(t, partition.Limits{})
@@ -123,7 +123,7 @@ func (s *keySim) step() {
 		}
 		if n > 12 {
 			// The size shows in the counts if an old body comes back.
-			b.Ties.Unique, b.Payload = "value", make([]byte, s.rng.IntN(50))
+			b.Constraints.Unique, b.Payload = "value", make([]byte, s.rng.IntN(50))
 		}
 		rule := &unique.Rule{Mode: []unique.Mode{unique.Replace, unique.Debounce, unique.RunAgain}[n%3], Quiet: 5 * time.Millisecond}
 		s.ids = append(s.ids, s.AddBy(rule, nil, b).Items[0].ID)
@@ -190,13 +190,13 @@ func (s *keySim) poll() {
 }
 
 func (s *keySim) judge(got []partitiontest.Task, i int) {
-	key, q, leased := got[i].Body.Ties.Key, &s.Queue.Settings, 0
+	key, q, leased := got[i].Body.Constraints.Key, &s.Queue.Settings, 0
 	if _, ok := s.find(got[i].ID); !ok {
 		return // cancelled already
 	}
 	for _, id := range s.ids {
 		f, ok := s.find(id)
-		if !ok || f.Ties.Key != key {
+		if !ok || f.Constraints.Key != key {
 			continue
 		}
 		at := slices.IndexFunc(got, func(t partitiontest.Task) bool { return t.ID == id })

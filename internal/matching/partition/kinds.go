@@ -67,7 +67,7 @@ type selector struct {
 }
 
 func (s selector) selects(body []byte) bool {
-	return (!s.onlyKinds || hasKind(s.kinds, body)) && (!s.oldJournals || !rows.BodyHasFlag(body, rows.TieParallel))
+	return (!s.onlyKinds || hasKind(s.kinds, body)) && (!s.oldJournals || !rows.BodyHasFlag(body, rows.FlagParallel))
 }
 
 func (p *Poll) takes(body []byte) bool {

@@ -166,7 +166,7 @@ func TestOnlyKinds_aGroupWaitsForTheWorkerOfItsHead(t *testing.T) {
 	settings.Ordered = true
 	s := newPicky(t, settings, 0)
 	for _, kind := range []string{"old", "new", "old"} {
-		s.add(0, 1, rows.Body{Kind: kind, Ties: &rows.Ties{Key: "k"}})
+		s.add(0, 1, rows.Body{Kind: kind, Constraints: &rows.Constraints{Key: "k"}})
 	}
 	run := &partition.Poll{Max: 3, MaxPerKey: 3, NoWait: true, Kinds: oldKinds, OnlyKinds: true}
 	s.At(0).CallPoll(run, nil)
@@ -184,7 +184,7 @@ func TestOnlyKinds_aTaskThatIsReplacedGoesToAWorkerOfItsNewKind(t *testing.T) {
 		s.add(0, ahead, rows.Body{Kind: "new"})
 		for _, kind := range []string{"new", "old"} {
 			require.Empty(t, s.drain(oldKinds))
-			s.At(0).AddBy(&unique.Rule{Mode: unique.Replace}, nil, rows.Body{Kind: kind, Ties: &rows.Ties{Unique: "u"}})
+			s.At(0).AddBy(&unique.Rule{Mode: unique.Replace}, nil, rows.Body{Kind: kind, Constraints: &rows.Constraints{Unique: "u"}})
 			s.Rest()
 		}
 		require.Len(t, s.drain(oldKinds), 1)

@@ -14,18 +14,18 @@ import (
 
 // taskRef identifies a task to the hooks.
 type taskRef struct {
-	seq  uint64
-	id   routing.TaskID
-	ties *rows.Ties // nil for a plain task
+	seq         uint64
+	id          routing.TaskID
+	constraints *rows.Constraints // nil for a plain task
 }
 
-func refOf(t *rows.StoredTask) taskRef { return taskRef{t.Seq, t.ID, t.Ties} }
+func refOf(t *rows.StoredTask) taskRef { return taskRef{t.Seq, t.ID, t.Constraints} }
 
-func (l *heldLease) ref() taskRef { return taskRef{l.seq, l.ID, l.Ties} }
+func (l *heldLease) ref() taskRef { return taskRef{l.seq, l.ID, l.Constraints} }
 
 func (t *task) ref() taskRef {
 	id, _ := rows.BodyID(t.body) // checked when the body was read or written
-	return taskRef{t.seq, id, rows.BodyTies(t.body)}
+	return taskRef{t.seq, id, rows.BodyConstraints(t.body)}
 }
 
 // onAdded runs when a task has got its body and its id, just before it gets its first state.
@@ -34,20 +34,20 @@ func (c *Partition) onAdded(b *Batch, t taskRef, it *AddItem) {
 	c.storeDependencies(b, t, it)
 	c.spareMoved(it)
 	c.stepper().added(b, t, it.Journal)
-	c.watchExpiry(t.ties, it.Body)
+	c.watchExpiry(t.constraints, it.Body)
 }
 
 // onLeased runs when a lease has been granted. It does not run for the leases that a new owner loads.
 func (c *Partition) onLeased(b *Batch, l *heldLease) {
 	c.startClaim(b, l)
-	c.countLease(l.Ties)
+	c.countLease(l.Constraints)
 	c.supersedeLate(b, l)
 	l.spared = c.m.Spared.Leave(l.seq)
 }
 
 // onLeaseEnded runs when a lease has ended in any way, before the task gets its next state or ends.
 func (c *Partition) onLeaseEnded(b *Batch, l *heldLease) {
-	c.endKeyLease(b, l.Ties)
+	c.endKeyLease(b, l.Constraints)
 	c.wakeAwaits(l.ID, ForLeaseEnd)
 }
 
@@ -57,7 +57,7 @@ func (c *Partition) onDied(b *Batch, t taskRef, row *rows.DeadRow) {
 	c.acquit(b, t.seq)
 	c.buryClaim(b, t)
 	// With SkipDead, this may be what unblocks the group.
-	c.wakeKey(b, t.ties)
+	c.wakeKey(b, t.constraints)
 	c.deadLetter(t.seq)
 	c.wakeAwaits(t.id, ForEnd)
 }

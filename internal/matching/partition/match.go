@@ -86,8 +86,8 @@ func (c *Partition) maxGrantedBytes() int { return max(c.limits.WindowBytes, c.l
 const keyedLeases = 256
 
 // leaseWeight returns how much a lease adds to grantedBytes. The tasks of a run share the rows of their key.
-func (c *Partition) leaseWeight(t *task, ties *rows.Ties, p *Poll) int {
-	if ties.GetKey() == "" || p.MaxPerKey > 1 {
+func (c *Partition) leaseWeight(t *task, constraints *rows.Constraints, p *Poll) int {
+	if constraints.GetKey() == "" || p.MaxPerKey > 1 {
 		return len(t.body)
 	}
 	return max(len(t.body), c.maxGrantedBytes()/keyedLeases)
@@ -137,8 +137,8 @@ func (c *Partition) serve(p *Poll) {
 			c.expire(t)
 			continue
 		}
-		ties := rows.BodyTies(t.body)
-		if ties != nil && c.sentBack(b, t, ties) {
+		constraints := rows.BodyConstraints(t.body)
+		if constraints != nil && c.sentBack(b, t, constraints) {
 			continue
 		}
 		// The first task is always handed out. Otherwise one that is larger than the limit would block the queue.
@@ -149,9 +149,9 @@ func (c *Partition) serve(p *Poll) {
 		bytes += size
 		c.ready.pop(t, true)
 		c.unready(b, t)
-		c.lease(b, t, ties, p)
+		c.lease(b, t, constraints, p)
 		if p.MaxPerKey > 1 {
-			c.beginRun(p, t.seq, ties)
+			c.beginRun(p, t.seq, constraints)
 		}
 	}
 }
@@ -165,7 +165,7 @@ func (c *Partition) isExpired(t *task) bool {
 }
 
 // lease leases a task, which has just left its state, to a poll.
-func (c *Partition) lease(b *Batch, t *task, ties *rows.Ties, p *Poll) {
+func (c *Partition) lease(b *Batch, t *task, constraints *rows.Constraints, p *Poll) {
 	c.stats.countPriority(c.now, t.queue.priority, StatDispatched, 1)
 	if p.sync {
 		c.stats.countPriority(c.now, t.queue.priority, StatSyncMatched, 1)
@@ -175,7 +175,7 @@ func (c *Partition) lease(b *Batch, t *task, ties *rows.Ties, p *Poll) {
 	id, _ := rows.BodyID(t.body) // checked when the body was read or written
 	l := &heldLease{seq: t.seq, kind: internKind(t.body), Lease: rows.Lease{
 		Attempt: min(t.attempt, math.MaxInt32-1) + 1, ReadyAt: t.readyAt, ID: id, AddedAt: rows.BodyAddedAt(t.body), Loc: t.loc,
-		Identity: p.Identity, LastError: t.lastError, Size: int32(len(t.body)), Ties: ties, Heartbeat: p.Heartbeat,
+		Identity: p.Identity, LastError: t.lastError, Size: int32(len(t.body)), Constraints: constraints, Heartbeat: p.Heartbeat,
 		Extensions: c.leaseExtensions(p),
 	}}
 	c.noteKind(l)
@@ -212,11 +212,11 @@ func (c *Partition) lease(b *Batch, t *task, ties *rows.Ties, p *Poll) {
 	c.leases.add(l)
 	c.useSlot()
 	c.onLeased(b, l)
-	weight := c.leaseWeight(t, ties, p)
+	weight := c.leaseWeight(t, constraints, p)
 	b.granted += weight
 	c.grantedBytes += weight
 	p.Granted = append(p.Granted, grant{Seq: t.seq, Nonce: l.Nonce, Attempt: l.Attempt, Deadline: c.now + c.timeLeft(l),
-		Timeout: time.Duration(timeout), HasCheckpoint: c.checkpoints[t.seq] > 0, HasSteps: ties.Has(rows.TieSteps), Suspect: suspect, Alone: suspect && l.Isolation()&rows.Alone != 0,
+		Timeout: time.Duration(timeout), HasCheckpoint: c.checkpoints[t.seq] > 0, HasSteps: constraints.Has(rows.FlagSteps), Suspect: suspect, Alone: suspect && l.Isolation()&rows.Alone != 0,
 		ReadyAt: t.readyAt, LastError: t.lastError, Body: t.body, MaxAttempts: c.maxAttempts(l)})
 }
 
@@ -224,7 +224,7 @@ func (c *Partition) lease(b *Batch, t *task, ties *rows.Ties, p *Poll) {
 func (c *Partition) leaveReady(b *Batch, t *task) {
 	c.unready(b, t)
 	if !t.outside {
-		c.freeKeySlot(b, rows.BodyTies(t.body))
+		c.freeKeySlot(b, rows.BodyConstraints(t.body))
 	}
 }
 
@@ -255,7 +255,7 @@ func (c *Partition) expire(t *task) {
 	}
 	ref := t.ref()
 	stored := rows.StoredTask{Seq: t.seq, ID: ref.id, AddedAt: rows.BodyAddedAt(t.body), Loc: t.loc, Size: len(t.body), ErrorSize: len(t.lastError),
-		Ties: ref.ties, KeepCompleted: rows.BodyOptions(t.body).KeepCompleted}
+		Constraints: ref.constraints, KeepCompleted: rows.BodyOptions(t.body).KeepCompleted}
 	c.erase(b, &stored, rows.Attempt{}, rows.EndingExpired)
 	c.stats.countExpired(c.now)
 }
@@ -287,7 +287,7 @@ func (c *Partition) erase(b *Batch, t *rows.StoredTask, last rows.Attempt, how r
 	b.ended = binary.BigEndian.AppendUint64(b.ended, t.Seq)
 	// An id without a body stands for a completed task, so the most frequent ending needs no write here.
 	if how != rows.EndingNone && how != rows.EndingSuperseded { // supersede writes its own
-		row := rows.IDRow{Seq: t.Seq, AddedAt: t.AddedAt, Loc: t.Loc, Ending: stored, Sequence: t.Ties.GetSequence()}
+		row := rows.IDRow{Seq: t.Seq, AddedAt: t.AddedAt, Loc: t.Loc, Ending: stored, Sequence: t.Constraints.GetSequence()}
 		if how == rows.EndingExpired {
 			row.ExpiredAt = c.wall
 		}

@@ -88,7 +88,7 @@ func TestMemory_tasksThatGrowByReplacementLeaveMemory(t *testing.T) {
 		r := newRig(t, partition.Limits{WindowBytes: 4000})
 		for _, size := range []int{0, 1000} {
 			for i := range 7 {
-				task := rows.Body{Ties: &rows.Ties{Key: "k", Unique: fmt.Sprint(i)}, Payload: make([]byte, size), RunAt: r.Wall() + int64(delay)}
+				task := rows.Body{Constraints: &rows.Constraints{Key: "k", Unique: fmt.Sprint(i)}, Payload: make([]byte, size), RunAt: r.Wall() + int64(delay)}
 				r.AddBy(&unique.Rule{Mode: unique.Replace}, nil, task)
 			}
 			r.pass(2 * time.Second)

@@ -26,7 +26,7 @@ func (c *Partition) move(m *Move) {
 		b := c.open()
 		if c.moveOut(b, t, m.Queue, m.Specs[i]); m.Departures != nil && c.m.Tagged {
 			b.PutID(c.m.UID, t.ID, &rows.IDRow{Seq: t.Seq, AddedAt: t.AddedAt, Loc: t.Loc, Ending: rows.EndingMoved,
-				Sequence: t.Ties.GetSequence(), Departure: &m.Departures[i]})
+				Sequence: t.Constraints.GetSequence(), Departure: &m.Departures[i]})
 		}
 		m.Moved++
 	}

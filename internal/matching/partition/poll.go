@@ -16,7 +16,7 @@ type Poll struct {
 	Version     string        // of the worker, if it says so
 	Kinds       []string      // that the worker handles, if it says so
 	OnlyKinds   bool          // the poll gets no other tasks; see kinds.go
-	OldJournals bool          // the poll gets no task with rows.TieParallel
+	OldJournals bool          // the poll gets no task with rows.FlagParallel
 	Isolates    bool          // the worker keeps suspects apart; see suspects.go
 	// Ref is stored with its leases if it has an ID; see abandoned_polls.go.
 	Ref rows.PollRef

@@ -9,11 +9,11 @@ import (
 func (c *Partition) setPriority(b *Batch, f *rows.Found, priority uint8) {
 	t, next := &f.StoredTask, f.Body
 	next.Priority = priority
-	// Outside of groups, a key counts its tasks by priority. The old ties are still needed to take the task out of there.
-	otherLane := t.Ties.GetKey() != "" && t.Ties.Lane != rows.GroupLane
+	// Outside of groups, a key counts its tasks by priority. The old constraints are still needed to take the task out of there.
+	otherLane := t.Constraints.GetKey() != "" && t.Constraints.Lane != rows.GroupLane
 	if otherLane {
-		ties := *t.Ties
-		ties.Lane, next.Ties = priority, &ties
+		constraints := *t.Constraints
+		constraints.Lane, next.Constraints = priority, &constraints
 	}
 	body := next.Append(make([]byte, 0, t.Size+8))
 	c.countBytes(len(body) - t.Size)
@@ -23,7 +23,7 @@ func (c *Partition) setPriority(b *Batch, f *rows.Found, priority uint8) {
 	}
 	if t.State == rows.StoredFresh {
 		c.leaveState(b, t)
-		c.requeue(b, t, next.Ties, body)
+		c.requeue(b, t, next.Constraints, body)
 		return
 	}
 	b.ReplaceBody(t.Loc, c.m.UID, t.Seq, body)
@@ -32,12 +32,12 @@ func (c *Partition) setPriority(b *Batch, f *rows.Found, priority uint8) {
 		// If it is due, memory has the old body. Scheduling it anew has the new one read, once that is durable.
 		c.leaveState(b, t)
 		if t.Admitted {
-			c.takeKeySlot(next.Ties)
+			c.takeKeySlot(next.Constraints)
 		}
 		c.schedule(b, t.Seq, t.At, rows.Scheduled{Admitted: t.Admitted, Attempt: f.Attempt, LastError: f.LastError})
 	case t.State == rows.StoredHeld && t.Held.Reasons == rows.HeldByKey && otherLane:
 		c.leaveState(b, t)
-		c.holdForKey(b, &task{seq: t.Seq, body: body, outside: true, dueAt: t.Held.At, attempt: f.Attempt, lastError: f.LastError}, taskRef{t.Seq, t.ID, next.Ties})
+		c.holdForKey(b, &task{seq: t.Seq, body: body, outside: true, dueAt: t.Held.At, attempt: f.Attempt, lastError: f.LastError}, taskRef{t.Seq, t.ID, next.Constraints})
 	default:
 		// Its state does not depend on its priority, but a lookup or a read of its line may have the old body.
 		c.touch(t.Seq)
@@ -46,16 +46,16 @@ func (c *Partition) setPriority(b *Batch, f *rows.Found, priority uint8) {
 
 // requeue puts a task that has just left the backlog back there, at the position that its new body calls for. Going
 // through the timer index would be simpler, but that ignores priorities beyond the few tasks that are in memory.
-func (c *Partition) requeue(b *Batch, t *rows.StoredTask, ties *rows.Ties, body []byte) {
+func (c *Partition) requeue(b *Batch, t *rows.StoredTask, constraints *rows.Constraints, body []byte) {
 	// A ready task keeps its slot.
-	if ties.GetKey() != "" {
-		c.takeKeySlot(ties)
+	if constraints.GetKey() != "" {
+		c.takeKeySlot(constraints)
 	}
 	priority, key, weight := rows.BodyShare(body)
 	loc := rows.Location{Priority: priority, Pass: c.assignPass(b, priority, key, weight)}
 	b.DeleteBody(t.Loc, c.m.UID, t.Seq)
 	b.ReplaceBody(loc, c.m.UID, t.Seq, body)
-	b.PutID(c.m.UID, t.ID, &rows.IDRow{Seq: t.Seq, AddedAt: t.AddedAt, Loc: loc, Sequence: ties.GetSequence()})
+	b.PutID(c.m.UID, t.ID, &rows.IDRow{Seq: t.Seq, AddedAt: t.AddedAt, Loc: loc, Sequence: constraints.GetSequence()})
 	c.m.Count(priority, 1)
 	// Reads must ignore the task at its old position, but not at this one.
 	c.removedFresh[t.Seq] = removal{b.number, loc}

@@ -31,9 +31,9 @@ const (
 	batchReserve = 100_000
 )
 
-// Mark records the ages in the ties of a unique task that arrives now. The content counts as no newer than it surely is. Otherwise
+// Mark records the ages in the constraints of a unique task that arrives now. The content counts as no newer than it surely is. Otherwise
 // a slow request could make it seem newer than the next row of the same outbox.
-func (r Relayed) Mark(t *rows.Ties, now int64) {
+func (r Relayed) Mark(t *rows.Constraints, now int64) {
 	if r.ContentAge != 0 && t.GetUnique() != "" {
 		t.Age = r.Age
 		t.ContentAt = now - r.ContentAge - ageError
@@ -41,7 +41,7 @@ func (r Relayed) Mark(t *rows.Ties, now int64) {
 }
 
 func (c *Partition) waitOf(it *AddItem) unique.Wait {
-	wait := unique.Wait{Age: it.Relayed.Age, Handled: it.Ties.Has(rows.TieHandled)}
+	wait := unique.Wait{Age: it.Relayed.Age, Handled: it.Constraints.Has(rows.FlagHandled)}
 	if at := rows.BodyExpiresAt(it.Body); wait.Age != 0 && at <= c.early() {
 		wait.ExpiredAt = at
 	}
@@ -55,8 +55,8 @@ func (c *Partition) tooLate(it *AddItem) bool {
 
 // outdatedBy reports whether a waiting task would have replaced the item's content, had the item arrived in time.
 func (it *AddItem) outdatedBy(t *waitingTask) bool {
-	contentAt := cmp.Or(t.Ties.ContentAt, t.Ties.Origin, t.AddedAt)
-	return it.Relayed.ContentAge != 0 && t.Ties.Has(rows.TieLatest) && it.AddedAt-it.Relayed.ContentAge < contentAt
+	contentAt := cmp.Or(t.Constraints.ContentAt, t.Constraints.Origin, t.AddedAt)
+	return it.Relayed.ContentAge != 0 && t.Constraints.Has(rows.FlagLatest) && it.AddedAt-it.Relayed.ContentAge < contentAt
 }
 
 // backdateWindow makes the window of a relayed task begin when the application added it. Duplicates may still be in the outbox
@@ -82,16 +82,16 @@ func (c *Partition) noteRelayed(it *AddItem) {
 // awaitsDuplicates reports whether a unique task has expired, but the outbox may still have rows that would have been merged into it in
 // time. If it ended now, each of them would run the failure handler again, or run after it. So it is scheduled for
 // maxExpiryWait later, out of the reach of polls, and sweeps pass it over.
-func (c *Partition) awaitsDuplicates(ties *rows.Ties, expiresAt int64) bool {
-	if ties.GetUnique() == "" || !ties.Has(rows.TieHandled) || expiresAt == 0 || expiresAt > c.early() {
+func (c *Partition) awaitsDuplicates(constraints *rows.Constraints, expiresAt int64) bool {
+	if constraints.GetUnique() == "" || !constraints.Has(rows.FlagHandled) || expiresAt == 0 || expiresAt > c.early() {
 		return false
 	}
 	return c.time()-c.unique.relayedAt < relayPause && c.unique.relayedUpTo+c.drift < expiresAt
 }
 
 // startOf returns the time for which a task is scheduled, given the one that its adds ask for.
-func (c *Partition) startOf(ties *rows.Ties, at, expiresAt int64) int64 {
-	if c.awaitsDuplicates(ties, expiresAt) {
+func (c *Partition) startOf(constraints *rows.Constraints, at, expiresAt int64) int64 {
+	if c.awaitsDuplicates(constraints, expiresAt) {
 		return c.wall + maxExpiryWait
 	}
 	return at

@@ -218,13 +218,13 @@ func (c *Partition) revive(b *Batch, t *rows.StoredTask, r *depend.Revival) (u *
 		}
 	}
 	// Only the store knows whether it still has parents, or whether its value is taken. If not, its outcome and its lapse release it.
-	if t.Ties.Has(rows.TieWaits) {
+	if t.Constraints.Has(rows.FlagWaits) {
 		h.Reasons |= rows.HeldByDependency
 	}
-	if t.Ties.GetUnique() != "" && c.m.Tagged {
+	if t.Constraints.GetUnique() != "" && c.m.Tagged {
 		h.Reasons |= rows.HeldByValue
 	}
-	if t.Ties.Has(rows.TieSteps) && r == nil {
+	if t.Constraints.Has(rows.FlagSteps) && r == nil {
 		h.Reasons |= rows.HeldToRewind
 	}
 	h.Reasons |= c.beginWithdrawal(b, t.Seq, t.Cause.Handler)

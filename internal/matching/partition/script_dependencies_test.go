@@ -61,7 +61,7 @@ func (s *script) depend(r *partitiontest.Runner, name string, a arguments) {
 	}
 	body := rows.Body{ID: id, AddedAt: r.Wall()}
 	if l.Waits() {
-		body.Ties = &rows.Ties{Flags: rows.TieWaits}
+		body.Constraints = &rows.Constraints{Flags: rows.FlagWaits}
 	}
 	deps := &partition.Dependencies{Needs: l.Needs, Registration: l}
 	r.Call(&partition.Add{Items: []partition.AddItem{{ID: id, AddedAt: r.Wall(), Body: body.Append(nil), Dependencies: deps}}}, func() {

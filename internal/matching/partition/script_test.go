@@ -301,7 +301,7 @@ func (s *script) add(r *partitiontest.Runner, a arguments) {
 			b.RunAt = r.Wall() + int64(in)
 		}
 		if key := a.value["of"]; key != "" {
-			b.Ties = &rows.Ties{Key: key}
+			b.Constraints = &rows.Constraints{Key: key}
 		}
 		a.setUnique(&b, name, r.Wall())
 		tasks = append(tasks, b)

@@ -179,7 +179,7 @@ func (c *Partition) complete(l *heldLease, result *rows.Value) {
 	c.endLease(b, l)
 	c.countLeaseEnd(b, l, rows.KindCounts{Completed: 1})
 	t := rows.StoredTask{Seq: l.seq, ID: l.ID, AddedAt: l.AddedAt, Loc: l.Loc, Size: int(l.Size), ErrorSize: len(l.LastError),
-		Attempt: l.Attempt, State: rows.StoredLeased, Ties: l.Ties}
+		Attempt: l.Attempt, State: rows.StoredLeased, Constraints: l.Constraints}
 	if o := l.Extensions.Options(); c.keeps(result, o) {
 		c.keep(b, &t, &Completion{Result: result, Options: o, Attempt: c.runningAttempt(l), Kind: l.Extensions.Kind()})
 		return
@@ -220,7 +220,7 @@ func (c *Partition) markDead(b *Batch, l *heldLease, text string, parts rows.Err
 	c.countKind(b, l.taskKind(), rows.KindCounts{Dead: 1})
 	c.moveBody(b, l)
 	c.countBytes(len(text) - len(l.LastError))
-	if l.Ties.Has(rows.TieHandled) {
+	if l.Constraints.Has(rows.FlagHandled) {
 		c.disk.grow(int(l.Size)) // The failure handler gets a copy.
 	}
 	c.die(b, l.ref(), &rows.DeadRow{Attempt: l.Attempt, Loc: l.Loc, DeadAt: c.wall, LastError: text, Cause: rows.Cause{Kind: rows.CauseFailed}}, parts)
@@ -232,7 +232,7 @@ func (c *Partition) reschedule(b *Batch, l *heldLease, attempts int32, at int64,
 	c.moveBody(b, l)
 	c.countBytes(len(text) - len(l.LastError))
 	// Newer content has waited for this attempt. Unless that is gone by now, the next round ends the task.
-	if l.Ties.Has(rows.TieOutdated) {
+	if l.Constraints.Has(rows.FlagOutdated) {
 		c.hold(b, l.seq, &rows.Held{Reasons: rows.HeldByValue, At: at + rows.OwnTime, Attempt: attempts, LastError: text})
 		c.reconsider(b, l.ref())
 		return nil
@@ -242,7 +242,7 @@ func (c *Partition) reschedule(b *Batch, l *heldLease, attempts int32, at int64,
 	}
 	at = c.unlessWithdrawn(l, at)
 	released := attempts < l.Attempt && at <= c.time()
-	admitted := released && c.regainKeySlot(l.Ties)
+	admitted := released && c.regainKeySlot(l.Constraints)
 	// This goes through the timer index even if the time has come already. So there is one way back to the ready tasks,
 	// and it starts from what is stored.
 	u := c.schedule(b, l.seq, at+rows.OwnTime, rows.Scheduled{Admitted: admitted, Attempt: attempts, LastError: text})

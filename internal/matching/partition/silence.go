@@ -43,7 +43,7 @@ func (c *Partition) sinceRenewal(l *heldLease) int64 {
 	// A deadline counts from the grant or the last extension. Before the partition was loaded, the worker may have had
 	// nobody to reach.
 	since := min(c.time()-(l.Deadline-l.Duration), c.now-c.stats.started)
-	if at, ok := c.leases.extendedAt[l.Ties.GetKey()]; ok {
+	if at, ok := c.leases.extendedAt[l.Constraints.GetKey()]; ok {
 		return min(since, c.now-at)
 	}
 	return since

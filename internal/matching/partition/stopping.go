@@ -35,8 +35,8 @@ func (c *Partition) keepSlot(b *Batch, seq uint64, owesHandler bool) {
 	if l == nil || !c.m.Tagged {
 		return
 	}
-	k := c.keyOf(l.Ties)
-	if !owesHandler && c.slots == nil && l.Ties.GetUnique() == "" && (k == nil || (!k.Ordered() && !c.queue.KeyLimits.Limit(k.Name))) {
+	k := c.keyOf(l.Constraints)
+	if !owesHandler && c.slots == nil && l.Constraints.GetUnique() == "" && (k == nil || (!k.Ordered() && !c.queue.KeyLimits.Limit(k.Name))) {
 		return
 	}
 	s := &heldLease{seq: seq, Lease: l.Lease}
@@ -48,10 +48,10 @@ func (c *Partition) keepSlot(b *Batch, seq uint64, owesHandler bool) {
 	s.ends = s.Deadline
 	if k != nil {
 		c.keys.Change(k).Tasks++
-		c.takeKeySlot(s.Ties)
+		c.takeKeySlot(s.Constraints)
 	}
 	if owesHandler {
-		s.Ties = s.Ties.With(rows.TieOwesHandler)
+		s.Constraints = s.Constraints.With(rows.FlagOwesHandler)
 		b.KeepCancelled(l.Loc, c.m.UID, seq)
 		b.moved += int(l.Size)
 	}
@@ -61,9 +61,9 @@ func (c *Partition) keepSlot(b *Batch, seq uint64, owesHandler bool) {
 
 func (c *Partition) addStopping(l *heldLease) {
 	c.stopping.add(l)
-	c.countLease(l.Ties)
-	if l.Ties.GetUnique() != "" {
-		c.stopping.values[l.Ties.UniqueName()]++
+	c.countLease(l.Constraints)
+	if l.Constraints.GetUnique() != "" {
+		c.stopping.values[l.Constraints.UniqueName()]++
 	}
 }
 
@@ -99,16 +99,16 @@ func (c *Partition) stopped(l *heldLease) {
 	b := c.open()
 	c.stopping.remove(l)
 	b.DeleteRow(rows.SpaceStopping, c.m.UID, l.seq)
-	if l.Ties.Has(rows.TieOwesHandler) {
+	if l.Constraints.Has(rows.FlagOwesHandler) {
 		b.PutCancellation(c.m.UID, rows.TaskLane(c.id.Queue), c.m.NextSeq, l.seq, cancellation(l.Attempt))
 		c.sendFailure(b)
 	}
-	if k := c.keyOf(l.Ties); k != nil {
-		c.endKeyLease(b, l.Ties)
+	if k := c.keyOf(l.Constraints); k != nil {
+		c.endKeyLease(b, l.Constraints)
 		c.keys.Change(k).Tasks--
 	}
-	if l.Ties.GetUnique() != "" {
-		name := l.Ties.UniqueName()
+	if l.Constraints.GetUnique() != "" {
+		name := l.Constraints.UniqueName()
 		if c.stopping.values[name]--; c.stopping.values[name] == 0 {
 			delete(c.stopping.values, name)
 		}

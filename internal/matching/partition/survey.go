@@ -46,13 +46,13 @@ func (c *Partition) survey(s *Survey) {
 	for _, l := range c.leases.heap[:min(c.leases.len(), s.Leases)] {
 		// Only the place of a first lease tells its priority. For a task with a key, the lane does.
 		priority := l.Loc.Priority
-		if priority == 0 && l.Ties != nil {
-			priority = l.Ties.Lane
+		if priority == 0 && l.Constraints != nil {
+			priority = l.Constraints.Lane
 		}
 		if priority == 0 {
 			priority = rows.DefaultPriority
 		}
-		lease := meter.Lease{Seq: l.seq, Age: time.Duration(c.ranFor(l)).Seconds(), Key: l.Ties.GetKey(), Priority: priority}
+		lease := meter.Lease{Seq: l.seq, Age: time.Duration(c.ranFor(l)).Seconds(), Key: l.Constraints.GetKey(), Priority: priority}
 		if c.silenceOf(l) > 0 {
 			lease.Stuck = c.leftOf(l).Seconds()
 		} else {

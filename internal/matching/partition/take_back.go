@@ -22,7 +22,7 @@ func (t *takenBack) full() bool { return len(t.ids) >= bulk.PageTasks || t.bytes
 
 // runOf returns the group of a lease if that has further leases, and otherwise nil.
 func (c *Partition) runOf(l *heldLease) *keygate.Key {
-	if k := c.keyOf(l.Ties); k != nil && k.Ordered() && k.Lanes.Leased > 1 {
+	if k := c.keyOf(l.Constraints); k != nil && k.Ordered() && k.Lanes.Leased > 1 {
 		return k
 	}
 	return nil

@@ -89,7 +89,7 @@ func (c *Partition) gotExpired(r rows.Expired) {
 		case c.changedSince(e.look, t.Seq):
 			// It may only have moved from one kind of waiting to another, so the next sweep looks at it again.
 			c.expires(c.open(), e.swept, t.ID, t.Seq)
-		case max(t.At, t.Held.At) > c.wall && c.awaitsDuplicates(t.Ties, t.ExpiresAt):
+		case max(t.At, t.Held.At) > c.wall && c.awaitsDuplicates(t.Constraints, t.ExpiresAt):
 			c.expires(c.open(), e.swept+relayPause, t.ID, t.Seq)
 		default:
 			c.endStored(&t.StoredTask, rows.EndingExpired)

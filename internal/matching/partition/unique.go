@@ -26,10 +26,10 @@ func (c *Partition) uniqueNow() unique.Now {
 // merge merges an item into the task that stands for its value, if there is one. Unless sure is set, that is
 // left to another round.
 func (c *Partition) merge(it *AddItem) (decided, sure bool) {
-	v, rule := c.unique.round.values[it.Ties.UniqueName()], it.rule()
+	v, rule := c.unique.round.values[it.Constraints.UniqueName()], it.rule()
 	claim := rule.Original(v.claims, c.uniqueNow(), c.waitOf(it))
 	// A task that comes from another queue is not merged: like a redriven one, it has old content.
-	if claim == nil || it.Ties.Origin != 0 {
+	if claim == nil || it.Constraints.Origin != 0 {
 		return false, !v.outdated()
 	}
 	replaces := rule.Mode != unique.KeepFirst
@@ -54,7 +54,7 @@ func (c *Partition) merge(it *AddItem) (decided, sure bool) {
 		}
 		// Newer content must not die of parents that it has not named, so it waits behind them as a task of its own. And the place
 		// in the backlog belongs to the fairness key, and a signal to the old content.
-		if _, key, _ := rows.BodyShare(it.Body); t.Blocked() || t.Ties.Has(rows.TieSteps) || (len(key) > 0 && string(key) != t.Body.FairKey) {
+		if _, key, _ := rows.BodyShare(it.Body); t.Blocked() || t.Constraints.Has(rows.FlagSteps) || (len(key) > 0 && string(key) != t.Body.FairKey) {
 			return false, true
 		}
 		c.replace(b, t, it)
@@ -99,10 +99,10 @@ func (c *Partition) recallID(b *Batch, window *rows.Claim) {
 
 // takesPlace reports whether an item that was not merged will supersede a waiting task, and so needs no room.
 func (c *Partition) takesPlace(it *AddItem) bool {
-	if !it.Ties.Has(rows.TieLatest) || it.Ties.Origin != 0 || !c.m.Tagged {
+	if !it.Constraints.Has(rows.FlagLatest) || it.Constraints.Origin != 0 || !c.m.Tagged {
 		return false
 	}
-	return slices.ContainsFunc(c.unique.round.values[it.Ties.UniqueName()].claims.Live(c.uniqueNow()), func(claim rows.Claim) bool {
+	return slices.ContainsFunc(c.unique.round.values[it.Constraints.UniqueName()].claims.Live(c.uniqueNow()), func(claim rows.Claim) bool {
 		return c.leases.bySeq[claim.Seq] == nil
 	})
 }
@@ -116,10 +116,10 @@ func (c *Partition) addUnique(it *AddItem) {
 		created := it.AddedAt - it.Relayed.Age
 		it.RunAt = max(it.RunAt, rule.Start(created, created))
 	}
-	name := it.Ties.UniqueName()
+	name := it.Constraints.UniqueName()
 	others := len(u.round.values[name].claims.Live(c.uniqueNow())) > 0
 	// By the time its parents have ended, a redrive may have brought back another task of the value.
-	exclusive := rule.Flags() != 0 || it.Ties.Origin != 0
+	exclusive := rule.Flags() != 0 || it.Constraints.Origin != 0
 	if exclusive && (others || c.stopping.values[name] > 0 || it.blocked() && c.m.Tagged) {
 		it.Hold |= rows.HeldByValue
 	}
@@ -129,15 +129,15 @@ func (c *Partition) addUnique(it *AddItem) {
 	// The next item may have the same value, and then needs to know which state the task has got.
 	u.round.waiting[it.Seq] = &waitingTask{look: c.lookAnew(), added: b.Args[from:], whole: true}
 	if others && exclusive {
-		c.takeTurns(b, taskRef{it.Seq, it.ID, it.Ties}, false)
+		c.takeTurns(b, taskRef{it.Seq, it.ID, it.Constraints}, false)
 	}
 }
 
 func claimOf(t taskRef, kind rows.ClaimKind) rows.Claim {
 	return rows.Claim{
-		ClaimRef: rows.ClaimRef{Name: t.ties.UniqueName(), Kind: kind, Seq: t.seq},
-		Task:     rows.Original{ID: t.id, Sequence: t.ties.Sequence},
-		Age:      t.ties.Age,
+		ClaimRef: rows.ClaimRef{Name: t.constraints.UniqueName(), Kind: kind, Seq: t.seq},
+		Task:     rows.Original{ID: t.id, Sequence: t.constraints.Sequence},
+		Age:      t.constraints.Age,
 	}
 }
 
@@ -159,7 +159,7 @@ func (c *Partition) putLapse(b *Batch, l rows.Lapse) {
 
 // claimValue enters a new task into the index.
 func (c *Partition) claimValue(b *Batch, t taskRef, it *AddItem) {
-	if t.ties.GetUnique() == "" {
+	if t.constraints.GetUnique() == "" {
 		return
 	}
 	claim := claimOf(t, rows.ClaimLive)
@@ -181,7 +181,7 @@ func (c *Partition) claimValue(b *Batch, t taskRef, it *AddItem) {
 
 // startClaim records that a worker has had a task. From then on its payload stays, through all retries.
 func (c *Partition) startClaim(b *Batch, l *heldLease) {
-	if l.Ties.GetUnique() != "" && l.Attempt == 1 {
+	if l.Constraints.GetUnique() != "" && l.Attempt == 1 {
 		claim := claimOf(l.ref(), rows.ClaimLive)
 		claim.Started, claim.AddedAt = true, l.AddedAt
 		c.putClaim(b, claim)
@@ -190,7 +190,7 @@ func (c *Partition) startClaim(b *Batch, l *heldLease) {
 
 // claimWaiting writes the claim of a task that has not started, with the end of its time to live.
 func (c *Partition) claimWaiting(b *Batch, t taskRef, addedAt, expiresAt int64) {
-	if t.ties.GetUnique() != "" {
+	if t.constraints.GetUnique() != "" {
 		claim := claimOf(t, rows.ClaimLive)
 		claim.AddedAt, claim.Until = addedAt, expiresAt
 		c.putClaim(b, claim)
@@ -199,7 +199,7 @@ func (c *Partition) claimWaiting(b *Batch, t taskRef, addedAt, expiresAt int64) 
 
 // buryClaim makes the claim of a task dead.
 func (c *Partition) buryClaim(b *Batch, t taskRef) {
-	if t.ties.GetUnique() != "" {
+	if t.constraints.GetUnique() != "" {
 		c.releaseValue(b, t, false)
 		claim := claimOf(t, rows.ClaimDead)
 		claim.Started = true
@@ -209,14 +209,14 @@ func (c *Partition) buryClaim(b *Batch, t taskRef) {
 
 // deleteDeadClaim undoes buryClaim, for a task that is about to be revived or removed.
 func (c *Partition) deleteDeadClaim(b *Batch, t taskRef) {
-	if t.ties.GetUnique() != "" {
+	if t.constraints.GetUnique() != "" {
 		c.deleteClaim(b, claimOf(t, rows.ClaimDead))
 	}
 }
 
 // reviveClaim makes the claim of a task live again. A task that has taken the value in between keeps its own.
 func (c *Partition) reviveClaim(b *Batch, t taskRef, addedAt int64, r *depend.Revival) {
-	if t.ties.GetUnique() == "" {
+	if t.constraints.GetUnique() == "" {
 		return
 	}
 	c.releaseValue(b, t, false) // Its lapse decides which of them goes first.
@@ -232,7 +232,7 @@ func (c *Partition) reviveClaim(b *Batch, t taskRef, addedAt int64, r *depend.Re
 
 // releaseValue takes a task out of the index. Only a task that was completed leaves its window open.
 func (c *Partition) releaseValue(b *Batch, t taskRef, completed bool) {
-	if t.ties.GetUnique() == "" {
+	if t.constraints.GetUnique() == "" {
 		return
 	}
 	// Deleting a row that does not exist is cheaper than finding out which ones do.
@@ -247,7 +247,7 @@ func (c *Partition) releaseValue(b *Batch, t taskRef, completed bool) {
 // reconsider has the tasks with the value of t take their turns anew. That takes a read, and the lapse makes sure that it
 // happens, even after a crash.
 func (c *Partition) reconsider(b *Batch, t taskRef) {
-	if t.ties.GetUnique() != "" && c.mayRunAgain() {
+	if t.constraints.GetUnique() != "" && c.mayRunAgain() {
 		c.putLapse(b, rows.Lapse{At: c.time(), ClaimRef: claimOf(t, rows.ClaimLive).ClaimRef})
 	}
 }
@@ -282,7 +282,7 @@ func (c *Partition) finishLapses(lapses []rows.Lapse) {
 			for _, l := range same {
 				b.DeleteLapse(c.m.UID, l)
 			}
-			c.takeTurns(b, taskRef{seq: l.Seq, ties: &rows.Ties{Key: l.Name.Key, Unique: l.Name.Value}}, true)
+			c.takeTurns(b, taskRef{seq: l.Seq, constraints: &rows.Constraints{Key: l.Name.Key, Unique: l.Name.Value}}, true)
 		}
 	}
 }

@@ -129,7 +129,7 @@ func (c *Partition) addNewValues() {
 func (c *Partition) needsRead(ev AnyRequest) bool {
 	a, ok := ev.(*Add)
 	for i := 0; ok && i < len(a.Items); i++ {
-		if it := &a.Items[i]; it.needsValue() && !c.unique.filters.isNew(it.Ties.UniqueName()) {
+		if it := &a.Items[i]; it.needsValue() && !c.unique.filters.isNew(it.Constraints.UniqueName()) {
 			return true
 		}
 	}

@@ -37,7 +37,7 @@ type uniques struct {
 	rounds uint64       // that have read and ended
 	// replaced has the new bodies of tasks for as long as a read may return an older one.
 	replaced map[uint64]replacedBody
-	// datesContent says that the feature level allows rows.Ties.ContentAt.
+	// datesContent says that the feature level allows rows.Constraints.ContentAt.
 	datesContent bool
 	// relayedUpTo is when the last task that came from an outbox was made, on the partition's clock, or 0. It arrived at relayedAt.
 	relayedUpTo, relayedAt int64
@@ -103,7 +103,9 @@ func noValues() foundValues {
 		dead: map[rows.UniqueName][]rows.StoredTask{}, nextLapse: math.MaxInt64}
 }
 
-func (it *AddItem) needsValue() bool { return it.Ties.GetUnique() != "" && it.Result == NeedsLookup }
+func (it *AddItem) needsValue() bool {
+	return it.Constraints.GetUnique() != "" && it.Result == NeedsLookup
+}
 
 // waitsForValues parks a request that has to wait for a round.
 func (c *Partition) waitsForValues(ev AnyRequest) bool {
@@ -112,8 +114,8 @@ func (c *Partition) waitsForValues(ev AnyRequest) bool {
 	case *Add:
 		for i := range ev.Items {
 			it := &ev.Items[i]
-			if it.Ties == nil && it.Result == NeedsLookup {
-				it.Ties = rows.BodyTies(it.Body)
+			if it.Constraints == nil && it.Result == NeedsLookup {
+				it.Constraints = rows.BodyConstraints(it.Body)
 			}
 			// The whole add waits, so that its other tasks cannot overtake this one within their key.
 			waits = waits || it.needsValue()
@@ -197,7 +199,7 @@ func (c *Partition) takeRequests(r *uniqueRound, limit int) (names []rows.Unique
 			if !it.needsValue() {
 				continue
 			}
-			name := it.Ties.UniqueName()
+			name := it.Constraints.UniqueName()
 			if c.unique.filters.isNew(name) {
 				r.values[name] = &uniqueValue{}
 				continue

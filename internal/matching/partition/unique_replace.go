@@ -33,7 +33,7 @@ func (c *Partition) replace(b *Batch, t *waitingTask, it *AddItem) {
 	case unique.Debounce:
 		// The quiet time never makes a task start before the run_at of any of its adds.
 		runAt = max(runAt, newer.RunAt)
-		at = max(rule.Start(t.AddedAt-t.Ties.Age, c.wall-it.Relayed.Age), runAt, c.wall)
+		at = max(rule.Start(t.AddedAt-t.Constraints.Age, c.wall-it.Relayed.Age), runAt, c.wall)
 	default:
 		at = was
 	}
@@ -56,7 +56,7 @@ func (c *Partition) replace(b *Batch, t *waitingTask, it *AddItem) {
 	}
 	t.Body.RunAt = runAt
 	c.takeContent(b, t, &newer)
-	at = c.startOf(t.Ties, at, t.Body.ExpiresAt)
+	at = c.startOf(t.Constraints, at, t.Body.ExpiresAt)
 	// A task that is due, and stays so, keeps its place.
 	if at != scheduled {
 		c.startAt(b, &t.StoredTask, at, rows.Scheduled{})
@@ -77,14 +77,14 @@ func (c *Partition) takeContent(b *Batch, t *waitingTask, newer *rows.Body) {
 	old.MaxAttempts, old.LeaseTime = cmp.Or(newer.MaxAttempts, old.MaxAttempts), cmp.Or(newer.LeaseTime, old.LeaseTime)
 	old.Retry = cmp.Or(newer.Retry, old.Retry)
 	// An operation that is removing tasks has to tell that the content is newer than itself.
-	ties := *old.Ties
-	ties.Replaced, ties.Origin, ties.Flags = c.m.NextSeq, 0, ties.Flags&^rows.TieFirst|rows.TieLatest
+	constraints := *old.Constraints
+	constraints.Replaced, constraints.Origin, constraints.Flags = c.m.NextSeq, 0, constraints.Flags&^rows.FlagFirst|rows.FlagLatest
 	if c.unique.datesContent {
-		ties.ContentAt = cmp.Or(newer.Ties.ContentAt, c.wall)
+		constraints.ContentAt = cmp.Or(newer.Constraints.ContentAt, c.wall)
 	}
-	old.Ties = &ties
+	old.Constraints = &constraints
 	old.SetHandler(newer.Handler()) // It goes with the payload too.
-	t.Ties = old.Ties
+	t.Constraints = old.Constraints
 	t.whole = true
 	c.storeBody(b, &t.StoredTask, old.Append(make([]byte, 0, len(newer.Payload)+128)))
 }
@@ -94,7 +94,7 @@ func (c *Partition) storeBody(b *Batch, t *rows.StoredTask, body []byte) {
 	b.ReplaceBody(t.Loc, c.m.UID, t.Seq, body)
 	c.countBytes(len(body) - t.Size)
 	t.Size = len(body)
-	c.watchExpiry(t.Ties, body)
+	c.watchExpiry(t.Constraints, body)
 
 	// The task stays wherever it is, in memory or on its way there. If it had to be read again instead, a steady stream
 	// of adds could keep it from ever being handed out. Only bodies that outgrow the memory have to leave.

@@ -19,7 +19,7 @@ import (
 // setUnique gives a task of a script its unique value, and its name as the payload.
 func (a arguments) setUnique(b *rows.Body, name string, now int64) {
 	if value := a.value["unique"]; value != "" {
-		b.Ties, b.Payload = &rows.Ties{Key: b.Ties.GetKey(), Unique: value}, []byte(name)
+		b.Constraints, b.Payload = &rows.Constraints{Key: b.Constraints.GetKey(), Unique: value}, []byte(name)
 	}
 	if ttl := a.duration(a.value["ttl"]); ttl > 0 {
 		b.ExpiresAt = now + int64(ttl)
@@ -34,7 +34,9 @@ func (a arguments) rule() *unique.Rule {
 	}
 }
 
-func withValue(value any) rows.Body { return rows.Body{Ties: &rows.Ties{Unique: fmt.Sprint(value)}} }
+func withValue(value any) rows.Body {
+	return rows.Body{Constraints: &rows.Constraints{Unique: fmt.Sprint(value)}}
+}
 
 // uniqueFindings checks all rows of a partition, and fixes them.
 func uniqueFindings(t *testing.T, r *partitiontest.Runner) (problems []string) {
@@ -186,7 +188,7 @@ func raceForValues(t *testing.T, seed uint64) {
 	work := func(tasks []partitiontest.Task) {
 		for _, task := range tasks {
 			got[task.ID] = string(task.Body.Payload)
-			name := task.Body.Ties.UniqueName()
+			name := task.Body.Constraints.UniqueName()
 			if before, ok := last[name]; ok && before != task.ID && name.Value < "4" {
 				f, _, _ := rows.FindTask(q.Store, r.UID, before)
 				require.True(t, f.Gone, "two tasks of %v overlap", name)
@@ -205,7 +207,7 @@ func raceForValues(t *testing.T, seed uint64) {
 		for i := range tasks {
 			tasks[i] = withValue(fmt.Sprint(rule, rng.IntN(2)))
 			tasks[i].ID, tasks[i].Payload = q.NewID(), fmt.Append(nil, step, i, strings.Repeat("x", rng.IntN(9)))
-			tasks[i].Ties.Key = []string{"", "k"}[rng.IntN(2)]
+			tasks[i].Constraints.Key = []string{"", "k"}[rng.IntN(2)]
 		}
 		open++
 		add(rule, tasks)

@@ -12,7 +12,7 @@ import (
 // takeTurns brings the tasks with the value of ref in line with the rules. A round must be deciding, and have read them.
 // lapsed says that a lapse has asked for it, and not an add.
 func (c *Partition) takeTurns(b *Batch, ref taskRef, lapsed bool) {
-	name := ref.ties.UniqueName()
+	name := ref.constraints.UniqueName()
 	claims := c.unique.round.values[name].claims.Live(c.uniqueNow())
 	v := unique.Value{Stopping: c.stopping.values[name] > 0, Grouped: c.queue.Ordered && name.Key != ""}
 	if len(claims) < 2 && !lapsed && !v.Stopping {
@@ -24,7 +24,7 @@ func (c *Partition) takeTurns(b *Batch, ref taskRef, lapsed bool) {
 		seq := claims[i].Seq
 		t := rows.StoredTask{Seq: seq, State: rows.StoredLeased}
 		if l := c.leases.bySeq[seq]; l != nil {
-			t.Ties, t.AddedAt = l.Ties, l.AddedAt
+			t.Constraints, t.AddedAt = l.Constraints, l.AddedAt
 		} else if found := c.waitingTask(&claims[i]); found != nil {
 			t = found.StoredTask
 		} else {
@@ -34,10 +34,10 @@ func (c *Partition) takeTurns(b *Batch, ref taskRef, lapsed bool) {
 		}
 		ids[seq], stored[seq], all = claims[i].Task.ID, &t, append(all, t)
 		v.Tasks = append(v.Tasks, unique.Task{
-			Seq: seq, Latest: t.Ties.Has(rows.TieLatest), First: t.Ties.Has(rows.TieFirst),
-			Running: t.State == rows.StoredLeased, Started: t.Started(), Returned: t.Attempt == 0 && (t.Started() || t.Ties.Origin != 0 || t.Held.Reasons&rows.HeldRevived != 0),
+			Seq: seq, Latest: t.Constraints.Has(rows.FlagLatest), First: t.Constraints.Has(rows.FlagFirst),
+			Running: t.State == rows.StoredLeased, Started: t.Started(), Returned: t.Attempt == 0 && (t.Started() || t.Constraints.Origin != 0 || t.Held.Reasons&rows.HeldRevived != 0),
 			Held:    t.Held.Reasons&rows.HeldByValue != 0,
-			Blocked: t.Blocked(), Watched: c.watches.bySeq[seq] > 0, Confirmed: c.watches.confirmed[seq], Stepped: t.Ties.Has(rows.TieSteps),
+			Blocked: t.Blocked(), Watched: c.watches.bySeq[seq] > 0, Confirmed: c.watches.confirmed[seq], Stepped: t.Constraints.Has(rows.FlagSteps),
 		})
 	}
 	ranks := unique.Rank(all)
@@ -83,8 +83,8 @@ func (c *Partition) giveTurn(b *Batch, t *waitingTask) {
 // outliveDead has the dead tasks superseded whose content is older than that of a completed task. Nothing is remembered of
 // that task later, so a redrive would let them win.
 func (c *Partition) outliveDead(b *Batch, t taskRef) {
-	if t.ties.Has(rows.TieLatest) && c.m.Counts.Dead > 0 && c.m.Tagged {
-		c.putLapse(b, rows.Lapse{At: c.time(), ClaimRef: claimOf(t, rows.ClaimCompleted).ClaimRef, Heir: t.id, Age: unique.Age(t.seq, t.ties)})
+	if t.constraints.Has(rows.FlagLatest) && c.m.Counts.Dead > 0 && c.m.Tagged {
+		c.putLapse(b, rows.Lapse{At: c.time(), ClaimRef: claimOf(t, rows.ClaimCompleted).ClaimRef, Heir: t.id, Age: unique.Age(t.seq, t.constraints)})
 	}
 }
 
@@ -92,7 +92,7 @@ func (c *Partition) outliveDead(b *Batch, t taskRef) {
 func (c *Partition) supersedeDead(l rows.Lapse) {
 	r, again := c.unique.round, false
 	for _, t := range r.dead[l.Name] {
-		if unique.Age(t.Seq, t.Ties) < l.Age {
+		if unique.Age(t.Seq, t.Constraints) < l.Age {
 			if again = true; !c.changedSince(r.look, t.Seq) {
 				c.supersede(c.open(), &t, l.Heir)
 			}
@@ -107,10 +107,10 @@ func (c *Partition) supersedeDead(l rows.Lapse) {
 
 // outdate marks a lease, so that its task is held if it comes back.
 func (c *Partition) outdate(b *Batch, l *heldLease) {
-	if !l.Ties.Has(rows.TieOutdated) {
-		ties := *l.Ties
-		ties.Flags |= rows.TieOutdated
-		l.Ties = &ties
+	if !l.Constraints.Has(rows.FlagOutdated) {
+		constraints := *l.Constraints
+		constraints.Flags |= rows.FlagOutdated
+		l.Constraints = &constraints
 		b.PutRow(rows.SpaceLeases, c.m.UID, l.seq, &l.Lease)
 	}
 }
@@ -118,7 +118,7 @@ func (c *Partition) outdate(b *Batch, l *heldLease) {
 // supersede ends a waiting task that has no dependents, or a dead one whose heir is completed.
 func (c *Partition) supersede(b *Batch, t *rows.StoredTask, heir routing.TaskID) {
 	c.endStoredIn(b, t, rows.EndingSuperseded)
-	b.PutID(c.m.UID, t.ID, &rows.IDRow{Seq: t.Seq, AddedAt: t.AddedAt, Loc: t.Loc, Ending: rows.EndingSuperseded, Into: heir, Sequence: t.Ties.Sequence})
+	b.PutID(c.m.UID, t.ID, &rows.IDRow{Seq: t.Seq, AddedAt: t.AddedAt, Loc: t.Loc, Ending: rows.EndingSuperseded, Into: heir, Sequence: t.Constraints.Sequence})
 	c.stats.count(c.now, StatSuperseded, 1)
 }
 

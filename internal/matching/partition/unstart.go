@@ -11,7 +11,7 @@ import (
 
 // mayUnstart reports whether a lease is the first of its task, and has left no trace.
 func (c *Partition) mayUnstart(l *heldLease) bool {
-	return l.first && c.checkpoints[l.seq] == 0 && !l.Ties.Has(rows.TieSteps|rows.TieOutdated|rows.TieWithdrawn)
+	return l.first && c.checkpoints[l.seq] == 0 && !l.Constraints.Has(rows.FlagSteps|rows.FlagOutdated|rows.FlagWithdrawn)
 }
 
 // unstart ends a lease, and leaves its task as if it had been added with a delay.

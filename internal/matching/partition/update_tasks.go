@@ -106,7 +106,7 @@ func (c *Partition) applyPage(b *Batch, u *UpdateTasks) {
 		linked := u.Plan.Action == bulk.Move && c.watches.bySeq[t.Seq] > 0
 		changed := c.changedSince(u.Look, t.Seq) && (u.Plan.Action != bulk.Move || !c.followAdmission(u.Look, &t.StoredTask))
 		// Ending the page at a task that has changed would be simpler, but with busy workers it would make no progress.
-		if key := t.Ties.GetKey(); changed || linked || behind[key] || taken.full() {
+		if key := t.Constraints.GetKey(); changed || linked || behind[key] || taken.full() {
 			// The later tasks of its key must not arrive in another queue before it. But they wait only for a task that may
 			// still be moved: a fast worker takes the first task of a key during every lookup.
 			if u.Plan.Action == bulk.Move && key != "" && !behind[key] {

@@ -141,9 +141,9 @@ func (r *WithdrawHandlers) step(c *Partition) {
 		}
 	}
 	for _, seq := range r.Running {
-		if l := c.leases.bySeq[seq]; l != nil && !l.Ties.Has(rows.TieWithdrawn) {
+		if l := c.leases.bySeq[seq]; l != nil && !l.Constraints.Has(rows.FlagWithdrawn) {
 			b := c.open()
-			l.Ties = l.Ties.With(rows.TieWithdrawn)
+			l.Constraints = l.Constraints.With(rows.FlagWithdrawn)
 			b.PutRow(rows.SpaceLeases, c.m.UID, seq, &l.Lease)
 		}
 	}
@@ -156,7 +156,7 @@ func (r *WithdrawHandlers) step(c *Partition) {
 
 // unlessWithdrawn returns when a task whose lease has ended can start again. A handler must not overtake its withdrawal.
 func (c *Partition) unlessWithdrawn(l *heldLease, at int64) int64 {
-	if l.Ties.Has(rows.TieWithdrawn) && !l.Ties.Has(rows.TieSteps) {
+	if l.Constraints.Has(rows.FlagWithdrawn) && !l.Constraints.Has(rows.FlagSteps) {
 		return max(at, c.time()+postponement)
 	}
 	return at

@@ -130,7 +130,7 @@ func (q *Queues) RedriveFromStep(ctx context.Context, req *v1.RedriveFromStepReq
 
 // ReadSteps gives the tasks of a search their first steps.
 func (q *Queues) ReadSteps(ctx context.Context, id routing.Partition, tasks []rows.Found) error {
-	if !slices.ContainsFunc(tasks, func(f rows.Found) bool { return f.Ties.Has(rows.TieSteps) }) {
+	if !slices.ContainsFunc(tasks, func(f rows.Found) bool { return f.Constraints.Has(rows.FlagSteps) }) {
 		return nil
 	}
 	with, err := views.Stored(ctx, q, id, func(v *storage.View, uid uint64) ([]rows.Found, error) { return rows.WithSteps(v, uid, tasks) })

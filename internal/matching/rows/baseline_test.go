@@ -15,11 +15,11 @@ import (
 // The samples below never change, since the baseline has their bytes. A new field gets a new sample.
 
 var (
-	sampleID     = routing.TaskID{0xa0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 0xaf}
-	sampleTies   = &Ties{Key: "key", Unique: "unique", Flags: TieWaits, Sequence: 31, Lane: 2, Replaced: 300}
-	sampleRetry  = &RetryPolicy{Initial: 1000, Max: 2000, Multiplier: 1.5, Jitter: 0.25}
-	sampleParent = Address{Queue: "parents", Partition: 3, ID: sampleID}
-	inBacklog    = Location{Priority: 2, Pass: 200}
+	sampleID          = routing.TaskID{0xa0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 0xaf}
+	sampleConstraints = &Constraints{Key: "key", Unique: "unique", Flags: FlagWaits, Sequence: 31, Lane: 2, Replaced: 300}
+	sampleRetry       = &RetryPolicy{Initial: 1000, Max: 2000, Multiplier: 1.5, Jitter: 0.25}
+	sampleParent      = Address{Queue: "parents", Partition: 3, ID: sampleID}
+	inBacklog         = Location{Priority: 2, Pass: 200}
 )
 
 // sample returns base after the changes.
@@ -35,17 +35,17 @@ var (
 	options   = func(b *Body) {
 		b.RunAt, b.ExpiresAt, b.MaxAttempts, b.LeaseTime, b.Retry, b.Headers, b.Format = 11, 12, 13, 14, sampleRetry, []Header{{"name", "value"}}, 2
 	}
-	share = func(b *Body) { b.Priority, b.Weight, b.FairKey = 5, 0.5, "tenant" }
-	tied  = func(b *Body) { b.Ties = sampleTies }
+	share       = func(b *Body) { b.Priority, b.Weight, b.FairKey = 5, 0.5, "tenant" }
+	constrained = func(b *Body) { b.Constraints = sampleConstraints }
 
 	plainLease = Lease{
 		Attempt: 2, Size: 300, Deadline: 5000, Duration: 1000, StartedAt: 4000, ReadyAt: 21, Nonce: 22, ID: sampleID, AddedAt: 23,
 		Loc: inBacklog, Identity: "worker",
 	}
-	retried   = func(l *Lease) { l.Loc, l.LastError, l.Policy = deferred, "error", AttemptPolicy{7, sampleRetry} }
-	tiedLease = func(l *Lease) { l.Ties = sampleTies }
-	extended  = func(l *Lease) { l.StartedAt = 3000 }
-	heartbeat = func(l *Lease) { l.Heartbeat = 15 }
+	retried          = func(l *Lease) { l.Loc, l.LastError, l.Policy = deferred, "error", AttemptPolicy{7, sampleRetry} }
+	constrainedLease = func(l *Lease) { l.Constraints = sampleConstraints }
+	extended         = func(l *Lease) { l.StartedAt = 3000 }
+	heartbeat        = func(l *Lease) { l.Heartbeat = 15 }
 
 	plainMeta = Meta{
 		UID: 1, RangeID: 2, Batch: 3, NextSeq: 400, LastAdded: 5, Counts: Counts{Fresh: 6, Leased: 7, Dead: 8},
@@ -64,14 +64,14 @@ var versionsOfBase = map[string]any{
 	"body 1, plain":        sample(plainBody),
 	"body 1, all options":  sample(plainBody, options),
 	"body 2":               sample(plainBody, options, share),
-	"body 3":               sample(plainBody, options, share, tied),
+	"body 3":               sample(plainBody, options, share, constrained),
 	"lease 3, plain":       sample(plainLease),
 	"lease 3, of a retry":  sample(plainLease, retried),
-	"lease 4":              sample(plainLease, tiedLease),
+	"lease 4":              sample(plainLease, constrainedLease),
 	"lease 5":              sample(plainLease, extended),
 	"lease 6":              sample(plainLease, heartbeat),
 	"lease with a poll":    sample(plainLease, func(l *Lease) { l.Extensions = l.Extensions.WithPoll(PollRef{PollIDOf("poll"), 45}) }),
-	"lease 6, 5 and 4":     sample(plainLease, retried, tiedLease, extended, heartbeat),
+	"lease 6, 5 and 4":     sample(plainLease, retried, constrainedLease, extended, heartbeat),
 	"meta 3":               sample(plainMeta),
 	"meta 4":               sample(plainMeta, sized),
 	"meta 4, with timers":  sample(plainMeta, sized, uncounted),
@@ -159,7 +159,7 @@ var writes = map[string]func(*Batch){
 	},
 	"cancellation": func(b *Batch) {
 		b.KeepCancelled(inBacklog, 1, 2)
-		b.PutRow(SpaceStopping, 1, 2, &Lease{Ties: &Ties{Flags: TieIsHandler | TieOnCancel | TieWithdrawn | TieOwesHandler}})
+		b.PutRow(SpaceStopping, 1, 2, &Lease{Constraints: &Constraints{Flags: FlagIsHandler | FlagOnCancel | FlagWithdrawn | FlagOwesHandler}})
 		b.PutCancellation(1, TaskLane("queue"), 3, 2, Failure{Cause: Cause{Kind: CauseCancelled}})
 	},
 	"flagged part": func(b *Batch) {

@@ -22,7 +22,7 @@ type Body struct {
 	Weight      float32
 	FairKey     string       // at most MaxFairKey bytes
 	Retry       *RetryPolicy // nil: the queue's
-	Ties        *Ties        // nil: a plain task
+	Constraints *Constraints // nil: a plain task
 	Kind        string
 	Headers     []Header
 	Payload     []byte
@@ -84,7 +84,7 @@ func (t *Body) Append(b []byte) []byte {
 	if t.Priority != 0 || t.FairKey != "" || t.Weight != 0 {
 		version = formatV2
 	}
-	if t.Ties != nil {
+	if t.Constraints != nil {
 		version = formatV3
 	}
 	if t.Extensions != "" {
@@ -109,10 +109,10 @@ func (t *Body) Append(b []byte) []byte {
 		b = append(b, t.FairKey...)
 	}
 	if version == extendedBody {
-		b = appendFlag(appendString(b, string(t.Extensions)), t.Ties != nil)
+		b = appendFlag(appendString(b, string(t.Extensions)), t.Constraints != nil)
 	}
-	if t.Ties != nil {
-		b = t.Ties.Append(b)
+	if t.Constraints != nil {
+		b = t.Constraints.Append(b)
 	}
 	if t.MaxAttempts != 0 {
 		b = binary.AppendUvarint(b, uint64(t.MaxAttempts))
@@ -224,8 +224,8 @@ func BodyKind(b []byte) []byte {
 		r.Bytes(1 + 4)
 		r.Bytes(int(r.Byte()))
 	}
-	if _, tied := r.beforeTies(b[0]); tied {
-		skipTies(&r)
+	if _, constrained := r.beforeConstraints(b[0]); constrained {
+		skipConstraints(&r)
 	}
 	if b[1]&BodyMaxAttempts != 0 {
 		r.uvarint()
@@ -241,8 +241,8 @@ func BodyKind(b []byte) []byte {
 	return r.strBytes()
 }
 
-// beforeTies reads what a body of a version has between its fairness key and its ties, and reports whether ties follow.
-func (r *Reader) beforeTies(version byte) (extensions []byte, tied bool) {
+// beforeConstraints reads what a body of a version has between its fairness key and its constraints, and reports whether constraints follow.
+func (r *Reader) beforeConstraints(version byte) (extensions []byte, constrained bool) {
 	if version != extendedBody {
 		return nil, version == formatV3
 	}
@@ -270,9 +270,9 @@ func (t *Body) Decode(b []byte) error {
 		t.Weight = math.Float32frombits(r.U32())
 		t.FairKey = string(r.Bytes(int(r.Byte())))
 	}
-	extensions, tied := r.beforeTies(b[0])
-	if t.Extensions = r.extensions(extensions); tied {
-		t.Ties = readTies(&r)
+	extensions, constrained := r.beforeConstraints(b[0])
+	if t.Extensions = r.extensions(extensions); constrained {
+		t.Constraints = readConstraints(&r)
 	}
 	if flags&BodyMaxAttempts != 0 {
 		t.MaxAttempts = int32(r.uvarint())
@@ -346,9 +346,9 @@ func (h *Head) read(b []byte) error {
 		r.Bytes(1 + 4) // priority and weight
 		h.FairKey = r.Bytes(int(r.Byte()))
 	}
-	var tied bool
-	if h.extensions, tied = r.beforeTies(version); tied {
-		h.Key = skipTies(&r)
+	var constrained bool
+	if h.extensions, constrained = r.beforeConstraints(version); constrained {
+		h.Key = skipConstraints(&r)
 	}
 	if flags&BodyMaxAttempts != 0 {
 		r.uvarint()
@@ -456,7 +456,7 @@ func (t *Body) MarkMembers() { t.Extensions = t.Extensions.With(tagMembers, []by
 
 // HasUnlistedParents reports whether the task waits for others than its Parents.
 func (t *Body) HasUnlistedParents() bool {
-	if !t.Ties.Has(TieWaits) {
+	if !t.Constraints.Has(FlagWaits) {
 		return false
 	}
 	_, listed := t.Extensions.Get(tagAfter)

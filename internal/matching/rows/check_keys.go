@@ -33,11 +33,11 @@ type KeyFact struct {
 const EpochShift = 42
 
 // placeOf returns where a task with a key belongs in its line, if anywhere, and whether it is HeldByKey.
-func (c *checker) placeOf(ties *Ties, seq uint64) (p Position, inLine, waiting bool) {
+func (c *checker) placeOf(constraints *Constraints, seq uint64) (p Position, inLine, waiting bool) {
 	var h Held
 	waiting = h.decode(c.get(SpaceHeld, c.seqKey(seq))) == nil && h.Reasons == HeldByKey
 	// The lane tells a group from other keys, so the check needs none of the queue's settings.
-	if ties.Lane == GroupLane {
+	if constraints.Lane == GroupLane {
 		return GroupPlace(seq).Position(seq), true, waiting
 	}
 	return h.Place.Position(seq), waiting, waiting
@@ -45,8 +45,8 @@ func (c *checker) placeOf(ties *Ties, seq uint64) (p Position, inLine, waiting b
 
 // keyed checks a task with a key, whose other rows are in order.
 func (c *checker) keyed(t *Body, loc Location, seq uint64) {
-	place, inLine, waiting := c.placeOf(t.Ties, seq)
-	key := appendLineKey(nil, c.UID, t.Ties.Key, place)
+	place, inLine, waiting := c.placeOf(t.Constraints, seq)
+	key := appendLineKey(nil, c.UID, t.Constraints.Key, place)
 	// A dead task has lost its place if it was skipped.
 	if inLine && !bytes.HasPrefix(c.get(SpaceLines, key), t.ID[:]) && c.get(SpaceDead, c.seqKey(seq)) == nil {
 		c.report(fmt.Sprintf("task %v is missing from the line of its key", t.ID), "rebuild the index")
@@ -57,8 +57,8 @@ func (c *checker) keyed(t *Body, loc Location, seq uint64) {
 	_, row := c.scheduled(seq)
 	_, leased := c.lease(seq)
 	// No row lists the slots. A task has one if it is in the backlog, is leased, or was admitted when it came due.
-	c.page.Keys = append(c.page.Keys, KeyFact{Key: []byte(t.Ties.Key), Lane: t.Ties.Lane, Task: true, Waiting: waiting,
-		Admitted: !loc.Deferred || leased || s.Decode(row) == nil && s.Admitted, Epoch: uint32(t.Ties.Sequence >> EpochShift)})
+	c.page.Keys = append(c.page.Keys, KeyFact{Key: []byte(t.Constraints.Key), Lane: t.Constraints.Lane, Task: true, Waiting: waiting,
+		Admitted: !loc.Deferred || leased || s.Decode(row) == nil && s.Admitted, Epoch: uint32(t.Constraints.Sequence >> EpochShift)})
 }
 
 // line checks that a place in a line belongs to a task. One that does not would block its key forever.
@@ -75,8 +75,8 @@ func (c *checker) line(key, value []byte) {
 		body = c.bodyAt(row.Loc, p.Seq)
 	}
 	var t Body
-	if t.Decode(body) == nil && t.Ties != nil && t.Ties.Key == string(name) {
-		if place, inLine, _ := c.placeOf(t.Ties, p.Seq); inLine && place == p {
+	if t.Decode(body) == nil && t.Constraints != nil && t.Constraints.Key == string(name) {
+		if place, inLine, _ := c.placeOf(t.Constraints, p.Seq); inLine && place == p {
 			c.page.Keys = append(c.page.Keys, KeyFact{Key: bytes.Clone(name), Lane: p.Priority, InLine: true, Pass: p.Pass})
 			return
 		}

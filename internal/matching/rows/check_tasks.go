@@ -75,10 +75,10 @@ func (c *checker) body(key, value []byte) {
 		c.setAside(c.standIn(id), seq, "the task cannot be read")
 		return
 	}
-	if t.Ties.Has(TieWaits) {
+	if t.Constraints.Has(FlagWaits) {
 		defer c.waiting(t.ID)
 	}
-	if t.Ties.GetUnique() != "" {
+	if t.Constraints.GetUnique() != "" {
 		defer c.claimed(t.ID) // in the state that the remedies below leave it in
 	}
 	row, ok := c.idRow(t.ID)
@@ -95,8 +95,8 @@ func (c *checker) body(key, value []byte) {
 		c.setAside(t, seq, "the task's state is missing or damaged")
 	case !indexed:
 		c.report(fmt.Sprintf("task %v cannot be found by its id", t.ID), "rebuild the index")
-		c.set(SpaceIDs, AppendIDKey(nil, c.UID, t.ID), (&IDRow{Seq: seq, AddedAt: t.AddedAt, Loc: loc, Sequence: t.Ties.GetSequence()}).Append(nil))
-	case t.Ties.GetKey() != "":
+		c.set(SpaceIDs, AppendIDKey(nil, c.UID, t.ID), (&IDRow{Seq: seq, AddedAt: t.AddedAt, Loc: loc, Sequence: t.Constraints.GetSequence()}).Append(nil))
+	case t.Constraints.GetKey() != "":
 		c.keyed(&t, loc, seq)
 	}
 }

@@ -12,8 +12,8 @@ import (
 
 // The rows of dependencies and batches. Package depend says how they work together.
 
-// TieWaits marks a task that has a Wait.
-const TieWaits TieFlags = 1 << 8
+// FlagWaits marks a task that has a Wait.
+const FlagWaits TaskFlags = 1 << 8
 
 // Address is where a task of the same namespace is stored. A task never changes its partition.
 type Address struct {

@@ -19,10 +19,10 @@ const (
 	// formatV2 extends version 1 of two rows: ids add the pass of a location in the backlog, bodies add priority,
 	// fairness key and weight. In the timer index, it marks a task as admitted.
 	formatV2 = 2
-	// formatV3 is the shortest version of a lease, and adds ties to version 2 of a body. It puts a Departure in front
+	// formatV3 is the shortest version of a lease, and adds constraints to version 2 of a body. It puts a Departure in front
 	// of another version of an id.
 	formatV3 = 3
-	// formatV4 adds ties to a lease.
+	// formatV4 adds constraints to a lease.
 	formatV4 = 4
 	// formatV5 puts the start of a lease whose deadline has moved in front of one of the other versions.
 	formatV5 = 5

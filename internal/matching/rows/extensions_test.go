@@ -58,9 +58,9 @@ var versionsWithExtensions = map[string]any{
 		a.SetParts(ErrorParts{Type: "type", Message: "message", Stack: "stack", Details: "{}", DetailsFormat: 2})
 	}),
 	"body 4":                  sample(plainBody, extendBody),
-	"body 4, with everything": sample(plainBody, options, share, tied, extendBody),
+	"body 4, with everything": sample(plainBody, options, share, constrained, extendBody),
 	"lease 7":                 sample(plainLease, extendLease),
-	"lease 7, with all":       sample(plainLease, retried, tiedLease, extended, heartbeat, extendLease),
+	"lease 7, with all":       sample(plainLease, retried, constrainedLease, extended, heartbeat, extendLease),
 	"meta 7":                  sample(plainMeta, tagged),
 	"meta 7, with timers":     sample(plainMeta, tagged, uncounted),
 	"meta 7, with everything": sample(plainMeta, tagged, sized, held, timers, letters, func(m *Meta) { m.Extensions = sampleExtensions }),
@@ -73,9 +73,11 @@ var versionsWithExtensions = map[string]any{
 		"letters", "kind", 3, 4, "error", Cause{Kind: CauseDependency, ParentQueue: "parents", ParentID: sampleID}, ErrorParts{"type", "message", "stack", "{}", 2},
 	}},
 	"outcome 1, outdated": &OutcomeRow{Number: 1, Seq: 2, ID: sampleID, Outcome: OutcomeOutdated, Next: 3, Heir: sampleID},
-	"body 3, returned":    sample(plainBody, func(b *Body) { b.Ties = &Ties{Unique: "unique", Flags: TieLatest, Replaced: 3, Origin: 4} }),
-	"fires 2, owed":       sample(ScheduleState{Next: 3}, func(s *ScheduleState) { s.SetOwed([]int64{1, 2}) }),
-	"record 2":            &note{"text", sampleExtensions},
+	"body 3, returned": sample(plainBody, func(b *Body) {
+		b.Constraints = &Constraints{Unique: "unique", Flags: FlagLatest, Replaced: 3, Origin: 4}
+	}),
+	"fires 2, owed": sample(ScheduleState{Next: 3}, func(s *ScheduleState) { s.SetOwed([]int64{1, 2}) }),
+	"record 2":      &note{"text", sampleExtensions},
 }
 
 func TestExtensions_behaveLikeAMap(t *testing.T) {
@@ -103,7 +105,7 @@ func TestExtensions_behaveLikeAMap(t *testing.T) {
 }
 
 func TestExtensions_doNotMoveTheFieldsThatAreReadInPlace(t *testing.T) {
-	for _, changes := range [][]func(*Body){{}, {options}, {options, share}, {tied}, {options, share, tied}} {
+	for _, changes := range [][]func(*Body){{}, {options}, {options, share}, {constrained}, {options, share, constrained}} {
 		without, with := sample(plainBody, changes...).Append(nil), sample(plainBody, append(changes, extendBody)...).Append(nil)
 		read := func(row []byte) []any {
 			var h Head
@@ -111,12 +113,12 @@ func TestExtensions_doNotMoveTheFieldsThatAreReadInPlace(t *testing.T) {
 			id, err := BodyID(row)
 			priority, key, weight := BodyShare(row)
 			value, _ := h.Header("name")
-			return []any{id, err, priority, string(key), weight, BodyKind(row), BodyExpiresAt(row), BodyTies(row), BodyKey(row), h.Kind, h.Key, value, len(row) - h.size}
+			return []any{id, err, priority, string(key), weight, BodyKind(row), BodyExpiresAt(row), BodyConstraints(row), BodyKey(row), h.Kind, h.Key, value, len(row) - h.size}
 		}
 		assert.Equal(t, read(without), read(with))
-		if BodyTies(with) != nil {
-			NumberBody(with, &Ties{Sequence: 77, Lane: 4})
-			assert.Equal(t, sample(*sampleTies, func(t *Ties) { t.Sequence, t.Lane = 77, 4 }), BodyTies(with))
+		if BodyConstraints(with) != nil {
+			NumberBody(with, &Constraints{Sequence: 77, Lane: 4})
+			assert.Equal(t, sample(*sampleConstraints, func(t *Constraints) { t.Sequence, t.Lane = 77, 4 }), BodyConstraints(with))
 		}
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 )
 
-// TieHandled says that a task has a failure handler. All of this file needs feature.FailureHandlers.
-const TieHandled TieFlags = 1 << 9
+// FlagHandled says that a task has a failure handler. All of this file needs feature.FailureHandlers.
+const FlagHandled TaskFlags = 1 << 9
 
 // Handler returns the task's failure handler as a v1.FailureHandler, or nil.
 func (t *Body) Handler() []byte {
@@ -19,10 +19,10 @@ func (t *Body) Handler() []byte {
 
 // SetHandler changes it.
 func (t *Body) SetHandler(handler []byte) {
-	if t.Ties == nil {
-		t.Ties = &Ties{}
+	if t.Constraints == nil {
+		t.Constraints = &Constraints{}
 	}
-	t.Ties.Flags = t.Ties.Flags&^(TieHandled|TieOnCancel) | handlerFlags(handler)
+	t.Constraints.Flags = t.Constraints.Flags&^(FlagHandled|FlagOnCancel) | handlerFlags(handler)
 	t.Extensions = t.Extensions.With(tagHandler, handler)
 }
 

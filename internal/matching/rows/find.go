@@ -35,11 +35,11 @@ type StoredTask struct {
 	Key   string
 	State storedState
 	// At is the time of a scheduled task, as in its key; see OwnTime.
-	At       int64
-	Ties     *Ties
-	Admitted bool  // as in the row of a scheduled task
-	Held     Held  // the row of a held task
-	Cause    Cause // as in the row of a dead task
+	At          int64
+	Constraints *Constraints
+	Admitted    bool  // as in the row of a scheduled task
+	Held        Held  // the row of a held task
+	Cause       Cause // as in the row of a dead task
 	// Changed is a result. The partition sets it if the task has changed since it was found, and leaves the task
 	// alone. The caller then looks it up again.
 	Changed bool
@@ -158,7 +158,7 @@ func findByRow(v View, uid uint64, id routing.TaskID, row IDRow) (f Found, ok bo
 	if err := f.Body.Decode(bytes.Clone(value)); err != nil {
 		return f, false, err
 	}
-	f.Key, f.Size, f.Ties = f.Body.FairKey, len(value), f.Body.Ties
+	f.Key, f.Size, f.Constraints = f.Body.FairKey, len(value), f.Body.Constraints
 	f.KeepCompleted = f.Body.Extensions.Options().KeepCompleted
 	err = f.findState(v, uid)
 	return f, true, err
@@ -250,7 +250,7 @@ func (f *Found) fillBody(v View, uid uint64) (bool, error) {
 	if err := f.Body.Decode(bytes.Clone(value)); err != nil {
 		return false, err
 	}
-	f.ID, f.AddedAt, f.Size, f.Ties = f.Body.ID, f.Body.AddedAt, len(value), f.Body.Ties
+	f.ID, f.AddedAt, f.Size, f.Constraints = f.Body.ID, f.Body.AddedAt, len(value), f.Body.Constraints
 	f.KeepCompleted = f.Body.Extensions.Options().KeepCompleted
 	f.Cause.Handler = f.Body.completeLink(f.Cause.Handler)
 	return true, nil

@@ -19,14 +19,14 @@ const (
 )
 
 const (
-	// TieIsHandler marks a failure handler.
-	TieIsHandler TieFlags = 1 << (16 + iota)
-	// TieOnCancel says that the task's failure handler is added on cancellation too.
-	TieOnCancel
-	// TieWithdrawn is set only in the lease of a failure handler whose task has been redriven.
-	TieWithdrawn
-	// TieOwesHandler is set only in the space stopping. The failure handler is added when that row is deleted.
-	TieOwesHandler
+	// FlagIsHandler marks a failure handler.
+	FlagIsHandler TaskFlags = 1 << (16 + iota)
+	// FlagOnCancel says that the task's failure handler is added on cancellation too.
+	FlagOnCancel
+	// FlagWithdrawn is set only in the lease of a failure handler whose task has been redriven.
+	FlagWithdrawn
+	// FlagOwesHandler is set only in the space stopping. The failure handler is added when that row is deleted.
+	FlagOwesHandler
 )
 
 // HeldByHandler holds a redriven task for as long as it has a Withdrawal.
@@ -62,14 +62,14 @@ func handlerField(handler []byte, wanted uint64) *Reader {
 }
 
 // handlerFlags returns the flags of a task with a failure handler, which may be nil.
-func handlerFlags(handler []byte) TieFlags {
+func handlerFlags(handler []byte) TaskFlags {
 	if handler == nil {
 		return 0
 	}
 	if handlerField(handler, handlerOnCancel).uvarint() != 0 {
-		return TieHandled | TieOnCancel
+		return FlagHandled | FlagOnCancel
 	}
-	return TieHandled
+	return FlagHandled
 }
 
 // HandlerLink leads to the failure handler of one death.

@@ -49,7 +49,7 @@ type IDRow struct {
 	Loc    Location
 	Ending Ending
 	// A repeated add gets these as its answer, even if the task has ended. Plain tasks store neither.
-	Sequence uint64         // see Ties
+	Sequence uint64         // see Constraints
 	Into     routing.TaskID // for EndingMerged and EndingSuperseded
 	// AdmittedAt is when the task last stopped waiting for its key and entered the backlog, in unix nanoseconds, or 0.
 	AdmittedAt int64

@@ -36,11 +36,11 @@ const (
 )
 
 const (
-	// TieSteps marks a task with entries in its journal, and TieLogged one with a log.
-	TieSteps TieFlags = 1 << (10 + iota)
-	TieLogged
-	// TieGathered marks a child that reports to its caller.
-	TieGathered
+	// FlagSteps marks a task with entries in its journal, and FlagLogged one with a log.
+	FlagSteps TaskFlags = 1 << (10 + iota)
+	FlagLogged
+	// FlagGathered marks a child that reports to its caller.
+	FlagGathered
 )
 
 func journalKey(uid, seq uint64, part byte) []byte {

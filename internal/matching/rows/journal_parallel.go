@@ -10,10 +10,10 @@ import (
 // What feature.ParallelWaits and feature.Messages add to the rows of a journal.
 
 const (
-	// TieParallel marks a task whose journal only workers of api.JournalParallel understand.
-	TieParallel TieFlags = 1 << (14 + iota)
-	// TieInherit marks a task whose children get its priority and its fairness key.
-	TieInherit
+	// FlagParallel marks a task whose journal only workers of api.JournalParallel understand.
+	FlagParallel TaskFlags = 1 << (14 + iota)
+	// FlagInherit marks a task whose children get its priority and its fairness key.
+	FlagInherit
 )
 
 // tagRestart is in a lease.

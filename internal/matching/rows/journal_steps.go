@@ -28,7 +28,7 @@ func (t *StoredTask) CanRewind() bool {
 
 // ReadSteps sets Steps, with at most limit waits.
 func (f *Found) ReadSteps(v View, uid uint64, limit int) (err error) {
-	if f.Gone || !f.Ties.Has(TieSteps) {
+	if f.Gone || !f.Constraints.Has(FlagSteps) {
 		return nil
 	}
 	f.Steps, err = f.stepsAt(v, uid, limit)
@@ -37,7 +37,7 @@ func (f *Found) ReadSteps(v View, uid uint64, limit int) (err error) {
 
 // ReadSteps sets Steps, after ReadState and ReadHead. Outside of a walk, it stays as it was given to EntryOf.
 func (e *Entry) ReadSteps() (err error) {
-	if e.w == nil || e.Gone || !BodyHasFlag(e.body, TieSteps) {
+	if e.w == nil || e.Gone || !BodyHasFlag(e.body, FlagSteps) {
 		return nil
 	}
 	e.Steps, err = e.stepsAt(e.w.v, e.w.m.UID, api.MaxJournalEntries)
@@ -113,7 +113,7 @@ func (j *Journal) failedAt(v View, uid uint64) (string, error) {
 
 // HasStep reports whether a task has a step of that name.
 func (t *StoredTask) HasStep(v View, uid uint64, name string) (bool, error) {
-	if !t.Ties.Has(TieSteps) {
+	if !t.Constraints.Has(FlagSteps) {
 		return false, nil
 	}
 	return Get(v, uid, &StepName{Seq: t.Seq, Name: name})
@@ -134,7 +134,7 @@ func DeadRuns(v View, uid uint64, limit int) (runs []DeadSince, _ error) {
 		}
 		isRun := map[uint64]bool{}
 		for i := range tasks {
-			isRun[tasks[i].Seq] = tasks[i].Ties.Has(TieSteps | TieGathered)
+			isRun[tasks[i].Seq] = tasks[i].Constraints.Has(FlagSteps | FlagGathered)
 		}
 		runs = append(runs, slices.DeleteFunc(some, func(d DeadSince) bool { return !isRun[d.Seq] })...)
 	}

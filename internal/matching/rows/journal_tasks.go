@@ -11,15 +11,15 @@ import (
 
 // What journals add to the other rows of a task, and the messages between callers and their children.
 
-// BodyHasSteps reports whether a body, which may be damaged, has TieSteps.
+// BodyHasSteps reports whether a body, which may be damaged, has FlagSteps.
 func BodyHasSteps(body []byte) bool {
 	var b Body
-	return b.Decode(body) == nil && b.Ties.Has(TieSteps)
+	return b.Decode(body) == nil && b.Constraints.Has(FlagSteps)
 }
 
 // With returns a copy of t, which may be nil, with further flags.
-func (t *Ties) With(flags TieFlags) *Ties {
-	with := *cmp.Or(t, &Ties{})
+func (t *Constraints) With(flags TaskFlags) *Constraints {
+	with := *cmp.Or(t, &Constraints{})
 	with.Flags |= flags
 	return &with
 }
@@ -36,9 +36,9 @@ func (l *Lease) SetWait(until int64) {
 	l.Extensions = l.Extensions.With(tagWait, binary.AppendVarint(nil, until))
 }
 
-// NoteJournal records whether a task with these ties has a journal or a log.
-func (k *Kept) NoteJournal(t *Ties) {
-	if t.Has(TieSteps | TieLogged) {
+// NoteJournal records whether a task with these constraints has a journal or a log.
+func (k *Kept) NoteJournal(t *Constraints) {
+	if t.Has(FlagSteps | FlagLogged) {
 		k.Extensions = k.Extensions.With(tagJournal, []byte{})
 	}
 }
@@ -89,15 +89,15 @@ func (c *Caller) Lane() OutboxLane { return NoteLane(c.Queue, c.Partition) }
 
 // SetCaller makes a task a child.
 func (t *Body) SetCaller(c *Caller) {
-	t.Ties = t.Ties.With(0)
+	t.Constraints = t.Constraints.With(0)
 	if c.Gathers {
-		t.Ties.Flags |= TieGathered
+		t.Constraints.Flags |= FlagGathered
 	}
-	t.Ties.Caller = string(Encode(c))
+	t.Constraints.Caller = string(Encode(c))
 }
 
 // GetCaller returns nil unless the task is a child.
-func (t *Ties) GetCaller() *Caller {
+func (t *Constraints) GetCaller() *Caller {
 	if t == nil || t.Caller == "" {
 		return nil
 	}
@@ -169,7 +169,7 @@ type JournalEdit struct {
 	Bytes     int64 // by which Meta.Bytes changes
 
 	// Flags are those that the task gains. Body is its body from now on, if that changes or the task is resumed.
-	Flags TieFlags
+	Flags TaskFlags
 	Body  []byte
 	// For a leased task: its attempts count anew, and its Lease.WaitsUntil changes.
 	FirstAttempt bool

@@ -367,7 +367,7 @@ func Holds(v View, uid uint64, key string) (holds bool, err error) {
 func StoppingAhead(v View, uid uint64, f *Found) (id string, err error) {
 	stopping, err := readLeases(v, SpaceStopping, uid)
 	for _, l := range stopping {
-		if l.Ties != nil && l.Ties.Key == f.Ties.GetKey() && (f.Held.Reasons == HeldByKey || l.Ties.Unique == f.Ties.GetUnique()) {
+		if l.Constraints != nil && l.Constraints.Key == f.Constraints.GetKey() && (f.Held.Reasons == HeldByKey || l.Constraints.Unique == f.Constraints.GetUnique()) {
 			return l.ID.String(), err
 		}
 	}
@@ -378,7 +378,7 @@ func StoppingAhead(v View, uid uint64, f *Found) (id string, err error) {
 func stoppingValues(v View, uid uint64, fn func(value string) bool) error {
 	stopping, err := readLeases(v, SpaceStopping, uid)
 	for _, l := range stopping {
-		if l.Ties.GetUnique() != "" && l.Ties.Key == "" && !fn(l.Ties.Unique) {
+		if l.Constraints.GetUnique() != "" && l.Constraints.Key == "" && !fn(l.Constraints.Unique) {
 			break
 		}
 	}

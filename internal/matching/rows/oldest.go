@@ -27,7 +27,7 @@ func OldestWaiting(v View, m *Meta, limit int) ([]StoredTask, error) {
 // oldestFrom leaves out the held and scheduled tasks below a sequence number. Of the fresh ones it considers only the front
 // of each priority, which has the oldest unless fairness or a key has reordered them.
 func oldestFrom(v View, m *Meta, from uint64, limit int) (tasks []StoredTask, err error) {
-	replaced := func(t StoredTask) bool { return t.Ties.GetUnique() != "" && t.Ties.Replaced != 0 }
+	replaced := func(t StoredTask) bool { return t.Constraints.GetUnique() != "" && t.Constraints.Replaced != 0 }
 	if tasks, err = firstFrom(v, m, from, limit); err != nil || !slices.ContainsFunc(tasks, replaced) {
 		return tasks, err
 	}
@@ -35,7 +35,7 @@ func oldestFrom(v View, m *Meta, from uint64, limit int) (tasks []StoredTask, er
 	tasks, err = firstFrom(v, m, from, limit+replacedAhead)
 	age := func(t StoredTask) uint64 {
 		if replaced(t) {
-			return t.Ties.Replaced
+			return t.Constraints.Replaced
 		}
 		return t.Seq
 	}

@@ -238,8 +238,8 @@ func LeasedByKey(v View, uid uint64) (map[string][]routing.TaskID, error) {
 	var bad error
 	err := v.Scan(SpaceLeases, binary.BigEndian.AppendUint64(nil, uid), UIDEnd(uid), false, func(_, value []byte) bool {
 		var l Lease
-		if bad = l.decode(value); bad == nil && l.Ties.GetKey() != "" {
-			ids[l.Ties.Key] = append(ids[l.Ties.Key], l.ID)
+		if bad = l.decode(value); bad == nil && l.Constraints.GetKey() != "" {
+			ids[l.Constraints.Key] = append(ids[l.Constraints.Key], l.ID)
 		}
 		return bad == nil
 	})

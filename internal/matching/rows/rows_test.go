@@ -21,8 +21,10 @@ func TestRows_come_back_as_they_were_written(t *testing.T) {
 		func(*Body) {}, func(b *Body) { b.RunAt = 0 }, func(b *Body) { b.ExpiresAt = 0 }, func(b *Body) { b.Headers = nil },
 		func(b *Body) { b.Retry, b.MaxAttempts, b.LeaseTime = nil, 0, 0 }, func(b *Body) { b.Payload = []byte{} },
 		func(b *Body) { b.Priority, b.Weight, b.FairKey = 5, 0.5, "tenant" }, func(b *Body) { b.FairKey, b.RunAt = "x", 0 },
-		func(b *Body) { b.Ties = &Ties{Key: "key", Unique: "value", Flags: TieWaits, Sequence: 3} },
-		func(b *Body) { b.Ties = &Ties{Unique: "value", Replaced: 300} },
+		func(b *Body) {
+			b.Constraints = &Constraints{Key: "key", Unique: "value", Flags: FlagWaits, Sequence: 3}
+		},
+		func(b *Body) { b.Constraints = &Constraints{Unique: "value", Replaced: 300} },
 	} {
 		want, got := b, Body{}
 		change(&want)

@@ -176,7 +176,7 @@ func (s Selection) Read(v View, m *Meta) (tasks []Found, next uint64, err error)
 				return false, err
 			}
 			_, key, _ := BodyShare(e.body)
-			e.Key, e.Ties = string(key), BodyTies(e.body)
+			e.Key, e.Constraints = string(key), BodyConstraints(e.body)
 		}
 		tasks = append(tasks, e.Found)
 		return true, nil

@@ -25,15 +25,15 @@ type Lease struct {
 	// ReadyAt is when the task became ready, in unix nanoseconds. A released task returns to this place in the order.
 	ReadyAt int64
 	// Nonce distinguishes this lease from all others of the partition. It is part of the worker's lease token.
-	Nonce     uint64
-	ID        routing.TaskID
-	AddedAt   int64 // unix nanoseconds
-	Loc       Location
-	Heartbeat int32  // every how many seconds the worker has promised to extend the lease, or 0
-	Identity  string // of the worker
-	LastError string // of the previous attempt, for a release to restore
-	Policy    AttemptPolicy
-	Ties      *Ties
+	Nonce       uint64
+	ID          routing.TaskID
+	AddedAt     int64 // unix nanoseconds
+	Loc         Location
+	Heartbeat   int32  // every how many seconds the worker has promised to extend the lease, or 0
+	Identity    string // of the worker
+	LastError   string // of the previous attempt, for a release to restore
+	Policy      AttemptPolicy
+	Constraints *Constraints
 
 	Extensions Extensions
 }
@@ -80,8 +80,8 @@ func (p *AttemptPolicy) read(r *Reader) {
 
 // Append appends the stored form of l.
 func (l *Lease) Append(b []byte) []byte {
-	if b = l.appendVersion(b); l.Ties != nil {
-		b = l.Ties.Append(b)
+	if b = l.appendVersion(b); l.Constraints != nil {
+		b = l.Constraints.Append(b)
 	}
 	b = append(b, l.Loc.byte())
 	b = binary.AppendUvarint(b, l.Loc.Pass)
@@ -105,7 +105,7 @@ func (l *Lease) appendVersion(b []byte) []byte {
 	moved := l.Deadline - l.Duration - l.StartedAt
 	if l.Extensions != "" {
 		b = binary.AppendUvarint(append(b, extendedLease), uint64(l.Heartbeat))
-		return appendFlag(binary.AppendVarint(b, moved), l.Ties != nil)
+		return appendFlag(binary.AppendVarint(b, moved), l.Constraints != nil)
 	}
 	if l.Heartbeat != 0 {
 		b = binary.AppendUvarint(append(b, formatV6), uint64(l.Heartbeat))
@@ -113,14 +113,14 @@ func (l *Lease) appendVersion(b []byte) []byte {
 	if moved != 0 {
 		b = binary.AppendVarint(append(b, formatV5), moved)
 	}
-	if l.Ties != nil {
+	if l.Constraints != nil {
 		return append(b, formatV4)
 	}
 	return append(b, formatV3)
 }
 
 // readVersion is the reverse of appendVersion. version is the last one, if there are several.
-func (l *Lease) readVersion(r *Reader) (version byte, moved int64, tied bool) {
+func (l *Lease) readVersion(r *Reader) (version byte, moved int64, constrained bool) {
 	if version = r.Byte(); version == extendedLease {
 		l.Heartbeat = int32(r.uvarint())
 		return version, r.varint(), r.Byte() != 0
@@ -138,9 +138,9 @@ func (l *Lease) readVersion(r *Reader) (version byte, moved int64, tied bool) {
 func (l *Lease) decode(b []byte) error {
 	*l = Lease{}
 	r := Reader{Rest: b}
-	version, moved, tied := l.readVersion(&r)
-	if tied {
-		l.Ties = readTies(&r)
+	version, moved, constrained := l.readVersion(&r)
+	if constrained {
+		l.Constraints = readConstraints(&r)
 	}
 	// The pass must be set after the location, which is replaced as a whole.
 	l.Loc = locationOf(r.Byte())
@@ -315,7 +315,7 @@ func (t *StoredTask) readBody(v View, uid uint64) ([]byte, error) {
 	if t.ID, err = BodyID(body); err != nil {
 		return nil, err
 	}
-	t.AddedAt, t.Size, t.Ties = BodyAddedAt(body), len(body), BodyTies(body)
+	t.AddedAt, t.Size, t.Constraints = BodyAddedAt(body), len(body), BodyConstraints(body)
 	t.KeepCompleted = BodyOptions(body).KeepCompleted
 	if t.Cause.Handler != nil {
 		var decoded Body
@@ -392,7 +392,7 @@ func (c *checker) stopping(key, value []byte) {
 	var l Lease
 	if c.seqOf(key, 16) == 0 || l.decode(value) != nil {
 		c.discard("the row cannot be read")
-	} else if t := l.Ties; t.GetKey() != "" {
+	} else if t := l.Constraints; t.GetKey() != "" {
 		c.page.Keys = append(c.page.Keys, KeyFact{Key: []byte(t.Key), Lane: t.Lane, Task: true, Admitted: true, Epoch: uint32(t.Sequence >> EpochShift)})
 	}
 }

@@ -20,7 +20,7 @@ import (
 type UniqueName struct{ Key, Value string }
 
 // UniqueName returns the name that a task claims. t must not be nil.
-func (t *Ties) UniqueName() UniqueName { return UniqueName{t.Key, t.Unique} }
+func (t *Constraints) UniqueName() UniqueName { return UniqueName{t.Key, t.Unique} }
 
 // ClaimKind says why a value is in the index. The numbers are on disk, and ReadClaims depends on their order.
 type ClaimKind uint8
@@ -52,7 +52,7 @@ type Claim struct {
 	// Until is the end of a window, on the partition's clock. For a task that has not started, it is the end of the time
 	// to live in unix nanoseconds, or 0.
 	Until int64
-	// Age is Ties.Age. Grace is the last part of a window, in which it is closed, but kept for duplicates that are still in an
+	// Age is Constraints.Age. Grace is the last part of a window, in which it is closed, but kept for duplicates that are still in an
 	// outbox. Both need feature.RelayedTasks.
 	Age, Grace int64
 }
@@ -69,7 +69,7 @@ func (c *Claim) Waiting() bool { return c.Kind == ClaimLive && !c.Started }
 // Original is what an add that was merged learns about the task that stands for it.
 type Original struct {
 	ID       routing.TaskID
-	Sequence uint64 // see Ties
+	Sequence uint64 // see Constraints
 }
 
 func (o Original) append(b []byte) []byte {
@@ -320,10 +320,10 @@ func (c *checker) Scan(space keyspace.Space, from, to []byte, reverse bool, fn f
 // claimOf returns a task and the claim that it should have. ok is false if it should have none.
 func (c *checker) claimOf(id routing.TaskID) (f Found, claim Claim, ok bool) {
 	f, ok, err := FindTask(c, c.UID, id)
-	if err != nil || !ok || f.Ties.GetUnique() == "" {
+	if err != nil || !ok || f.Constraints.GetUnique() == "" {
 		return f, claim, false
 	}
-	claim = Claim{ClaimRef: ClaimRef{f.Ties.UniqueName(), ClaimLive, f.Seq}, Task: Original{f.ID, f.Ties.Sequence}, Started: f.Started(), AddedAt: f.AddedAt, Age: f.Ties.Age}
+	claim = Claim{ClaimRef: ClaimRef{f.Constraints.UniqueName(), ClaimLive, f.Seq}, Task: Original{f.ID, f.Constraints.Sequence}, Started: f.Started(), AddedAt: f.AddedAt, Age: f.Constraints.Age}
 	if f.State == StoredDead {
 		claim.Kind = ClaimDead
 	} else if !claim.Started {
@@ -366,7 +366,7 @@ func (c *checker) awaited(held ClaimRef) (found bool) {
 	}
 	// A damaged row gets a finding of its own.
 	stopping, _ := readLeases(c, SpaceStopping, c.UID)
-	if slices.ContainsFunc(stopping, func(l StoredLease) bool { return l.Ties != nil && l.Ties.UniqueName() == held.Name }) {
+	if slices.ContainsFunc(stopping, func(l StoredLease) bool { return l.Constraints != nil && l.Constraints.UniqueName() == held.Name }) {
 		return true
 	}
 	// Such a lapse is due, so it is among the first. If it is missed, a second one does no harm.

@@ -341,7 +341,7 @@ func (w *walker) kept() error {
 // Entry is a task that a walk visits. Most tasks of a search are passed over, so the rows of one are read only on demand.
 //
 // Seq, State, At, Gone and Ended are always set, and so are ID and AddedAt of a task that is gone. ReadState and ReadHead
-// add the rest, except for Body, Key and Ties, which only DecodeEntries sets.
+// add the rest, except for Body, Key and Constraints, which only DecodeEntries sets.
 type Entry struct {
 	Found
 	Head Head
@@ -545,7 +545,7 @@ func (f *Found) readEntry(r *Reader, state storedState) error {
 	}
 	err := f.Body.Decode(r.strBytes())
 	// These repeat parts of the body for the partition, which gets the StoredTask alone.
-	f.ID, f.AddedAt, f.Key, f.Ties = f.Body.ID, f.Body.AddedAt, f.Body.FairKey, f.Body.Ties
+	f.ID, f.AddedAt, f.Key, f.Constraints = f.Body.ID, f.Body.AddedAt, f.Body.FairKey, f.Body.Constraints
 	f.KeepCompleted = f.Body.Extensions.Options().KeepCompleted
 	return err
 }

@@ -149,8 +149,8 @@ func (e *Entry) readKept() (bool, error) {
 
 // Unique returns the unique value, if there is one. ReadHead must have succeeded.
 func (e *Entry) Unique() []byte {
-	r, tied := atTies(e.body)
-	if !tied {
+	r, constrained := atConstraints(e.body)
+	if !constrained {
 		return nil
 	}
 	r.Bytes(8 + 1)

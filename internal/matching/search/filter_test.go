@@ -22,7 +22,7 @@ func tasks() map[string]*rows.Found {
 		"due":      {StoredTask: state{Seq: 3, AddedAt: 30, State: rows.StoredScheduled, At: 900 + rows.OwnTime, Attempt: 1}, LastError: "refused"},
 		"retrying": {StoredTask: state{Seq: 4, AddedAt: 40, State: rows.StoredScheduled, At: 901 + rows.OwnTime, Attempt: 2}, LastError: "Timeout after 5 s"},
 		"leased":   {StoredTask: state{Seq: 5, AddedAt: 50, State: rows.StoredLeased, Attempt: 1}, Identity: "w1", RenewedAt: 600},
-		"held":     {StoredTask: state{Seq: 6, AddedAt: 60, State: rows.StoredHeld}, Body: rows.Body{Ties: &rows.Ties{Key: "k"}}},
+		"held":     {StoredTask: state{Seq: 6, AddedAt: 60, State: rows.StoredHeld}, Body: rows.Body{Constraints: &rows.Constraints{Key: "k"}}},
 		"dead":     {StoredTask: state{Seq: 7, AddedAt: 70, State: rows.StoredDead, Attempt: 3}, LastError: "broken"},
 		"letter":   {StoredTask: state{Seq: 8, AddedAt: 80}, Body: rows.Body{Headers: letter}},
 		"retried letter": {StoredTask: state{Seq: 9, AddedAt: 90, State: rows.StoredScheduled, At: 901 + rows.OwnTime, Attempt: 1},

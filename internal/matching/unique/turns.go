@@ -26,7 +26,7 @@ type Task struct {
 
 // Age returns a number that is higher for newer content. Tasks that were moved from another queue have lost their sequence
 // numbers, so they go by time, and count as older than all others.
-func Age(seq uint64, t *rows.Ties) uint64 {
+func Age(seq uint64, t *rows.Constraints) uint64 {
 	if t.Origin != 0 {
 		return uint64(t.Origin)
 	}
@@ -37,13 +37,15 @@ func Age(seq uint64, t *rows.Ties) uint64 {
 // replacement is not stored, so replaced content is newer than all that was moved.
 func Rank(tasks []rows.StoredTask) map[uint64]uint64 {
 	order := slices.Clone(tasks)
-	slices.SortFunc(order, func(a, b rows.StoredTask) int { return cmp.Compare(Age(a.Seq, a.Ties), Age(b.Seq, b.Ties)) })
+	slices.SortFunc(order, func(a, b rows.StoredTask) int {
+		return cmp.Compare(Age(a.Seq, a.Constraints), Age(b.Seq, b.Constraints))
+	})
 	// The times of the others must not contradict their order, whatever the clocks have done.
 	var latest int64
 	for i := range order {
-		if t := &order[i]; t.Ties.Origin != 0 {
-			t.AddedAt = t.Ties.Origin
-		} else if t.AddedAt = max(t.AddedAt, latest); t.Ties.Replaced != 0 {
+		if t := &order[i]; t.Constraints.Origin != 0 {
+			t.AddedAt = t.Constraints.Origin
+		} else if t.AddedAt = max(t.AddedAt, latest); t.Constraints.Replaced != 0 {
 			t.AddedAt, latest = rows.Never, rows.Never
 		} else {
 			latest = t.AddedAt

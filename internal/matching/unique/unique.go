@@ -106,12 +106,12 @@ func (cs Claims) Live(now Now) Claims {
 }
 
 // Flags returns what a task remembers of the rule that it was added with. Without any, it may run beside others of its value.
-func (r Rule) Flags() rows.TieFlags {
+func (r Rule) Flags() rows.TaskFlags {
 	switch {
 	case r.Mode != KeepFirst:
-		return rows.TieLatest
+		return rows.FlagLatest
 	case !r.UntilStarted && r.Window == 0:
-		return rows.TieFirst
+		return rows.FlagFirst
 	}
 	return 0
 }

@@ -169,7 +169,7 @@ func (s *Screen) findObsolete(ctx context.Context) error {
 
 // surelyTakes is Selects without the tasks that may be skipped because of others.
 func (s *Screen) surelyTakes(f *rows.Found) bool {
-	if (s.Moves && (f.Ties.Has(rows.TieSteps|rows.TieGathered) || f.DiedOfDependency())) || (s.SkipHandled && f.Ties.Has(rows.TieGathered)) {
+	if (s.Moves && (f.Constraints.Has(rows.FlagSteps|rows.FlagGathered) || f.DiedOfDependency())) || (s.SkipHandled && f.Constraints.Has(rows.FlagGathered)) {
 		return false
 	}
 	return s.Selects(f)

@@ -114,7 +114,7 @@ func (svc *Service) DescribeHandling(ctx context.Context, p job.Partition, f *ro
 		in.Case = handling.CaseOf(f)
 	}
 	_ = svc.judge(ctx, p.ID().Namespace, []*inquiry{in}, 0)
-	if !held && f.Ties.Has(rows.TieHandled|rows.TieGathered) {
+	if !held && f.Constraints.Has(rows.FlagHandled|rows.FlagGathered) {
 		t.FailureHandled = new(in.verdict == handling.Handled)
 	}
 	t.FailureHandler = convert.HandlerRef(in.Handler)

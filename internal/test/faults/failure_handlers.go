@@ -15,12 +15,12 @@ import (
 )
 
 // withHandlers gives the tasks of the queue limited a failure handler, in a queue that nobody works on.
-func (t *tied) withHandlers() *tied {
+func (t *constrainedRun) withHandlers() *constrainedRun {
 	t.onFailure = &v1.FailureHandler{Kind: "mourn", Queue: "handlers"}
 	return t
 }
 
-func (t *tied) handled(tasks []*v1.TaskSpec) []*v1.TaskSpec {
+func (t *constrainedRun) handled(tasks []*v1.TaskSpec) []*v1.TaskSpec {
 	for _, task := range tasks {
 		task.OnFailure = t.onFailure
 	}
@@ -28,7 +28,7 @@ func (t *tied) handled(tasks []*v1.TaskSpec) []*v1.TaskSpec {
 }
 
 // handlersMatchLetters returns an error unless each dead letter has one failure handler, and no other task has any.
-func (t *tied) handlersMatchLetters() error {
+func (t *constrainedRun) handlersMatchLetters() error {
 	surplus := map[string]int{}
 	for _, r := range t.letters.recorder.Records() {
 		if r.Op == history.Deliver {

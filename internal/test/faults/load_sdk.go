@@ -26,7 +26,7 @@ import (
 const sdkLeaseTime = 10 * time.Second
 
 // startSDK is startClients with the SDK and its default retries. A call that fails in spite of them is a fault.
-func (t *tied) startSDK() error {
+func (t *constrainedRun) startSDK() error {
 	var addresses []string
 	for _, n := range t.nodes {
 		addresses = append(addresses, n.addr)
@@ -50,7 +50,7 @@ func (t *tied) startSDK() error {
 		return err
 	}
 	t.atExit(nodes.Close)
-	clients := map[*tiedQueue]*switchyard.Client{}
+	clients := map[*constrainedQueue]*switchyard.Client{}
 	for _, q := range t.queues {
 		if clients[q], err = dial(switchyard.WithDirect(&recorded.Tap{ClientConnInterface: &hinted{Nodes: nodes, seen: &t.shortcuts}, Recorder: q.recorder})); err != nil {
 			return err
@@ -62,7 +62,7 @@ func (t *tied) startSDK() error {
 	for q, c := range clients {
 		t.workers.Go(func() { t.serve(q, c) })
 	}
-	add := func(q *tiedQueue, n int, task switchyard.Task) []switchyard.AddResult {
+	add := func(q *constrainedQueue, n int, task switchyard.Task) []switchyard.AddResult {
 		task.Kind, task.MaxAttempts = "work", 1000
 		tasks := make([]switchyard.Task, n)
 		for i := range tasks {
@@ -75,7 +75,7 @@ func (t *tied) startSDK() error {
 		}
 		return results
 	}
-	keyed := func(q *tiedQueue, n int, do func(key string)) {
+	keyed := func(q *constrainedQueue, n int, do func(key string)) {
 		rnd := t.fork()
 		t.produce(q, int64(n), func() { do(t.someName(rnd, 10)) })
 	}
@@ -116,7 +116,7 @@ func (h *hinted) Invoke(ctx context.Context, method string, args, reply any, opt
 
 // sdkKills kills nodes under the load of startSDK.
 func sdkKills(r *run) {
-	t := newTied(r)
+	t := newConstrainedRun(r)
 	if err := t.startSDK(); err != nil {
 		r.fault("%v", err)
 		return
@@ -133,7 +133,7 @@ func sdkKills(r *run) {
 var errOnPurpose = errors.New("on purpose")
 
 // serve runs a worker of the SDK for as long as there are to be workers.
-func (t *tied) serve(q *tiedQueue, c *switchyard.Client) {
+func (t *constrainedRun) serve(q *constrainedQueue, c *switchyard.Client) {
 	handle := func(ctx context.Context, _ *switchyard.Job) error {
 		// Only leases that last for a while can be seen to overlap.
 		recorded.Pause(ctx, time.Duration(20+rand.IntN(100))*time.Millisecond)

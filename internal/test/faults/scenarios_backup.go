@@ -34,7 +34,7 @@ func backups(r *run) {
 	r.operate("add s3", exists, addSet("s3"))
 	// Messages between partitions are then under way for much of the time.
 	r.slowWires(time.Duration(2+r.seed%3*4) * time.Millisecond)
-	t := newTied(r).withHandlers()
+	t := newConstrainedRun(r).withHandlers()
 	t.startClients()
 	t.flow()
 	t.schedule("tick")
@@ -89,7 +89,7 @@ func (r *run) switchyard(ctx context.Context, n *node, args ...string) ([]byte, 
 }
 
 // backUp runs "backup create". Sometimes it kills the command or a node.
-func (t *tied) backUp() (b taken, ok bool) {
+func (t *constrainedRun) backUp() (b taken, ok bool) {
 	ctx, kill := context.WithCancel(t.ctx)
 	defer kill()
 	var harm sync.WaitGroup
@@ -144,7 +144,7 @@ func rewound(from *history.Recorder, b taken) *history.Recorder {
 }
 
 // restoredCluster fills a new cluster from a backup. The caller closes it.
-func (t *tied) restoredCluster(b taken) (*run, error) {
+func (t *constrainedRun) restoredCluster(b taken) (*run, error) {
 	r := &run{scenario: t.scenario, seed: t.seed, ctx: t.ctx, rnd: t.fork(), began: t.began, recorder: t.recorder, log: t.log, load: t.load}
 	if err := r.startTarget(filepath.Join(t.dir, "restored"), t.program, t.engine, t.variant == "three"); err != nil {
 		return nil, err
@@ -157,21 +157,21 @@ func (t *tied) restoredCluster(b taken) (*run, error) {
 }
 
 // restore lets workers empty a restored cluster, and judges the histories.
-func (t *tied) restore(b taken) error {
+func (t *constrainedRun) restore(b taken) error {
 	r, err := t.restoredCluster(b)
 	if err != nil {
 		return err
 	}
 	defer r.close()
 
-	next := &tied{run: r, fires: t.fires, onFailure: t.onFailure}
-	queue := func(q *tiedQueue) *tiedQueue {
-		q = &tiedQueue{name: q.name, config: q.config, recorder: rewound(q.recorder, b)}
+	next := &constrainedRun{run: r, fires: t.fires, onFailure: t.onFailure}
+	queue := func(q *constrainedQueue) *constrainedQueue {
+		q = &constrainedQueue{name: q.name, config: q.config, recorder: rewound(q.recorder, b)}
 		next.queues = append(next.queues, q)
 		return q
 	}
 	next.letters, next.limited, next.ordered, next.unique, next.joined = queue(t.letters), queue(t.limited), queue(t.ordered), queue(t.unique), queue(t.joined)
-	connect := func(q *tiedQueue) *client {
+	connect := func(q *constrainedQueue) *client {
 		return newClient(r.fork(), q.recorder, r.nodes, q.name, "restored", waitLimit/2)
 	}
 	// A batch whose members were still being added would wait for them in any queue.
@@ -194,7 +194,7 @@ func (t *tied) restore(b taken) error {
 }
 
 // adopt checks the rows of a restored cluster, and takes over what was wrong there.
-func (t *tied) adopt(r *run) {
+func (t *constrainedRun) adopt(r *run) {
 	if len(r.nodes) > 1 {
 		if err := r.checkRows(); err != nil {
 			r.fault("%v", err)
@@ -248,7 +248,7 @@ func (r *run) startTarget(dir, program, engine string, three bool) (err error) {
 
 // restoreInto runs "restore" until it is through. At first it kills the command or a node, ever later. The target must then be
 // empty, refuse clients, or have everything, which the histories show afterwards.
-func (t *tied) restoreInto(target *run, b taken) error {
+func (t *constrainedRun) restoreInto(target *run, b taken) error {
 	// A cluster that has bootstrapped itself begins by rebalancing.
 	if len(target.nodes) > 1 {
 		defer target.keepMoving()()

@@ -58,7 +58,7 @@ func stepsUnderFaults(r *run) {
 			MaxAttempts: api.UnlimitedAttempts, Retry: &v1.RetryPolicy{NoBackoff: true}})
 	}
 	p := &pipelines{run: r}
-	keeper := &tied{run: r}
+	keeper := &constrainedRun{run: r}
 	var backup taken
 	events, err := p.drive(runs, func() {
 		defer r.keepMoving()()
@@ -209,7 +209,7 @@ func (p *pipelines) history() ([]history.RunEvent, error) {
 }
 
 // finishRestored takes the runs to their ends once more, in a cluster that is restored from the middle of their history.
-func (p *pipelines) finishRestored(keeper *tied, b taken, runs []switchyard.TaskRef, events []history.RunEvent) error {
+func (p *pipelines) finishRestored(keeper *constrainedRun, b taken, runs []switchyard.TaskRef, events []history.RunEvent) error {
 	r, err := keeper.restoredCluster(b)
 	if err != nil {
 		return err

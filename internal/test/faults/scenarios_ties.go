@@ -21,8 +21,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/recorded"
 )
 
-// tiedQueue is a queue of the scenario "ties", with a history of its own.
-type tiedQueue struct {
+// constrainedQueue is a queue of the scenario "ties", with a history of its own.
+type constrainedQueue struct {
 	name     string
 	config   *v1.QueueConfig
 	recorder *history.Recorder
@@ -30,19 +30,19 @@ type tiedQueue struct {
 	added, ended atomic.Int64
 }
 
-// tied is a run in which tasks relate to each other in every way.
-type tied struct {
+// constrainedRun is a run in which tasks relate to each other in every way.
+type constrainedRun struct {
 	shortcuts shortcuts
 	*run
 	// limited has concurrency limits, and its dead tasks move to letters. joined has the tasks that wait for those of
 	// limited, and those of the schedules.
-	letters, limited, ordered, unique, joined *tiedQueue
-	queues                                    []*tiedQueue
+	letters, limited, ordered, unique, joined *constrainedQueue
+	queues                                    []*constrainedQueue
 	fires                                     []history.Fire
 	onFailure                                 *v1.FailureHandler
 
 	// versions is an ordered queue of unique tasks, and followers has their dependents. Both are nil without withVersions.
-	versions, followers *tiedQueue
+	versions, followers *constrainedQueue
 
 	adding, working    atomic.Bool
 	producers, workers sync.WaitGroup
@@ -68,8 +68,8 @@ const (
 	tasksPerName = 30
 )
 
-func newTied(r *run) *tied {
-	t := &tied{run: r}
+func newConstrainedRun(r *run) *constrainedRun {
+	t := &constrainedRun{run: r}
 	t.letters = t.create("letters", &v1.QueueConfig{})
 	t.limited = t.create("limited", &v1.QueueConfig{Concurrency: proto.Int32(12), KeyConcurrency: proto.Int32(2), DeadLetterQueue: t.letters.name})
 	t.ordered = t.create("ordered", &v1.QueueConfig{Ordered: true, SkipDead: true})
@@ -79,14 +79,14 @@ func newTied(r *run) *tied {
 }
 
 // withVersions adds the queues in which tasks are superseded while others wait for them.
-func (t *tied) withVersions() *tied {
+func (t *constrainedRun) withVersions() *constrainedRun {
 	t.versions = t.create("versions", &v1.QueueConfig{Ordered: true, SkipDead: true})
 	t.followers = t.create("followers", &v1.QueueConfig{})
 	return t
 }
 
 func ties(r *run) {
-	t := newTied(r).withHandlers().withVersions()
+	t := newConstrainedRun(r).withHandlers().withVersions()
 	t.startClients()
 
 	for i, partitions := range []int32{4, 16, 2} {
@@ -108,7 +108,7 @@ func ties(r *run) {
 }
 
 // drain ends the producers, lets the workers empty the queues, and judges the histories.
-func (t *tied) drain() {
+func (t *constrainedRun) drain() {
 	t.adding.Store(false)
 	t.producers.Wait()
 	// Dead letters and fires are in no queue while they travel, so only the histories tell when all have arrived.
@@ -130,16 +130,16 @@ func (t *tied) drain() {
 	t.judge()
 }
 
-func (t *tied) create(name string, config *v1.QueueConfig) *tiedQueue {
+func (t *constrainedRun) create(name string, config *v1.QueueConfig) *constrainedQueue {
 	config.Partitions = 4
 	t.putQueue(name, config)
-	q := &tiedQueue{name: name, config: config, recorder: history.NewRecorder()}
+	q := &constrainedQueue{name: name, config: config, recorder: history.NewRecorder()}
 	t.queues = append(t.queues, q)
 	return q
 }
 
 // schedule puts a schedule that fires every second for a while, and makes up for all that it misses.
-func (t *tied) schedule(name string) {
+func (t *constrainedRun) schedule(name string) {
 	const fires = 10
 	first := time.Now().Truncate(time.Second).Add(time.Second)
 	spec := &v1.ScheduleSpec{
@@ -166,7 +166,7 @@ func (t *tied) schedule(name string) {
 }
 
 // killOne kills a node, starts it again, and waits until tasks flow through all queues.
-func (t *tied) killOne() {
+func (t *constrainedRun) killOne() {
 	n := t.masterOr(0.5)
 	t.say("kill %s", n.name)
 	n.kill()
@@ -179,11 +179,11 @@ func (t *tied) killOne() {
 }
 
 // tracksSuperseded reports whether the history of a queue gets a record of each superseded task.
-func (t *tied) tracksSuperseded(q *tiedQueue) bool {
+func (t *constrainedRun) tracksSuperseded(q *constrainedQueue) bool {
 	return t.versions != nil && (q == t.versions || q == t.unique)
 }
 
-func (t *tied) recordSuperseded() error {
+func (t *constrainedRun) recordSuperseded() error {
 	for _, q := range t.queues {
 		if !t.tracksSuperseded(q) {
 			continue
@@ -196,8 +196,8 @@ func (t *tied) recordSuperseded() error {
 }
 
 // flow waits until every queue has delivered some more tasks.
-func (t *tied) flow() {
-	before := map[*tiedQueue]int64{}
+func (t *constrainedRun) flow() {
+	before := map[*constrainedQueue]int64{}
 	for _, q := range t.queues {
 		before[q] = q.ended.Load()
 	}
@@ -214,11 +214,11 @@ func (t *tied) flow() {
 	}
 }
 
-func (t *tied) startClients() {
+func (t *constrainedRun) startClients() {
 	t.adding.Store(true)
 	t.working.Store(true)
 	for i := range 4 {
-		connect := func(q *tiedQueue, role string) *client {
+		connect := func(q *constrainedQueue, role string) *client {
 			// An add with dependencies takes several writes in a row, for which callTime is too short on a busy machine.
 			return newClient(t.fork(), q.recorder, t.nodes, q.name, fmt.Sprint(role, " ", i), waitLimit/2)
 		}
@@ -246,7 +246,7 @@ func (t *tied) startClients() {
 }
 
 // produce keeps calling add, which adds n tasks to q.
-func (t *tied) produce(q *tiedQueue, n int64, add func()) {
+func (t *constrainedRun) produce(q *constrainedQueue, n int64, add func()) {
 	rnd := t.fork()
 	t.producers.Go(func() {
 		for t.adding.Load() && recorded.Pause(t.ctx, time.Duration(rnd.IntN(1500))*time.Millisecond) {
@@ -259,7 +259,7 @@ func (t *tied) produce(q *tiedQueue, n int64, add func()) {
 }
 
 // add never gives up, because other tasks are going to wait for these.
-func (t *tied) add(c *client, tasks ...*v1.TaskSpec) {
+func (t *constrainedRun) add(c *client, tasks ...*v1.TaskSpec) {
 	for len(tasks) > 0 && t.ctx.Err() == nil {
 		tasks = c.add(t.ctx, tasks...)
 	}
@@ -267,12 +267,12 @@ func (t *tied) add(c *client, tasks ...*v1.TaskSpec) {
 
 // someName returns one of n names, of which one is replaced now and then. So some keys are busy while the
 // partitions change, and others start afterwards.
-func (t *tied) someName(rnd *rand.Rand, n int) string {
+func (t *constrainedRun) someName(rnd *rand.Rand, n int) string {
 	return fmt.Sprint(int(t.ordered.added.Load()/tasksPerName) + rnd.IntN(n))
 }
 
 // keyed makes n tasks with one key, some of them delayed.
-func (t *tied) keyed(rnd *rand.Rand, n int) (tasks []*v1.TaskSpec) {
+func (t *constrainedRun) keyed(rnd *rand.Rand, n int) (tasks []*v1.TaskSpec) {
 	key := t.someName(rnd, 10)
 	for range n {
 		task := t.load.newTask(rnd)
@@ -282,7 +282,7 @@ func (t *tied) keyed(rnd *rand.Rand, n int) (tasks []*v1.TaskSpec) {
 	return tasks
 }
 
-func (t *tied) uniqueTask(rnd *rand.Rand) *v1.TaskSpec {
+func (t *constrainedRun) uniqueTask(rnd *rand.Rand) *v1.TaskSpec {
 	modes := []*v1.Unique{
 		{Value: "first"},
 		{Value: "window", Window: durationpb.New(4 * time.Second)},
@@ -303,7 +303,7 @@ func (t *tied) uniqueTask(rnd *rand.Rand) *v1.TaskSpec {
 
 // addVersions adds tasks with one unique value to a group, and a dependent of one of them. That comes before or after the
 // next version, which may have superseded its parent by then.
-func (t *tied) addVersions(versions, followers *client) {
+func (t *constrainedRun) addVersions(versions, followers *client) {
 	const n = 4
 	rnd := versions.rnd
 	key := t.someName(rnd, 4)
@@ -324,12 +324,12 @@ func (t *tied) addVersions(versions, followers *client) {
 }
 
 // fanOut adds some tasks to one queue, and to another a task that waits for them, by name or as a batch.
-func (t *tied) fanOut(limited, joined *client) {
+func (t *constrainedRun) fanOut(limited, joined *client) {
 	rnd := limited.rnd
 	parts := t.handled(append(t.keyed(rnd, 3), t.load.newTask(rnd)))
 	last := t.keyed(rnd, 1)[0]
 	last.IgnoreFailedDependencies = rnd.IntN(2) == 0
-	ref := func(q *tiedQueue, task *v1.TaskSpec) *v1.TaskRef {
+	ref := func(q *constrainedQueue, task *v1.TaskSpec) *v1.TaskRef {
 		return &v1.TaskRef{Queue: q.name, Id: task.Id, Key: []string{"", task.Key}[rnd.IntN(2)]}
 	}
 	batch := rnd.IntN(2) == 0
@@ -348,7 +348,7 @@ func (t *tied) fanOut(limited, joined *client) {
 	f.done, t.families = t.recorder.Now(), append(t.families, f)
 }
 
-func (t *tied) addFamily(f *family, limited, joined *client) {
+func (t *constrainedRun) addFamily(f *family, limited, joined *client) {
 	if f.last.GetBatchSize() > 0 {
 		t.add(joined, f.last)
 		t.add(limited, f.parts...)
@@ -358,7 +358,7 @@ func (t *tied) addFamily(f *family, limited, joined *client) {
 	}
 }
 
-func (t *tied) work(q *tiedQueue, c *client) {
+func (t *constrainedRun) work(q *constrainedQueue, c *client) {
 	for t.working.Load() && t.ctx.Err() == nil {
 		tasks := c.poll(t.ctx, 6, time.Second)
 		for t.holding.Load() && recorded.Pause(t.ctx, 5*time.Millisecond) {
@@ -383,12 +383,12 @@ func (t *tied) work(q *tiedQueue, c *client) {
 	}
 }
 
-func (t *tied) asker(q *tiedQueue) *recorded.Client {
+func (t *constrainedRun) asker(q *constrainedQueue) *recorded.Client {
 	return recorded.New(t.nodes[0].conn, q.recorder, q.name, "asker")
 }
 
 // empty returns an error while a queue has tasks that are not dead.
-func (t *tied) empty() error {
+func (t *constrainedRun) empty() error {
 	for _, q := range t.queues {
 		n, err := t.asker(q).Counts(t.ctx)
 		if err != nil || n.GetReady()+n.GetDelayed()+n.GetRetrying()+n.GetLeased()+n.GetHeld() > 0 {
@@ -399,7 +399,7 @@ func (t *tied) empty() error {
 }
 
 // cancelDeadDependents lets their dead parents go to the dead-letter queue, which they stay out of while a task waits for them.
-func (t *tied) cancelDeadDependents() error {
+func (t *constrainedRun) cancelDeadDependents() error {
 	asker := t.asker(t.joined)
 	if _, err := asker.RecordDead(t.ctx); err != nil {
 		return err
@@ -415,7 +415,7 @@ func (t *tied) cancelDeadDependents() error {
 }
 
 // arrived returns an error while a task is missing.
-func (t *tied) arrived() error {
+func (t *constrainedRun) arrived() error {
 	if err := t.recordSuperseded(); err != nil {
 		return err
 	}
@@ -434,7 +434,7 @@ func (t *tied) arrived() error {
 	return nil
 }
 
-func (t *tied) check(q *tiedQueue) (history.Report, []history.Record) {
+func (t *constrainedRun) check(q *constrainedQueue) (history.Report, []history.Record) {
 	rules, records := t.rules(), q.recorder.Records()
 	rules.Concurrency, rules.KeyConcurrency = int(q.config.GetConcurrency()), int(q.config.GetKeyConcurrency())
 	rules.Ordered, rules.SkipDead = q.config.Ordered, q.config.SkipDead
@@ -453,7 +453,7 @@ func (t *tied) check(q *tiedQueue) (history.Report, []history.Record) {
 	return history.Check(records, rules), records
 }
 
-func (t *tied) judge() {
+func (t *constrainedRun) judge() {
 	for _, q := range t.queues {
 		// One slow answer must not make the dead tasks look lost.
 		err := t.eventually(waitLimit, func() error {

@@ -33,7 +33,7 @@ func releaseOfVariant(r *run) error {
 
 // rolling is a run in which the nodes change between a release and this version.
 type rolling struct {
-	*tied
+	*constrainedRun
 	old string // the release's program
 	// level is what the cluster must be at: that of the release, until the upgrade is finished.
 	level feature.Level
@@ -42,7 +42,7 @@ type rolling struct {
 }
 
 func rollingUpgrade(r *run) {
-	u := &rolling{tied: newTied(r), old: r.nodes[0].program}
+	u := &rolling{constrainedRun: newConstrainedRun(r), old: r.nodes[0].program}
 	if err := u.startSDK(); err != nil {
 		r.fault("%v", err)
 		return

@@ -128,7 +128,7 @@ func (c *Client) Add(ctx context.Context, tasks []*switchyardv1.TaskSpec) (unkno
 			Op: history.Add, Outcome: outcome, Client: c.Name, Task: task.Id, Start: start, End: end,
 			Sum: checksum(task.Kind, task.Payload), Note: note, TimeToLive: int64(task.TimeToLive.AsDuration()), Position: i,
 		}
-		noteTies(&records[i], task)
+		noteConstraints(&records[i], task)
 		if err == nil && response.Results[i].Merged {
 			records[i].Outcome, records[i].Into = history.Merged, response.Results[i].Id
 		}

@@ -7,8 +7,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/history"
 )
 
-// noteTies writes into the record of an add how its task relates to others.
-func noteTies(r *history.Record, task *switchyardv1.TaskSpec) {
+// noteConstraints writes into the record of an add how its task relates to others.
+func noteConstraints(r *history.Record, task *switchyardv1.TaskSpec) {
 	r.Key, r.Unique, r.Window = task.Key, task.Unique.GetValue(), int64(task.Unique.GetWindow().AsDuration())
 	r.Batch, r.BatchSize, r.IgnoresFailures = task.Batch.GetId(), int(task.BatchSize), task.IgnoreFailedDependencies
 	for _, ref := range task.After {

@@ -84,9 +84,9 @@ func (r *Runner) AddBy(rule *unique.Rule, then func(*partition.Add), tasks ...ro
 		if t.Kind == "" {
 			t.Kind = "kind"
 		}
-		if rule != nil && t.Ties.GetUnique() != "" {
-			t.Ties = new(*t.Ties)
-			t.Ties.Flags |= rule.Flags()
+		if rule != nil && t.Constraints.GetUnique() != "" {
+			t.Constraints = new(*t.Constraints)
+			t.Constraints.Flags |= rule.Flags()
 		}
 		a.Items = append(a.Items, partition.AddItem{ID: t.ID, AddedAt: t.AddedAt, RunAt: t.RunAt, Rule: rule, Body: t.Append(nil)})
 	}

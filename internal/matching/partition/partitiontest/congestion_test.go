@@ -16,7 +16,7 @@ func TestPolls_takeFewTasksWithKeysAheadOfASlowStore(t *testing.T) {
 		root := q.At(0)
 		tasks := make([]rows.Body, 1000)
 		for i := 0; keyed && i < len(tasks); i++ {
-			tasks[i].Ties = &rows.Ties{Key: strconv.Itoa(i)}
+			tasks[i].Constraints = &rows.Constraints{Key: strconv.Itoa(i)}
 		}
 		root.Add(nil, tasks...)
 		q.Rest()
