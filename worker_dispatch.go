@@ -419,7 +419,7 @@ func (d *dispatch) overdue(now time.Time) []*Job {
 	}
 	keep := d.waiting
 	if d.turns != nil {
-		d.asked -= d.turns.Lapse(now)
+		d.asked -= d.turns.Expire(now)
 		keep = d.ahead() + max(d.concurrency-d.running, 0)
 		defer d.wakePoller()
 	}

@@ -109,7 +109,7 @@ func (e *Engine) dropStored(ctx context.Context, id routing.Partition) (empty bo
 	if err != nil {
 		return false, e.StoreError(err)
 	}
-	if m.Counts.Tasks() > 0 || m.Kept.Tasks > 0 || m.FirstChore != 0 {
+	if m.Counts.Tasks() > 0 || m.Kept.Tasks > 0 || m.FirstJournalTimer != 0 {
 		return false, nil
 	}
 	if windows, err := e.holdsAnyKey(ctx, id); err != nil || windows {

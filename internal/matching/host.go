@@ -37,8 +37,8 @@ func (h *host) Job(j partition.Job) (next job.Round, ended func()) {
 		next = forget.Job(e.dependentService, r)
 	case partition.Withdraw:
 		next = e.Withdraw(r)
-	case partition.DoChores:
-		next = e.Chores(r)
+	case partition.FireJournalTimers:
+		next = e.FireTimers(r)
 	case partition.RunOperation:
 		return e.operationService.Run(r, j.Operation)
 	}

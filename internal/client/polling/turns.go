@@ -22,10 +22,10 @@ type Lane struct {
 	Idle bool
 	// want is the most that it asks for, because its last poll brought less than that. 0 means that it has a backlog.
 	want int
-	// Asked is what its poll has asked for since start; lapsed says that this is no longer reserved.
-	Asked  int
-	start  time.Time
-	lapsed bool
+	// Asked is what its poll has asked for since start; expired says that this is no longer reserved.
+	Asked   int
+	start   time.Time
+	expired bool
 	// Orders tells its poller how many tasks to ask for. It is closed when the worker stops.
 	Orders chan int
 }
@@ -47,7 +47,7 @@ func (t *Turns) Pick(room int, now time.Time) *Lane {
 	var first *Lane
 	var weights float64
 	for _, l := range t.Lanes {
-		if l.Idle || l.lapsed {
+		if l.Idle || l.expired {
 			continue
 		}
 		weights += l.weight
@@ -74,7 +74,7 @@ func (t *Turns) Pick(room int, now time.Time) *Lane {
 
 // Polled takes the number of tasks that a poll has brought, and returns what it had reserved.
 func (t *Turns) Polled(l *Lane, got int) (reserved int) {
-	if !l.lapsed {
+	if !l.expired {
 		reserved = l.Asked
 	}
 	// An idle queue has saved up nothing, and its task counts.
@@ -85,15 +85,15 @@ func (t *Turns) Polled(l *Lane, got int) (reserved int) {
 	}
 	l.Idle = got == 0
 	l.Asked = 0
-	l.lapsed = false
+	l.expired = false
 	return reserved
 }
 
-// Lapse ends the reservations of polls that take too long, and returns their sum.
-func (t *Turns) Lapse(now time.Time) (reserved int) {
+// Expire ends the reservations of polls that take too long, and returns their sum.
+func (t *Turns) Expire(now time.Time) (reserved int) {
 	for _, l := range t.Lanes {
-		if l.Asked > 0 && !l.lapsed && now.Sub(l.start) > reservationLasts {
-			l.lapsed = true
+		if l.Asked > 0 && !l.expired && now.Sub(l.start) > reservationLasts {
+			l.expired = true
 			reserved += l.Asked
 		}
 	}

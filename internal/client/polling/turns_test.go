@@ -22,8 +22,8 @@ func TestTurns_aQueueThatDoesNotAnswerLosesItsHandlers(t *testing.T) {
 	turns := NewTurns([]int{0, 0}, true)
 	now := time.Now()
 	down := turns.Pick(10, now)
-	require.Zero(t, turns.Lapse(now.Add(reservationLasts)))
-	require.Equal(t, 10, turns.Lapse(now.Add(2*reservationLasts)))
+	require.Zero(t, turns.Expire(now.Add(reservationLasts)))
+	require.Equal(t, 10, turns.Expire(now.Add(2*reservationLasts)))
 	require.Same(t, turns.Lanes[1], turns.Pick(10, now))
 	require.Zero(t, turns.Polled(down, 0))
 }

@@ -17,7 +17,7 @@ import (
 // traces are the spaces in which queues without tasks, results or schedules have rows. A worker leaves some by merely polling.
 var traces = []shard.Space{
 	rows.SpaceQueues, rows.SpaceMeta, rows.SpaceClock, rows.SpaceAlarms, rows.SpaceIDs, rows.SpaceEnded, rows.SpacePasses, rows.SpaceExpiry,
-	rows.SpaceClaims, rows.SpaceLapses, rows.SpaceReceipts, rows.SpaceOperations, rows.SpaceHistory, queues.SpaceSticky,
+	rows.SpaceClaims, rows.SpaceClaimExpiries, rows.SpaceReceipts, rows.SpaceOperations, rows.SpaceHistory, queues.SpaceSticky,
 }
 
 // maxEmptyQueues limits the queues of a target, which stay in memory during a restore.

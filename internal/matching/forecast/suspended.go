@@ -36,7 +36,7 @@ const (
 // countSuspended takes the suspended tasks out of the waiting ones. A partition counts them only together with its dependents.
 func (r *reader) countSuspended() error {
 	all := r.Meta.Dependents()
-	if all == 0 || r.Meta.FirstChore == 0 { // Each has a chore.
+	if all == 0 || r.Meta.FirstJournalTimer == 0 { // Each has a journal timer.
 		return nil
 	}
 	var read, aside, suspended int64

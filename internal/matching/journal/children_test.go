@@ -53,7 +53,7 @@ func TestGather_cancelsTheChildrenThatAreLeftAtItsDeadline(t *testing.T) {
 	children := r.last.Messages
 	r.suspend()
 	r.report(children[0], rows.OutcomeCompleted)
-	r.do(r.task.Held.Chore(seq))
+	r.do(r.task.Held.JournalTimer(seq))
 	require.Equal(t, []routing.TaskID{children[1].ID}, r.sent(rows.MessageCancel))
 	require.Equal(t, []v1.StepState{failed, completed, failed}, r.states())
 }

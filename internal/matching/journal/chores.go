@@ -9,11 +9,11 @@ import (
 // fewRows is how many rows of a journal are deleted one by one. Ranges that are deleted by the thousand slow down all reads.
 const fewRows = 256
 
-// Do carries out a chore that is due.
-func (r *Run) Do(c *rows.Chore) {
+// Do carries out a timer that is due.
+func (r *Run) Do(c *rows.JournalTimer) {
 	r.delete(c)
 	switch h := &r.task.Held; {
-	case c.Kind == rows.ChoreResume && h.Suspended() && *h.Chore(c.Seq) == *c:
+	case c.Kind == rows.TimerResume && h.Suspended() && *h.JournalTimer(c.Seq) == *c:
 		if h.Reasons&rows.HeldToRewind != 0 {
 			r.rewind()
 		} else {
@@ -21,14 +21,14 @@ func (r *Run) Do(c *rows.Chore) {
 			r.endDueWaits()
 		}
 		r.edit.Resume = true
-	case c.Kind == rows.ChoreCancel:
+	case c.Kind == rows.TimerCancel:
 		r.cancel(r.current())
-	case c.Kind == rows.ChoreRemove:
+	case c.Kind == rows.TimerRemove:
 		r.remove()
 	}
 }
 
-// remove deletes the journal and the log, unless the task is kept whole. The end of that brings another chore.
+// remove deletes the journal and the log, unless the task is kept whole. The end of that brings another timer.
 func (r *Run) remove() {
 	kept, err := rows.GetKept(r.View, r.UID, r.task.Seq)
 	r.err = cmp.Or(r.err, err)

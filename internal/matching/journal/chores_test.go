@@ -11,33 +11,33 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-func TestChore_ofAnEarlierWaitResumesNothing(t *testing.T) {
+func TestTimer_ofAnEarlierWaitResumesNothing(t *testing.T) {
 	r := newRig(t)
 	r.record(receive("approve"))
 	r.suspend()
-	r.do(&rows.Chore{At: r.site.Time, Seq: seq, Kind: rows.ChoreResume})
+	r.do(&rows.JournalTimer{At: r.site.Time, Seq: seq, Kind: rows.TimerResume})
 	require.False(t, r.last.Resume)
 	require.Equal(t, []v1.StepState{waiting}, r.states())
 }
 
-func TestChore_cancelsTheUnfinishedAndDeadChildrenOfAnEndedTask(t *testing.T) {
+func TestTimer_cancelsTheUnfinishedAndDeadChildrenOfAnEndedTask(t *testing.T) {
 	r := newRig(t)
 	r.record(gather(3))
 	children := r.last.Messages
 	r.report(children[0], rows.OutcomeCompleted)
 	r.report(children[1], rows.OutcomeDead)
 	r.task.Gone = true
-	r.do(&rows.Chore{Seq: seq, Kind: rows.ChoreCancel})
+	r.do(&rows.JournalTimer{Seq: seq, Kind: rows.TimerCancel})
 	require.Equal(t, []routing.TaskID{children[1].ID, children[2].ID}, r.sent(rows.MessageCancel))
 }
 
-func TestChore_removesAllRowsOfSmallAndLargeJournals(t *testing.T) {
+func TestTimer_removesAllRowsOfSmallAndLargeJournals(t *testing.T) {
 	for _, children := range []int{1, 300} {
 		r := newRig(t)
 		r.record(gather(children))
 		r.log("batch", "line")
 		r.task.Gone = true
-		r.do(&rows.Chore{Seq: seq, Kind: rows.ChoreRemove})
+		r.do(&rows.JournalTimer{Seq: seq, Kind: rows.TimerRemove})
 		require.Zero(t, r.store.Count(rows.SpaceJournals, uid))
 	}
 }

@@ -6,7 +6,7 @@
 //
 // A wait is an entry like any other, and the head lists the open ones. Steps are numbered as they end, and a handler sees them in that
 // order. A worker whose handler has seen them all and is idle flags its lease, and releasing a flagged lease suspends the task: it is held,
-// with a chore at the first deadline. Whatever ends a wait also clears the flag or resumes the task, in the same write. So no signal can fall
+// with a timer at the first deadline. Whatever ends a wait also clears the flag or resumes the task, in the same write. So no signal can fall
 // between the check and the suspension, and a resumed handler finds the outcome of its wait in its poll.
 //
 // A worker of the first version has one wait at a time, and recording that flags its lease.

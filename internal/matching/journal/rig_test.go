@@ -64,7 +64,7 @@ func (r *rig) suspend() {
 func (r *rig) redrive() {
 	r.task.State = rows.StoredHeld
 	r.task.Held = rows.Held{Reasons: rows.HeldToRewind, At: r.site.Time + rows.OwnTime}
-	r.do(r.task.Held.Chore(seq))
+	r.do(r.task.Held.JournalTimer(seq))
 	r.attempt(1)
 }
 
@@ -132,7 +132,7 @@ func (r *rig) signal(name, json string) *v1.SignalTaskResponse {
 	return answer
 }
 
-func (r *rig) do(c *rows.Chore) {
+func (r *rig) do(c *rows.JournalTimer) {
 	run := r.open()
 	run.Do(c)
 	r.apply(run)

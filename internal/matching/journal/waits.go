@@ -22,7 +22,7 @@ func (r *Run) loadWaits() {
 		return
 	}
 	// An operator may have rescheduled the task. That moves its first deadline, and none can be earlier.
-	at := r.task.Held.Chore(r.task.Seq).At
+	at := r.task.Held.JournalTimer(r.task.Seq).At
 	for i := range r.waits {
 		if i == 0 || r.waits[i].Deadline < at {
 			r.waits[i].Deadline = at
@@ -90,7 +90,7 @@ func (r *Run) deadline(s *rows.Step) int64 {
 	return s.Deadline
 }
 
-// endDueWaits comes before anything else that can end a step, since the chore of a deadline may be late.
+// endDueWaits comes before anything else that can end a step, since the timer of a deadline may be late.
 func (r *Run) endDueWaits() {
 	for len(r.waits) > 0 && r.waits[0].Deadline <= r.Time {
 		number := r.waits[0].Number

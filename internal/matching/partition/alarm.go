@@ -34,7 +34,7 @@ func (c *Partition) dueAt() int64 {
 	at = min(at, c.deadDueAt())
 	at = min(at, c.delaysDueAt())
 	at = min(at, c.schedules.dueAt())
-	at = min(at, c.lapsesDueAt())
+	at = min(at, c.claimExpiriesDueAt())
 	at = min(at, c.keptDueAt())
 	at = min(at, c.dependenciesDueAt())
 	at = min(at, c.handlersDueAt())

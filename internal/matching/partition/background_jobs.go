@@ -21,18 +21,18 @@ type JobKind uint8
 
 // The kinds of jobs.
 const (
-	SendMessages  JobKind = iota // empties a lane of the outbox
-	SweepReceipts                // deletes the receipts that their sources no longer need
-	TrimWaiting                  // enforces Bounds.DropAbove
-	TrimDead                     // enforces Bounds.DeadCount
-	ExpireDead                   // enforces Bounds.DeadAge
-	MoveDead                     // moves dead tasks to the dead-letter queue
-	FollowUp                     // tells dependents and parents what has become of a task
-	RunOperation                 // has the partitions carry out an operation of this root
-	ForgetKept                   // removes results and completed tasks whose time is over
-	DoChores                     // ends waits, and tidies up after tasks with journals
-	VerifyWatches                // finds out whether outdated tasks really have dependents
-	Withdraw                     // withdraws the failure handlers of redriven tasks
+	SendMessages      JobKind = iota // empties a lane of the outbox
+	SweepReceipts                    // deletes the receipts that their sources no longer need
+	TrimWaiting                      // enforces Bounds.DropAbove
+	TrimDead                         // enforces Bounds.DeadCount
+	ExpireDead                       // enforces Bounds.DeadAge
+	MoveDead                         // moves dead tasks to the dead-letter queue
+	FollowUp                         // tells dependents and parents what has become of a task
+	RunOperation                     // has the partitions carry out an operation of this root
+	ForgetKept                       // removes results and completed tasks whose time is over
+	FireJournalTimers                // ends waits, and tidies up after tasks with journals
+	VerifyWatches                    // finds out whether outdated tasks really have dependents
+	Withdraw                         // withdraws the failure handlers of redriven tasks
 )
 
 // NoNews is the value of CheckIn.From when no row has been added.

@@ -35,7 +35,7 @@
 //	UpdateTasks               the same, for a page of an operation; PutOperation starts, stops or ends one in a root
 //	ApplyPlan                 the same, for what package depend has decided; DescribeWatches asks for room first
 //	ListUnverified            which outdated tasks are held until their dependents are known to exist
-//	ApplyEdits                the same, for what package journal has decided; ReviewChores begins a round of its job
+//	ApplyEdits                the same, for what package journal has decided; ReviewJournalTimers begins a round of its job
 //	WithdrawHandlers          the same, for failure handlers; EndWithdrawals releases the tasks that wait for that
 //	PostNotes                 puts notes to parents and final tasks into the outbox
 //	CheckIn                   begins a round of a background job, or ends the job

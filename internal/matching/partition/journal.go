@@ -7,7 +7,7 @@ import (
 )
 
 // stepper is the partition's part of steps, signals, children and logs. Package journal has the rules, and memory has nothing
-// of a journal but the time of the first chore. This file has what happens at the hooks.
+// of a journal but the time of the first journal timer. This file has what happens at the hooks.
 type stepper struct{ *Partition }
 
 func (c *Partition) stepper() stepper { return stepper{c} }
@@ -40,7 +40,7 @@ func (c stepper) ended(b *Batch, t taskRef, how rows.Ending) {
 		return
 	}
 	if how != rows.EndingNone && t.constraints.Has(rows.FlagSteps) {
-		c.putChore(b, &rows.Chore{At: c.time(), Seq: t.seq, Kind: rows.ChoreCancel})
+		c.putJournalTimer(b, &rows.JournalTimer{At: c.time(), Seq: t.seq, Kind: rows.TimerCancel})
 	}
 	c.removeAfter(b, t.seq, rows.OutcomeWindow)
 }
@@ -48,7 +48,7 @@ func (c stepper) ended(b *Batch, t taskRef, how rows.Ending) {
 // removeAfter has a journal removed after a time in nanoseconds, together with the others of that second.
 func (c stepper) removeAfter(b *Batch, seq uint64, d int64) {
 	at := c.time() + max(d, 0) + forgetLag
-	c.putChore(b, &rows.Chore{At: at - at%forgetLag, Seq: seq, Kind: rows.ChoreRemove})
+	c.putJournalTimer(b, &rows.JournalTimer{At: at - at%forgetLag, Seq: seq, Kind: rows.TimerRemove})
 }
 
 // suspend holds a task whose lease has just ended, and whose wait has not.
@@ -80,7 +80,7 @@ func (c stepper) countRun(b *Batch, l *heldLease) {
 }
 
 // redrive runs a dead task again. With the name of a step, it does so from there, and also for any other task that CanRewind. That
-// takes a chore, since only the holder of a journal's lock may edit it.
+// takes a journal timer, since only the holder of a journal's lock may edit it.
 func (c stepper) redrive(b *Batch, f *rows.Found, from string) {
 	if from != "" {
 		b.Change(rows.Put(c.m.UID, &rows.RewindTo{Seq: f.Seq, Name: from}))
@@ -94,42 +94,42 @@ func (c stepper) redrive(b *Batch, f *rows.Found, from string) {
 	c.hold(b, f.Seq, &rows.Held{Reasons: reasons, At: c.time() + rows.OwnTime, Attempt: f.Attempt, LastError: f.LastError})
 }
 
-func (c stepper) putChore(b *Batch, chore *rows.Chore) {
-	b.Change(rows.Put(c.m.UID, chore))
-	c.m.FirstChore = earliest(c.m.FirstChore, chore.At)
-	c.choresSince = earliest(c.choresSince, chore.At)
+func (c stepper) putJournalTimer(b *Batch, timer *rows.JournalTimer) {
+	b.Change(rows.Put(c.m.UID, timer))
+	c.m.FirstJournalTimer = earliest(c.m.FirstJournalTimer, timer.At)
+	c.journalTimersSince = earliest(c.journalTimersSince, timer.At)
 }
 
-// dueAt returns when the job DoChores is needed, by the wall clock.
+// dueAt returns when the job FireJournalTimers is needed, by the wall clock.
 func (c stepper) dueAt() int64 {
-	if c.m.FirstChore == 0 {
+	if c.m.FirstJournalTimer == 0 {
 		return rows.Never
 	}
 	// The drift differs a little in each turn, and must not cause a write each time.
-	return c.m.FirstChore + int64(time.Duration(c.drift).Round(time.Second))
+	return c.m.FirstJournalTimer + int64(time.Duration(c.drift).Round(time.Second))
 }
 
-func startChores(c *Partition) {
-	if c.m.FirstChore != 0 && c.m.FirstChore <= c.time() && !c.closing {
-		c.needJob(Job{Kind: DoChores}, NoNews)
+func startJournalTimers(c *Partition) {
+	if c.m.FirstJournalTimer != 0 && c.m.FirstJournalTimer <= c.time() && !c.closing {
+		c.needJob(Job{Kind: FireJournalTimers}, NoNews)
 	}
 }
 
-func choreWake(c *Partition) int64 {
-	if c.m.FirstChore > c.time() {
-		return c.m.FirstChore - c.time()
+func journalTimerWake(c *Partition) int64 {
+	if c.m.FirstJournalTimer > c.time() {
+		return c.m.FirstJournalTimer - c.time()
 	}
 	return rows.Never
 }
 
-// ReviewChores begins a round of the job DoChores. When it is answered, a read sees all chores that were added before.
-type ReviewChores struct {
+// ReviewJournalTimers begins a round of the job FireJournalTimers. When it is answered, a read sees all journal timers that were added before.
+type ReviewJournalTimers struct {
 	Request
-	First int64 // result; see rows.Meta.FirstChore
+	First int64 // result; see rows.Meta.FirstJournalTimer
 }
 
-func (r *ReviewChores) step(c *Partition) {
-	r.First = c.m.FirstChore
-	c.choresSince = 0
+func (r *ReviewJournalTimers) step(c *Partition) {
+	r.First = c.m.FirstJournalTimer
+	c.journalTimersSince = 0
 	c.answerOnceDurable(r)
 }

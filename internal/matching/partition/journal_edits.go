@@ -10,9 +10,9 @@ type ApplyEdits struct {
 	// Look is BeginLookup.Number, or 0 if all edits are made under leases.
 	Look  uint64
 	Edits []*rows.JournalEdit
-	// NextChore ends a round that ReviewChores has begun, unless it is nil. It is the time of the first chore that the round has not
+	// NextJournalTimer ends a round that ReviewJournalTimers has begun, unless it is nil. It is the time of the first journal timer that the round has not
 	// dealt with, or 0.
-	NextChore *int64
+	NextJournalTimer *int64
 }
 
 func (r *ApplyEdits) step(c *Partition) {
@@ -33,11 +33,11 @@ func (r *ApplyEdits) step(c *Partition) {
 	if r.Look != 0 {
 		c.endLookup()
 	}
-	if r.NextChore != nil && !stale {
+	if r.NextJournalTimer != nil && !stale {
 		b := c.open()
 		// The mark is stored with the meta row, which takes a write.
-		b.Change(rows.Delete(c.m.UID, &rows.Chore{}))
-		c.m.FirstChore = earliest(*r.NextChore, c.choresSince)
+		b.Change(rows.Delete(c.m.UID, &rows.JournalTimer{}))
+		c.m.FirstJournalTimer = earliest(*r.NextJournalTimer, c.journalTimersSince)
 	}
 	c.answerOnceDurable(r)
 }

@@ -116,7 +116,7 @@ func (c *Partition) leaveState(b *Batch, t *rows.StoredTask) {
 	case rows.StoredHeld:
 		b.DeleteRow(rows.SpaceHeld, c.m.UID, t.Seq)
 		if t.Held.Suspended() {
-			b.Change(rows.Delete(c.m.UID, t.Held.Chore(t.Seq)))
+			b.Change(rows.Delete(c.m.UID, t.Held.JournalTimer(t.Seq)))
 		}
 		if c.m.Counts.Held--; t.Held.Aside() {
 			c.m.Blocked = max(c.m.Blocked-1, 0)
@@ -152,15 +152,15 @@ func (c *Partition) schedule(b *Batch, seq uint64, at int64, row rows.Scheduled)
 func (c *Partition) hold(b *Batch, seq uint64, row *rows.Held) {
 	b.PutRow(rows.SpaceHeld, c.m.UID, seq, row)
 	if row.Suspended() {
-		c.stepper().putChore(b, row.Chore(seq))
+		c.stepper().putJournalTimer(b, row.JournalTimer(seq))
 	}
 	if c.m.Counts.Held++; row.Aside() {
 		c.m.Blocked++
 	}
 	// The mark is stored so that later owners, too, look for held tasks when one of their value ends.
-	if u := &c.unique; row.Reasons&rows.HeldByValue != 0 && !u.lapses.RunAgain {
-		u.lapses.RunAgain = true
-		c.putLapse(b, rows.RunAgainMark)
+	if u := &c.unique; row.Reasons&rows.HeldByValue != 0 && !u.claimExpiries.RunAgain {
+		u.claimExpiries.RunAgain = true
+		c.putClaimExpiry(b, rows.RunAgainMark)
 	}
 }
 

@@ -26,10 +26,10 @@ func (c *Partition) useLane(b *Batch, to rows.OutboxLane, number uint64) {
 }
 
 // sending reports whether the outbox has tasks for a queue, or anything at all if queue is empty.
-// Outcomes, chores and withdrawals count too, since they are about to become messages.
+// Outcomes, journal timers and withdrawals count too, since they are about to become messages.
 func (c *Partition) sending(queue string) bool {
 	for e := range c.jobs.running {
-		if (e.Kind == SendMessages && (queue == "" || (e.Lane.Tasks && e.Lane.Queue == queue))) || ((e.Kind == FollowUp || e.Kind == DoChores || e.Kind == Withdraw) && queue == "") {
+		if (e.Kind == SendMessages && (queue == "" || (e.Lane.Tasks && e.Lane.Queue == queue))) || ((e.Kind == FollowUp || e.Kind == FireJournalTimers || e.Kind == Withdraw) && queue == "") {
 			return true
 		}
 	}

@@ -90,12 +90,12 @@ type Partition struct {
 	lowSpace  bool
 	// keepsHistory says that the rows of feature.History may be written.
 	keepsHistory bool
-	// choresSince is the earliest time of a chore that was added since the last ReviewChores, or 0.
-	choresSince int64
-	operation   uint64 // the number of the one whose page is being applied
-	returning   []returned
-	idSweep     idSweep
-	nextSweep   int64 // monotonic clock
+	// journalTimersSince is the earliest time of a journal timer that was added since the last ReviewJournalTimers, or 0.
+	journalTimersSince int64
+	operation          uint64 // the number of the one whose page is being applied
+	returning          []returned
+	idSweep            idSweep
+	nextSweep          int64 // monotonic clock
 
 	// lookups is the number of lookups for Remove and Redrive that are under way, and looks the number that have ever
 	// begun. touched has each task that changed during a lookup, with the value of looks at that time. See remove.go.
@@ -188,7 +188,7 @@ func New(now, wall int64, id routing.Partition, q Settings, limits Limits, f For
 	c.schedules.load(from.Schedules)
 	c.leases.init()
 	c.expiry.at = from.FirstExpiry
-	c.unique.lapses = from.Lapses
+	c.unique.claimExpiries = from.ClaimExpiries
 	c.stats.init(now)
 	c.kindStats.load(from.Stats)
 	c.history.init(c.limits.Pollers)

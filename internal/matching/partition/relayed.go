@@ -98,7 +98,7 @@ func (c *Partition) startOf(constraints *rows.Constraints, at, expiresAt int64) 
 }
 
 // extendGrace doubles the grace of a window if the outbox may still have rows from its time, and reports whether it has.
-func (c *Partition) extendGrace(b *Batch, l rows.Lapse) bool {
+func (c *Partition) extendGrace(b *Batch, l rows.ClaimExpiry) bool {
 	claims := c.unique.round.values[l.Name].claims
 	i := slices.IndexFunc(claims, func(claim rows.Claim) bool { return claim.ClaimRef == l.ClaimRef })
 	if i < 0 {
@@ -113,7 +113,7 @@ func (c *Partition) extendGrace(b *Batch, l rows.Lapse) bool {
 	window.Until = c.time() + min(max(kept, minGrace), maxGrace-kept)
 	window.Grace = window.Until - closed
 	c.putClaim(b, window)
-	c.putLapse(b, window.WindowLapse())
+	c.putClaimExpiry(b, window.WindowExpiry())
 	return true
 }
 

@@ -217,7 +217,7 @@ func (c *Partition) revive(b *Batch, t *rows.StoredTask, r *depend.Revival) (u *
 			c.expires(b, r.ExpiresAt, t.ID, t.Seq)
 		}
 	}
-	// Only the store knows whether it still has parents, or whether its value is taken. If not, its outcome and its lapse release it.
+	// Only the store knows whether it still has parents, or whether its value is taken. If not, its outcome and its claim expiry release it.
 	if t.Constraints.Has(rows.FlagWaits) {
 		h.Reasons |= rows.HeldByDependency
 	}
@@ -259,7 +259,7 @@ func (c *Partition) drop(d *Drop) {
 	// Deciding and closing in one step leaves no moment at which a task could be added to a partition that goes away.
 	if t := c.m.Counts.Tasks(); t > 0 && !d.Force {
 		d.Tasks = t
-	} else if (d.Retire && (c.mayHaveWindows() || c.stopping.len() > 0 || c.m.Kept.Tasks > 0 || c.m.FirstChore != 0 || c.withdrawals.nextAt != 0)) || (!d.Force && (c.sending("") || c.owesHandlers() || len(c.schedules.byName) > 0)) {
+	} else if (d.Retire && (c.mayHaveWindows() || c.stopping.len() > 0 || c.m.Kept.Tasks > 0 || c.m.FirstJournalTimer != 0 || c.withdrawals.nextAt != 0)) || (!d.Force && (c.sending("") || c.owesHandlers() || len(c.schedules.byName) > 0)) {
 		d.Tasks = 1 // Windows, slots, results, messages and schedules are not counted.
 	} else {
 		c.close()

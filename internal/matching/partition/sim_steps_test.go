@@ -123,19 +123,19 @@ func (s *sim) signal(st *simTask) {
 	})
 }
 
-// startJob runs the job DoChores, and ignores the others.
+// startJob runs the job FireJournalTimers, and ignores the others.
 func (s *sim) startJob(r *partitiontest.Runner, j partition.Job) {
 	switch j.Kind {
-	case partition.DoChores:
-		s.doChores(r, j)
+	case partition.FireJournalTimers:
+		s.fireJournalTimers(r, j)
 	case partition.Withdraw:
 		s.withdraw(r, j)
 	}
 }
 
-func (s *sim) doChores(r *partitiontest.Runner, j partition.Job) {
+func (s *sim) fireJournalTimers(r *partitiontest.Runner, j partition.Job) {
 	owner := r.Partition
-	review := &partition.ReviewChores{}
+	review := &partition.ReviewJournalTimers{}
 	apply := &partition.ApplyEdits{}
 	r.Call(review, func() {
 		if review.Err != nil {
@@ -143,11 +143,11 @@ func (s *sim) doChores(r *partitiontest.Runner, j partition.Job) {
 		}
 		r.Find(func(_ rows.View, look uint64) partition.AnyRequest {
 			apply.Look = look
-			s.planChores(r, review.First, apply)
+			s.planJournalTimers(r, review.First, apply)
 			return apply
 		}, func() {
 			s.unlock(apply)
-			// The partition starts the job again while a chore is due, so time has to pass if its task is locked.
+			// The partition starts the job again while a journal timer is due, so time has to pass if its task is locked.
 			s.Clock.After(50*time.Millisecond, func() {
 				if r.Partition == owner {
 					r.Call(&partition.CheckIn{Job: j, Idle: true}, nil)
@@ -157,12 +157,12 @@ func (s *sim) doChores(r *partitiontest.Runner, j partition.Job) {
 	})
 }
 
-func (s *sim) planChores(r *partitiontest.Runner, first int64, apply *partition.ApplyEdits) {
+func (s *sim) planJournalTimers(r *partitiontest.Runner, first int64, apply *partition.ApplyEdits) {
 	site := s.site(r)
-	apply.NextChore = new(int64)
-	require.NoError(s.t, rows.Each(s.Store, r.UID, &rows.Chore{At: first}, &rows.Chore{At: rows.Never}, func(c *rows.Chore) bool {
+	apply.NextJournalTimer = new(int64)
+	require.NoError(s.t, rows.Each(s.Store, r.UID, &rows.JournalTimer{At: first}, &rows.JournalTimer{At: rows.Never}, func(c *rows.JournalTimer) bool {
 		if c.At > site.Time || s.locked[c.Seq] {
-			*apply.NextChore = c.At
+			*apply.NextJournalTimer = c.At
 			return false
 		}
 		f, err := rows.FindDeferred(s.Store, r.UID, c.Seq)

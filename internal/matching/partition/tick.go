@@ -38,15 +38,15 @@ var timedFeatures = [...]timedFeature{
 	{(*Partition).storeMarks, (*Partition).countWake},
 	{(*Partition).noteReturned, nil},
 	{ageing((*Partition).startForgetting), nil}, // woken by the alarm
-	{ageing(startChores), choreWake},
+	{ageing(startJournalTimers), journalTimerWake},
 	{(*Partition).resumeWithdrawals, (*Partition).withdrawalWake},
 	{(*Partition).sweep, (*Partition).sweepWake},
-	{nil, (*Partition).rateWake},      // match
-	{nil, (*Partition).neighbourWake}, // forward
-	{nil, (*Partition).retentionWake}, // checkBounds
-	{nil, (*Partition).alarmWake},     // tickAlarm
-	{nil, (*Partition).lapseWake},     // planValues
-	{nil, (*Partition).aheadWake},     // planAhead
+	{nil, (*Partition).rateWake},        // match
+	{nil, (*Partition).neighbourWake},   // forward
+	{nil, (*Partition).retentionWake},   // checkBounds
+	{nil, (*Partition).alarmWake},       // tickAlarm
+	{nil, (*Partition).claimExpiryWake}, // planValues
+	{nil, (*Partition).aheadWake},       // planAhead
 }
 
 // ageing marks a tick that a frozen queue leaves out.

@@ -152,9 +152,9 @@ func (c *Partition) deleteClaim(b *Batch, claim rows.Claim) {
 	c.unique.round.note(claimChange{claim, true})
 }
 
-func (c *Partition) putLapse(b *Batch, l rows.Lapse) {
-	b.PutLapse(c.m.UID, l)
-	c.unique.lapses.Next = min(c.unique.lapses.Next, l.At)
+func (c *Partition) putClaimExpiry(b *Batch, l rows.ClaimExpiry) {
+	b.PutClaimExpiry(c.m.UID, l)
+	c.unique.claimExpiries.Next = min(c.unique.claimExpiries.Next, l.At)
 }
 
 // claimValue enters a new task into the index.
@@ -174,7 +174,7 @@ func (c *Partition) claimValue(b *Batch, t taskRef, it *AddItem) {
 			c.backdateWindow(b, &claim)
 		}
 		c.putClaim(b, claim)
-		c.putLapse(b, claim.WindowLapse())
+		c.putClaimExpiry(b, claim.WindowExpiry())
 		c.countBytes(claim.Name.WindowBytes())
 	}
 }
@@ -219,7 +219,7 @@ func (c *Partition) reviveClaim(b *Batch, t taskRef, addedAt int64, r *depend.Re
 	if t.constraints.GetUnique() == "" {
 		return
 	}
-	c.releaseValue(b, t, false) // Its lapse decides which of them goes first.
+	c.releaseValue(b, t, false) // Its claim expiry decides which of them goes first.
 	if r != nil {
 		c.claimWaiting(b, t, addedAt, r.ExpiresAt)
 		return
@@ -244,21 +244,21 @@ func (c *Partition) releaseValue(b *Batch, t taskRef, completed bool) {
 	c.reconsider(b, t)
 }
 
-// reconsider has the tasks with the value of t take their turns anew. That takes a read, and the lapse makes sure that it
+// reconsider has the tasks with the value of t take their turns anew. That takes a read, and the claim expiry makes sure that it
 // happens, even after a crash.
 func (c *Partition) reconsider(b *Batch, t taskRef) {
 	if t.constraints.GetUnique() != "" && c.mayRunAgain() {
-		c.putLapse(b, rows.Lapse{At: c.time(), ClaimRef: claimOf(t, rows.ClaimLive).ClaimRef})
+		c.putClaimExpiry(b, rows.ClaimExpiry{At: c.time(), ClaimRef: claimOf(t, rows.ClaimLive).ClaimRef})
 	}
 }
 
 // mayRunAgain reports whether some task may be held for its value.
-func (c *Partition) mayRunAgain() bool { return c.unique.lapses.RunAgain && c.m.Counts.Held > 0 }
+func (c *Partition) mayRunAgain() bool { return c.unique.claimExpiries.RunAgain && c.m.Counts.Held > 0 }
 
-// finishLapses deletes the windows that have closed, and looks after the values whose tasks have changed.
-func (c *Partition) finishLapses(lapses []rows.Lapse) {
-	byName := map[rows.UniqueName][]rows.Lapse{}
-	for _, l := range lapses {
+// finishClaimExpiries deletes the windows that have closed, and looks after the values whose tasks have changed.
+func (c *Partition) finishClaimExpiries(claimExpiries []rows.ClaimExpiry) {
+	byName := map[rows.UniqueName][]rows.ClaimExpiry{}
+	for _, l := range claimExpiries {
 		if l.Kind == rows.ClaimLive {
 			byName[l.Name] = append(byName[l.Name], l)
 			continue
@@ -267,20 +267,20 @@ func (c *Partition) finishLapses(lapses []rows.Lapse) {
 			continue
 		}
 		b := c.open()
-		b.DeleteLapse(c.m.UID, l)
+		b.DeleteClaimExpiry(c.m.UID, l)
 		if l.EndsGrace() && c.extendGrace(b, l) {
 			continue
 		}
 		b.DeleteClaim(c.m.UID, l.ClaimRef)
 		c.countBytes(-l.Name.WindowBytes())
 	}
-	// Each value is decided once. Its deletions come first, because a lapse that is written again may get the same key.
-	for _, l := range lapses {
+	// Each value is decided once. Its deletions come first, because a claim expiry that is written again may get the same key.
+	for _, l := range claimExpiries {
 		if same := byName[l.Name]; l.Kind == rows.ClaimLive && same != nil {
 			delete(byName, l.Name)
 			b := c.open()
 			for _, l := range same {
-				b.DeleteLapse(c.m.UID, l)
+				b.DeleteClaimExpiry(c.m.UID, l)
 			}
 			c.takeTurns(b, taskRef{seq: l.Seq, constraints: &rows.Constraints{Key: l.Name.Key, Unique: l.Name.Value}}, true)
 		}

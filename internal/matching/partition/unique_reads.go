@@ -19,7 +19,7 @@ import (
 // So racing adds see each other and share a read and a write. unique_filter.go spares new values the read.
 
 const (
-	// roundValues bounds the values of a round, give or take one request, and its lapses.
+	// roundValues bounds the values of a round, give or take one request, and its claim expiries.
 	roundValues = 2048
 	// roundReads bounds the reads that share them. In a cluster, each value costs a round trip.
 	roundReads = 16
@@ -29,8 +29,8 @@ const (
 
 // uniques is the state of the unique values.
 type uniques struct {
-	lapses  rows.Lapses
-	filters valueFilters
+	claimExpiries rows.ClaimExpiries
+	filters       valueFilters
 	// parked are the adds that wait for a round, and the barriers that must not overtake them.
 	parked []AnyRequest
 	round  *uniqueRound // nil between rounds
@@ -46,12 +46,12 @@ type uniques struct {
 type uniqueRound struct {
 	look  uint64 // the number of its lookup
 	after uint64 // its reads begin when this batch is durable
-	// lapsesFrom is the time of the first lapse, if that was due when the round began, and otherwise math.MaxInt64.
-	lapsesFrom int64
-	requests   int // how many of the parked ones it has read for
-	reads      int // under way
-	deciding   bool
-	changes    []claimChange // until it is deciding
+	// claimExpiriesFrom is the time of the first claim expiry, if that was due when the round began, and otherwise math.MaxInt64.
+	claimExpiriesFrom int64
+	requests          int // how many of the parked ones it has read for
+	reads             int // under way
+	deciding          bool
+	changes           []claimChange // until it is deciding
 	foundValues
 }
 
@@ -78,29 +78,29 @@ type waitingTask struct {
 	added rows.Operations
 }
 
-// readValues asks for the claims of some values, and for the lapses that are due.
+// readValues asks for the claims of some values, and for the claim expiries that are due.
 type readValues struct {
-	names           map[rows.UniqueName]bool // true: with the live tasks
-	lapsesFrom, now int64
-	look            uint64
+	names                  map[rows.UniqueName]bool // true: with the live tasks
+	claimExpiriesFrom, now int64
+	look                   uint64
 	// bodyBytes bounds the bodies that are kept whole, because their release will start a time to live.
 	bodyBytes int
 }
 
 // foundValues answers readValues.
 type foundValues struct {
-	values    map[rows.UniqueName]*uniqueValue
-	waiting   map[uint64]*waitingTask
-	lapses    []rows.Lapse
-	dead      map[rows.UniqueName][]rows.StoredTask // for the lapses of completed tasks
-	nextLapse int64
+	values          map[rows.UniqueName]*uniqueValue
+	waiting         map[uint64]*waitingTask
+	claimExpiries   []rows.ClaimExpiry
+	dead            map[rows.UniqueName][]rows.StoredTask // for the claim expiries of completed tasks
+	nextClaimExpiry int64
 }
 
 func (e foundValues) step(c *Partition) { c.gotValues(e) }
 
 func noValues() foundValues {
 	return foundValues{values: map[rows.UniqueName]*uniqueValue{}, waiting: map[uint64]*waitingTask{},
-		dead: map[rows.UniqueName][]rows.StoredTask{}, nextLapse: math.MaxInt64}
+		dead: map[rows.UniqueName][]rows.StoredTask{}, nextClaimExpiry: math.MaxInt64}
 }
 
 func (it *AddItem) needsValue() bool {
@@ -131,15 +131,17 @@ func (c *Partition) waitsForValues(ev AnyRequest) bool {
 	return waits
 }
 
-// lapsesDue reports whether lapses call for a round. A closing partition leaves them to the next owner.
-func (c *Partition) lapsesDue() bool { return c.unique.lapses.Next <= c.taskTime() && !c.closing }
+// claimExpiriesDue reports whether claim expiries call for a round. A closing partition leaves them to the next owner.
+func (c *Partition) claimExpiriesDue() bool {
+	return c.unique.claimExpiries.Next <= c.taskTime() && !c.closing
+}
 
-// lapsesDueAt returns the time of the first lapse by the wall clock, or rows.Never.
-func (c *Partition) lapsesDueAt() int64 {
-	at := c.unique.lapses.Next
-	// The lapses of a round are still stored, and the alarm has to cover them in case the round never ends.
+// claimExpiriesDueAt returns the time of the first claim expiry by the wall clock, or rows.Never.
+func (c *Partition) claimExpiriesDueAt() int64 {
+	at := c.unique.claimExpiries.Next
+	// The claim expiries of a round are still stored, and the alarm has to cover them in case the round never ends.
 	if r := c.unique.round; r != nil {
-		at = min(at, r.lapsesFrom)
+		at = min(at, r.claimExpiriesFrom)
 	}
 	if at == math.MaxInt64 {
 		return rows.Never
@@ -147,28 +149,28 @@ func (c *Partition) lapsesDueAt() int64 {
 	return at + c.drift
 }
 
-// mayHaveWindows reports whether a window may still be stored. Each has a lapse, which a round may be working on.
+// mayHaveWindows reports whether a window may still be stored. Each has a claim expiry, which a round may be working on.
 func (c *Partition) mayHaveWindows() bool {
-	return c.unique.lapses.Next != math.MaxInt64 || c.unique.round != nil
+	return c.unique.claimExpiries.Next != math.MaxInt64 || c.unique.round != nil
 }
 
 // successorComing reports whether a task that is held for its value may be about to be released.
 func (c *Partition) successorComing() bool {
 	u := &c.unique
-	return c.mayRunAgain() && (c.lapsesDue() || u.round != nil && u.round.lapsesFrom != math.MaxInt64)
+	return c.mayRunAgain() && (c.claimExpiriesDue() || u.round != nil && u.round.claimExpiriesFrom != math.MaxInt64)
 }
 
 // planValues begins a round and its reads, when it is time for them.
 func (c *Partition) planValues() {
 	u := &c.unique
 	if u.round == nil {
-		if len(u.parked) == 0 && !c.lapsesDue() {
+		if len(u.parked) == 0 && !c.claimExpiriesDue() {
 			return
 		}
 		c.beginRound()
-		if c.lapsesDue() {
-			// The read sees all lapses up to now. Later ones set the time anew.
-			u.round.lapsesFrom, u.lapses.Next = u.lapses.Next, math.MaxInt64
+		if c.claimExpiriesDue() {
+			// The read sees all claim expiries up to now. Later ones set the time anew.
+			u.round.claimExpiriesFrom, u.claimExpiries.Next = u.claimExpiries.Next, math.MaxInt64
 		}
 	}
 	// The batch may never be written because it stayed empty. Then nothing is under way at some point.
@@ -177,15 +179,15 @@ func (c *Partition) planValues() {
 	}
 }
 
-func (c *Partition) lapseWake() int64 {
+func (c *Partition) claimExpiryWake() int64 {
 	if c.unique.round != nil || c.closing {
 		return rows.Never
 	}
-	return c.unique.lapses.Next - c.time()
+	return c.unique.claimExpiries.Next - c.time()
 }
 
 func (c *Partition) beginRound() {
-	c.unique.round = &uniqueRound{look: c.newLookup(), after: c.batches, lapsesFrom: math.MaxInt64, foundValues: noValues()}
+	c.unique.round = &uniqueRound{look: c.newLookup(), after: c.batches, claimExpiriesFrom: math.MaxInt64, foundValues: noValues()}
 }
 
 // takeRequests makes up to limit parked requests part of a round. It returns the values to read in a repeatable order, and whether
@@ -217,10 +219,10 @@ func (c *Partition) takeRequests(r *uniqueRound, limit int) (names []rows.Unique
 
 func (c *Partition) readForRound(r *uniqueRound) {
 	names, withTasks := c.takeRequests(r, len(c.unique.parked))
-	// There is at least one read, and the first one also brings the lapses.
+	// There is at least one read, and the first one also brings the claim expiries.
 	r.reads = min(1+len(names)/16, roundReads)
-	for n, from := 0, r.lapsesFrom; n < r.reads; n, from = n+1, math.MaxInt64 {
-		read := readValues{names: map[rows.UniqueName]bool{}, lapsesFrom: from, now: c.taskTime(), look: r.look}
+	for n, from := 0, r.claimExpiriesFrom; n < r.reads; n, from = n+1, math.MaxInt64 {
+		read := readValues{names: map[rows.UniqueName]bool{}, claimExpiriesFrom: from, now: c.taskTime(), look: r.look}
 		if c.queue.TimeToLive > 0 {
 			read.bodyBytes = c.limits.PollBytes
 		}
@@ -235,12 +237,12 @@ func (r readValues) Run(v rows.View, uid uint64) (_ Event, err error) {
 	out := noValues()
 	// The view may run again with the same request.
 	names := maps.Clone(r.names)
-	if r.lapsesFrom <= r.now {
-		if out.lapses, out.nextLapse, err = rows.DueLapses(v, uid, r.lapsesFrom, r.now, roundValues); err != nil {
+	if r.claimExpiriesFrom <= r.now {
+		if out.claimExpiries, out.nextClaimExpiry, err = rows.DueClaimExpiries(v, uid, r.claimExpiriesFrom, r.now, roundValues); err != nil {
 			return out, err
 		}
 	}
-	for _, l := range out.lapses {
+	for _, l := range out.claimExpiries {
 		// Releasing a successor needs its state, while a window can be deleted unread.
 		if l.Kind == rows.ClaimLive {
 			names[l.Name] = true
@@ -297,8 +299,8 @@ func (c *Partition) gotValues(found foundValues) {
 	maps.Copy(r.values, found.values)
 	maps.Copy(r.waiting, found.waiting)
 	maps.Copy(r.dead, found.dead)
-	r.lapses = append(r.lapses, found.lapses...)
-	u.lapses.Next = min(u.lapses.Next, found.nextLapse)
+	r.claimExpiries = append(r.claimExpiries, found.claimExpiries...)
+	u.claimExpiries.Next = min(u.claimExpiries.Next, found.nextClaimExpiry)
 	r.reads--
 	if r.reads == 0 {
 		c.decideRound()
@@ -327,8 +329,8 @@ func (c *Partition) decideRound() {
 		// It stays parked until here, so that it is answered even after a panic.
 		u.parked[0], u.parked = nil, u.parked[1:]
 	}
-	// Lapses come last, because a task that they release has changed, and adds would have to look for it again.
-	c.finishLapses(r.lapses)
+	// Claim expiries come last, because a task that they release has changed, and adds would have to look for it again.
+	c.finishClaimExpiries(r.claimExpiries)
 	u.round = nil
 	c.endLookup()
 }

@@ -73,7 +73,7 @@ func TestUnique_closedWindowsAndMergedIDsLeaveNoRows(t *testing.T) {
 	r.Crash(0)
 	require.Equal(t, r.Wall()+int64(time.Minute+time.Second), r.DueAt(), "it is loaded for the sweep")
 	r.pass(time.Minute + time.Second)
-	require.Zero(t, store.Count(rows.SpaceClaims, r.UID)+store.Count(rows.SpaceLapses, r.UID))
+	require.Zero(t, store.Count(rows.SpaceClaims, r.UID)+store.Count(rows.SpaceClaimExpiries, r.UID))
 	require.Empty(t, uniqueFindings(t, r.Runner), "their bytes no longer count")
 	r.pass(11 * time.Minute)
 	require.Zero(t, store.Count(rows.SpaceIDs, r.UID))
@@ -115,11 +115,11 @@ func TestUnique_aRepairRebuildsTheIndex(t *testing.T) {
 	running := r.pollNow(1)[0]
 	held := r.AddBy(again, nil, withValue("v"))
 	r.rest()
-	// The completion is stored, but the index and the lapse that would release the successor are lost.
+	// The completion is stored, but the index and the claim expiry that would release the successor are lost.
 	r.Call(partitiontest.Settle(running), nil)
 	r.Crash(1)
 	require.NoError(t, r.Queue.Store.DeleteRange(rows.SpaceClaims, nil, rows.UIDEnd(r.UID)))
-	require.NoError(t, r.Queue.Store.DeleteRange(rows.SpaceLapses, nil, rows.UIDEnd(r.UID)))
+	require.NoError(t, r.Queue.Store.DeleteRange(rows.SpaceClaimExpiries, nil, rows.UIDEnd(r.UID)))
 	require.Len(t, uniqueFindings(t, r.Runner), 3)
 	require.Empty(t, uniqueFindings(t, r.Runner))
 	r.Crash(0)

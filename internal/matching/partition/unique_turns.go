@@ -10,7 +10,7 @@ import (
 // round decides which one runs next, and which are superseded. Package unique has the rules.
 
 // takeTurns brings the tasks with the value of ref in line with the rules. A round must be deciding, and have read them.
-// lapsed says that a lapse has asked for it, and not an add.
+// lapsed says that a claim expiry has asked for it, and not an add.
 func (c *Partition) takeTurns(b *Batch, ref taskRef, lapsed bool) {
 	name := ref.constraints.UniqueName()
 	claims := c.unique.round.values[name].claims.Live(c.uniqueNow())
@@ -29,7 +29,7 @@ func (c *Partition) takeTurns(b *Batch, ref taskRef, lapsed bool) {
 			t = found.StoredTask
 		} else {
 			// The task has changed since the read, so the next round tries again.
-			c.putLapse(b, rows.Lapse{At: c.time(), ClaimRef: claims[i].ClaimRef})
+			c.putClaimExpiry(b, rows.ClaimExpiry{At: c.time(), ClaimRef: claims[i].ClaimRef})
 			return
 		}
 		ids[seq], stored[seq], all = claims[i].Task.ID, &t, append(all, t)
@@ -84,12 +84,12 @@ func (c *Partition) giveTurn(b *Batch, t *waitingTask) {
 // that task later, so a redrive would let them win.
 func (c *Partition) outliveDead(b *Batch, t taskRef) {
 	if t.constraints.Has(rows.FlagLatest) && c.m.Counts.Dead > 0 && c.m.Tagged {
-		c.putLapse(b, rows.Lapse{At: c.time(), ClaimRef: claimOf(t, rows.ClaimCompleted).ClaimRef, Heir: t.id, Age: unique.Age(t.seq, t.constraints)})
+		c.putClaimExpiry(b, rows.ClaimExpiry{At: c.time(), ClaimRef: claimOf(t, rows.ClaimCompleted).ClaimRef, Heir: t.id, Age: unique.Age(t.seq, t.constraints)})
 	}
 }
 
-// supersedeDead carries out such a lapse. It stays until a read finds nothing left to do.
-func (c *Partition) supersedeDead(l rows.Lapse) {
+// supersedeDead carries out such a claim expiry. It stays until a read finds nothing left to do.
+func (c *Partition) supersedeDead(l rows.ClaimExpiry) {
 	r, again := c.unique.round, false
 	for _, t := range r.dead[l.Name] {
 		if unique.Age(t.Seq, t.Constraints) < l.Age {
@@ -99,9 +99,9 @@ func (c *Partition) supersedeDead(l rows.Lapse) {
 		}
 	}
 	if again {
-		c.unique.lapses.Next = min(c.unique.lapses.Next, l.At)
+		c.unique.claimExpiries.Next = min(c.unique.claimExpiries.Next, l.At)
 	} else {
-		c.open().DeleteLapse(c.m.UID, l)
+		c.open().DeleteClaimExpiry(c.m.UID, l)
 	}
 }
 

@@ -12,10 +12,10 @@ import (
 // A watch is written before its dependent, whose add may then be refused, merged or cut short. So a watch alone never lets
 // outdated content run: the task is held until the job VerifyWatches has found a dependent, or has removed all its watches.
 //
-// Only memory knows which tasks are unverified or confirmed. But a task that is held for this always has a stored lapse,
+// Only memory knows which tasks are unverified or confirmed. But a task that is held for this always has a stored claim expiry,
 // which makes the next owner decide anew.
 
-// verifyAgain is the longest time until that lapse is due.
+// verifyAgain is the longest time until that claim expiry is due.
 const verifyAgain = int64(time.Second)
 
 // holdToVerify holds a waiting task until its watches are verified.
@@ -23,7 +23,7 @@ func (c *Partition) holdToVerify(b *Batch, t *rows.StoredTask) {
 	c.holdForValue(b, t)
 	// With a rounded time, all rounds until then write the same row.
 	at := (c.time()/verifyAgain + 1) * verifyAgain
-	c.putLapse(b, rows.Lapse{At: at, ClaimRef: claimOf(refOf(t), rows.ClaimLive).ClaimRef})
+	c.putClaimExpiry(b, rows.ClaimExpiry{At: at, ClaimRef: claimOf(refOf(t), rows.ClaimLive).ClaimRef})
 	if c.watches.unverified == nil {
 		c.watches.unverified = map[uint64]taskRef{}
 		c.watches.confirmed = map[uint64]bool{}

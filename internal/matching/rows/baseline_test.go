@@ -126,10 +126,10 @@ var writes = map[string]func(*Batch){
 	"claim": func(b *Batch) {
 		c := &Claim{ClaimRef{UniqueName{Key: "key", Value: "value"}, ClaimDead, 2}, Original{sampleID, 3}, true, 4, 5e9, 0, 0}
 		b.PutClaim(1, c)
-		b.PutLapse(1, c.WindowLapse())
+		b.PutClaimExpiry(1, c.WindowExpiry())
 	},
 	"lapse of a completed task": func(b *Batch) {
-		b.PutLapse(1, Lapse{At: 2, ClaimRef: ClaimRef{UniqueName{Value: "value"}, ClaimCompleted, 3}, Heir: sampleID, Age: 4})
+		b.PutClaimExpiry(1, ClaimExpiry{At: 2, ClaimRef: ClaimRef{UniqueName{Value: "value"}, ClaimCompleted, 3}, Heir: sampleID, Age: 4})
 	},
 	"outbox": func(b *Batch) {
 		b.PutLane(1, TaskLane("queue"), 2)

@@ -279,9 +279,9 @@ func (c *Census) Correct(key string, stored []byte, now int64) (m Meta, findings
 		m.Kept = KeptCounts{c.Kept, c.KeptBodyBytes, [KeptLanes]int64{1, 1, min(c.ExtraBytes, 1)}, c.ExtraBytes}
 	}
 	m.LastArchived = max(m.LastArchived, c.LastArchived)
-	if c.FirstChore != 0 && (m.FirstChore == 0 || m.FirstChore > c.FirstChore) {
+	if c.FirstChore != 0 && (m.FirstJournalTimer == 0 || m.FirstJournalTimer > c.FirstChore) {
 		report("it hides waits that have to end, or journals that have to be removed")
-		m.FirstChore = c.FirstChore
+		m.FirstJournalTimer = c.FirstChore
 	}
 	m.Tagged = m.Tagged || c.Kept+c.Checkpoints > 0 || c.FirstChore != 0
 	return m, findings

@@ -11,9 +11,9 @@ func (c *checker) journal(key, _ []byte) {
 	const partAt = 8 + 1 + 8
 	switch {
 	case c.handlerRow(key):
-	case len(key) > 8 && key[8] == journalChores:
-		if chore := new(Chore); c.intact(chore, "") {
-			c.countChore(chore)
+	case len(key) > 8 && key[8] == journalTimers:
+		if timer := new(JournalTimer); c.intact(timer, "") {
+			c.countJournalTimer(timer)
 		}
 	case len(key) <= partAt || key[8] != journalTasks:
 		c.intact(&Gathered{}, "")
@@ -42,8 +42,8 @@ func (c *checker) journal(key, _ []byte) {
 	}
 }
 
-func (c *checker) countChore(chore *Chore) {
-	c.Census.FirstChore = min(cmp.Or(c.Census.FirstChore, chore.At), chore.At)
+func (c *checker) countJournalTimer(timer *JournalTimer) {
+	c.Census.FirstChore = min(cmp.Or(c.Census.FirstChore, timer.At), timer.At)
 }
 
 func (c *checker) step() {
@@ -103,10 +103,10 @@ func (c *checker) suspended(seq uint64, h *Held) {
 	if !h.Suspended() {
 		return
 	}
-	if chore := h.Chore(seq); !bytes.Equal(c.get(chore.Key(c.UID)), Encode(chore)) {
+	if timer := h.JournalTimer(seq); !bytes.Equal(c.get(timer.Key(c.UID)), Encode(timer)) {
 		c.report("the task's wait would never end", "rebuild the index")
-		c.put(chore)
-		c.countChore(chore)
+		c.put(timer)
+		c.countJournalTimer(timer)
 	}
 }
 

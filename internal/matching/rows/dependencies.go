@@ -195,9 +195,9 @@ func readDependencies(v View, uid uint64) (l Dependencies, err error) {
 }
 
 // countBlocked counts the tasks that are held Aside.
-func countBlocked(v View, uid uint64, lapses Lapses) (n int64, err error) {
+func countBlocked(v View, uid uint64, claimExpiries ClaimExpiries) (n int64, err error) {
 	// Without dependents or turns, the held tasks need not be read. There may be millions that wait for their keys.
-	if some, err := anyRow(v, SpaceWaits, waitsKey(uid, kindWait, 0), waitsKey(uid, kindEdge, 0)); !some && !lapses.RunAgain || err != nil {
+	if some, err := anyRow(v, SpaceWaits, waitsKey(uid, kindWait, 0), waitsKey(uid, kindEdge, 0)); !some && !claimExpiries.RunAgain || err != nil {
 		return 0, err
 	}
 	err = v.Scan(SpaceHeld, appendSeqKey(nil, uid, 0), UIDEnd(uid), false, func(_, value []byte) bool {

@@ -17,11 +17,11 @@ import (
 //	uid 0 seq 4 hash         SentMessage
 //	uid 0 seq 5 slot         SentSlot
 //	uid 0 seq 6              RewindTo
-//	uid 1 time seq kind      Chore
+//	uid 1 time seq kind      JournalTimer
 //	uid 2 seq                Gathered: a task here for which a caller waits
 const (
 	journalTasks = iota
-	journalChores
+	journalTimers
 	journalGathered
 )
 
@@ -262,31 +262,33 @@ func (c *LogChunk) Lines() (lines []LogLine) {
 	return lines
 }
 
-// ChoreKind says what a chore is for. The numbers are on disk.
-type ChoreKind uint8
+// JournalTimerKind says what a journal timer is for. The numbers are on disk.
+type JournalTimerKind uint8
 
-// The kinds of chores.
+// The kinds of journal timers.
 const (
-	ChoreResume ChoreKind = iota + 1 // lets a suspended task go on
-	ChoreCancel                      // cancels the children of a task that has ended
-	ChoreRemove                      // deletes the journal and the log of such a task
+	TimerResume JournalTimerKind = iota + 1 // lets a suspended task go on
+	TimerCancel                             // cancels the children of a task that has ended
+	TimerRemove                             // deletes the journal and the log of such a task
 )
 
-// Chore is something that has to be done about a journal at a time of the partition's clock.
-type Chore struct {
+// JournalTimer is something that has to be done about a journal at a time of the partition's clock.
+type JournalTimer struct {
 	At   int64
 	Seq  uint64
-	Kind ChoreKind
+	Kind JournalTimerKind
 }
 
-func (c *Chore) Fields() []any { return []any{&c.At, &c.Seq, (*uint8)(&c.Kind)} }
+func (c *JournalTimer) Fields() []any { return []any{&c.At, &c.Seq, (*uint8)(&c.Kind)} }
 
-func (c *Chore) Key(uid uint64) (keyspace.Space, []byte) {
-	return SpaceJournals, append(binary.BigEndian.AppendUint64(waitsKey(uid, journalChores, uint64(c.At)), c.Seq), byte(c.Kind))
+func (c *JournalTimer) Key(uid uint64) (keyspace.Space, []byte) {
+	return SpaceJournals, append(binary.BigEndian.AppendUint64(waitsKey(uid, journalTimers, uint64(c.At)), c.Seq), byte(c.Kind))
 }
 
-// Chore returns the chore of task seq, which is Suspended.
-func (h *Held) Chore(seq uint64) *Chore { return &Chore{h.At &^ OwnTime, seq, ChoreResume} }
+// JournalTimer returns the journal timer of task seq, which is Suspended.
+func (h *Held) JournalTimer(seq uint64) *JournalTimer {
+	return &JournalTimer{h.At &^ OwnTime, seq, TimerResume}
+}
 
 // JournalKeys returns the keys of up to limit rows of a task's journal and log.
 func JournalKeys(v View, uid, seq uint64, limit int) (keys [][]byte, err error) {

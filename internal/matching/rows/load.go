@@ -18,15 +18,15 @@ type Loaded struct {
 	// Stopping are the leases of cancelled tasks that may still be running.
 	Stopping []StoredLease
 	// LastID is the highest task id that is stored. Any higher id must be new.
-	LastID       routing.TaskID
-	Passes       []StoredPass
-	Keys         []StoredKey
-	Lapses       Lapses
-	Dependencies Dependencies
-	Time         TimeNote
-	Limit        Allowances
-	PendingWork  PendingWork
-	Schedules    []*Schedule
+	LastID        routing.TaskID
+	Passes        []StoredPass
+	Keys          []StoredKey
+	ClaimExpiries ClaimExpiries
+	Dependencies  Dependencies
+	Time          TimeNote
+	Limit         Allowances
+	PendingWork   PendingWork
+	Schedules     []*Schedule
 	// Checkpoints has the size of each checkpoint, by the sequence number of its task.
 	Checkpoints map[uint64]int32
 	Suspects    map[uint64]Suspicion
@@ -48,7 +48,7 @@ type StoredLease struct {
 
 // Empty is what Load finds of a partition that has no rows but its meta row.
 func Empty(m Meta) Loaded {
-	return Loaded{Meta: m, NoTimers: true, FirstExpiry: Never, Lapses: Lapses{Next: Never}, Limit: Allowances{Report: allowance.Report{UID: m.UID}}}
+	return Loaded{Meta: m, NoTimers: true, FirstExpiry: Never, ClaimExpiries: ClaimExpiries{Next: Never}, Limit: Allowances{Report: allowance.Report{UID: m.UID}}}
 }
 
 // Load reads what an owner needs besides the meta row m, which it received when it took the partition. v must be newer
@@ -80,11 +80,11 @@ func Load(v View, m Meta) (Loaded, error) {
 	if l.Keys, err = readKeys(v, uid); err != nil {
 		return l, err
 	}
-	if l.Lapses, err = readLapses(v, uid); err != nil {
+	if l.ClaimExpiries, err = readClaimExpiries(v, uid); err != nil {
 		return l, err
 	}
 	if !m.Tagged && m.Counts.Held > 0 {
-		if l.Meta.Blocked, err = countBlocked(v, uid, l.Lapses); err != nil {
+		if l.Meta.Blocked, err = countBlocked(v, uid, l.ClaimExpiries); err != nil {
 			return l, err
 		}
 	}

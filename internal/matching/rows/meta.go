@@ -52,8 +52,8 @@ type Meta struct {
 	// These need feature.Fourth. Suspects says that the space of that name has rows, and ExpiringHandled that a task with a
 	// failure handler or a waiting caller may have a time to live.
 	Suspects, ExpiringHandled bool
-	// FirstChore is a lower bound of the times of all Chores, or 0 if there are none. It needs feature.Steps.
-	FirstChore int64
+	// FirstJournalTimer is a lower bound of the times of all Journal timers, or 0 if there are none. It needs feature.Steps.
+	FirstJournalTimer int64
 	// These need feature.History. No task after LastArchived has an archive. StatsHour is the hour in which statistics were last
 	// written, or 0.
 	LastArchived uint64
@@ -211,7 +211,7 @@ const (
 	metaTagCheckpoints
 	metaTagSuspects
 	metaTagExpiringHandled
-	metaTagFirstChore
+	metaTagFirstJournalTimer
 	metaTagLastArchived
 	metaTagStatsHour
 )
@@ -321,8 +321,8 @@ func (m *Meta) appendTagged(b []byte) []byte {
 	if m.ExpiringHandled {
 		b = appendExtension(b, metaTagExpiringHandled, value)
 	}
-	if m.FirstChore != 0 {
-		b = appendExtension(b, metaTagFirstChore, binary.AppendVarint(value, m.FirstChore))
+	if m.FirstJournalTimer != 0 {
+		b = appendExtension(b, metaTagFirstJournalTimer, binary.AppendVarint(value, m.FirstJournalTimer))
 	}
 	if m.LastArchived != 0 {
 		b = appendExtension(b, metaTagLastArchived, binary.AppendUvarint(value, m.LastArchived))
@@ -416,8 +416,8 @@ func (m *Meta) readTagged(r *Reader) bool {
 			m.Suspects = true
 		case metaTagExpiringHandled:
 			m.ExpiringHandled = true
-		case metaTagFirstChore:
-			m.FirstChore = in.varint()
+		case metaTagFirstJournalTimer:
+			m.FirstJournalTimer = in.varint()
 		case metaTagLastArchived:
 			m.LastArchived = in.uvarint()
 		case metaTagStatsHour:

@@ -10,35 +10,35 @@ import (
 
 // Spaces of the store that belong to this package; doc.go has their keys and values.
 const (
-	SpaceQueues    = keyspace.Queues
-	SpaceMeta      = keyspace.Meta
-	SpaceBacklog   = keyspace.Backlog
-	SpaceDeferred  = keyspace.Deferred
-	SpaceTimers    = keyspace.Timers
-	SpaceWhen      = keyspace.When
-	SpaceLeases    = keyspace.Leases
-	SpaceIDs       = keyspace.IDs
-	SpaceDead      = keyspace.Dead
-	SpaceEnded     = keyspace.Ended
-	SpacePasses    = keyspace.Passes
-	SpaceClock     = keyspace.Clock
-	SpaceExpiry    = keyspace.Expiry
-	SpaceLate      = keyspace.Late
-	SpaceHeld      = keyspace.Held
-	SpaceKeys      = keyspace.Keys
-	SpaceClaims    = keyspace.Claims
-	SpaceLapses    = keyspace.Lapses
-	SpaceLines     = keyspace.Lines
-	SpaceOutbox    = keyspace.Outbox
-	SpaceReceipts  = keyspace.Receipts
-	SpaceAlarms    = keyspace.Alarms
-	SpaceSchedules = keyspace.Schedules
-	SpaceFires     = keyspace.Fires
-	SpaceWaits     = keyspace.Waits
-	SpaceWatches   = keyspace.Watches
-	SpaceOutcomes  = keyspace.Outcomes
-	SpaceAttempts  = keyspace.Attempts
-	SpaceStopping  = keyspace.Stopping
+	SpaceQueues        = keyspace.Queues
+	SpaceMeta          = keyspace.Meta
+	SpaceBacklog       = keyspace.Backlog
+	SpaceDeferred      = keyspace.Deferred
+	SpaceTimers        = keyspace.Timers
+	SpaceWhen          = keyspace.When
+	SpaceLeases        = keyspace.Leases
+	SpaceIDs           = keyspace.IDs
+	SpaceDead          = keyspace.Dead
+	SpaceEnded         = keyspace.Ended
+	SpacePasses        = keyspace.Passes
+	SpaceClock         = keyspace.Clock
+	SpaceExpiry        = keyspace.Expiry
+	SpaceLate          = keyspace.Late
+	SpaceHeld          = keyspace.Held
+	SpaceKeys          = keyspace.Keys
+	SpaceClaims        = keyspace.Claims
+	SpaceClaimExpiries = keyspace.ClaimExpiries
+	SpaceLines         = keyspace.Lines
+	SpaceOutbox        = keyspace.Outbox
+	SpaceReceipts      = keyspace.Receipts
+	SpaceAlarms        = keyspace.Alarms
+	SpaceSchedules     = keyspace.Schedules
+	SpaceFires         = keyspace.Fires
+	SpaceWaits         = keyspace.Waits
+	SpaceWatches       = keyspace.Watches
+	SpaceOutcomes      = keyspace.Outcomes
+	SpaceAttempts      = keyspace.Attempts
+	SpaceStopping      = keyspace.Stopping
 
 	SpaceOperations = keyspace.Operations
 	SpaceSuspects   = keyspace.Suspects
@@ -76,7 +76,7 @@ var spaces = []struct {
 	{"attempts", SpaceAttempts, (*checker).attempt},
 	{"ids", SpaceIDs, (*checker).id},
 	{"claims", SpaceClaims, (*checker).claim},
-	{"lapses", SpaceLapses, (*checker).lapse},
+	{"lapses", SpaceClaimExpiries, (*checker).claimExpiry},
 	{"outcomes", SpaceOutcomes, (*checker).outcome},
 	{"watches", SpaceWatches, (*checker).watch},
 	{"lines", SpaceLines, (*checker).line},

@@ -277,7 +277,7 @@ func (h *Held) Aside() bool {
 	return h.Reasons&(HeldByDependency|HeldByValue|HeldByHandler) != 0 || h.Suspended()
 }
 
-// Suspended reports whether the task's journal decides when it goes on. It then has a Chore at h.At.
+// Suspended reports whether the task's journal decides when it goes on. It then has a JournalTimer at h.At.
 func (h *Held) Suspended() bool { return h.Reasons&(HeldByWait|HeldToRewind) != 0 }
 
 // Append appends the stored form of h.

@@ -32,7 +32,7 @@ const (
 	ClaimWindow
 	// ClaimDead never counts. It keeps the value at this partition, where a redrive would make it count again.
 	ClaimDead
-	// ClaimCompleted occurs only in lapses.
+	// ClaimCompleted occurs only in claim expiries.
 	ClaimCompleted
 )
 
@@ -148,7 +148,7 @@ func ReadClaims(v View, uid uint64, name UniqueName, now int64, limit int) (clai
 			if bad = c.decode(key, value); c.Kind == ClaimLive {
 				left--
 			}
-			// A closed window keeps its row until its lapse has been handled.
+			// A closed window keeps its row until its claim expiry has been handled.
 			if more = left < 0; !more && (c.Kind == ClaimLive || c.Until > now || c.Grace != 0) {
 				claims = append(claims, c)
 			}
@@ -218,10 +218,10 @@ func ClaimedNames(v View, uid uint64, from []byte, limit int, fn func(UniqueName
 	return next, err
 }
 
-// Lapse is a row of the space lapses: work that the end of a claim leaves to do. A window has to be deleted, and a live
+// ClaimExpiry is a row of the space claim expiries: work that the end of a claim leaves to do. A window has to be deleted, and a live
 // task may have others of its value that are held for it. With ClaimCompleted, which needs feature.Superseding, a task
 // was completed, and supersedes the dead ones that have older content.
-type Lapse struct {
+type ClaimExpiry struct {
 	At int64 // on the partition's clock
 	ClaimRef
 	// Heir and Age are those of the completed task.
@@ -229,49 +229,51 @@ type Lapse struct {
 	Age  uint64
 }
 
-// RunAgainMark is a lapse that never comes due. It records that the partition has held a task to run again. Without
-// it, the end of a task needs no lapse.
-var RunAgainMark = Lapse{At: math.MaxInt64}
+// RunAgainMark is a claim expiry that never comes due. It records that the partition has held a task to run again. Without
+// it, the end of a task needs no claim expiry.
+var RunAgainMark = ClaimExpiry{At: math.MaxInt64}
 
-// WindowLapse returns the lapse of a window. The windows that close within one second are deleted together.
-func (c *Claim) WindowLapse() Lapse {
-	l := Lapse{At: c.Until - c.Until%1e9 + 1e9, ClaimRef: c.ClaimRef}
+// WindowExpiry returns the claim expiry of a window. The windows that close within one second are deleted together.
+func (c *Claim) WindowExpiry() ClaimExpiry {
+	l := ClaimExpiry{At: c.Until - c.Until%1e9 + 1e9, ClaimRef: c.ClaimRef}
 	if c.Grace != 0 {
 		l.At++ // This marks it, so that all other windows can be deleted unread.
 	}
 	return l
 }
 
-// EndsGrace reports whether the lapse is that of a window with a Claim.Grace, which may be extended.
-func (l Lapse) EndsGrace() bool { return l.Kind == ClaimWindow && l.At%1e9 == 1 }
+// EndsGrace reports whether the claim expiry is that of a window with a Claim.Grace, which may be extended.
+func (l ClaimExpiry) EndsGrace() bool { return l.Kind == ClaimWindow && l.At%1e9 == 1 }
 
-// WindowBytes returns about how much the two rows of a window take. They are part of Meta.Bytes for as long as the lapse
+// WindowBytes returns about how much the two rows of a window take. They are part of Meta.Bytes for as long as the claim expiry
 // is stored, which is until the window closes, however its task has ended.
 func (n UniqueName) WindowBytes() int { return 2*(len(n.Key)+len(n.Value)) + 100 }
 
-func (l Lapse) key(uid uint64) []byte { return l.append(appendSeqKey(nil, uid, uint64(l.At))) }
+func (l ClaimExpiry) key(uid uint64) []byte { return l.append(appendSeqKey(nil, uid, uint64(l.At))) }
 
-// PutLapse writes a lapse.
-func (b *Batch) PutLapse(uid uint64, l Lapse) {
+// PutClaimExpiry writes a claim expiry.
+func (b *Batch) PutClaimExpiry(uid uint64, l ClaimExpiry) {
 	// Mostly the key says everything, but a change without a value would be a deletion.
 	value := []byte{FormatV1}
 	if l.Kind == ClaimCompleted {
 		value = Original{l.Heir, l.Age}.append(value)
 	}
-	b.Change(Change{SpaceLapses, l.key(uid), value})
+	b.Change(Change{SpaceClaimExpiries, l.key(uid), value})
 }
 
-// DeleteLapse deletes a lapse.
-func (b *Batch) DeleteLapse(uid uint64, l Lapse) { b.Change(Change{SpaceLapses, l.key(uid), nil}) }
+// DeleteClaimExpiry deletes a claim expiry.
+func (b *Batch) DeleteClaimExpiry(uid uint64, l ClaimExpiry) {
+	b.Change(Change{SpaceClaimExpiries, l.key(uid), nil})
+}
 
-// DueLapses returns up to limit lapses whose times are between from and now, and the time of the next one, or
+// DueClaimExpiries returns up to limit claim expiries whose times are between from and now, and the time of the next one, or
 // math.MaxInt64. Starting at from avoids the tombstones of those that are done.
-func DueLapses(v View, uid uint64, from, now int64, limit int) (due []Lapse, next int64, err error) {
+func DueClaimExpiries(v View, uid uint64, from, now int64, limit int) (due []ClaimExpiry, next int64, err error) {
 	next = math.MaxInt64
 	var bad error
-	err = v.Scan(SpaceLapses, appendSeqKey(nil, uid, uint64(from)), UIDEnd(uid), false, func(key, value []byte) bool {
+	err = v.Scan(SpaceClaimExpiries, appendSeqKey(nil, uid, uint64(from)), UIDEnd(uid), false, func(key, value []byte) bool {
 		r, in := Reader{Rest: key[8:]}, Reader{Rest: value}
-		l, version := Lapse{At: int64(r.U64())}, in.Byte()
+		l, version := ClaimExpiry{At: int64(r.U64())}, in.Byte()
 		if l.read(&r); l.Kind == ClaimCompleted {
 			var heir Original
 			heir.read(&in)
@@ -289,22 +291,22 @@ func DueLapses(v View, uid uint64, from, now int64, limit int) (due []Lapse, nex
 	return due, next, cmp.Or(err, bad)
 }
 
-// Lapses is what a new owner needs to know about the space lapses.
-type Lapses struct {
-	Next     int64 // no lapse is earlier
+// ClaimExpiries is what a new owner needs to know about the space claim expiries.
+type ClaimExpiries struct {
+	Next     int64 // no claim expiry is earlier
 	RunAgain bool  // see RunAgainMark
 }
 
-func readLapses(v View, uid uint64) (l Lapses, err error) {
+func readClaimExpiries(v View, uid uint64) (l ClaimExpiries, err error) {
 	// With a limit of 0, loading takes the same time however many windows are open.
-	if _, l.Next, err = DueLapses(v, uid, 0, 0, 0); err == nil {
-		_, l.RunAgain, err = v.Get(SpaceLapses, RunAgainMark.key(uid))
+	if _, l.Next, err = DueClaimExpiries(v, uid, 0, 0, 0); err == nil {
+		_, l.RunAgain, err = v.Get(SpaceClaimExpiries, RunAgainMark.key(uid))
 	}
 	return l, err
 }
 
 // The rules for the index of unique values. A claim without its task would swallow every add with its value, a task
-// without its claim would let duplicates in, and a lost lapse would leave a window or a held task behind for good.
+// without its claim would let duplicates in, and a lost claim expiry would leave a window or a held task behind for good.
 
 // Get implements View, with the remedies of this page.
 func (c *checker) Get(space keyspace.Space, key []byte) ([]byte, bool, error) {
@@ -346,15 +348,15 @@ func (c *checker) claimed(id routing.TaskID) {
 		c.set(SpaceClaims, key, want.value())
 	}
 	if f.Held.Reasons&HeldByValue != 0 {
-		c.needLapse(RunAgainMark, "nothing records that a task waits to run again")
+		c.needClaimExpiry(RunAgainMark, "nothing records that a task waits to run again")
 		if !f.Blocked() && !c.awaited(want.ClaimRef) {
-			// A lapse at time 0 is due at once, so the next owner releases the task in the usual way.
-			c.needLapse(Lapse{ClaimRef: want.ClaimRef}, fmt.Sprintf("task %v waits to run again after a task that has ended", id))
+			// A claim expiry at time 0 is due at once, so the next owner releases the task in the usual way.
+			c.needClaimExpiry(ClaimExpiry{ClaimRef: want.ClaimRef}, fmt.Sprintf("task %v waits to run again after a task that has ended", id))
 		}
 	}
 }
 
-// awaited reports whether another task of its value, or the lapse of one, is going to release a held task.
+// awaited reports whether another task of its value, or the claim expiry of one, is going to release a held task.
 func (c *checker) awaited(held ClaimRef) (found bool) {
 	from, to := ClaimRef{held.Name, ClaimLive, 0}, ClaimRef{held.Name, ClaimWindow, 0}
 	err := c.Scan(SpaceClaims, from.key(c.UID), to.key(c.UID), false, func(key, _ []byte) bool {
@@ -369,9 +371,9 @@ func (c *checker) awaited(held ClaimRef) (found bool) {
 	if slices.ContainsFunc(stopping, func(l StoredLease) bool { return l.Constraints != nil && l.Constraints.UniqueName() == held.Name }) {
 		return true
 	}
-	// Such a lapse is due, so it is among the first. If it is missed, a second one does no harm.
-	due, _, err := DueLapses(c, c.UID, 0, RunAgainMark.At, 4096)
-	// A damaged lapse gets a finding of its own, and must not stop the check.
+	// Such a claim expiry is due, so it is among the first. If it is missed, a second one does no harm.
+	due, _, err := DueClaimExpiries(c, c.UID, 0, RunAgainMark.At, 4096)
+	// A damaged claim expiry gets a finding of its own, and must not stop the check.
 	if !errors.Is(err, ErrCorrupt) {
 		c.err = cmp.Or(c.err, err)
 	}
@@ -381,10 +383,10 @@ func (c *checker) awaited(held ClaimRef) (found bool) {
 	return found
 }
 
-func (c *checker) needLapse(l Lapse, problem string) {
-	if key := l.key(c.UID); c.get(SpaceLapses, key) == nil {
+func (c *checker) needClaimExpiry(l ClaimExpiry, problem string) {
+	if key := l.key(c.UID); c.get(SpaceClaimExpiries, key) == nil {
 		c.report(problem, "rebuild the index")
-		c.set(SpaceLapses, key, []byte{FormatV1})
+		c.set(SpaceClaimExpiries, key, []byte{FormatV1})
 	}
 }
 
@@ -395,16 +397,16 @@ func (c *checker) claim(key, value []byte) {
 	} else if got.Kind == ClaimWindow {
 		// A window may be the last trace of its task's number.
 		c.seqOf(key, len(key))
-		c.needLapse(got.WindowLapse(), "the window would never be deleted")
+		c.needClaimExpiry(got.WindowExpiry(), "the window would never be deleted")
 	} else if _, want, ok := c.claimOf(got.Task.ID); !ok || want.ClaimRef != got.ClaimRef {
 		// If the task exists and needs another claim, the check of its body writes that one.
 		c.discard("the unique value leads to no task")
 	}
 }
 
-func (c *checker) lapse(key, value []byte) {
+func (c *checker) claimExpiry(key, value []byte) {
 	// Using the owner's own reader means that a row which passes here cannot keep the partition from loading.
-	if found, _, err := DueLapses(oneRow{key, value}, c.UID, 0, RunAgainMark.At, 1); err != nil || found[0].At < 0 {
+	if found, _, err := DueClaimExpiries(oneRow{key, value}, c.UID, 0, RunAgainMark.At, 1); err != nil || found[0].At < 0 {
 		c.discard("the row cannot be read")
 	} else if found[0].Kind == ClaimWindow {
 		c.Census.Bytes += int64(found[0].Name.WindowBytes())

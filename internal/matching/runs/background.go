@@ -13,28 +13,28 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
-// Chores returns the job DoChores.
-func (svc *Service) Chores(p job.Partition) job.Round {
+// FireTimers returns the job FireJournalTimers.
+func (svc *Service) FireTimers(p job.Partition) job.Round {
 	return func(ctx context.Context, _ *uint64) (idle bool, err error) {
 		// The partition starts the job again for as long as something is due.
-		return true, svc.WithPage(ctx, func() error { return svc.doChores(ctx, p) })
+		return true, svc.WithPage(ctx, func() error { return svc.fireDueTimers(ctx, p) })
 	}
 }
 
-// doChores deals with a page of the chores that are due.
-func (svc *Service) doChores(ctx context.Context, p job.Partition) error {
-	review := &partition.ReviewChores{}
+// fireDueTimers deals with a page of the timers that are due.
+func (svc *Service) fireDueTimers(ctx context.Context, p job.Partition) error {
+	review := &partition.ReviewJournalTimers{}
 	if err := p.Request(review); err != nil {
 		return err
 	}
 	var seqs []uint64
 	var next int64
 	now := p.Time()
-	due, err := job.View(ctx, p, func(v *storage.View) (due []*rows.Chore, err error) {
+	due, err := job.View(ctx, p, func(v *storage.View) (due []*rows.JournalTimer, err error) {
 		seqs = nil
 		next = 0
-		err = rows.Each(v, p.UID(), &rows.Chore{At: review.First}, &rows.Chore{At: rows.Never}, func(c *rows.Chore) bool {
-			// A second chore of a task has to see what the first has done.
+		err = rows.Each(v, p.UID(), &rows.JournalTimer{At: review.First}, &rows.JournalTimer{At: rows.Never}, func(c *rows.JournalTimer) bool {
+			// A second timer of a task has to see what the first has done.
 			if c.At > now || len(due) == job.PageRows || slices.Contains(seqs, c.Seq) {
 				next = c.At
 				return false
@@ -49,7 +49,7 @@ func (svc *Service) doChores(ctx context.Context, p job.Partition) error {
 	}
 	_, err = svc.edit(ctx, p, seqs, func(pl *plan) error {
 		for _, c := range due {
-			pl.NextChore = &c.At
+			pl.NextJournalTimer = &c.At
 			if pl.full() {
 				return nil
 			}
@@ -60,7 +60,7 @@ func (svc *Service) doChores(ctx context.Context, p job.Partition) error {
 				return err
 			}
 		}
-		pl.NextChore = &next
+		pl.NextJournalTimer = &next
 		return nil
 	})
 	return err

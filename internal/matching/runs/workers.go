@@ -257,7 +257,7 @@ func (svc *Service) PartitionReadJournal(ctx context.Context, preq *v1.Partition
 	return &v1.PartitionReadJournalResponse{Response: resp}, nil
 }
 
-// refresh ends the waits that are due. While their task is leased, no chore does that.
+// refresh ends the waits that are due. While their task is leased, no timer does that.
 func (svc *Service) refresh(ctx context.Context, at routing.Partition, task leased) error {
 	errs, err := editLeased(ctx, svc, at, []leased{task}, func(r *journal.Run, _ int) error {
 		r.Refresh()

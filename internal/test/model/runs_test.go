@@ -299,7 +299,7 @@ func (s *sagas) checkRows(empty bool) {
 		s.require(err == nil, "the rows of %s: %v", queue, err)
 		for n := range int32(4) {
 			m, _, err := e.StoredMeta(context.Background(), routing.Root("default", queue).Sibling(n))
-			s.require(err == nil && (!empty || (m.Bytes == 0 && m.FirstChore == 0)), "partition %d of %s is left with %+v: %v", n, queue, m, err)
+			s.require(err == nil && (!empty || (m.Bytes == 0 && m.FirstJournalTimer == 0)), "partition %d of %s is left with %+v: %v", n, queue, m, err)
 		}
 	}
 }

@@ -296,7 +296,7 @@ func (t *trial) leftovers() (err error) {
 					continue
 				}
 				if err := v.Scan(space, nil, nil, false, func(key, value []byte) bool {
-					if space == rows.SpaceLapses && binary.BigEndian.Uint64(key[8:]) == uint64(rows.RunAgainMark.At) {
+					if space == rows.SpaceClaimExpiries && binary.BigEndian.Uint64(key[8:]) == uint64(rows.RunAgainMark.At) {
 						return true // one for each partition
 					}
 					if space == rows.SpaceHistory && key[8] == statisticsRow {
