@@ -327,7 +327,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	pollers.Go(func() { w.log.watch(pollCtx, w.client.conn) })
 	if turns := w.jobs.turns; turns != nil {
 		for i, s := range w.sources {
-			pollers.Go(func() { s.poll(pollCtx, turns.Lanes[i]) })
+			pollers.Go(func() { s.poll(pollCtx, turns.Subscriptions[i]) })
 		}
 	} else {
 		for range w.opts.Polls {

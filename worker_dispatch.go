@@ -273,7 +273,7 @@ func (d *dispatch) reserve() order {
 }
 
 // reserveFor is reserve for one of several queues, or for the only one if l is nil.
-func (d *dispatch) reserveFor(l *polling.Lane) order {
+func (d *dispatch) reserveFor(l *polling.Subscription) order {
 	if l == nil {
 		return d.reserve()
 	}
@@ -321,7 +321,7 @@ func (d *dispatch) ask() int {
 
 // deliver ends a reservation and hands over what the poll brought. It returns
 // false, and takes nothing, when the worker stops.
-func (d *dispatch) deliver(l *polling.Lane, reserved int, jobs []Job, now time.Time) bool {
+func (d *dispatch) deliver(l *polling.Subscription, reserved int, jobs []Job, now time.Time) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	batch := jobBatch{jobs: jobs, received: now}
@@ -475,7 +475,7 @@ func (d *dispatch) stop() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.turns != nil && !d.stopping {
-		for _, l := range d.turns.Lanes {
+		for _, l := range d.turns.Subscriptions {
 			close(l.Orders)
 		}
 	}

@@ -22,7 +22,7 @@ import (
 )
 
 // poll fetches tasks until the worker stops. Several of these run at once. l is nil unless the worker has several queues.
-func (s *source) poll(ctx context.Context, l *polling.Lane) {
+func (s *source) poll(ctx context.Context, l *polling.Subscription) {
 	w := s.worker
 	tries := w.client.attempts("poll queue")
 	waits := polling.Wait{Wanted: w.opts.PollWait}

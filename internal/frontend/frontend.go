@@ -77,14 +77,14 @@ type Frontend struct {
 	adminOnly  func(context.Context) error
 	reserved   func(context.Context) bool
 
-	backend  Backend
-	laner    Laner // nil if the backend is none
-	lanes    lanes
-	identify func(context.Context) (*access.Identity, error)
-	audit    func(context.Context, *access.Identity, string, any) func(error)
-	limits   atomic.Pointer[limits]
-	logger   *slog.Logger
-	metrics  *metrics
+	backend     Backend
+	batchRouter BatchRouter // nil if the backend is none
+	batchers    batchers
+	identify    func(context.Context) (*access.Identity, error)
+	audit       func(context.Context, *access.Identity, string, any) func(error)
+	limits      atomic.Pointer[limits]
+	logger      *slog.Logger
+	metrics     *metrics
 
 	requests atomic.Int64
 	polls    atomic.Int64
@@ -115,8 +115,8 @@ func New(o Options) (*Frontend, error) {
 	}
 	f := &Frontend{backend: o.Backend, node: o.Node, storeID: o.StoreID, dev: o.Development, startedAt: time.Now(), level: o.Level, clock: o.Clock,
 		identify: o.Identify, adminOnly: o.AdminOnly, reserved: o.Reserved, audit: o.Audit, logger: o.Logger}
-	f.laner, _ = o.Backend.(Laner)
-	f.lanes.busy = map[laneKey]*lane{}
+	f.batchRouter, _ = o.Backend.(BatchRouter)
+	f.batchers.busy = map[batcherKey]*batcher{}
 	f.SetLimits(o.Limits)
 	if f.namespaces = o.Namespaces; f.namespaces == nil {
 		f.namespaces = v1.UnimplementedNamespaceServiceServer{}

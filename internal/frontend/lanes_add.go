@@ -8,32 +8,32 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
-// waiter is a caller whose goroutine waits for its task to pass a lane.
+// waiter is a caller whose goroutine waits for its task to pass a batcher.
 type waiter struct {
-	rider
+	pendingAdd
 	done    chan struct{}
 	results [1]*v1.AddTasksResponse_Result
 	resp    v1.AddTasksResponse
 	err     error
 }
 
-func (w *waiter) arrive(result *v1.AddTasksResponse_Result, hint *v1.NodeHint, err error) {
+func (w *waiter) deliver(result *v1.AddTasksResponse_Result, hint *v1.NodeHint, err error) {
 	w.results[0] = result
 	w.resp.Hint = hint
 	w.err = err
 	close(w.done)
 }
 
-// addTasks is the backend's AddTasks, by way of a lane if the request has one. ctx has a deadline.
+// addTasks is the backend's AddTasks, by way of a batcher if the request has one. ctx has a deadline.
 func (f *Frontend) addTasks(ctx context.Context, req *v1.AddTasksRequest) (*v1.AddTasksResponse, error) {
-	key, ok := f.laneOf(req)
+	key, ok := f.batcherOf(req)
 	if !ok {
 		return f.backend.AddTasks(ctx, req)
 	}
 	deadline, _ := ctx.Deadline()
 	w := &waiter{done: make(chan struct{})}
-	w.rider = rider{ctx: ctx, deadline: deadline, task: req.Tasks[0], bytes: taskBytes(req.Tasks[0]), arrived: w}
-	f.join(key, &w.rider)
+	w.pendingAdd = pendingAdd{ctx: ctx, deadline: deadline, task: req.Tasks[0], bytes: taskBytes(req.Tasks[0]), receiver: w}
+	f.join(key, &w.pendingAdd)
 	select {
 	case <-w.done:
 	case <-ctx.Done():
@@ -54,8 +54,8 @@ type Add struct {
 		Added(*v1.AddTasksResponse_Result, *v1.NodeHint, error)
 	}
 
-	call  call
-	rider rider
+	call       call
+	pendingAdd pendingAdd
 }
 
 // StartAdd begins a call with one task, which has so much time, or the default for zero. It returns false if the call has to be made
@@ -65,26 +65,26 @@ func (f *Frontend) StartAdd(ctx context.Context, a *Add, timeout time.Duration) 
 	if len(req.Tasks) != 1 || l.address(&req.Namespace, req.Queue) != nil || l.checkTask(req.Tasks[0], now) != nil || giveID(req.Tasks[0]) != nil {
 		return false
 	}
-	key, ok := f.laneOf(req)
+	key, ok := f.batcherOf(req)
 	if !ok {
 		return false
 	}
-	a.rider = rider{ctx: ctx, deadline: now.Add(cmp.Or(timeout, l.RequestTimeout)), task: req.Tasks[0], bytes: taskBytes(req.Tasks[0]), arrived: a}
+	a.pendingAdd = pendingAdd{ctx: ctx, deadline: now.Add(cmp.Or(timeout, l.RequestTimeout)), task: req.Tasks[0], bytes: taskBytes(req.Tasks[0]), receiver: a}
 	a.call = call{f: f, method: mAddTasks, start: now}
 	err := a.call.admit(ctx, req)
 	if err == nil {
 		a.call.items(1)
-		err = a.call.hold(a.rider.bytes)
+		err = a.call.hold(a.pendingAdd.bytes)
 	}
 	if err != nil {
-		a.arrive(nil, nil, err)
+		a.deliver(nil, nil, err)
 	} else {
-		f.join(key, &a.rider)
+		f.join(key, &a.pendingAdd)
 	}
 	return true
 }
 
-func (a *Add) arrive(result *v1.AddTasksResponse_Result, hint *v1.NodeHint, err error) {
+func (a *Add) deliver(result *v1.AddTasksResponse_Result, hint *v1.NodeHint, err error) {
 	a.call.end(&err)
 	a.Caller.Added(result, hint, err)
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
-// turnstile is a backend with lanes, whose requests wait until the test ends them.
+// turnstile is a backend with batchers, whose requests wait until the test ends them.
 type turnstile struct {
 	frontend.Backend
 	requests chan *heldAdd
@@ -28,7 +28,9 @@ type heldAdd struct {
 	end chan error
 }
 
-func (*turnstile) Lane(_, queue string, _ *v1.TaskSpec) (int32, bool) { return 0, queue != "apart" }
+func (*turnstile) BatchPartition(_, queue string, _ *v1.TaskSpec) (int32, bool) {
+	return 0, queue != "apart"
+}
 
 func (b *turnstile) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (*v1.AddTasksResponse, error) {
 	held := &heldAdd{req, ctx, make(chan error)}
@@ -74,11 +76,11 @@ func (p *pendingAdd) Added(r *v1.AddTasksResponse_Result, _ *v1.NodeHint, err er
 
 type beginAdd func(ctx context.Context, queue string, task *v1.TaskSpec) *pendingAdd
 
-// ahead is how many adds go to the backend at once without holding up their lane.
+// ahead is how many adds go to the backend at once without holding up their batcher.
 const ahead = 7
 
-// withLanes runs a test for both ways to add. The lane of the queue "q" is so busy that one more request holds it up.
-func withLanes(t *testing.T, limits func(*api.Limits), test func(*testing.T, *turnstile, beginAdd)) {
+// withBatchers runs a test for both ways to add. The batcher of the queue "q" is so busy that one more request holds it up.
+func withBatchers(t *testing.T, limits func(*api.Limits), test func(*testing.T, *turnstile, beginAdd)) {
 	for name, start := range map[string]bool{"AddTasks": false, "StartAdd": true} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -116,8 +118,8 @@ func withLanes(t *testing.T, limits func(*api.Limits), test func(*testing.T, *tu
 
 func plain() *v1.TaskSpec { return &v1.TaskSpec{Kind: "k"} }
 
-func TestLanes_addsThatArriveDuringARequestShareTheNextOne(t *testing.T) {
-	withLanes(t, func(l *api.Limits) { l.BatchItems = 3 }, func(t *testing.T, b *turnstile, add beginAdd) {
+func TestBatchers_addsThatArriveDuringARequestShareTheNextOne(t *testing.T) {
+	withBatchers(t, func(l *api.Limits) { l.BatchItems = 3 }, func(t *testing.T, b *turnstile, add beginAdd) {
 		var adds []*pendingAdd
 		for range 6 {
 			adds = append(adds, add(t.Context(), "q", plain()))
@@ -142,8 +144,8 @@ func TestLanes_addsThatArriveDuringARequestShareTheNextOne(t *testing.T) {
 	})
 }
 
-func TestLanes_whatCouldHarmOthersGoesAlone(t *testing.T) {
-	withLanes(t, nil, func(t *testing.T, b *turnstile, add beginAdd) {
+func TestBatchers_whatCouldHarmOthersGoesAlone(t *testing.T) {
+	withBatchers(t, nil, func(t *testing.T, b *turnstile, add beginAdd) {
 		ctx := t.Context()
 		add(ctx, "q", plain())
 		add(ctx, "other", plain())
@@ -162,9 +164,9 @@ func TestLanes_whatCouldHarmOthersGoesAlone(t *testing.T) {
 	})
 }
 
-func TestLanes_aRefusedKeyFailsOnlyItsOwnAdd(t *testing.T) {
+func TestBatchers_aRefusedKeyFailsOnlyItsOwnAdd(t *testing.T) {
 	tooManyKeys := reason.New(codes.ResourceExhausted, reason.Overloaded, nil, "too many keys")
-	withLanes(t, nil, func(t *testing.T, b *turnstile, add beginAdd) {
+	withBatchers(t, nil, func(t *testing.T, b *turnstile, add beginAdd) {
 		add(t.Context(), "q", plain())
 		outcomes := map[string]error{"": nil, "known": nil, "new": tooManyKeys}
 		var adds []*pendingAdd
@@ -185,9 +187,9 @@ func TestLanes_aRefusedKeyFailsOnlyItsOwnAdd(t *testing.T) {
 	})
 }
 
-func TestLanes_aFailedRequestFailsAllItsCallers(t *testing.T) {
+func TestBatchers_aFailedRequestFailsAllItsCallers(t *testing.T) {
 	for want, err := range map[string]error{reason.DiskFull: reason.New(codes.ResourceExhausted, reason.DiskFull, nil, "full"), reason.Internal: nil} {
-		withLanes(t, nil, func(t *testing.T, b *turnstile, add beginAdd) {
+		withBatchers(t, nil, func(t *testing.T, b *turnstile, add beginAdd) {
 			add(t.Context(), "q", plain())
 			adds := []*pendingAdd{add(t.Context(), "q", plain()), add(t.Context(), "q", &v1.TaskSpec{Kind: "panic"})}
 			b.arrived()[0].end <- nil
@@ -202,8 +204,8 @@ func TestLanes_aFailedRequestFailsAllItsCallers(t *testing.T) {
 	}
 }
 
-func TestLanes_aStuckRequestGivesWayAndEndsWithItsLastCaller(t *testing.T) {
-	withLanes(t, nil, func(t *testing.T, b *turnstile, add beginAdd) {
+func TestBatchers_aStuckRequestGivesWayAndEndsWithItsLastCaller(t *testing.T) {
+	withBatchers(t, nil, func(t *testing.T, b *turnstile, add beginAdd) {
 		first := add(t.Context(), "q", plain())
 		var leave [3]context.CancelFunc
 		var adds [3]*pendingAdd
@@ -232,8 +234,8 @@ func TestLanes_aStuckRequestGivesWayAndEndsWithItsLastCaller(t *testing.T) {
 	})
 }
 
-func TestLanes_callsInProgressStayLimited(t *testing.T) {
-	withLanes(t, func(l *api.Limits) { l.InFlightRequests = ahead + 2 }, func(t *testing.T, b *turnstile, add beginAdd) {
+func TestBatchers_callsInProgressStayLimited(t *testing.T) {
+	withBatchers(t, func(l *api.Limits) { l.InFlightRequests = ahead + 2 }, func(t *testing.T, b *turnstile, add beginAdd) {
 		add(t.Context(), "q", plain())
 		add(t.Context(), "q", plain())
 		require.Equal(t, reason.Overloaded, reason.Of(add(t.Context(), "q", plain()).err))

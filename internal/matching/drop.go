@@ -75,8 +75,8 @@ func (e *Engine) drop(ctx context.Context, r *runner.Runner, req *v1.DropPartiti
 // request has to be repeated later.
 func (e *Engine) dropRows(ctx context.Context, id routing.Partition, uid, rangeID uint64, young bool, req *v1.DropPartitionRequest) (kept int64, err error) {
 	if !req.GetForce() {
-		if lanes, err := e.StoredLanes(ctx, id); err != nil || len(lanes) > 0 {
-			return int64(len(lanes)), err
+		if streams, err := e.StoredStreams(ctx, id); err != nil || len(streams) > 0 {
+			return int64(len(streams)), err
 		}
 		if req.GetLeaveIds() {
 			if needed, err := e.CountsForOperation(ctx, id); err != nil || needed {

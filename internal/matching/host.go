@@ -22,7 +22,7 @@ func (h *host) Job(j partition.Job) (next job.Round, ended func()) {
 	e, r := h.e, h.Runner
 	switch j.Kind {
 	case partition.SendMessages:
-		next = e.Relay(r, j.Lane)
+		next = e.Relay(r, j.Stream)
 	case partition.SweepReceipts:
 		next = func(ctx context.Context, _ *uint64) (bool, error) { return e.SweepReceipts(ctx, r) }
 	case partition.TrimWaiting, partition.TrimDead, partition.ExpireDead:

@@ -84,18 +84,18 @@ func TestKey_staysWhereItIs_untilItsLastTaskHasEnded(t *testing.T) {
 	addsAt(1, "after its former homes are gone")
 }
 
-func TestKey_sharesALane_onlyIfNoOtherPartitionHasToBeAsked(t *testing.T) {
+func TestKey_sharesABatch_onlyIfNoOtherPartitionHasToBeAsked(t *testing.T) {
 	f := newFixture(t, newStore(t, ""), nil)
 	key := wanderers(1)[0]
 	f.makeQueue("q", 4)
 	f.add("q", tasksOfKeys(key)...)
-	lane, shares := f.Lane("default", "q", tasksOfKeys(key)[0])
+	batcher, shares := f.BatchPartition("default", "q", tasksOfKeys(key)[0])
 	require.True(t, shares)
-	require.EqualValues(t, 3, lane)
+	require.EqualValues(t, 3, batcher)
 
 	f.setPartitionCount("q", 16)
 	f.add("q", tasksOfKeys(key)...)
-	_, shares = f.Lane("default", "q", tasksOfKeys(key)[0])
+	_, shares = f.BatchPartition("default", "q", tasksOfKeys(key)[0])
 	require.False(t, shares)
 }
 

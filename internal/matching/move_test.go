@@ -132,9 +132,9 @@ func (f *fixture) pending(queue string, n int32) rows.PendingWork {
 	return d
 }
 
-func (r *mailRig) awaitLanes(queue string, some bool) {
+func (r *mailRig) awaitStreams(queue string, some bool) {
 	r.Helper()
-	await.True(r, "the outbox has changed", func() bool { return len(r.pending(queue, 0).Lanes) > 0 == some })
+	await.True(r, "the outbox has changed", func() bool { return len(r.pending(queue, 0).Streams) > 0 == some })
 }
 
 // specAt returns a task whose home is partition n of 2.
@@ -251,11 +251,11 @@ func TestOutbox_aTaskComesBackDeadIfItsDestinationIsDeleted(t *testing.T) {
 	s := spec("p")
 	s.Key = "k"
 	r.addDead("q", s)
-	r.awaitLanes("q", true)
+	r.awaitStreams("q", true)
 	_, err := r.DeleteQueue(r.ctx, &v1.DeleteQueueRequest{Namespace: "default", Queue: "dlq"})
 	require.NoError(t, err)
 	r.refuse.Store(nil)
-	r.awaitLanes("q", false)
+	r.awaitStreams("q", false)
 	got := r.get("q", s.GetId())
 	require.Equal(t, []any{v1.TaskState_TASK_STATE_DEAD, "broken", int32(1)}, []any{got.GetState(), got.GetLastError(), got.GetAttempt()})
 	_, err = r.RedriveDeadTasks(r.ctx, &v1.RedriveDeadTasksRequest{Namespace: "default", Queue: "q", All: true})
@@ -287,7 +287,7 @@ func TestOutbox_aLostAnswerRepeatsNothingAlthoughTheDestinationIsRemoved(t *test
 
 	r.restart() // Only its alarm loads the source.
 	r.refuse.Store(nil)
-	r.awaitLanes("q", false)
+	r.awaitStreams("q", false)
 	require.Zero(t, r.describe("dlq").GetCounts().GetReady())
 	r.dropLeft(r.ctx, dlq, muchLater)
 	require.False(t, r.pending("dlq", 1).Receipts)
@@ -346,21 +346,21 @@ func TestOutbox_addsMergeAndACancelWaitsForItsAdd(t *testing.T) {
 	message := func(number uint64, to int32, kind rows.MessageKind, s *v1.TaskSpec) partition.Diverted {
 		id, _ := apierr.ParseUUID(s.GetId())
 		body, _ := proto.Marshal(s)
-		return partition.Diverted{To: rows.OutboxLane{Queue: "to", Partition: to, Tasks: true}, Message: rows.Message{Number: number, Kind: kind, ID: id, Body: body}}
+		return partition.Diverted{To: rows.OutboxStream{Queue: "to", Partition: to, Tasks: true}, Message: rows.Message{Number: number, Kind: kind, ID: id, Body: body}}
 	}
 	cancelled, first, second := specAt(1), spec("1"), spec("2")
 	first.Unique, second.Unique = &v1.Unique{Value: "u"}, &v1.Unique{Value: "u"}
-	var tries atomic.Int32 // of the lane with the cancellation
+	var tries atomic.Int32 // of the stream with the cancellation
 	r.cut(func(req *v1.DeliverMessagesRequest) bool {
 		return tries.Add(1-req.GetPartition()) < 2 && req.GetPartition() == 1
 	})
 	o, err := r.Runner(r.ctx, routing.Root("default", "q"), owner.ToUse)
 	require.NoError(t, err)
-	require.NoError(t, o.Request(&partition.UpdateLane{Lane: rows.TaskLane("to"), Divert: []partition.Diverted{
+	require.NoError(t, o.Request(&partition.UpdateStream{Stream: rows.TaskStream("to"), Divert: []partition.Diverted{
 		message(1, 1, rows.MessageAdd, cancelled), message(2, 0, rows.MessageCancel, cancelled),
 		message(3, rows.Unsorted, rows.MessageAdd, first), message(4, rows.Unsorted, rows.MessageAdd, second),
 	}}))
-	r.awaitLanes("q", false)
+	r.awaitStreams("q", false)
 	require.Equal(t, v1.TaskState_TASK_STATE_CANCELLED, r.get("to", cancelled.GetId()).GetState())
 	require.EqualValues(t, 1, r.describe("to").GetCounts().GetReady())
 }

@@ -7,14 +7,14 @@ import "time"
 // A queue that had tasks lately is busy. It is polled when its turn comes, without waiting, and the poll reserves
 // handlers. A queue that had none is idle. It has a long poll for a single task, which reserves nothing.
 type Turns struct {
-	Lanes  []*Lane
-	Strict bool
+	Subscriptions []*Subscription
+	Strict        bool
 	// clock is the virtual time of start-time fair queuing, in tasks per weight.
 	clock float64
 }
 
-// Lane is the state of one queue.
-type Lane struct {
+// Subscription is the state of one queue.
+type Subscription struct {
 	Rank   int
 	weight float64
 	// next is the virtual time of its next turn.
@@ -33,20 +33,20 @@ type Lane struct {
 // reservationLasts keeps a queue whose node does not answer from holding handlers.
 const reservationLasts = time.Second
 
-// NewTurns returns a lane for each weight, where 0 counts as 1. With strict, their order decides instead.
+// NewTurns returns a subscription for each weight, where 0 counts as 1. With strict, their order decides instead.
 func NewTurns(weights []int, strict bool) *Turns {
 	t := &Turns{Strict: strict}
 	for i, weight := range weights {
-		t.Lanes = append(t.Lanes, &Lane{Rank: i, weight: float64(max(weight, 1)), Orders: make(chan int, 1)})
+		t.Subscriptions = append(t.Subscriptions, &Subscription{Rank: i, weight: float64(max(weight, 1)), Orders: make(chan int, 1)})
 	}
 	return t
 }
 
 // Pick gives the next queue a part of the room. It returns nil if none is to be polled now.
-func (t *Turns) Pick(room int, now time.Time) *Lane {
-	var first *Lane
+func (t *Turns) Pick(room int, now time.Time) *Subscription {
+	var first *Subscription
 	var weights float64
-	for _, l := range t.Lanes {
+	for _, l := range t.Subscriptions {
 		if l.Idle || l.expired {
 			continue
 		}
@@ -73,7 +73,7 @@ func (t *Turns) Pick(room int, now time.Time) *Lane {
 }
 
 // Polled takes the number of tasks that a poll has brought, and returns what it had reserved.
-func (t *Turns) Polled(l *Lane, got int) (reserved int) {
+func (t *Turns) Polled(l *Subscription, got int) (reserved int) {
 	if !l.expired {
 		reserved = l.Asked
 	}
@@ -91,7 +91,7 @@ func (t *Turns) Polled(l *Lane, got int) (reserved int) {
 
 // Expire ends the reservations of polls that take too long, and returns their sum.
 func (t *Turns) Expire(now time.Time) (reserved int) {
-	for _, l := range t.Lanes {
+	for _, l := range t.Subscriptions {
 		if l.Asked > 0 && !l.expired && now.Sub(l.start) > reservationLasts {
 			l.expired = true
 			reserved += l.Asked

@@ -10,7 +10,7 @@ import (
 func TestTurns_aTrickleInTheFirstQueueLeavesRoomForTheNext(t *testing.T) {
 	turns := NewTurns([]int{0, 0}, true)
 	now := time.Now()
-	high, low := turns.Lanes[0], turns.Lanes[1]
+	high, low := turns.Subscriptions[0], turns.Subscriptions[1]
 	require.Same(t, high, turns.Pick(10, now))
 	require.Nil(t, turns.Pick(5, now), "it may have a backlog")
 	require.Equal(t, 10, turns.Polled(high, 1))
@@ -24,7 +24,7 @@ func TestTurns_aQueueThatDoesNotAnswerLosesItsHandlers(t *testing.T) {
 	down := turns.Pick(10, now)
 	require.Zero(t, turns.Expire(now.Add(reservationLasts)))
 	require.Equal(t, 10, turns.Expire(now.Add(2*reservationLasts)))
-	require.Same(t, turns.Lanes[1], turns.Pick(10, now))
+	require.Same(t, turns.Subscriptions[1], turns.Pick(10, now))
 	require.Zero(t, turns.Polled(down, 0))
 }
 
@@ -37,7 +37,7 @@ func TestTurns_anIdleQueueSavesUpNothing(t *testing.T) {
 		turns.Polled(turns.Pick(1, now), 1)
 	}
 	turns.Polled(a, 1)
-	counts := map[*Lane]int{}
+	counts := map[*Subscription]int{}
 	for range 10 {
 		l := turns.Pick(1, now)
 		turns.Polled(l, 1)

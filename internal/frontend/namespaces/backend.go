@@ -75,13 +75,13 @@ func admit[Req, Resp any](ctx context.Context, b *backend, namespace string, nee
 	return next(ctx, req)
 }
 
-// Lane implements frontend.Laner. The requests of a namespace with quotas stay apart, because their connections take turns.
-func (b *backend) Lane(namespace, queue string, task *v1.TaskSpec) (int32, bool) {
-	next, ok := b.Backend.(frontend.Laner)
+// BatchPartition implements frontend.BatchRouter. The requests of a namespace with quotas stay apart, because their connections take turns.
+func (b *backend) BatchPartition(namespace, queue string, task *v1.TaskSpec) (int32, bool) {
+	next, ok := b.Backend.(frontend.BatchRouter)
 	if !ok || b.service.tenants.Load() == nil || b.service.tenant(namespace) != nil {
 		return 0, false
 	}
-	return next.Lane(namespace, queue, task)
+	return next.BatchPartition(namespace, queue, task)
 }
 
 // AddTasks adds as many of the first tasks as the quotas allow. Otherwise a batch that is larger than a quota could

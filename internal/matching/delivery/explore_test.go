@@ -12,8 +12,8 @@ import (
 // Sets of tickets are bit masks.
 type world struct {
 	pending bool   // the source has the message
-	lane    uint8  // for this destination
-	stored  Ticket // in the lane's row
+	stream  uint8  // for this destination
+	stored  Ticket // in the stream's row
 	sender  Sender
 	arrived bool // according to the answer that the sender is about to settle
 	issued  Ticket
@@ -63,11 +63,11 @@ func (x *explorer) source(w world) {
 	t := w.sender.Ticket
 	switch w.sender.Step {
 	case AskForTicket:
-		x.try(w, func(w *world) { w.lane ^= 1 }) // The placement has changed.
+		x.try(w, func(w *world) { w.stream ^= 1 }) // The placement has changed.
 		if w.issued < x.tickets {
 			x.try(w, func(w *world) {
 				w.issued++
-				w.atReceiver(w.lane, func(d Receiver) { d.Issue(w.issued) })
+				w.atReceiver(w.stream, func(d Receiver) { d.Issue(w.issued) })
 				w.sender.Granted(w.issued)
 			})
 		}
@@ -78,9 +78,9 @@ func (x *explorer) source(w world) {
 			}
 		})
 	case Send:
-		x.try(w, func(w *world) { w.to[w.lane].sent |= 1 << t })
+		x.try(w, func(w *world) { w.to[w.stream].sent |= 1 << t })
 	case Inquire:
-		x.try(w, func(w *world) { w.to[w.lane].onlyTickets |= 1 << t })
+		x.try(w, func(w *world) { w.to[w.stream].onlyTickets |= 1 << t })
 	case Settle:
 		x.try(w, func(w *world) { w.pending, w.stored, w.arrived = !w.arrived, 0, false; w.sender.Done() })
 	}
@@ -101,7 +101,7 @@ func (x *explorer) destination(w world, n uint8, t Ticket) {
 		x.try(w, func(w *world) { present(w, 0) })
 	}
 	// An answer arrives. To the source, that of the first request looks like that of a repetition.
-	if s := w.sender; w.lane == n && s.Ticket == t && (s.Step == Send || s.Step == Inquire) {
+	if s := w.sender; w.stream == n && s.Ticket == t && (s.Step == Send || s.Step == Inquire) {
 		x.try(w, func(w *world) {
 			if x.flaw == "an inquiry leaves the ticket valid" || present(w, 0) == Report {
 				w.arrived = to.receipts&bit != 0

@@ -58,8 +58,8 @@ func (l Losses) Look(s Site, limit, maxBytes int) (Losses, error) {
 		return l, err
 	}
 	l.notes = cmp.Or(l.notes, s.NextSeq)
-	lane := rows.NoteLane(l.To.Queue, l.To.Number)
-	page, err := rows.Messages(s.View, s.UID, lane, 0, limit, maxBytes)
+	stream := rows.NoteStream(l.To.Queue, l.To.Number)
+	page, err := rows.Messages(s.View, s.UID, stream, 0, limit, maxBytes)
 	if len(page) == 0 || err != nil {
 		return l, err
 	}
@@ -70,7 +70,7 @@ func (l Losses) Look(s Site, limit, maxBytes int) (Losses, error) {
 		}
 	}
 	if next := page[len(page)-1].Number + 1; next < l.notes {
-		l.Pending, err = rows.HasMessages(s.View, s.UID, lane, next, l.notes)
+		l.Pending, err = rows.HasMessages(s.View, s.UID, stream, next, l.notes)
 	}
 	return l, err
 }

@@ -121,14 +121,14 @@ func (svc *Service) endRegistration(ctx context.Context, p job.Partition, made [
 func (svc *Service) awaitLeaves(ctx context.Context, p job.Partition, undo *partition.PostNotes) {
 	ctx, cancel := context.WithTimeout(ctx, outbox.DeliveryTime)
 	defer cancel()
-	sent := map[rows.OutboxLane]bool{}
+	sent := map[rows.OutboxStream]bool{}
 	for _, n := range undo.Notes {
-		lane := rows.NoteLane(n.To.Queue, n.To.Partition)
-		for pause := pace.Doubling(time.Millisecond, job.LastRetry); n.Verb == depend.Leave && !sent[lane]; {
+		stream := rows.NoteStream(n.To.Queue, n.To.Partition)
+		for pause := pace.Doubling(time.Millisecond, job.LastRetry); n.Verb == depend.Leave && !sent[stream]; {
 			left, err := job.View(ctx, p, func(v *storage.View) (bool, error) {
-				return rows.HasMessages(v, p.UID(), lane, undo.From, undo.To)
+				return rows.HasMessages(v, p.UID(), stream, undo.From, undo.To)
 			})
-			if sent[lane] = !left; err != nil || left && !pause.Sleep(ctx) {
+			if sent[stream] = !left; err != nil || left && !pause.Sleep(ctx) {
 				return
 			}
 		}

@@ -239,7 +239,7 @@ func (svc *Service) SendLastNotes(ctx context.Context, id routing.Partition) err
 
 // sendLeftNotes sends the notes that are still in the outbox of such a partition.
 func (svc *Service) sendLeftNotes(ctx context.Context, id routing.Partition) error {
-	return svc.outbox.EachLeftPage(ctx, id, func(_ rows.OutboxLane, page []rows.Message) error {
+	return svc.outbox.EachLeftPage(ctx, id, func(_ rows.OutboxStream, page []rows.Message) error {
 		var notes []depend.Note
 		for _, m := range page {
 			// It may have been delivered already.

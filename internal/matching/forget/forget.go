@@ -35,7 +35,7 @@ func Job(svc *dependents.Service, p job.Partition) job.Round {
 // due is a kept task that has to be looked at.
 type due struct {
 	*rows.Kept
-	at    int64 // its place in the lane
+	at    int64 // its place in the index
 	hasID bool
 	names []rows.NameKey
 	// watched says that some dependents have not been told of the completion, and so are no readers yet.
@@ -45,26 +45,26 @@ type due struct {
 	journalSize, archiveSize int64
 }
 
-// page is the first tasks of a lane.
+// page is the first tasks of an index.
 type page struct {
 	tasks []due
 	next  int64 // the time of the entry behind them, or 0
 }
 
-// round deals with a page of one lane, so that no task is changed twice.
+// round deals with a page of one index, so that no task is changed twice.
 func (f *forgetter) round(ctx context.Context) error {
 	review := &partition.ReviewKept{}
 	if err := f.Request(review); err != nil {
 		return err
 	}
 	now := f.svc.Early()
-	lane := nextLane(review.First, review.Excess > 0)
-	found, err := job.View(ctx, f.Partition, func(v *storage.View) (page, error) { return f.read(v, lane, review, now) })
+	index := nextIndex(review.First, review.Excess > 0)
+	found, err := job.View(ctx, f.Partition, func(v *storage.View) (page, error) { return f.read(v, index, review, now) })
 	if err != nil {
 		return err
 	}
 	change := &partition.ChangeKept{Next: review.First}
-	change.Next[lane] = found.next
+	change.Next[index] = found.next
 	for _, t := range found.tasks {
 		ended, err := f.endedReaders(ctx, t.readers, now)
 		if err != nil {
@@ -72,23 +72,23 @@ func (f *forgetter) round(ctx context.Context) error {
 		}
 		change.Readers = append(change.Readers, t.readers[:ended]...)
 		if ended == readersAtOnce {
-			change.Next[lane] = t.at // It may have more.
+			change.Next[index] = t.at // It may have more.
 			break
 		}
-		next := t.remainder(lane, now, t.watched || ended < len(t.readers))
+		next := t.remainder(index, now, t.watched || ended < len(t.readers))
 		change.Changes = append(change.Changes, partition.KeptChange{Old: t.Kept, New: next, HasID: t.hasID, Names: t.names})
 	}
 	return f.Request(change)
 }
 
-// read returns the tasks of a lane whose time has come, or that have to make room.
-func (f *forgetter) read(v rows.View, lane int, review *partition.ReviewKept, now int64) (p page, err error) {
+// read returns the tasks of an index whose time has come, or that have to make room.
+func (f *forgetter) read(v rows.View, index int, review *partition.ReviewKept, now int64) (p page, err error) {
 	uid, excess := f.UID(), review.Excess
-	if lane == rows.ResultLane {
+	if index == rows.ResultIndex {
 		excess = 0
 	}
 	var all []due
-	err = rows.EachDue(v, uid, lane, review.First[lane], func(at int64, seq uint64) bool {
+	err = rows.EachDue(v, uid, index, review.First[index], func(at int64, seq uint64) bool {
 		if len(all) == job.PageRows || at > now && excess == 0 {
 			p.next = at
 			return false
@@ -116,14 +116,14 @@ func (f *forgetter) read(v rows.View, lane int, review *partition.ReviewKept, no
 		if t.Kept == nil {
 			continue // A repair removes such an entry.
 		}
-		if lane != rows.BodyLane && t.HasResult() && (hasWatches || hasReaders) {
+		if index != rows.BodyIndex && t.HasResult() && (hasWatches || hasReaders) {
 			if err := t.readLinks(v, uid); err != nil {
 				return p, err
 			}
 		}
 		p.tasks = append(p.tasks, t)
 		readers += len(t.readers)
-		if lane == rows.ExtraLane {
+		if index == rows.ExtraIndex {
 			excess -= t.Sizes().Extra
 		} else {
 			excess -= t.BodySize

@@ -13,30 +13,30 @@ const (
 	addTime = int64(time.Minute)
 )
 
-// nextLane returns the lane that a round deals with, given the first time in each.
-func nextLane(first [rows.KeptLanes]int64, evict bool) int {
+// nextIndex returns the index that a round deals with, given the first time in each.
+func nextIndex(first [rows.KeptIndexes]int64, evict bool) int {
 	switch {
-	case evict && first[rows.ExtraLane] != 0:
-		return rows.ExtraLane
-	case evict && first[rows.BodyLane] != 0:
-		return rows.BodyLane
+	case evict && first[rows.ExtraIndex] != 0:
+		return rows.ExtraIndex
+	case evict && first[rows.BodyIndex] != 0:
+		return rows.BodyIndex
 	}
-	next := rows.ResultLane
-	for lane, at := range first {
+	next := rows.ResultIndex
+	for index, at := range first {
 		if at != 0 && (first[next] == 0 || at < first[next]) {
-			next = lane
+			next = index
 		}
 	}
 	return next
 }
 
-// remainder returns what stays of a task that is due in a lane, or nil. needed says that a dependent may still read its result.
-func (t *due) remainder(lane int, now int64, needed bool) *rows.Kept {
+// remainder returns what stays of a task that is due in an index, or nil. needed says that a dependent may still read its result.
+func (t *due) remainder(index int, now int64, needed bool) *rows.Kept {
 	k := remains{*t.Kept, t.Retention()}
-	switch lane {
-	case rows.BodyLane:
+	switch index {
+	case rows.BodyIndex:
 		k.dropBody()
-	case rows.ExtraLane:
+	case rows.ExtraIndex:
 		k.dropExtras(now, needed)
 	default:
 		if k.r.Has(rows.Unmeasured) && now >= k.CompletedAt+rows.OutcomeWindow {

@@ -40,8 +40,8 @@ func Find(v rows.View, uid uint64, id routing.TaskID) (rows.Found, State, error)
 	case !ok:
 		return f, Forgotten, nil
 	case f.Ended == rows.EndingMoved:
-		lanes, err := rows.Lanes(v, uid)
-		if slices.ContainsFunc(lanes, func(l rows.StoredLane) bool { return l.Tasks }) {
+		streams, err := rows.Streams(v, uid)
+		if slices.ContainsFunc(streams, func(l rows.StoredStream) bool { return l.Tasks }) {
 			return f, Moving, err
 		}
 		return f, Left, err

@@ -21,7 +21,7 @@ func hasKind(page []rows.Message, kind rows.MessageKind) bool {
 
 // addressHandlers replaces the failures in a page with the tasks of their handlers, in one write.
 func (c *relay) addressHandlers(page []rows.Message) error {
-	u := &partition.UpdateLane{}
+	u := &partition.UpdateStream{}
 	for _, m := range page {
 		if m.Kind != rows.MessageFailure {
 			continue
@@ -44,7 +44,7 @@ func (c *relay) addressHandlers(page []rows.Message) error {
 		if handler.Body, err = proto.Marshal(spec); err != nil {
 			return err
 		}
-		u.Divert = append(u.Divert, partition.Diverted{To: rows.TaskLane(queue), Message: handler})
+		u.Divert = append(u.Divert, partition.Diverted{To: rows.TaskStream(queue), Message: handler})
 	}
 	return c.update(u)
 }

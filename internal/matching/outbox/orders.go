@@ -26,7 +26,7 @@ func isOrder(m rows.Message) bool {
 func (c *relay) carryOut(ctx context.Context, page []rows.Message) (err error) {
 	ctx, stop := c.patient(ctx)
 	defer stop()
-	u := &partition.UpdateLane{}
+	u := &partition.UpdateStream{}
 	for _, m := range page {
 		if !isOrder(m) {
 			break
@@ -51,12 +51,12 @@ func (c *relay) cancelTask(ctx context.Context, m *rows.Message) error {
 	if err != nil {
 		return err
 	}
-	// The add of this task may still be in another lane. Asking afterwards would miss one that arrives in between.
+	// The add of this task may still be in another stream. Asking afterwards would miss one that arrives in between.
 	overtakes, err := job.View(ctx, c.Partition, func(v *storage.View) (found bool, err error) {
-		lanes, err := rows.Lanes(v, c.UID())
-		for _, l := range lanes {
-			if err == nil && !found && l.Tasks && l.Queue == c.lane.Queue {
-				found, err = rows.HasMessages(v, c.UID(), l.OutboxLane, 0, m.Number)
+		streams, err := rows.Streams(v, c.UID())
+		for _, l := range streams {
+			if err == nil && !found && l.Tasks && l.Queue == c.stream.Queue {
+				found, err = rows.HasMessages(v, c.UID(), l.OutboxStream, 0, m.Number)
 			}
 		}
 		return found, err
@@ -64,7 +64,7 @@ func (c *relay) cancelTask(ctx context.Context, m *rows.Message) error {
 	if err != nil {
 		return err
 	}
-	_, err = c.svc.CancelTask(ctx, &v1.CancelTaskRequest{Namespace: c.ID().Namespace, Queue: c.lane.Queue, Id: spec.GetId(), Key: spec.GetKey()})
+	_, err = c.svc.CancelTask(ctx, &v1.CancelTaskRequest{Namespace: c.ID().Namespace, Queue: c.stream.Queue, Id: spec.GetId(), Key: spec.GetKey()})
 	switch reason.Of(err) {
 	case reason.TaskNotFound:
 		if overtakes {
@@ -78,7 +78,7 @@ func (c *relay) cancelTask(ctx context.Context, m *rows.Message) error {
 }
 
 func (c *relay) redriveTask(ctx context.Context, m *rows.Message) error {
-	_, err := c.svc.RedriveDeadTasks(ctx, &v1.RedriveDeadTasksRequest{Namespace: c.ID().Namespace, Queue: c.lane.Queue, Ids: []string{m.ID.String()}})
+	_, err := c.svc.RedriveDeadTasks(ctx, &v1.RedriveDeadTasksRequest{Namespace: c.ID().Namespace, Queue: c.stream.Queue, Ids: []string{m.ID.String()}})
 	// A child that is no longer dead has sent its caller another report, or will send one.
 	if reason.Of(err) == reason.TaskNotFound {
 		return nil

@@ -50,7 +50,7 @@ type Incoming struct {
 // Refusal tells the source why a task was not added.
 type Refusal = v1.DeliverMessagesResponse_Refusal
 
-// SpecOf returns the task that a message in a lane of tasks is about.
+// SpecOf returns the task that a message in a stream of tasks is about.
 func SpecOf(m *rows.Message) (*v1.TaskSpec, error) {
 	spec := &v1.TaskSpec{}
 	_, body := m.Child()
@@ -83,8 +83,8 @@ func AwaitArrival(ctx context.Context, p job.Partition, queue string, limit time
 		return err
 	}
 	why := "it is slow or does not answer"
-	for key, value := range job.State[laneErrors](p).Range {
-		if lane := key.(rows.OutboxLane); lane.Tasks && lane.Queue == queue {
+	for key, value := range job.State[streamErrors](p).Range {
+		if stream := key.(rows.OutboxStream); stream.Tasks && stream.Queue == queue {
 			if refused, ok := errors.AsType[*refusedTask](value.(error)); ok {
 				why = refused.why
 				break
@@ -95,26 +95,26 @@ func AwaitArrival(ctx context.Context, p job.Partition, queue string, limit time
 	return reason.New(codes.ResourceExhausted, reason.Overloaded, map[string]string{"queue": queue}, "queue %q has not accepted the moved tasks: %s", queue, why)
 }
 
-// StoredLanes returns the lanes of a partition that have messages or a ticket.
-func (svc *Service) StoredLanes(ctx context.Context, id routing.Partition) ([]rows.StoredLane, error) {
+// StoredStreams returns the streams of a partition that have messages or a ticket.
+func (svc *Service) StoredStreams(ctx context.Context, id routing.Partition) ([]rows.StoredStream, error) {
 	ctx, cancel := context.WithTimeout(ctx, DeliveryTime)
 	defer cancel()
-	return views.Stored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) ([]rows.StoredLane, error) { return rows.Lanes(v, uid) })
+	return views.Stored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) ([]rows.StoredStream, error) { return rows.Streams(v, uid) })
 }
 
 // EachLeftPage calls fn for the notes and reports that a partition without an owner has yet to deliver.
-func (svc *Service) EachLeftPage(ctx context.Context, id routing.Partition, fn func(rows.OutboxLane, []rows.Message) error) error {
-	lanes, err := svc.StoredLanes(ctx, id)
-	for _, l := range lanes {
+func (svc *Service) EachLeftPage(ctx context.Context, id routing.Partition, fn func(rows.OutboxStream, []rows.Message) error) error {
+	streams, err := svc.StoredStreams(ctx, id)
+	for _, l := range streams {
 		for from := uint64(0); err == nil && !l.Tasks; {
 			var page []rows.Message
 			page, err = views.Stored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) ([]rows.Message, error) {
-				return rows.Messages(v, uid, l.OutboxLane, from, job.PageRows, job.PageBytes)
+				return rows.Messages(v, uid, l.OutboxStream, from, job.PageRows, job.PageBytes)
 			})
 			if err != nil || len(page) == 0 {
 				break
 			}
-			from, err = page[len(page)-1].Number+1, fn(l.OutboxLane, page)
+			from, err = page[len(page)-1].Number+1, fn(l.OutboxStream, page)
 		}
 	}
 	return err

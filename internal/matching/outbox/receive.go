@@ -140,7 +140,7 @@ func (svc *Service) receive(ctx context.Context, p job.Partition, req *v1.Delive
 	if len(all) == 0 {
 		return nil, nil
 	}
-	// A lane has either tasks or notes.
+	// A stream has either tasks or notes.
 	switch all[0].Kind {
 	case rows.MessageAdd, rows.MessageMove, rows.MessageReturn, rows.MessageHandler, rows.MessageChild:
 		return svc.to.Tasks(ctx, p, req.GetPlacement(), all)
@@ -175,13 +175,13 @@ func (svc *Service) OwesReceipts(ctx context.Context, id routing.Partition, forg
 		}
 		after = page[len(page)-1]
 		// A source stores its ticket before any receipt is written. So it must be read after the receipts, for each page.
-		lanes := map[routing.Partition][]rows.StoredLane{}
+		streams := map[routing.Partition][]rows.StoredStream{}
 		page = slices.DeleteFunc(page, func(r rows.Receipt) bool {
-			if _, ok := lanes[r.Source]; !ok && !unreachable[r.Source] {
-				lanes[r.Source], err = svc.StoredLanes(ctx, r.Source)
+			if _, ok := streams[r.Source]; !ok && !unreachable[r.Source] {
+				streams[r.Source], err = svc.StoredStreams(ctx, r.Source)
 				unreachable[r.Source] = err != nil
 			}
-			keep := unreachable[r.Source] || slices.ContainsFunc(lanes[r.Source], func(l rows.StoredLane) bool { return l.Ticket == r.Ticket })
+			keep := unreachable[r.Source] || slices.ContainsFunc(streams[r.Source], func(l rows.StoredStream) bool { return l.Ticket == r.Ticket })
 			owed = owed || keep
 			return keep
 		})

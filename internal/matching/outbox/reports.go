@@ -25,16 +25,16 @@ func lostChild(caller *rows.Caller, id routing.TaskID, what string) rows.Message
 func (c *relay) report(ctx context.Context, page []rows.Message) error {
 	ctx, done := c.patient(ctx)
 	defer done()
-	sent, err := c.svc.sendReports(ctx, c.ID(), c.lane, page)
+	sent, err := c.svc.sendReports(ctx, c.ID(), c.stream, page)
 	if err != nil {
 		return err
 	}
 	c.svc.messages.WithLabelValues("delivered").Add(float64(len(sent)))
-	return c.update(&partition.UpdateLane{Done: sent})
+	return c.update(&partition.UpdateStream{Done: sent})
 }
 
 // sendReports delivers the reports among some messages, and returns their numbers.
-func (svc *Service) sendReports(ctx context.Context, from routing.Partition, to rows.OutboxLane, page []rows.Message) (sent []uint64, err error) {
+func (svc *Service) sendReports(ctx context.Context, from routing.Partition, to rows.OutboxStream, page []rows.Message) (sent []uint64, err error) {
 	req := &v1.DeliverMessagesRequest{Namespace: from.Namespace, Queue: to.Queue, Partition: to.Partition, SourceQueue: from.Queue, SourcePartition: from.Number}
 	for _, m := range page {
 		if m.Kind == rows.MessageReport {
@@ -65,7 +65,7 @@ func (svc *Service) receiveReports(ctx context.Context, p job.Partition, req *v1
 
 // SendLastReports tells the callers that wait for the tasks of a partition whose rows are about to be deleted.
 func (svc *Service) SendLastReports(ctx context.Context, id routing.Partition) error {
-	err := svc.EachLeftPage(ctx, id, func(l rows.OutboxLane, page []rows.Message) error { return svc.sendLast(ctx, id, l, page) })
+	err := svc.EachLeftPage(ctx, id, func(l rows.OutboxStream, page []rows.Message) error { return svc.sendLast(ctx, id, l, page) })
 	for from := uint64(0); err == nil; {
 		var page []*rows.Gathered
 		page, err = views.Stored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) (page []*rows.Gathered, err error) {
@@ -78,21 +78,21 @@ func (svc *Service) SendLastReports(ctx context.Context, id routing.Partition) e
 		if len(page) == 0 {
 			break
 		}
-		byLane := map[rows.OutboxLane][]rows.Message{}
+		byStream := map[rows.OutboxStream][]rows.Message{}
 		for _, g := range page {
-			lane := g.Caller.Lane()
+			stream := g.Caller.Stream()
 			from = g.Seq + 1
-			byLane[lane] = append(byLane[lane], lostChild(&g.Caller, g.ID, "was deleted with its queue"))
+			byStream[stream] = append(byStream[stream], lostChild(&g.Caller, g.ID, "was deleted with its queue"))
 		}
-		for lane, reports := range byLane {
-			err = cmp.Or(err, svc.sendLast(ctx, id, lane, reports))
+		for stream, reports := range byStream {
+			err = cmp.Or(err, svc.sendLast(ctx, id, stream, reports))
 		}
 	}
 	return err
 }
 
 // sendLast is sendReports for a partition that is being deleted. Two such queues must not wait for each other.
-func (svc *Service) sendLast(ctx context.Context, from routing.Partition, to rows.OutboxLane, page []rows.Message) error {
+func (svc *Service) sendLast(ctx context.Context, from routing.Partition, to rows.OutboxStream, page []rows.Message) error {
 	_, err := svc.sendReports(ctx, from, to, page)
 	if err != nil {
 		if q, _ := svc.GetRow(ctx, from.Namespace, to.Queue); q.GetDeleting() {

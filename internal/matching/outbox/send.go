@@ -29,26 +29,26 @@ import (
 // DeliveryTime bounds a call to a destination, and with it how long one that hangs can occupy a page. See also patient.
 const DeliveryTime = 5 * time.Second
 
-// relay empties one lane of an outbox.
+// relay empties one stream of an outbox.
 type relay struct {
 	job.Partition
 	svc    *Service
-	lane   rows.OutboxLane
+	stream rows.OutboxStream
 	sender *delivery.Sender // nil until the stored ticket has been read
 	extra  time.Duration    // see patient
 }
 
-// laneErrors has the error of each rows.OutboxLane of a partition whose last round has failed.
-type laneErrors struct{ sync.Map }
+// streamErrors has the error of each rows.OutboxStream of a partition whose last round has failed.
+type streamErrors struct{ sync.Map }
 
-// Relay returns the job that empties a lane.
-func (svc *Service) Relay(p job.Partition, lane rows.OutboxLane) job.Round {
-	return (&relay{Partition: p, svc: svc, lane: lane}).round
+// Relay returns the job that empties a stream.
+func (svc *Service) Relay(p job.Partition, stream rows.OutboxStream) job.Round {
+	return (&relay{Partition: p, svc: svc, stream: stream}).round
 }
 
 // patient returns the context for work on messages, and allows more time the longer the last such work took. A retry
 // starts over, and only an answer can say that a task belongs elsewhere. So with a fixed limit, a slow destination would
-// block its lane for good.
+// block its stream for good.
 func (c *relay) patient(ctx context.Context) (_ context.Context, done func()) {
 	start, limit := time.Now(), DeliveryTime+c.extra
 	ctx, cancel := context.WithTimeout(ctx, limit)
@@ -61,22 +61,22 @@ func (c *relay) patient(ctx context.Context) (_ context.Context, done func()) {
 func (c *relay) round(ctx context.Context, from *uint64) (idle bool, err error) {
 	defer func() {
 		if err == nil || err == job.ErrLater {
-			job.State[laneErrors](c).Delete(c.lane)
+			job.State[streamErrors](c).Delete(c.stream)
 		} else {
-			job.State[laneErrors](c).Store(c.lane, err)
+			job.State[streamErrors](c).Store(c.stream, err)
 		}
 	}()
 	if err := c.resume(ctx); err != nil {
 		return false, err
 	}
 	some, err := job.View(ctx, c.Partition, func(v *storage.View) (bool, error) {
-		return rows.HasMessages(v, c.UID(), c.lane, *from, math.MaxUint64)
+		return rows.HasMessages(v, c.UID(), c.stream, *from, math.MaxUint64)
 	})
 	if err != nil || !some {
 		return true, err
 	}
 	handle := c.sort
-	if c.lane.Partition != rows.Unsorted {
+	if c.stream.Partition != rows.Unsorted {
 		// This comes before the page is read, so that a destination that is down takes no memory from the others.
 		resp, err := c.call(ctx, &v1.DeliverMessagesRequest{})
 		if err != nil {
@@ -89,7 +89,7 @@ func (c *relay) round(ctx context.Context, from *uint64) (idle bool, err error) 
 	}
 	return false, c.svc.WithPage(ctx, func() error {
 		page, err := job.View(ctx, c.Partition, func(v *storage.View) ([]rows.Message, error) {
-			return rows.Messages(v, c.UID(), c.lane, *from, job.PageRows, job.PageBytes)
+			return rows.Messages(v, c.UID(), c.stream, *from, job.PageRows, job.PageBytes)
 		})
 		if err != nil || len(page) == 0 {
 			return err
@@ -100,22 +100,22 @@ func (c *relay) round(ctx context.Context, from *uint64) (idle bool, err error) 
 			return err
 		}
 		if len(withdrawn) > 0 {
-			return c.update(&partition.UpdateLane{Done: withdrawn})
+			return c.update(&partition.UpdateStream{Done: withdrawn})
 		}
 		return handle(ctx, page)
 	})
 }
 
-// resume finishes a delivery whose outcome is unknown. Until then, no message may leave the lane in any other way.
+// resume finishes a delivery whose outcome is unknown. Until then, no message may leave the stream in any other way.
 func (c *relay) resume(ctx context.Context) error {
 	if c.sender == nil {
-		lanes, err := job.View(ctx, c.Partition, func(v *storage.View) ([]rows.StoredLane, error) { return rows.Lanes(v, c.UID()) })
+		streams, err := job.View(ctx, c.Partition, func(v *storage.View) ([]rows.StoredStream, error) { return rows.Streams(v, c.UID()) })
 		if err != nil {
 			return err
 		}
 		c.sender = &delivery.Sender{}
-		for _, l := range lanes {
-			if l.OutboxLane == c.lane {
+		for _, l := range streams {
+			if l.OutboxStream == c.stream {
 				*c.sender = delivery.Resume(delivery.Ticket(l.Ticket))
 			}
 		}
@@ -135,16 +135,16 @@ func (c *relay) call(ctx context.Context, req *v1.DeliverMessagesRequest) (*v1.D
 		ctx, done = context.WithTimeout(ctx, DeliveryTime)
 	}
 	defer done()
-	req.Namespace, req.Queue, req.Partition = c.ID().Namespace, c.lane.Queue, c.lane.Partition
+	req.Namespace, req.Queue, req.Partition = c.ID().Namespace, c.stream.Queue, c.stream.Partition
 	req.SourceQueue, req.SourcePartition = c.ID().Queue, c.ID().Number
-	peer, _, err := c.svc.Peers.Owner(routing.Root(c.ID().Namespace, c.lane.Queue).Sibling(c.lane.Partition))
+	peer, _, err := c.svc.Peers.Owner(routing.Root(c.ID().Namespace, c.stream.Queue).Sibling(c.stream.Partition))
 	if err != nil {
 		return nil, err
 	}
 	return peer.DeliverMessages(ctx, req)
 }
 
-// send delivers the first messages of the lane with a new ticket.
+// send delivers the first messages of the stream with a new ticket.
 func (c *relay) send(ctx context.Context, page []rows.Message) error {
 	if hasKind(page, rows.MessageReport) {
 		return c.report(ctx, page)
@@ -155,9 +155,9 @@ func (c *relay) send(ctx context.Context, page []rows.Message) error {
 		page = page[:i]
 	}
 	req := &v1.DeliverMessagesRequest{}
-	if c.lane.Tasks {
+	if c.stream.Tasks {
 		// Without the version, two partitions that disagree about the placement would send a task back and forth.
-		q, err := c.svc.GetRow(ctx, c.ID().Namespace, c.lane.Queue)
+		q, err := c.svc.GetRow(ctx, c.ID().Namespace, c.stream.Queue)
 		if err != nil {
 			return err
 		}
@@ -166,7 +166,7 @@ func (c *relay) send(ctx context.Context, page []rows.Message) error {
 	for i := range page {
 		req.Messages = append(req.Messages, &v1.DeliverMessagesRequest_Message{Number: page[i].Number, Row: page[i].Append(nil)})
 	}
-	if err := c.update(&partition.UpdateLane{Ticket: uint64(c.sender.Ticket)}); err != nil {
+	if err := c.update(&partition.UpdateStream{Ticket: uint64(c.sender.Ticket)}); err != nil {
 		return err
 	}
 	c.sender.Done()
@@ -181,7 +181,7 @@ func (c *relay) deliver(ctx context.Context, req *v1.DeliverMessagesRequest, pag
 		return err
 	}
 	c.sender.Done()
-	u := &partition.UpdateLane{Done: resp.GetApplied()}
+	u := &partition.UpdateStream{Done: resp.GetApplied()}
 	var refused error
 	for _, r := range resp.GetRefusals() {
 		i := slices.IndexFunc(page, func(m rows.Message) bool { return m.Number == r.GetNumber() })
@@ -201,25 +201,25 @@ func (c *relay) deliver(ctx context.Context, req *v1.DeliverMessagesRequest, pag
 }
 
 // refused decides what becomes of a task that was not added. It returns an error if the task has to wait.
-func (c *relay) refused(u *partition.UpdateLane, m rows.Message, r *v1.DeliverMessagesResponse_Refusal) error {
+func (c *relay) refused(u *partition.UpdateStream, m rows.Message, r *v1.DeliverMessagesResponse_Refusal) error {
 	switch {
 	case r.Partition != nil:
-		u.Divert = append(u.Divert, partition.Diverted{To: c.laneTo(r.GetPartition()), Message: m})
+		u.Divert = append(u.Divert, partition.Diverted{To: c.streamTo(r.GetPartition()), Message: m})
 	case r.GetIdTaken() && isNew(m):
 		u.Done = append(u.Done, m.Number)
 	case r.GetIdTaken():
 		// Ids are unique only within a queue. The other task may never end, and this one must not be lost.
 		m.ID = routing.TaskID(uuid.Must(uuid.NewV7()))
-		// It keeps its place in this lane, where the later tasks of its key have stayed too. If its home depends on its
+		// It keeps its place in this stream, where the later tasks of its key have stayed too. If its home depends on its
 		// id, the destination names the new one.
-		u.Divert = append(u.Divert, partition.Diverted{To: c.lane, Message: m})
+		u.Divert = append(u.Divert, partition.Diverted{To: c.stream, Message: m})
 	case isNew(m) && r.GetError().GetReason() == reason.InvalidTime:
 		c.discard(u, m, r.GetError().GetMessage())
 	default:
 		if m.Kind == rows.MessageAdd { // Only schedules send these.
 			c.svc.Activity.Scheduled(job.QueueOf(c.ID()), activity.Postponed, 1)
 		}
-		return &refusedTask{c.lane.Queue, m.ID, r.GetError().GetMessage()}
+		return &refusedTask{c.stream.Queue, m.ID, r.GetError().GetMessage()}
 	}
 	return nil
 }
@@ -238,42 +238,42 @@ func (r *refusedTask) Error() string {
 	return fmt.Sprintf("queue %q refuses task %s: %s", r.queue, r.id, r.why)
 }
 
-func (c *relay) laneTo(number int32) rows.OutboxLane {
-	l := c.lane
+func (c *relay) streamTo(number int32) rows.OutboxStream {
+	l := c.stream
 	l.Partition = number
 	return l
 }
 
-func (c *relay) update(u *partition.UpdateLane) error {
-	u.Lane = c.lane
+func (c *relay) update(u *partition.UpdateStream) error {
+	u.Stream = c.stream
 	return c.Request(u)
 }
 
-func (c *relay) discard(u *partition.UpdateLane, m rows.Message, why string) {
+func (c *relay) discard(u *partition.UpdateStream, m rows.Message, why string) {
 	if caller, _ := m.Child(); caller != nil {
 		lost := lostChild(caller, m.ID, "could not be added: "+why)
 		lost.Number = m.Number
-		u.Divert = append(u.Divert, partition.Diverted{To: caller.Lane(), Message: lost})
+		u.Divert = append(u.Divert, partition.Diverted{To: caller.Stream(), Message: lost})
 	} else {
 		u.Done = append(u.Done, m.Number)
 	}
 	c.svc.messages.WithLabelValues("dropped").Inc()
 	if isNew(m) {
-		c.svc.Log.Warn("a task cannot be added and is dropped", "partition", c.ID().String(), "queue", c.lane.Queue, "task", m.ID.String(), "cause", why)
+		c.svc.Log.Warn("a task cannot be added and is dropped", "partition", c.ID().String(), "queue", c.stream.Queue, "task", m.ID.String(), "cause", why)
 	}
 }
 
-// sort puts tasks into the lanes of their homes.
+// sort puts tasks into the streams of their homes.
 func (c *relay) sort(ctx context.Context, page []rows.Message) error {
 	if hasKind(page, rows.MessageFailure) {
 		return c.addressHandlers(page)
 	}
-	q, err := c.svc.GetRow(ctx, c.ID().Namespace, c.lane.Queue)
+	q, err := c.svc.GetRow(ctx, c.ID().Namespace, c.stream.Queue)
 	switch {
 	case reason.Of(err) == reason.QueueNotFound && page[0].Kind == rows.MessageHandler:
-		_, err = c.svc.CreateOnUse(ctx, c.ID().Namespace, c.lane.Queue)
+		_, err = c.svc.CreateOnUse(ctx, c.ID().Namespace, c.stream.Queue)
 		return err
-	case reason.Of(err) == reason.QueueNotFound && c.lane.Queue != c.ID().Queue:
+	case reason.Of(err) == reason.QueueNotFound && c.stream.Queue != c.ID().Queue:
 		return c.turnBack(ctx, page)
 	case err != nil:
 		return err
@@ -281,7 +281,7 @@ func (c *relay) sort(ctx context.Context, page []rows.Message) error {
 		return job.ErrDeleting // The deletion may still be called off.
 	}
 	placement := queuerow.PlacementOf(q)
-	u := &partition.UpdateLane{}
+	u := &partition.UpdateStream{}
 	for _, m := range page {
 		spec, err := SpecOf(&m)
 		if err != nil {
@@ -291,27 +291,27 @@ func (c *relay) sort(ctx context.Context, page []rows.Message) error {
 		if key := keyhome.Of(spec.GetKey(), spec.GetUnique().GetValue()); key != "" {
 			home = keyhome.Home(key, queuerow.CountsOf(q).GetWrite())
 		}
-		u.Divert = append(u.Divert, partition.Diverted{To: c.laneTo(home), Message: m})
+		u.Divert = append(u.Divert, partition.Diverted{To: c.streamTo(home), Message: m})
 	}
 	return c.update(u)
 }
 
 // turnBack handles messages whose destination does not exist.
 func (c *relay) turnBack(_ context.Context, page []rows.Message) error {
-	u := &partition.UpdateLane{}
+	u := &partition.UpdateStream{}
 	for _, m := range page {
-		var to rows.OutboxLane
+		var to rows.OutboxStream
 		switch {
-		case c.lane.Tasks && c.lane.Partition != rows.Unsorted:
-			to = rows.TaskLane(c.lane.Queue) // Perhaps only the partition is gone.
+		case c.stream.Tasks && c.stream.Partition != rows.Unsorted:
+			to = rows.TaskStream(c.stream.Queue) // Perhaps only the partition is gone.
 		case m.Kind == rows.MessageHandler:
-			continue // It creates its queue once it is first in the lane.
+			continue // It creates its queue once it is first in the stream.
 		case m.Kind == rows.MessageMove:
-			body, err := turnedBack(&m, c.lane.Queue)
+			body, err := turnedBack(&m, c.stream.Queue)
 			if err != nil {
 				return err
 			}
-			m.Kind, m.Body, to = rows.MessageReturn, body, rows.TaskLane(c.ID().Queue)
+			m.Kind, m.Body, to = rows.MessageReturn, body, rows.TaskStream(c.ID().Queue)
 			c.svc.messages.WithLabelValues("returned").Inc()
 		default:
 			c.discard(u, m, "the queue does not exist")

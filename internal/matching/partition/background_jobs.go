@@ -10,8 +10,8 @@ import (
 // Job is background work that the runner does for as long as there are rows for it. It reads them from the store and acts
 // through requests, like any other caller, so the partition keeps none of them in memory and never waits for it.
 type Job struct {
-	Kind JobKind
-	Lane rows.OutboxLane // for SendMessages
+	Kind   JobKind
+	Stream rows.OutboxStream // for SendMessages
 	// Operation is the ID of the operation, for RunOperation.
 	Operation string
 }
@@ -21,7 +21,7 @@ type JobKind uint8
 
 // The kinds of jobs.
 const (
-	SendMessages      JobKind = iota // empties a lane of the outbox
+	SendMessages      JobKind = iota // empties a stream of the outbox
 	SweepReceipts                    // deletes the receipts that their sources no longer need
 	TrimWaiting                      // enforces Bounds.DropAbove
 	TrimDead                         // enforces Bounds.DeadCount
@@ -47,8 +47,8 @@ type jobs struct {
 func (c *Partition) loadPendingWork(d rows.PendingWork) {
 	c.alarm.at = cmp.Or(d.Alarm, rows.Never)
 	// How far the last owner got is not stored, so each job starts from the first row.
-	for _, l := range d.Lanes {
-		c.needJob(Job{Kind: SendMessages, Lane: l.OutboxLane}, 0)
+	for _, l := range d.Streams {
+		c.needJob(Job{Kind: SendMessages, Stream: l.OutboxStream}, 0)
 	}
 	for _, id := range d.Operations {
 		c.needJob(Job{Kind: RunOperation, Operation: id}, 0)
@@ -106,8 +106,8 @@ func (c *Partition) checkIn(r *CheckIn) {
 	if r.Ended = r.Idle && r.From == NoNews; r.Ended {
 		delete(c.jobs.running, r.Job)
 		if r.Job.Kind == SendMessages {
-			// The row of a lane is what makes a new owner start sending, so it lasts exactly as long as the job.
-			b.DeleteLane(c.m.UID, r.Job.Lane)
+			// The row of a stream is what makes a new owner start sending, so it lasts exactly as long as the job.
+			b.DeleteStream(c.m.UID, r.Job.Stream)
 		}
 	}
 	c.answerOnceDurable(r)

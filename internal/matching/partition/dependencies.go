@@ -254,5 +254,5 @@ func (c *Partition) postNotes(p *PostNotes) {
 }
 
 func (c *Partition) postNote(b *Batch, n *depend.Note) {
-	c.post(b, rows.NoteLane(n.To.Queue, n.To.Partition), &rows.Message{Kind: rows.MessageNote, Body: rows.Encode(n)})
+	c.post(b, rows.NoteStream(n.To.Queue, n.To.Partition), &rows.Message{Kind: rows.MessageNote, Body: rows.Encode(n)})
 }

@@ -29,14 +29,14 @@ func (c *Partition) postFailure(b *Batch, t taskRef, loc rows.Location, f rows.F
 	if !t.constraints.Has(rows.FlagHandled) {
 		return
 	}
-	b.PutFailure(c.m.UID, rows.TaskLane(c.id.Queue), c.m.NextSeq, loc, t.seq, f)
+	b.PutFailure(c.m.UID, rows.TaskStream(c.id.Queue), c.m.NextSeq, loc, t.seq, f)
 	c.sendFailure(b)
 }
 
 // sendFailure sends the failure that has just been written with the next sequence number.
 func (c *Partition) sendFailure(b *Batch) {
 	b.moved += attachedBytes
-	c.useLane(b, rows.TaskLane(c.id.Queue), c.m.NextSeq)
+	c.useStream(b, rows.TaskStream(c.id.Queue), c.m.NextSeq)
 	c.m.NextSeq++
 	c.stats.count(c.now, StatFailureHandler, 1)
 }

@@ -28,7 +28,7 @@ func (c stepper) report(b *Batch, t taskRef, outcome rows.Outcome, result *rows.
 	}
 	if caller := t.constraints.GetCaller(); caller != nil {
 		r := rows.Report{Caller: *caller, Child: t.id, Outcome: outcome, Value: result.Pack(), Error: failure}
-		c.post(b, caller.Lane(), new(r.Message()))
+		c.post(b, caller.Stream(), new(r.Message()))
 	}
 	if outcome.Gone() {
 		b.Change(rows.Delete(c.m.UID, &rows.Gathered{Seq: t.seq}))

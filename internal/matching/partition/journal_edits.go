@@ -51,7 +51,7 @@ func (c stepper) apply(b *Batch, e *rows.JournalEdit) {
 		b.DeleteJournal(c.m.UID, t.Seq)
 	}
 	for i := range e.Messages {
-		c.post(b, rows.TaskLane(e.Messages[i].Queue), &e.Messages[i].Message)
+		c.post(b, rows.TaskStream(e.Messages[i].Queue), &e.Messages[i].Message)
 	}
 	c.countBytes(int(e.Bytes))
 	c.stats.count(c.now, StatStep, e.Steps)

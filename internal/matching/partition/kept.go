@@ -162,8 +162,8 @@ func (c *Partition) changeKept(b *Batch, old, now *rows.Kept) {
 	}
 	if now != nil {
 		count(now, 1)
-		for lane, at := range now.Due() {
-			c.m.Kept.First[lane], c.keptSince[lane] = earliest(c.m.Kept.First[lane], at), earliest(c.keptSince[lane], at)
+		for index, at := range now.Due() {
+			c.m.Kept.First[index], c.keptSince[index] = earliest(c.m.Kept.First[index], at), earliest(c.keptSince[index], at)
 		}
 	}
 	if old != nil {
@@ -185,7 +185,7 @@ func (c *Partition) keptDueAt() int64 {
 	case c.keptExcess() > 0:
 		return atOnce
 	default:
-		return earliest(k.First[rows.ResultLane], earliest(k.First[rows.BodyLane], k.First[rows.ExtraLane])) + forgetLag
+		return earliest(k.First[rows.ResultIndex], earliest(k.First[rows.BodyIndex], k.First[rows.ExtraIndex])) + forgetLag
 	}
 }
 
@@ -211,13 +211,13 @@ func (c *Partition) startForgetting() {
 // ReviewKept begins a round of the job ForgetKept. When it is answered, a read sees all kept tasks that it counts.
 type ReviewKept struct {
 	Request
-	First [rows.KeptLanes]int64 // result; see rows.KeptCounts
+	First [rows.KeptIndexes]int64 // result; see rows.KeptCounts
 	// Excess is a result: so many bytes are to go before their time, extra ones first.
 	Excess int64
 }
 
 func (r *ReviewKept) step(c *Partition) {
-	r.First, c.keptSince = c.m.Kept.First, [rows.KeptLanes]int64{}
+	r.First, c.keptSince = c.m.Kept.First, [rows.KeptIndexes]int64{}
 	c.namedSince = map[rows.NameKey]bool{}
 	r.Excess = c.keptExcess()
 	c.answerOnceDurable(r)
@@ -238,8 +238,8 @@ type ChangeKept struct {
 	Changes []KeptChange
 	// Readers are those whose tasks have ended.
 	Readers []rows.ResultReader
-	// Next is the first time in each lane that the round has left as it was, or 0.
-	Next [rows.KeptLanes]int64
+	// Next is the first time in each index that the round has left as it was, or 0.
+	Next [rows.KeptIndexes]int64
 }
 
 func (r *ChangeKept) step(c *Partition) {
@@ -260,18 +260,18 @@ func (r *ChangeKept) step(c *Partition) {
 	c.namedSince = nil
 	// This comes last, so that no batch has marks beyond rows that a later one was to delete.
 	c.open()
-	for lane := range rows.KeptLanes {
-		c.m.Kept.First[lane] = earliest(r.Next[lane], c.keptSince[lane])
+	for index := range rows.KeptIndexes {
+		c.m.Kept.First[index] = earliest(r.Next[index], c.keptSince[index])
 	}
 	// Counts without rows would start the job again and again.
 	k := &c.m.Kept
-	if k.First[rows.BodyLane] == 0 {
+	if k.First[rows.BodyIndex] == 0 {
 		k.BodyBytes = 0
 	}
-	if k.First[rows.ExtraLane] == 0 {
+	if k.First[rows.ExtraIndex] == 0 {
 		k.ExtraBytes = 0
 	}
-	if k.First == [rows.KeptLanes]int64{} {
+	if k.First == [rows.KeptIndexes]int64{} {
 		k.Tasks = 0
 	}
 	c.answerOnceDurable(r)

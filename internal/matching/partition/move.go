@@ -37,7 +37,7 @@ func (c *Partition) move(m *Move) {
 // moveOut ends a task that has not changed since a lookup found it, and posts spec to another queue.
 func (c *Partition) moveOut(b *Batch, t *rows.StoredTask, queue string, spec []byte) {
 	c.endStoredIn(b, t, rows.EndingMoved)
-	c.post(b, rows.TaskLane(queue), &rows.Message{Kind: rows.MessageMove, ID: t.ID, Body: spec, Cause: t.Cause})
+	c.post(b, rows.TaskStream(queue), &rows.Message{Kind: rows.MessageMove, ID: t.ID, Body: spec, Cause: t.Cause})
 	c.stats.count(c.now, StatMoved, 1)
 }
 

@@ -6,22 +6,22 @@ import "github.com/switchyard-dev/switchyard/internal/matching/rows"
 // delivers it by the protocol of package delivery. This file has the writes of both sides.
 
 // post adds a message to the outbox, and sets its number.
-func (c *Partition) post(b *Batch, to rows.OutboxLane, m *rows.Message) {
+func (c *Partition) post(b *Batch, to rows.OutboxStream, m *rows.Message) {
 	m.Number = c.m.NextSeq
 	c.m.NextSeq++
 	c.putMessage(b, to, m)
 }
 
-func (c *Partition) putMessage(b *Batch, to rows.OutboxLane, m *rows.Message) {
+func (c *Partition) putMessage(b *Batch, to rows.OutboxStream, m *rows.Message) {
 	b.PutMessage(c.m.UID, to, m)
-	c.useLane(b, to, m.Number)
+	c.useStream(b, to, m.Number)
 }
 
-// useLane sees to it that a message is sent.
-func (c *Partition) useLane(b *Batch, to rows.OutboxLane, number uint64) {
-	// A lane that is in use has its row already, perhaps with a ticket that must not be overwritten.
-	if c.needJob(Job{Kind: SendMessages, Lane: to}, number) {
-		b.PutLane(c.m.UID, to, 0)
+// useStream sees to it that a message is sent.
+func (c *Partition) useStream(b *Batch, to rows.OutboxStream, number uint64) {
+	// A stream that is in use has its row already, perhaps with a ticket that must not be overwritten.
+	if c.needJob(Job{Kind: SendMessages, Stream: to}, number) {
+		b.PutStream(c.m.UID, to, 0)
 	}
 }
 
@@ -29,7 +29,7 @@ func (c *Partition) useLane(b *Batch, to rows.OutboxLane, number uint64) {
 // Outcomes, journal timers and withdrawals count too, since they are about to become messages.
 func (c *Partition) sending(queue string) bool {
 	for e := range c.jobs.running {
-		if (e.Kind == SendMessages && (queue == "" || (e.Lane.Tasks && e.Lane.Queue == queue))) || ((e.Kind == FollowUp || e.Kind == FireJournalTimers || e.Kind == Withdraw) && queue == "") {
+		if (e.Kind == SendMessages && (queue == "" || (e.Stream.Tasks && e.Stream.Queue == queue))) || ((e.Kind == FollowUp || e.Kind == FireJournalTimers || e.Kind == Withdraw) && queue == "") {
 			return true
 		}
 	}
@@ -39,7 +39,7 @@ func (c *Partition) sending(queue string) bool {
 // sendingTasks reports whether the outbox has tasks for any queue.
 func (c *Partition) sendingTasks() bool {
 	for e := range c.jobs.running {
-		if e.Kind == SendMessages && e.Lane.Tasks {
+		if e.Kind == SendMessages && e.Stream.Tasks {
 			return true
 		}
 	}
@@ -58,34 +58,34 @@ func (r *DescribeOutbox) step(c *Partition) {
 	c.answerOnceDurable(r)
 }
 
-// UpdateLane changes a lane of the outbox in one write. Only the lane's job may send it.
-type UpdateLane struct {
+// UpdateStream changes a stream of the outbox in one write. Only the stream's job may send it.
+type UpdateStream struct {
 	Request
-	Lane   rows.OutboxLane
+	Stream rows.OutboxStream
 	Ticket uint64   // to store; 0 for none
 	Done   []uint64 // the numbers of messages to delete
 	Divert []Diverted
 }
 
-func (r *UpdateLane) step(c *Partition) { c.updateLane(r) }
+func (r *UpdateStream) step(c *Partition) { c.updateStream(r) }
 
-// Diverted is a message that goes on in another lane or another form. It keeps its number, and so its place.
+// Diverted is a message that goes on in another stream or another form. It keeps its number, and so its place.
 type Diverted struct {
-	To rows.OutboxLane
+	To rows.OutboxStream
 	rows.Message
 }
 
-func (c *Partition) updateLane(u *UpdateLane) {
+func (c *Partition) updateStream(u *UpdateStream) {
 	// If the ticket went in an earlier write than its messages, a crash in between would deliver them twice.
 	b := c.open()
-	b.PutLane(c.m.UID, u.Lane, u.Ticket)
+	b.PutStream(c.m.UID, u.Stream, u.Ticket)
 	for _, number := range u.Done {
-		b.DeleteMessage(c.m.UID, u.Lane, number)
+		b.DeleteMessage(c.m.UID, u.Stream, number)
 		c.schedules.arrived(number)
 	}
 	for i := range u.Divert {
 		d := &u.Divert[i]
-		b.DeleteMessage(c.m.UID, u.Lane, d.Number)
+		b.DeleteMessage(c.m.UID, u.Stream, d.Number)
 		c.putMessage(b, d.To, &d.Message)
 	}
 	c.answerOnceDurable(u)

@@ -86,7 +86,7 @@ type Partition struct {
 	// namedSince has the rows of names that were written during the current round of ForgetKept. It is nil between rounds.
 	namedSince map[rows.NameKey]bool
 	// keptSince has the earliest time that each lane of the kept tasks has got since the last ReviewKept, or 0.
-	keptSince [rows.KeptLanes]int64
+	keptSince [rows.KeptIndexes]int64
 	lowSpace  bool
 	// keepsHistory says that the rows of feature.History may be written.
 	keepsHistory bool

@@ -257,7 +257,7 @@ func (c *Partition) schedulesFired(r SchedulesFired) {
 		c.schedules.retryAt = c.now + roundPause
 	}
 	c.schedules.round = 0
-	b, lane := c.open(), rows.TaskLane(c.id.Queue)
+	b, stream := c.open(), rows.TaskStream(c.id.Queue)
 	var adds []ScheduleFire
 	for _, f := range r.Fires {
 		// The schedule was changed or deleted during the round. If it is still due, the next round has it.
@@ -265,7 +265,7 @@ func (c *Partition) schedulesFired(r SchedulesFired) {
 			continue
 		}
 		if f.Cancel != nil {
-			c.post(b, lane, f.Cancel)
+			c.post(b, stream, f.Cancel)
 		}
 		if f.Add != nil {
 			adds = append(adds, f)
@@ -275,7 +275,7 @@ func (c *Partition) schedulesFired(r SchedulesFired) {
 	}
 	// In a full queue, a cancellation behind an add would wait for the very room that it makes.
 	for _, f := range adds {
-		c.post(b, lane, f.Add)
+		c.post(b, stream, f.Add)
 		f.New.LastMessage = int64(f.Add.Number) // Nobody shares the new row yet.
 		c.replaceSchedule(b, f.Old, f.New)
 		c.schedules.awaitArrival(f.New)

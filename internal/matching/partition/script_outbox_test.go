@@ -28,8 +28,8 @@ func (s *script) pending(r *partitiontest.Runner) {
 	} else {
 		s.say("in %v", time.Duration(max(d.Alarm-r.Wall(), 0)))
 	}
-	for _, l := range d.Lanes {
-		messages, err := rows.Messages(s.Store, r.UID, l.OutboxLane, 0, 100, 1<<20)
+	for _, l := range d.Streams {
+		messages, err := rows.Messages(s.Store, r.UID, l.OutboxStream, 0, 100, 1<<20)
 		require.NoError(s.t, err)
 		s.say("%d in the outbox for queue %s", len(messages), l.Queue)
 	}

@@ -38,7 +38,7 @@ import (
 //	cancel TASK
 //	schedule NAME [every=TIME]                              puts a schedule, or deletes it
 //	move TASK                                               to another queue
-//	alarm                                                   shows the stored alarm and lanes
+//	alarm                                                   shows the stored alarm and streams
 //	redrive                                                 all dead tasks
 //	start ACTION [to=PRIORITY] [in=TIME] [key=KEY] [dry-run]  an operation on all tasks, or on those of a fairness key
 //	step [max=N]                                            its next page; read and apply are the two halves of a step

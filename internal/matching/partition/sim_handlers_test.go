@@ -23,7 +23,7 @@ type simHandler struct {
 
 // failureMessages counts the messages to failure handlers by task. The simulation never empties an outbox.
 func (s *sim) failureMessages(r *partitiontest.Runner) map[routing.TaskID]int {
-	all, err := rows.Messages(s.Store, r.UID, rows.TaskLane(r.ID.Queue), 0, math.MaxInt, math.MaxInt)
+	all, err := rows.Messages(s.Store, r.UID, rows.TaskStream(r.ID.Queue), 0, math.MaxInt, math.MaxInt)
 	require.NoError(s.t, err)
 	counts := map[routing.TaskID]int{}
 	for _, m := range all {

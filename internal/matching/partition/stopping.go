@@ -100,7 +100,7 @@ func (c *Partition) stopped(l *heldLease) {
 	c.stopping.remove(l)
 	b.DeleteRow(rows.SpaceStopping, c.m.UID, l.seq)
 	if l.Constraints.Has(rows.FlagOwesHandler) {
-		b.PutCancellation(c.m.UID, rows.TaskLane(c.id.Queue), c.m.NextSeq, l.seq, cancellation(l.Attempt))
+		b.PutCancellation(c.m.UID, rows.TaskStream(c.id.Queue), c.m.NextSeq, l.seq, cancellation(l.Attempt))
 		c.sendFailure(b)
 	}
 	if k := c.keyOf(l.Constraints); k != nil {

@@ -75,9 +75,9 @@ func homeKey(task *v1.TaskSpec) string {
 	return keyhome.Of(task.GetKey(), task.GetUnique().GetValue())
 }
 
-// Lane implements frontend.Laner. A task has a lane once the counts of its queue are known. With a key or a unique value, it has one
+// BatchPartition implements frontend.BatchRouter. A task has a batcher once the counts of its queue are known. With a key or a unique value, it has one
 // only if this node can add it without waiting for another partition.
-func (q *Queues) Lane(namespace, queue string, task *v1.TaskSpec) (int32, bool) {
+func (q *Queues) BatchPartition(namespace, queue string, task *v1.TaskSpec) (int32, bool) {
 	k := q.table.get(QueueName{namespace, queue}).known.Load()
 	if k == nil {
 		return 0, false

@@ -132,8 +132,8 @@ var writes = map[string]func(*Batch){
 		b.PutClaimExpiry(1, ClaimExpiry{At: 2, ClaimRef: ClaimRef{UniqueName{Value: "value"}, ClaimCompleted, 3}, Heir: sampleID, Age: 4})
 	},
 	"outbox": func(b *Batch) {
-		b.PutLane(1, TaskLane("queue"), 2)
-		b.PutMessage(1, NoteLane("queue", 3), &Message{Number: 4, Kind: MessageMove, ID: sampleID, Body: []byte("body")})
+		b.PutStream(1, TaskStream("queue"), 2)
+		b.PutMessage(1, NoteStream("queue", 3), &Message{Number: 4, Kind: MessageMove, ID: sampleID, Body: []byte("body")})
 	},
 	"receipt":  func(b *Batch) { b.PutReceipt(1, &Receipt{routing.Root("namespace", "queue"), 2, 3}) },
 	"alarm":    func(b *Batch) { b.SetAlarm(1, Alarm{2, routing.Root("namespace", "queue")}) },
@@ -160,7 +160,7 @@ var writes = map[string]func(*Batch){
 	"cancellation": func(b *Batch) {
 		b.KeepCancelled(inBacklog, 1, 2)
 		b.PutRow(SpaceStopping, 1, 2, &Lease{Constraints: &Constraints{Flags: FlagIsHandler | FlagOnCancel | FlagWithdrawn | FlagOwesHandler}})
-		b.PutCancellation(1, TaskLane("queue"), 3, 2, Failure{Cause: Cause{Kind: CauseCancelled}})
+		b.PutCancellation(1, TaskStream("queue"), 3, 2, Failure{Cause: Cause{Kind: CauseCancelled}})
 	},
 	"flagged part": func(b *Batch) {
 		part := &OperationPart{Number: 3}

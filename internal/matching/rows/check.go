@@ -276,7 +276,7 @@ func (c *Census) Correct(key string, stored []byte, now int64) (m Meta, findings
 	// The marks start from the beginning, and the next owner counts the due tasks again.
 	m.Counts, m.Timers, m.Bytes, m.Blocked = c.Counts, TimerCounts{Retries: c.Retries}, c.Bytes, c.Blocked
 	if m.Kept, m.Checkpoints = (KeptCounts{}), c.Checkpoints; c.Kept > 0 {
-		m.Kept = KeptCounts{c.Kept, c.KeptBodyBytes, [KeptLanes]int64{1, 1, min(c.ExtraBytes, 1)}, c.ExtraBytes}
+		m.Kept = KeptCounts{c.Kept, c.KeptBodyBytes, [KeptIndexes]int64{1, 1, min(c.ExtraBytes, 1)}, c.ExtraBytes}
 	}
 	m.LastArchived = max(m.LastArchived, c.LastArchived)
 	if c.FirstChore != 0 && (m.FirstJournalTimer == 0 || m.FirstJournalTimer > c.FirstChore) {

@@ -39,7 +39,7 @@ var versionsWithExtensions = map[string]any{
 	}),
 	"meta 7, with kept tasks": sample(plainMeta, tagged, func(m *Meta) {
 		m.LastEnded = 1
-		m.Kept = KeptCounts{2, 3, [KeptLanes]int64{4, 5}, 0}
+		m.Kept = KeptCounts{2, 3, [KeptIndexes]int64{4, 5}, 0}
 		m.Checkpoints = 6
 	}),
 	"kept 1":                 &Kept{1, sampleID, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, "worker", "v1", ""},

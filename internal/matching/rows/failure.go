@@ -35,7 +35,7 @@ type Failure struct {
 
 // PutFailure writes a MessageFailure with that number about task seq. The partition does not have the task's body, so the store
 // attaches a copy. The message then depends on no other row, whatever becomes of the task.
-func (b *Batch) PutFailure(uid uint64, l OutboxLane, number uint64, loc Location, seq uint64, f Failure) {
+func (b *Batch) PutFailure(uid uint64, l OutboxStream, number uint64, loc Location, seq uint64, f Failure) {
 	b.attachFailure(loc.Space(), loc.AppendBodyKey(nil, uid, seq), l.messageKey(uid, number), f)
 }
 

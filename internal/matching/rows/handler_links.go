@@ -92,13 +92,13 @@ func (l *HandlerLink) Source(namespace string) routing.Partition {
 	return routing.Root(namespace, l.SourceQueue).Sibling(l.SourcePartition)
 }
 
-// Unsent reports whether the handler is still in one of the lanes of its source.
-func (l *HandlerLink) Unsent(v View, uid uint64, lanes []StoredLane) (bool, error) {
-	for _, lane := range lanes {
-		if !lane.Tasks {
+// Unsent reports whether the handler is still in one of the streams of its source.
+func (l *HandlerLink) Unsent(v View, uid uint64, streams []StoredStream) (bool, error) {
+	for _, stream := range streams {
+		if !stream.Tasks {
 			continue
 		}
-		row, ok, err := v.Get(SpaceOutbox, lane.messageKey(uid, l.Number))
+		row, ok, err := v.Get(SpaceOutbox, stream.messageKey(uid, l.Number))
 		if err != nil {
 			return false, err
 		}
@@ -184,7 +184,7 @@ func (b *Batch) KeepCancelled(from Location, uid, seq uint64) {
 }
 
 // PutCancellation is PutFailure for a body that KeepCancelled has kept, and deletes that.
-func (b *Batch) PutCancellation(uid uint64, l OutboxLane, number, seq uint64, f Failure) {
+func (b *Batch) PutCancellation(uid uint64, l OutboxStream, number, seq uint64, f Failure) {
 	key := waitsKey(uid, journalCancelled, seq)
 	b.attachFailure(SpaceJournals, key, l.messageKey(uid, number), f)
 	b.Change(Change{SpaceJournals, key, nil})

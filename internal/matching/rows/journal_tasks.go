@@ -84,8 +84,8 @@ type Caller struct {
 
 func (c *Caller) Fields() []any { return []any{&c.Address, &c.Key, &c.Seq, &c.Number, &c.Gathers} }
 
-// Lane returns the lane of the reports to it.
-func (c *Caller) Lane() OutboxLane { return NoteLane(c.Queue, c.Partition) }
+// Stream returns the stream of the reports to it.
+func (c *Caller) Stream() OutboxStream { return NoteStream(c.Queue, c.Partition) }
 
 // SetCaller makes a task a child.
 func (t *Body) SetCaller(c *Caller) {
@@ -186,7 +186,7 @@ type JournalEdit struct {
 	Logged, Progressed bool
 }
 
-// QueueMessage is a message for a lane of tasks.
+// QueueMessage is a message for a stream of tasks.
 type QueueMessage struct {
 	Queue string
 	Message

@@ -71,40 +71,40 @@ func (k *Kept) Key(uid uint64) (keyspace.Space, []byte) {
 func (k *Kept) HasResult() bool { return k != nil && k.ResultSize > 0 }
 func (k *Kept) Whole() bool     { return k != nil && k.BodySize > 0 }
 
-// The lanes of the index of kept tasks. Bodies and extra parts have their own, because a limit on their size removes them in that order.
+// The indexes of the index of kept tasks. Bodies and extra parts have their own, because a limit on their size removes them in that order.
 const (
-	ResultLane = iota
-	BodyLane
-	ExtraLane
-	KeptLanes
+	ResultIndex = iota
+	BodyIndex
+	ExtraIndex
+	KeptIndexes
 )
 
-// Due returns when the task is due in each lane, or 0 if it is not in that lane. It is in at least one.
-func (k *Kept) Due() (due [KeptLanes]int64) {
+// Due returns when the task is due in each index, or 0 if it is not in that index. It is in at least one.
+func (k *Kept) Due() (due [KeptIndexes]int64) {
 	r := k.Retention()
-	due[ResultLane] = k.ResultDue()
+	due[ResultIndex] = k.ResultDue()
 	if r.Has(Unmeasured) || (!k.HasResult() && !k.Whole()) {
-		due[ResultLane] = min(cmp.Or(due[ResultLane], Never), k.CompletedAt+OutcomeWindow)
+		due[ResultIndex] = min(cmp.Or(due[ResultIndex], Never), k.CompletedAt+OutcomeWindow)
 	}
 	if !r.Has(ExtraBody) {
-		due[BodyLane] = k.BodyUntil
+		due[BodyIndex] = k.BodyUntil
 	}
 	if k.Sizes().Extra > 0 {
-		due[ExtraLane] = cmp.Or(k.BodyUntil, k.ResultUntil)
+		due[ExtraIndex] = cmp.Or(k.BodyUntil, k.ResultUntil)
 	}
 	return due
 }
 
-func keptDueKey(uid uint64, lane int, at int64, seq uint64) []byte {
-	key := append(binary.BigEndian.AppendUint64(make([]byte, 0, 25), uid), byte(lane))
+func keptDueKey(uid uint64, index int, at int64, seq uint64) []byte {
+	key := append(binary.BigEndian.AppendUint64(make([]byte, 0, 25), uid), byte(index))
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(key, uint64(at)), seq)
 }
 
 // KeptCounts is what the meta row says about kept tasks.
 type KeptCounts struct {
 	Tasks, BodyBytes int64
-	// First has a lower bound of the times in each lane, or 0 if it is empty. Scans start there, behind the tombstones.
-	First [KeptLanes]int64
+	// First has a lower bound of the times in each index, or 0 if it is empty. Scans start there, behind the tombstones.
+	First [KeptIndexes]int64
 	// ExtraBytes is the size of the extra parts, which BodyBytes leaves out; see retention.go.
 	ExtraBytes int64
 }
@@ -113,29 +113,29 @@ type KeptCounts struct {
 func (c *KeptCounts) LimitedBytes() int64 { return c.BodyBytes + c.ExtraBytes }
 
 func (c *KeptCounts) append(b []byte) []byte {
-	for _, n := range [...]int64{c.Tasks, c.BodyBytes, c.First[ResultLane], c.First[BodyLane]} {
+	for _, n := range [...]int64{c.Tasks, c.BodyBytes, c.First[ResultIndex], c.First[BodyIndex]} {
 		b = binary.AppendVarint(b, n)
 	}
-	if c.First[ExtraLane] != 0 {
-		b = binary.AppendVarint(b, c.First[ExtraLane])
+	if c.First[ExtraIndex] != 0 {
+		b = binary.AppendVarint(b, c.First[ExtraIndex])
 		b = binary.AppendVarint(b, c.ExtraBytes)
 	}
 	return b
 }
 
 func (c *KeptCounts) read(r *Reader) {
-	c.Tasks, c.BodyBytes, c.First[ResultLane], c.First[BodyLane] = r.varint(), r.varint(), r.varint(), r.varint()
+	c.Tasks, c.BodyBytes, c.First[ResultIndex], c.First[BodyIndex] = r.varint(), r.varint(), r.varint(), r.varint()
 	if len(r.Rest) > 0 {
-		c.First[ExtraLane] = r.varint()
+		c.First[ExtraIndex] = r.varint()
 		c.ExtraBytes = r.varint()
-		r.Bad = r.Bad || c.First[ExtraLane] == 0
+		r.Bad = r.Bad || c.First[ExtraIndex] == 0
 	}
 }
 
 // ChangeKept replaces the row of a kept task and its places in the index, and deletes the parts that it has lost. old is nil
 // for a new one, and now is nil for one that goes.
 func (b *Batch) ChangeKept(uid uint64, old, now *Kept) {
-	var was, is [KeptLanes]int64
+	var was, is [KeptIndexes]int64
 	if old != nil {
 		was = old.Due()
 	}
@@ -146,12 +146,12 @@ func (b *Batch) ChangeKept(uid uint64, old, now *Kept) {
 		b.Change(Delete(uid, old))
 	}
 	seq := cmp.Or(old, now).Seq
-	for lane := range KeptLanes {
-		if was[lane] != is[lane] && was[lane] != 0 {
-			b.Change(Change{SpaceKeptDue, keptDueKey(uid, lane, was[lane], seq), nil})
+	for index := range KeptIndexes {
+		if was[index] != is[index] && was[index] != 0 {
+			b.Change(Change{SpaceKeptDue, keptDueKey(uid, index, was[index], seq), nil})
 		}
-		if was[lane] != is[lane] && is[lane] != 0 {
-			b.Change(Change{SpaceKeptDue, keptDueKey(uid, lane, is[lane], seq), []byte{FormatV1}})
+		if was[index] != is[index] && is[index] != 0 {
+			b.Change(Change{SpaceKeptDue, keptDueKey(uid, index, is[index], seq), []byte{FormatV1}})
 		}
 	}
 	b.indexMoved(uid, old, now)
@@ -167,9 +167,9 @@ func (b *Batch) ChangeKept(uid uint64, old, now *Kept) {
 	}
 }
 
-// EachDue calls fn for the entries of a lane from a time on, in their order, until it returns false.
-func EachDue(v View, uid uint64, lane int, from int64, fn func(at int64, seq uint64) bool) error {
-	return v.Scan(SpaceKeptDue, keptDueKey(uid, lane, from, 0), keptDueKey(uid, lane+1, 0, 0), false, func(key, _ []byte) bool {
+// EachDue calls fn for the entries of an index from a time on, in their order, until it returns false.
+func EachDue(v View, uid uint64, index int, from int64, fn func(at int64, seq uint64) bool) error {
+	return v.Scan(SpaceKeptDue, keptDueKey(uid, index, from, 0), keptDueKey(uid, index+1, 0, 0), false, func(key, _ []byte) bool {
 		return len(key) != 25 || fn(int64(binary.BigEndian.Uint64(key[9:])), LastSeq(key))
 	})
 }
@@ -275,8 +275,8 @@ func (c *checker) kept(key, _ []byte) {
 		c.report("the result or the content of a completed task is missing or damaged", "keep the rest")
 		c.set(SpaceKept, key, Encode(&k))
 	}
-	for lane, at := range k.Due() {
-		if index := keptDueKey(c.UID, lane, at, k.Seq); at != 0 && c.get(SpaceKeptDue, index) == nil {
+	for index, at := range k.Due() {
+		if index := keptDueKey(c.UID, index, at, k.Seq); at != 0 && c.get(SpaceKeptDue, index) == nil {
 			c.report("the task would be kept for ever", "rebuild the index")
 			c.set(SpaceKeptDue, index, []byte{FormatV1})
 		}
@@ -302,7 +302,7 @@ func (c *checker) keptPart(key, _ []byte) {
 
 func (c *checker) keptDue(key, _ []byte) {
 	k := c.keptRow(c.seqOf(key, 25))
-	if k == nil || key[8] >= KeptLanes || k.Due()[key[8]] != int64(binary.BigEndian.Uint64(key[9:])) {
+	if k == nil || key[8] >= KeptIndexes || k.Due()[key[8]] != int64(binary.BigEndian.Uint64(key[9:])) {
 		c.discard("the row leads to no task")
 	}
 }

@@ -216,7 +216,7 @@ func DecodeAlarm(b []byte) (Alarm, error) {
 // PendingWork is what a partition has to do even if nobody calls it.
 type PendingWork struct {
 	Alarm       int64 // its time, or 0 if there is none
-	Lanes       []StoredLane
+	Streams     []StoredStream
 	Receipts    bool
 	Withdrawals bool
 	// Operations are the IDs of the running operations.
@@ -236,7 +236,7 @@ func ReadPendingWork(v View, uid uint64) (d PendingWork, err error) {
 		}
 		d.Alarm = a.At
 	}
-	if d.Lanes, err = Lanes(v, uid); err != nil {
+	if d.Streams, err = Streams(v, uid); err != nil {
 		return d, err
 	}
 	running, err := RunningOperations(v, uid)

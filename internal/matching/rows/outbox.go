@@ -9,38 +9,40 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
-// The space outbox has two kinds of rows. The few lanes come first, so that loading them passes no deleted messages.
+// The space outbox has two kinds of rows. The few streams come first, so that loading them passes no deleted messages.
 //
-//	uid 0 lane          the ticket of the delivery under way, or 0; the row exists while the lane has messages
-//	uid 1 lane number   a message
+//	uid 0 stream          the ticket of the delivery under way, or 0; the row exists while the stream has messages
+//	uid 1 stream number   a message
 const (
-	outboxLanes = iota
+	outboxStreams = iota
 	outboxMessages
 )
 
-// OutboxLane is a line of messages with the same destination, in the source's namespace. No lane waits for another.
-type OutboxLane struct {
+// OutboxStream is a line of messages with the same destination, in the source's namespace. No stream waits for another.
+type OutboxStream struct {
 	Queue     string
 	Partition int32
 	// Tasks separates adds, which a full queue refuses, from notes, which may be what empties it.
 	Tasks bool
 }
 
-// Unsorted is the partition in the lane of tasks whose home has not been determined yet.
+// Unsorted is the partition in the stream of tasks whose home has not been determined yet.
 const Unsorted = -1
 
-// NoteLane returns the lane for notes to a partition.
-func NoteLane(queue string, partition int32) OutboxLane { return OutboxLane{queue, partition, false} }
+// NoteStream returns the stream for notes to a partition.
+func NoteStream(queue string, partition int32) OutboxStream {
+	return OutboxStream{queue, partition, false}
+}
 
-// TaskLane returns the lane for adding tasks to a queue, and for cancelling them.
-func TaskLane(queue string) OutboxLane { return OutboxLane{queue, Unsorted, true} }
+// TaskStream returns the stream for adding tasks to a queue, and for cancelling them.
+func TaskStream(queue string) OutboxStream { return OutboxStream{queue, Unsorted, true} }
 
 func outboxKey(uid uint64, kind byte) []byte {
 	return append(binary.BigEndian.AppendUint64(nil, uid), kind)
 }
 
-func (l OutboxLane) key(uid uint64, kind byte) []byte {
-	// The name is stored with its length, so that the range of one lane never includes another.
+func (l OutboxStream) key(uid uint64, kind byte) []byte {
+	// The name is stored with its length, so that the range of one stream never includes another.
 	b := binary.BigEndian.AppendUint32(appendString(outboxKey(uid, kind), l.Queue), uint32(l.Partition))
 	if l.Tasks {
 		return append(b, 1)
@@ -48,16 +50,16 @@ func (l OutboxLane) key(uid uint64, kind byte) []byte {
 	return append(b, 0)
 }
 
-func (l OutboxLane) messageKey(uid, number uint64) []byte {
+func (l OutboxStream) messageKey(uid, number uint64) []byte {
 	return binary.BigEndian.AppendUint64(l.key(uid, outboxMessages), number)
 }
 
-// parseOutboxKey decodes a key of either kind. The number of a lane's own row is 0.
-func parseOutboxKey(key []byte) (l OutboxLane, number uint64, err error) {
+// parseOutboxKey decodes a key of either kind. The number of a stream's own row is 0.
+func parseOutboxKey(key []byte) (l OutboxStream, number uint64, err error) {
 	r := Reader{Rest: key[8:]}
 	kind := r.Byte()
-	l = OutboxLane{r.str(), int32(r.U32()), r.Byte() != 0}
-	if kind != outboxLanes {
+	l = OutboxStream{r.str(), int32(r.U32()), r.Byte() != 0}
+	if kind != outboxStreams {
 		number = r.U64()
 	}
 	return l, number, r.end("key in the outbox")
@@ -85,7 +87,7 @@ const (
 	MessageChild
 	// MessageRedrive redrives a task if it is dead. Its body is like that of MessageCancel.
 	MessageRedrive
-	// MessageReport has a Report, in a lane of notes.
+	// MessageReport has a Report, in a stream of notes.
 	MessageReport
 )
 
@@ -123,54 +125,54 @@ func DecodeMessage(number uint64, b []byte) (Message, error) {
 }
 
 // PutMessage writes a message.
-func (b *Batch) PutMessage(uid uint64, l OutboxLane, m *Message) {
+func (b *Batch) PutMessage(uid uint64, l OutboxStream, m *Message) {
 	b.Change(Change{SpaceOutbox, l.messageKey(uid, m.Number), m.Append(nil)})
 }
 
 // DeleteMessage deletes a message.
-func (b *Batch) DeleteMessage(uid uint64, l OutboxLane, number uint64) {
+func (b *Batch) DeleteMessage(uid uint64, l OutboxStream, number uint64) {
 	b.Change(Change{SpaceOutbox, l.messageKey(uid, number), nil})
 }
 
-func laneRow(ticket uint64) []byte { return binary.BigEndian.AppendUint64([]byte{FormatV1}, ticket) }
+func streamRow(ticket uint64) []byte { return binary.BigEndian.AppendUint64([]byte{FormatV1}, ticket) }
 
-// PutLane writes the row of a lane.
-func (b *Batch) PutLane(uid uint64, l OutboxLane, ticket uint64) {
-	b.Change(Change{SpaceOutbox, l.key(uid, outboxLanes), laneRow(ticket)})
+// PutStream writes the row of a stream.
+func (b *Batch) PutStream(uid uint64, l OutboxStream, ticket uint64) {
+	b.Change(Change{SpaceOutbox, l.key(uid, outboxStreams), streamRow(ticket)})
 }
 
-// DeleteLane deletes the row of an empty lane.
-func (b *Batch) DeleteLane(uid uint64, l OutboxLane) {
-	b.Change(Change{SpaceOutbox, l.key(uid, outboxLanes), nil})
+// DeleteStream deletes the row of an empty stream.
+func (b *Batch) DeleteStream(uid uint64, l OutboxStream) {
+	b.Change(Change{SpaceOutbox, l.key(uid, outboxStreams), nil})
 }
 
-// StoredLane is the row of a lane.
-type StoredLane struct {
-	OutboxLane
+// StoredStream is the row of a stream.
+type StoredStream struct {
+	OutboxStream
 	Ticket uint64
 }
 
-// Lanes returns the lanes of a partition.
-func Lanes(v View, uid uint64) (out []StoredLane, err error) {
+// Streams returns the streams of a partition.
+func Streams(v View, uid uint64) (out []StoredStream, err error) {
 	var bad error
-	err = v.Scan(SpaceOutbox, outboxKey(uid, outboxLanes), outboxKey(uid, outboxMessages), false, func(key, value []byte) bool {
+	err = v.Scan(SpaceOutbox, outboxKey(uid, outboxStreams), outboxKey(uid, outboxMessages), false, func(key, value []byte) bool {
 		l, _, err := parseOutboxKey(key)
 		if err != nil || len(value) != 9 || value[0] != FormatV1 {
 			// Going on without the ticket could deliver messages twice, so that decision is left to a repair.
 			bad = Corrupt("lane of the outbox")
 			return false
 		}
-		out = append(out, StoredLane{l, binary.BigEndian.Uint64(value[1:])})
+		out = append(out, StoredStream{l, binary.BigEndian.Uint64(value[1:])})
 		return true
 	})
 	return out, cmp.Or(err, bad)
 }
 
-// Messages returns up to limit messages of a lane, from a number on. Only a single message may exceed maxBytes.
-func Messages(v View, uid uint64, l OutboxLane, from uint64, limit, maxBytes int) (out []Message, err error) {
+// Messages returns up to limit messages of a stream, from a number on. Only a single message may exceed maxBytes.
+func Messages(v View, uid uint64, l OutboxStream, from uint64, limit, maxBytes int) (out []Message, err error) {
 	var bad error
 	err = v.Scan(SpaceOutbox, l.messageKey(uid, from), l.messageKey(uid, seqLimit), false, func(key, value []byte) bool {
-		// A message that fitted into no page would block its lane forever.
+		// A message that fitted into no page would block its stream forever.
 		if maxBytes -= len(value); maxBytes < 0 && len(out) > 0 {
 			return false
 		}
@@ -185,8 +187,8 @@ func Messages(v View, uid uint64, l OutboxLane, from uint64, limit, maxBytes int
 
 // TasksInOutbox counts the tasks that are on their way to a queue, and their bytes. The meta row counts neither.
 func TasksInOutbox(v View, uid uint64) (tasks, size int64, err error) {
-	lanes, err := Lanes(v, uid)
-	for _, l := range lanes {
+	streams, err := Streams(v, uid)
+	for _, l := range streams {
 		if l.Tasks && err == nil {
 			err = v.Scan(SpaceOutbox, l.messageKey(uid, 0), l.messageKey(uid, seqLimit), false, func(_, value []byte) bool {
 				tasks, size = tasks+1, size+int64(len(value))
@@ -215,8 +217,8 @@ func CountMoving(v View, uid, limit uint64) (n int64, err error) {
 
 func movingTasks(v View, uid, limit uint64) (map[string]int64, error) {
 	tasks := map[string]int64{}
-	lanes, err := Lanes(v, uid)
-	for _, l := range lanes {
+	streams, err := Streams(v, uid)
+	for _, l := range streams {
 		if l.Tasks && err == nil && limit > 0 {
 			err = v.Scan(SpaceOutbox, l.messageKey(uid, 0), l.messageKey(uid, seqLimit), false, func(_, value []byte) bool {
 				// A damaged message is for a repair to report. It must not keep the queue from being described.
@@ -231,8 +233,8 @@ func movingTasks(v View, uid, limit uint64) (map[string]int64, error) {
 	return tasks, err
 }
 
-// HasMessages reports whether a lane has a message with a number in [from, to).
-func HasMessages(v View, uid uint64, l OutboxLane, from, to uint64) (bool, error) {
+// HasMessages reports whether a stream has a message with a number in [from, to).
+func HasMessages(v View, uid uint64, l OutboxStream, from, to uint64) (bool, error) {
 	return anyRow(v, SpaceOutbox, l.messageKey(uid, from), l.messageKey(uid, to))
 }
 
@@ -240,7 +242,7 @@ func HasMessages(v View, uid uint64, l OutboxLane, from, to uint64) (bool, error
 func (c *checker) outbox(key, value []byte) {
 	l, number, err := parseOutboxKey(key)
 	if err == nil && number == 0 {
-		_, err = Lanes(oneRow{key, value}, c.UID)
+		_, err = Streams(oneRow{key, value}, c.UID)
 	} else if err == nil {
 		_, err = DecodeMessage(number, value)
 	}
@@ -250,10 +252,10 @@ func (c *checker) outbox(key, value []byte) {
 	}
 	// If a rebuilt meta row handed out this number again, a new message could overwrite this one.
 	c.Census.LastSeq = max(c.Census.LastSeq, number)
-	if lane := l.key(c.UID, outboxLanes); c.get(SpaceOutbox, lane) == nil {
+	if stream := l.key(c.UID, outboxStreams); c.get(SpaceOutbox, stream) == nil {
 		c.report("the message has no lane, so it is never sent", "create the lane; messages that were under way may arrive twice")
 		// The ticket was lost with the row, so the destination cannot be asked what has arrived.
-		c.set(SpaceOutbox, lane, laneRow(0))
+		c.set(SpaceOutbox, stream, streamRow(0))
 	}
 }
 

@@ -73,7 +73,7 @@ func (k *Kept) Sizes() KeptSizes {
 	return s
 }
 
-// ResultDue returns when the result has to be looked at in ResultLane, or 0.
+// ResultDue returns when the result has to be looked at in ResultIndex, or 0.
 func (k *Kept) ResultDue() int64 {
 	if !k.HasResult() || k.Retention().Has(ExtraResult) {
 		return 0

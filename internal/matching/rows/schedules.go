@@ -161,10 +161,10 @@ func ReadSchedules(v View, uid uint64, from string, limit, size int) ([]*Schedul
 	return all, markPending(v, uid, all)
 }
 
-// markPending looks in every lane of tasks, because a message changes lanes on its way. Usually there are none.
+// markPending looks in every stream of tasks, because a message changes streams on its way. Usually there are none.
 func markPending(v View, uid uint64, all []*Schedule) error {
-	lanes, err := Lanes(v, uid)
-	for _, l := range lanes {
+	streams, err := Streams(v, uid)
+	for _, l := range streams {
 		if !l.Tasks {
 			continue
 		}

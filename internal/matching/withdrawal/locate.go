@@ -139,11 +139,11 @@ func (svc *Service) searchOutbox(ctx context.Context, source routing.Partition, 
 	ctx, cancel := context.WithTimeout(ctx, callTime)
 	defer cancel()
 	unsent, err := views.Stored(ctx, svc.Queues, source, func(v *storage.View, uid uint64) ([]bool, error) {
-		lanes, err := rows.Lanes(v, uid)
+		streams, err := rows.Streams(v, uid)
 		if err != nil {
 			return nil, err
 		}
-		return readAhead(v, len(all), func(v rows.View, i int) (bool, error) { return all[i].link.Unsent(v, uid, lanes) })
+		return readAhead(v, len(all), func(v rows.View, i int) (bool, error) { return all[i].link.Unsent(v, uid, streams) })
 	})
 	if err != nil {
 		noteUnknown(all, err)

@@ -24,15 +24,15 @@ func (l *limit) reserveCeiling() int64 { return l.share / 8 * 7 }
 type turns struct {
 	mu sync.Mutex
 	turnBytes
-	lanes   []*lane // those with waiters, the next to be served first
+	flows   []*flow // those with waiters, the next to be served first
 	waiters int
 }
 
 // turnBytes is what the calls of Reserve hold on a node or a connection.
 type turnBytes struct{ reserved, waiting int64 }
 
-// lane has the waiting calls of one owner to one method, in the order of their arrival.
-type lane struct {
+// flow has the waiting calls of one owner to one method, in the order of their arrival.
+type flow struct {
 	owner, method string
 	waiters       []*waiter
 	bytes         int64
@@ -94,17 +94,17 @@ func (w *waiter) wait(ctx context.Context) *limit {
 	return &w.account.pool.node
 }
 
-func (t *turns) join(w *waiter, method string) *lane {
+func (t *turns) join(w *waiter, method string) *flow {
 	a := w.account
 	a.mu.Lock()
 	owner := a.owner
 	a.mu.Unlock()
-	i := slices.IndexFunc(t.lanes, func(l *lane) bool { return l.owner == owner && l.method == method })
+	i := slices.IndexFunc(t.flows, func(l *flow) bool { return l.owner == owner && l.method == method })
 	if i < 0 {
-		i = len(t.lanes)
-		t.lanes = append(t.lanes, &lane{owner: owner, method: method})
+		i = len(t.flows)
+		t.flows = append(t.flows, &flow{owner: owner, method: method})
 	}
-	l := t.lanes[i]
+	l := t.flows[i]
 	l.waiters = append(l.waiters, w)
 	l.bytes += w.holds
 	a.turns.waiting += w.holds
@@ -113,19 +113,19 @@ func (t *turns) join(w *waiter, method string) *lane {
 	return l
 }
 
-func (t *turns) leave(l *lane, i int) {
+func (t *turns) leave(l *flow, i int) {
 	w := l.waiters[i]
 	l.bytes -= w.holds
 	w.account.turns.waiting -= w.holds
 	t.waiting -= w.holds
 	t.waiters--
 	if l.waiters = slices.Delete(l.waiters, i, i+1); len(l.waiters) == 0 {
-		t.lanes = slices.DeleteFunc(t.lanes, func(other *lane) bool { return other == l })
+		t.flows = slices.DeleteFunc(t.flows, func(other *flow) bool { return other == l })
 	}
 }
 
-// overflows returns the limit that waiters exceed, or nil. A lane must leave a quarter of the room that the others leave it.
-func (t *turns) overflows(l *lane, a *Account) *limit {
+// overflows returns the limit that waiters exceed, or nil. A flow must leave a quarter of the room that the others leave it.
+func (t *turns) overflows(l *flow, a *Account) *limit {
 	switch p := a.pool; {
 	case a.turns.waiting > p.connection.forWaiting():
 		return &p.connection
@@ -135,15 +135,15 @@ func (t *turns) overflows(l *lane, a *Account) *limit {
 	return nil
 }
 
-// serve admits one call of each lane in turn. It stops at the first for which the node has no room, so that smaller ones
+// serve admits one call of each flow in turn. It stops at the first for which the node has no room, so that smaller ones
 // cannot starve it, but passes over those that only their own connection holds up.
 func (t *turns) serve() {
-	for i, k := 0, 0; i < len(t.lanes); {
-		l := t.lanes[i]
+	for i, k := 0, 0; i < len(t.flows); {
+		l := t.flows[i]
 		w := l.waiters[k]
 		switch t.admit(w) {
 		case nil:
-			t.lanes = append(slices.Delete(t.lanes, i, i+1), l)
+			t.flows = append(slices.Delete(t.flows, i, i+1), l)
 			t.leave(l, k)
 			k = 0
 		case &w.account.pool.node:
