@@ -31,7 +31,7 @@ func (p Prepared) openEngine(ctx context.Context, m engine.Machine, n *Member, r
 			o.Address, o.Reach = n.Address(), n.reach
 			o.Silence = p.options.silence()
 			o.Refuses = refuses
-			o.Marks = n.witness.marks(o.ReplicaSet)
+			o.Watermarks = n.witness.watermarks(o.ReplicaSet)
 			o.Exchange = n.witness.exchange
 			o.Joined = n.witness.joined
 		}

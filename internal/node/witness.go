@@ -22,7 +22,7 @@ import (
 // The limits of what other nodes can make a witness remember.
 const maxWitnessedSets, maxLineage = 4096, 256
 
-// witness remembers the marks of all replica sets in PostgreSQL, whatever the node's roles. Package pgengine says what for.
+// witness remembers the watermarks of all replica sets in PostgreSQL, whatever the node's roles. Package pgengine says what for.
 type witness struct {
 	v1.UnimplementedWitnessServiceServer
 	n    *Member
@@ -33,19 +33,19 @@ type witness struct {
 	conns map[string]*grpc.ClientConn
 
 	mu   sync.Mutex
-	sets map[string]*pgengine.Marks
+	sets map[string]*pgengine.Watermarks
 }
 
 func newWitness(n *Member, dial []grpc.DialOption) *witness {
-	return &witness{n: n, dial: dial, joined: make(chan struct{}), conns: map[string]*grpc.ClientConn{}, sets: map[string]*pgengine.Marks{}}
+	return &witness{n: n, dial: dial, joined: make(chan struct{}), conns: map[string]*grpc.ClientConn{}, sets: map[string]*pgengine.Watermarks{}}
 }
 
-func (w *witness) marks(set string) *pgengine.Marks {
+func (w *witness) watermarks(set string) *pgengine.Watermarks {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	m := w.sets[set]
 	if m == nil {
-		m = new(pgengine.Marks)
+		m = new(pgengine.Watermarks)
 		if len(w.sets) < maxWitnessedSets && len(set) <= membership.MaxName {
 			w.sets[set] = m
 		}
@@ -53,7 +53,7 @@ func (w *witness) marks(set string) *pgengine.Marks {
 	return m
 }
 
-// forget drops the marks of a replica set that was removed, whose name may be used again.
+// forget drops the watermarks of a replica set that was removed, whose name may be used again.
 func (w *witness) forget(set string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -68,9 +68,9 @@ func (w *witness) ExchangeMarks(_ context.Context, req *v1.ExchangeMarksRequest)
 	if req.GetClusterId() != w.n.config.ClusterID {
 		return nil, status.Error(codes.FailedPrecondition, "this node belongs to another cluster")
 	}
-	marks := w.marks(req.GetReplicaSet())
-	addMarks(marks, req.GetMarks())
-	resp := &v1.ExchangeMarksResponse{Marks: encodeMarks(marks)}
+	watermarks := w.watermarks(req.GetReplicaSet())
+	addWatermarks(watermarks, req.GetMarks())
+	resp := &v1.ExchangeMarksResponse{Marks: encodeWatermarks(watermarks)}
 	if w.isOwn(req.GetReplicaSet()) {
 		if s := w.n.Storage.Status(); s.State == engine.Master {
 			resp.Leads = s.Group
@@ -82,7 +82,7 @@ func (w *witness) ExchangeMarks(_ context.Context, req *v1.ExchangeMarksRequest)
 // exchange is pgengine.Options.Exchange.
 func (w *witness) exchange(ctx context.Context, former []string) pgengine.Answers {
 	c := w.n.config
-	marks := w.marks(c.ReplicaSet)
+	watermarks := w.watermarks(c.ReplicaSet)
 	names := map[string]string{}
 	for _, address := range former {
 		names[address] = ""
@@ -100,12 +100,12 @@ func (w *witness) exchange(ctx context.Context, former []string) pgengine.Answer
 		req := &v1.ExchangeMarksRequest{ClusterId: c.ClusterID, ReplicaSet: c.ReplicaSet}
 		// A trial on a copy of the database must not stop the cluster of the original.
 		if names[address] != "" {
-			req.Marks = encodeMarks(marks)
+			req.Marks = encodeWatermarks(watermarks)
 		}
 		if conn, err := w.connect(address); err == nil {
 			asking.Go(func() {
 				replies[i], errs[i] = v1.NewWitnessServiceClient(conn).ExchangeMarks(ctx, req)
-				addMarks(marks, replies[i].GetMarks())
+				addWatermarks(watermarks, replies[i].GetMarks())
 			})
 		}
 	}
@@ -146,17 +146,17 @@ func (w *witness) keep(addresses []string) {
 	}
 }
 
-func encodeMarks(marks *pgengine.Marks) (all []*v1.JournalMark) {
-	for _, m := range marks.All() {
+func encodeWatermarks(watermarks *pgengine.Watermarks) (all []*v1.JournalMark) {
+	for _, m := range watermarks.All() {
 		all = append(all, &v1.JournalMark{Lineage: m.Lineage, Seq: m.Seq, Term: m.Term, Writer: m.Writer})
 	}
 	return all
 }
 
-func addMarks(marks *pgengine.Marks, all []*v1.JournalMark) {
+func addWatermarks(watermarks *pgengine.Watermarks, all []*v1.JournalMark) {
 	for _, m := range all {
 		if len(m.GetLineage()) <= maxLineage {
-			marks.Add(pgdb.Mark{Lineage: m.GetLineage(), Position: pgdb.Position{Seq: m.GetSeq(), Term: m.GetTerm(), Writer: m.GetWriter()}})
+			watermarks.Add(pgdb.Watermark{Lineage: m.GetLineage(), Position: pgdb.Position{Seq: m.GetSeq(), Term: m.GetTerm(), Writer: m.GetWriter()}})
 		}
 	}
 }

@@ -4,8 +4,8 @@
 // the same interface as an engine.
 //
 // A partition belongs to the master of its bucket if the rule of that replica set says so, and the
-// master is an active matching node (seats.go). Otherwise package routing finds it on the ring.
-// Seats, ring and connections are kept in a snapshot, which is replaced on news from gossip or the
+// master is an active matching node (assignments.go). Otherwise package routing finds it on the ring.
+// Assignments, ring and connections are kept in a snapshot, which is replaced on news from gossip or the
 // router, and read without a lock. The engine is notified of each change, but searches the store only
 // once a second while buckets move. A [Relay] serves callers that know only the ring.
 //

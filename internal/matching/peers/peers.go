@@ -88,12 +88,12 @@ var (
 
 // snapshot is what an owner is found with. It never changes.
 type snapshot struct {
-	ready  bool     // this node knows the cluster
-	active []string // the matching nodes, which are on the ring
-	ring   *ring.Ring
-	seats  seats
-	links  map[string]*connection // by the names of nodes; not of this one
-	silent []string
+	ready       bool     // this node knows the cluster
+	active      []string // the matching nodes, which are on the ring
+	ring        *ring.Ring
+	assignments assignments
+	links       map[string]*connection // by the names of nodes; not of this one
+	silent      []string
 }
 
 // New begins to follow the membership. This node owns nothing, and no owner is found,
@@ -188,7 +188,7 @@ func (p *Peers) OwnerName(id routing.Partition) string {
 
 // OwnsAsMaster reports whether this node owns partitions because it is a master.
 func (p *Peers) OwnsAsMaster() bool {
-	return slices.ContainsFunc(p.now.Load().seats.list, func(s seat) bool { return s.node == p.self })
+	return slices.ContainsFunc(p.now.Load().assignments.list, func(s assignment) bool { return s.node == p.self })
 }
 
 // owner is the name of the node that owns a partition.
@@ -196,7 +196,7 @@ func (p *Peers) owner(s *snapshot, id routing.Partition) (string, error) {
 	if !s.ready {
 		return "", notReady(id, "this node has not reached the cluster yet")
 	}
-	if master := s.seats.owner(id); master != "" {
+	if master := s.assignments.owner(id); master != "" {
 		return master, nil
 	}
 	at := id
@@ -254,12 +254,12 @@ func (p *Peers) run(sub *membership.Subscription, news storeNews) {
 		case p.silent = <-p.setSilent:
 		case <-news.masters:
 		case <-news.buckets:
-		case <-time.After(min(p.closeGone(time.Now()), old.seats.validFor)):
+		case <-time.After(min(p.closeGone(time.Now()), old.assignments.validFor)):
 		}
 		news = p.storeNews() // before the state is read, so that no change is missed
 		p.refresh(time.Now())
 		e := p.here.Load()
-		shift := p.now.Load().seats.since(&old.seats, p.self)
+		shift := p.now.Load().assignments.since(&old.assignments, p.self)
 		switch {
 		case e == nil:
 		case changed || shift == reassigned:
@@ -341,8 +341,8 @@ func (p *Peers) place(s *snapshot, now time.Time) {
 	if p.o.Router != nil {
 		sets, ofBucket = p.o.Router.Masters()
 	}
-	s.seats = old.seats.next(sets, ofBucket, s.active, now)
-	s.silent = slices.Concat(p.silent, s.seats.silent)
+	s.assignments = old.assignments.next(sets, ofBucket, s.active, now)
+	s.silent = slices.Concat(p.silent, s.assignments.silent)
 }
 
 // compare logs which nodes place partitions differently. Calls for these partitions wander between nodes that do not take

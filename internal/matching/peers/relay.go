@@ -38,7 +38,7 @@ type Relay struct {
 // relay makes a call where it belongs.
 func relay[Req, Resp any](ctx context.Context, r Relay, id routing.Partition, req Req, method func(service, context.Context, Req) (*Resp, error)) (*Resp, error) {
 	// Where the ring decides, a refusal makes the caller refresh its list of nodes.
-	master := r.Peers.now.Load().seats.owner(id)
+	master := r.Peers.now.Load().assignments.owner(id)
 	if master == "" || master == r.Peers.self || fromNode(ctx) {
 		return method(r.Partitions, ctx, req)
 	}

@@ -22,21 +22,21 @@ const (
 	never = 24 * time.Hour
 )
 
-// seat says which node owns what percentage of the partitions in a replica set. The ring places the rest.
-type seat struct {
+// assignment says which node owns what percentage of the partitions in a replica set. The ring places the rest.
+type assignment struct {
 	node    string
 	percent uint32
 }
 
-// seats says which partitions belong to masters. It never changes. The zero value leaves all of them to the ring.
+// assignments says which partitions belong to masters. It never changes. The zero value leaves all of them to the ring.
 //
 // Nodes compute it independently, and may disagree for a moment. That is safe, because the store fences all owners but the newest.
-type seats struct {
-	bySet map[string]seat // only those that a master holds
-	// list has the seats of all replica sets, and ofBucket the index into it, or -1.
-	list     []seat
+type assignments struct {
+	bySet map[string]assignment // only those that a master holds
+	// list has the assignments of all replica sets, and ofBucket the index into it, or -1.
+	list     []assignment
 	ofBucket []int32
-	// vacant has the replica sets whose seat is kept for a lost master, and deposed the nodes that have lost a seat, with the
+	// vacant has the replica sets whose assignment is kept for a lost master, and deposed the nodes that have lost an assignment, with the
 	// times at which that happened.
 	vacant, deposed map[string]time.Time
 	// silent lists the deposed nodes that do not answer. Calls must not wait for them.
@@ -46,7 +46,7 @@ type seats struct {
 }
 
 // owner returns the master that owns a partition, or "" if the ring decides.
-func (s *seats) owner(id routing.Partition) string {
+func (s *assignments) owner(id routing.Partition) string {
 	// The history of trends has no rows, and its owner finds other nodes through the siblings of its partition.
 	if len(s.bySet) == 0 || id.Sibling(0) == trend.Home {
 		return ""
@@ -58,17 +58,17 @@ func (s *seats) owner(id routing.Partition) string {
 	return ""
 }
 
-func (s *seats) of(b shard.BucketID) seat {
+func (s *assignments) of(b shard.BucketID) assignment {
 	if int(b) >= len(s.ofBucket) || s.ofBucket[b] < 0 {
-		return seat{}
+		return assignment{}
 	}
 	return s.list[s.ofBucket[b]]
 }
 
-// next returns the seats that follow from the result of router.Masters and the names of the active matching nodes.
-func (s *seats) next(sets []router.Mastership, ofBucket []int32, active []string, now time.Time) seats {
-	n := seats{
-		bySet: map[string]seat{}, list: make([]seat, len(sets)), ofBucket: ofBucket,
+// next returns the assignments that follow from the result of router.Masters and the names of the active matching nodes.
+func (s *assignments) next(sets []router.Mastership, ofBucket []int32, active []string, now time.Time) assignments {
+	n := assignments{
+		bySet: map[string]assignment{}, list: make([]assignment, len(sets)), ofBucket: ofBucket,
 		vacant: map[string]time.Time{}, deposed: map[string]time.Time{}, validFor: never,
 	}
 	maps.Copy(n.deposed, s.deposed)
@@ -88,7 +88,7 @@ func (s *seats) next(sets []router.Mastership, ofBucket []int32, active []string
 			}
 		}
 		if percent := placement.MasterPercent(set.Placement, now); owns && percent > 0 {
-			n.list[i] = seat{set.Master, percent}
+			n.list[i] = assignment{set.Master, percent}
 			n.bySet[set.ReplicaSet] = n.list[i]
 		}
 		for _, name := range set.Quiet {
@@ -106,7 +106,7 @@ func (s *seats) next(sets []router.Mastership, ofBucket []int32, active []string
 	return n
 }
 
-// shift is how seats differ from earlier ones.
+// shift is how assignments differ from earlier ones.
 type shift uint8
 
 const (
@@ -119,12 +119,12 @@ const (
 	reassigned
 )
 
-// since compares the seats with earlier ones, from the point of view of a node.
-func (s *seats) since(old *seats, self string) (found shift) {
+// since compares the assignments with earlier ones, from the point of view of a node.
+func (s *assignments) since(old *assignments, self string) (found shift) {
 	if !maps.Equal(s.bySet, old.bySet) {
 		return reassigned
 	}
-	foreign := func(at seat) bool { return at.node != self && at.percent == 100 }
+	foreign := func(at assignment) bool { return at.node != self && at.percent == 100 }
 	for b := range shard.BucketID(len(s.ofBucket)) {
 		if was, is := old.of(b), s.of(b); was != is {
 			if !foreign(was) || !foreign(is) {

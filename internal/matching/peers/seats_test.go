@@ -19,17 +19,17 @@ var (
 	somewhere = routing.Root("default", "q").Sibling(3)
 )
 
-// then returns the next seats of a store with one bucket.
-func (s *seats) then(at time.Duration, set router.Mastership, active ...string) *seats {
+// then returns the next assignments of a store with one bucket.
+func (s *assignments) then(at time.Duration, set router.Mastership, active ...string) *assignments {
 	set.Placement = byMaster
 	return new(s.next([]router.Mastership{set}, []int32{-1, 0}, active, time.Unix(0, 0).Add(at)))
 }
 
-func ledByA() *seats {
-	return new(seats).then(0, router.Mastership{Master: "a", Serving: true}, "a", "b")
+func ledByA() *assignments {
+	return new(assignments).then(0, router.Mastership{Master: "a", Serving: true}, "a", "b")
 }
 
-func TestSeats_goOnlyToActiveMatchingNodes(t *testing.T) {
+func TestAssignments_goOnlyToActiveMatchingNodes(t *testing.T) {
 	require.Equal(t, "a", ledByA().owner(somewhere))
 	require.Empty(t, ledByA().owner(trend.Home))
 	inactive := ledByA().then(0, router.Mastership{Master: "a", Serving: true}, "b")
@@ -37,7 +37,7 @@ func TestSeats_goOnlyToActiveMatchingNodes(t *testing.T) {
 	require.Empty(t, inactive.then(0, router.Mastership{Master: "a"}, "b").owner(somewhere), "its death changes nothing")
 }
 
-func TestSeats_waitForASuccessorButNotForEver(t *testing.T) {
+func TestAssignments_waitForASuccessorButNotForEver(t *testing.T) {
 	dead := router.Mastership{Master: "a"}
 	s := ledByA().then(0, dead, "b").then(successionTime-1, dead, "b")
 	require.Equal(t, "a", s.owner(somewhere))
@@ -47,7 +47,7 @@ func TestSeats_waitForASuccessorButNotForEver(t *testing.T) {
 	require.Equal(t, never, s.validFor)
 }
 
-func TestSeats_releaseCallsToADeposedMasterOnceItIsQuiet(t *testing.T) {
+func TestAssignments_releaseCallsToADeposedMasterOnceItIsQuiet(t *testing.T) {
 	set := router.Mastership{Master: "b", Serving: true}
 	s := ledByA().then(0, set, "a", "b")
 	require.Empty(t, s.silent)
@@ -56,10 +56,10 @@ func TestSeats_releaseCallsToADeposedMasterOnceItIsQuiet(t *testing.T) {
 	require.Equal(t, []string{"a"}, s.then(time.Second, set, "a", "b").silent)
 }
 
-func TestSeats_tellMovedBucketsFromNewMasters(t *testing.T) {
+func TestAssignments_tellMovedBucketsFromNewMasters(t *testing.T) {
 	sets := []router.Mastership{{ReplicaSet: "s1", Master: "a", Placement: byMaster}, {ReplicaSet: "s2", Master: "b", Placement: byMaster}}
-	in := func(set int32) *seats {
-		return new(new(seats).next(sets, []int32{-1, set}, []string{"a", "b", "c"}, time.Time{}))
+	in := func(set int32) *assignments {
+		return new(new(assignments).next(sets, []int32{-1, set}, []string{"a", "b", "c"}, time.Time{}))
 	}
 	old := in(0)
 	require.Equal(t, "b", in(1).owner(somewhere))
@@ -70,7 +70,7 @@ func TestSeats_tellMovedBucketsFromNewMasters(t *testing.T) {
 	require.Equal(t, reassigned, in(0).since(old, "b"))
 }
 
-func TestSeats_findTheBucketOfAKeyWithoutAllocating(t *testing.T) {
+func TestAssignments_findTheBucketOfAKeyWithoutAllocating(t *testing.T) {
 	tier.Declare(t, tier.Sequential)
 	require.Equal(t, keyspace.HashString("default:q:task/3"), somewhere.Hash())
 	s := ledByA()

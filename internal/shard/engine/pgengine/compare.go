@@ -22,7 +22,7 @@ type round struct {
 // firstPatience is how many times Options.Silence a member that knows nothing yet waits for nodes that are late.
 const firstPatience = 3
 
-// compare exchanges marks with the other nodes for as long as the engine lives. former are the addresses of the members that the
+// compare exchanges watermarks with the other nodes for as long as the engine lives. former are the addresses of the members that the
 // database had at the start, which gossip may not have found yet.
 func (e *Engine) compare(former []string) {
 	select {
@@ -52,14 +52,14 @@ func (e *Engine) compare(former []string) {
 func (e *Engine) exchange(ctx context.Context, former []string) Answers {
 	ctx, cancel := context.WithTimeout(ctx, e.opts.Silence/2)
 	defer cancel()
-	e.markOwn()
+	e.addOwnWatermark()
 	return e.opts.Exchange(ctx, former)
 }
 
-// markOwn adds the last commit of this member to its marks.
-func (e *Engine) markOwn() {
+// addOwnWatermark adds the last commit of this member to its watermarks.
+func (e *Engine) addOwnWatermark() {
 	if t := e.latest.Load(); t != nil {
-		e.opts.Marks.Add(t.mark())
+		e.opts.Watermarks.Add(t.watermark())
 	}
 }
 
@@ -70,7 +70,7 @@ func (e *Engine) evidence() (v evidence) {
 	} else if r := e.compared.Load(); r != nil {
 		v.round = *r
 	}
-	e.markOwn()
-	v.marks = e.opts.Marks.All()
+	e.addOwnWatermark()
+	v.watermarks = e.opts.Watermarks.All()
 	return v
 }

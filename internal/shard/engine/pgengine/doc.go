@@ -23,16 +23,16 @@
 //
 // # Lost commits
 //
-// The fence holds within one database, and each copy of that has its own. So every node of the cluster keeps marks: the last
+// The fence holds within one database, and each copy of that has its own. So every node of the cluster keeps watermarks: the last
 // entries that it knows to have been acknowledged. Members exchange them with all nodes twice a second, and trust a database only
-// after that. If the journal's history lacks a mark, the member records in that copy that it is stopped, and nobody leads there
-// until an operator accepts the loss. That begins a lineage which voids the earlier marks. Members on a whole copy go on.
+// after that. If the journal's history lacks a watermark, the member records in that copy that it is stopped, and nobody leads there
+// until an operator accepts the loss. That begins a lineage which voids the earlier watermarks. Members on a whole copy go on.
 //
 // # Files
 //
 //	engine.go, open.go, group.go, status.go   engine.Engine
 //	follow.go, watch.go                       watching the journal; the rules for taking over and stopping
-//	marks.go, compare.go                      what the nodes know to have been acknowledged
+//	watermarks.go, compare.go                      what the nodes know to have been acknowledged
 //	audit.go, persist.go                      changes of the server; resigning
 //	term.go, queue.go, write.go, body.go      a master's time in office, and its commits
 //	apply.go, view.go                         from commands to rows, and reading them

@@ -29,9 +29,9 @@ type follower struct {
 	// reached is when the database has last answered, announced when it was last told of this member, and audited when its
 	// tables were last found complete.
 	reached, announced, audited time.Time
-	// mark is that of the last look, whose term was first seen at termSeen.
-	mark     pgdb.Mark
-	termSeen time.Time
+	// watermark is that of the last look, whose term was first seen at termSeen.
+	watermark pgdb.Watermark
+	termSeen  time.Time
 	// outreached is since when this master has reached fewer nodes than another member, or zero.
 	outreached time.Time
 }
@@ -101,7 +101,7 @@ func (f *follower) step() error {
 		f.noteWork(f.keepOff(ctx, l, v, now))
 		return nil
 	}
-	e.opts.Marks.Add(markOf(l))
+	e.opts.Watermarks.Add(watermarkOf(l))
 	f.publish(l, v, now)
 	if v.step == stepDown {
 		f.term.end(errDeposed)
@@ -244,8 +244,8 @@ func (f *follower) publish(l pgdb.Look, v verdict, now time.Time) {
 		k.unreachable = ""
 		k.hesitant = v.step == hesitate
 		k.master, k.term, k.commands = master, l.Head.Term, l.Head.Commands
-		if m := markOf(l); m != f.mark && m.Seq > 0 {
-			f.mark = m
+		if m := watermarkOf(l); m != f.watermark && m.Seq > 0 {
+			f.watermark = m
 			k.progressed = f.e.uptime()
 			// By now, another master has a warning of its own if it fares no better.
 			if m.Writer != f.own && now.Sub(f.termSeen) >= f.silence {

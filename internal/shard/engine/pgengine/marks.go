@@ -9,50 +9,50 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine/pgdb"
 )
 
-// One mark would do if all were of one history. Copies of a database that have both been written have different writers, so
-// the latest mark of several is kept.
+// One watermark would do if all were of one history. Copies of a database that have both been written have different writers, so
+// the latest watermark of several is kept.
 const (
-	marksPerOrigin = 8
-	maxMarks       = 4 * marksPerOrigin
+	watermarksPerOrigin = 8
+	maxWatermarks       = 4 * watermarksPerOrigin
 )
 
-// Marks is what a node knows to have been acknowledged by a replica set. The zero value is empty. It is safe for concurrent use.
-type Marks struct {
+// Watermarks is what a node knows to have been acknowledged by a replica set. The zero value is empty. It is safe for concurrent use.
+type Watermarks struct {
 	mu  sync.Mutex
-	all []pgdb.Mark
+	all []pgdb.Watermark
 }
 
-// All returns the marks.
-func (m *Marks) All() []pgdb.Mark {
+// All returns the watermarks.
+func (m *Watermarks) All() []pgdb.Watermark {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.Clone(m.all)
 }
 
-// Add takes marks in any order.
-func (m *Marks) Add(marks ...pgdb.Mark) {
+// Add takes watermarks in any order.
+func (m *Watermarks) Add(watermarks ...pgdb.Watermark) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, mark := range marks {
-		m.add(mark)
+	for _, watermark := range watermarks {
+		m.add(watermark)
 	}
 }
 
-func (m *Marks) add(mark pgdb.Mark) {
-	if mark.Lineage == "" || slices.ContainsFunc(m.all, func(old pgdb.Mark) bool { return outdates(old, mark) }) {
+func (m *Watermarks) add(watermark pgdb.Watermark) {
+	if watermark.Lineage == "" || slices.ContainsFunc(m.all, func(old pgdb.Watermark) bool { return outdates(old, watermark) }) {
 		return
 	}
-	m.all = append(slices.DeleteFunc(m.all, func(old pgdb.Mark) bool { return outdates(mark, old) }), mark)
-	kin := slices.DeleteFunc(slices.Clone(m.all), func(old pgdb.Mark) bool { return !related(old.Lineage, mark.Lineage) })
-	if len(kin) > marksPerOrigin {
-		oldest := slices.MinFunc(kin, func(a, b pgdb.Mark) int { return cmp.Compare(a.Term, b.Term) })
-		m.all = slices.DeleteFunc(m.all, func(old pgdb.Mark) bool { return old == oldest })
+	m.all = append(slices.DeleteFunc(m.all, func(old pgdb.Watermark) bool { return outdates(watermark, old) }), watermark)
+	kin := slices.DeleteFunc(slices.Clone(m.all), func(old pgdb.Watermark) bool { return !related(old.Lineage, watermark.Lineage) })
+	if len(kin) > watermarksPerOrigin {
+		oldest := slices.MinFunc(kin, func(a, b pgdb.Watermark) int { return cmp.Compare(a.Term, b.Term) })
+		m.all = slices.DeleteFunc(m.all, func(old pgdb.Watermark) bool { return old == oldest })
 	}
-	m.all = m.all[max(len(m.all)-maxMarks, 0):]
+	m.all = m.all[max(len(m.all)-maxWatermarks, 0):]
 }
 
 // outdates reports whether a makes b superfluous.
-func outdates(a, b pgdb.Mark) bool {
+func outdates(a, b pgdb.Watermark) bool {
 	return outranks(a.Lineage, b.Lineage) || (a.Lineage == b.Lineage && a.Writer == b.Writer && a.Seq >= b.Seq)
 }
 

@@ -35,9 +35,9 @@ type Options struct {
 	// Refuses reports whether the port of a member refuses connections. Such a master is replaced without waiting for Silence.
 	// It may be nil.
 	Refuses func(ctx context.Context, address string) bool
-	// Marks are those of the replica set that this node knows. The engine adds its own.
-	Marks *Marks
-	// Exchange tells all nodes of the cluster the Marks, and adds theirs. Nodes at the former addresses are only asked. It is
+	// Watermarks are those of the replica set that this node knows. The engine adds its own.
+	Watermarks *Watermarks
+	// Exchange tells all nodes of the cluster the Watermarks, and adds theirs. Nodes at the former addresses are only asked. It is
 	// called once Joined is closed, by one goroutine at a time, and is nil without a cluster.
 	Exchange func(ctx context.Context, former []string) Answers
 	Joined   <-chan struct{}
@@ -71,7 +71,7 @@ type Start struct {
 func (o *Options) setDefaults() {
 	o.Silence = cmp.Or(o.Silence, 2*time.Second)
 	o.Stuck = cmp.Or(o.Stuck, max(4*o.Silence, 8*time.Second))
-	o.Marks = cmp.Or(o.Marks, new(Marks))
+	o.Watermarks = cmp.Or(o.Watermarks, new(Watermarks))
 	o.Wait = o.Wait || o.Standby
 	if o.Waiting == nil {
 		o.Waiting = func(error) {}

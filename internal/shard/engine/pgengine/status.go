@@ -25,7 +25,7 @@ type known struct {
 	// stopped says why the database is stale, and unreachable why it cannot be used. ended says why the last attempt to lead has
 	// failed, failing why another statement does, and unsafe which setting has been weakened.
 	stopped, unreachable, ended, failing, unsafe string
-	// hesitant is set until the other nodes have been asked for their marks.
+	// hesitant is set until the other nodes have been asked for their watermarks.
 	hesitant bool
 	// progressed is the uptime at which a new commit was last seen.
 	progressed time.Duration

@@ -64,7 +64,7 @@ func (e *Engine) beginTerm(lineage string, first pgdb.Entry, sent time.Duration)
 	t.logged.Store(first.Commands)
 	t.work.running = map[*time.Time]error{}
 	e.latest.Store(t)
-	e.markOwn()
+	e.addOwnWatermark()
 	signal(e.tell)
 	e.terms.Go(t.run)
 	return t
@@ -76,7 +76,9 @@ func (t *term) lastConfirmed() pgdb.Position {
 	return p
 }
 
-func (t *term) mark() pgdb.Mark { return pgdb.Mark{Lineage: t.lineage, Position: t.lastConfirmed()} }
+func (t *term) watermark() pgdb.Watermark {
+	return pgdb.Watermark{Lineage: t.lineage, Position: t.lastConfirmed()}
+}
 
 func (t *term) run() {
 	e := t.e

@@ -32,20 +32,20 @@ const (
 type verdict struct {
 	step step
 	why  string
-	// lacking is the mark of reportLoss.
-	lacking pgdb.Mark
+	// lacking is the watermark of reportLoss.
+	lacking pgdb.Watermark
 }
 
 // evidence is what a member knows from outside the database.
 type evidence struct {
-	marks []pgdb.Mark
+	watermarks []pgdb.Watermark
 	// round is the last one, or zero. alone says that there is nobody to ask.
 	round
 	alone bool
 }
 
 func (v evidence) positions() (all []pgdb.Position) {
-	for _, m := range v.marks {
+	for _, m := range v.watermarks {
 		all = append(all, m.Position)
 	}
 	return all
@@ -79,7 +79,7 @@ type watch struct {
 	foreign     int
 }
 
-// see takes a look that has asked for the marks of v. leading says whether the term of w.own is running.
+// see takes a look that has asked for the watermarks of v. leading says whether the term of w.own is running.
 func (w *watch) see(l pgdb.Look, v evidence, leading bool, now time.Time) verdict {
 	h := l.Head
 	if h.Writer == w.own {
@@ -110,12 +110,12 @@ func (w *watch) see(l pgdb.Look, v evidence, leading bool, now time.Time) verdic
 // doubt returns why the database cannot be trusted, or the zero value.
 func (w *watch) doubt(l pgdb.Look, v evidence) verdict {
 	switch {
-	case l.Lineage == "" && (w.lineage != "" || len(v.marks) > 0):
+	case l.Lineage == "" && (w.lineage != "" || len(v.watermarks) > 0):
 		return verdict{step: shun, why: "it is empty, but the replica set has had data; correct the URL, or drop these tables and restore them"}
 	case w.lineage != "" && !related(w.lineage, l.Lineage):
 		return verdict{step: shun, why: "it has another store than before; restore the former one, or restart this node to use the new one"}
 	}
-	for i, m := range v.marks {
+	for i, m := range v.watermarks {
 		switch {
 		case outranks(m.Lineage, l.Lineage), l.Stopped == "" && engine.Rivals(m.Lineage, l.Lineage) && !outranks(l.Lineage, m.Lineage):
 			return verdict{reportLoss, "the replica set has gone on in another copy of the database, where a loss was accepted", m}
@@ -139,7 +139,7 @@ func (w *watch) doubt(l pgdb.Look, v evidence) verdict {
 			return verdict{step: shun, why: "node " + node + " is the master of another store; give all nodes of the replica set the same URL and schema"}
 		case lineage != l.Lineage:
 			// The operator has accepted the loss of the past, not that of the tasks which are still being added there.
-			unreached := pgdb.Mark{Lineage: l.Lineage, Position: pgdb.Position{Term: math.MaxInt32}}
+			unreached := pgdb.Watermark{Lineage: l.Lineage, Position: pgdb.Position{Term: math.MaxInt32}}
 			return verdict{reportLoss, "node " + node + " is still the master in another copy of the database; stop the nodes that use it first", unreached}
 		}
 	}
@@ -165,10 +165,10 @@ func (w *watch) vacant(h pgdb.Entry, v evidence, now time.Time) bool {
 // silent reports whether the master has to be taken for gone.
 func (w *watch) silent(now time.Time) bool { return now.Sub(w.since) >= w.silence }
 
-// markOf returns the last entry that a look shows to have been acknowledged. The head itself does not count: it can be visible
+// watermarkOf returns the last entry that a look shows to have been acknowledged. The head itself does not count: it can be visible
 // before the standby has it.
-func markOf(l pgdb.Look) pgdb.Mark {
-	m := pgdb.Mark{Lineage: l.Lineage}
+func watermarkOf(l pgdb.Look) pgdb.Watermark {
+	m := pgdb.Watermark{Lineage: l.Lineage}
 	if h := l.Head; h.Confirmed > 0 {
 		m.Position = pgdb.Position{Seq: h.Confirmed, Term: h.Term, Writer: h.Writer}
 	}

@@ -55,17 +55,17 @@ func TestWatch_decides(t *testing.T) {
 		for _, l := range c.looks {
 			head := pgdb.Entry{Position: pgdb.Position{Seq: l.seq, Term: 1, Writer: l.writer}, Confirmed: l.seq - 1, Successor: l.successor}
 			now := epoch.Add(l.after)
-			v := evidence{marks: []pgdb.Mark{{Lineage: "g"}}, round: round{began: now.Add(-c.askedAgo)}}
+			v := evidence{watermarks: []pgdb.Watermark{{Lineage: "g"}}, round: round{began: now.Add(-c.askedAgo)}}
 			got = w.see(pgdb.Look{Lineage: "g", Head: head, Lacks: []bool{l.lacks}}, v, c.leading, now)
 		}
 		assert.Equal(t, c.want, got.step, name)
 	}
 }
 
-func TestWatch_trustsOnlyADatabaseThatHasAllMarks(t *testing.T) {
+func TestWatch_trustsOnlyADatabaseThatHasAllWatermarks(t *testing.T) {
 	for name, c := range map[string]struct {
 		knew, has, stopped string
-		// lacks is the lineage of a mark that the journal lacks, and master that of another node which leads.
+		// lacks is the lineage of a watermark that the journal lacks, and master that of another node which leads.
 		lacks, master string
 		unasked       bool
 		want          step
@@ -90,7 +90,7 @@ func TestWatch_trustsOnlyADatabaseThatHasAllMarks(t *testing.T) {
 		w := watch{lineage: c.knew, silence: time.Second}
 		v := evidence{}
 		if c.lacks != "" {
-			v.marks = []pgdb.Mark{{Lineage: c.lacks}}
+			v.watermarks = []pgdb.Watermark{{Lineage: c.lacks}}
 		}
 		if c.master != "" {
 			v.masters = map[string]string{"n": c.master}
@@ -103,22 +103,22 @@ func TestWatch_trustsOnlyADatabaseThatHasAllMarks(t *testing.T) {
 	}
 }
 
-func TestMarks_keepTheLatestOfEachBranchInWhateverOrderTheyCome(t *testing.T) {
-	mark := func(lineage string, seq, term, writer int64) pgdb.Mark {
-		return pgdb.Mark{Lineage: lineage, Position: pgdb.Position{Seq: seq, Term: term, Writer: writer}}
+func TestWatermarks_keepTheLatestOfEachBranchInWhateverOrderTheyCome(t *testing.T) {
+	watermark := func(lineage string, seq, term, writer int64) pgdb.Watermark {
+		return pgdb.Watermark{Lineage: lineage, Position: pgdb.Position{Seq: seq, Term: term, Writer: writer}}
 	}
-	kept := []pgdb.Mark{mark("g/1/a", 90, 30, 100), mark("g/1/a", 70, 30, 101), mark("h", 1, 1, 1)}
-	void := []pgdb.Mark{mark("g/1/a", 89, 30, 100), mark("g", 1000, 50, 7)}
+	kept := []pgdb.Watermark{watermark("g/1/a", 90, 30, 100), watermark("g/1/a", 70, 30, 101), watermark("h", 1, 1, 1)}
+	void := []pgdb.Watermark{watermark("g/1/a", 89, 30, 100), watermark("g", 1000, 50, 7)}
 	all := slices.Concat(kept, void)
 	for term := range int64(30) {
-		all = append(all, mark("g/1/a", term, term, term))
+		all = append(all, watermark("g/1/a", term, term, term))
 	}
 	for seed := range uint64(100) {
 		rand.New(rand.NewPCG(seed, 0)).Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
-		var m Marks
+		var m Watermarks
 		m.Add(all...)
 		assert.Subset(t, m.All(), kept, "seed %d", seed)
-		assert.Len(t, m.All(), marksPerOrigin+1)
+		assert.Len(t, m.All(), watermarksPerOrigin+1)
 		for _, v := range void {
 			assert.NotContains(t, m.All(), v)
 		}

@@ -10,22 +10,22 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 )
 
-// Mark is an entry of a group's journal whose commit was acknowledged. Its position is zero if only the group is known.
-type Mark struct {
+// Watermark is an entry of a group's journal whose commit was acknowledged. Its position is zero if only the group is known.
+type Watermark struct {
 	Lineage string
 	Position
 }
 
-// Stop records that the group of a lineage lacks a mark. No node leads it afterwards. The statement checks that again, because
-// it may reach another server than the look before it. The group takes the lineage of the mark, so that AcceptLoss outranks that.
-func (db *DB) Stop(ctx context.Context, lineage string, lacking Mark, why string) error {
+// Stop records that the group of a lineage lacks a watermark. No node leads it afterwards. The statement checks that again, because
+// it may reach another server than the look before it. The group takes the lineage of the watermark, so that AcceptLoss outranks that.
+func (db *DB) Stop(ctx context.Context, lineage string, lacking Watermark, why string) error {
 	_, err := db.urgent.Exec(ctx, db.sql(`
 		UPDATE @.store SET stopped = coalesce(nullif(stopped, ''), $6), lineage = $5 FROM `+positions+`, `+durably+`
 		WHERE lineage = $4 AND (lineage <> $5 OR stopped = '' AND `+lacks+`)`), append(columns(lacking.Position), lineage, lacking.Lineage, why)...)
 	return err
 }
 
-// AcceptLoss lets the group go on with what it has, under a new ID that voids all earlier marks. was is the store about which the
+// AcceptLoss lets the group go on with what it has, under a new ID that voids all earlier watermarks. was is the store about which the
 // operator has decided.
 //
 // A restored database does not know the losses that were accepted after its time. So the generation is at least the server's clock.
