@@ -145,7 +145,7 @@ func (n *consoleNode) Audit(ctx context.Context, who *access.Identity, what stri
 func (n *consoleNode) Receive(ctx context.Context, size int, read func() error) (err error) {
 	from := OriginOf(ctx)
 	if size > 0 {
-		var transfer budget.Hold
+		var transfer budget.Reservation
 		if transfer, err = from.Account.Receive(size); err != nil {
 			return err
 		}

@@ -200,10 +200,10 @@ type received struct {
 	message any
 	cost    *cost
 	account *budget.Account
-	work    budget.Hold // from decoding until the call ends
-	room    budget.Hold // for the response
-	prefix  [5]byte     // of a gRPC message; it is here to save an allocation
-	size    int         // of the encoded request, once it is known
+	work    budget.Reservation // from decoding until the call ends
+	room    budget.Reservation // for the response
+	prefix  [5]byte            // of a gRPC message; it is here to save an allocation
+	size    int                // of the encoded request, once it is known
 	err     error
 	parked  *parked
 }
@@ -211,7 +211,7 @@ type received struct {
 // parked is a request that waits until its caller has been looked up. Left with gRPC, it would be buffered without being counted.
 type parked struct {
 	data []byte
-	hold budget.Hold
+	hold budget.Reservation
 }
 
 // read gets the request from dec and decodes it into m. If m is nil, it parks the request for the next read instead.
@@ -278,7 +278,7 @@ func (in *received) decode(data []byte) {
 		return
 	}
 	if in.message == nil {
-		var hold budget.Hold
+		var hold budget.Reservation
 		if hold, in.err = in.account.Receive(streamBytes + in.size); in.err == nil {
 			in.parked = &parked{bytes.Clone(data), hold}
 		}

@@ -34,7 +34,7 @@ type startedAdd struct {
 
 	ctx   context.Context
 	reply link.Reply
-	work  budget.Hold
+	work  budget.Reservation
 	size  int
 }
 

@@ -111,19 +111,19 @@ func (g Gate) mayWait(ctx context.Context) bool {
 func lingers(m *method.Method) bool { return m.Is(method.Waits) && !m.Is(method.Poll) }
 
 // admitWork holds the memory for a request, or returns why it must not be decoded.
-func admitWork(a *budget.Account, w weigh.Weight, lingers bool) (hold budget.Hold, err error) {
+func admitWork(a *budget.Account, w weigh.Weight, lingers bool) (reservation budget.Reservation, err error) {
 	if err := w.Check(); err != nil {
-		return hold, err
+		return reservation, err
 	}
 	if lingers {
-		hold, err = a.Linger(w.Bytes())
+		reservation, err = a.Linger(w.Bytes())
 	} else {
-		hold, err = a.Work(w.Bytes())
+		reservation, err = a.Work(w.Bytes())
 	}
 	if err != nil {
 		a.Waste(w.Bytes())
 	}
-	return hold, err
+	return reservation, err
 }
 
 // linkMeter counts the memory of a connection of package link.
@@ -139,13 +139,13 @@ func (m linkMeter) Receive(ctx context.Context, method string, n int) (func(), e
 		countWaste(ctx, err, n)
 		return nil, err
 	}
-	hold, err := m.Account().Receive(n)
-	return hold.Release, err
+	reservation, err := m.Account().Receive(n)
+	return reservation.Release, err
 }
 
 func (m linkMeter) Keep(n int) func() {
-	hold := m.Account().Keep(n)
-	return hold.Release
+	reservation := m.Account().Keep(n)
+	return reservation.Release
 }
 
 func (m linkMeter) Waste(n int) { m.Account().Waste(n) }

@@ -49,7 +49,7 @@ func answerBytes(resp any) (n int) {
 // answer is a large response with the room to encode it.
 type answer struct {
 	message proto.Message
-	room    budget.Hold
+	room    budget.Reservation
 	undo    func() // see frontend.UndoPoll
 }
 

@@ -136,7 +136,7 @@ var errFraming = reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "
 
 // receive reads the only request of a stream, if there is room for it, and decodes it into in.
 func receive(stream grpc.ServerStream, in *received) error {
-	var waiting budget.Hold
+	var waiting budget.Reservation
 	in.account.Charge(&waiting, streamBytes)
 	defer waiting.Release()
 	raw, ok := grpc.ServerTransportStreamFromContext(stream.Context()).(rawStream)
@@ -190,7 +190,7 @@ func framingError(err error) error {
 type response struct {
 	mem.BufferPool
 	data     [1]mem.Buffer
-	hold     budget.Hold
+	hold     budget.Reservation
 	released atomic.Bool
 }
 

@@ -23,21 +23,21 @@ import (
 )
 
 // admitBody reads the body of a request if there is room for it, and holds the memory to decode it.
-func admitBody(w http.ResponseWriter, r *http.Request, m *method.Method, limits *api.Limits) (body []byte, work budget.Hold, err error) {
+func admitBody(w http.ResponseWriter, r *http.Request, m *method.Method, limits *api.Limits) (body []byte, work budget.Reservation, err error) {
 	limit, most := bodyLimit(m.Is(method.Poll), limits)
 	account, source := OriginOf(r.Context()).Account, http.MaxBytesReader(w, r.Body, limit)
-	refuse := func(err error) ([]byte, budget.Hold, error) {
+	refuse := func(err error) ([]byte, budget.Reservation, error) {
 		// Many clients read the response only after they have sent the whole request.
 		if r.Header.Get("Expect") == "" {
 			_, _ = io.Copy(io.Discard, source)
 		}
-		return nil, budget.Hold{}, err
+		return nil, budget.Reservation{}, err
 	}
 	if r.ContentLength > limit {
 		account.Waste(int(limit))
 		return refuse(requestTooLarge(most))
 	}
-	var transfer budget.Hold
+	var transfer budget.Reservation
 	defer transfer.Release()
 	// The spare byte lets the last read find the end. A body of unknown length grows until it fits.
 	for size := max(r.ContentLength+1, 512); err == nil; size = min(4*size, limit+1) {

@@ -172,7 +172,7 @@ func (e *Engine) encodeItems(a *partition.Add, queue string, tasks []*v1.TaskSpe
 		convert.Body(&b, it.ID, now, ttl, t)
 		if r := t.GetRelayed(); r != nil {
 			it.Relayed = relayedOf(r)
-			it.Relayed.Mark(b.Constraints, now)
+			it.Relayed.RecordAges(b.Constraints, now)
 		}
 		if it.Arrival != nil && it.Arrival.Moved && t.GetUnique() != nil {
 			convert.Returned(&b, t)

@@ -96,7 +96,7 @@ func (e *Engine) PartitionAwaitTasks(ctx context.Context, preq *v1.PartitionAwai
 			return nil, err
 		}
 	}
-	unknown, err := e.UnknownTask(shard.Patient(ctx), at, w.ids...)
+	unknown, err := e.UnknownTask(shard.LowPriority(ctx), at, w.ids...)
 	if unknown && err == nil {
 		for i := range w.results {
 			w.results[i] = w.notFound(i)
@@ -152,7 +152,7 @@ func (w *taskWatcher) look(ctx context.Context, r *runner.Runner, last bool) (bo
 	stopEarly := w.inTurn() && !last && w.results[open[0]] != nil
 	var found []*rows.Found
 	var tasks []*v1.Task
-	err := r.View(shard.Patient(ctx), func(stored *storage.View) error {
+	err := r.View(shard.LowPriority(ctx), func(stored *storage.View) error {
 		found, tasks = nil, nil
 		var v rows.View = stored
 		if !stopEarly {

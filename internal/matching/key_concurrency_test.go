@@ -93,7 +93,7 @@ func TestRepair_getsADamagedKeyGoingAgain(t *testing.T) {
 			f.createWith(queue, &v1.QueueConfig{Ordered: ordered, SkipDead: ordered, KeyConcurrency: proto.Int32(1)})
 			f.add(queue, tasksOfKeys("a", "a", "a")...)
 			require.Empty(t, f.repair(queue, false).Findings)
-			p := &patient{fixture: f, id: routing.Root("default", queue), rows: map[storage.Space][]rows.Change{}}
+			p := &repairFixture{fixture: f, id: routing.Root("default", queue), rows: map[storage.Space][]rows.Change{}}
 			p.hold(func() {
 				p.put(space, p.rows[space][0].Key, []byte("junk"))
 				p.damage()

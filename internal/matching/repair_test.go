@@ -38,8 +38,8 @@ func (f *fixture) repair(queue string, fix bool) (last *v1.RepairReport) {
 	return last
 }
 
-// patient is a partition with five tasks, whose rows a test damages.
-type patient struct {
+// repairFixture is a partition with five tasks, whose rows a test damages.
+type repairFixture struct {
 	*fixture
 	id      routing.Partition
 	meta    rows.Meta
@@ -47,23 +47,23 @@ type patient struct {
 	changes []rows.Change
 }
 
-// newPatient stores a dead and a retrying task, whose bodies are deferred, and a leased and two fresh ones.
-func (f *fixture) newPatient(t *testing.T, queue string) *patient {
+// newRepairFixture stores a dead and a retrying task, whose bodies are deferred, and a leased and two fresh ones.
+func (f *fixture) newRepairFixture(t *testing.T, queue string) *repairFixture {
 	f = &fixture{t, f.Engine, f.Queues, t.Context()}
 	f.add(queue, spec("dead"), spec("retrying"), spec("leased"))
 	held := f.poll(queue, 3, await.Limit, time.Hour)
 	f.fail(queue, &v1.FailTasksRequest_Failure{LeaseToken: held[0].LeaseToken, Error: "no", NotRetryable: true})
 	f.fail(queue, &v1.FailTasksRequest_Failure{LeaseToken: held[1].LeaseToken, Error: "later", RetryDelay: durationpb.New(time.Hour)})
 	f.add(queue, spec("first"), spec("second"))
-	return &patient{fixture: f, id: routing.Root("default", queue), rows: map[storage.Space][]rows.Change{}}
+	return &repairFixture{fixture: f, id: routing.Root("default", queue), rows: map[storage.Space][]rows.Change{}}
 }
 
 // hold reads the rows and calls fn, while not even background work can load the partition.
-func (p *patient) hold(fn func()) {
+func (p *repairFixture) hold(fn func()) {
 	require.NoError(p, p.WhileUnloaded(p.ctx, p.id, func() error { p.readAll(); fn(); return nil }))
 }
 
-func (p *patient) readAll() {
+func (p *repairFixture) readAll() {
 	var err error
 	p.meta, _, err = p.StoredMeta(p.ctx, p.id)
 	require.NoError(p, err)
@@ -79,14 +79,14 @@ func (p *patient) readAll() {
 	}
 }
 
-func (p *patient) key(rest string) []byte { return append(rows.UIDEnd(p.meta.UID-1), rest...) }
+func (p *repairFixture) key(rest string) []byte { return append(rows.UIDEnd(p.meta.UID-1), rest...) }
 
-func (p *patient) put(space storage.Space, key, value []byte) {
+func (p *repairFixture) put(space storage.Space, key, value []byte) {
 	p.changes = append(p.changes, rows.Change{Space: space, Key: key, Value: value})
 }
 
 // damage writes the changes and the meta row.
-func (p *patient) damage() {
+func (p *repairFixture) damage() {
 	var b rows.Batch
 	b.Begin(p.id.Hash(), p.meta.UID, p.meta.RangeID, p.id.Key())
 	for _, c := range p.changes {
@@ -99,7 +99,7 @@ func (p *patient) damage() {
 }
 
 // requireHealthy uses every task that is not leased, and returns the dead ones and the number of all.
-func (p *patient) requireHealthy() (dead []*v1.Task, tasks int64) {
+func (p *repairFixture) requireHealthy() (dead []*v1.Task, tasks int64) {
 	queue := p.id.Queue
 	report := p.repair(queue, false)
 	require.Empty(p, report.Findings)
@@ -124,15 +124,15 @@ func (p *patient) requireHealthy() (dead []*v1.Task, tasks int64) {
 
 func TestRepair_findsAndFixesEachKindOfDamage(t *testing.T) {
 	junk := []byte("junk")
-	set := func(space storage.Space, i int, value []byte) func(*patient) {
-		return func(p *patient) { p.put(space, p.rows[space][i].Key, value) }
+	set := func(space storage.Space, i int, value []byte) func(*repairFixture) {
+		return func(p *repairFixture) { p.put(space, p.rows[space][i].Key, value) }
 	}
-	stray := func(space storage.Space, key string) func(*patient) {
-		return func(p *patient) { p.put(space, p.key(key), junk) }
+	stray := func(space storage.Space, key string) func(*repairFixture) {
+		return func(p *repairFixture) { p.put(space, p.key(key), junk) }
 	}
 	// twin copies a row to a key that differs in one byte.
-	twin := func(space storage.Space, i, at int) func(*patient) {
-		return func(p *patient) {
+	twin := func(space storage.Space, i, at int) func(*repairFixture) {
+		return func(p *repairFixture) {
 			row := p.rows[space][i]
 			row.Key[at] += 8
 			p.put(space, row.Key, row.Value)
@@ -141,7 +141,7 @@ func TestRepair_findsAndFixesEachKindOfDamage(t *testing.T) {
 	f := newFixture(t, newStore(t, ""), withoutLog)
 	for i, test := range []struct {
 		name    string
-		damage  func(*patient)
+		damage  func(*repairFixture)
 		problem string
 		tasks   int64
 		aside   string // the payload of the task that is set aside; "*" for any
@@ -162,7 +162,7 @@ func TestRepair_findsAndFixesEachKindOfDamage(t *testing.T) {
 		{"lost timer", set(rows.SpaceTimers, 0, nil), "state is missing or damaged", 5, "retrying"},
 		{"scheduled twice", twin(rows.SpaceTimers, 0, 15), "another time", 5, ""},
 		{"unreadable when", set(rows.SpaceWhen, 0, junk), "index of timers", 5, ""},
-		{"leased and dead", func(p *patient) {
+		{"leased and dead", func(p *repairFixture) {
 			p.put(rows.SpaceDead, p.rows[rows.SpaceLeases][0].Key, p.rows[rows.SpaceDead][0].Value)
 		}, "2 states", 5, ""},
 		{"unreadable id", set(rows.SpaceIDs, 3, junk), "by its id", 5, ""},
@@ -180,17 +180,17 @@ func TestRepair_findsAndFixesEachKindOfDamage(t *testing.T) {
 		{"pass", stray(rows.SpacePasses, "\x03k"), "row cannot be read", 5, ""},
 		{"spec of a schedule", stray(rows.SpaceSchedules, "s"), "schedule cannot be read", 5, ""},
 		{"state without a schedule", stray(rows.SpaceFires, "s"), "belongs to no schedule", 5, ""},
-		{"schedule without a state", func(p *patient) { p.put(rows.SpaceSchedules, p.key("s"), []byte("\x01spec")) }, "state of the schedule", 5, ""},
+		{"schedule without a state", func(p *repairFixture) { p.put(rows.SpaceSchedules, p.key("s"), []byte("\x01spec")) }, "state of the schedule", 5, ""},
 		{"clock", stray(rows.SpaceClock, ""), "row cannot be read", 5, ""},
 		{"allowance", stray(rows.SpaceClock, "\x02"), "row cannot be read", 5, ""},
-		{"counts", func(p *patient) { p.meta.Count(rows.DefaultPriority, -2) }, "counts 0 fresh", 5, ""},
-		{"bytes", func(p *patient) { p.meta.Bytes = 1 }, "counts 1 bytes", 5, ""},
-		{"next sequence number", func(p *patient) { p.meta.NextSeq = 3 }, "next sequence number", 5, ""},
-		{"low mark", func(p *patient) { p.meta.Priorities[rows.DefaultPriority].Low = 1 << 40 }, "hides tasks", 5, ""},
-		{"unreadable meta", func(p *patient) { p.put(rows.SpaceMeta, []byte(p.id.Key()), p.meta.Append(nil)[:27]) }, "row cannot be read", 5, ""},
+		{"counts", func(p *repairFixture) { p.meta.Count(rows.DefaultPriority, -2) }, "counts 0 fresh", 5, ""},
+		{"bytes", func(p *repairFixture) { p.meta.Bytes = 1 }, "counts 1 bytes", 5, ""},
+		{"next sequence number", func(p *repairFixture) { p.meta.NextSeq = 3 }, "next sequence number", 5, ""},
+		{"low mark", func(p *repairFixture) { p.meta.Priorities[rows.DefaultPriority].Low = 1 << 40 }, "hides tasks", 5, ""},
+		{"unreadable meta", func(p *repairFixture) { p.put(rows.SpaceMeta, []byte(p.id.Key()), p.meta.Append(nil)[:27]) }, "row cannot be read", 5, ""},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			p := f.newPatient(t, fmt.Sprint("q", i))
+			p := f.newRepairFixture(t, fmt.Sprint("q", i))
 			p.hold(func() {
 				test.damage(p)
 				p.damage()
@@ -217,7 +217,7 @@ func TestRepair_canBeRepeatedAfterAnotherOwnerInterruptedIt(t *testing.T) {
 	f := newFixture(t, newStore(t, ""), withoutLog)
 	for seed := range *repairSeeds {
 		rng := rand.New(rand.NewPCG(seed, 0))
-		p := f.newPatient(t, fmt.Sprint("q", seed))
+		p := f.newRepairFixture(t, fmt.Sprint("q", seed))
 		p.hold(func() {
 			for _, space := range rows.PartitionSpaces {
 				for _, row := range p.rows[space] {
@@ -253,7 +253,7 @@ func TestRepair_canBeRepeatedAfterAnotherOwnerInterruptedIt(t *testing.T) {
 
 func TestRepair_putsAPartitionBackInServiceOnItsOwner(t *testing.T) {
 	_, nodes := newCluster(t, 2, func(routing.Partition) int { return 0 }, withoutLog)
-	p, other := nodes[0].newPatient(t, "q"), nodes[1]
+	p, other := nodes[0].newRepairFixture(t, "q"), nodes[1]
 	p.hold(func() {
 		p.put(rows.SpaceExpiry, p.key("x"), []byte("its key is too short"))
 		p.damage()
@@ -271,7 +271,7 @@ func TestRepair_putsAPartitionBackInServiceOnItsOwner(t *testing.T) {
 }
 
 func TestRepair_saysWhenAPartitionIsBeyondRepair(t *testing.T) {
-	p := newFixture(t, newStore(t, ""), withoutLog).newPatient(t, "q")
+	p := newFixture(t, newStore(t, ""), withoutLog).newRepairFixture(t, "q")
 	p.hold(func() {
 		p.put(rows.SpaceMeta, []byte(p.id.Key()), []byte{rows.MetaVersion})
 		p.damage()

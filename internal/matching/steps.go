@@ -73,7 +73,7 @@ func (w *logWatcher) next() *partition.Await {
 }
 
 func (w *logWatcher) look(ctx context.Context, r *runner.Runner, _ bool) (over bool, err error) {
-	w.resp, err = job.View(shard.Patient(ctx), r, func(v *storage.View) (*v1.PartitionReadLogResponse, error) {
+	w.resp, err = job.View(shard.LowPriority(ctx), r, func(v *storage.View) (*v1.PartitionReadLogResponse, error) {
 		f, err := runs.Find(v, r, w.id)
 		if err != nil {
 			return nil, err

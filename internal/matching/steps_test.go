@@ -324,7 +324,7 @@ func TestRepair_letsARunGoOnWhicheverRowOfItsJournalIsDamaged(t *testing.T) {
 			f.record(l, &stepRecord{Name: "first"})
 			f.log(l, "", 0, "line")
 			f.suspendForAnHour(l, aSleep())
-			p := &patient{fixture: f, id: routing.Root("default", "q"), rows: map[storage.Space][]rows.Change{}}
+			p := &repairFixture{fixture: f, id: routing.Root("default", "q"), rows: map[storage.Space][]rows.Change{}}
 			p.hold(func() {
 				all = len(p.rows[rows.SpaceJournals])
 				p.put(rows.SpaceJournals, p.rows[rows.SpaceJournals][i].Key, []byte("junk"))

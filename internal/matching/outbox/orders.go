@@ -24,7 +24,7 @@ func isOrder(m rows.Message) bool {
 
 // carryOut carries out the orders at the start of a page. Repeating one does no harm, so they need no ticket.
 func (c *relay) carryOut(ctx context.Context, page []rows.Message) (err error) {
-	ctx, stop := c.patient(ctx)
+	ctx, stop := c.withAdaptiveTimeout(ctx)
 	defer stop()
 	u := &partition.UpdateStream{}
 	for _, m := range page {

@@ -23,7 +23,7 @@ func lostChild(caller *rows.Caller, id routing.TaskID, what string) rows.Message
 
 // report delivers the reports in a page.
 func (c *relay) report(ctx context.Context, page []rows.Message) error {
-	ctx, done := c.patient(ctx)
+	ctx, done := c.withAdaptiveTimeout(ctx)
 	defer done()
 	sent, err := c.svc.sendReports(ctx, c.ID(), c.stream, page)
 	if err != nil {

@@ -26,7 +26,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
-// DeliveryTime bounds a call to a destination, and with it how long one that hangs can occupy a page. See also patient.
+// DeliveryTime bounds a call to a destination, and with it how long one that hangs can occupy a page. See also withAdaptiveTimeout.
 const DeliveryTime = 5 * time.Second
 
 // relay empties one stream of an outbox.
@@ -35,7 +35,7 @@ type relay struct {
 	svc    *Service
 	stream rows.OutboxStream
 	sender *delivery.Sender // nil until the stored ticket has been read
-	extra  time.Duration    // see patient
+	extra  time.Duration    // see withAdaptiveTimeout
 }
 
 // streamErrors has the error of each rows.OutboxStream of a partition whose last round has failed.
@@ -46,10 +46,10 @@ func (svc *Service) Relay(p job.Partition, stream rows.OutboxStream) job.Round {
 	return (&relay{Partition: p, svc: svc, stream: stream}).round
 }
 
-// patient returns the context for work on messages, and allows more time the longer the last such work took. A retry
+// withAdaptiveTimeout returns the context for work on messages, and allows more time the longer the last such work took. A retry
 // starts over, and only an answer can say that a task belongs elsewhere. So with a fixed limit, a slow destination would
 // block its stream for good.
-func (c *relay) patient(ctx context.Context) (_ context.Context, done func()) {
+func (c *relay) withAdaptiveTimeout(ctx context.Context) (_ context.Context, done func()) {
 	start, limit := time.Now(), DeliveryTime+c.extra
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	return ctx, func() {
@@ -130,7 +130,7 @@ func (c *relay) resume(ctx context.Context) error {
 func (c *relay) call(ctx context.Context, req *v1.DeliverMessagesRequest) (*v1.DeliverMessagesResponse, error) {
 	var done func()
 	if len(req.GetMessages()) > 0 {
-		ctx, done = c.patient(ctx)
+		ctx, done = c.withAdaptiveTimeout(ctx)
 	} else {
 		ctx, done = context.WithTimeout(ctx, DeliveryTime)
 	}

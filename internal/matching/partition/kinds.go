@@ -141,7 +141,7 @@ func (c *Partition) nextFor(p *Poll) *task {
 			return t
 		}
 		p.filter = c.filterOf(p)
-		p.patience = p.filter.caughtUp + 2*aheadLanes
+		p.readAheadLimit = p.filter.caughtUp + 2*aheadLanes
 	}
 	p.filter.usedAt = c.now
 	return c.ready.search(p.filter)

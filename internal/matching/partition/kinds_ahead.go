@@ -277,7 +277,7 @@ func (c *Partition) aheadWake() int64 {
 // the poll waits only for a number of those that get to the end of their lanes.
 func (c *Partition) readsAheadFor(p *Poll) bool {
 	f := p.filter
-	if f == nil || f.dropped || f.caughtUp >= p.patience || c.queue.Paused {
+	if f == nil || f.dropped || f.caughtUp >= p.readAheadLimit || c.queue.Paused {
 		return false
 	}
 	for lane := uint8(1); lane < aheadLanes; lane++ {

@@ -36,14 +36,14 @@ type Poll struct {
 	// Stale is a result: the poll must not go on waiting anywhere. See stale_polls.go.
 	Stale bool
 
-	waiting    bool  // in the list of waiting polls
-	sync       bool  // it was waiting at the end of an earlier turn, so what it gets counts as a sync match
-	sent       int64 // when the worker sent it, on the monotonic clock
-	prev, next *Poll
-	filter     *kindFilter     // nil until it has refused a task
-	patience   uint32          // see readsAheadFor
-	hash       uint64          // see kindsHash
-	extensions rows.Extensions // see leaseExtensions
+	waiting        bool  // in the list of waiting polls
+	sync           bool  // it was waiting at the end of an earlier turn, so what it gets counts as a sync match
+	sent           int64 // when the worker sent it, on the monotonic clock
+	prev, next     *Poll
+	filter         *kindFilter     // nil until it has refused a task
+	readAheadLimit uint32          // see readsAheadFor
+	hash           uint64          // see kindsHash
+	extensions     rows.Extensions // see leaseExtensions
 	pollRoute
 }
 

@@ -31,9 +31,9 @@ const (
 	batchReserve = 100_000
 )
 
-// Mark records the ages in the constraints of a unique task that arrives now. The content counts as no newer than it surely is. Otherwise
+// RecordAges records the ages in the constraints of a unique task that arrives now. The content counts as no newer than it surely is. Otherwise
 // a slow request could make it seem newer than the next row of the same outbox.
-func (r Relayed) Mark(t *rows.Constraints, now int64) {
+func (r Relayed) RecordAges(t *rows.Constraints, now int64) {
 	if r.ContentAge != 0 && t.GetUnique() != "" {
 		t.Age = r.Age
 		t.ContentAt = now - r.ContentAge - ageError

@@ -61,11 +61,11 @@ func (c *Partition) silenceOf(l *heldLease) time.Duration {
 	// Without a promise, it takes other workers to show that tasks are still done much sooner. If none completes any, all
 	// may be waiting for the same service.
 	longest, known := c.meter.Longest()
-	patience := max(longest, leastSilence)
-	if !known || c.stats.total[StatCompleted]+c.stats.total[StatSuspended] == 0 || silence-(c.now-c.stats.completedAt) <= patience {
+	timeout := max(longest, leastSilence)
+	if !known || c.stats.total[StatCompleted]+c.stats.total[StatSuspended] == 0 || silence-(c.now-c.stats.completedAt) <= timeout {
 		return 0
 	}
-	if r := c.history.by[l.Identity]; r != nil && (r.waiting > 0 || c.stats.completedAt-max(r.last, r.finishedAt) <= patience) {
+	if r := c.history.by[l.Identity]; r != nil && (r.waiting > 0 || c.stats.completedAt-max(r.last, r.finishedAt) <= timeout) {
 		return 0
 	}
 	return time.Duration(silence)

@@ -168,7 +168,7 @@ func (r *Runner) turn(c *partition.Partition, t *turn) {
 // start begins the work that the partition wants, and hands out its answers.
 func (r *Runner) start(w *partition.Work) {
 	for _, b := range w.Batches {
-		if !r.env.cork.holds(r, b) {
+		if !r.env.cork.intercept(r, b) {
 			r.write(b)
 		}
 	}

@@ -18,8 +18,8 @@ type corked struct {
 	batch  *partition.Batch
 }
 
-// holds reports whether it has kept the write.
-func (c *cork) holds(r *Runner, b *partition.Batch) bool {
+// intercept reports whether it has kept the write.
+func (c *cork) intercept(r *Runner, b *partition.Batch) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.groups > 0 {

@@ -109,14 +109,14 @@ func (s *Screen) Resolve(ctx context.Context) error {
 
 // judgeArrived judges tasks, and gives the handlers that are between two partitions a moment to arrive.
 func (s *Screen) judgeArrived(ctx context.Context, all []*inquiry) error {
-	patience, cancel := context.WithTimeout(ctx, awaitTime)
+	waitCtx, cancel := context.WithTimeout(ctx, awaitTime)
 	defer cancel()
 	for pause := pace.Doubling(5*time.Millisecond, awaitTime/4); ; {
 		err := s.svc.judge(ctx, s.at.Namespace, all, 0)
 		all = slices.DeleteFunc(slices.Clone(all), func(in *inquiry) bool {
 			return in.handler == nil || in.handler.state.Verdict() != handling.Undecided
 		})
-		if err != nil || len(all) == 0 || !pause.Sleep(patience) {
+		if err != nil || len(all) == 0 || !pause.Sleep(waitCtx) {
 			return err
 		}
 		for _, in := range all {

@@ -37,9 +37,9 @@ func (a *Account) SetOwner(owner string) {
 	a.addKept(kept)
 }
 
-// Hold is memory that counts against an account until it is released. The zero value holds nothing. It is not safe for
+// Reservation is memory that counts against an account until it is released. The zero value holds nothing. It is not safe for
 // concurrent use.
-type Hold struct {
+type Reservation struct {
 	account  *Account
 	kind     kind
 	bytes    amount
@@ -50,10 +50,10 @@ type Hold struct {
 }
 
 // Work holds n bytes for a call in progress, or returns OVERLOADED.
-func (a *Account) Work(n int) (Hold, error) { return a.take(work, int64(n)) }
+func (a *Account) Work(n int) (Reservation, error) { return a.take(work, int64(n)) }
 
 // Linger is Work for a call that lasts as long as its client likes. All of those together get half of the node's share.
-func (a *Account) Linger(n int) (Hold, error) {
+func (a *Account) Linger(n int) (Reservation, error) {
 	h, err := a.Work(n)
 	if h.account == nil {
 		return h, err
@@ -68,7 +68,7 @@ func (a *Account) Linger(n int) (Hold, error) {
 
 // Receive holds n bytes for a request that is about to be read, or counts them as waste and returns OVERLOADED. A small one is
 // never refused. Owners that hold far more than this one lose connections to make room.
-func (a *Account) Receive(n int) (h Hold, err error) {
+func (a *Account) Receive(n int) (h Reservation, err error) {
 	if a != nil && n > Small {
 		a.pool.displaceFor(a, int64(n))
 		if h, err = a.take(transfer, int64(n)); err != nil {
@@ -82,7 +82,7 @@ func (a *Account) Receive(n int) (h Hold, err error) {
 
 // Respond holds n bytes for a large response that can still be withdrawn, or returns OVERLOADED. It makes room like Receive, but a
 // refusal counts as a single one, because the client did not choose the size.
-func (a *Account) Respond(n int) (h Hold, err error) {
+func (a *Account) Respond(n int) (h Reservation, err error) {
 	if a == nil {
 		return h, nil
 	}
@@ -93,9 +93,9 @@ func (a *Account) Respond(n int) (h Hold, err error) {
 	return h, err
 }
 
-func (a *Account) take(k kind, n int64) (Hold, error) {
+func (a *Account) take(k kind, n int64) (Reservation, error) {
 	if a == nil || n == 0 {
-		return Hold{}, nil
+		return Reservation{}, nil
 	}
 	h, full := a.tryTake(k, n, false)
 	if full != nil {
@@ -105,7 +105,7 @@ func (a *Account) take(k kind, n int64) (Hold, error) {
 }
 
 // tryTake holds n bytes, or returns the limit that has no room for them.
-func (a *Account) tryTake(k kind, n int64, reserve bool) (Hold, *limit) {
+func (a *Account) tryTake(k kind, n int64, reserve bool) (Reservation, *limit) {
 	p := a.pool
 	bytes := p.counted(n)
 	ceiling := amount{p.node.ceiling(n), p.connection.ceiling(n)}
@@ -115,7 +115,7 @@ func (a *Account) tryTake(k kind, n int64, reserve bool) (Hold, *limit) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.closed || a.used[k].connection+bytes.connection > ceiling.connection {
-		return Hold{}, &p.connection
+		return Reservation{}, &p.connection
 	}
 	for {
 		used := p.used[k].Load()
@@ -123,20 +123,20 @@ func (a *Account) tryTake(k kind, n int64, reserve bool) (Hold, *limit) {
 			if k == transfer {
 				p.crowded.Store(true)
 			}
-			return Hold{}, &p.node
+			return Reservation{}, &p.node
 		}
 		if p.used[k].CompareAndSwap(used, used+bytes.node) {
 			break
 		}
 	}
-	h := Hold{kind: k}
+	h := Reservation{kind: k}
 	a.add(&h, bytes)
 	return h, nil
 }
 
 // Charge adds n bytes that cannot be refused, such as a response, to h, which is a transfer of this account or holds nothing. If
 // that exceeds a budget, this connection or slower ones are closed.
-func (a *Account) Charge(h *Hold, n int) {
+func (a *Account) Charge(h *Reservation, n int) {
 	if a == nil || n == 0 {
 		return
 	}
@@ -158,7 +158,7 @@ func (a *Account) Charge(h *Hold, n int) {
 }
 
 // add adds n bytes to h. Its caller holds the lock.
-func (a *Account) add(h *Hold, n amount) {
+func (a *Account) add(h *Reservation, n amount) {
 	if h.kept {
 		a.addKept(n.node)
 	} else if h.account == nil && h.kind == transfer {
@@ -171,7 +171,7 @@ func (a *Account) add(h *Hold, n amount) {
 }
 
 // Release gives the memory back. Afterwards, h holds nothing.
-func (h *Hold) Release() {
+func (h *Reservation) Release() {
 	a := h.account
 	if a == nil {
 		return
@@ -197,7 +197,7 @@ func (h *Hold) Release() {
 		a.used[h.kind].add(amount{-h.bytes.node, -h.bytes.connection})
 		a.pool.used[h.kind].Add(-h.bytes.node)
 	}
-	*h = Hold{}
+	*h = Reservation{}
 }
 
 // Close gives back the memory of all transfers, which were a waste, and reports whether the account was open. Work counts until it

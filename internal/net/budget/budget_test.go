@@ -37,7 +37,7 @@ func withClients(t *testing.T, test func(t *testing.T, a, b, c *client)) {
 }
 
 // refusedBy returns the setting that an error names, or "" for no error.
-func refusedBy(_ Hold, err error) string {
+func refusedBy(_ Reservation, err error) string {
 	if err == nil {
 		return ""
 	}
@@ -70,7 +70,7 @@ func TestTransfers_onlyOneThatTakesTooLongClosesItsConnection(t *testing.T) {
 	withClients(t, func(t *testing.T, stuck, busy, polling *client) {
 		late, _ := stuck.Receive(1)
 		require.Empty(t, refusedBy(polling.Work(1)))
-		var last Hold
+		var last Reservation
 		for second := range 100 {
 			require.Equal(t, second > 60, stuck.gone.Load())
 			next, _ := busy.Receive(1)
@@ -87,13 +87,13 @@ func TestTransfers_onlyOneThatTakesTooLongClosesItsConnection(t *testing.T) {
 
 func TestTransfers_responsesDisplaceTheSlowestClient(t *testing.T) {
 	withClients(t, func(t *testing.T, slow, b, c *client) {
-		slow.Charge(new(Hold), 5*mib)
+		slow.Charge(new(Reservation), 5*mib)
 		time.Sleep(time.Second)
-		b.Charge(new(Hold), 6*mib)
-		c.Charge(new(Hold), 6*mib)
+		b.Charge(new(Reservation), 6*mib)
+		c.Charge(new(Reservation), 6*mib)
 		require.True(t, slow.gone.Load())
 		require.False(t, b.gone.Load() || c.gone.Load())
-		c.Charge(new(Hold), 3*mib)
+		c.Charge(new(Reservation), 3*mib)
 		require.True(t, c.gone.Load(), "it has exceeded its own budget")
 	})
 }
@@ -126,17 +126,17 @@ func TestTransfers_theOwnerThatHoldsTheMostGivesWay(t *testing.T) {
 func TestTransfers_aFloodThatOutrunsEvictionsSparesOtherOwners(t *testing.T) {
 	withClients(t, func(t *testing.T, honest, _, _ *client) {
 		honest.SetOwner("honest")
-		honest.Charge(new(Hold), 100)
+		honest.Charge(new(Reservation), 100)
 		p := honest.pool
 		// Another connection takes the memory of each closed one at once.
 		replace := func() {
-			go p.Open("", func() {}).Charge(new(Hold), 4*mib)
+			go p.Open("", func() {}).Charge(new(Reservation), 4*mib)
 			for p.used[transfer].Load() < 16*mib {
 				runtime.Gosched()
 			}
 		}
 		for range 4 {
-			p.Open("", replace).Charge(new(Hold), 4*mib)
+			p.Open("", replace).Charge(new(Reservation), 4*mib)
 			time.Sleep(time.Second)
 		}
 		require.False(t, honest.gone.Load())
@@ -165,8 +165,8 @@ func TestWaste_pausesTheOffenderAndItsNewConnectionsOnly(t *testing.T) {
 
 func TestWaste_includesResponsesThatWereNeverRead(t *testing.T) {
 	withClients(t, func(t *testing.T, a, _, _ *client) {
-		a.Charge(new(Hold), 5*mib)
-		a.Charge(new(Hold), 5*mib)
+		a.Charge(new(Reservation), 5*mib)
+		a.Charge(new(Reservation), 5*mib)
 		require.Positive(t, a.pool.Open("", nil).Pause())
 	})
 }

@@ -5,11 +5,11 @@ func (p *Pool) unauthenticatedPart() int64 { return max(p.node.share/4, 4<<20) }
 
 // Keep is Charge for what a call has for as long as it is open, such as its headers. That has no timeout, because polls and watches
 // may wait. If the accounts without an owner keep too much, those that have done so for longest are closed.
-func (a *Account) Keep(n int) Hold {
+func (a *Account) Keep(n int) Reservation {
 	if a == nil || n <= 0 {
-		return Hold{}
+		return Reservation{}
 	}
-	h := Hold{kept: true}
+	h := Reservation{kept: true}
 	a.Charge(&h, n)
 	if p := a.pool; p.keptByUnauthenticated.Load() > p.unauthenticatedPart() {
 		p.evictUnauthenticated()

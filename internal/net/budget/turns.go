@@ -41,15 +41,15 @@ type flow struct {
 type waiter struct {
 	account      *Account
 	wants, holds int64
-	room         Hold
+	room         Reservation
 	admitted     chan struct{}
 }
 
 // Reserve holds n bytes for the response to a call whose request is held already. Few responses come near their reservation, so
 // a call that does not fit waits for its turn. It returns OVERLOADED if too many are waiting, or if the wait or ctx ends.
-func (a *Account) Reserve(ctx context.Context, method string, request *Hold, n int) (Hold, error) {
+func (a *Account) Reserve(ctx context.Context, method string, request *Reservation, n int) (Reservation, error) {
 	if a == nil || n == 0 {
-		return Hold{}, nil
+		return Reservation{}, nil
 	}
 	p := a.pool
 	t := &a.pool.turns
@@ -74,9 +74,9 @@ func (a *Account) Reserve(ctx context.Context, method string, request *Hold, n i
 	t.serve() // It may have held up smaller ones.
 	a.Waste(int(request.bytes.node))
 	if ctx.Err() != nil {
-		return Hold{}, p.node.err
+		return Reservation{}, p.node.err
 	}
-	return Hold{}, full.refuse()
+	return Reservation{}, full.refuse()
 }
 
 // wait returns the limit to blame if the waiter has not been admitted.
@@ -179,7 +179,7 @@ func (t *turns) admit(w *waiter) (full *limit) {
 }
 
 // release ends a reservation.
-func (t *turns) release(h *Hold) {
+func (t *turns) release(h *Reservation) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	h.account.turns.reserved -= h.bytes.connection

@@ -13,7 +13,7 @@ import (
 // read starts a call that holds 4 MiB for a millisecond, and reports its method or the setting that has refused it.
 func (c *client) read(ctx context.Context, method string, outcomes chan<- string) {
 	go func() {
-		h, err := c.Reserve(ctx, method, &Hold{}, 4*mib)
+		h, err := c.Reserve(ctx, method, &Reservation{}, 4*mib)
 		if err != nil {
 			outcomes <- refusedBy(h, err)
 			return
@@ -56,7 +56,7 @@ func TestReserve_waitsOnlyBrieflyForOtherWork(t *testing.T) {
 	withClients(t, func(t *testing.T, a, b, c *client) {
 		first, _ := a.Work(6 * mib)
 		require.Empty(t, refusedBy(b.Work(6*mib)))
-		small, err := c.Reserve(t.Context(), "get", &Hold{}, mib)
+		small, err := c.Reserve(t.Context(), "get", &Reservation{}, mib)
 		require.NoError(t, err, "large requests leave some room")
 		small.Release()
 

@@ -22,7 +22,7 @@ type calls struct {
 	open map[uint32]call // by stream
 }
 
-type call struct{ fixed, headers budget.Hold }
+type call struct{ fixed, headers budget.Reservation }
 
 // beginCall counts a call whose headers take headerCost bytes.
 func (c *Conn) beginCall(stream uint32, headerCost int) {
@@ -77,7 +77,7 @@ func (c *Conn) Failed(n int) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if n += endedCallCost; c.failed == (budget.Hold{}) {
+	if n += endedCallCost; c.failed == (budget.Reservation{}) {
 		c.failed = c.account.Keep(n)
 	} else {
 		c.account.Charge(&c.failed, n)

@@ -38,9 +38,9 @@ type Conn struct {
 	paced    uint      // calls of Pace
 
 	mu     sync.Mutex
-	writes int         // in progress
-	unsent budget.Hold // their bytes, and what waits for them
-	failed budget.Hold // see Failed
+	writes int                // in progress
+	unsent budget.Reservation // their bytes, and what waits for them
+	failed budget.Reservation // see Failed
 
 	// The port's lock protects these.
 	serial     uint64
@@ -202,7 +202,7 @@ func (c *Conn) Queued(n int) {
 	defer c.mu.Unlock()
 	switch {
 	case c.writes == 0:
-	case c.failed != budget.Hold{}:
+	case c.failed != budget.Reservation{}:
 		c.account.Charge(&c.failed, n)
 	default:
 		c.account.Charge(&c.unsent, n)

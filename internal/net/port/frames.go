@@ -66,8 +66,8 @@ type frames struct {
 	blocks  int  // that have ended
 	tooMany bool // One had too many fields.
 
-	hold    budget.Hold // for an unfinished block
-	allowed int         // the value of blocks at which an unauthenticated client has to wait
+	hold    budget.Reservation // for an unfinished block
+	allowed int                // the value of blocks at which an unauthenticated client has to wait
 }
 
 func newFrames() *frames { return &frames{in: framer{left: http2PrefaceBytes}} }

@@ -22,7 +22,7 @@ var errLongHandshake = errors.New("the TLS handshake is larger than 32 KiB")
 type handshake struct {
 	net.Conn
 	account  *budget.Account
-	hold     budget.Hold
+	hold     budget.Reservation
 	bytes    int
 	finished bool
 }

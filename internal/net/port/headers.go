@@ -29,7 +29,7 @@ type headers struct {
 	reading bool // the headers have not ended yet
 	lines   int
 	cost    int
-	hold    budget.Hold
+	hold    budget.Reservation
 }
 
 // SetHTTPState must be called by http.Server.ConnState. It tells the connection when headers are being read, so that it can limit

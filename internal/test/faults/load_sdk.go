@@ -92,7 +92,7 @@ func (t *constrainedRun) startSDK() error {
 }
 
 // shortcuts counts the hints that clients have got, and the polls that have carried completions.
-type shortcuts struct{ hints, rides atomic.Int64 }
+type shortcuts struct{ hints, piggybacked atomic.Int64 }
 
 // hinted makes the calls for one queue, and follows its hints.
 type hinted struct {
@@ -103,7 +103,7 @@ type hinted struct {
 
 func (h *hinted) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	if poll, ok := args.(*v1.PollTasksRequest); ok && poll.Complete != nil {
-		h.seen.rides.Add(1)
+		h.seen.piggybacked.Add(1)
 	}
 	err := h.InvokeFor(ctx, &h.route, method, args, reply, opts...)
 	if r, ok := reply.(interface{ GetHint() *v1.NodeHint }); ok && err == nil && r.GetHint() != nil {
@@ -125,8 +125,8 @@ func sdkKills(r *run) {
 		t.killOne()
 	}
 	t.drain()
-	if hints, rides := t.shortcuts.hints.Load(), t.shortcuts.rides.Load(); hints == 0 || rides == 0 {
-		r.fault("there were %d hints and %d polls with completions, which proves little", hints, rides)
+	if hints, piggybacked := t.shortcuts.hints.Load(), t.shortcuts.piggybacked.Load(); hints == 0 || piggybacked == 0 {
+		r.fault("there were %d hints and %d polls with completions, which proves little", hints, piggybacked)
 	}
 }
 

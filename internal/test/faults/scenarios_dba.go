@@ -24,8 +24,8 @@ type dba struct {
 	*run
 	ledger  *ledger
 	primary *machine
-	// keeper is not restarted by chance during a job, so that a node which knows of a loss stays up.
-	keeper *node
+	// survivor is not restarted by chance during a job, so that a node which knows of a loss stays up.
+	survivor *node
 }
 
 // jobsPerRun is the least number of jobs in a run. The seed selects the first one, so that consecutive runs cover all.
@@ -77,7 +77,7 @@ func databaseWork(r *run) {
 	job := jobs[r.seed%uint64(len(jobs))]
 	for done := 0; done < jobsPerRun || r.more(); done++ {
 		r.say("the operator's job: %s", job.name)
-		d.keeper = r.pick()
+		d.survivor = r.pick()
 		if err := inTurn(d.ledger.grows, func() error { return job.do(d) }, d.ledger.grows, r.whole, d.ledger.complete); err != nil {
 			r.fault("%s: %v", job.name, err)
 			return
@@ -115,7 +115,7 @@ func (d *dba) bounce(n *node, meanwhile ...func() error) error {
 
 // shake perhaps restarts a node.
 func (d *dba) shake() error {
-	if n := d.pick(); d.chance(0.6) && n != d.keeper {
+	if n := d.pick(); d.chance(0.6) && n != d.survivor {
 		return d.bounce(n)
 	}
 	return nil
@@ -225,7 +225,7 @@ func (d *dba) restore() error {
 		return err
 	}
 	// The statement can be the victim of a deadlock.
-	drop := func() error { return d.eventually(waitLimit, d.sql("DROP SCHEMA "+d.keeper.schema()+" CASCADE")) }
+	drop := func() error { return d.eventually(waitLimit, d.sql("DROP SCHEMA "+d.survivor.schema()+" CASCADE")) }
 	return inTurn(d.ledger.spreads, drop, d.stops("no store"), d.shake, func() error { return d.primary.Load(sql) }, d.loses(has))
 }
 
@@ -266,8 +266,8 @@ func (d *dba) rotate() error {
 }
 
 func (d *dba) limit() error {
-	table := func(name string) string { return d.keeper.schema() + "." + name }
-	all := "ALL TABLES IN SCHEMA " + d.keeper.schema()
+	table := func(name string) string { return d.survivor.schema() + "." + name }
+	all := "ALL TABLES IN SCHEMA " + d.survivor.schema()
 	limits := []struct{ set, lift, cause string }{
 		{readOnly, alterRole + " RESET ALL", "read-only"},
 		{"REVOKE INSERT ON " + table("journal") + " FROM " + pgtest.Role, "GRANT ALL ON " + table("journal") + " TO " + pgtest.Role, "permission denied"},

@@ -58,19 +58,19 @@ func stepsUnderFaults(r *run) {
 			MaxAttempts: api.UnlimitedAttempts, Retry: &v1.RetryPolicy{NoBackoff: true}})
 	}
 	p := &pipelines{run: r}
-	keeper := &constrainedRun{run: r}
+	backups := &constrainedRun{run: r}
 	var backup taken
 	events, err := p.drive(runs, func() {
 		defer r.keepMoving()()
 		for made, round := false, 0; p.ended.Load() < pipelineRuns*9/10 && r.ctx.Err() == nil; round++ {
 			for !made && p.ended.Load() > pipelineRuns/2 && r.ctx.Err() == nil {
-				backup, made = keeper.backUp()
+				backup, made = backups.backUp()
 			}
 			p.disturb(round)
 		}
 	})
 	if err == nil {
-		err = p.finishRestored(keeper, backup, runs, events)
+		err = p.finishRestored(backups, backup, runs, events)
 	}
 	if err != nil {
 		r.fault("%v", err)
@@ -209,8 +209,8 @@ func (p *pipelines) history() ([]history.RunEvent, error) {
 }
 
 // finishRestored takes the runs to their ends once more, in a cluster that is restored from the middle of their history.
-func (p *pipelines) finishRestored(keeper *constrainedRun, b taken, runs []switchyard.TaskRef, events []history.RunEvent) error {
-	r, err := keeper.restoredCluster(b)
+func (p *pipelines) finishRestored(backups *constrainedRun, b taken, runs []switchyard.TaskRef, events []history.RunEvent) error {
+	r, err := backups.restoredCluster(b)
 	if err != nil {
 		return err
 	}
@@ -223,6 +223,6 @@ func (p *pipelines) finishRestored(keeper *constrainedRun, b taken, runs []switc
 		}
 	}
 	_, err = next.drive(runs, func() {})
-	keeper.adopt(r)
+	backups.adopt(r)
 	return err
 }

@@ -119,11 +119,11 @@ func TestCompleteAndPoll_isNotUsedBehindAnInterceptor(t *testing.T) {
 	address, stop, err := startNode()
 	require.NoError(t, err)
 	defer stop()
-	var riders, handled atomic.Int32
+	var piggybacked, handled atomic.Int32
 	client, err := switchyard.Dial(address, switchyard.WithGRPC(grpc.WithUnaryInterceptor(
 		func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, next grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 			if poll, ok := req.(*v1.PollTasksRequest); ok && poll.Complete != nil {
-				riders.Add(1)
+				piggybacked.Add(1)
 			}
 			return next(ctx, method, req, reply, cc, opts...)
 		})))
@@ -142,5 +142,5 @@ func TestCompleteAndPoll_isNotUsedBehindAnInterceptor(t *testing.T) {
 		return err
 	}), switchyard.WorkerOptions{Concurrency: 1}).Run(ctx))
 	require.EqualValues(t, tasks, handled.Load())
-	require.Zero(t, riders.Load())
+	require.Zero(t, piggybacked.Load())
 }

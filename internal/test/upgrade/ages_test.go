@@ -19,9 +19,9 @@ const ages = "1576800000s"
 // agesAllowed are the settings with which the program of patient accepts such times.
 var agesAllowed = []string{"SWITCHYARD_LIMITS_MAX_LEASE_TIME=" + ages, "SWITCHYARD_LIMITS_DELAY=" + ages, "SWITCHYARD_LIMITS_TIME_TO_LIVE=876000h"}
 
-// patient builds the program of a release with one change: the longest lease, delay and hold may be 100 years.
+// buildWithLongLimits builds the program of a release with one change: the longest lease, delay and hold may be 100 years.
 // With the usual limits, a stored directory would soon hold other states than its report says.
-func patient(t *testing.T, commit string) (program string) {
+func buildWithLongLimits(t *testing.T, commit string) (program string) {
 	source, err := releases.Source(t.Context(), commit)
 	require.NoError(t, err)
 	limits := filepath.Join(source, "api", "limits.go")

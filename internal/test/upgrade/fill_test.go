@@ -26,7 +26,7 @@ const (
 // kill -9, which leaves entries in the log. It returns the packed directory, or the dump if there is a database, and the report.
 func fill(t *testing.T, commit string, database *pgtest.Server) (archive []byte, r report) {
 	require.Contains(t, releases.Commits(), commit, "add it to releases.txt first")
-	f := &filler{node: newNode(t, patient(t, commit)), commit: commit}
+	f := &filler{node: newNode(t, buildWithLongLimits(t, commit)), commit: commit}
 	f.Env = append(f.Env, agesAllowed...)
 	f.buckets = 250
 	f.database = database

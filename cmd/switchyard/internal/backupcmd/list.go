@@ -139,7 +139,7 @@ func (p *place) verify(ctx context.Context, ar *archive.Archive, entries []archi
 }
 
 func (p *place) verifyOne(ctx context.Context, ar *archive.Archive, m *archive.Manifest) error {
-	release, err := ar.Hold(ctx, m)
+	release, err := ar.Pin(ctx, m)
 	if err != nil {
 		return err
 	}

@@ -101,7 +101,7 @@ func (o *restoreOptions) runE(c *cobra.Command, args []string) error {
 		if err != nil {
 			return err
 		}
-		release, err := ar.Hold(ctx, m)
+		release, err := ar.Pin(ctx, m)
 		if err != nil {
 			return err
 		}
@@ -218,7 +218,7 @@ func (s *source) sendRows(ctx context.Context, c *conversation) error {
 		return err
 	}
 	if s.loss != nil {
-		c.patience = repairTime
+		c.timeout = repairTime
 		for _, id := range s.salvage.Damaged {
 			s.ar.Notify("repairing partition " + id.String())
 			if err := c.ask(&v1.RestoreBackupRequest{Step: &v1.RestoreBackupRequest_Repair{Repair: id.Key()}}); err != nil {

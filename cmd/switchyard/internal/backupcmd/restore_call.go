@@ -15,7 +15,7 @@ import (
 type conversation struct {
 	stream     v1.BackupService_RestoreBackupClient
 	silence    *time.Timer
-	patience   time.Duration
+	timeout    time.Duration
 	unanswered int
 }
 
@@ -24,7 +24,7 @@ func talk(ctx context.Context, a *cli.App, begin *v1.RestoreBackupRequest_Begin,
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	return a.WithBackups(func(client v1.BackupServiceClient) (err error) {
-		c := &conversation{patience: maxSilence, silence: time.AfterFunc(maxSilence, func() { cancel(errSilent) })}
+		c := &conversation{timeout: maxSilence, silence: time.AfterFunc(maxSilence, func() { cancel(errSilent) })}
 		defer c.silence.Stop()
 		if c.stream, err = client.RestoreBackup(ctx); err == nil {
 			err = c.ask(&v1.RestoreBackupRequest{Step: &v1.RestoreBackupRequest_Begin_{Begin: begin}})
@@ -47,7 +47,7 @@ func (c *conversation) send(req *v1.RestoreBackupRequest) error { return c.excha
 func (c *conversation) ask(req *v1.RestoreBackupRequest) error { return c.exchange(req, 0) }
 
 func (c *conversation) exchange(req *v1.RestoreBackupRequest, mayRemain int) error {
-	c.silence.Reset(c.patience)
+	c.silence.Reset(c.timeout)
 	defer c.silence.Stop()
 	err := c.stream.Send(req)
 	if errors.Is(err, io.EOF) { // The node has ended the call, and says why after its responses.

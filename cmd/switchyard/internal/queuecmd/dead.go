@@ -270,7 +270,7 @@ func redrive(ctx context.Context, a *cli.App, sparing taskcmd.Sparing, req *v1.R
 	req.SkipHandled = sparing.SkipHandled
 	// The other forms promise what an operation does not: all IDs or none, the longest dead first, dead letters too.
 	if req.GetAll() && req.GetLimit() == 0 && req.GetToQueue() == "" {
-		op, err := taskcmd.RunOperation(ctx, a, update, taskcmd.Following{Impatient: true})
+		op, err := taskcmd.RunOperation(ctx, a, update, taskcmd.Following{GiveUpWhenBlocked: true})
 		return op.GetChanged(), op.GetHandled() + convert.Skipped(op, v1.Skip_REASON_HANDLED), err
 	}
 	resp, err := a.Queues().RedriveDeadTasks(ctx, req)

@@ -45,7 +45,7 @@ To delete only some tasks, use "task update --drop".`,
 			if err := sparing.Apply(c.Context(), a, req); err != nil {
 				return err
 			}
-			op, err := taskcmd.RunOperation(c.Context(), a, req, taskcmd.Following{Impatient: true})
+			op, err := taskcmd.RunOperation(c.Context(), a, req, taskcmd.Following{GiveUpWhenBlocked: true})
 			if err != nil {
 				return err
 			}

@@ -40,7 +40,7 @@ func (s *sender) announceExpiries(ctx context.Context, expired []*row) error {
 	}
 	judge(awaited, results)
 	for _, r := range awaited {
-		if r.fate == added {
+		if r.state == added {
 			r.reject(errRemembered)
 		}
 	}

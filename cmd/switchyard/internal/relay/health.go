@@ -42,7 +42,7 @@ func (h *health) noteRound(lock int, o outcome, err error) {
 	if o.locked || err != nil || lock == mainLock {
 		h.rounds[lock] = err
 	}
-	if slices.ContainsFunc(o.rows, func(r *row) bool { return r.fate == added }) {
+	if slices.ContainsFunc(o.rows, func(r *row) bool { return r.state == added }) {
 		h.hasAdded = true
 		h.refusal = nil
 		return
@@ -51,7 +51,7 @@ func (h *health) noteRound(lock int, o outcome, err error) {
 		// A key that has added tasks is only barred from some queues.
 		code := reason.From(r.why).Code()
 		general := code == codes.Unavailable || code == codes.DeadlineExceeded || (code == codes.PermissionDenied && !h.hasAdded)
-		if r.fate == left && general && h.refusal == nil {
+		if r.state == deferred && general && h.refusal == nil {
 			h.refusal = r.why
 			h.refusedAt = time.Now()
 		}

@@ -19,7 +19,7 @@ const (
 
 // tally is what a relay has done and said.
 type tally struct {
-	rows     [left + 1]atomic.Int64 // by fate
+	rows     [deferred + 1]atomic.Int64 // by fate
 	failures atomic.Int64
 
 	mu     sync.Mutex
@@ -43,7 +43,7 @@ func (t *tally) isNews(trouble ...string) bool {
 	return true
 }
 
-var troubles = map[rowState]string{rejected: `a task is rejected; "switchyard outbox status" lists them`, left: "the tasks of a queue stay in the outbox for now"}
+var troubles = map[rowState]string{rejected: `a task is rejected; "switchyard outbox status" lists them`, deferred: "the tasks of a queue stay in the outbox for now"}
 
 // report counts and logs a round or a check.
 func (r *Relay) report(o outcome, err error) {
@@ -56,9 +56,9 @@ func (r *Relay) report(o outcome, err error) {
 		r.Log.Warn("taking no rows for now", "reason", reason.Of(err), "error", reason.From(err).Message())
 	}
 	for _, row := range o.rows {
-		r.tally.rows[row.fate].Add(1)
-		if row.fate != added && r.tally.isNews(troubles[row.fate], row.queue, reason.Of(row.why)) {
-			r.Log.Warn(troubles[row.fate], "queue", row.queue, "id", row.task.Id, "reason", reason.Of(row.why), "error", reason.From(row.why).Message())
+		r.tally.rows[row.state].Add(1)
+		if row.state != added && r.tally.isNews(troubles[row.state], row.queue, reason.Of(row.why)) {
+			r.Log.Warn(troubles[row.state], "queue", row.queue, "id", row.task.Id, "reason", reason.Of(row.why), "error", reason.From(row.why).Message())
 		}
 	}
 }
@@ -87,12 +87,12 @@ func (r *Relay) Describe(to chan<- *prometheus.Desc) {
 // Collect asks the database, so all relays report the same rows.
 func (r *Relay) Collect(to chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, v float64) { to <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v) }
-	for f, name := range map[rowState]string{added: "added", rejected: "rejected", left: "left"} {
+	for f, name := range map[rowState]string{added: "added", rejected: "rejected", deferred: "left"} {
 		to <- prometheus.MustNewConstMetric(rowsDesc, prometheus.CounterValue, float64(r.tally.rows[f].Load()), name)
 	}
 	to <- prometheus.MustNewConstMetric(failuresDesc, prometheus.CounterValue, float64(r.tally.failures.Load()))
 	r.mu.Lock()
-	held := len(r.held)
+	held := len(r.blocked)
 	r.mu.Unlock()
 	gauge(heldDesc, float64(held))
 	gauge(workingDesc, oneIf(r.Health() == nil))

@@ -33,7 +33,7 @@ type row struct {
 	// wave is the index of its request among the results of waves.
 	wave int
 
-	fate rowState
+	state rowState
 	// why is set for a row that is rejected or deferred, and blocker is the lane for which a deferred one waits.
 	why     error
 	blocker string
@@ -46,11 +46,11 @@ const (
 	undecided rowState = iota
 	added              // the server has the task
 	rejected           // for good, unless an operator retries it
-	left               // stays in the outbox for a later round
+	deferred           // stays in the outbox for a later round
 )
 
-func (r *row) reject(why error)                { r.fate, r.why = rejected, why }
-func (r *row) leave(blocker string, why error) { r.fate, r.blocker, r.why = left, blocker, why }
+func (r *row) reject(why error)                  { r.state, r.why = rejected, why }
+func (r *row) deferTo(blocker string, why error) { r.state, r.blocker, r.why = deferred, blocker, why }
 
 // decode makes the row's task.
 func (r *row) decode(id, kind string, payload, options []byte) {
@@ -85,7 +85,7 @@ func (r *row) checkNamespace(served string, implicit bool) {
 	case r.namespace == "" || r.namespace == served:
 	case implicit:
 		r.foreign = true
-		r.leave(r.lane, errUnnamedNamespace(r.namespace))
+		r.deferTo(r.lane, errUnnamedNamespace(r.namespace))
 	default:
 		r.reject(reason.New(codes.InvalidArgument, reason.InvalidNamespace, nil, "the task is for namespace %q, but the relay serves %q", r.namespace, served))
 	}
@@ -135,7 +135,7 @@ func waves(page, outside []*row) (all []map[string][]*row) {
 		byName[r.name()] = r
 	}
 	for _, r := range page {
-		if r.fate == rejected {
+		if r.state == rejected {
 			continue
 		}
 		if g := [2]string{r.queue, r.group()}; g[1] != "" {
@@ -173,9 +173,9 @@ func (r *row) sideLane() string { return r.queue + "/" }
 // deferredBefore returns the previous row of the group, if that is deferred.
 func (r *row) deferredBefore() *row {
 	for before := r.previous; before != nil; before = before.previous {
-		if before.fate == left {
+		if before.state == deferred {
 			return before
-		} else if before.fate != rejected {
+		} else if before.state != rejected {
 			break
 		}
 	}
@@ -197,17 +197,17 @@ func keepGroupsTogether(page []*row) {
 func unblocked(rows []*row) (rest []*row) {
 	for _, r := range rows {
 		before := r.deferredBefore()
-		parent := slices.IndexFunc(r.parents, func(p *row) bool { return p.fate == left })
+		parent := slices.IndexFunc(r.parents, func(p *row) bool { return p.state == deferred })
 		switch {
-		case r.fate != undecided:
+		case r.state != undecided:
 		case before != nil:
-			r.leave(before.blocker, before.why)
+			r.deferTo(before.blocker, before.why)
 		case parent < 0:
 			rest = append(rest, r)
 		case r.group() != "":
-			r.leave(r.sideLane(), errParentWaits)
+			r.deferTo(r.sideLane(), errParentWaits)
 		default:
-			r.leave(r.parents[parent].blocker, errParentWaits)
+			r.deferTo(r.parents[parent].blocker, errParentWaits)
 		}
 	}
 	return rest
@@ -220,7 +220,7 @@ func judge(rows []*row, results []*v1.AddTasksResponse_Result) {
 	for i, r := range rows {
 		e := results[i].GetError()
 		if e == nil {
-			r.fate = added
+			r.state = added
 			continue
 		}
 		code := codes.Code(e.Code)
@@ -234,7 +234,7 @@ func judge(rows []*row, results []*v1.AddTasksResponse_Result) {
 		if alone || (!stopped[key] && (e.Reason == reason.BatchClosed || (code == codes.NotFound && len(r.refs()) > 0))) {
 			r.reject(reason.FromItem(e))
 		} else {
-			r.leave(r.queue, reason.FromItem(e))
+			r.deferTo(r.queue, reason.FromItem(e))
 		}
 		stopped[key] = stopped[key] || (key != "" && !alone)
 	}

@@ -74,8 +74,8 @@ func (r *Relay) problems() map[string]Problem {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, name := range slices.Sorted(maps.Keys(r.held)) {
-		for queue, why := range r.held[name].why {
+	for _, name := range slices.Sorted(maps.Keys(r.blocked)) {
+		for queue, why := range r.blocked[name].why {
 			// What holds up a queue's own lane concerns most of its rows.
 			if _, known := all[queue]; len(all) < maxProblems && (!known || name == queue) {
 				all[queue] = problemOf(queue, why)

@@ -107,7 +107,7 @@ func parentsOutside(ctx context.Context, tx pgx.Tx, page []*row) ([]*row, error)
 	}
 	rows, _ := tx.Query(ctx, "SELECT seq, lane, queue, id::text FROM switchyard_outbox.tasks WHERE id = ANY ($1::uuid[]) AND seq <> ALL ($2)", ids, seqs)
 	return pgx.CollectRows(rows, func(stored pgx.CollectableRow) (*row, error) {
-		r := &row{fate: left, task: new(v1.TaskSpec)}
+		r := &row{state: deferred, task: new(v1.TaskSpec)}
 		return r, stored.Scan(&r.seq, &r.blocker, &r.queue, &r.task.Id)
 	})
 }
@@ -117,7 +117,7 @@ func followGroups(ctx context.Context, tx pgx.Tx, page []*row) error {
 	groups := map[string][]*row{}
 	for _, r := range page {
 		name := r.sideLane() + r.group()
-		if r.lane == r.queue && r.group() != "" && r.fate == undecided {
+		if r.lane == r.queue && r.group() != "" && r.state == undecided {
 			groups[name] = append(groups[name], r)
 		}
 	}
@@ -130,7 +130,7 @@ func followGroups(ctx context.Context, tx pgx.Tx, page []*row) error {
 	names, err := pgx.CollectRows(rows, pgx.RowTo[string])
 	for _, name := range names {
 		for _, r := range groups[name] {
-			r.leave(r.sideLane(), errParentWaits)
+			r.deferTo(r.sideLane(), errParentWaits)
 		}
 	}
 	return err

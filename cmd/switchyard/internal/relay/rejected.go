@@ -88,7 +88,7 @@ func markSuperseded(b *pgx.Batch, page []*row, namespace string) {
 	var times []time.Time
 	var seqs []int64
 	for _, r := range page {
-		if r.fate == added && r.task.Unique.GetMode() > v1.Unique_MODE_KEEP_FIRST {
+		if r.state == added && r.task.Unique.GetMode() > v1.Unique_MODE_KEEP_FIRST {
 			queues = append(queues, r.queue)
 			keys = append(keys, r.task.Key)
 			values = append(values, r.task.Unique.Value)

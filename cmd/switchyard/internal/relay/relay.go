@@ -53,7 +53,7 @@ type Relay struct {
 	// rewinds counts how often at was set back. A round may store a position only if the count has not changed since it began.
 	// Otherwise it would undo the rewind, and rows would be skipped.
 	rewinds int
-	held    map[string]*blockedLane
+	blocked map[string]*blockedLane
 }
 
 // blockedLane is the retry state of a lane that the main loop leaves out.
@@ -102,12 +102,12 @@ func (r *Relay) mainRound(ctx context.Context) (outcome, error) {
 	r.mu.Lock()
 	at := r.at
 	rewinds := r.rewinds
-	held := slices.AppendSeq([]string{}, maps.Keys(r.held))
+	blocked := slices.AppendSeq([]string{}, maps.Keys(r.blocked))
 	r.mu.Unlock()
-	o, err := r.round(ctx, nextRound, at.cursor, at.snapshot, held)
+	o, err := r.round(ctx, nextRound, at.cursor, at.snapshot, blocked)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.hold(o.rows)
+	r.blockLanes(o.rows)
 	if err != nil {
 		r.rewind(position{})
 	} else if o.locked && rewinds == r.rewinds {
@@ -137,19 +137,19 @@ func (r *Relay) rewind(to position) {
 
 // blockLanes hands the lanes of deferred rows to the retry loop. The position must not pass such a row before that, or neither
 // loop would find it. The caller holds mu.
-func (r *Relay) hold(rows []*row) {
-	if r.held == nil {
-		r.held = map[string]*blockedLane{}
+func (r *Relay) blockLanes(rows []*row) {
+	if r.blocked == nil {
+		r.blocked = map[string]*blockedLane{}
 	}
 	// The first row of a queue has the cause, and the others may only wait for it.
 	for _, row := range slices.Backward(rows) {
-		if row.fate != left || row.foreign {
+		if row.state != deferred || row.foreign {
 			continue
 		}
-		if r.held[row.blocker] == nil {
-			r.held[row.blocker] = &blockedLane{pause: pace.Jittered(idlePause, longestPause), why: map[string]*reason.Error{}}
+		if r.blocked[row.blocker] == nil {
+			r.blocked[row.blocker] = &blockedLane{pause: pace.Jittered(idlePause, longestPause), why: map[string]*reason.Error{}}
 		}
-		r.held[row.blocker].why[row.queue] = reason.From(row.why)
+		r.blocked[row.blocker].why[row.queue] = reason.From(row.why)
 	}
 }
 
@@ -157,7 +157,7 @@ func (r *Relay) hold(rows []*row) {
 func (r *Relay) retryBlocked(ctx context.Context) {
 	for more := false; ctx.Err() == nil && (more || pace.Sleep(ctx, idlePause)); {
 		r.mu.Lock()
-		lanes := maps.Clone(r.held)
+		lanes := maps.Clone(r.blocked)
 		r.mu.Unlock()
 		more = false
 		for name, lane := range lanes {
@@ -179,17 +179,17 @@ func (r *Relay) laneRound(ctx context.Context, name string, lane *blockedLane) (
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.hold(o.rows)
-	if slices.ContainsFunc(o.rows, func(r *row) bool { return r.fate != left }) {
+	r.blockLanes(o.rows)
+	if slices.ContainsFunc(o.rows, func(r *row) bool { return r.state != deferred }) {
 		lane.pause.Reset()
 	}
-	if !o.locked || slices.ContainsFunc(o.rows, func(r *row) bool { return r.fate == left && r.blocker == name }) {
+	if !o.locked || slices.ContainsFunc(o.rows, func(r *row) bool { return r.state == deferred && r.blocker == name }) {
 		lane.due = time.Now().Add(lane.pause.Next())
 		return false
 	}
 	// The lane's rows up to the earlier position are gone. The main loop may have passed newer ones since.
 	if !o.full && rewinds == r.rewinds {
-		delete(r.held, name)
+		delete(r.blocked, name)
 		r.health.noteReleased()
 		r.rewind(before)
 	}

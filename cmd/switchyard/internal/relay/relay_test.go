@@ -128,7 +128,7 @@ func TestRounds_findEachCommittedRowInOrderHoweverTransactionsOverlap(t *testing
 		newChecker(relays[0]).check(t.Context())
 		round := func() {
 			relay := relays[rng.IntN(2)]
-			o, err := relay.round(t.Context(), roundKind{lock: mainLock, patience: roundLimit, query: mainPage}, relay.at.cursor, relay.at.snapshot, []string{})
+			o, err := relay.round(t.Context(), roundKind{lock: mainLock, timeout: roundLimit, query: mainPage}, relay.at.cursor, relay.at.snapshot, []string{})
 			require.NoError(t, err)
 			relay.at = o.next
 		}

@@ -29,15 +29,15 @@ var begin = pgx.TxOptions{BeginQuery: fmt.Sprintf(`BEGIN ISOLATION LEVEL READ CO
 // A roundKind says which page a round relays, and how much time the server gets for it.
 type roundKind struct {
 	lock        int
-	patience    time.Duration
+	timeout     time.Duration
 	query       string
 	blocksBatch bool
 }
 
 var (
-	nextRound    = roundKind{lock: mainLock, patience: mainTimeout, query: mainPage}
-	retryRound   = roundKind{lock: retryLock, patience: retryTimeout, query: lanePage}
-	blockerRound = roundKind{lock: retryLock, patience: retryTimeout, query: chosenPage, blocksBatch: true}
+	nextRound    = roundKind{lock: mainLock, timeout: mainTimeout, query: mainPage}
+	retryRound   = roundKind{lock: retryLock, timeout: retryTimeout, query: lanePage}
+	blockerRound = roundKind{lock: retryLock, timeout: retryTimeout, query: chosenPage, blocksBatch: true}
 )
 
 // An outcome is what a round has done.
@@ -100,7 +100,7 @@ func (r *Relay) relayPage(ctx context.Context, tx pgx.Tx, kind roundKind, versio
 	if err = cmp.Or(err, followGroups(ctx, tx, o.rows)); err != nil {
 		return err
 	}
-	owner, err := take(ctx, tx, o.rows, version)
+	owner, err := deletePage(ctx, tx, o.rows, version)
 	if err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func (r *Relay) relayPage(ctx context.Context, tx pgx.Tx, kind roundKind, versio
 		tasks: r.Tasks, target: target, readAt: o.readAt, blocksBatch: kind.blocksBatch,
 		referenced: sync.OnceValues(func() (map[string]bool, error) { return lookUpReferences(ctx, tx, o.rows) }),
 	}
-	sending, cancel := context.WithTimeout(ctx, kind.patience)
+	sending, cancel := context.WithTimeout(ctx, kind.timeout)
 	defer cancel()
 	s.send(sending, o.rows, outside)
 
@@ -144,9 +144,9 @@ func lookUpReferences(ctx context.Context, tx pgx.Tx, page []*row) (ids map[stri
 
 const deleteRows = "DELETE FROM switchyard_outbox.tasks WHERE seq = ANY ($1)"
 
-// take deletes the rows of a page before they are sent, which proves that it can. It returns the owner, which cannot change until
+// deletePage deletes the rows of a page before they are sent, which proves that it can. It returns the owner, which cannot change until
 // the round ends.
-func take(ctx context.Context, tx pgx.Tx, page []*row, version int) (owner *Owner, err error) {
+func deletePage(ctx context.Context, tx pgx.Tx, page []*row, version int) (owner *Owner, err error) {
 	seqs := make([]int64, len(page))
 	for i, r := range page {
 		seqs[i] = r.seq
@@ -179,7 +179,7 @@ func take(ctx context.Context, tx pgx.Tx, page []*row, version int) (owner *Owne
 func keepUnadded(ctx context.Context, tx pgx.Tx, page []*row) error {
 	var gone []int64
 	for _, r := range page {
-		if r.fate == added {
+		if r.state == added {
 			gone = append(gone, r.seq)
 		}
 	}
@@ -196,10 +196,10 @@ func keepUnadded(ctx context.Context, tx pgx.Tx, page []*row) error {
 func changesOf(page []*row) *pgx.Batch {
 	var b pgx.Batch
 	for _, r := range page {
-		if r.fate == rejected {
+		if r.state == rejected {
 			why := reason.From(r.why)
 			b.Queue(rejectWhere("seq = $3"), cmp.Or(why.Reason(), reason.RequestTooLarge), ascii(why.Message()), r.seq)
-		} else if r.fate == left && r.blocker != r.lane {
+		} else if r.state == deferred && r.blocker != r.lane {
 			// With a new transaction ID, other relays find it again.
 			b.Queue("UPDATE switchyard_outbox.tasks SET lane = $2, xact = DEFAULT WHERE seq = $1", r.seq, r.blocker)
 		}

@@ -76,7 +76,7 @@ func (s *sender) sendToQueue(ctx context.Context, rows []*row) {
 		if tooLarge || why == reason.InvalidQueueName {
 			row.reject(err)
 		} else if err != nil {
-			row.leave(row.queue, err)
+			row.deferTo(row.queue, err)
 		}
 	}
 }
@@ -108,7 +108,7 @@ func (s *sender) lookUp(ctx context.Context, rows []*row) error {
 		case hasExpired(resp.Results[i].GetTask()) && row.task.OnFailure == nil:
 			row.reject(errRemembered)
 		default:
-			row.fate = added
+			row.state = added
 		}
 	}
 	return nil
@@ -124,7 +124,7 @@ func (s *sender) add(ctx context.Context, rows []*row) error {
 	judge(rows, results)
 	var expired, doubtful []*row
 	for i, r := range rows {
-		if r.fate == rejected && reason.Of(r.why) == reason.TaskExpired {
+		if r.state == rejected && reason.Of(r.why) == reason.TaskExpired {
 			expired = append(expired, r)
 		} else if results[i].GetAlreadyAdded() || (results[i].GetMerged() && r.age >= shortWait) {
 			doubtful = append(doubtful, r)
@@ -142,7 +142,7 @@ func (s *sender) add(ctx context.Context, rows []*row) error {
 
 func deferAll(rows []*row, why error) {
 	for _, r := range rows {
-		r.leave(r.queue, why)
+		r.deferTo(r.queue, why)
 	}
 }
 

@@ -21,9 +21,9 @@ import (
 // Following configures how a command waits for an operation.
 type Following struct {
 	progress bool // show it even if standard error is not a terminal
-	// Impatient gives up once a problem has blocked the operation for --timeout. It is for commands that
+	// GiveUpWhenBlocked gives up once a problem has blocked the operation for --timeout. It is for commands that
 	// scripts expect to fail when a partition is out of service.
-	Impatient bool
+	GiveUpWhenBlocked bool
 }
 
 // startOperation sends a request under an ID, so that the user can find the operation if the answer is lost.
@@ -92,7 +92,7 @@ func followOperation(ctx context.Context, a *cli.App, conn *cli.Conn, op *v1.Ope
 		if next, err = askOperation(ctx, a, conn, op, stop.Err() != nil && op.GetState() == v1.Operation_STATE_RUNNING); err == nil {
 			if answered = time.Now(); next.GetProblem() == "" || next.GetExamined() > op.GetExamined() {
 				advanced = answered
-			} else if how.Impatient && next.GetEndedAt() == nil && time.Since(advanced) > a.Timeout {
+			} else if how.GiveUpWhenBlocked && next.GetEndedAt() == nil && time.Since(advanced) > a.Timeout {
 				err = cli.Exitf(cli.ExitUnavailable, "no progress for %v: %s", a.Timeout, next.GetProblem())
 			}
 			op = next

@@ -13,9 +13,9 @@ import (
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
-// Hold makes prunes spare a backup until release is called. It waits for a prune that has already begun. If the location takes no
+// Pin makes prunes spare a backup until release is called. It waits for a prune that has already begun. If the location takes no
 // lock, it says so and succeeds, because a reader does no harm without one.
-func (a *Archive) Hold(ctx context.Context, m *Manifest) (release func(), err error) {
+func (a *Archive) Pin(ctx context.Context, m *Manifest) (release func(), err error) {
 	name := lockDir + "/" + reading + "-" + rand.Text() + "-" + m.ID
 	if _, err := a.lock(ctx, name, reading); err != nil && ctx.Err() == nil {
 		a.notify("going on without a lock, so do not prune backup %s meanwhile: %v", m.ID, err)

@@ -15,13 +15,13 @@ const retryTime = 5 * time.Minute
 // errPassing is the kind of a location's errors that may go away by themselves.
 var errPassing = errors.New("passing failure")
 
-// patient is a location that repeats requests after passing failures.
-type patient struct {
+// retrying is a location that repeats requests after passing failures.
+type retrying struct {
 	Location
 	notify func(string)
 }
 
-func (p patient) retry(ctx context.Context, request func() error) error {
+func (p retrying) retry(ctx context.Context, request func() error) error {
 	err := request()
 	failed := time.Now()
 	told := false
@@ -39,11 +39,11 @@ func (p patient) retry(ctx context.Context, request func() error) error {
 	return err
 }
 
-func (p patient) Put(ctx context.Context, name string, data []byte) error {
+func (p retrying) Put(ctx context.Context, name string, data []byte) error {
 	return p.retry(ctx, func() error { return p.Location.Put(ctx, name, data) })
 }
 
-func (p patient) Get(ctx context.Context, name string, limit int64) (data []byte, err error) {
+func (p retrying) Get(ctx context.Context, name string, limit int64) (data []byte, err error) {
 	err = p.retry(ctx, func() (err error) {
 		data, err = p.Location.Get(ctx, name, limit)
 		return err
@@ -52,7 +52,7 @@ func (p patient) Get(ctx context.Context, name string, limit int64) (data []byte
 }
 
 // List gets the whole list first, so that fn sees no object twice.
-func (p patient) List(ctx context.Context, dir string, fn func(Object) error) error {
+func (p retrying) List(ctx context.Context, dir string, fn func(Object) error) error {
 	var all []Object
 	err := p.retry(ctx, func() error {
 		all = all[:0]
@@ -67,6 +67,6 @@ func (p patient) List(ctx context.Context, dir string, fn func(Object) error) er
 	return err
 }
 
-func (p patient) Delete(ctx context.Context, name string) error {
+func (p retrying) Delete(ctx context.Context, name string) error {
 	return p.retry(ctx, func() error { return p.Location.Delete(ctx, name) })
 }

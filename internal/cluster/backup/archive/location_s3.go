@@ -70,7 +70,7 @@ func newBucket(where string, getenv func(string) string, notify func(string)) (L
 	// The library's default is on, which can miss a private endpoint.
 	client.SetS3EnableDualstack(settings.isOn("use_dualstack_endpoint") || strings.Contains(endpoint.Host, ".dualstack.") || onlyIPv6())
 	b.client = *client
-	return patient{b, notify}, nil
+	return retrying{b, notify}, nil
 }
 
 func (b *bucket) String() string { return "s3://" + path.Join(b.name, b.prefix) }

@@ -35,7 +35,7 @@ func TestS3_keepsBackupsApartByPrefixAndNamesItsErrors(t *testing.T) {
 	}
 	second := tb.backUp(t, a)
 	assert.Less(t, second.Added, first.Added/2)
-	release, err := a.Hold(t.Context(), first)
+	release, err := a.Pin(t.Context(), first)
 	require.NoError(t, err)
 	assert.Len(t, prune(t, a, Retention{Last: 1}), 2)
 	release()

@@ -55,11 +55,11 @@ func TestSalvage_givesExactlyTheRowsOutsideItsGaps(t *testing.T) {
 	}
 }
 
-func TestHold_sparesABackupForAsLongAsItIsRead(t *testing.T) {
+func TestPin_sparesABackupForAsLongAsItIsRead(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		a, files := inMemory(nil)
 		first := newTable(1, 50).backUp(t, a)
-		release, err := a.Hold(t.Context(), first)
+		release, err := a.Pin(t.Context(), first)
 		require.NoError(t, err)
 		time.Sleep(10 * lockExpiry)
 		second := newTable(2, 50).backUp(t, a)
@@ -71,7 +71,7 @@ func TestHold_sparesABackupForAsLongAsItIsRead(t *testing.T) {
 		assert.ErrorIs(t, a.Salvage(t.Context(), first, nil, nil), ErrNotFound, "a removal is not damage")
 
 		files.fail = func() error { return fs.ErrPermission }
-		release, err = a.Hold(t.Context(), second)
+		release, err = a.Pin(t.Context(), second)
 		require.NoError(t, err, "a read-only location")
 		release()
 	})
@@ -120,7 +120,7 @@ func TestCreate_outlastsAnOutageOfMinutesButNotOfHours(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		for _, outage := range []time.Duration{time.Second, 4 * time.Minute, time.Hour} {
 			a, files := inMemory(nil)
-			a.Location = patient{files, func(string) {}}
+			a.Location = retrying{files, func(string) {}}
 			changes := 0
 			end := time.Now().Add(outage)
 			files.fail = func() error {

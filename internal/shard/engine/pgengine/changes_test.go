@@ -53,7 +53,7 @@ func TestURLFile_isReadAgainWhileTheMemberRuns(t *testing.T) {
 	db.URLFile = filepath.Join(t.TempDir(), "url")
 	write := func(url string) { require.NoError(t, os.WriteFile(db.URLFile, []byte(url+"\n"), 0o600)) }
 	write(db.URL)
-	m := bootstrap(t, db, "a", patient)
+	m := bootstrap(t, db, "a", longTimeouts)
 
 	write("")
 	m.warns(shard.StoreFailed, "URL is not valid")
@@ -74,7 +74,7 @@ func TestCommit_staysDurableIfTheSettingsAreWeakened(t *testing.T) {
 	t.Parallel()
 	server := pgtest.New(t, "wal_writer_delay=10s")
 	db := fresh(t, server.URL())
-	m := bootstrap(t, db, "a", patient)
+	m := bootstrap(t, db, "a", longTimeouts)
 	require.NoError(t, server.Set("synchronous_commit", "off"))
 	m.warns(shard.UnsafeDatabase, "synchronous_commit is off")
 	m.must("add", "kept")
@@ -105,7 +105,7 @@ func TestFailover_leavesAPrimaryThatAnswersButCannotCommit(t *testing.T) {
 	t.Parallel()
 	_, standby, db := withStandby(t, true)
 	// It has no timeout that could help.
-	m := bootstrap(t, db, "a", patient)
+	m := bootstrap(t, db, "a", longTimeouts)
 	m.must("add", "before")
 	require.NoError(t, standby.Promote())
 	m.must("add", "after")

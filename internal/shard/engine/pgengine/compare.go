@@ -19,8 +19,8 @@ type round struct {
 	masters map[string]string
 }
 
-// firstPatience is how many times Options.Silence a member that knows nothing yet waits for nodes that are late.
-const firstPatience = 3
+// firstExchangeFactor is how many times Options.Silence a member that knows nothing yet waits for nodes that are late.
+const firstExchangeFactor = 3
 
 // compare exchanges watermarks with the other nodes for as long as the engine lives. former are the addresses of the members that the
 // database had at the start, which gossip may not have found yet.
@@ -34,7 +34,7 @@ func (e *Engine) compare(former []string) {
 	defer tick.Stop()
 	for first := time.Now(); ; {
 		began := time.Now()
-		if a := e.exchange(e.life, former); !a.Late || e.compared.Load() != nil || began.Sub(first) >= firstPatience*e.opts.Silence {
+		if a := e.exchange(e.life, former); !a.Late || e.compared.Load() != nil || began.Sub(first) >= firstExchangeFactor*e.opts.Silence {
 			former = nil
 			if e.compared.Swap(&round{began, a.Masters}) == nil {
 				e.wakeUp()

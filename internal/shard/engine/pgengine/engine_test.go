@@ -40,7 +40,7 @@ func TestGroup_anyMemberGoesOnFromTheDatabase(t *testing.T) {
 	t.Parallel()
 	db := fresh(t, pgtest.Shared(t).URL())
 	small := func(o *Options) { o.CheckpointBytes = 64 << 10 }
-	m := bootstrap(t, db, "n0", small, patient)
+	m := bootstrap(t, db, "n0", small, longTimeouts)
 	var want []string
 	for round := range 6 {
 		// Some rows are in tables, and the last ones only in the journal.
@@ -53,16 +53,16 @@ func TestGroup_anyMemberGoesOnFromTheDatabase(t *testing.T) {
 		case 0:
 			m.crash()
 			require.NoError(t, join(t, db, "brief", small, func(o *Options) { o.Silence = 3 * time.Second }).leadAndClose())
-			m = join(t, db, name, small, patient)
+			m = join(t, db, name, small, longTimeouts)
 		case 1:
-			next := join(t, db, name, small, patient)
+			next := join(t, db, name, small, longTimeouts)
 			require.NoError(t, m.HandOver(t.Context(), name))
 			assert.ErrorIs(t, <-m.start("add", "late"), shard.NonMaster)
 			require.NoError(t, m.Close(t.Context()))
 			m = next
 		case 2:
 			require.NoError(t, m.Close(t.Context()))
-			m = join(t, db, name, small, patient)
+			m = join(t, db, name, small, longTimeouts)
 		}
 		require.True(t, slices.Equal(want, m.items()), "round %d", round)
 	}
@@ -71,11 +71,11 @@ func TestGroup_anyMemberGoesOnFromTheDatabase(t *testing.T) {
 func TestCheckpoint_ofAMasterThatHasWrittenNothingKeepsTheRows(t *testing.T) {
 	t.Parallel()
 	db := fresh(t, pgtest.Shared(t).URL())
-	m := bootstrap(t, db, "a", patient)
+	m := bootstrap(t, db, "a", longTimeouts)
 	m.must("add", "kept")
 	for _, flush := range []bool{false, true, false} {
 		require.NoError(t, m.Close(t.Context()))
-		m = join(t, db, "a", patient)
+		m = join(t, db, "a", longTimeouts)
 		require.Equal(t, []string{"kept"}, m.items())
 		require.NoError(t, m.serving().checkpoint(t.Context(), flush))
 	}
@@ -86,8 +86,8 @@ func TestCheckpoint_ofAMasterThatHasWrittenNothingKeepsTheRows(t *testing.T) {
 func TestView_thatOutlastsItsTermSendsItsCallerToTheNextMaster(t *testing.T) {
 	t.Parallel()
 	db := fresh(t, pgtest.Shared(t).URL())
-	a := bootstrap(t, db, "a", patient)
-	join(t, db, "b", patient)
+	a := bootstrap(t, db, "a", longTimeouts)
+	join(t, db, "b", longTimeouts)
 	// The first block may be cached, because it has the rows of bucket 0 too.
 	for range 4 {
 		a.must("add", noise(100_000))
@@ -115,10 +115,10 @@ func (m *member) leadAndClose() error {
 func TestGroup_othersKnowBucketZeroAndNoRows(t *testing.T) {
 	t.Parallel()
 	db := fresh(t, pgtest.Shared(t).URL())
-	b := join(t, db, "b", patient)
+	b := join(t, db, "b", longTimeouts)
 	assert.Equal(t, engine.Starting, b.Status().State)
 	assert.Empty(t, b.Status().Members)
-	a := bootstrap(t, db, "a", patient)
+	a := bootstrap(t, db, "a", longTimeouts)
 	a.must("note", "hello")
 	await.True(t, "b has the summary", func() bool { return b.list.note.Load() == "hello" && b.Status().Master == "a" })
 	assert.ErrorIs(t, b.View(t.Context(), func(engine.Reader) error { return nil }), shard.OutOfSync)
@@ -137,7 +137,7 @@ func TestGroup_othersKnowBucketZeroAndNoRows(t *testing.T) {
 func TestView_outlastsTheCompactionOfItsTables(t *testing.T) {
 	t.Parallel()
 	db := fresh(t, pgtest.Shared(t).URL())
-	m := bootstrap(t, db, "a", patient)
+	m := bootstrap(t, db, "a", longTimeouts)
 	var want, got []string
 	for range 20 {
 		want = append(want, noise(50_000))
@@ -171,7 +171,7 @@ func TestDamage_isNeverServed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			db := fresh(t, pgtest.Shared(t).URL())
-			a := bootstrap(t, db, "a", patient)
+			a := bootstrap(t, db, "a", longTimeouts)
 			a.must("add", noise(300_000))
 			require.NoError(t, a.serving().checkpoint(t.Context(), true))
 			a.must("add", "in the journal")
@@ -190,7 +190,7 @@ func TestDamage_isNeverServed(t *testing.T) {
 func TestVerifyFiles_findsAChangedChunk(t *testing.T) {
 	t.Parallel()
 	db := fresh(t, pgtest.Shared(t).URL())
-	m := bootstrap(t, db, "a", patient)
+	m := bootstrap(t, db, "a", longTimeouts)
 	m.must("add", noise(100_000))
 	require.NoError(t, m.serving().checkpoint(t.Context(), true))
 	v, err := m.VerifyFiles(t.Context(), 0, 0)
@@ -205,7 +205,7 @@ func TestVerifyFiles_findsAChangedChunk(t *testing.T) {
 
 func TestEngine_stopsAtACommandThatItDoesNotKnow(t *testing.T) {
 	t.Parallel()
-	m := bootstrap(t, fresh(t, pgtest.Shared(t).URL()), "a", patient)
+	m := bootstrap(t, fresh(t, pgtest.Shared(t).URL()), "a", longTimeouts)
 	assert.ErrorIs(t, <-m.start("newer", ""), shard.StoreFailed)
 	m.await(engine.Failed)
 }

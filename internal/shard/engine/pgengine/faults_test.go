@@ -59,7 +59,7 @@ func TestCommit_takesEffectOnceWhereverItsConnectionIsCut(t *testing.T) {
 				require.Equal(t, want, m.items())
 			}
 			require.NoError(t, m.Close(t.Context()))
-			assert.Equal(t, want, join(t, db, "b", patient).items())
+			assert.Equal(t, want, join(t, db, "b", longTimeouts).items())
 		})
 	}
 }
@@ -85,7 +85,7 @@ func TestFence_stopsAMasterThatStillBelievesItLeads(t *testing.T) {
 	server := pgtest.Shared(t)
 	p := newProxy(t, server)
 	db := fresh(t, p.url)
-	old := bootstrap(t, db, "old", patient)
+	old := bootstrap(t, db, "old", longTimeouts)
 	old.must("add", "before")
 
 	p.frozen.Lock()
@@ -113,7 +113,7 @@ func TestFence_stopsAMasterThatStillBelievesItLeads(t *testing.T) {
 func TestFence_refusesEveryWriteOfAnEarlierTerm(t *testing.T) {
 	t.Parallel()
 	config := fresh(t, pgtest.Shared(t).URL())
-	a, b := bootstrap(t, config, "a", patient), join(t, config, "b", patient)
+	a, b := bootstrap(t, config, "a", longTimeouts), join(t, config, "b", longTimeouts)
 	a.must("add", noise(10_000))
 	old := a.serving()
 	require.NoError(t, a.HandOver(t.Context(), "b"))
@@ -180,7 +180,7 @@ func TestFailover_toASynchronousStandbyLosesNothing(t *testing.T) {
 	primary, standby, db := withStandby(t, true)
 	execute(t, db, "ALTER ROLE CURRENT_USER SET client_min_messages = error")
 	a := bootstrap(t, db, "a", func(o *Options) { o.Silence = 2 * time.Second })
-	b := join(t, db, "b", patient)
+	b := join(t, db, "b", longTimeouts)
 	a.must("add", "acknowledged")
 
 	// PostgreSQL reports success for a commit whose wait for the standby is cancelled.
@@ -203,7 +203,7 @@ func TestFailover_toASynchronousStandbyLosesNothing(t *testing.T) {
 func TestFailover_isNotUndoneByTheReturnOfTheFormerPrimary(t *testing.T) {
 	t.Parallel()
 	primary, standby, db := withStandby(t, true)
-	a := bootstrap(t, db, "a", patient)
+	a := bootstrap(t, db, "a", longTimeouts)
 	a.must("add", "before")
 	require.NoError(t, primary.Kill())
 	require.NoError(t, standby.Promote())
@@ -231,7 +231,7 @@ func TestFailover_thatLosesCommitsStopsTheGroupUntilThatIsAccepted(t *testing.T)
 			knows := a
 			if witness != "the master" {
 				require.NoError(t, a.ReadBarrier(t.Context()))
-				knows = join(t, db, "b", patient)
+				knows = join(t, db, "b", longTimeouts)
 				await.True(t, "b has looked", func() bool { return knows.Status().Logged == 2 })
 				a.crash()
 			}

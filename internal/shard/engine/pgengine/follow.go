@@ -202,7 +202,7 @@ func (f *follower) checkReach(now time.Time) {
 	case now.Sub(f.outreached) >= f.silence:
 		f.outreached = time.Time{}
 		e.following.Go(func() {
-			ctx, cancel := context.WithTimeout(e.life, patience*f.silence)
+			ctx, cancel := context.WithTimeout(e.life, upkeepTimeoutFactor*f.silence)
 			defer cancel()
 			e.opts.Logger.Warn("handing over to a node that reaches more of the cluster", "node", others[0].ID, "reaches", others[0].Reach, "reached_here", own)
 			_ = e.HandOver(ctx, others[0].ID) // The next check finds out.

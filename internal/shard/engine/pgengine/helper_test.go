@@ -91,8 +91,8 @@ func options(t *testing.T, db pgdb.Config, name string) Options {
 	}
 }
 
-// patient keeps a member from ever taking over by itself, or giving up.
-func patient(o *Options) { o.Silence = time.Hour }
+// longTimeouts keeps a member from ever taking over by itself, or giving up.
+func longTimeouts(o *Options) { o.Silence = time.Hour }
 
 func join(t *testing.T, db pgdb.Config, name string, change ...func(*Options)) *member {
 	t.Helper()

@@ -22,10 +22,10 @@ func TestOpen_createsTheSchemaOnceForAllWhoStartTogether(t *testing.T) {
 	db.Schema += `"; @. --` // A name stays a name.
 	var starting sync.WaitGroup
 	for _, name := range strings.Fields("a b c d") {
-		starting.Go(func() { assert.Equal(t, engine.Starting, join(t, db, name, patient).Status().State) })
+		starting.Go(func() { assert.Equal(t, engine.Starting, join(t, db, name, longTimeouts).Status().State) })
 	}
 	starting.Wait()
-	assert.Len(t, bootstrap(t, db, "e", patient).Status().Members, 5)
+	assert.Len(t, bootstrap(t, db, "e", longTimeouts).Status().Members, 5)
 }
 
 func TestOpen_refusesASchemaThatIsNotItsOwn(t *testing.T) {
@@ -49,7 +49,7 @@ func TestOpen_refusesASchemaThatIsNotItsOwn(t *testing.T) {
 		t.Run(want, func(t *testing.T) {
 			t.Parallel()
 			db := fresh(t, pgtest.Shared(t).URL())
-			require.NoError(t, join(t, db, "a", patient).Close(t.Context()))
+			require.NoError(t, join(t, db, "a", longTimeouts).Close(t.Context()))
 			o := options(t, db, "b")
 			change(t, &o)
 			_, err := Open(t.Context(), o)
@@ -73,7 +73,7 @@ func TestOpen_hidesAPasswordInTheWrongPlace(t *testing.T) {
 func TestEngine_failsWhenItsSchemaChangesUnderIt(t *testing.T) {
 	t.Parallel()
 	db := fresh(t, pgtest.Shared(t).URL())
-	m := bootstrap(t, db, "a", patient)
+	m := bootstrap(t, db, "a", longTimeouts)
 	execute(t, db, "UPDATE @.store SET version = 99")
 	m.await(engine.Failed)
 }

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// patience is how many times Options.Silence upkeep may take that nothing waits for.
-	patience = 15
+	// upkeepTimeoutFactor is how many times Options.Silence upkeep may take that nothing waits for.
+	upkeepTimeoutFactor = 15
 	// maxSlowness is how often the time for a statement on files can be doubled.
 	maxSlowness = 3
 )

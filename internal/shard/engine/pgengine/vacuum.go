@@ -61,7 +61,7 @@ func (t *term) vacuum() {
 
 func (s *sweeper) sweep(ctx context.Context) error {
 	t, db, o := s.t, s.t.e.db, &s.t.e.opts
-	brief, cancel := context.WithTimeout(ctx, patience*o.Silence)
+	brief, cancel := context.WithTimeout(ctx, upkeepTimeoutFactor*o.Silence)
 	defer cancel()
 	sizes, err := db.Sizes(brief)
 	if err != nil {

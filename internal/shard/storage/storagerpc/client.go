@@ -49,11 +49,11 @@ type ClientOptions struct {
 // Client calls one member of a replica set. It connects when necessary, and again after the
 // connection was lost. All methods may be called from any goroutine.
 type Client struct {
-	address string
-	opts    ClientOptions
-	dial    []grpc.DialOption
-	meta    []string
-	patient chan struct{} // has an element for each open view of shard.Patient
+	address     string
+	opts        ClientOptions
+	dial        []grpc.DialOption
+	meta        []string
+	lowPriority chan struct{} // has an element for each open view of shard.LowPriority
 
 	mu     sync.Mutex
 	conn   *grpc.ClientConn
@@ -90,7 +90,7 @@ func NewClient(address string, opts ClientOptions) (*Client, error) {
 	if !opts.Secure {
 		dial = append(dial, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	}
-	c := &Client{address: address, opts: opts, dial: append(dial, opts.DialOptions...), patient: make(chan struct{}, maxPatientViews)}
+	c := &Client{address: address, opts: opts, dial: append(dial, opts.DialOptions...), lowPriority: make(chan struct{}, maxLowPriorityViews)}
 	if err := c.open(); err != nil {
 		return nil, &shard.Error{Code: shard.InvalidConfig, ReplicaSet: opts.ReplicaSet, Reason: "the address " + address + " cannot be used", Err: err}
 	}

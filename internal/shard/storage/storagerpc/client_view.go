@@ -28,10 +28,10 @@ func (c *Client) View(ctx context.Context, kind v1.StorageCallKind, bucket shard
 	defer cancel()
 	stop := context.AfterFunc(c.ctx, cancel)
 	defer stop()
-	if shard.IsPatient(ctx) {
+	if shard.IsLowPriority(ctx) {
 		select {
-		case c.patient <- struct{}{}:
-			defer func() { <-c.patient }()
+		case c.lowPriority <- struct{}{}:
+			defer func() { <-c.lowPriority }()
 		case <-ctx.Done():
 			return c.viewFailure(parent, ctx.Err())
 		}

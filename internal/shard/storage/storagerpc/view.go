@@ -23,8 +23,8 @@ const (
 	maxChunkBytes = 1 << 20
 	// maxGets is the largest number of rows that one request gets.
 	maxGets = 4096
-	// maxPatientViews limits a client's views of shard.Patient.
-	maxPatientViews = 64
+	// maxLowPriorityViews limits a client's views of shard.LowPriority.
+	maxLowPriorityViews = 64
 )
 
 // view calls fn with a view of the rows that a call of this kind may see.

@@ -300,21 +300,21 @@ func TestView_getsMoreRowsThanFitIntoOneReply(t *testing.T) {
 	}
 }
 
-func TestView_patientOnesLeaveRoomForOthers(t *testing.T) {
-	_, c := newRows(t, 10, ServerOptions{MaxViews: maxPatientViews + 1, ViewWait: time.Minute, ViewIdle: time.Minute})
+func TestView_lowPriorityOnesLeaveRoomForOthers(t *testing.T) {
+	_, c := newRows(t, 10, ServerOptions{MaxViews: maxLowPriorityViews + 1, ViewWait: time.Minute, ViewIdle: time.Minute})
 	ctx := testContext(t)
 	get := func(v *storage.View) error { _, _, err := v.Get(storage.SpaceKV, []byte("000001")); return err }
 	var views errgroup.Group
 	open, free := make(chan struct{}, 200), make(chan struct{})
 	for range cap(open) {
 		views.Go(func() error {
-			return c.View(shard.Patient(ctx), reads, 3, func(v *storage.View) error {
+			return c.View(shard.LowPriority(ctx), reads, 3, func(v *storage.View) error {
 				defer func() { open <- struct{}{}; <-free }()
 				return get(v)
 			})
 		})
 	}
-	await.True(t, "they have their part", func() bool { return len(open) >= maxPatientViews })
+	await.True(t, "they have their part", func() bool { return len(open) >= maxLowPriorityViews })
 	err := c.View(ctx, reads, 3, get)
 	close(free)
 	if err := errors.Join(err, views.Wait()); err != nil {

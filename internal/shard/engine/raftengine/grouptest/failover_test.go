@@ -9,8 +9,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 )
 
-// patient makes a member wait for a silent master as long as a test waits for anything.
-func patient(o raftengine.Options) raftengine.Options {
+// longTimeouts makes a member wait for a silent master as long as a test waits for anything.
+func longTimeouts(o raftengine.Options) raftengine.Options {
 	o.HeartbeatTimeout = waitLimit
 	o.ElectionTimeout = waitLimit
 	return o
@@ -18,7 +18,7 @@ func patient(o raftengine.Options) raftengine.Options {
 
 func TestElection_doesNotWaitForAMasterWhosePortRefuses(t *testing.T) {
 	t.Parallel()
-	g, _ := newFaultyGroup(t, 3, patient)
+	g, _ := newFaultyGroup(t, 3, longTimeouts)
 	g.add("a")
 	g.wantEverywhere([]string{"a"})
 
@@ -31,7 +31,7 @@ func TestElection_isCalledByAMasterWhoseDiskStalls(t *testing.T) {
 	t.Parallel()
 	g, disks := newFaultyGroup(t, 3, func(o raftengine.Options) raftengine.Options {
 		o.StallTimeout = 2 * time.Second
-		return patient(o)
+		return longTimeouts(o)
 	})
 	g.add("a")
 	g.wantEverywhere([]string{"a"})
