@@ -39,7 +39,7 @@
 //	WithdrawHandlers          the same, for failure handlers; EndWithdrawals releases the tasks that wait for that
 //	PostNotes                 puts notes to parents and final tasks into the outbox
 //	CheckIn                   begins a round of a background job, or ends the job
-//	UpdateStream                what has become of messages in the outbox; DescribeOutbox asks whether any are left
+//	UpdateStream              what has become of messages in the outbox; DescribeOutbox asks whether any are left
 //	ForgetReceipts            of messages whose sources know that they have arrived
 //	Describe                  counts, rates and pollers
 //	Survey                    what a forecast has to know of workers, run times and arrivals

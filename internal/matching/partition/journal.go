@@ -7,7 +7,7 @@ import (
 )
 
 // stepper is the partition's part of steps, signals, children and logs. Package journal has the rules, and memory has nothing
-// of a journal but the time of the first journal timer. This file has what happens at the hooks.
+// of a journal but the time of the first timer. This file has what happens at the hooks.
 type stepper struct{ *Partition }
 
 func (c *Partition) stepper() stepper { return stepper{c} }

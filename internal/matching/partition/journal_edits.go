@@ -10,7 +10,7 @@ type ApplyEdits struct {
 	// Look is BeginLookup.Number, or 0 if all edits are made under leases.
 	Look  uint64
 	Edits []*rows.JournalEdit
-	// NextJournalTimer ends a round that ReviewJournalTimers has begun, unless it is nil. It is the time of the first journal timer that the round has not
+	// NextJournalTimer ends a round that ReviewJournalTimers has begun, unless it is nil. It is the time of the first timer that the round has not
 	// dealt with, or 0.
 	NextJournalTimer *int64
 }
@@ -35,7 +35,7 @@ func (r *ApplyEdits) step(c *Partition) {
 	}
 	if r.NextJournalTimer != nil && !stale {
 		b := c.open()
-		// The mark is stored with the meta row, which takes a write.
+		// That time is stored with the meta row, which takes a write.
 		b.Change(rows.Delete(c.m.UID, &rows.JournalTimer{}))
 		c.m.FirstJournalTimer = earliest(*r.NextJournalTimer, c.journalTimersSince)
 	}

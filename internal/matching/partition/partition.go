@@ -85,7 +85,7 @@ type Partition struct {
 	disk        *diskState // nil unless the disks are full, or were lately
 	// namedSince has the rows of names that were written during the current round of ForgetKept. It is nil between rounds.
 	namedSince map[rows.NameKey]bool
-	// keptSince has the earliest time that each lane of the kept tasks has got since the last ReviewKept, or 0.
+	// keptSince has the earliest time that each index of the kept tasks has got since the last ReviewKept, or 0.
 	keptSince [rows.KeptIndexes]int64
 	lowSpace  bool
 	// keepsHistory says that the rows of feature.History may be written.

@@ -212,7 +212,7 @@ type Census struct {
 	Blocked int64 // as in Meta
 	Bytes   int64
 	LastSeq uint64
-	// As in Meta.
+	// As in Meta. FirstChore is its FirstJournalTimer, under the name that nodes send each other in JSON.
 	Kept, KeptBodyBytes, Checkpoints, FirstChore int64
 	ExtraBytes                                   int64
 	LastArchived                                 uint64

@@ -27,7 +27,7 @@
 //	ended     uid time nonce              ids of the tasks that one write ended
 //	kept      uid seq                     an ended task of which the result or the body is kept, see Kept
 //	kept bodies, results  uid seq         these
-//	kept due  uid lane time seq           when a row of kept has to be looked at again
+//	kept due  uid index time seq          when a row of kept has to be looked at again
 //	readers   uid seq token               a dependent for which a result stays
 //	checkpoints uid kind seq              the checkpoint of a task, and its size
 //	journals  uid kind …                  steps, signals, children and logs, see journal.go; withdrawals, see handler_links.go
@@ -37,7 +37,7 @@
 //	fires     uid name                    its state: next and last fire
 //	clock     uid                         the partition's own time, see TimeNote
 //	expiry    uid, time, seq              the id of a task whose time to live ends then, see ExpiredTasks
-//	outbox    uid kind lane number        a message to another partition, or the ticket of its lane
+//	outbox    uid kind stream number      a message to another partition, or the ticket of its stream
 //	receipts  uid ticket number           a message that has taken effect here
 //	alarms    uid                         when the partition has to be in memory
 //	operations uid kind id                an operation on many tasks (in the root), or how far it has come here

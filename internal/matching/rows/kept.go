@@ -71,7 +71,7 @@ func (k *Kept) Key(uid uint64) (keyspace.Space, []byte) {
 func (k *Kept) HasResult() bool { return k != nil && k.ResultSize > 0 }
 func (k *Kept) Whole() bool     { return k != nil && k.BodySize > 0 }
 
-// The indexes of the index of kept tasks. Bodies and extra parts have their own, because a limit on their size removes them in that order.
+// The indexes of kept tasks. Bodies and extra parts have their own, because a limit on their size removes them in that order.
 const (
 	ResultIndex = iota
 	BodyIndex

@@ -52,7 +52,7 @@ type Meta struct {
 	// These need feature.Fourth. Suspects says that the space of that name has rows, and ExpiringHandled that a task with a
 	// failure handler or a waiting caller may have a time to live.
 	Suspects, ExpiringHandled bool
-	// FirstJournalTimer is a lower bound of the times of all Journal timers, or 0 if there are none. It needs feature.Steps.
+	// FirstJournalTimer is a lower bound of the times of all journal timers, or 0 if there are none. It needs feature.Steps.
 	FirstJournalTimer int64
 	// These need feature.History. No task after LastArchived has an archive. StatsHour is the hour in which statistics were last
 	// written, or 0.

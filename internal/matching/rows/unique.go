@@ -218,7 +218,7 @@ func ClaimedNames(v View, uid uint64, from []byte, limit int, fn func(UniqueName
 	return next, err
 }
 
-// ClaimExpiry is a row of the space claim expiries: work that the end of a claim leaves to do. A window has to be deleted, and a live
+// ClaimExpiry is a row of the space "lapses": work that the end of a claim leaves to do. A window has to be deleted, and a live
 // task may have others of its value that are held for it. With ClaimCompleted, which needs feature.Superseding, a task
 // was completed, and supersedes the dead ones that have older content.
 type ClaimExpiry struct {
@@ -291,7 +291,7 @@ func DueClaimExpiries(v View, uid uint64, from, now int64, limit int) (due []Cla
 	return due, next, cmp.Or(err, bad)
 }
 
-// ClaimExpiries is what a new owner needs to know about the space claim expiries.
+// ClaimExpiries is what a new owner needs to know about the space "lapses".
 type ClaimExpiries struct {
 	Next     int64 // no claim expiry is earlier
 	RunAgain bool  // see RunAgainMark

@@ -19,7 +19,7 @@ const (
 
 // tally is what a relay has done and said.
 type tally struct {
-	rows     [deferred + 1]atomic.Int64 // by fate
+	rows     [deferred + 1]atomic.Int64 // by rowState
 	failures atomic.Int64
 
 	mu     sync.Mutex

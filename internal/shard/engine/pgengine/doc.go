@@ -32,7 +32,7 @@
 //
 //	engine.go, open.go, group.go, status.go   engine.Engine
 //	follow.go, watch.go                       watching the journal; the rules for taking over and stopping
-//	watermarks.go, compare.go                      what the nodes know to have been acknowledged
+//	watermarks.go, compare.go                 what the nodes know to have been acknowledged
 //	audit.go, persist.go                      changes of the server; resigning
 //	term.go, queue.go, write.go, body.go      a master's time in office, and its commits
 //	apply.go, view.go                         from commands to rows, and reading them

@@ -15,7 +15,7 @@ const retryTime = 5 * time.Minute
 // errPassing is the kind of a location's errors that may go away by themselves.
 var errPassing = errors.New("passing failure")
 
-// retrying is a location that repeats requests after passing failures.
+// retrying is a location that repeats requests after transient failures.
 type retrying struct {
 	Location
 	notify func(string)
