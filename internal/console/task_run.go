@@ -48,7 +48,7 @@ func (r *request) readTimeline(t *v1.Task, maxValue int32, visit func(*v1.Step, 
 			}
 		}
 		req.PageToken = resp.GetNextPageToken()
-		largest = largest + grown
+		largest += grown
 	}
 	return line, nil
 }

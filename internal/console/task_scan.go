@@ -146,7 +146,7 @@ func (r *request) search(s scope, filter *v1.TaskFilter, from, token string, lim
 				f.previousToken = resp.GetPreviousPageToken()
 			}
 			f.tasks = append(f.tasks, resp.GetTasks()...)
-			f.Scanned = f.Scanned + resp.GetScanned()
+			f.Scanned += resp.GetScanned()
 			token = resp.GetNextPageToken()
 		}
 	}

@@ -128,11 +128,14 @@ func (f *Frontend) takeBatch(l *batcher) (adds []*pendingAdd, full bool) {
 	f.batchers.mu.Lock()
 	defer f.batchers.mu.Unlock()
 	waiting := l.waiting
-	n, room := 1, int64(min(sharedBytes, limits.RequestBytes))-waiting[0].bytes
+	n := 1
+	room := int64(min(sharedBytes, limits.RequestBytes)) - waiting[0].bytes
 	for ; n < min(len(waiting), limits.BatchItems) && waiting[n].bytes <= room; n++ {
 		room -= waiting[n].bytes
 	}
-	l.waiting, l.starting, l.inFlight = waiting[n:], false, l.inFlight+n
+	l.waiting = waiting[n:]
+	l.starting = false
+	l.inFlight += n
 	f.batchers.inFlight += n
 	return waiting[:n:n], n < len(waiting)
 }
@@ -206,7 +209,8 @@ func (f *Frontend) addTogether(key batcherKey, adds []*pendingAdd, slow func()) 
 	req := &v1.AddTasksRequest{Namespace: key.namespace, Queue: key.queue, Tasks: make([]*v1.TaskSpec, len(adds))}
 	var latest time.Time
 	for i, r := range adds {
-		if req.Tasks[i] = r.task; r.deadline.After(latest) {
+		req.Tasks[i] = r.task
+		if r.deadline.After(latest) {
 			latest = r.deadline
 		}
 	}

@@ -59,8 +59,8 @@ func TestLog_thatIsFullDropsItsOldestLinesAndCountsThem(t *testing.T) {
 		var kept, dropped int64
 		for page := (&v1.ReadLogResponse{More: true}); page.More; {
 			page = f.readLog(l, page.Cursor)
-			kept = kept + int64(len(page.Lines))
-			dropped = dropped + page.Dropped
+			kept += int64(len(page.Lines))
+			dropped += page.Dropped
 		}
 		require.EqualValues(f, 3000, kept+dropped)
 		require.InDelta(f, 1000, kept, 150)

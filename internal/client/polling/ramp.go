@@ -33,7 +33,7 @@ func (r *Ramp) Enter(now time.Time) bool {
 
 // Leave counts the end of one.
 func (r *Ramp) Leave(now time.Time) {
-	r.running = r.running - 1
-	r.allowed = r.allowed + 1
+	r.running--
+	r.allowed++
 	r.left = now
 }

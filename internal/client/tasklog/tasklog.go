@@ -43,7 +43,7 @@ func (b *Buffer) Add(l *v1.LogLine) {
 		return
 	}
 	for b.lines, b.bytes = append(b.lines, l), b.bytes+sizeOf(l); b.bytes > api.MaxLogBatchBytes; b.dropped++ {
-		b.bytes = b.bytes - sizeOf(b.lines[0])
+		b.bytes -= sizeOf(b.lines[0])
 		b.lines = b.lines[1:]
 	}
 	if b.ctx == nil {

@@ -57,7 +57,7 @@ func ResolverOf(target string) (resolver.Builder, resolver.Target) {
 	if err != nil {
 		return nil, resolver.Target{}
 	}
-	parsed := (resolver.Target{URL: *u})
+	parsed := resolver.Target{URL: *u}
 	switch {
 	case u.Scheme == "dns":
 		return resolver.Get("dns"), parsed

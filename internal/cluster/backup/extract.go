@@ -118,7 +118,7 @@ func (x *Extract) keep(ref taskRef, body bool, r record.Record) error {
 		t.state = extent{x.size, int64(n)}
 	}
 	x.tasks[ref] = t
-	x.size = x.size + int64(n)
+	x.size += int64(n)
 	if len(x.tasks) > maxExtracted {
 		return refused("the queue has more than %d tasks; restore the whole backup into new nodes", maxExtracted)
 	}

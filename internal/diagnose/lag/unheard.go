@@ -12,7 +12,7 @@ type Unheard struct {
 
 // Add includes more leases.
 func (u *Unheard) Add(o Unheard) {
-	if u.Tasks == 0 || o.Tasks > 0 && o.For < u.For {
+	if u.Tasks == 0 || (o.Tasks > 0 && o.For < u.For) {
 		u.For = o.For
 	}
 	u.Tasks += o.Tasks

@@ -80,7 +80,7 @@ func (b *backend) SendMessage(ctx context.Context, req *v1.SendMessageRequest) (
 func (b *backend) AppendLogs(ctx context.Context, req *v1.AppendLogsRequest) (*v1.AppendLogsResponse, error) {
 	if t := b.service.tenant(req.Namespace); t != nil && t.charge(ctx, quota.Amounts{quota.Bytes: int64(proto.Size(req))}) != nil {
 		for _, batch := range req.Batches {
-			batch.Dropped = batch.Dropped + int32(len(batch.Lines))
+			batch.Dropped += int32(len(batch.Lines))
 			batch.Lines = nil
 		}
 	}

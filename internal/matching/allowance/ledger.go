@@ -165,7 +165,7 @@ func (l *Ledger) ahead(now int64, partition int32) (n int, until int64) {
 			break
 		}
 		if !l.overtaking || now < w.due+turnTime {
-			n = n + 1
+			n++
 			until = max(until, w.due+turnTime)
 		}
 	}

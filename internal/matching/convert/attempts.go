@@ -34,7 +34,10 @@ func AttemptsProto(v rows.View, uid uint64, f *rows.Found, c search.Clock) ([]*v
 		if n := len(all); n > 0 && all[n-1].Number == k.Attempt {
 			last, all = all[n-1], all[:n-1] // It has completed the task after its lease had expired.
 		}
-		last.EndedAt, last.Outcome, last.Error, last.ErrorType = Timestamp(k.CompletedAt), v1.Attempt_OUTCOME_COMPLETED, "", ""
+		last.EndedAt = Timestamp(k.CompletedAt)
+		last.Outcome = v1.Attempt_OUTCOME_COMPLETED
+		last.Error = ""
+		last.ErrorType = ""
 		if f.Ended != rows.EndingNone {
 			last.Outcome = v1.Attempt_OUTCOME_CANCELLED
 		}

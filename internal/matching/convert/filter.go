@@ -15,9 +15,12 @@ import (
 func FilterOf(p *v1.TaskFilter) search.Filter {
 	f := search.Filter{Kinds: p.GetKinds(), Key: p.GetKey(), FairKey: p.GetFairnessKey(), Error: strings.ToLower(p.GetErrorContains()),
 		AddedFrom: BoundOf(p.GetAddedAfter()), AddedBefore: BoundOf(p.GetAddedBefore()), AttemptsFrom: int64(p.GetMinAttempts())}
-	f.ErrorGroup, f.Payload = p.GetErrorGroup(), strings.ToLower(p.GetPayloadContains())
+	f.ErrorGroup = p.GetErrorGroup()
+	f.Payload = strings.ToLower(p.GetPayloadContains())
 	f.Step = p.GetStep()
-	f.Workers, f.SilentFor, f.Silent = p.GetWorkers(), int64(p.GetSilentFor().AsDuration()), p.GetSilent()
+	f.Workers = p.GetWorkers()
+	f.SilentFor = int64(p.GetSilentFor().AsDuration())
+	f.Silent = p.GetSilent()
 	for _, s := range p.GetStates() {
 		f.States |= 1 << search.State(s)
 	}

@@ -14,5 +14,6 @@ func Timestamp(ns int64) *timestamppb.Timestamp {
 
 // SetTimestamp is Timestamp without an allocation.
 func SetTimestamp(t *timestamppb.Timestamp, ns int64) {
-	t.Seconds, t.Nanos = ns/1e9, int32(ns%1e9)
+	t.Seconds = ns / 1e9
+	t.Nanos = int32(ns % 1e9)
 }

@@ -225,7 +225,7 @@ func (p *pager) keeps(m *rows.Meta) bool { return p.kept && m.Kept.Tasks > 0 }
 
 func (p *pager) item(key []byte, m *rows.Meta, flags byte, numbers ...int64) {
 	if p.keeps(m) {
-		flags = flags | flagKept
+		flags |= flagKept
 		numbers = append(numbers, m.Kept.Tasks, m.Kept.LimitedBytes())
 	}
 	p.items = append(appendKey(p.items, key), flags)

@@ -79,9 +79,9 @@ func (x *Explainer) setSuspendedAside(ctx context.Context, row *v1.StoredQueue, 
 			mu.Lock()
 			defer mu.Unlock()
 			found := min(survey.Suspended, s.Dependents)
-			s.Suspended = s.Suspended + found
-			s.Held = s.Held - found
-			s.Dependents = s.Dependents - found
+			s.Suspended += found
+			s.Held -= found
+			s.Dependents -= found
 			s.SuspendedSampled = s.SuspendedSampled || survey.Sampled
 		}
 		return err

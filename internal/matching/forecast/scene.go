@@ -517,7 +517,7 @@ func (sc *Scene) end(c change) Estimate {
 	}
 	e := sc.estimate(c)
 	// A task that is suspended may have further waits.
-	e.Wait = e.Wait + w.runTime
+	e.Wait += w.runTime
 	e.AtLeast = e.AtLeast || w.guessed || sc.Trouble != nil || sc.Wait != nil
 	return e
 }

@@ -17,7 +17,7 @@ func (r *Run) Log(batch *v1.AppendLogsRequest_Batch) {
 	r.setFlag(rows.FlagLogged)
 	lines := make([]rows.LogLine, len(batch.GetLines()))
 	for i, l := range batch.GetLines() {
-		lines[i] = (rows.LogLine{At: r.Wall, Level: l.GetLevel(), Step: l.GetStep(), Text: l.GetText()})
+		lines[i] = rows.LogLine{At: r.Wall, Level: l.GetLevel(), Step: l.GetStep(), Text: l.GetText()}
 		if l.GetTime() != nil {
 			lines[i].At = l.GetTime().AsTime().UnixNano()
 		}
@@ -43,7 +43,7 @@ func (r *Run) Log(batch *v1.AppendLogsRequest_Batch) {
 		r.eachChunk(0, func(old *rows.LogChunk) bool {
 			r.delete(old)
 			h.LogFrom = old.Last + 1
-			h.LogBytes = h.LogBytes - old.Size()
+			h.LogBytes -= old.Size()
 			return h.LogBytes > api.MaxLogBytes
 		})
 	}

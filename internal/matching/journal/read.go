@@ -90,7 +90,7 @@ func List(s Site, f *rows.Found, from uint64, maxValue int32) (_ *v1.ListStepsRe
 			row.Value = ""
 		}
 		list.Steps = append(list.Steps, step)
-		size = size + row.Size()
+		size += row.Size()
 		return true
 	})
 	return list, cmp.Or(r.err, err)

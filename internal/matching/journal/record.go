@@ -177,7 +177,7 @@ func (r *Run) whyInvalid(old *entry, req *Record) string {
 // begin fills in a step that is new, or has been tried again.
 func (r *Run) begin(s *entry, req *Record) {
 	if l := r.lease; s.Nonce != l.Nonce || req.GetMaxAttempts() != 0 {
-		s.Attempts = s.Attempts + 1
+		s.Attempts++
 		s.Nonce = l.Nonce
 		s.Worker = l.Identity
 		s.Version = l.Extensions.WorkerVersion()

@@ -38,7 +38,7 @@ func (r *Run) remove() {
 	keys, err := rows.JournalKeys(r.View, r.UID, r.task.Seq, fewRows)
 	r.err = cmp.Or(r.err, err)
 	r.edit.Bytes = -r.head.Size()
-	r.Effort = r.Effort + r.head.Size()
+	r.Effort += r.head.Size()
 	if r.edit.DeleteAll = len(keys) == fewRows; r.edit.DeleteAll {
 		return
 	}

@@ -71,8 +71,8 @@ func CountsFromError(err error) *v1.PartitionCounts {
 // SameCounts says whether a client, or a partition, knows the newest. A client's own
 // leave the backlog out.
 func SameCounts(a, b *v1.PartitionCounts) bool {
-	return a == b || a.GetRead() == b.GetRead() && a.GetWrite() == b.GetWrite() && a.GetVersion() == b.GetVersion() &&
-		a.GetBacklogCap() == b.GetBacklogCap() && a.GetBacklogVersion() == b.GetBacklogVersion()
+	return a == b || (a.GetRead() == b.GetRead() && a.GetWrite() == b.GetWrite() && a.GetVersion() == b.GetVersion() &&
+		a.GetBacklogCap() == b.GetBacklogCap() && a.GetBacklogVersion() == b.GetBacklogVersion())
 }
 
 // HasBacklog says whether there is a known backlog anywhere by which polls are chosen.
@@ -122,7 +122,8 @@ func ScalingSettings(q *v1.StoredQueue, partitions int) scaling.Settings {
 		s.Down = append(s.Down, scaling.Rule{Window: r.GetWindow().AsDuration(), Rate: r.GetRate()})
 	}
 	if !Managed(q) {
-		s.Configured, s.ConfiguredRead = q.GetWritePartitions(), q.GetReadPartitions()
+		s.Configured = q.GetWritePartitions()
+		s.ConfiguredRead = q.GetReadPartitions()
 	}
 	if s.Configured == 0 {
 		s.Configured = int32(partitions)

@@ -55,7 +55,8 @@ func Forgotten(p *v1.PastPartitions, now int64) bool {
 func SetPlacement(q *v1.StoredQueue, write int32, backlog []byte, limit, now int64) bool {
 	next := &v1.StoredPlacement{Version: max(now, PlacementVersion(q)+1)}
 	if routing.NewPlacement(write, BacklogsOf(backlog), limit).Outline().Reach > 0 {
-		next.Backlog, next.BacklogCap = backlog[:write], limit
+		next.Backlog = backlog[:write]
+		next.BacklogCap = limit
 	}
 	if p := q.GetPlacement(); write == q.GetWritePartitions() && next.BacklogCap == p.GetBacklogCap() && bytes.Equal(next.Backlog, p.GetBacklog()) {
 		return false
@@ -66,7 +67,8 @@ func SetPlacement(q *v1.StoredQueue, write int32, backlog []byte, limit, now int
 		for _, p := range past {
 			old.Partitions = max(old.Partitions, p.GetWritePartitions())
 		}
-		past, old.Reach = nil, old.Partitions
+		past = nil
+		old.Reach = old.Partitions
 	}
 	q.PastPartitions = append(past, &v1.PastPartitions{WritePartitions: old.Partitions, Reach: old.Reach})
 	if write != q.GetWritePartitions() {
@@ -79,9 +81,10 @@ func SetPlacement(q *v1.StoredQueue, write int32, backlog []byte, limit, now int
 
 // KeyPlacementOf returns where a queue's keys, and the ids of their tasks, can be. now is in unix nanoseconds.
 func KeyPlacementOf(q *v1.StoredQueue, now int64) keyhome.Placement {
-	n, stored := min(max(q.GetWritePartitions(), 1), routing.MaxPartitions), q.GetKeyPlacement()
+	n := min(max(q.GetWritePartitions(), 1), routing.MaxPartitions)
+	stored := q.GetKeyPlacement()
 	// When the last stray has left a partition, the ids of its tasks are still needed there for a while.
-	if stored == nil || stored.GetSettled() != nil && now-stored.GetSettled().AsTime().UnixNano() >= rows.DedupWindow {
+	if stored == nil || (stored.GetSettled() != nil && now-stored.GetSettled().AsTime().UnixNano() >= rows.DedupWindow) {
 		return keyhome.Settled(stored.GetVersion(), n)
 	}
 	return keyhome.Placement{Version: stored.GetVersion(), Partitions: n, Fewest: stored.GetFewest(), Most: stored.GetMost()}

@@ -16,8 +16,8 @@ type Revision struct {
 // been changed again, and a lost one created again.
 func (r Revision) AheadOf(q *v1.StoredQueue) bool {
 	row := RevisionOf(q)
-	return r.updated > row.updated || r.placement > row.placement || row.counts != 0 && r.counts > row.counts ||
-		r.created != row.created && r.Partitions > row.Partitions
+	return r.updated > row.updated || r.placement > row.placement || (row.counts != 0 && r.counts > row.counts) ||
+		(r.created != row.created && r.Partitions > row.Partitions)
 }
 
 // RevisionOf returns the revision of a row.
@@ -32,7 +32,8 @@ func RevisionOf(q *v1.StoredQueue) Revision {
 func Overtake(q *v1.StoredQueue, r Revision, now int64) (err error) {
 	old := RevisionOf(q)
 	version := 1 + max(now, r.updated, r.placement, r.counts, old.updated, old.placement, old.counts)
-	q.UpdatedAt, q.ReadPartitions = convert.Timestamp(version), max(q.GetReadPartitions(), r.Partitions)
+	q.UpdatedAt = convert.Timestamp(version)
+	q.ReadPartitions = max(q.GetReadPartitions(), r.Partitions)
 	if q.Placement == nil {
 		q.Placement = &v1.StoredPlacement{}
 	}

@@ -70,8 +70,8 @@ func (c *checker) needHead(seq uint64) {
 	err := c.view.Scan(SpaceJournals, journalKey(c.UID, seq, partSteps), journalKey(c.UID, seq, partSent), false, func(_, value []byte) bool {
 		if s := new(Step); Decode(value, s) == nil {
 			j.Last = max(j.Last, s.Number)
-			j.Entries = j.Entries + 1
-			j.Bytes = j.Bytes + s.Size()
+			j.Entries++
+			j.Bytes += s.Size()
 			j.Epoch, j.Advances = max(j.Epoch, s.Epoch), max(j.Advances, s.Advances)
 			if s.State == StepWaiting && s.Type.Called() {
 				j.Waiting = s.Number
@@ -83,7 +83,7 @@ func (c *checker) needHead(seq uint64) {
 			}
 		} else if chunk := new(LogChunk); Decode(value, chunk) == nil {
 			j.LogLines = chunk.Last
-			j.LogBytes = j.LogBytes + chunk.Size()
+			j.LogBytes += chunk.Size()
 		}
 		return true
 	})

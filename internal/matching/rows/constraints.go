@@ -97,7 +97,8 @@ func (t *Constraints) Append(b []byte) []byte {
 	if t.Age != 0 || t.ContentAt != 0 {
 		flags |= flagAge
 	}
-	if b = binary.AppendUvarint(b, uint64(flags)); t.Replaced != 0 {
+	b = binary.AppendUvarint(b, uint64(flags))
+	if t.Replaced != 0 {
 		b = binary.AppendUvarint(b, t.Replaced)
 	}
 	if t.Origin != 0 {
@@ -118,7 +119,8 @@ func readConstraints(r *Reader) *Constraints {
 	t := &Constraints{Sequence: r.U64(), Lane: min(r.Byte(), MaxPriority)}
 	t.Key = string(r.Bytes(int(r.Byte())))
 	t.Unique = r.str()
-	if t.Flags = TaskFlags(r.uvarint()); t.Has(flagReplaced) {
+	t.Flags = TaskFlags(r.uvarint())
+	if t.Has(flagReplaced) {
 		t.Flags, t.Replaced = t.Flags&^flagReplaced, r.uvarint()
 	}
 	if t.Has(flagOrigin) {

@@ -43,7 +43,7 @@ func (all *locks) addUsers(seq uint64, n int) *lock {
 	defer all.mu.Unlock()
 	l := all.bySeq[seq]
 	if l == nil {
-		l = (&lock{turn: make(chan struct{}, 1)})
+		l = &lock{turn: make(chan struct{}, 1)}
 		if all.bySeq == nil {
 			all.bySeq = map[uint64]*lock{}
 		}

@@ -151,7 +151,7 @@ func (t *turns) serve() {
 		default:
 			k++
 			if k == len(l.waiters) {
-				i = i + 1
+				i++
 				k = 0
 			}
 		}

@@ -48,7 +48,7 @@ func stepsUnderFaults(r *run) {
 	r.operate("add s3", exists, addSet("s3"))
 	runs := make([]switchyard.TaskRef, pipelineRuns)
 	for i := range runs {
-		runs[i] = (switchyard.TaskRef{Queue: runsQueue, ID: switchyard.NewID()})
+		runs[i] = switchyard.TaskRef{Queue: runsQueue, ID: switchyard.NewID()}
 		if i%3 == 0 {
 			runs[i].Key = fmt.Sprint("customer-", i%100)
 		}

@@ -117,7 +117,7 @@ func (s *source) sendTasks(ctx context.Context, client v1.BackupServiceClient, x
 			err = send()
 		}
 		req.Tasks = append(req.Tasks, t)
-		size = size + n
+		size += n
 		return err
 	})
 	if err != nil {

@@ -132,7 +132,7 @@ func (r *Relay) sameDatabase(database string) bool {
 // rewind sets the position back, which is always safe: it only makes the main loop read more. The caller holds mu.
 func (r *Relay) rewind(to position) {
 	r.at = to
-	r.rewinds = r.rewinds + 1
+	r.rewinds++
 }
 
 // blockLanes hands the lanes of deferred rows to the retry loop. The position must not pass such a row before that, or neither

@@ -64,7 +64,7 @@ func (r *rewritten) follow(records batchrepr.Reader) {
 				r.lengths = 0
 			}
 			r.rows[string(key)] = new(bytes.Clone(value))
-			r.lengths = r.lengths | length
+			r.lengths |= length
 		}
 	}
 	r.missed = r.missed[:0]

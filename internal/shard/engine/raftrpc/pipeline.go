@@ -126,7 +126,7 @@ const repeatEvery = 32
 // redundant reports whether a request need not be sent. An idle master repeats its last notice after each commit timeout,
 // but a stream loses nothing, and heartbeats show who is alive.
 func (l *pipeline) redundant(req *raft.AppendEntriesRequest) bool {
-	now := (notice{req.Term, req.PrevLogEntry, req.LeaderCommitIndex})
+	now := notice{req.Term, req.PrevLogEntry, req.LeaderCommitIndex}
 	switch {
 	case len(req.Entries) > 0:
 		l.told = notice{}
