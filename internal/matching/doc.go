@@ -10,9 +10,11 @@
 //	queues      splits a request by partition, and finds the owners
 //	matching    add.go accepts it; homes passes on the tasks that belong elsewhere, and convert encodes the others
 //	owner       has the partition in memory, or loads it
-//	runner      one goroutine per partition, which passes events in and takes work out
+//	runner      passes events in and takes work out, one turn at a time
 //	partition   decides, and collects a rows.Batch
 //	fence       runs in the store on every member: checks the range ID and writes the rows
+//
+// write_path.go explains how these stages batch their work, and what each guarantees.
 //
 // This package has the paths of producers and workers (add.go, poll.go, forward.go, settle.go), and connects the other
 // features: engine.go creates them, and host.go starts the work that a partition asks for. Each feature has its rules
