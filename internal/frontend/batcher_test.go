@@ -129,7 +129,7 @@ func TestBatchers_addsThatArriveDuringARequestShareTheNextOne(t *testing.T) {
 		require.Len(t, first[0].Tasks, 1)
 		first[0].end <- nil
 		rest := b.arrived()
-		require.Len(t, rest, 2, "a full request does not hold up the lane")
+		require.Len(t, rest, 2, "a full request does not hold up the batcher")
 		require.ElementsMatch(t, []int{3, 2}, []int{len(rest[0].Tasks), len(rest[1].Tasks)})
 		for _, p := range adds[1:] {
 			require.Empty(t, p.id, "answered before the backend was done")

@@ -278,8 +278,8 @@ func TestWorkersCalls_areAcknowledgedOnlyAfterAMajoritysSync(t *testing.T) {
 		_, err := client.AddMany(ctx, queue, slices.Repeat([]switchyard.Task{{Kind: "k"}}, 3))
 		require.NoError(t, err)
 
-		token := poll("second", completion(poll("first", nil), "rider"))
-		synced(text("rider"))
+		token := poll("second", completion(poll("first", nil), "piggybacked"))
+		synced(text("piggybacked"))
 		_, err = tasks.CompleteTasks(ctx, completion(token, "result"))
 		require.NoError(t, err)
 		synced(text("result"))
