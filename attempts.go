@@ -126,7 +126,7 @@ const (
 // repeats returns whether a call whose given try, counted from 1, ended with err is made again. An outage
 // can last, so the log says at once what calls wait for.
 func (c *Client) repeats(err error, try int) bool {
-	if !errclass.Transient(err) || try >= fullDiskTries && errclass.FullDisk(err) {
+	if !errclass.Transient(err) || (try >= fullDiskTries && errclass.FullDisk(err)) {
 		return false
 	}
 	if errclass.Outage(err) {

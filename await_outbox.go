@@ -16,7 +16,7 @@ const relayPatience = time.Minute
 // mayArrive reports whether the waiter's trouble may only mean that no relay has added its task yet.
 func (w *waiter) mayArrive() bool {
 	why := reason.Of(w.trouble)
-	if why != reason.TaskNotFound && why != reason.QueueNotFound || !outboxid.Is(w.ref.ID) {
+	if (why != reason.TaskNotFound && why != reason.QueueNotFound) || !outboxid.Is(w.ref.ID) {
 		return false
 	}
 	e := reason.From(w.trouble)

@@ -249,7 +249,8 @@ func (c mutedConn) Write(p []byte) (int, error) {
 
 func TestDial_retriesElsewhereWhenAnAddressGoesSilent(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		l, server := bufconn.Listen(1<<16), grpc.NewServer(grpc.UnknownServiceHandler(unknownMethod))
+		l := bufconn.Listen(1 << 16)
+		server := grpc.NewServer(grpc.UnknownServiceHandler(unknownMethod))
 		go func() { _ = server.Serve(l) }()
 		defer server.Stop()
 		var silent atomic.Bool

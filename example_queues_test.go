@@ -166,8 +166,10 @@ func ExampleClient_TaskPage() {
 		if err != nil {
 			log.Fatal(err)
 		}
-		matched, scanned = matched+int64(len(page.Tasks)), scanned+page.Scanned
-		if opts.PageToken = page.Next; page.Next == "" {
+		matched += int64(len(page.Tasks))
+		scanned += page.Scanned
+		opts.PageToken = page.Next
+		if page.Next == "" {
 			break
 		}
 	}

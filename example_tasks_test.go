@@ -151,7 +151,8 @@ func ExampleTask_fairness() {
 	left := 5
 	mux.HandleFunc("export", func(ctx context.Context, job *switchyard.Job) error {
 		fmt.Println(string(job.Payload))
-		if left--; left == 0 {
+		left--
+		if left == 0 {
 			done()
 		}
 		return nil

@@ -41,8 +41,13 @@ func TestTask_everyFieldIsSentAndReadBackFromASchedule(t *testing.T) {
 	again, err := new(taskOf(sent)).spec("")
 	require.NoError(t, err)
 	// A schedule refuses these.
-	sent.Id, sent.RunAt, sent.Delay = "", nil, nil
-	sent.After, sent.Batch, sent.BatchSize, sent.IgnoreFailedDependencies = nil, nil, 0, false
+	sent.Id = ""
+	sent.RunAt = nil
+	sent.Delay = nil
+	sent.After = nil
+	sent.Batch = nil
+	sent.BatchSize = 0
+	sent.IgnoreFailedDependencies = false
 	require.True(t, proto.Equal(sent, again), "%v was read back as %v", sent, again)
 }
 

@@ -161,7 +161,9 @@ func WithAPIKey(key string) DialOption {
 // an expired token, calls are retried as if the server were unavailable.
 func WithAPIKeySource(source func(context.Context) (string, error)) DialOption {
 	return func(o *dialOptions) {
-		o.apiKey, o.apiKeyErr, o.renewal = transport.CheckedSource(source), nil, transport.AwaitRenewal
+		o.apiKey = transport.CheckedSource(source)
+		o.apiKeyErr = nil
+		o.renewal = transport.AwaitRenewal
 	}
 }
 
@@ -245,7 +247,9 @@ type TokenSource func(context.Context) (token string, expires time.Time, err err
 func WithTokenSource(source TokenSource) DialOption {
 	cache := transport.NewTokenCache(source)
 	return func(o *dialOptions) {
-		o.apiKey, o.apiKeyErr, o.renewal = transport.CheckedSource(cache.Get), nil, cache.AwaitRenewal
+		o.apiKey = transport.CheckedSource(cache.Get)
+		o.apiKeyErr = nil
+		o.renewal = cache.AwaitRenewal
 	}
 }
 

@@ -57,7 +57,7 @@ func changeOf(sent, got reflect.Value) (path string, changed bool) {
 	list := kind == reflect.Slice || kind == reflect.Array
 	switch {
 	case !sent.IsValid() || !got.IsValid():
-		return "", got.IsValid() || sent.IsValid() && (!list && kind != reflect.Map || sent.Len() > 0)
+		return "", got.IsValid() || (sent.IsValid() && ((!list && kind != reflect.Map) || sent.Len() > 0))
 	case sent.Type() == got.Type() && sent.CanInterface() && encodesItself(sent.Type()):
 		at, isTime := reflect.TypeAssert[time.Time](sent)
 		return "", isTime && !at.Equal(got.Interface().(time.Time))
@@ -65,7 +65,7 @@ func changeOf(sent, got reflect.Value) (path string, changed bool) {
 		return "", new(big.Float).SetInt64(sent.Int()).Cmp(big.NewFloat(got.Float())) != 0
 	case sent.CanUint() && got.CanFloat():
 		return "", new(big.Float).SetUint64(sent.Uint()).Cmp(big.NewFloat(got.Float())) != 0
-	case kind != got.Kind() || (list || kind == reflect.Map) && sent.Len() != got.Len():
+	case kind != got.Kind() || ((list || kind == reflect.Map) && sent.Len() != got.Len()):
 		return "", true
 	case list || kind == reflect.Map || kind == reflect.Struct:
 		return changeInside(sent, got)

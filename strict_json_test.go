@@ -53,7 +53,8 @@ func TestStrictJSON_namesWhatWouldChange(t *testing.T) {
 		"$[0][7]": {[]any{map[int]any{7: nil}}},
 	} {
 		for _, value := range values {
-			if _, err := StrictJSON.Marshal(value); path == "" {
+			_, err := StrictJSON.Marshal(value)
+			if path == "" {
 				require.NoError(t, err)
 			} else {
 				require.EqualError(t, err, path+" would not arrive as it is", "%v", value)

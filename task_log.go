@@ -57,7 +57,7 @@ func (h logHandler) recorder(ctx context.Context) *recorder {
 }
 
 func (h logHandler) Enabled(ctx context.Context, level slog.Level) bool {
-	return h.next.Enabled(ctx, level) || level >= slog.LevelInfo && h.recorder(ctx).logs(level)
+	return h.next.Enabled(ctx, level) || (level >= slog.LevelInfo && h.recorder(ctx).logs(level))
 }
 
 func (h logHandler) Handle(ctx context.Context, record slog.Record) error {
@@ -79,7 +79,9 @@ func (h logHandler) text(ctx context.Context, record slog.Record) string {
 		handler = with(handler)
 	}
 	message := record.Message
-	record.Time, record.Level, record.Message = time.Time{}, slog.LevelInfo, ""
+	record.Time = time.Time{}
+	record.Level = slog.LevelInfo
+	record.Message = ""
 	_ = handler.Handle(ctx, record) // A Builder takes everything.
 	return message + strings.TrimSuffix(strings.TrimPrefix(out.String(), `level=INFO msg=""`), "\n")
 }

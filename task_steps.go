@@ -111,7 +111,8 @@ func (c *Client) RedriveFromStep(ctx context.Context, task TaskRef, step string)
 	err := c.do(ctx, "redrive task", task.ID, func(ctx context.Context, _ bool) error {
 		_, err := c.steps.RedriveFromStep(ctx, request)
 		if errclass.Transient(err) && !errclass.RefusedForNow(err) {
-			unsure, err = callError(ctx, "redrive task", task.ID, err), nil
+			unsure = callError(ctx, "redrive task", task.ID, err)
+			err = nil
 		}
 		return err
 	})
@@ -160,7 +161,8 @@ func (c *Client) readLog(ctx context.Context, task TaskRef, cursor int64, wait t
 					return
 				}
 			}
-			if request.Cursor = page.GetCursor(); page.GetDone() || wait == 0 && !page.GetMore() {
+			request.Cursor = page.GetCursor()
+			if page.GetDone() || (wait == 0 && !page.GetMore()) {
 				return
 			}
 		}

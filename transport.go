@@ -26,7 +26,8 @@ func (c *Client) useLink(target string) (err error) {
 	if transport.IsTCP(target) {
 		options.Dial = link.Secure(target, o.tls, link.TCP(target))
 		one := link.NewClient(options)
-		c.link, c.hot = one, &transport.LinkOrGRPC{Link: one, GRPC: c.conn, Renewal: o.renewal}
+		c.link = one
+		c.hot = &transport.LinkOrGRPC{Link: one, GRPC: c.conn, Renewal: o.renewal}
 	} else if r, parsed := transport.ResolverOf(target); r != nil {
 		c.nodes, err = transport.NewNodes(transport.NodesOptions{
 			Resolver: r, Target: parsed, Link: options, Dial: link.TCP, TLS: o.tls, GRPC: c.conn, Renewal: o.renewal,
@@ -77,13 +78,17 @@ func (d directConn) Invoke(ctx context.Context, method string, args, reply any, 
 	var request, response proto.Message
 	switch method {
 	case v1.TaskService_AddTasks_FullMethodName:
-		request, response = &v1.AddTasksRequest{}, &v1.AddTasksResponse{}
+		request = &v1.AddTasksRequest{}
+		response = &v1.AddTasksResponse{}
 	case v1.TaskService_PollTasks_FullMethodName:
-		request, response = &v1.PollTasksRequest{}, &v1.PollTasksResponse{}
+		request = &v1.PollTasksRequest{}
+		response = &v1.PollTasksResponse{}
 	case v1.TaskService_CompleteTasks_FullMethodName:
-		request, response = &v1.CompleteTasksRequest{}, &v1.CompleteTasksResponse{}
+		request = &v1.CompleteTasksRequest{}
+		response = &v1.CompleteTasksResponse{}
 	case v1.TaskService_ReleaseTasks_FullMethodName:
-		request, response = &v1.ReleaseTasksRequest{}, &v1.ReleaseTasksResponse{}
+		request = &v1.ReleaseTasksRequest{}
+		response = &v1.ReleaseTasksResponse{}
 	default:
 		return fmt.Errorf("switchyard: %s has no generated messages for %T", method, reply)
 	}

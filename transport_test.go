@@ -99,9 +99,11 @@ func TestTokenSource_waitsForANewTokenWhenTheServerFindsTheOldOneExpired(t *test
 		"a new token that is not valid":          {time.Minute, nil, plain, true},
 	} {
 		bubble.Test(t, func(t *testing.T) {
-			calls, expires := 0, time.Now().Add(time.Hour)
+			calls := 0
+			expires := time.Now().Add(time.Hour)
 			cache := transport.NewTokenCache(func(context.Context) (string, time.Time, error) {
-				if calls++; calls > 1 {
+				calls++
+				if calls > 1 {
 					return "t", expires, c.failure
 				}
 				return "t", expires, nil

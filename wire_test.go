@@ -298,8 +298,11 @@ func newAddCall(tasks int) *addCall { return new(Client).newAddCall(tasks) }
 // code, whose results the SDK would still have to convert to its own types.
 func BenchmarkWire(b *testing.B) {
 	const n, id = 100, "01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10"
-	now, token := timestamppb.Now(), make([]byte, 32)
-	poll, complete, tokens := &v1.PollTasksResponse{ServerTime: now}, &v1.CompleteTasksRequest{}, &tokensRequest{}
+	now := timestamppb.Now()
+	token := make([]byte, 32)
+	poll := &v1.PollTasksResponse{ServerTime: now}
+	complete := &v1.CompleteTasksRequest{}
+	tokens := &tokensRequest{}
 	var added, completed []byte
 	for range n {
 		poll.Tasks = append(poll.Tasks, &v1.LeasedTask{
@@ -310,7 +313,8 @@ func BenchmarkWire(b *testing.B) {
 		added = appendString(added, 1, string(appendString(nil, 1, id)))
 		completed = append(completed, 0x0a, 0) // an empty result
 	}
-	polled, buf := marshal(b, poll), make([]byte, 0, 1<<16)
+	polled := marshal(b, poll)
+	buf := make([]byte, 0, 1<<16)
 	calls := []*addCall{{outcomes: make([]addOutcome, n)}}
 	run := func(name string, fn func() error) {
 		b.Run(name, func(b *testing.B) {

@@ -467,7 +467,8 @@ func versionOf(info *debug.BuildInfo) string {
 			dirty = "+dirty"
 		}
 	}
-	switch version := info.Main.Version; {
+	version := info.Main.Version
+	switch {
 	case commit != "":
 		return commit + dirty
 	case version != "(devel)":

@@ -299,7 +299,7 @@ func (d *dispatch) space() int {
 	room := free + d.ahead()
 	// With no handler to wait for it, fetch when half of the store is empty: few
 	// polls with many tasks.
-	if room <= 0 || d.pollsPaused || d.halted.Load() || free <= 0 && room < (d.ahead()+1)/2 {
+	if room <= 0 || d.pollsPaused || d.halted.Load() || (free <= 0 && room < (d.ahead()+1)/2) {
 		return 0
 	}
 	return room
@@ -326,7 +326,8 @@ func (d *dispatch) deliver(l *polling.Subscription, reserved int, jobs []Job, no
 	defer d.mu.Unlock()
 	batch := jobBatch{jobs: jobs, received: now}
 	if l != nil {
-		if reserved = d.turns.Polled(l, len(jobs)); d.turns.Strict {
+		reserved = d.turns.Polled(l, len(jobs))
+		if d.turns.Strict {
 			batch.rank = l.Rank
 		}
 	}

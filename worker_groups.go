@@ -57,7 +57,8 @@ func (w *Worker) releaseGroupTails(wg *sync.WaitGroup, late func(*Job) bool) {
 		for _, g := range (*group)[1:] {
 			g.mu.Lock()
 			if job := g.job; !g.claimed && !g.released && (inTail || late(job)) {
-				g.released, inTail = true, true
+				g.released = true
+				inTail = true
 				wg.Go(func() { w.settle(&g.seat, job, ErrRelease) })
 			}
 			g.mu.Unlock()

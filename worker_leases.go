@@ -251,7 +251,10 @@ func cancelled(lost error) bool {
 func (s *seat) vacate() (lost error) {
 	s.mu.Lock()
 	cancel, lost := s.cancel, s.lost
-	s.job, s.ctx, s.cancel, s.progress = nil, nil, nil, seatProgress{}
+	s.job = nil
+	s.ctx = nil
+	s.cancel = nil
+	s.progress = seatProgress{}
 	s.recorder.Store(nil)
 	s.mu.Unlock()
 	cancel(context.Canceled)

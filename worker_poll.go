@@ -29,7 +29,8 @@ func (s *source) poll(ctx context.Context, l *polling.Subscription) {
 	for {
 		o := w.jobs.reserveFor(l)
 		if o.tasks == 0 {
-			if s.completeAlone(o.riders); o.riders == nil {
+			s.completeAlone(o.riders)
+			if o.riders == nil {
 				return
 			}
 			continue
@@ -65,7 +66,7 @@ func (s *source) poll(ctx context.Context, l *polling.Subscription) {
 		if err != nil {
 			w.pollErrors.Add(1)
 			// The refusal may be about the riders, and then the next poll succeeds.
-			if final(err) && o.riders == nil || w.client.ctx.Err() != nil {
+			if (final(err) && o.riders == nil) || w.client.ctx.Err() != nil {
 				tries.end(err)
 				s.abort(err)
 				return
@@ -218,7 +219,9 @@ func (s *source) fetch(ctx context.Context, n int, wait time.Duration, riders []
 	needsFeature := s.introduce(request, start)
 	err := w.client.invoke(ctx, s.route, v1.TaskService_PollTasks_FullMethodName, request, &response, lastAnswer...)
 	if err != nil && needsFeature && w.client.refusedFeature(err) {
-		request.OnlyKinds, request.WorkerVersion, request.Complete = false, "", nil
+		request.OnlyKinds = false
+		request.WorkerVersion = ""
+		request.Complete = nil
 		err = w.client.invoke(ctx, s.route, v1.TaskService_PollTasks_FullMethodName, request, &response, lastAnswer...)
 	}
 	if err != nil || response.abandon {

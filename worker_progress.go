@@ -71,7 +71,7 @@ func (s *source) sendProgress(ctx context.Context, wg *sync.WaitGroup, reports [
 			}
 			response, err := c.tasks.ReportProgress(ctx, request)
 			for i := range part {
-				if results := response.GetResults(); errclass.Transient(err) || i < len(results) && errclass.Transient(reason.FromItem(results[i].GetError())) {
+				if results := response.GetResults(); errclass.Transient(err) || (i < len(results) && errclass.Transient(reason.FromItem(results[i].GetError()))) {
 					part[i].again()
 				}
 			}

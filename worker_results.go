@@ -103,7 +103,10 @@ func (r *results) init(w *Worker) {
 // connect readies the result queues of s.
 func (r *results) connect(s *source) {
 	setUp := func(q *resultQueue, op string, done *atomic.Int64, call func(context.Context, []ack) ([]error, error), repeated func(error) bool) {
-		q.op, q.done, q.call, q.repeated = op, done, call, repeated
+		q.op = op
+		q.done = done
+		q.call = call
+		q.repeated = repeated
 		q.share = coalesce.Batcher[ack]{
 			Limits:  coalesce.Limits{Tasks: maxResultBatch, Bytes: maxResultBytes, Requests: 2},
 			Send:    func(acks []ack) { r.sendInParts(q, acks) },

@@ -34,7 +34,9 @@ func (r *riders) wanted() bool { return r.credit > 0 && r.welcome.Load() }
 
 func (r *riders) take() []ack {
 	acks := r.acks
-	if r.acks, r.bytes = nil, 0; acks != nil {
+	r.acks = nil
+	r.bytes = 0
+	if acks != nil {
 		r.credit--
 	}
 	return acks
@@ -78,7 +80,8 @@ func (s *source) ridersProto(acks []ack) *v1.CompleteTasksRequest {
 	request := &v1.CompleteTasksRequest{LeaseTokens: make([][]byte, len(acks)), AcceptExpired: s.worker.opts.AcceptExpired}
 	results := valueBytes(acks) > 0
 	for i, a := range acks {
-		if request.LeaseTokens[i] = a.token; results {
+		request.LeaseTokens[i] = a.token
+		if results {
 			request.Results = append(request.Results, cmp.Or(cmp.Or(a.result, &Value{}).proto(), &v1.Value{}))
 		}
 	}
@@ -87,7 +90,8 @@ func (s *source) ridersProto(acks []ack) *v1.CompleteTasksRequest {
 
 // ridersBack takes the answer to the completions of a poll, which is nil if there was none, and repeats those that are still open.
 func (s *source) ridersBack(acks []ack, answer *itemsResponse) {
-	if r := &s.worker.results; answer != nil {
+	r := &s.worker.results
+	if answer != nil {
 		left := r.sort(&s.complete, acks, answer.errs, 1)
 		r.acknowledged(acks, left)
 		acks = left

@@ -59,7 +59,10 @@ func (s *seat) begin(job *Job) context.Context {
 	s.job, s.ctx, s.cancel = job, ctx, cancel
 	job.origin, job.seat = job, s
 	s.extendAt = job.deadline.Add(untilExtension(job.lease) - job.lease)
-	s.extending, s.lost, s.begun, s.resume = false, nil, !job.suspect, nil
+	s.extending = false
+	s.lost = nil
+	s.begun = !job.suspect
+	s.resume = nil
 	s.leaseTime = 0
 	s.unrenewed = false
 	s.extensionFailed = false

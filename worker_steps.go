@@ -132,16 +132,17 @@ func (r *recorder) CaughtUp()      { r.replaying.Store(false) }
 
 // Stopping is also true after a wait for disk space has used up some of the timeout. The next step gets a new one with a new lease.
 func (r *recorder) Stopping() bool {
-	return r.worker.jobs.stopped() || r.job.Timeout > 0 && r.disk.happened()
+	return r.worker.jobs.stopped() || (r.job.Timeout > 0 && r.disk.happened())
 }
 
 func (r *recorder) Over() bool {
-	return r.ctx.Err() != nil || r.job.Timeout > 0 && time.Since(r.job.received) >= r.job.Timeout
+	return r.ctx.Err() != nil || (r.job.Timeout > 0 && time.Since(r.job.received) >= r.job.Timeout)
 }
 
 // call makes a call of StepService, and repeats it until ctx ends. itemError looks into the response.
 func (r *recorder) call(ctx context.Context, method string, request, response proto.Message, itemError func() error) (err error) {
-	c, results := r.worker.client, &r.worker.results
+	c := r.worker.client
+	results := &r.worker.results
 	if !c.peekFacts().has(featureSteps) {
 		if err := c.require(ctx, featureSteps, "steps and logs"); err != nil {
 			return err
@@ -153,7 +154,8 @@ func (r *recorder) call(ctx context.Context, method string, request, response pr
 		// What a step has done is worth one try even after the handler was told to stop.
 		try := link.WithDeadline(results.ctx, time.Now().Add(c.opts.timeout))
 		err = c.invoke(try, r.route, method, request, response)
-		if try.Release(); err == nil {
+		try.Release()
+		if err == nil {
 			err = itemError()
 		}
 		if err == nil || !results.again(err) || errclass.FullDisk(err) {
@@ -274,7 +276,8 @@ func (r *recorder) Record(record *v1.RecordStepsRequest_Record) (*v1.RecordSteps
 		return nil, reason.New(codes.InvalidArgument, reason.InvalidStep, nil, "step %q: it has %d bytes, more than fit into a request; "+envelope.OffloadAdvice, record.Name, size)
 	}
 	record.LeaseToken = r.job.token
-	request, response := &v1.RecordStepsRequest{Namespace: c.opts.namespace, Queue: r.queue, Records: []*v1.RecordStepsRequest_Record{record}}, &v1.RecordStepsResponse{}
+	request := &v1.RecordStepsRequest{Namespace: c.opts.namespace, Queue: r.queue, Records: []*v1.RecordStepsRequest_Record{record}}
+	response := &v1.RecordStepsResponse{}
 	send := func(ctx context.Context) error {
 		return r.call(ctx, v1.StepService_RecordSteps_FullMethodName, request, response, func() error { return onlyItem(response.Results) })
 	}

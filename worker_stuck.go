@@ -56,7 +56,8 @@ func noteSeatAwait(ctx context.Context, tasks []TaskRef) (done func()) {
 	if s.job == nil || !s.job.source.worker.servesAny(tasks) {
 		return func() {}
 	}
-	if s.awaits++; s.awaits == 1 {
+	s.awaits++
+	if s.awaits == 1 {
 		s.awaitsSince = time.Now()
 	}
 	return func() {
@@ -109,7 +110,7 @@ func (w *Worker) unstick(wg *sync.WaitGroup, now time.Time) {
 		return
 	}
 	w.seats.each(func(s *seat) {
-		if !s.parked.Load() && (hangs(s) || stuck >= w.opts.Concurrency && s.waits(now)) {
+		if !s.parked.Load() && (hangs(s) || (stuck >= w.opts.Concurrency && s.waits(now))) {
 			w.park(s)
 			w.log.write(slog.LevelWarn, "stuck "+s.job.Kind, "a handler hangs or waits for a subtask; another task gets its slot", "kind", s.job.Kind, "id", s.job.ID)
 		}

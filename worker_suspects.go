@@ -39,7 +39,8 @@ func isInnocent(job *Job) bool { return !job.suspect }
 func (w *Worker) admit(ctx context.Context, job *Job) (leave func(), ok bool) {
 	w.log.write(slog.LevelWarn, "suspect "+job.Kind, "a task was never reported on, so it may hang or crash its worker",
 		"kind", job.Kind, "id", job.ID, "attempt", job.Attempt, "alone", job.alone, "error", job.LastError)
-	s, leave := &w.suspects, func() {}
+	s := &w.suspects
+	leave = func() {}
 	s.with(func() { s.waiting++ })
 	ok = w.waitFor(ctx, func() (turn bool) {
 		s.with(func() {
@@ -117,7 +118,8 @@ func (w *Worker) beginAttempt(ctx context.Context, job *Job) bool {
 	}
 	job.seat.mu.Lock()
 	defer job.seat.mu.Unlock()
-	job.received, job.seat.begun = time.Now(), true
+	job.received = time.Now()
+	job.seat.begun = true
 	return true
 }
 

@@ -39,7 +39,8 @@ func TestClusterPlan_hasEachCellOfTheSectionAndNoOther(t *testing.T) {
 	}
 	want := map[report.Cell]int{}
 	for _, c := range report.ClusterCells() {
-		if want[c] = 3; c.Row == "idle" {
+		want[c] = 3
+		if c.Row == "idle" {
 			want[c] = 1
 		}
 	}

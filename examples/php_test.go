@@ -30,7 +30,8 @@ func TestPHP_paysEachCommittedBonusOnce(t *testing.T) {
 	}
 	program, err := harness.Build(harness.Server)
 	require.NoError(t, err)
-	port, key := fmt.Sprint(ports.Range(t, 1)), []byte(strings.Repeat("k", 32))
+	port := fmt.Sprint(ports.Range(t, 1))
+	key := []byte(strings.Repeat("k", 32))
 	start := exec.Command("php/start.sh", port)
 	start.Env = append(os.Environ(), "PROGRAM="+program, "SWITCHYARD_PUSH_SECRET=whsec_"+base64.StdEncoding.EncodeToString(key))
 	start.Stdout, start.Stderr, start.WaitDelay = t.Output(), t.Output(), await.Limit
@@ -66,7 +67,8 @@ func TestPHP_paysEachCommittedBonusOnce(t *testing.T) {
 	require.Contains(t, signUp("%FF"), "name must")
 
 	deliverAgain := func(key []byte, at time.Time) string {
-		body, mac := `{"id":"`+added.Task+`","kind":"bonus","json":{"name":"Ann"}}`, hmac.New(sha256.New, key)
+		body := `{"id":"` + added.Task + `","kind":"bonus","json":{"name":"Ann"}}`
+		mac := hmac.New(sha256.New, key)
 		fmt.Fprintf(mac, "%s.%d.%s", added.Task, at.Unix(), body)
 		return call("POST", "/tasks", body, http.Header{"Webhook-Id": {added.Task}, "Webhook-Timestamp": {fmt.Sprint(at.Unix())},
 			"Webhook-Signature": {"v1,b2xk v1," + base64.StdEncoding.EncodeToString(mac.Sum(nil))}})

@@ -54,9 +54,12 @@ func AddSQL(ctx context.Context, client *switchyard.Client, tx SQLTx, queue stri
 
 func add(ctx context.Context, client *switchyard.Client, queue string, task switchyard.Task, call func(context.Context, ...any) pgx.Row) (switchyard.AddResult, error) {
 	result, err := divert.Add(ctx, client, queue, task, func(ctx context.Context, queue string, spec *v1.TaskSpec) (id string, err error) {
-		kind, payload := spec.Kind, sql.NullString{}
-		if spec.Kind = ""; spec.JsonBytes && utf8.Valid(spec.Payload) && json.Valid(spec.Payload) {
-			payload, spec.Payload = sql.NullString{String: string(spec.Payload), Valid: true}, nil
+		kind := spec.Kind
+		payload := sql.NullString{}
+		spec.Kind = ""
+		if spec.JsonBytes && utf8.Valid(spec.Payload) && json.Valid(spec.Payload) {
+			payload = sql.NullString{String: string(spec.Payload), Valid: true}
+			spec.Payload = nil
 		}
 		options, err := optionsOf(spec, cmp.Or(client.Namespace(), switchyard.DefaultNamespace))
 		if err == nil {

@@ -88,16 +88,28 @@ func TestAdd_takesEveryFieldOfATaskInBothSpellings(t *testing.T) {
 	for _, choose := range []func(*v1.TaskSpec){
 		func(s *v1.TaskSpec) { s.Unique, s.Delay = nil, nil },
 		func(s *v1.TaskSpec) {
-			s.Unique.Mode, s.Unique.Window, s.Unique.UntilStarted = v1.Unique_MODE_DEBOUNCE, nil, false
+			s.Unique.Mode = v1.Unique_MODE_DEBOUNCE
+			s.Unique.Window = nil
+			s.Unique.UntilStarted = false
 		},
-		func(s *v1.TaskSpec) { s.Unique.Debounce, s.Unique.MaxDelay, s.Unique.UntilStarted = nil, nil, false },
+		func(s *v1.TaskSpec) {
+			s.Unique.Debounce = nil
+			s.Unique.MaxDelay = nil
+			s.Unique.UntilStarted = false
+		},
 		func(s *v1.TaskSpec) { s.Unique.Debounce, s.Unique.MaxDelay, s.Unique.Window = nil, nil, nil },
 	} {
 		want := new(v1.TaskSpec)
 		fill(want.ProtoReflect())
-		want.Id, want.Kind, want.Retry.NoBackoff, want.OnFailure.Retry = "", "", false, &v1.RetryPolicy{NoBackoff: true}
-		if choose(want); want.Unique != nil {
-			want.Batch, want.BatchSize, want.TimeToLive = nil, 0, nil
+		want.Id = ""
+		want.Kind = ""
+		want.Retry.NoBackoff = false
+		want.OnFailure.Retry = &v1.RetryPolicy{NoBackoff: true}
+		choose(want)
+		if want.Unique != nil {
+			want.Batch = nil
+			want.BatchSize = 0
+			want.TimeToLive = nil
 		}
 		for _, snake := range []bool{false, true} {
 			got, err := stored(db, protojson.MarshalOptions{UseProtoNames: snake}.Format(want))
@@ -151,7 +163,8 @@ func TestAdd_namesWhatIsWrong(t *testing.T) {
 }
 
 func TestAdd_worksInATriggerForARoleThatMayOnlyUseTheSchema(t *testing.T) {
-	s, role := pgtest.Shared(t), pgtest.Schema(t)
+	s := pgtest.Shared(t)
+	role := pgtest.Schema(t)
 	require.NoError(t, pgtest.Exec(s.URL(), "DROP SCHEMA IF EXISTS switchyard_outbox CASCADE", outbox.Migration()))
 	require.ErrorContains(t, pgtest.Exec(s.AdminURL(), "CREATE ROLE "+role, "SET ROLE "+role, "SELECT switchyard_outbox.add('q', 'k')"), "permission denied")
 	require.NoError(t, pgtest.Exec(s.AdminURL(), "GRANT USAGE ON SCHEMA switchyard_outbox TO "+role, "SET ROLE "+role, "CREATE TEMP TABLE users (id int)",
@@ -191,7 +204,8 @@ func TestFirstTime_isTrueForOneOfTheTransactionsThatCommit(t *testing.T) {
 		require.NoError(t, err)
 		attempts.Go(func() {
 			first, err := outbox.FirstTimeSQL(t.Context(), tx, "key")
-			if assert.NoError(t, err); i%3 < 2 {
+			assert.NoError(t, err)
+			if i%3 < 2 {
 				assert.NoError(t, tx.Rollback())
 			} else if assert.NoError(t, tx.Commit()) && first {
 				effects.Add(1)

@@ -42,7 +42,8 @@ func (r *replayed) step(ctx context.Context, kind op, name, input string) (strin
 		key := steps.Key(ctx, name)
 		owner, _ := r.keys.LoadOrStore(key, name)
 		assert.Equal(r.t, name, owner, "two steps have one key")
-		switch calls := r.perform(name, input); {
+		calls := r.perform(name, input)
+		switch {
 		case kind == opFail:
 			return "", switchyard.NotRetryable(errors.New("never"))
 		case kind == opFlaky && calls == 1:

@@ -34,7 +34,7 @@ func (r *run) endLocked(err error) {
 	if err == nil || err == r.ended {
 		return
 	}
-	if r.ended == nil || r.ended == errOver || r.ended == ErrSuspended && err != errOver {
+	if r.ended == nil || r.ended == errOver || (r.ended == ErrSuspended && err != errOver) {
 		r.ended = err
 		for w := range r.waiters {
 			w.signal()
@@ -94,7 +94,7 @@ func (r *run) End(err error) error {
 	if err == nil {
 		r.warnOfSkippedStep()
 	}
-	if !r.parallel || err != nil && !errors.Is(err, switchyard.ErrRelease) {
+	if !r.parallel || (err != nil && !errors.Is(err, switchyard.ErrRelease)) {
 		return err
 	}
 	r.sending.Lock()

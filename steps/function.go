@@ -69,7 +69,8 @@ func (r *run) call(c *call, opts *Options, fn function) error {
 	began := time.Now()
 	value, err := guarded(context.WithValue(c.ctx, attempt.StepKey{}, attempt.Step{Name: c.name, Attempt: report.Attempt}), fn)
 	report.Elapsed = durationpb.New(time.Since(began))
-	switch ended := r.end(nil); {
+	ended := r.end(nil)
+	switch {
 	case err == nil:
 		return r.recordValue(report, value)
 	case r.Over(), errors.Is(err, switchyard.ErrRelease), ended != nil && errors.Is(err, ended):

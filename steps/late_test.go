@@ -49,7 +49,7 @@ func (h *timerRace) handle(ctx context.Context, _ *switchyard.Job) error {
 	}
 	err := steps.Do(ctx, h.fallback, func(context.Context) error {
 		close(lost)
-		if err := <-primary; err != nil || firstRun && h.failure != nil {
+		if err := <-primary; err != nil || (firstRun && h.failure != nil) {
 			return cmp.Or(err, h.failure)
 		}
 		h.fallbacks.Add(1)

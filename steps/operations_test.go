@@ -152,7 +152,8 @@ func TestRedrive_fromAStepInBulkTakesLiveRunsOnlyByState(t *testing.T) {
 		{switchyard.TaskUpdate{Filter: switchyard.TaskFilter{Step: "rejected", States: []switchyard.TaskState{switchyard.TaskHeld}}}, 1, 0},
 	} {
 		s.charges.Store(0)
-		c.update.Action, c.update.FromStep = switchyard.ActionRedrive, "charge"
+		c.update.Action = switchyard.ActionRedrive
+		c.update.FromStep = "charge"
 		op, err := yard.Client.Queues().UpdateTasks(t.Context(), "q", c.update)
 		require.NoError(t, err)
 		op, err = yard.Client.Queues().WaitOperation(t.Context(), "q", op.ID)

@@ -43,7 +43,7 @@ func draw(random *rand.Rand, depth int) *node {
 	if depth == 0 {
 		n.op %= opSequence
 	}
-	for i := 0; n.op >= opSequence && (i < 2 || i < 3 && random.IntN(2) == 0); i++ {
+	for i := 0; n.op >= opSequence && (i < 2 || (i < 3 && random.IntN(2) == 0)); i++ {
 		if n.op == opFirst || n.op == opRace {
 			n.parts = append(n.parts, &node{op: opSleep + op(random.IntN(4))})
 		} else {
@@ -166,7 +166,8 @@ func (o *outcome) perform(name, input string) int {
 
 func (o *outcome) finish(value string, err error) error {
 	if f, ok := errors.AsType[*steps.Failed](err); ok {
-		value, err = "failed at "+f.Step, nil
+		value = "failed at " + f.Step
+		err = nil
 	}
 	if err == nil {
 		o.result = "=" + value

@@ -190,7 +190,8 @@ func (r *run) require(function string) error {
 
 func (r *run) objection(ctx context.Context, p plan) error {
 	outer, nested := ctx.Value(attempt.StepKey{}).(attempt.Step)
-	switch s := r.journal.Entry(p.name); {
+	s := r.journal.Entry(p.name)
+	switch {
 	case r.ended != nil:
 		return r.ended
 	case nested:

@@ -35,7 +35,8 @@ func TestRun_whoseContextTheHandlerCancelsHasNotFailed(t *testing.T) {
 }
 
 func TestRerun_startsAfresh(t *testing.T) {
-	yard, keys := switchyardtest.Start(t), map[string]bool{}
+	yard := switchyardtest.Start(t)
+	keys := map[string]bool{}
 	handler := switchyard.HandlerFunc(func(ctx context.Context, _ *switchyard.Job) error {
 		return steps.Do(ctx, "s", func(ctx context.Context) error { keys[steps.Key(ctx, "s")] = true; return nil })
 	})
@@ -69,7 +70,8 @@ func TestGatherWith_canReturnTheOutcomeOfEachChild(t *testing.T) {
 }
 
 func TestLogHandler_keepsRecordsWithTheirStepAndOnlyOnce(t *testing.T) {
-	yard, logger := switchyardtest.Start(t), slog.New(switchyard.LogHandler(slog.DiscardHandler)).With("shop", 1)
+	yard := switchyardtest.Start(t)
+	logger := slog.New(switchyard.LogHandler(slog.DiscardHandler)).With("shop", 1)
 	task := add(t, yard, switchyard.Task{Kind: "k"})
 	yard.Drain(t, switchyard.HandlerFunc(func(ctx context.Context, job *switchyard.Job) error {
 		job.Logger().Info("begins")

@@ -100,7 +100,7 @@ func (r *run) givesUp(w *waiter) bool {
 		return w.calls[0].done
 	}
 	c := w.calls[0]
-	return c.isWait() || !c.ended && !attempt.Returned(r.journal.Entry(c.name))
+	return c.isWait() || (!c.ended && !attempt.Returned(r.journal.Entry(c.name)))
 }
 
 // unlocked calls fn without mu, which the caller holds.

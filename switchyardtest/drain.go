@@ -90,7 +90,8 @@ func (s *Server) Drain(t testing.TB, handler switchyard.Handler, opts ...DrainOp
 		// Nobody tells when a limit lets the next task through, so the steps double.
 		step := max(limited, 10*time.Millisecond)
 		if o.skipLimits && limited < longestLimit && (!waiting || next.After(s.Now().Add(step))) && s.anyReady(t, kinds) {
-			skip, limited = step, limited+step
+			skip = step
+			limited += step
 			continue
 		}
 		if !waiting {
@@ -174,7 +175,7 @@ func (s *Server) sleeps(t testing.TB, task *switchyard.TaskInfo, retries bool) b
 	got, err := s.Client.TaskService().GetTask(t.Context(), &v1.GetTaskRequest{Namespace: task.Namespace, Queue: task.Queue, Id: task.ID, Key: task.Key})
 	must(t, err, "look at a task")
 	kind := got.GetTask().GetRun().GetWaiting().GetType()
-	return kind == v1.StepType_STEP_TYPE_SLEEP || retries && kind == v1.StepType_STEP_TYPE_RUN
+	return kind == v1.StepType_STEP_TYPE_SLEEP || (retries && kind == v1.StepType_STEP_TYPE_RUN)
 }
 
 // RequireCompleted fails the test unless there was a run, each has completed its task or was Suspended before one that has,
@@ -188,7 +189,7 @@ func (runs Runs) RequireCompleted(t testing.TB) {
 		t.Fatalf("tasks are still ready; add a handler, or leave their queue out with InQueues:%s", listed(left, Run.located))
 	}
 	completed := func(r Run) bool {
-		return r.Outcome == Completed || r.Outcome == Suspended && slices.ContainsFunc(runs, func(o Run) bool { return o.ID == r.ID && o.Outcome == Completed })
+		return r.Outcome == Completed || (r.Outcome == Suspended && slices.ContainsFunc(runs, func(o Run) bool { return o.ID == r.ID && o.Outcome == Completed }))
 	}
 	if bad := slices.DeleteFunc(slices.Clone(runs), completed); len(bad) > 0 {
 		t.Fatalf("%d of %d attempts did not complete their task:%s", len(bad), len(runs), listed(bad, Run.located))

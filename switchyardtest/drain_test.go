@@ -208,7 +208,8 @@ func TestDrain_skipsTheWaitsOfRateLimitsAndHolds(t *testing.T) {
 	}
 	verdict := switchyard.HoldQueue(time.Hour)
 	runs := yard.Drain(t, switchyard.HandlerFunc(func(context.Context, *switchyard.Job) (err error) {
-		err, verdict = verdict, nil
+		err = verdict
+		verdict = nil
 		return err
 	}), switchyardtest.SkipWaits())
 	require.Len(t, runs, 4)

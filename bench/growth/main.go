@@ -141,7 +141,8 @@ func run(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() {
-		if n.Close(); err != nil {
+		n.Close()
+		if err != nil {
 			log.Print(n.Tail())
 		}
 	}()
@@ -162,7 +163,8 @@ func run(ctx context.Context) (err error) {
 		if _, err := n.Stop(s, await.Limit); err != nil {
 			return 0, 0, err
 		}
-		down, began = time.Since(began), time.Now()
+		down = time.Since(began)
+		began = time.Now()
 		if err := n.Start(ctx); err != nil {
 			return 0, 0, err
 		}

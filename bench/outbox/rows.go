@@ -58,7 +58,8 @@ func (r *rig) commit(ctx context.Context, callers int, d time.Duration, ticks <-
 }
 
 func (r *rig) transactions(ctx context.Context) error {
-	driver, quiet := riverpgxv5.New(r.pool), slog.New(slog.DiscardHandler)
+	driver := riverpgxv5.New(r.pool)
+	quiet := slog.New(slog.DiscardHandler)
 	migrator, err := rivermigrate.New(driver, &rivermigrate.Config{Logger: quiet})
 	if err != nil {
 		return err

@@ -34,7 +34,8 @@ var (
 )
 
 func main() {
-	if flag.Parse(); min(*tasks, *concurrency, *rounds) < 1 {
+	flag.Parse()
+	if min(*tasks, *concurrency, *rounds) < 1 {
 		log.Fatal("-tasks, -concurrency and -rounds must be at least 1")
 	}
 	if err := run(); err != nil {
@@ -131,7 +132,8 @@ func (e *endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
 	time.Sleep(*delay)
 	e.mu.Lock()
-	if e.requests++; e.requests == 1 {
+	e.requests++
+	if e.requests == 1 {
 		e.first, e.body = began, body
 	}
 	e.last = time.Now()

@@ -57,7 +57,8 @@ func main() {
 
 // count counts the words of 4 to 40 characters in one part of an upload.
 func count(_ context.Context, _ *switchyard.Job, part string) ([]tally, error) {
-	tallies, index := []tally{}, map[string]int{}
+	tallies := []tally{}
+	index := map[string]int{}
 	unprintable := func(r rune) bool { return !unicode.IsPrint(r) }
 	for text := range strings.FieldsSeq(strings.ToLower(part)) {
 		text = strings.Trim(text, `.,;:!?"'()`)

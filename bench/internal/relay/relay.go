@@ -80,7 +80,8 @@ func deliver(to io.Writer, chunks <-chan chunk) error {
 	if err != nil {
 		return err
 	}
-	timer, ticks := os.NewFile(uintptr(fd), "timerfd"), make([]byte, 8)
+	timer := os.NewFile(uintptr(fd), "timerfd")
+	ticks := make([]byte, 8)
 	defer timer.Close()
 	for c := range chunks {
 		if left := time.Until(c.due); left > 0 {

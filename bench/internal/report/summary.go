@@ -58,7 +58,8 @@ func (f *File) Publish(page, tables string) error {
 
 // fill replaces what stands between the marks of a part.
 func fill(text []byte, part string, write func(io.Writer)) ([]byte, error) {
-	begin, end := "<!-- "+part+" begin -->", "<!-- "+part+" end -->"
+	begin := "<!-- " + part + " begin -->"
+	end := "<!-- " + part + " end -->"
 	head, rest, _ := bytes.Cut(text, []byte(begin))
 	_, tail, ok := bytes.Cut(rest, []byte(end))
 	if !ok {

@@ -24,7 +24,9 @@ type Instruments struct {
 func (r *run) meter() func(tasks int64) error {
 	r.Begin(r.phase, r.o.Duration)
 	sent, sentErr := r.Network.Bytes()
-	written, nodes, client := system.DiskBytes(r.Dir), r.server.Usage().NodeCPU(), system.OwnUsage().CPU()
+	written := system.DiskBytes(r.Dir)
+	nodes := r.server.Usage().NodeCPU()
+	client := system.OwnUsage().CPU()
 	var syncs int64
 	if r.Syncs != nil {
 		syncs = r.Syncs()
@@ -57,7 +59,8 @@ func (r *run) recordNodes(before []time.Duration, tasks float64) {
 	var sum, most float64
 	for i, now := range r.server.Usage().NodeCPU() {
 		cpu := micros(now-before[i]) / tasks
-		sum, most = sum+cpu, max(most, cpu)
+		sum += cpu
+		most = max(most, cpu)
 		if len(before) > 1 {
 			r.Figures[ServerCPU.In(fmt.Sprint("n", i+1))] = cpu
 		}

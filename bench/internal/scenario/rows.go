@@ -129,7 +129,7 @@ func (row Row) Compares() bool { return row.only == nil || slices.Contains(row.o
 
 // Short reports whether the row takes so little time that a disturbed measurement can be repeated.
 func (row Row) Short() bool {
-	return row.Compares() || slices.Contains(row.only, system.Replicas) && !row.Large
+	return row.Compares() || (slices.Contains(row.only, system.Replicas) && !row.Large)
 }
 
 // Fits reports whether a system can do the row's work.

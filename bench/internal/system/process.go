@@ -24,7 +24,8 @@ type process struct{ *harness.Process }
 func startProcess(env Env, who *user.User, environ []string, command ...string) (*process, error) {
 	command = append(append([]string(nil), env.Supervise...), command...)
 	cmd := harness.Command(context.Background(), command[0], command[1:]...)
-	cmd.Dir, cmd.Env = env.Dir, append(cmd.Env, environ...)
+	cmd.Dir = env.Dir
+	cmd.Env = append(cmd.Env, environ...)
 	if who != nil {
 		credential, err := credentialOf(who)
 		if err != nil {

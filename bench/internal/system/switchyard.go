@@ -97,7 +97,8 @@ func (s *SwitchyardServer) prepare(ctx context.Context) (err error) {
 	}
 	for _, n := range s.cluster {
 		if layout == (harness.Layout{}) { // "dev" has its console at the address for clients, and no admin address.
-			n.Args, n.Env = []string{"dev", "--listen", n.Addr}, nil
+			n.Args = []string{"dev", "--listen", n.Addr}
+			n.Env = nil
 		}
 		// Unlike in tests, the user's variables count: they are the way to measure other settings.
 		n.Under, n.Env = s.env.Supervise, append(os.Environ(), n.Env...)

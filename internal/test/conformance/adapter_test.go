@@ -58,7 +58,8 @@ type adapter struct {
 
 func (s *scene) adapter(with settings) *adapter {
 	s.Helper()
-	home, command := s.TempDir(), s.language.command()
+	home := s.TempDir()
+	command := s.language.command()
 	cmd := harness.Command(context.Background(), command[0], command[1:]...)
 	cmd.Env = slices.Concat(cmd.Env, s.language.env, []string{
 		"HOME=" + home, "XDG_RUNTIME_DIR=" + home,
@@ -79,7 +80,8 @@ func (s *scene) adapter(with settings) *adapter {
 	require.NoError(s, err)
 	// Output to what is not a file goes through a pipe. So the adapter has ended only when all children that inherited
 	// the pipe have too, and the harness cannot hide one that stays by killing it.
-	cmd.Stdout, cmd.Stderr = theirs, struct{ io.Writer }{log}
+	cmd.Stdout = theirs
+	cmd.Stderr = struct{ io.Writer }{log}
 	p, err := harness.Spawn(cmd, log.Name())
 	require.NoError(s, err)
 	s.Cleanup(func() {

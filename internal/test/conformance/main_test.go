@@ -22,7 +22,8 @@ func TestMain(m *testing.M) {
 	_ = flag.Set("test.parallel", "8") // Scenarios mostly wait. The command line overrides this.
 	failed := m.Run() != 0
 	if shared != nil {
-		if shared.Close(); failed {
+		shared.Close()
+		if failed {
 			fmt.Printf("the shared server said:\n%s\n", shared.Log())
 		}
 	}

@@ -37,7 +37,8 @@ func TestPoison_killsNoOtherTaskWhileNodesAreKilled(t *testing.T) {
 				t.Cleanup(cluster.Close)
 				require.NoError(t, cluster.Start(t.Context()))
 				l.env = append(slices.Clip(l.env), "CONFORMANCE_POOL="+pool)
-				s, kills := newScene(t, l, cluster[0]), int64(0)
+				s := newScene(t, l, cluster[0])
+				kills := int64(0)
 				// One node dies at the start, and another with every second death of a task.
 				s.poison(cluster[0].Addr+","+cluster[1].Addr+","+cluster[2].Addr, 3000, 10, func(dead int64) {
 					if dead >= 2*kills {
@@ -61,7 +62,8 @@ func (s *scene) poison(address string, total, bad int, meanwhile func(dead int64
 			OnFailure: &switchyard.FailureHandler{Kind: "mourn", LeaseTime: 5 * time.Second}}
 		if every := total / bad; i%every == every/2 {
 			how := []string{"exit", "kill", "hang"}[i/every%3]
-			if t.Kind, t.Payload = "poison", []byte(s.json(object{"how": how})); how == "hang" {
+			t.Kind, t.Payload = "poison", []byte(s.json(object{"how": how}))
+			if how == "hang" {
 				t.Timeout = time.Second
 			}
 		}
@@ -84,7 +86,8 @@ func (s *scene) poison(address string, total, bad int, meanwhile func(dead int64
 			}
 		}
 		n := s.describe().Counts
-		if meanwhile(n.Dead); n.Dead < int64(bad) || n.Ready+n.Leased+n.Delayed+n.Retrying > 0 {
+		meanwhile(n.Dead)
+		if n.Dead < int64(bad) || n.Ready+n.Leased+n.Delayed+n.Retrying > 0 {
 			return fmt.Errorf("tasks are left: %+v", n)
 		}
 		return nil

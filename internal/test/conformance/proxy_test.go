@@ -100,8 +100,11 @@ func (p *proxy) serve(w http.ResponseWriter, r *http.Request, transport *http.Tr
 	}
 	x.forward = func(w http.ResponseWriter) {
 		out := r.Clone(x.r.Context())
-		out.RequestURI, out.URL.Scheme, out.URL.Host = "", "http", p.s.server.Addr
-		out.Body, out.ContentLength = io.NopCloser(bytes.NewReader(x.body)), int64(len(x.body))
+		out.RequestURI = ""
+		out.URL.Scheme = "http"
+		out.URL.Host = p.s.server.Addr
+		out.Body = io.NopCloser(bytes.NewReader(x.body))
+		out.ContentLength = int64(len(x.body))
 		if len(x.body) == 0 {
 			out.Body = nil
 		}

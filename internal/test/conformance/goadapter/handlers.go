@@ -97,7 +97,8 @@ func handle(ctx context.Context, job *switchyard.Job, a arguments) (any, error) 
 	case "gather":
 		return switchyard.ParentResults[any](ctx, job)
 	case "poison":
-		switch self, _ := os.FindProcess(os.Getpid()); a.How {
+		self, _ := os.FindProcess(os.Getpid())
+		switch a.How {
 		case "exit":
 			os.Exit(3)
 		case "kill":

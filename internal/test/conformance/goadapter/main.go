@@ -145,7 +145,8 @@ func tasks(c command) (tasks []switchyard.Task) {
 		check(json.Unmarshal(t.Payload, payload))
 		task, err := switchyard.NewTask(t.Kind, payload)
 		check(err)
-		if task.Timeout = t.Timeout.duration(); t.OnFailure != "" {
+		task.Timeout = t.Timeout.duration()
+		if t.OnFailure != "" {
 			task.OnFailure = &switchyard.FailureHandler{Kind: t.OnFailure}
 		}
 		tasks = append(tasks, task)

@@ -113,7 +113,8 @@ func (s script) step(ctx context.Context, o operation) error {
 			return err
 		}
 	}
-	switch _, err = s.each(ctx, o.Ops); o.Fail {
+	_, err = s.each(ctx, o.Ops)
+	switch o.Fail {
 	case "ordinary":
 		return errors.New("not now")
 	case "permanent":
