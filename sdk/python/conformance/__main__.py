@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 
-from switchyard_sdk import BatchError, Handle, Prepared, ServerError, TaskFailed
+from switchyard_sdk import BatchError, Handle, InvalidEnvelope, Prepared, ServerError, TaskFailed, ValueUnavailable
 from switchyard_sdk.worker import cli
 
 from .handlers import Record, app
@@ -94,6 +94,8 @@ def main() -> None:
             reply = answer(json.loads(line))
         except ServerError as error:
             reply = refused(error)
+        except (InvalidEnvelope, ValueUnavailable) as error:
+            reply = {"reason": type(error).__name__, "error": str(error)}
         print(json.dumps(reply), flush=True)
 
 

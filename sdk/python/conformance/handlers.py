@@ -12,10 +12,17 @@ from decimal import Decimal
 from typing import Any
 
 from switchyard_sdk import App, HoldFairnessKey, HoldQueue, NotRetryable, RetryAfter, Snooze, current_job
+from switchyard_sdk.values import Encryption, Offload, ValueCodec
 
 from .script import script, script_async
 
-app = App(request_timeout=float(os.environ["CONFORMANCE_TIMEOUT"]))
+codecs: list[ValueCodec] = []
+if keys := os.environ.get("CONFORMANCE_KEYS"):
+    codecs.append(Encryption(keys, refuse_plain=bool(os.environ.get("CONFORMANCE_REFUSE_PLAIN"))))
+if store := os.environ.get("CONFORMANCE_STORE"):
+    codecs.append(Offload.directory(store))
+
+app = App(request_timeout=float(os.environ["CONFORMANCE_TIMEOUT"]), value_codecs=codecs)
 # The pool that `poison` shares with `sleep`.
 POOL: Any = os.environ.get("CONFORMANCE_POOL") or "async"
 

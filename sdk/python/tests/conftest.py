@@ -9,7 +9,7 @@ from switchyard_sdk import App
 def pytest_configure():
     # The settings of whoever runs the tests would change what they see, and could send their calls to a real server.
     for name in list(os.environ):
-        if name.startswith("SWITCHYARD_"):
+        if name.startswith("SWITCHYARD_") and name != "SWITCHYARD_TEST_S3":
             del os.environ[name]
 
 

@@ -6,7 +6,7 @@ import os
 from pathlib import Path
 
 import switchyard_sdk
-from switchyard_sdk import otel, testing, worker
+from switchyard_sdk import otel, testing, values, worker
 from switchyard_sdk.worker import cli
 
 BASELINE = Path(__file__).with_name("baseline.txt")
@@ -27,7 +27,7 @@ def names(prefix, thing):
 
 
 def surface():
-    public = {name: getattr(module, name) for module in (switchyard_sdk, worker) for name in module.__all__}
+    public = {name: getattr(module, name) for module in (switchyard_sdk, values, worker) for name in module.__all__}
     public |= {"Yard": testing.Yard, "Attempt": testing.Attempt, "instrument": otel.instrument}
     cli.add_arguments(parser := argparse.ArgumentParser())
     return {line for name, thing in public.items() for line in names(name, thing)} | set(parser._option_string_actions)

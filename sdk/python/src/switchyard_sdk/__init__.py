@@ -9,12 +9,14 @@ from ._config import Settings
 from ._outbox import first_time, first_time_async
 from ._wire import Progress, Sent, TaskInfo
 from .app import App, Resource
+from .batching import BatchItem
 from .errors import (
     BatchError,
     Cancelled,
     HoldFairnessKey,
     HoldQueue,
     InvalidArguments,
+    InvalidEnvelope,
     InvalidStep,
     NotRetryable,
     ResultUnavailable,
@@ -27,6 +29,7 @@ from .errors import (
     SwitchyardError,
     TaskFailed,
     Unavailable,
+    ValueUnavailable,
 )
 from .failed import FailedTask
 from .handle import Handle
@@ -53,12 +56,14 @@ __all__ = [
     "App",
     "AttemptOutcome",
     "BatchError",
+    "BatchItem",
     "Cancelled",
     "FailedTask",
     "Handle",
     "HoldFairnessKey",
     "HoldQueue",
     "InvalidArguments",
+    "InvalidEnvelope",
     "InvalidStep",
     "Job",
     "LogLine",
@@ -89,6 +94,7 @@ __all__ = [
     "TaskInfo",
     "Unavailable",
     "Unique",
+    "ValueUnavailable",
     "Wait",
     "current_job",
     "first_time",

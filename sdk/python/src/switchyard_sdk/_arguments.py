@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from . import _strict, _wire
+from . import _envelope, _strict, _wire
+from ._batch_signature import BatchSignature
 from ._codec import Mismatch
 from .errors import InvalidArguments, NotRetryable, Snooze
 
@@ -33,9 +34,18 @@ def arguments(task: Task[..., Any], leased: _wire.Leased) -> dict[str, Any]:
             raise Snooze(random.uniform(0.1, 1))
         _strict.advise(f"{problem}. They run each other's tasks")
     try:
-        named: dict[str, Any] = task.signature.codecs[0].decode(payload)
+        named = task.signature.decode(payload)
     except Mismatch as error:
-        raise NotRetryable(f"{task.kind}: {error}", type="InvalidPayload") from None
+        if _lacks_codecs(task, leased):
+            unavailable = _envelope.unreadable(f"the payload of {task.kind} {_envelope.NO_CODECS}")
+            unavailable._before_handler = True
+            raise unavailable from None
+        if _wire.FAILURE_HEADER in leased.headers and not task.signature._names:
+            return {}  # The payload of a batch handler need not be an object.
+        raise NotRetryable(f"{task.kind}: {error.text(app._codecs)}", type="InvalidPayload") from None
+    if isinstance(task.signature, BatchSignature):
+        _lacks_codecs(task, leased)
+        return named
     # A failure handler takes only what it needs.
     if len(sent := _fields(payload) or {}) > len(named) and _wire.FAILURE_HEADER not in leased.headers:
         problem = f"{task.kind} has no parameter {min(sent.keys() - named.keys())[:100]!r} in this worker"
@@ -43,3 +53,8 @@ def arguments(task: Task[..., Any], leased: _wire.Leased) -> dict[str, Any]:
             raise InvalidArguments(problem)  # A newer worker may get the retry.
         _strict.advise(f"{problem}, and runs without that argument")
     return named
+
+
+def _lacks_codecs(task: Task[..., Any], leased: _wire.Leased) -> bool:
+    """Warn of an envelope that the app cannot open, and report whether there is one."""
+    return not task.app._codecs and _envelope.warn_if_encoded(leased, f"the payload of {task.kind}")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import collections
 import inspect
 import os
+import re
 from collections.abc import Callable, Iterable, Mapping
 from datetime import time
 from typing import Any, NotRequired
@@ -15,10 +16,20 @@ from . import _annotations, _changes, _strict, _values
 
 # Outside strict mode, so many values of a codec are searched for something to warn of.
 _SEARCHED = 100
+# The messages of msgspec that name only types and declared fields.
+_QUOTES_NO_DATA = re.compile(r"(Expected `[^`]+`, got `\w+`|Object missing required field `[^`]+`)( - at `[^`]+`)?")
 
 
 class Mismatch(Exception):
     """A value does not fit its type. The message names the field."""
+
+    def __init__(self, message: str, redacted: str = "") -> None:
+        super().__init__(message)
+        self._redacted = redacted or "a value does not fit its type; with value codecs, the details are withheld"
+
+    def text(self, redact: object) -> str:
+        """Errors are stored readable, so an app with codecs needs a text that quotes no values and no keys."""
+        return self._redacted if redact else str(self)
 
 
 class Codec:
@@ -50,7 +61,7 @@ class Codec:
             received = self._load(data)
         except Exception as error:  # A validator can raise anything.
             plain = msgspec.json.decode(data)
-            raise Mismatch(_values.loss(value, plain, "$", "numbers") or _describe(error)) from None
+            raise Mismatch(_values.loss(value, plain, "$", "numbers") or _describe(error), _redact(error)) from None
         if received != value:
             if (moved := _values.with_whole_offsets(value)) is not value:
                 return self.encode(moved)
@@ -86,10 +97,11 @@ class Codec:
             return self._load(data)
         except (ValueError, RecursionError, msgspec.DecodeError) as error:
             problem = _describe(error)
+            redacted = _redact(error)
         try:
             return self._load(dump(_annotations.adapt(msgspec.json.decode(data), self._annotation)))
         except (ValueError, RecursionError, msgspec.DecodeError):
-            raise Mismatch(problem) from None
+            raise Mismatch(problem, redacted) from None
 
     def _unwritable(self, value: object, path: str, depth: int) -> str:
         """Return the path of the part that cannot be written."""
@@ -128,11 +140,19 @@ class Signature:
             try:
                 self._signature.bind(*args, **kwargs)
             except TypeError as error:
-                raise Mismatch(str(error)) from None
+                raise Mismatch(str(error), str(error)) from None
         for name in self._iterables:
             if isinstance(named.get(name), Iterable) and not isinstance(named[name], str | bytes):
                 named[name] = list(named[name])
         return named
+
+    def decode(self, payload: bytes | msgspec.Raw) -> dict[str, Any]:
+        named: dict[str, Any] = self.codecs[0].decode(payload)
+        return named
+
+    def always_sent(self) -> set[str]:
+        """Return the arguments that a failure handler can rely on."""
+        return self.required
 
     @property
     def codecs(self) -> tuple[Codec, Codec]:
@@ -186,3 +206,9 @@ def _describe(error: Exception) -> str:
     if errors := getattr(error, "errors", None):  # The text of pydantic would quote the values.
         return "; ".join(f"{e['msg']} - at `{'.'.join(['$', *map(str, e['loc'])])}`" for e in errors()[:5])
     return str(error)
+
+
+def _redact(error: Exception) -> str:
+    if errors := getattr(error, "errors", None):
+        return "pydantic reports " + ", ".join(e["type"] for e in errors()[:5])
+    return str(error) if _QUOTES_NO_DATA.fullmatch(str(error)) else ""

@@ -12,6 +12,7 @@ from .errors import NotRetryable, Suspended
 from .job import Job, current
 
 if TYPE_CHECKING:
+    from .app import App
     from .task import Prepared, Task
 
 _MAX_RUNS = 1000
@@ -31,6 +32,12 @@ class NoWorker:
 
     def waiting(self, job: Job, handles: object) -> contextlib.AbstractContextManager[None]:
         return contextlib.nullcontext()
+
+
+def new_job(app: App, kind: str, queue: str, id: str) -> Job:
+    now = datetime.now(UTC)
+    leased = _wire.Leased(id=id, kind=kind, lease_token="", lease_deadline=now, added_at=now, max_attempts=1)
+    return Job(app, NoWorker(), queue, leased)
 
 
 def runs(task: Task[..., Any], id: str) -> Iterator[tuple[Job, Prepared[Any] | None]]:

@@ -29,6 +29,7 @@ from .worker import hooks, reports
 from .worker.context import snapshot
 from .worker.demand import lanes_of
 from .worker.execute import execute, execute_async
+from .worker.execute_batch import execute_batch, execute_batch_async
 from .worker.messages import Kind, Outcome, Verdict
 
 if TYPE_CHECKING:
@@ -70,6 +71,8 @@ class _Run(StepHost, _task_log.LogHost):
         self.log_level = logging.INFO if drain.task_logs else None
         self.tail = _task_log.Tail(leased.lease_token)
         self.has_recorded = False
+        self.others: list[_Run] = []
+        """The rest of the batch that it is the first of."""
 
     def stopping(self) -> bool:
         return self.drain.restart_after_steps
@@ -104,14 +107,28 @@ class _Run(StepHost, _task_log.LogHost):
     def context(self) -> contextvars.Context:
         return _origin.context.copy().run(snapshot)() if self.task.app.strict else contextvars.copy_context()
 
-    def call(self) -> Outcome:
-        self.deadline = time.monotonic() + self.timeout
-        return self._timed(execute(self.task, self.attempt.job, _RESULT_BYTES))
+    def call(self) -> list[Outcome]:
+        """Return its own outcome, and those of the others."""
+        jobs = self._start()
+        if self.task._batching:
+            return self._all_timed(execute_batch(self.task, jobs, _RESULT_BYTES, snapshot()))
+        return [self._timed(execute(self.task, jobs[0], _RESULT_BYTES))]
 
-    async def call_async(self) -> Outcome:
-        self.deadline = time.monotonic() + self.timeout
-        async with asyncio.timeout(self.timeout if self.task.app.strict and self.timeout < math.inf else None):
-            return self._timed(await execute_async(self.task, self.attempt.job, _RESULT_BYTES))
+    async def call_async(self) -> list[Outcome]:
+        jobs = self._start()
+        timeout = max(run.timeout for run in (self, *self.others))
+        async with asyncio.timeout(timeout if self.task.app.strict and timeout < math.inf else None):
+            if self.task._batching:
+                return self._all_timed(await execute_batch_async(self.task, jobs, _RESULT_BYTES, snapshot()))
+            return [self._timed(await execute_async(self.task, jobs[0], _RESULT_BYTES))]
+
+    def _start(self) -> list[Job]:
+        for run in self, *self.others:
+            run.deadline = time.monotonic() + run.timeout
+        return [run.attempt.job for run in (self, *self.others)]
+
+    def _all_timed(self, outcomes: list[Outcome]) -> list[Outcome]:
+        return [run._timed(outcome) for run, outcome in zip((self, *self.others), outcomes, strict=True)]
 
     def _timed(self, outcome: Outcome) -> Outcome:
         if time.monotonic() < self.deadline:
@@ -163,8 +180,8 @@ class Drain:
                     elif not resource.is_open and run.task.is_async:
                         runner.run(resource.open_async(loop_stack))
                 context = run.context()
-                outcome = context.run(_await, runner, run) if run.task.is_async else context.run(run.call)
-                self._report(run, outcome)
+                outcomes = context.run(_await, runner, run) if run.task.is_async else context.run(run.call)
+                self._report_all(run, outcomes)
 
     async def run_async(self) -> None:
         async with contextlib.AsyncExitStack() as stack:
@@ -176,7 +193,7 @@ class Drain:
                     elif not resource.is_open:
                         resource.open(stack.enter_context(contextlib.ExitStack()))
                 work = run.call_async() if run.task.is_async else asyncio.to_thread(run.call)
-                self._report(run, await asyncio.create_task(work, context=run.context()))
+                self._report_all(run, await asyncio.create_task(work, context=run.context()))
 
     def checked(self, allow_dead: bool) -> list[Attempt]:
         """Return the attempts, unless a task has died since the last drain, even without one."""
@@ -224,6 +241,7 @@ class Drain:
                     del self._runs[leased.id]
                 run = _Run(self, task, queue, leased)
                 self._attempts.append(run.attempt)
+                self._fill_batch(run, queue)
                 yield run
             if len(self._attempts) > before:
                 settled, looked, limited = False, False, 0
@@ -255,16 +273,31 @@ class Drain:
 
     def _poll(self, tasks: dict[str, Task[..., Any]], queues: list[QueueInfo]) -> Iterator[tuple[str, _wire.Leased]]:
         """Yield a task of each queue that has one."""
-        transport = self._transport
         # One pool stands for all, since every handler runs here.
         for lane in lanes_of(
             "thread", [Kind(kind, "", "thread", None) for kind in tasks], {q.name: 1.0 for q in queues}
         ):
-            poll = {"identity": "drain", "wait": "0s", "leaseTime": "3600s", "kinds": lane.kinds, "onlyKinds": True}
-            if self._parallel:
-                poll["journalVersion"] = _features.JOURNAL_VERSION
-            polled: _wire.Polled = transport.json("POST", transport.path(lane.queue, "/tasks:poll"), poll, _wire.Polled)
-            yield from ((lane.queue, leased) for leased in polled.tasks)
+            yield from ((lane.queue, leased) for leased in self._lease(lane.queue, lane.kinds, 1))
+
+    def _fill_batch(self, first: _Run, queue: str) -> None:
+        """Add the tasks that are ready now."""
+        task = first.task
+        room = task._batching.size - 1 if task._batching else 0
+        while len(first.others) < room:
+            more = self._lease(queue, [task.kind], room - len(first.others))
+            if not more:
+                break
+            first.others += [_Run(self, task, queue, leased) for leased in more]
+        self._attempts += [run.attempt for run in first.others]
+
+    def _lease(self, queue: str, kinds: list[str], count: int) -> list[_wire.Leased]:
+        transport = self._transport
+        poll = {"identity": "drain", "wait": "0s", "leaseTime": "3600s", "kinds": kinds, "onlyKinds": True}
+        poll["maxTasks"] = count
+        if self._parallel:
+            poll["journalVersion"] = _features.JOURNAL_VERSION
+        polled: _wire.Polled = transport.json("POST", transport.path(queue, "/tasks:poll"), poll, _wire.Polled)
+        return polled.tasks
 
     def _next_wait(self, tasks: dict[str, Task[..., Any]], queues: list[QueueInfo], waited: float) -> float:
         """Return for how long no task can start, in seconds."""
@@ -310,6 +343,10 @@ class Drain:
             return self._time_out_waits
         return step["type"] in (SLEEP, RUN) or (self._time_out_waits and end - start < _NO_TIMEOUT)
 
+    def _report_all(self, first: _Run, outcomes: list[Outcome]) -> None:
+        for run, outcome in zip((first, *first.others), outcomes, strict=True):
+            self._report(run, outcome)
+
     def _report(self, run: _Run, outcome: Outcome) -> None:
         attempt, job = run.attempt, run.attempt.job
         last = outcome.verdict == "failed" and job.attempt == job.max_attempts
@@ -337,8 +374,8 @@ class Drain:
         contextvars.copy_context().run(hooks.call, job, *hooks.stored(job._task, outcome, answer))
 
 
-def _await(runner: asyncio.Runner, run: _Run) -> Outcome:
-    def call() -> Outcome:
+def _await(runner: asyncio.Runner, run: _Run) -> list[Outcome]:
+    def call() -> list[Outcome]:
         return runner.run(run.call_async(), context=contextvars.copy_context())
 
     db = sys.modules.get("django.db")

@@ -6,6 +6,8 @@ import re
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
+from msgspec import Raw
+
 from . import _sql, _strict, _wire
 from ._adds import fitting
 from .errors import InvalidArguments
@@ -40,32 +42,36 @@ def is_marked(id: str) -> bool:
     return id[19:26] == _MARK and re.fullmatch(r"[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-.{7}[0-9a-f]{10}", id) is not None
 
 
-def values(prepared: Prepared[Any]) -> dict[str, str]:
+def values(prepared: Prepared[Any], stored: Raw | None = None) -> dict[str, str]:
     """Return the parameters of ADD."""
     task = prepared.task
     options = prepared._spec() | {"id": prepared.handle.id, "namespace": task.app.client.transport.settings.namespace}
     del options["kind"], options["json"]
-    payload = prepared.payload.decode()
+    payload = bytes(stored or prepared._stored()).decode()
     return {"queue": task.queue, "kind": task.kind, "payload": payload, "options": _wire.encode(options).decode()}
 
 
 def add_many(tasks: list[Prepared[Any]]) -> None:
     """Add tasks that have the same transaction, in their order."""
-    for chunk, parameters in _chunks(tasks):
-        _added(chunk, _sql.scalar(chunk[0].task.transaction, _ADD_MANY, parameters))
-
-
-async def add_many_async(tasks: list[Prepared[Any]]) -> None:
-    for chunk, parameters in _chunks(tasks):
-        _added(chunk, await _sql.scalar_async(chunk[0].task.transaction, _ADD_MANY, parameters))
-
-
-def _chunks(tasks: list[Prepared[Any]]) -> Iterator[tuple[list[Prepared[Any]], dict[str, str]]]:
-    """Yield the tasks and the parameters of each query, which has the limits of a request to the server."""
     rows = []
     for prepared in tasks:
         with prepared._middleware():
             rows.append(_wire.encode(values(prepared)))
+    for chunk, parameters in _chunks(tasks, rows):
+        _added(chunk, _sql.scalar(chunk[0].task.transaction, _ADD_MANY, parameters))
+
+
+async def add_many_async(tasks: list[Prepared[Any]]) -> None:
+    rows = []
+    for prepared in tasks:
+        with prepared._middleware():
+            rows.append(_wire.encode(values(prepared, await prepared._stored_async())))
+    for chunk, parameters in _chunks(tasks, rows):
+        _added(chunk, await _sql.scalar_async(chunk[0].task.transaction, _ADD_MANY, parameters))
+
+
+def _chunks(tasks: list[Prepared[Any]], rows: list[bytes]) -> Iterator[tuple[list[Prepared[Any]], dict[str, str]]]:
+    """Yield the tasks and the parameters of each query, which has the limits of a request to the server."""
     start = 0
     while start < len(rows):
         end = start + fitting(rows[i] for i in range(start, len(rows)))

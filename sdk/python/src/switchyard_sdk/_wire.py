@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 from typing import Any
@@ -61,6 +62,37 @@ class Value(Message):
         if self.json:
             return msgspec.json.decode(self.json)
         return self.text if self.text is not None else self.payload
+
+    def _is_present(self) -> bool:
+        return bool(self.json or self.text or self.payload)
+
+    def _assign(self, other: Value) -> None:
+        self.json = other.json
+        self.text = other.text
+        self.payload = other.payload
+
+
+class Unreadable(Value):
+    """Stands for a value that the app's codecs cannot decode. Reading it raises their error."""
+
+    error: Any = None
+
+    @classmethod
+    def because(cls, error: Exception) -> Unreadable:
+        # Only copies are kept and raised. A traceback would make a cycle, and messages are hidden from the collector.
+        return cls(error=copy.copy(error))
+
+    def data(self) -> bytes | Raw:
+        raise copy.copy(self.error)
+
+    def decode(self) -> Any:
+        return self.data()
+
+
+def plain_or_error(value: Value | None) -> tuple[Any, str]:
+    if isinstance(value, Unreadable):
+        return None, str(value.error)
+    return value.decode() if value else None, ""
 
 
 class Ref(Message):
@@ -190,6 +222,8 @@ class TaskInfo(Value, kw_only=True):
     ended_at: datetime | None = None
     earlier: EarlierAttempts | None = None
     """What came before a redrive or a step, where `attempts` begins anew. Only `Handle.info` sets it."""
+    value_error: str = ""
+    """Why the app's codecs cannot decode the arguments or the result. `decode()` of that value then raises."""
 
     def __post_init__(self) -> None:
         self.state = self.state.removeprefix("TASK_STATE_").lower()
@@ -197,9 +231,23 @@ class TaskInfo(Value, kw_only=True):
 
     def __iter__(self) -> Iterator[tuple[str, Any]]:
         """Let `dict(info)` return plain values. FastAPI relies on that."""
-        fields = msgspec.structs.asdict(self).items()
-        yield from ((name, _plain(value)) for name, value in fields if name not in Value.__struct_fields__)
-        yield "args", msgspec.to_builtins(self.decode())
+        for name, value in msgspec.structs.asdict(self).items():
+            if name not in Value.__struct_fields__ and not isinstance(value, Unreadable):
+                yield name, _plain(value)
+        if not isinstance(self, UnreadableTask):
+            yield "args", msgspec.to_builtins(self.decode())
+
+
+class UnreadableTask(TaskInfo, kw_only=True):
+    """A task whose arguments cannot be decoded."""
+
+    unreadable: Unreadable
+
+    def data(self) -> bytes | Raw:
+        return self.unreadable.data()
+
+    def decode(self) -> Any:
+        return self.unreadable.decode()
 
 
 def _plain(value: Any) -> Any:

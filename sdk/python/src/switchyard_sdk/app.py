@@ -13,16 +13,20 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Protocol, TypeVar, Unpack, overload
 from uuid import UUID
 
-from . import _find, _outbox, _strict, _threads, _wire, schedules
+from . import _find, _outbox, _strict, _threads, _wire, batching, schedules
 from ._client import Client
 from ._config import Settings
+from .batching import BatchItem
 from .errors import BatchError, InvalidArguments, ServerError
 from .handle import Handle, until, waiting
 from .job import Job
-from .options import Options
+from .options import Duration, Options
 from .outcome import AttemptOutcome
 from .queues import Queues
 from .task import Pool, Prepared, Task
+
+if TYPE_CHECKING:
+    from .values._chain import Chain, ValueCodec
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -47,6 +51,10 @@ class Decorator(Protocol):
     def __call__(self, fn: Callable[P, Coroutine[Any, Any, R]], /) -> AsyncTask[P, R]: ...
     @overload
     def __call__(self, fn: Callable[P, R], /) -> Task[P, R]: ...
+
+
+class BatchDecorator(Protocol):
+    def __call__(self, fn: Callable[[Sequence[BatchItem[T]]], object], /) -> Task[[T], Any]: ...
 
 
 class Resource(Generic[T]):
@@ -85,6 +93,7 @@ class App:
     `name` owns the schedules, so that those which you remove from the code are deleted. Settings that are left out
     come from the environment; see `Settings`. `token` is called for each request instead of using `api_key`.
     `strict` corrects or refuses what otherwise gets only a warning; the default is SWITCHYARD_STRICT.
+    `value_codecs` encrypt or offload the values that the server stores; see `switchyard_sdk.values`.
     """
 
     def __init__(
@@ -102,6 +111,7 @@ class App:
         request_timeout: float = 10,
         follow_hints: bool = True,
         strict: bool | None = None,
+        value_codecs: Sequence[ValueCodec] = (),
     ) -> None:
         if ":" in name:
             raise InvalidArguments("the first argument of App is its name; pass the server as address=...")
@@ -119,6 +129,13 @@ class App:
             follow_hints=bool(follow_hints),
         )
         self.token = token
+        self._codecs: Chain | None = None
+        if value_codecs:
+            from .values import _chain  # A program without codecs need not import it.
+
+            self._codecs = _chain.Chain(value_codecs)
+        self._batch_scope: Callable[[Job], AbstractContextManager[object]] | None = None
+        """A framework's setup, once in each thread that works on a batch. It gets the first job."""
         self.tasks: dict[str, Task[..., Any]] = {}
         """The tasks that a worker of this app runs, by kind."""
         self._adopted: dict[str, list[str]] = {}
@@ -185,15 +202,46 @@ class App:
             task: Task[..., Any] = (AsyncTask if is_async else Task)(
                 self, fn, kind or fn.__name__, pool or ("process" if at_most_once else usual), options
             )
-            if other := self.tasks.get(task.kind):
-                where = f"{other.fn.__module__}.{other.fn.__qualname__}"
-                raise InvalidArguments(f"the kind {task.kind!r} is taken by {where}; give one of them another `kind`")
-            self.tasks[task.kind], task.at_most_once = task, bool(at_most_once)
-            if self.name and not kind:
-                task._belong_to(self.name)
-            return task
+            task.at_most_once = bool(at_most_once)
+            return self._register(task, shared=bool(kind))
 
         return decorate if fn is None else decorate(fn)
+
+    @overload
+    def batch_task(self, fn: Callable[[Sequence[BatchItem[T]]], object], /) -> Task[[T], Any]: ...
+    @overload
+    def batch_task(
+        self, /, *, kind: str = "", size: int = 100, wait: Duration = 0.1, **options: Unpack[Options]
+    ) -> BatchDecorator: ...
+    def batch_task(
+        self, fn: Any = None, /, *, kind: str = "", size: int = 100, wait: Duration = 0.1, **options: Unpack[Options]
+    ) -> Any:
+        """Declare a task whose function gets up to `size` tasks in one call, as a tuple of `BatchItem`.
+
+        `add` takes the payload of one task, which waits for up to `wait` seconds for its batch to fill. The function
+        returns None if all have succeeded, a list with a result or an exception for each item, or a dict by item, in
+        which a missing item has succeeded. If it raises, all fail.
+        """
+        for name in options.keys() & {"at_most_once", "pool"}:
+            raise InvalidArguments(f"a batch handler cannot have `{name}`")
+        if "batch_size" in options:
+            raise InvalidArguments("`batch_size` is for the final task of a batch of dependencies; use `size`")
+
+        def decorate(fn: Callable[..., Any]) -> Task[..., Any]:
+            batch = batching.declare(fn, size, wait)
+            pool: Pool = "async" if inspect.iscoroutinefunction(fn) else "thread"
+            return self._register(Task(self, fn, kind or fn.__name__, pool, options, batch), shared=bool(kind))
+
+        return decorate if fn is None else decorate(fn)
+
+    def _register(self, task: Task[..., Any], shared: bool) -> Task[..., Any]:
+        if other := self.tasks.get(task.kind):
+            where = f"{other.fn.__module__}.{other.fn.__qualname__}"
+            raise InvalidArguments(f"the kind {task.kind!r} is taken by {where}; give one of them another `kind`")
+        self.tasks[task.kind] = task
+        if self.name and not shared:
+            task._belong_to(self.name)
+        return task
 
     def remote(self, *, kind: str = "", **options: Unpack[Options]) -> Callable[[Callable[P, R]], Task[P, R]]:
         """Declare the signature of a task that another program runs."""
@@ -209,6 +257,8 @@ class App:
         """Declare a schedule. Workers store it when they start, and from then on the server adds its tasks."""
         if not isinstance(task, Prepared):
             raise InvalidArguments(f"schedule {name!r} needs a task with its arguments: task.prepare(...)")
+        if task.task.app._codecs and not self._codecs:
+            raise InvalidArguments(f"schedule {name!r}: the App of its task has value_codecs, so this one needs them")
         schedule = schedules.declare(name, task, times)
         if any((s.queue, s.name) == (schedule.queue, name) for s in self.schedules):
             raise InvalidArguments(f"queue {schedule.queue!r} has two schedules named {name!r}")
@@ -306,7 +356,7 @@ class App:
             some = [handle for handle in handles if handle.queue == queue]
             with waiting(some):
                 found = self.client.awaits(queue, False).wait([h._awaited() for h in some], end)
-            items |= zip(map(id, some), found, strict=True)
+            items |= {id(handle): handle._decoded(item) for handle, item in zip(some, found, strict=True)}
         return [handle._value(items[id(handle)]) for handle in handles]
 
     def _add_now(self, tasks: list[Prepared[R]], among: Sequence[Prepared[R]] = ()) -> None:
@@ -331,7 +381,7 @@ def _prepared(tasks: Iterable[Prepared[R]]) -> list[Prepared[R]]:
     tasks = list(tasks)
     for task in tasks:
         if not isinstance(task, Prepared):
-            raise InvalidArguments(f"expected what task.prepare(...) returns, not {task!r}")
+            raise InvalidArguments(f"expected what task.prepare(...) returns, not {type(task).__name__}")
     return tasks
 
 

@@ -97,6 +97,25 @@ class NotRetryable(Exception):
         self.details = details
 
 
+class ValueUnavailable(SwitchyardError):
+    """A value cannot be encoded or decoded now: a key or a codec is missing, or a store has failed."""
+
+    # They decide whether a worker may release a task that is in its last attempt.
+    _reading = False
+    _before_handler = False
+
+
+class InvalidEnvelope(SwitchyardError, NotRetryable):
+    """A stored value is damaged or forged, or lacks a required codec. No retry can help."""
+
+    def __init__(self, message: str = "") -> None:
+        super().__init__(message, type="InvalidEnvelope")
+
+
+class _ValueTooLarge(InvalidArguments):
+    """A value is too large even to be offloaded."""
+
+
 class StepFailed(SwitchyardError, NotRetryable):
     """A step has failed for good. Unless the handler catches this, its task is dead.
 

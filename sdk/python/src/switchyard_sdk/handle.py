@@ -13,7 +13,7 @@ from urllib.parse import quote
 
 import msgspec
 
-from . import _changes, _outbox, _threads, _values, _wire, history
+from . import _changes, _envelope, _outbox, _threads, _values, _views, _wire, history
 from ._awaits import Awaited
 from ._codec import Codec, Mismatch, dump
 from .errors import InvalidArguments, ResultUnavailable, ServerError, TaskFailed
@@ -62,7 +62,7 @@ class Handle(Generic[R]):
         """
         with waiting([self]):
             [item] = self._app.client.awaits(self.queue, False).wait([self._awaited()], until(timeout))
-        return self._value(item)
+        return self._value(self._decoded(item))
 
     async def result_async(self, timeout: float | timedelta | None = None) -> R:
         """The asynchronous form of `result`."""
@@ -72,7 +72,7 @@ class Handle(Generic[R]):
     async def _result_async(self, timeout: float | timedelta | None) -> R:
         awaits = self._app.client.awaits(self.queue, False)
         if timeout is None:
-            return self._value(await awaits.wait_async(self._awaited()))
+            return await self._value_async(await awaits.wait_async(self._awaited()))
         import asyncio
 
         try:
@@ -80,7 +80,7 @@ class Handle(Generic[R]):
                 item = await awaits.wait_async(self._awaited())
         except TimeoutError:  # One more look tells why, and finds a result that was there all along.
             [item] = await _threads.call(lambda: awaits.wait([self._awaited()], 0))
-        return self._value(item)
+        return await self._value_async(item)
 
     def progress(self) -> Iterator[_wire.Progress]:
         """Yield the task's progress until it has ended. Reports that follow each other closely may be skipped."""
@@ -107,7 +107,7 @@ class Handle(Generic[R]):
     def info(self) -> _wire.TaskInfo:
         """Return the task's state, progress and attempts, without waiting."""
         got: _Got = self._app.client.transport.json("GET", self._path(f"?key={quote(self.key)}"), into=_Got)
-        return got.task
+        return _views.task(self._app._codecs, got.task)
 
     async def info_async(self) -> _wire.TaskInfo:
         """The asynchronous form of `info`."""
@@ -136,7 +136,11 @@ class Handle(Generic[R]):
 
     def signal(self, name: str, value: object = None) -> None:
         """Send the task a value, which is kept until it asks for it. Each name holds one; repeating it is harmless."""
-        self._post(":signal", name=name, value=_encode("signal", name, value))
+        codecs = self._app._codecs
+        stored = _encode("signal", name, value, redact=bool(codecs))
+        if codecs:
+            stored.json = codecs.encode_signal(self.id, name, stored.json)
+        self._post(":signal", name=name, value=stored)
 
     async def signal_async(self, name: str, value: object = None) -> None:
         """The asynchronous form of `signal`."""
@@ -148,7 +152,11 @@ class Handle(Generic[R]):
         Sending a name and an `id` again has no effect.
         """
         message_id = os.urandom(16).hex() if id in (None, "") else str(id)
-        sent = self._post(":send", name=name, value=_encode("message", name, value), messageId=message_id)
+        codecs = self._app._codecs
+        stored = _encode("message", name, value, redact=bool(codecs))
+        if codecs:
+            stored.json = codecs.encode(stored.json)
+        sent = self._post(":send", name=name, value=stored, messageId=message_id)
         return msgspec.convert(sent, _wire.Sent)
 
     async def send_async(self, name: str, value: object = None, *, id: str | int | UUID | None = None) -> _wire.Sent:
@@ -215,6 +223,17 @@ class Handle(Generic[R]):
     def _awaited(self, seen: _wire.Progress | None = None) -> Awaited:
         return Awaited(self.id, self.key, seen.updated_at if seen else None)
 
+    def _decoded(self, item: _wire.Item) -> _wire.Item:
+        if item.task and item.done:
+            item.task = _views.task(self._app._codecs, item.task)
+        return item
+
+    async def _value_async(self, item: _wire.Item) -> R:
+        codecs = self._app._codecs
+        if codecs and item.task and not (codecs.decodes_inline(item.task) and codecs.decodes_inline(item.task.result)):
+            return self._value(await _threads.call(lambda: self._decoded(item)))
+        return self._value(self._decoded(item))
+
     def _value(self, item: _wire.Item) -> R:
         task = item.task
         if task is None or not item.done:
@@ -233,21 +252,25 @@ class Handle(Generic[R]):
             raise ResultUnavailable(f"task {self.id} is completed, but its result has expired; raise keep_result")
         if task.result_state == "RESULT_STATE_WITHHELD":
             raise ResultUnavailable(f"task {self.id} is completed, but reading its result needs the right `payloads`")
+        if not self._app._codecs:
+            _envelope.warn_if_encoded(task.result, "a result")
         if self._codec is None:
             return cast(R, task.result.decode() if task.result else None)
         try:
             return cast(R, self._codec.decode(task.result.data() if task.result else b"null"))
         except Mismatch as error:
-            raise ResultUnavailable(f"task {self.id} is completed, but its result does not fit: {error}") from None
+            problem = error.text(self._app._codecs)
+            raise ResultUnavailable(f"task {self.id} is completed, but its result does not fit: {problem}") from None
 
 
-def _encode(what: str, name: str, value: object) -> _wire.Value:
+def _encode(what: str, name: str, value: object, redact: bool) -> _wire.Value:
     try:
         data = dump(value)
         if loss := _values.loss(value, msgspec.json.decode(data), "$", "numbers"):
             raise ValueError(loss)
     except (TypeError, ValueError, OverflowError, RecursionError, msgspec.MsgspecError) as error:
-        raise InvalidArguments(f'{what} "{name}": {error}') from None
+        problem = "its value cannot be written as JSON" if redact else error
+        raise InvalidArguments(f'{what} "{name}": {problem}') from None
     _changes.warn_of_lost_numbers(f"a {what}", value, data)
     return _wire.Value(msgspec.Raw(data))
 

@@ -43,6 +43,8 @@ class StepInfo(msgspec.Struct, frozen=True, kw_only=True):
     """Steps are numbered from 1 as they end."""
     failures: int = 0
     """How many of its own attempts have failed."""
+    value_error: str = ""
+    """Why the app's codecs cannot decode the value, which is then None."""
 
 
 class LogLine(msgspec.Struct, kw_only=True):
@@ -77,6 +79,9 @@ def steps(handle: Handle[Any]) -> Iterator[StepInfo]:
     while True:
         path = handle._path("/steps?" + urlencode({"key": handle.key, "pageToken": token}))
         page: _wire.Journal = handle._app.client.transport.json("GET", path, into=_wire.Journal)
+        if codecs := handle._app._codecs:
+            for step in page.steps:
+                step.value = codecs.decode_or_defer(step.value)
         yield from map(_info, page.steps)
         if not (token := page.next_page_token):
             return
@@ -84,11 +89,13 @@ def steps(handle: Handle[Any]) -> Iterator[StepInfo]:
 
 def _info(step: _wire.Step) -> StepInfo:
     error, child = step.error or _wire.ErrorParts(), step.task or _wire.Ref("")
+    value, value_error = _wire.plain_or_error(step.value)
     return StepInfo(
         name=step.name,
         type=step.type.removeprefix("STEP_TYPE_").lower(),
         state=step.state.removeprefix("STEP_STATE_").lower(),
-        value=step.value.decode() if step.value else None,
+        value=value,
+        value_error=value_error,
         error_type=error.type,
         error=error.message,
         signal=step.signal,

@@ -15,9 +15,9 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar, overload
 
 import msgspec
 
-from . import _changes, _parents, _threads, _wire
-from ._codec import Codec, dump
-from .errors import Cancelled, CancelReason, InvalidArguments, ServerError
+from . import _changes, _envelope, _job_values, _parents, _threads, _wire
+from ._codec import Codec, Mismatch, dump
+from .errors import Cancelled, CancelReason, InvalidArguments, NotRetryable, ServerError
 from .failed import FailedTask, failed_task
 from .handle import Handle
 
@@ -39,7 +39,8 @@ def current_job() -> Job:
     try:
         return current.get()
     except LookupError:
-        raise LookupError("no job is running: current_job() needs a worker, yard.drain(), or a strict App") from None
+        advice = "current_job() needs a worker, yard.drain(), or a strict App; in a batch handler, use item.job"
+        raise LookupError(f"no job is running: {advice}") from None
 
 
 class Host(Protocol):
@@ -61,6 +62,7 @@ class Job:
     __slots__ = (
         "__weakref__",
         "_app",
+        "_decoded",
         "_exception",
         "_headers",
         "_host",
@@ -77,6 +79,7 @@ class Job:
     def __init__(self, app: App, host: Host, queue: str, task: _wire.Leased, slot: int = 0) -> None:
         self._app, self._host, self._task, self._slot = app, host, task, slot
         self._noticed = False
+        self._decoded = False
         self._exception: BaseException | None = None
         self._headers: dict[str, str] | None = None
         self._steps: Steps | None = None
@@ -162,6 +165,9 @@ class Job:
         if self._steps is None:
             from .steps import Steps
 
+            task = self._app.tasks.get(self.kind)
+            if task and task._batching:
+                raise NotRetryable(f"{self.kind} has a batch handler, which cannot have steps", type="InvalidStep")
             with _making_steps:
                 self._steps = self._steps or Steps(self)
         return self._steps
@@ -212,14 +218,21 @@ class Job:
         saved = self._task.checkpoint
         if saved is None:
             return None
-        return saved.decode() if type is Any else Codec(type).decode(saved.data())
+        if not self._app._codecs:
+            _envelope.warn_if_encoded(saved, f"the checkpoint of {self.kind}")
+        try:
+            return saved.decode() if type is Any else Codec(type).decode(saved.data())
+        except Mismatch as error:
+            raise Mismatch(error.text(self._app._codecs)) from None
 
     def save_checkpoint(self, value: object) -> None:
         """Store a JSON value for later attempts. It is on disk when this returns."""
         data = dump(value)
         _changes.warn_of_lost_numbers(f"the checkpoint of {self.kind}", value, data)
         saved = _wire.Value(msgspec.Raw(data))
-        self._host.save_checkpoint(self, saved)
+        codecs = _job_values.codecs_of(self)
+        stored = _wire.Value(_job_values.encode(codecs, self, saved.json, self.sleep)) if codecs else saved
+        self._host.save_checkpoint(self, stored)
         self._task.checkpoint = saved
 
     async def save_checkpoint_async(self, value: object) -> None:

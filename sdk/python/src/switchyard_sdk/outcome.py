@@ -23,3 +23,5 @@ class AttemptOutcome(msgspec.Struct, frozen=True, kw_only=True):
     details: Any = None
     exception: BaseException | None = None
     """What the handler has raised, unless its process has ended since."""
+    value_error: str = ""
+    """Why the app's codecs cannot decode the result, which is then None."""

@@ -8,7 +8,7 @@ from urllib.parse import quote, urlencode
 
 import msgspec
 
-from . import _strict, _wire, options
+from . import _strict, _views, _wire, options
 from .errors import ServerError
 from .handle import Handle
 from .options import Duration, Retry
@@ -207,7 +207,7 @@ class Queues:
             "includePayloads": "true",
         }
         for task in self._pages(self._app.client.transport.path(queue, "/tasks"), "tasks", query):
-            yield msgspec.json.decode(_wire.encode(task), type=_wire.TaskInfo)
+            yield _views.task(self._app._codecs, msgspec.json.decode(_wire.encode(task), type=_wire.TaskInfo))
 
     def redrive(
         self, queue: str, ids: Iterable[str] | None = None, *, to_queue: str = "", skip_handled: bool = False
@@ -223,7 +223,8 @@ class Queues:
 
     def schedules(self, queue: str = "") -> Iterator[dict[str, Any]]:
         """List the schedules of a queue, or of all."""
-        return self._pages(self._app.client.transport.root + "/schedules", "schedules", {"queue": queue})
+        listed = self._pages(self._app.client.transport.root + "/schedules", "schedules", {"queue": queue})
+        return (_views.schedule(self._app._codecs, schedule) for schedule in listed)
 
     def pause_schedule(self, queue: str, name: str) -> None:
         """Stops a schedule from adding tasks."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from collections.abc import Callable
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Literal, TypedDict
 from urllib.parse import quote
@@ -53,6 +54,13 @@ class Schedule(msgspec.Struct, frozen=True):
     queue: str
     name: str
     spec: str
+
+    def encoded(self, encode: Callable[[msgspec.Raw], msgspec.Raw]) -> Schedule:
+        """A declared schedule has a plain payload, so that importing an app needs no store."""
+        spec = msgspec.json.decode(self.spec, type=dict[str, msgspec.Raw])
+        task = msgspec.json.decode(spec["task"], type=dict[str, msgspec.Raw])
+        task["json"] = encode(task["json"])
+        return Schedule(self.queue, self.name, _wire.encode({**spec, "task": task}).decode())
 
     def put(self, transport: Transport, owner: str) -> None:
         path = transport.path(self.queue, f"/schedules/{quote(self.name, safe='')}:put")

@@ -9,11 +9,12 @@ import logging
 import os
 import time
 from collections.abc import Callable, Iterable, Iterator
-from typing import TYPE_CHECKING, Any, Generic, Literal, ParamSpec, TypeVar, Unpack
+from typing import TYPE_CHECKING, Any, Generic, Literal, ParamSpec, TypeVar, Unpack, cast
 
 import msgspec
 
-from . import _commit, _direct, _find, _origin, _outbox, _parents, _sql, _threads, _wire
+from . import _add_order, _commit, _direct, _find, _origin, _outbox, _parents, _sql, _threads, _wire, batching
+from ._batch_signature import BatchSignature
 from ._codec import Mismatch, Signature
 from .errors import InvalidArguments, Unavailable
 from .handle import Handle
@@ -61,10 +62,11 @@ class Prepared(Generic[R]):
     @property
     def args(self) -> dict[str, Any]:
         """The arguments by name, as a worker receives them."""
-        args: dict[str, Any] = self.task.signature.codecs[0].decode(self.payload)
-        return args
+        return self.task.signature.decode(self.payload)
 
     def __repr__(self) -> str:
+        if self.task.app._codecs:
+            return f"<Prepared {self.task.kind}>"
         return f"<Prepared {self.task.kind} {self.payload[:200].decode(errors='replace')}>"
 
     def add(self) -> Handle[R]:
@@ -83,7 +85,8 @@ class Prepared(Generic[R]):
         task = self.task
         if task.transaction is not None:
             with self._middleware():
-                id = await _sql.scalar_async(task.transaction, _outbox.ADD, _outbox.values(self))
+                values = _outbox.values(self, await self._stored_async())
+                id = await _sql.scalar_async(task.transaction, _outbox.ADD, values)
                 return self._added(_wire.Item(id=id))
         if task.on_commit not in (None, False):
             if not _commit.is_django(task.on_commit):
@@ -94,9 +97,10 @@ class Prepared(Generic[R]):
         adds = task.app.client.adds(task.queue, task.sticky_worker)
         try:
             if not task.app.add_middlewares:
-                return self._added(await adds.add_async(self._encode()))
+                stored = await self._stored_async() if task.app._codecs else None
+                return self._added(await adds.add_async(self._encode(stored)))
             with self._middleware():
-                return self._added(await adds.add_async(self._encode()))
+                return self._added(await adds.add_async(self._encode(await self._stored_async())))
         except Unavailable as error:
             error.task_id = self.handle.id
             raise
@@ -122,7 +126,23 @@ class Prepared(Generic[R]):
         other.handle, other.headers = self.handle, self.headers
         return other
 
+    def _stored(self) -> msgspec.Raw:
+        """Return the payload as the server gets it."""
+        codecs = self.task.app._codecs
+        return codecs.encode(self.payload) if codecs else msgspec.Raw(self.payload)
+
+    async def _stored_async(self) -> msgspec.Raw:
+        task = self.task
+        codecs = task.app._codecs
+        if codecs is None:
+            return msgspec.Raw(self.payload)
+        group = task.fields.get("key") or task.fields.get("unique", {}).get("value")
+        if group:
+            return await _add_order.encode(codecs, self.payload, (task.queue, group))
+        return await codecs.encode_async(self.payload)
+
     def _spec(self) -> dict[str, Any]:
+        """Its payload is plain. Whoever sends it applies the app's codecs."""
         task = self.task
         spec = {"kind": task.kind, "json": msgspec.Raw(self.payload), **task.fields}
         if "batch_size" in spec:
@@ -137,8 +157,10 @@ class Prepared(Generic[R]):
             spec["on_failure"] = spec["on_failure"] | {"queue": ""}
         return spec
 
-    def _encode(self) -> bytes:
+    def _encode(self, stored: msgspec.Raw | None = None) -> bytes:
         spec = self._spec()
+        if self.task.app._codecs:
+            spec["json"] = stored or self._stored()
         spec["id"] = self.handle.id
         return _wire.encode(spec)
 
@@ -156,14 +178,23 @@ class Prepared(Generic[R]):
 class Task(Generic[P, R]):
     """A function that workers run. Calling it runs it here instead."""
 
-    def __init__(self, app: App, fn: Callable[P, Any], kind: str, pool: Pool | None, options: Options) -> None:
+    def __init__(
+        self,
+        app: App,
+        fn: Callable[P, Any],
+        kind: str,
+        pool: Pool | None,
+        options: Options,
+        batch: batching.Batching | None = None,
+    ) -> None:
         self.app = app
         self.fn = fn
         self.kind = kind
         self.pool = pool
         """None for a task that another program runs."""
         self.is_async = inspect.iscoroutinefunction(fn)
-        self.signature = Signature(fn, kind, app.strict)
+        self.signature: Signature = (BatchSignature if batch else Signature)(fn, kind, app.strict)
+        self._batching = batch
         _origin.note()
         self._owner = ""
         self._adapter: Task[..., Any] | None = None
@@ -184,6 +215,10 @@ class Task(Generic[P, R]):
     def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R:
         if self.pool is None:
             raise TypeError(f"{self.kind} runs in another program; use {self.kind}.add(...)")
+        if self._batching:
+            payload = self.prepare(*args, **kwargs).args["payload"]
+            job = _direct.new_job(self.app, self.kind, self.queue, new_id())
+            return cast(R, batching.call_with_one(self.fn, batching.BatchItem(payload, job)))
         call = functools.partial(self.fn, *args, **kwargs)
         result: R = _direct.call(self, new_id(), call) if self.app.strict else call()
         return result
@@ -211,7 +246,7 @@ class Task(Generic[P, R]):
         try:
             prepared = Prepared(self, self.signature.codecs[0].encode(self.signature.bind(args, kwargs)))
         except Mismatch as error:
-            raise InvalidArguments(f"{self.kind}: {error}") from None
+            raise InvalidArguments(f"{self.kind}: {error.text(self.app._codecs)}") from None
         prepared._given = args, kwargs
         return prepared
 
@@ -272,7 +307,7 @@ class Task(Generic[P, R]):
     def _failure_handler(self, handler: object) -> dict[str, Any]:
         if not isinstance(handler, Task):
             raise InvalidArguments(f"option `on_failure`: expected a task, got {type(handler).__name__}")
-        for name in handler.signature.required - self.signature.required:
+        for name in handler.signature.required - self.signature.always_sent():
             raise InvalidArguments(f"{handler.kind} gets the arguments of {self.kind}, so `{name}` needs a default")
         for name in handler.fields.keys() - {"max_attempts", "retry", "timeout", "lease_time"}:
             raise InvalidArguments(f"{handler.kind} cannot have the option `{name}` as a failure handler")

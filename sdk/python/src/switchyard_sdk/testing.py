@@ -77,7 +77,8 @@ class Yard:
     def put_schedules(self, app: App) -> None:
         """Store the app's schedules, as a worker would, so that `advance` makes them fire."""
         for schedule in app.schedules:
-            schedule.put(app.client.transport, app.name)
+            stored = schedule.encoded(app._codecs.encode) if app._codecs else schedule
+            stored.put(app.client.transport, app.name)
 
     def advance(self, by: options.Duration) -> None:
         """Move the server's clock, and wait until it has done what is due."""

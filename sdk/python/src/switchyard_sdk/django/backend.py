@@ -13,7 +13,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.utils import timezone
 from django.utils.module_loading import autodiscover_modules
 
-from .. import _commit, _outbox, _strict, _wire
+from .. import _commit, _outbox, _strict, _views, _wire
 from ..app import App
 from ..errors import InvalidArguments, ResultUnavailable, ServerError
 from ..handle import Handle
@@ -22,10 +22,10 @@ from ..options import Duration, Retry
 from ..outcome import AttemptOutcome
 from ..task import Pool, Prepared
 from ..task import Task as SDKTask
-from . import other_backends, results, unrelayed
+from . import batching, other_backends, results, unrelayed
 from ._api import BaseTaskBackend, TaskResultDoesNotExist, base, signals, task_backends
 from .adapter import Adapter
-from .handler import finish, handler
+from .handler import finish, handler, item_payload
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -116,7 +116,8 @@ class Backend(BaseTaskBackend):
             autodiscover_modules("tasks")
             aliases = {t.transaction for t in self.app.tasks.copy().values() if isinstance(t.transaction, str)}
             # A relay may move it between the first two looks.
-            info = unrelayed.find(aliases, queue, id) or self._info(queue, id)
+            row = unrelayed.find(aliases, queue, id)
+            info = _views.task(self.app._codecs, row) if row else self._info(queue, id)
         if info is None:
             raise TaskResultDoesNotExist(result_id)
         if info.result_state == "RESULT_STATE_WITHHELD":
@@ -133,8 +134,16 @@ class Backend(BaseTaskBackend):
         )
 
     def _declare(self, task: base.Task[..., Any]) -> None:
-        declare = self.app.task(kind=task.module_path, queue=task.queue_name, **self._options(task))
+        options = self._options(task)
+        batch = batching.find(task.func)
+        if batch:
+            if options["at_most_once"] or getattr(task, "pool", None):
+                raise InvalidArguments(f"{task.module_path}: a batch handler cannot have `at_most_once` or `pool`")
+            options["pool"] = None
+        declare = self.app.task(kind=task.module_path, queue=task.queue_name, **options)
         declared = declare(handler(Backend, task))
+        if batch:
+            declared._batching = dataclasses.replace(batch, payload_of=item_payload(Backend, task))
         declared._adapter = Adapter(declared, task)
         _declared[self.alias, task.module_path] = task
 

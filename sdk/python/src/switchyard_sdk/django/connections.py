@@ -26,7 +26,11 @@ def install(app: App) -> None:
         with _caches_of_thread(), _coroutine(job) if app.tasks[job.kind].is_async else _function():
             yield
 
-    app.middlewares.insert(0, like_a_request)
+    def unless_batched(job: Job) -> contextlib.AbstractContextManager[None]:
+        return contextlib.nullcontext() if app.tasks[job.kind]._batching else like_a_request(job)
+
+    app._batch_scope = like_a_request
+    app.middlewares.insert(0, unless_batched)
     app._hooks[:] = [_refresh, *app._hooks, _refresh]
 
 

@@ -13,7 +13,7 @@ from django.apps import AppConfig, apps
 from django.conf import settings
 from django.utils.module_loading import autodiscover_modules
 
-_DECORATOR = re.compile(rb"^@(\w+(\(.*\))?\.)*task\b", re.MULTILINE)
+_DECORATOR = re.compile(rb"^@(\w+(\(.*\))?\.)*(batch_)?task\b", re.MULTILINE)
 _SKIPPED = re.compile(r"tests?(_.*)?|.*_tests?|conftest|migrations|node_modules|__main__|__pycache__")
 
 

@@ -13,7 +13,8 @@ from typing import Any
 
 from django.utils import timezone
 
-from ..errors import NotRetryable, ServerError
+from .. import _wire
+from ..errors import NotRetryable, ServerError, ValueUnavailable
 from ..job import Job, current_job
 from ..outcome import AttemptOutcome
 from . import results
@@ -29,15 +30,33 @@ _started: OrderedDict[str, datetime] = OrderedDict()
 
 def handler(sender: type, task: base.Task[..., Any]) -> Callable[..., Any]:
     def run(args: list[Any], kwargs: dict[str, Any]) -> Any:
-        job = current_job()
-        now = _started[job._task.lease_token] = timezone.now()
-        if len(_started) > _MAX_STARTED:
-            _started.popitem(last=False)
-        result = _running(task, job, args, kwargs, now)
-        signals.task_started.send(sender, task_result=result)
-        return _call(task, result)
+        return _call(task, _start(sender, task, args, kwargs))
 
     return run
+
+
+def item_payload(sender: type, task: base.Task[..., Any]) -> Callable[..., Any]:
+    """Return what starts one task of a batch."""
+
+    def start(args: list[Any], kwargs: dict[str, Any]) -> Any:
+        return _start(sender, task, args, kwargs).args[0]
+
+    return start
+
+
+def _start(sender: type, task: base.Task[..., Any], args: Any, kwargs: Any) -> base.TaskResult[Any]:
+    job = current_job()
+    now = timezone.now()
+    _started[job._task.lease_token] = now
+    if len(_started) > _MAX_STARTED:
+        _started.popitem(last=False)
+    result = _running(task, job, args, kwargs, now)
+    signals.task_started.send(sender, task_result=result)
+    try:
+        check_arguments(task, result.args, result.kwargs)
+    except TypeError as error:
+        raise NotRetryable(f"{task.module_path}: {error}", type="InvalidPayload") from None
+    return result
 
 
 def finish(sender: type, task: base.Task[..., Any], job: Job, outcome: AttemptOutcome) -> None:
@@ -47,6 +66,9 @@ def finish(sender: type, task: base.Task[..., Any], job: Job, outcome: AttemptOu
         return
     result = _running(task, job, *results.arguments(job._task), start or _stored_start(job))
     results.update(result, status=Status.SUCCESSFUL, finished_at=timezone.now(), _return_value=outcome.result)
+    if outcome.value_error:
+        unreadable = _wire.Unreadable.because(ValueUnavailable(outcome.value_error))
+        results.update(result, _return_value=results.plain(unreadable))
     if outcome.state == "completed":
         signals.task_finished.send_robust(sender, task_result=result)
         return
@@ -85,12 +107,9 @@ def _running(
 
 def _call(task: base.Task[..., Any], result: base.TaskResult[Any]) -> Any:
     context = [base.TaskContext(task_result=result)] if task.takes_context else []
-    try:
-        check_arguments(task, result.args, result.kwargs)
-    except TypeError as error:
-        raise NotRetryable(f"{task.module_path}: {error}", type="InvalidPayload") from None
     value = task.call(*context, *result.args, **result.kwargs)
     try:
         return normalize_json(value)
     except (TypeError, ValueError) as error:
-        raise NotRetryable(f"the result of {task.module_path}: {error}", type="InvalidResult") from None
+        problem = "it is not plain JSON" if current_job()._app._codecs else error
+        raise NotRetryable(f"the result of {task.module_path}: {problem}", type="InvalidResult") from None

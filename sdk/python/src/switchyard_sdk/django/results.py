@@ -9,6 +9,7 @@ from typing import Any
 
 from django.conf import settings
 from django.utils import timezone
+from django.utils.functional import SimpleLazyObject
 
 from .. import _wire
 from ._api import base
@@ -67,8 +68,19 @@ def arguments(task: _wire.Value) -> tuple[Any, Any]:
     return (payload.get("args", []), payload.get("kwargs", {})) if isinstance(payload, dict) else ([], {})
 
 
+def plain(value: _wire.Value) -> Any:
+    """A value that cannot be decoded raises when it is used, so that the status can still be read."""
+    if isinstance(value, _wire.Unreadable | _wire.UnreadableTask):
+        return SimpleLazyObject(value.decode)
+    return value.decode()
+
+
 def stored(task: base.Task[..., Any], info: _wire.TaskInfo) -> base.TaskResult[Any]:
-    result = new(task, info.queue, info.id, *arguments(info))
+    if isinstance(info, _wire.UnreadableTask):
+        result = new(task, info.queue, info.id, [], {})
+        update(result, args=plain(info), kwargs=plain(info))
+    else:
+        result = new(task, info.queue, info.id, *arguments(info))
     attempts = info.attempts
     errors = [error(a.error_type, a.error) for a in attempts if a.error]
     if info.error_parts and info.error_parts.stack and errors:
@@ -83,6 +95,6 @@ def stored(task: base.Task[..., Any], info: _wire.TaskInfo) -> base.TaskResult[A
         errors=errors or ([error("", info.last_error)] if info.last_error else []),
         # The server lists the last ten attempts.
         worker_ids=[""] * (info.attempt - len(attempts)) + [a.worker_identity for a in attempts],
-        _return_value=info.result.decode() if info.result else None,
+        _return_value=plain(info.result) if info.result else None,
     )
     return result

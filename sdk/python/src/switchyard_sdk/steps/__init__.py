@@ -21,6 +21,7 @@ Carrying them out:
     _run        one run of a handler; _local is the same without a server
     _lone       the short path for a step with nothing beside it
     _stores     requests
+    _records    the encoding of their values
     _branches   what the handler is doing, from _tasks and _timeouts for asyncio and from _pools for threads
     _timers     control over the timers of those timeouts
     _wakeups    calls after a delay, or when an event loop has settled

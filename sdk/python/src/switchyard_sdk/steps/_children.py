@@ -25,13 +25,17 @@ class Parent(Step[R]):
         self._digests: list[str] = []
 
     async def perform(self, blocking: bool) -> _wire.Record:
-        pairs = zip(self.children, self.digests(), strict=True)
+        recorded = self.job.steps._run.journal.children.get(self.name, [])  # A redriven gather has some.
+        pairs = zip(self.children, self._keyed_digests(recorded), strict=True)
         return _wire.Record(children=[_wire.Child(_spec(child), child.task.queue, digest) for child, digest in pairs])
 
     def digests(self) -> list[str]:
         """Check the children, and identify them as they were before any middleware."""
         self._digests = self._digests or [_digests.digest(self._check(child)) for child in self.children]
         return self._digests
+
+    def _keyed_digests(self, entries: list[_wire.Step]) -> list[str]:
+        return _digests.keyed(self.job._app._codecs, self.digests(), [entry.digest for entry in entries])
 
     def _check(self, child: object) -> Prepared[Any]:
         if not isinstance(child, Prepared):
@@ -40,12 +44,14 @@ class Parent(Step[R]):
             raise misuse(self.name, "a child cannot have `id`, `unique`, `after`, `sticky_worker` or a batch")
         if not isinstance(child.task.transaction, str | None):  # That of Django is a default for all tasks.
             raise misuse(self.name, "a child is added with its step, so it cannot have a `transaction`")
+        if child.task.app._codecs and not self.job._app._codecs:
+            raise misuse(self.name, "the App of a child has value_codecs, so that of its parent needs them too")
         return child
 
     def _match(self, entries: list[_wire.Step]) -> list[_wire.Step]:
         if len(entries) != len(self.children):
             raise misfit(self.name, f"it had {len(entries)} children, and now has {len(self.children)}")
-        places, changed = _digests.match(self.digests(), [entry.digest for entry in entries])
+        places, changed = _digests.match(self._keyed_digests(entries), [entry.digest for entry in entries])
         if changed:
             problem = f"the kind or arguments of {changed} of its children have changed, so they go by position"
             self.job.log(f'step "{self.name}": {problem}; compute them in a step', level=logging.WARNING)
@@ -74,7 +80,7 @@ class Gather(Parent[list[Any]]):
 
     def _result(self, child: Prepared[Any], entry: _wire.Step) -> Any:
         if entry.state != FAILED:
-            return _types.decode(entry, child.task.signature.codecs[1])
+            return _types.decode(entry, child.task.signature.codecs[1], self.job._app)
         if self._return_exceptions:
             return StepFailed(self.job._app, entry)
         raise StepFailed(self.job._app, entry)

@@ -10,9 +10,13 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
+from .. import _envelope
+
 if TYPE_CHECKING:
     from ..task import Prepared
+    from ..values._chain import Chain
 
+_TAG_LENGTH = 6
 _text = json.JSONEncoder(sort_keys=True).encode
 
 
@@ -21,6 +25,25 @@ def digest(child: Prepared[Any]) -> str:
     payload = _sorted_sets(json.loads(child.payload), task.signature.by_name(*child._given))
     parts = (task.kind, payload), (task.queue, task.fields.get("key", "")), child.headers
     return ".".join(hashlib.blake2b(_text(part).encode(), digest_size=8).hexdigest() for part in parts)
+
+
+def keyed(codecs: Chain | None, digests: list[str], recorded: Sequence[str]) -> list[str]:
+    """Hide the hashes of the payloads, with the key of the recorded children, or for a new step the current one."""
+    tags = [one[:_TAG_LENGTH] for one in codecs.digests(b"key")] if codecs else []
+    if recorded:
+        tag = next((one.partition("~")[0] for one in recorded if "~" in one), None)
+    else:
+        tag = tags[0] if tags else None
+    if tag is None:
+        return digests
+    if codecs is None or tag not in tags:
+        raise _envelope.unreadable("the children of a step were recorded with a key that this App lacks")
+    hidden = []
+    for plain in digests:
+        payload_hash, _, rest = plain.partition(".")
+        by_key = codecs.digests(f"child\n{payload_hash}".encode())
+        hidden.append(f"{tag}~{by_key[tags.index(tag)]}.{rest}")
+    return hidden
 
 
 def match(digests: Sequence[str], recorded: Sequence[str]) -> tuple[list[int], int]:

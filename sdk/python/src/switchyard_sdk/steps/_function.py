@@ -15,7 +15,7 @@ import msgspec
 
 from .. import _features, _wire, options
 from .._codec import Codec, Mismatch
-from ..errors import NotRetryable, RetryAfter, Snooze, StepFailed
+from ..errors import InvalidEnvelope, NotRetryable, RetryAfter, Snooze, StepFailed, ValueUnavailable
 from ..job import Job, current, step_timed_out
 from ..worker.describe import error_parts
 from . import _failures, _types
@@ -64,7 +64,7 @@ class Function(Step[Any]):
         return record
 
     def value(self, entry: _wire.Step, journal: Journal) -> Any:
-        return _types.decode(entry, self._find_codec())
+        return _types.decode(entry, self._find_codec(), self.job._app)
 
     async def _call(self, blocking: bool) -> object:
         """Return the value, or set `cause`: a coroutine cannot raise every exception."""
@@ -78,7 +78,7 @@ class Function(Step[Any]):
             return None
 
     def _fail(self, error: Exception) -> None:
-        if isinstance(error, Snooze | MemoryError):
+        if isinstance(error, Snooze | MemoryError | ValueUnavailable | InvalidEnvelope):
             raise error
         self.cause = error
 
@@ -94,7 +94,7 @@ class Function(Step[Any]):
             return _wire.Value(msgspec.Raw(codec.encode(value)))
         except Mismatch as error:
             self.unrecorded = True
-            raise misuse(self.name, f"its value: {error}") from None
+            raise misuse(self.name, f"its value: {error.text(self.job._app._codecs)}") from None
 
 
 class FunctionWithOptions(Function):

@@ -16,6 +16,7 @@ from ..errors import StepFailed, Suspended
 from ..job import Job
 from ..task import Prepared
 from ..worker.execute import execute, execute_async
+from ..worker.execute_batch import execute_batch, execute_batch_async
 from ..worker.messages import Outcome
 from ._children import Add, Continue, Gather
 from ._journal import CHILD, COMPLETED, FAILED, RUN, Journal, misuse
@@ -111,9 +112,19 @@ async def _child(name: str, child: Prepared[Any], blocking: bool) -> _wire.Step:
 
 
 async def _execute(child: Prepared[Any], job: Job, blocking: bool) -> Outcome:
+    if child.task._batching:
+        return (await _execute_batch(child, job, blocking))[0]
     if child.task.is_async:
         work = execute_async(child.task, job, sys.maxsize)
         return asyncio.run(work) if blocking else await asyncio.create_task(work)
     if blocking:
         return contextvars.copy_context().run(execute, child.task, job, sys.maxsize)
     return await asyncio.to_thread(execute, child.task, job, sys.maxsize)
+
+
+async def _execute_batch(child: Prepared[Any], job: Job, blocking: bool) -> list[Outcome]:
+    arguments = child.task, [job], sys.maxsize, contextvars.copy_context().copy
+    if child.task.is_async:
+        work = execute_batch_async(*arguments)
+        return asyncio.run(work) if blocking else await work
+    return execute_batch(*arguments) if blocking else await asyncio.to_thread(execute_batch, *arguments)

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, Protocol
 
 from .. import _wire
-from ..errors import Cancelled, NotRetryable, Snooze, Suspended
+from ..errors import Cancelled, NotRetryable, Snooze, Suspended, ValueUnavailable
 from . import _journal as j
 from ._expiries import Expiries, Timeout
 from ._markers import Markers
@@ -205,7 +205,7 @@ class Scheduler:
             if record.unrecorded:
                 continue
             if isinstance(answer, BaseException):
-                if record.value and isinstance(answer, NotRetryable):
+                if record.value and _loses_value(answer):
                     self._note_unrecorded(record.name)
                 self.end(answer)
                 continue
@@ -539,3 +539,8 @@ class Scheduler:
 def _rank(ending: BaseException) -> int:
     """A failure goes before a release."""
     return 0 if isinstance(ending, Suspended) else 1 if isinstance(ending, Snooze) else 2
+
+
+def _loses_value(error: BaseException) -> bool:
+    """Report whether the value of a record was refused, or could not be encoded."""
+    return isinstance(error, NotRetryable) or (isinstance(error, ValueUnavailable) and not error._reading)

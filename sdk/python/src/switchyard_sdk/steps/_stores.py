@@ -11,9 +11,10 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from .. import _features, _reasons, _threads, _wire
+from .. import _envelope, _features, _job_values, _reasons, _threads, _wire
 from .._adds import Records
 from ..errors import Cancelled, NotRetryable, ServerError
+from . import _records
 from ._journal import RUN, misuse
 
 if TYPE_CHECKING:
@@ -60,6 +61,9 @@ class Server:
         self._context = contextvars.copy_context()  # A token can depend on it.
         self._info = _wire.ServerInfo()
         self._partition = _wire.partition_of(job._task)
+        self._codecs = job._app._codecs
+        if job._task.journal and not self._codecs:
+            self._decode(job._task.journal.steps)
 
     def stopping(self) -> bool:
         return self._host.stopping()
@@ -99,13 +103,15 @@ class Server:
         """Call `done` with the answers. Only with `here` does this wait for them."""
         if here:
             done(self._send(records, None))
-        elif len(records) > 1 and not all(record.type == RUN and record.value for record in records):
+        elif _order_matters(records) or not self._encodes_inline(records):
             self.in_background(lambda: done(self._send(records, None)))
         else:
             self._share(records, done)
 
     async def record_value(self, record: _wire.Record, blocking: bool) -> int:
         """Try to record the value of a function. Return its order, or 0 if it has to go through `record`."""
+        if not self._encodes_inline([record]):
+            return 0
         [spec] = self._encode([record])
         try:
             answer = self._sender().add(spec) if blocking else await self._sender().add_async(spec)
@@ -124,10 +130,10 @@ class Server:
             answers[i] = answer
             if next(count) < len(answers):
                 return
-            if all(isinstance(one, _wire.Item) for one in answers):
+            if all(isinstance(one, _wire.Item) and self._decodes_inline(one) for one in answers):
                 done(self._accept(records, answers))
             else:
-                self.in_background(lambda: done(self._send(records, answers)))
+                self.in_background(lambda: done(self._send(records, answers, specs)))
 
         try:
             specs = self._encode(records)
@@ -137,10 +143,10 @@ class Server:
             return
         sender.enqueue([(spec, _threads.Callback(partial(answered, i))) for i, spec in enumerate(specs)])
 
-    def _send(self, records: list[_wire.Record], answers: Answers | None) -> Answers:
+    def _send(self, records: list[_wire.Record], answers: Answers | None, specs: list[bytes] | None = None) -> Answers:
         """Repeat records until each has a final answer."""
         try:
-            specs = self._encode(records)
+            specs = specs or self._encode(records)
             answers = answers or list(self._sender().send(specs))
             while again := self._to_repeat(records, answers):
                 self._pause([answers[i] for i in again])
@@ -154,6 +160,10 @@ class Server:
         return self._client.records(self._job.queue, self._partition)
 
     def _encode(self, records: list[_wire.Record]) -> list[bytes]:
+        """Encoding is part of the request. So it keeps the order of records, and the run is not idle meanwhile."""
+        if self._codecs:
+            encode = partial(_job_values.encode, self._codecs, self._job, sleep=self._sleep)
+            records = [_records.encoded(record, encode) for record in records]
         if self.detached:
             raise Cancelled("lease_lost")
         self._host.recording(self._job)
@@ -165,6 +175,26 @@ class Server:
                 for child in record.children or ():
                     child.digest = ""
         return list(map(_wire.encode, records))
+
+    def _sleep(self, seconds: float) -> None:
+        end = time.monotonic() + seconds
+        while time.monotonic() < end:
+            self.raise_if_cancelled()
+            time.sleep(_PAUSE)
+
+    def _encodes_inline(self, records: list[_wire.Record]) -> bool:
+        return not self._codecs or all(map(self._codecs.encodes_inline, _records.values(records)))
+
+    def _decodes_inline(self, answer: _wire.Item) -> bool:
+        return not self._codecs or not answer.step or self._codecs.decodes_inline(answer.step.value)
+
+    def _decode(self, steps: list[_wire.Step]) -> None:
+        """The scheduler gets only decoded entries, so the speed of a store cannot change their order."""
+        if self._codecs:
+            _job_values.decode_steps(self._codecs, steps)
+            return
+        for step in steps:
+            _envelope.warn_if_encoded(step.value, "the value of a step")
 
     def _to_repeat(self, records: list[_wire.Record], answers: Answers) -> list[int]:
         again = []
@@ -183,9 +213,15 @@ class Server:
         time.sleep(FULL_DISK_PAUSE if full else _PAUSE)
 
     def _accept(self, records: list[_wire.Record], answers: Answers) -> Answers:
-        for record, answer in zip(records, answers, strict=True):
-            if isinstance(answer, _wire.Item):
-                self._note(record, answer)
+        for i, (record, answer) in enumerate(zip(records, answers, strict=True)):
+            if not isinstance(answer, _wire.Item):
+                continue
+            self._note(record, answer)
+            if answer.step:
+                try:
+                    self._decode([answer.step])
+                except Exception as error:
+                    answers[i] = error
         return answers
 
     def _note(self, record: _wire.Record, answer: _wire.Item) -> None:
@@ -205,6 +241,7 @@ class Server:
         while whole is None or page:
             part = self._retrying(partial(self._post, "journal", _Read, pageToken=page, **fields)).journal
             whole = whole or _wire.Journal(order=part.order)
+            self._decode(part.steps)
             whole.steps += part.steps
             page = part.next_page_token
         return whole
@@ -240,6 +277,10 @@ class Server:
         if error.reason == "INVALID_STEP":
             return NotRetryable(error.message, type="InvalidStep")
         if error.reason == "REQUEST_TOO_LARGE":
-            return misuse(name, error.message)
+            return misuse(name, f"{error.message}; to offload large values, see {_envelope.GUIDE}")
         passes = retryable(error) or error.reason in _reasons.MENDABLE
         return None if passes and self._host.outlasts_outages else error
+
+
+def _order_matters(records: list[_wire.Record]) -> bool:
+    return len(records) > 1 and not all(record.type == RUN and record.value for record in records)

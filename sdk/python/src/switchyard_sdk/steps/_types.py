@@ -11,9 +11,12 @@ import typing
 from collections.abc import Awaitable, Coroutine
 from typing import Any
 
-from .. import _strict, _wire
+from .. import _envelope, _strict, _wire
 from .._codec import Codec, Mismatch
 from ._journal import NEXT_MESSAGE, misfit, misuse
+
+if typing.TYPE_CHECKING:
+    from ..app import App
 
 
 def of_function(step: str, fn: Any, strict: bool) -> Codec:
@@ -62,11 +65,13 @@ def _codec(annotation: Any, module: str, label: str, strict: bool) -> Codec:
     return Codec(Any if hint in (typing.Self, typing.NoReturn, typing.Never) else hint, "bytes", label, strict)
 
 
-def decode(entry: _wire.Step, codec: Codec) -> Any:
+def decode(entry: _wire.Step, codec: Codec, app: App) -> Any:
     try:
         return codec.decode((entry.value and entry.value.data()) or b"null")
     except Mismatch as error:
         sent = "message" if entry.type == NEXT_MESSAGE else "signal"
         what = f'the {sent} "{entry.signal}"' if entry.signal else "its recorded value"
         what = f"the result of child {entry.task.id}" if entry.task else what
-        raise misfit(entry.name, f"{what} does not fit: {error}") from None
+        if not app._codecs and entry.value and _envelope.parse(entry.value):
+            raise _envelope.unreadable(f'step "{entry.name}": {what} {_envelope.NO_CODECS}') from None
+        raise misfit(entry.name, f"{what} does not fit: {error.text(app._codecs)}") from None

@@ -67,7 +67,7 @@ class ReceiveAny(Step[Any]):
             return None
         if (annotation := self._types.get(entry.signal, Any)) is Any:
             return entry.signal, entry.value and entry.value.decode()
-        return entry.signal, _types.decode(entry, _types.of_type(self.name, annotation))
+        return entry.signal, _types.decode(entry, _types.of_type(self.name, annotation), self.job._app)
 
 
 class Receive(ReceiveAny):

@@ -52,6 +52,7 @@ class Child(StepHost, LogHost):
         self._holds: dict[tuple[str, str | None], float] = {}
         self._lock = threading.Lock()
         self._options = launch.options
+        self._first = launch.first
         self._socket = socket.socket(fileno=launch.socket)
         self._input = self._socket.makefile("rb")
         self._sending = threading.RLock()
@@ -77,6 +78,8 @@ class Child(StepHost, LogHost):
                 _wire.seconds(t.fields.get("timeout")),
                 t.at_most_once,
                 app._adopted.get(t.kind, []),
+                t._batching.size if t._batching else 0,
+                t._batching.wait if t._batching else 0,
             )
             for t in app.tasks.values()
             if t.pool and t.signature.codecs  # Annotations that cannot work fail now.
@@ -84,7 +87,10 @@ class Child(StepHost, LogHost):
         token = app.token() if app.token else None
         hears = bool(app._hooks), app._hears_completions, logs.console_level()
         queues = [*app._more_queues, *(kind.queue for kind in kinds)]
-        self._send(messages.Hello(app.name, app.settings.completed(), token, kinds, app.schedules, *hears, queues))
+        schedules = app.schedules if self._first else []
+        if app._codecs:
+            schedules = [schedule.encoded(app._codecs.encode_with_retries) for schedule in schedules]
+        self._send(messages.Hello(app.name, app.settings.completed(), token, kinds, schedules, *hears, queues))
         if app.token:
             threading.Thread(target=self._renew_token, name="switchyard-token", daemon=True).start()
         start = self._receive()
@@ -214,7 +220,7 @@ class Child(StepHost, LogHost):
         while not isinstance(message := self._receive(), messages.Exit):
             if isinstance(message, messages.Run):
                 pairs = zip(message.tasks, message.slots, strict=True)
-                self._runners[message.pool].submit([Job(self.app, self, message.queue, t, slot) for t, slot in pairs])
+                self._submit(message.pool, [Job(self.app, self, message.queue, t, slot) for t, slot in pairs])
             elif isinstance(message, messages.Cancel) and message.pool == "thread":
                 self.board.heard[message.slot] = True
             elif isinstance(message, messages.Cancel) and isinstance(self._main, Coroutines):
@@ -226,6 +232,13 @@ class Child(StepHost, LogHost):
         self._exit.set()
         if self._main:
             self._main.exit()
+
+    def _submit(self, pool: str, jobs: list[Job]) -> None:
+        runner = self._runners[pool]
+        if self.app.tasks[jobs[0].kind]._batching and not isinstance(runner, Alone):
+            runner.submit([jobs])
+        else:
+            runner.submit(jobs)
 
     def _renew_token(self) -> None:
         while source := self.app.token:

@@ -8,14 +8,26 @@ import sys
 import threading
 import traceback
 from collections.abc import Iterator
+from functools import partial
 from typing import Any
 
 import msgspec
 
-from .. import _threads, _wire
+from .. import _envelope, _job_values, _threads, _wire
 from .._arguments import arguments
 from .._codec import Mismatch
-from ..errors import Cancelled, HoldFairnessKey, HoldQueue, NotRetryable, RetryAfter, Snooze, StepFailed, Suspended
+from ..errors import (
+    Cancelled,
+    HoldFairnessKey,
+    HoldQueue,
+    NotRetryable,
+    RetryAfter,
+    Snooze,
+    StepFailed,
+    Suspended,
+    ValueUnavailable,
+    _ValueTooLarge,
+)
 from ..job import Job, current
 from ..steps import _tasks
 from ..steps._step import block
@@ -25,16 +37,25 @@ from .messages import Outcome, Verdict
 
 log = logging.getLogger("switchyard.worker.attempts")
 
+_UNAVAILABLE_DELAY = 10
+
 
 def execute(task: Task[..., Any], job: Job, result_bytes: int) -> Outcome:
     """Run a function. It sets `current_job`, so give it a context of its own."""
     current.set(job)
     try:
-        if not task.app.middlewares:
-            return _returned(task, job, _call(task, job), result_bytes)
-        with _middleware(task, job):
-            outcome = _returned(task, job, _call(task, job), result_bytes)
-        return Outcome(job._slot, "stopped") if job._noticed else outcome
+        if task.app._codecs:
+            block(decode_values(job, blocking=True))
+        if task.app.middlewares:
+            with middleware(task, job):
+                outcome = returned(task, job, _call(task, job), result_bytes)
+            if job._noticed:
+                return Outcome(job._slot, "stopped")
+        else:
+            outcome = returned(task, job, _call(task, job), result_bytes)
+        if task.app._codecs:
+            block(encode_result(job, outcome, result_bytes, blocking=True))
+        return outcome
     except BaseException as error:
         return raised(job, error)
 
@@ -42,13 +63,54 @@ def execute(task: Task[..., Any], job: Job, result_bytes: int) -> Outcome:
 async def execute_async(task: Task[..., Any], job: Job, result_bytes: int) -> Outcome:
     current.set(job)
     try:
-        if not task.app.middlewares:
-            return _returned(task, job, await _call_async(task, job), result_bytes)
-        with _middleware(task, job):
-            outcome = _returned(task, job, await _call_async(task, job), result_bytes)
-        return Outcome(job._slot, "stopped") if job._noticed else outcome
+        if task.app._codecs:
+            await decode_values(job, blocking=False)
+        if task.app.middlewares:
+            with middleware(task, job):
+                outcome = returned(task, job, await _call_async(task, job), result_bytes)
+            if job._noticed:
+                return Outcome(job._slot, "stopped")
+        else:
+            outcome = returned(task, job, await _call_async(task, job), result_bytes)
+        if task.app._codecs:
+            await encode_result(job, outcome, result_bytes, blocking=False)
+        return outcome
     except BaseException as error:
         return raised(job, error)
+
+
+async def decode_values(job: Job, blocking: bool) -> None:
+    codecs = _job_values.codecs_of(job)
+    if codecs is None:
+        return
+    if blocking or _job_values.decodes_inline(codecs, job._task):
+        _job_values.decode(codecs, job)
+    else:
+        await _threads.call(partial(_job_values.decode, codecs, job))
+
+
+async def encode_result(job: Job, outcome: Outcome, result_bytes: int, blocking: bool, retries: bool = True) -> None:
+    codecs = _job_values.codecs_of(job)
+    result = outcome.result
+    if codecs is None or result is None:
+        return
+    try:
+        if codecs.encodes_inline(result.json):
+            result.json = codecs.encode(result.json)
+        else:
+            encode = partial(codecs.encode, result.json)
+            if retries:
+                encode = partial(_job_values.encode, codecs, job, result.json, job.sleep)
+            result.json = encode() if blocking else await _threads.call(encode)
+    except _ValueTooLarge as error:
+        raise NotRetryable(str(error), type="ResultTooLarge") from None
+    if len(result.json) > result_bytes:
+        raise _too_large(len(result.json), result_bytes)
+
+
+def _too_large(size: int, limit: int) -> NotRetryable:
+    problem = f"the result has {size} bytes, but at most {limit} are allowed; to offload it, see {_envelope.GUIDE}"
+    return NotRetryable(problem, type="ResultTooLarge")
 
 
 def _call(task: Task[..., Any], job: Job) -> object:
@@ -91,12 +153,12 @@ def _ungroup(error: BaseException | None) -> None:
 
 
 @contextlib.contextmanager
-def _middleware(task: Task[..., Any], job: Job) -> Iterator[None]:
+def middleware(task: Task[..., Any], job: Job) -> Iterator[None]:
     """Middleware can replace an exception, but catching it does not make a success without a result."""
     failure = None
     with contextlib.ExitStack() as stack:
-        for middleware in task.app.middlewares:
-            stack.enter_context(middleware(job))
+        for wrap in task.app.middlewares:
+            stack.enter_context(wrap(job))
         try:
             yield
             if job._noticed or job._host.stop_reason(job) in ("timeout", "cancelled"):
@@ -108,7 +170,7 @@ def _middleware(task: Task[..., Any], job: Job) -> Iterator[None]:
         raise failure
 
 
-def _returned(task: Task[..., Any], job: Job, value: object, result_bytes: int) -> Outcome:
+def returned(task: Task[..., Any], job: Job, value: object, result_bytes: int) -> Outcome:
     if job._noticed:
         return Outcome(job._slot, "stopped")
     codec = task.signature.codecs[1]
@@ -117,10 +179,9 @@ def _returned(task: Task[..., Any], job: Job, value: object, result_bytes: int) 
     try:
         data = codec.encode(value)
     except Mismatch as error:
-        raise NotRetryable(f"the result of {task.kind}: {error}", type="InvalidResult") from None
-    if len(data) > result_bytes:
-        problem = f"the result has {len(data)} bytes, but at most {result_bytes} are allowed; return a reference"
-        raise NotRetryable(problem, type="ResultTooLarge")
+        raise NotRetryable(f"the result of {task.kind}: {error.text(task.app._codecs)}", type="InvalidResult") from None
+    if len(data) > result_bytes and not task.app._codecs:
+        raise _too_large(len(data), result_bytes)
     return Outcome(job._slot, "completed", _wire.Value(msgspec.Raw(data)))
 
 
@@ -132,6 +193,9 @@ def raised(job: Job, error: BaseException) -> Outcome:
         if error.delay and isinstance(error, HoldQueue | HoldFairnessKey):
             outcome.hold = "queue" if isinstance(error, HoldQueue) else "key"
         return outcome
+    if isinstance(error, ValueUnavailable) and _waits_for_value(job, error):
+        log.error("%s %s is in its last attempt, and waits until its values can be read: %s", job.kind, job.id, error)
+        return Outcome(job._slot, "released", delay=_UNAVAILABLE_DELAY)
     if isinstance(error, MemoryError):  # The supervisor decides who is to blame.
         traceback.clear_frames(error.__traceback__)
         return Outcome(job._slot, "failed", error=error_parts(error), out_of_memory=True)
@@ -145,6 +209,13 @@ def raised(job: Job, error: BaseException) -> Outcome:
     outcome = Outcome(job._slot, verdict, error=parts, delay=delay)
     log_outcome(job.queue, job._task, outcome, error)
     return outcome
+
+
+def _waits_for_value(job: Job, error: ValueUnavailable) -> bool:
+    """A missing key or store must not kill a task, unless its handler has started and must not start again."""
+    if not error._reading or job.attempt != job.max_attempts:
+        return False
+    return error._before_handler or not job._app.tasks[job.kind].at_most_once
 
 
 def log_outcome(queue: str, task: _wire.Leased, outcome: Outcome, exception: BaseException | None = None) -> None:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import logging
 
-from .. import _reasons, _wire
-from ..errors import ServerError
+from .. import _job_values, _reasons, _wire
+from ..errors import InvalidEnvelope, ServerError, ValueUnavailable
 from ..job import Job, current
 from ..outcome import AttemptOutcome, State
 from .messages import Outcome
@@ -43,9 +43,11 @@ def call(job: Job, state: State, outcome: Outcome) -> None:
     current.set(job)
     error = outcome.error or _wire.ErrorParts()
     exception, job._exception = job._exception, None
+    result, value_error = _wire.plain_or_error(_decode(job, outcome.result))
     told = AttemptOutcome(
         state=state,
-        result=outcome.result.decode() if outcome.result else None,
+        result=result,
+        value_error=value_error,
         type=error.type,
         message=error.message,
         stack=error.stack,
@@ -57,3 +59,17 @@ def call(job: Job, state: State, outcome: Outcome) -> None:
             hook(job, told)
         except BaseException:
             log.exception("a hook has failed for %s %s", job.kind, job.id)
+
+
+def _decode(job: Job, result: _wire.Value | None) -> _wire.Value | None:
+    """Decode the job's values, and return the result. The supervisor has only their stored forms."""
+    codecs = job._app._codecs
+    if codecs is None or not job._app._hooks:
+        return result
+    job._task.journal = None
+    try:
+        _job_values.decode(codecs, job)
+    except (ValueUnavailable, InvalidEnvelope) as error:
+        job._task._assign(_wire.Value())
+        job._task.checkpoint = _wire.Unreadable.because(error)
+    return codecs.decode_or_defer(result)

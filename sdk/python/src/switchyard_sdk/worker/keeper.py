@@ -171,12 +171,14 @@ class Keeper:
             self.stop(lease, step)
         elif step == "release":
             if process:
-                process.stuck[lease.lane.pool] += 1
+                process.stuck[lease.lane.pool] += lease.weight
             elif not lease.apart:
                 lease.lane.waiting.remove(lease)
             self.settle(lease, Outcome(lease.slot, "released"))
         elif step == "skip" and process:
             process.skip(lease)
+        elif lease.stop and leases.batch_goes_on(lease):
+            return
         elif process and not process.killed and leases.is_blocked(lease, process, now):
             process.frozen = True
             self._kill(process, lease)

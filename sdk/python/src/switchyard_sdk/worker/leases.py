@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Literal
@@ -66,6 +67,12 @@ class Lease(msgspec.Struct, eq=False):
     """Its handler starts again, and has not logged a line since."""
     parked: bool = False
     """Its handler has waited for a subtask, and has given up its slot."""
+    fill_by: float = 0
+    """Until when it waits for its batch to fill. It is 0 for a task that runs singly, as every suspect does."""
+    batch: Sequence[Lease] = ()
+    """The leases that its child has got for the same call, including itself."""
+    weight: int = 1
+    """How many slots of its pool it takes. In a batch, the first lease takes one and the others none."""
 
 
 def timing(lease: Lease, own_timeout: float | None) -> Timing:
@@ -73,9 +80,21 @@ def timing(lease: Lease, own_timeout: float | None) -> Timing:
     lease_time = (lease.task.lease_deadline - lease.server_time).total_seconds()
     timeout = _wire.seconds(lease.task.timeout) or own_timeout or math.inf
     # A timeout counts from the start of the lease, so little of it may be spent waiting.
-    t = Timing(lease_time, lease.received + lease_time, 0, timeout, lease.received + min(_MAX_WAIT, timeout / 10))
+    start_by = lease.received + min(_MAX_WAIT + lease.lane.batch_wait, timeout / 10)
+    t = Timing(lease_time, lease.received + lease_time, 0, timeout, start_by)
     t.renew_at = lease.received + t.interval
     return t
+
+
+def fill_by(lease: Lease, t: Timing) -> float:
+    """Filling takes at most half of the time that a task with a timeout may wait."""
+    return lease.received + min(lease.lane.batch_wait, t.timeout / 20)
+
+
+def batch_goes_on(lease: Lease) -> bool:
+    """A call has to stop only when all its tasks have to. The time that it gets counts from the last of them."""
+    others = (other for other in reversed(lease.batch) if not other.reported)
+    return any(not other.stop or other.stopped_at > lease.stopped_at for other in others)
 
 
 def start_anew(lease: Lease, t: Timing, since: float, now: float) -> None:

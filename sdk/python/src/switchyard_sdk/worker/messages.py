@@ -36,6 +36,9 @@ class Kind(msgspec.Struct, frozen=True):
     timeout: float | None
     at_most_once: bool = False
     skipped_queues: list[str] = []
+    batch_size: int = 0
+    """0 unless it has a batch handler."""
+    batch_wait: float = 0
 
 
 class Launch(msgspec.Struct):
@@ -46,6 +49,8 @@ class Launch(msgspec.Struct):
     path: list[str]
     socket: int
     board: int
+    first: bool = False
+    """The supervisor takes the schedules from this child."""
 
 
 class Hello(msgspec.Struct, tag=True):
@@ -92,6 +97,8 @@ class Start(msgspec.Struct, tag=True):
 
 
 class Run(msgspec.Struct, tag=True):
+    """Tasks of a kind with a batch handler come in a message of their own, and form one batch."""
+
     pool: Pool
     queue: str
     slots: list[int]

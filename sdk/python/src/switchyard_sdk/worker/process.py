@@ -65,6 +65,7 @@ class Process:
             with theirs:
                 fds = theirs.fileno(), self._file.fileno()
                 launch = messages.Launch(target, options, [os.getcwd(), *sys.path], *fds)
+                launch.first = not self.pools and not self.solo
                 # In a process group of its own, it gets no Ctrl-C, and can be killed with all that it has started.
                 child = await asyncio.create_subprocess_exec(
                     *(sys.executable, "-u", "-P", "-m", "switchyard_sdk.worker.child", _wire.encode(launch)),
@@ -109,14 +110,18 @@ class Process:
             self._writer.write(messages.frame(message))
 
     def give(self, leases: list[Lease]) -> None:
-        """They are all of one lane."""
+        """They are all of one lane. If that has a batch handler, they form one batch."""
         lane, state, order, held, free = leases[0].lane, self.board.state, self.board.order, self.leases, self._free
         awaits, saved = self.board.awaits, self.board.saved
         for lease in leases:
             slot = free.pop() if free else len(held)
             state[slot] = order[slot] = awaits[slot] = saved[slot] = 0
             lease.process, lease.slot, held[slot] = self, slot, lease
-        self.held[lane.pool] += len(leases)
+        if lane.batch_size:
+            for lease in leases:
+                lease.batch = leases
+                lease.weight = int(lease is leases[0])
+        self.held[lane.pool] += 1 if lane.batch_size else len(leases)
         self.given += len(leases)
         self.send(messages.Run(lane.pool, lane.queue, [x.slot for x in leases], [x.task for x in leases]))
 
@@ -127,9 +132,10 @@ class Process:
             self.recount(lease)
         if lease.parked:
             self.park(lease, False)
-        self.held[lease.lane.pool] -= 1
+        self.held[lease.lane.pool] -= lease.weight
+        lease.batch = ()
         if lease.reported:
-            self.stuck[lease.lane.pool] -= 1
+            self.stuck[lease.lane.pool] -= lease.weight
         return lease
 
     def recount(self, lease: Lease) -> None:
@@ -137,7 +143,7 @@ class Process:
             lease.task.attempt = 1
 
     def park(self, lease: Lease, parked: bool = True) -> None:
-        lease.parked, pool, change = parked, lease.lane.pool, 1 if parked else -1
+        lease.parked, pool, change = parked, lease.lane.pool, lease.weight if parked else -lease.weight
         self.held[pool] -= change
         self.parked[pool] += change
         self.send(messages.Resize(pool, self.parked[pool]))

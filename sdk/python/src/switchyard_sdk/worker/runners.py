@@ -9,13 +9,14 @@ import queue
 import signal
 import threading
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Protocol
 
 from ..app import App
 from ..errors import Cancelled
 from ..job import Job
 from .execute import execute, execute_async, raised
+from .execute_batch import execute_batch, execute_batch_async
 from .messages import RUNNING, Board, Outcome
 
 if TYPE_CHECKING:
@@ -24,6 +25,10 @@ if TYPE_CHECKING:
 CANCEL_SIGNAL = signal.SIGUSR1
 STACK_SIGNAL = signal.SIGUSR2
 _BLOCKED_SECONDS = 5
+
+
+Work = Job | list[Job]
+"""What takes one slot of a pool: a job, or a batch."""
 
 
 class Child(Protocol):
@@ -41,7 +46,7 @@ class Child(Protocol):
 class Threads:
     def __init__(self, child: Child, count: int) -> None:
         self._child = child
-        self._jobs: queue.SimpleQueue[Job] = queue.SimpleQueue()
+        self._jobs: queue.SimpleQueue[Work] = queue.SimpleQueue()
         self._lock = threading.Lock()
         self._slots, self._wanted, self._threads = count, count, 0
         self.resize(0)
@@ -53,7 +58,7 @@ class Threads:
                 threading.Thread(target=self._serve, name=f"handler-{self._threads}", daemon=True).start()
                 self._threads += 1
 
-    def submit(self, jobs: list[Job]) -> None:
+    def submit(self, jobs: Sequence[Work]) -> None:
         for job in jobs:
             self._jobs.put(job)
 
@@ -67,8 +72,19 @@ class Threads:
                         self._threads -= 1
                         self._jobs.put(job)
                         return
-            if child.begin(job):
+            if isinstance(job, list):
+                self._run_batch(job)
+            elif child.begin(job):
                 child.end(job, child.context().run(execute, child.app.tasks[job.kind], job, child.result_bytes))
+
+    def _run_batch(self, batch: list[Job]) -> None:
+        child = self._child
+        jobs = list(filter(child.begin, batch))
+        if jobs:
+            task = child.app.tasks[jobs[0].kind]
+            outcomes = child.context().run(execute_batch, task, jobs, child.result_bytes, child.context)
+            for job, outcome in zip(jobs, outcomes, strict=True):
+                child.end(job, outcome)
 
 
 class Alone:
@@ -128,10 +144,12 @@ class Coroutines:
         self._runner = asyncio.Runner()
         self._loop = self._runner.get_loop()
         self._exit = self._loop.create_future()
-        self._waiting: deque[Job] = deque()
+        self._waiting: deque[Work] = deque()
         self._running: dict[int, tuple[Job, asyncio.Task[None]]] = {}
+        self._batches: dict[asyncio.Task[None], dict[int, Job]] = {}
+        """For each call of a batch handler, the jobs that have begun and are not cancelled, by their slots."""
 
-    def submit(self, jobs: list[Job]) -> None:
+    def submit(self, jobs: Sequence[Work]) -> None:
         self._loop.call_soon_threadsafe(self._take, jobs)
 
     def resize(self, parked: int) -> None:
@@ -162,13 +180,19 @@ class Coroutines:
         faulthandler.dump_traceback_later(_BLOCKED_SECONDS + 1)
         self._loop.call_later(1, self._watch_loop)
 
-    def _take(self, jobs: list[Job]) -> None:
+    def _take(self, jobs: Sequence[Work]) -> None:
         self._waiting.extend(jobs)
-        while self._waiting and len(self._running) < self._concurrency:
+        while self._waiting and len(self._running) + len(self._batches) < self._concurrency:
             self._start_next()
 
     def _start_next(self) -> None:
         job = self._waiting.popleft()
+        if isinstance(job, list):
+            active: dict[int, Job] = {}
+            call = self._loop.create_task(self._execute_batch(job, active), context=self._child.context())
+            self._batches[call] = active
+            call.add_done_callback(self._batch_ended)
+            return
         self._running[job._slot] = job, self._loop.create_task(self._execute(job), context=self._child.context())
 
     async def _execute(self, job: Job) -> None:
@@ -177,8 +201,23 @@ class Coroutines:
             child.end(job, await execute_async(child.app.tasks[job.kind], job, child.result_bytes))
         # Nothing else runs on the loop between the outcome and this, so the slot has no new task yet.
         del self._running[job._slot]
-        if self._waiting and len(self._running) < self._concurrency:
+        if self._waiting and len(self._running) + len(self._batches) < self._concurrency:
             self._start_next()
+
+    async def _execute_batch(self, batch: list[Job], active: dict[int, Job]) -> None:
+        child = self._child
+        jobs = list(filter(child.begin, batch))
+        if not jobs:
+            return
+        active.update((job._slot, job) for job in jobs)
+        outcomes = await execute_batch_async(child.app.tasks[jobs[0].kind], jobs, child.result_bytes, child.context)
+        active.clear()
+        for job, outcome in zip(jobs, outcomes, strict=True):
+            child.end(job, outcome)
+
+    def _batch_ended(self, call: asyncio.Task[None]) -> None:
+        del self._batches[call]
+        self._take([])
 
     def _cancel(self, slot: int) -> None:
         self._child.board.heard[slot] = True
@@ -187,3 +226,8 @@ class Coroutines:
             job, task = self._running[slot]
             if reason := job.cancelled:
                 task.cancel(reason)
+        for call, active in self._batches.items():
+            if slot in active and active[slot].cancelled:
+                reason = active.pop(slot).cancelled
+                if not active:
+                    call.cancel(reason)

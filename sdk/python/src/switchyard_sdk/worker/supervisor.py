@@ -15,9 +15,9 @@ from .. import _features, _threads, _wire, schedules
 from .._http import Transport, retryable
 from ..errors import ServerError, SwitchyardError
 from ..task import Pool
-from . import hooks, messages, poll_sender
+from . import hooks, leases, messages, poll_sender
 from .children import Children
-from .demand import MAX_PREFETCH, Demand, Poll, lanes_of
+from .demand import MAX_PREFETCH, Demand, Lane, Poll, lanes_of
 from .keeper import TICK, Keeper
 from .leases import Lease
 from .limit import HardLimit
@@ -259,7 +259,8 @@ class Supervisor:
     def _settle(self, ended: list[tuple[Lease, Outcome]]) -> None:
         finished = dict.fromkeys(self._demands, 0)
         for lease, outcome in ended:
-            finished[lease.lane.pool] += outcome.verdict != "released" or outcome.delay == 0
+            if outcome.verdict != "released" or outcome.delay == 0:
+                finished[lease.lane.pool] += lease.weight
             self._keeper.settle(lease, self._suspects.starved(lease, outcome) if outcome.out_of_memory else outcome)
         now = time.monotonic()
         for pool, count in finished.items():
@@ -278,32 +279,47 @@ class Supervisor:
                 room -= sum(p.held[pool] - p.stuck[pool] for p in self._children.all if p.retiring or p.solo)
                 room -= self._suspects.waiting[pool]
                 if self._reports.unsent < _MAX_UNSENT and self._notices.pending < MAX_PENDING:
-                    for poll in demand.plan(room, now):
+                    for poll in demand.plan(room, now, len(self._keeper.held)):
                         self._spawn(self._poll(demand, poll, self._polls.riders(poll.lane, now)))
 
     def _distribute(self, pool: Pool, demand: Demand, children: list[Process], now: float) -> int:
-        """Return how many more tasks the children have room for."""
+        """Return how many more calls the children have room for."""
         limit = self._slots[pool] + min(demand.prefetch(now) // len(children), MAX_PREFETCH)
         most = self._options.max_tasks or 1 << 62
-        while children and (lane := demand.next_waiting()):
+        while children and (lane := demand.next_waiting(now)):
             process = min(children, key=lambda p: p.held[pool])
             count = min(limit - process.held[pool], -(-len(lane.waiting) // len(children)), most - process.given)
             if self._limit:  # A child starts what it is given, so prefetched tasks wait in their lanes.
                 free = self._limit.free(pool) - self._suspects.reserved(pool)
                 count = min(count, free, self._slots[pool] - process.held[pool])
+            count = min(count, (messages.SLOTS - len(process.leases)) // lane.tasks_per_slot)
             if count <= 0:
                 break
-            process.give([lane.waiting.popleft() for _ in range(count)])
+            if lane.batch_size:
+                self._give_batch(process, lane)
+            else:
+                process.give([lane.waiting.popleft() for _ in range(count)])
             if process.given >= most:
                 self._children.retire(process, f"it has had {most} tasks")
                 children.remove(process)
         return sum(max(min(limit - p.held[pool], most - p.given), 0) for p in children)
+
+    def _give_batch(self, process: Process, lane: Lane) -> None:
+        batch = []
+        for lease in lane.take_batch():
+            if lease.stop:
+                self._keeper.settle(lease, Outcome(0, "released"))
+            else:
+                batch.append(lease)
+        if batch:
+            process.give(batch)
 
     async def _poll(self, demand: Demand, poll: Poll, riders: Riders | None) -> None:
         lane, suspects = poll.lane, self._suspects
         polled = await self._polls.send(poll, self._subtasks.kinds(lane), riders)
         demand.answered(poll, len(polled.tasks))
         now, server_time, held = time.monotonic(), polled.server_time or datetime.now(UTC), self._keeper.held
+        deadlines = set()
         for task in polled.tasks:
             held[task.lease_token] = lease = Lease(task, lane, now, server_time)
             if self.stopping.is_set():
@@ -312,6 +328,11 @@ class Supervisor:
                 suspects.add(lease)
             else:
                 lane.waiting.append(lease)
+                if lane.batch_size:
+                    lease.fill_by = leases.fill_by(lease, self._keeper.timing(lease))
+                    deadlines.add(lease.fill_by)
+        for deadline in deadlines:
+            asyncio.get_running_loop().call_later(deadline - now, self._pump)
         self._pump()
 
     def _fail(self, problem: str) -> None:

@@ -53,6 +53,7 @@ class Suspects:
         # The server's timeout cannot be paused. A task that has spent much of it is given back, and gets a new one.
         t.start_by = lease.received + t.timeout / 10 if task.timeout and not task.suspect else math.inf
         lease.apart = True
+        lease.fill_by = 0
         self._line.append(lease)
 
     def inherit(self, process: Process, how: str) -> None:

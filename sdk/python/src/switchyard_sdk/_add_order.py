@@ -1,0 +1,44 @@
+"""Keeps concurrent adds in the order of their calls, however long each takes to encode."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from typing import TYPE_CHECKING
+
+from msgspec import Raw
+
+if TYPE_CHECKING:
+    import asyncio
+
+    from .values._chain import Chain
+
+# The future of the newest add of each event loop and group. It is done only when those of all earlier adds are.
+_newest: dict[Hashable, asyncio.Future[None]] = {}
+
+
+async def encode(codecs: Chain, payload: bytes, group: Hashable) -> Raw:
+    """Return after the earlier calls of the group. The caller must enqueue its add before it awaits anything else."""
+    if not _newest and codecs.encodes_inline(payload):
+        return codecs.encode(payload)
+    import asyncio
+
+    loop = asyncio.get_running_loop()
+    previous = _newest.get((loop, group))
+    own = loop.create_future()
+    _newest[loop, group] = own
+
+    def finish(_: object = None) -> None:
+        own.set_result(None)
+        if _newest.get((loop, group)) is own:
+            del _newest[loop, group]
+
+    try:
+        stored = await codecs.encode_async(payload)
+        if previous:
+            await asyncio.shield(previous)
+        return stored
+    finally:
+        if previous and not previous.done():
+            previous.add_done_callback(finish)
+        else:
+            finish()

@@ -1,0 +1,60 @@
+"""Applies an app's codecs to what a leased task brings, and to what its handler stores."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from . import _wire
+from .errors import InvalidEnvelope, ValueUnavailable
+
+if TYPE_CHECKING:
+    from .job import Job
+    from .values._chain import Chain
+
+
+def codecs_of(job: Job) -> Chain | None:
+    """A direct call has no lease, and stores nothing."""
+    return job._app._codecs if job._task.lease_token else None
+
+
+def decodes_inline(codecs: Chain, task: _wire.Leased) -> bool:
+    if task.journal and not all(codecs.decodes_inline(step.value) for step in task.journal.steps):
+        return False
+    return codecs.decodes_inline(task) and codecs.decodes_inline(task.checkpoint)
+
+
+def decode(codecs: Chain, job: Job) -> None:
+    """Replace the task's values with plain ones. Never twice: a plain value may look like an envelope."""
+    task = job._task
+    if job._decoded:
+        return
+    try:
+        payload = codecs.decode(task)
+        if task.checkpoint and task.checkpoint._is_present():
+            task.checkpoint = codecs.decode(task.checkpoint)
+        task._assign(payload)
+        job._decoded = True
+        if task.journal:
+            decode_steps(codecs, task.journal.steps)
+    except ValueUnavailable as error:
+        error._before_handler = True
+        raise
+
+
+def decode_steps(codecs: Chain, steps: Iterable[_wire.Step]) -> None:
+    for step in steps:
+        if step.value and step.value._is_present():
+            try:
+                step.value = codecs.decode(step.value)
+            except InvalidEnvelope as error:  # It is fatal only if the handler asks for this step.
+                step.value = _wire.Unreadable.because(error)
+
+
+def encode(codecs: Chain, job: Job, json: msgspec.Raw, sleep: Callable[[float], None]) -> msgspec.Raw:
+    """The work behind the value is done, so a worker waits for its store. A test does not."""
+    if getattr(job._host, "outlasts_outages", False):
+        return codecs.encode_with_retries(json, sleep)
+    return codecs.encode(json)

@@ -1,0 +1,85 @@
+"""Batch handlers: functions that get several tasks in one call."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import timedelta
+from typing import Any, Generic, TypeVar
+
+from .errors import InvalidArguments
+from .job import Job
+from .options import Duration
+
+T = TypeVar("T", covariant=True)
+
+MAX_SIZE = 1000
+
+
+class BatchItem(Generic[T]):
+    """One task in the call of a batch handler. Items can be the keys of a dict, and no two are equal."""
+
+    __slots__ = ("job", "payload")
+
+    def __init__(self, payload: T, job: Job) -> None:
+        self.payload = payload
+        self.job = job
+
+    def __repr__(self) -> str:
+        return f"<BatchItem of {self.job!r}>"
+
+
+@dataclass(frozen=True)
+class Batching:
+    fn: Callable[..., Any]
+    size: int
+    wait: float
+    payload_of: Callable[..., Any] = lambda payload: payload
+    """Takes the arguments of one task."""
+
+
+def declare(fn: Callable[..., Any], size: int, wait: Duration) -> Batching:
+    seconds = wait.total_seconds() if isinstance(wait, timedelta) else wait
+    if type(size) is not int or not 1 <= size <= MAX_SIZE:
+        raise InvalidArguments(f"the `size` of a batch must be from 1 to {MAX_SIZE}, not {size!r}")
+    if not isinstance(seconds, int | float) or not 0 <= seconds < float("inf"):
+        raise InvalidArguments(f"the `wait` of a batch must be 0 or more seconds, not {wait!r}")
+    try:
+        inspect.signature(fn).bind(())
+    except TypeError:
+        raise InvalidArguments("a batch handler is a function with one parameter, for its items") from None
+    return Batching(fn, size, float(seconds))
+
+
+def results(items: Sequence[BatchItem[Any]], returned: object) -> Sequence[object]:
+    """Return a value or an exception for each item. Raise if it is unclear which belongs to which."""
+    if returned is None:
+        return [None] * len(items)
+    subject = f"the batch handler {items[0].job.kind} has returned"
+    if isinstance(returned, Mapping):
+        if returned.keys() - set(items):
+            raise TypeError(f"{subject} a dict with a key that is not one of its items")
+        return [returned.get(item) for item in items]
+    if not isinstance(returned, list | tuple):
+        if inspect.iscoroutine(returned):
+            returned.close()
+        raise TypeError(f"{subject} {type(returned).__name__}; return None, a list, or a dict by item")
+    if len(returned) != len(items):
+        raise ValueError(f"{subject} {len(returned)} results for {len(items)} items")
+    return returned
+
+
+def call_with_one(fn: Callable[..., Any], item: BatchItem[Any]) -> Any:
+    """Call a batch handler directly. For a coroutine function, return a coroutine."""
+
+    def unpack(returned: object) -> object:
+        [result] = results([item], returned)
+        if isinstance(result, BaseException):
+            raise result
+        return result
+
+    async def call_async() -> object:
+        return unpack(await fn((item,)))
+
+    return call_async() if inspect.iscoroutinefunction(fn) else unpack(fn((item,)))

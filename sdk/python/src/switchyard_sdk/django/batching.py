@@ -1,0 +1,56 @@
+"""Batch handlers for Django's `@task`."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Sequence
+from typing import Any, TypeVar
+
+from asgiref.sync import async_to_sync
+
+from .. import _direct, batching
+from ..app import App
+from ..batching import Batching, BatchItem
+from ..errors import InvalidArguments
+from ..options import Duration
+from ..task import new_id
+
+T = TypeVar("T")
+
+# By the function that Django sees, which takes one payload.
+_declared: dict[Callable[..., Any], Batching] = {}
+
+
+def batched(
+    *, size: int = 100, wait: Duration = 0.1
+) -> Callable[[Callable[[Sequence[BatchItem[T]]], object]], Callable[[T], Any]]:
+    """Put this below `@task` to make its function a batch handler, as with `App.batch_task`.
+
+    `enqueue` takes the payload of one task. Other backends call the function with one item at a time.
+    """
+
+    def decorate(fn: Callable[..., Any]) -> Callable[[T], Any]:
+        if not inspect.isfunction(fn):
+            raise InvalidArguments("@batched() needs a function, so put it below @task")
+
+        def call(items: Sequence[BatchItem[T]]) -> object:
+            return async_to_sync(fn)(items) if inspect.iscoroutinefunction(fn) else fn(items)
+
+        def single(payload: T, /) -> Any:
+            job = _direct.new_job(App(), f"{fn.__module__}.{fn.__qualname__}", "default", new_id())
+            return batching.call_with_one(call, BatchItem(payload, job))
+
+        # functools.wraps would give it the signature of `fn` too.
+        for name in "__module__", "__name__", "__qualname__", "__doc__":
+            setattr(single, name, getattr(fn, name))
+        checked = batching.declare(fn, size, wait)
+        _declared[single] = Batching(call, checked.size, checked.wait)
+        return single
+
+    return decorate
+
+
+def find(fn: Callable[..., Any]) -> Batching | None:
+    if fn not in _declared and inspect.unwrap(fn) in _declared:
+        raise InvalidArguments(f"{fn.__qualname__}: put @batched() directly below @task, above other decorators")
+    return _declared.get(fn)

@@ -1,0 +1,127 @@
+"""The codec `offload`."""
+
+from __future__ import annotations
+
+import contextvars
+import hashlib
+import inspect
+import os
+import re
+import threading
+from collections.abc import Callable
+from concurrent import futures
+from typing import Self
+
+from .. import _threads
+from .._envelope import GUIDE
+from ..errors import InvalidArguments, InvalidEnvelope, ValueUnavailable, _ValueTooLarge
+from ._directory import Directory
+
+_ABOVE = 32 << 10
+_MAX_BYTES = 256 << 20
+_TIMEOUT_SECONDS = 60
+_NAME = re.compile(rb"[0-9a-f]{64}")
+_MUST_BLOCK = "must be a plain function that returns when it is done; the SDK calls it off the event loop"
+
+
+class Offload:
+    """Keeps values of more than `above` bytes in your store, and only their names on the server.
+
+    `put(name, data)` returns once the data is durable, and `get(name)` returns it. Both are plain functions that any
+    thread can call, and get `timeout` seconds. A name is the hash of its data. It is put again each time that it is
+    used, so that the store's expiry starts anew. Values of more than `max_bytes` are refused.
+    """
+
+    name = "offload"
+
+    def __init__(
+        self,
+        put: Callable[[str, bytes], object],
+        get: Callable[[str], bytes],
+        above: int = _ABOVE,
+        *,
+        max_bytes: int = _MAX_BYTES,
+        timeout: float = _TIMEOUT_SECONDS,
+    ) -> None:
+        for role, fn in ("put", put), ("get", get):
+            if not callable(fn) or inspect.iscoroutinefunction(fn):
+                raise InvalidArguments(f"`{role}` {_MUST_BLOCK}")
+        if not (isinstance(above, int) and isinstance(max_bytes, int) and 0 <= above <= max_bytes):
+            raise InvalidArguments("`above` must be a number of bytes, from 0 to `max_bytes`")
+        if not (isinstance(timeout, int | float) and 0 < timeout <= threading.TIMEOUT_MAX):
+            raise InvalidArguments("`timeout` must be a number of seconds above 0")
+        self._put = put
+        self._get = get
+        self._above = above
+        self._max_bytes = max_bytes
+        self._timeout = timeout
+
+    @classmethod
+    def directory(
+        cls,
+        path: str | os.PathLike[str],
+        above: int = _ABOVE,
+        *,
+        max_bytes: int = _MAX_BYTES,
+        timeout: float = _TIMEOUT_SECONDS,
+    ) -> Self:
+        """Offload to a directory that all producers and workers share. It is created if it is missing."""
+        if not path:
+            raise InvalidArguments("the path of the directory is empty")
+        store = Directory(path)
+        return cls(store.put, store.get, above, max_bytes=max_bytes, timeout=timeout)
+
+    def encode(self, data: bytes) -> bytes | None:
+        """Store large data, and return its name."""
+        if len(data) <= self._above:
+            return None
+        if len(data) > self._max_bytes:
+            raise _ValueTooLarge(f"the value has {len(data)} bytes, but `max_bytes` is {self._max_bytes}; see {GUIDE}")
+        name = hashlib.sha256(data).hexdigest()
+        self._call(f"put({name})", lambda: self._put(name, data))
+        return name.encode()
+
+    def decode(self, data: bytes) -> bytes:
+        """Fetch the data of a name, and check its hash."""
+        if not _NAME.fullmatch(data):
+            raise InvalidEnvelope("the name of the offloaded value is not a SHA-256")
+        name = data.decode()
+        stored = self._call(f"get({name})", lambda: self._get(name))
+        if not isinstance(stored, bytes | bytearray | memoryview):
+            raise ValueUnavailable(f"the store's get({name}) has returned {type(stored).__name__}, not bytes")
+        if hashlib.sha256(stored).hexdigest() != name:
+            raise InvalidEnvelope(f"the offloaded value {name} has changed in the store")
+        return bytes(stored)
+
+    def _call(self, description: str, fn: Callable[[], object]) -> object:
+        """A blocked call cannot be interrupted, so it gets a thread that can be left behind."""
+        future: futures.Future[object] = futures.Future()
+        context = contextvars.copy_context()
+
+        def run() -> None:
+            try:
+                future.set_result(context.run(fn))
+            except BaseException as error:
+                future.set_exception(error)
+
+        _threads.start(run)
+        if not futures.wait([future], self._timeout).done:
+            raise ValueUnavailable(f"the store's {description} has not returned within {self._timeout:g} s")
+        try:
+            result = future.result()
+        except (InvalidEnvelope, MemoryError):
+            raise
+        except Exception as error:
+            raise ValueUnavailable(f"the store's {description} has failed: {type(error).__name__}: {error}") from error
+        if inspect.iscoroutine(result):
+            result.close()
+        if _is_deferred(result):
+            raise ValueUnavailable(
+                f"the store's {description} has returned a {type(result).__name__}; it {_MUST_BLOCK}"
+            )
+        return result
+
+
+def _is_deferred(result: object) -> bool:
+    lazy = inspect.isgenerator(result) or inspect.isasyncgen(result)
+    return lazy or inspect.isawaitable(result) or isinstance(result, futures.Future)

@@ -1,0 +1,150 @@
+"""One call of a batch handler. Each task has its own context, middleware, validation and outcome."""
+
+from __future__ import annotations
+
+import contextlib
+import contextvars
+from collections.abc import Callable, Generator, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+from .. import batching
+from .._arguments import arguments
+from ..batching import BatchItem
+from ..errors import Cancelled, ValueUnavailable
+from ..job import Job, current
+from ..steps._step import block
+from ..task import Task
+from . import execute
+from .messages import Outcome
+
+NewContext = Callable[[], contextvars.Context]
+Items = tuple[BatchItem[Any], ...]
+
+
+def execute_batch(task: Task[..., Any], jobs: list[Job], result_bytes: int, context: NewContext) -> list[Outcome]:
+    """Return the outcomes in the order of the jobs."""
+    call = _Call(task, jobs, result_bytes, context)
+    block(call.decode(blocking=True))
+    if task.app.middlewares:
+        # The function must not see what one task's middleware binds to a thread. If that were a transaction, the
+        # failure of this task would roll back the work of those that complete.
+        with ThreadPoolExecutor(1, "switchyard-middleware") as thread:
+            items = thread.submit(call.enter).result()
+            results = call.run(items, scoped=True)
+            thread.submit(call.leave, results).result()
+    else:
+        call.leave(call.run(call.enter()))
+    return block(call.encode(blocking=True))
+
+
+async def execute_batch_async(
+    task: Task[..., Any], jobs: list[Job], result_bytes: int, context: NewContext
+) -> list[Outcome]:
+    call = _Call(task, jobs, result_bytes, context)
+    await call.decode(blocking=False)
+    call.leave(await call.run_async(call.enter()))
+    return await call.encode(blocking=False)
+
+
+class _Call:
+    """After `enter`, each job has either an outcome or a paused attempt. After `leave`, all have an outcome."""
+
+    def __init__(self, task: Task[..., Any], jobs: list[Job], result_bytes: int, context: NewContext) -> None:
+        assert task._batching
+        self._task = task
+        self._batching = task._batching
+        self._jobs = jobs
+        self._result_bytes = result_bytes
+        self._new_context = context
+        self._outcomes: dict[Job, Outcome] = {}
+        self._paused: list[tuple[contextvars.Context, Generator[BatchItem[Any], object, None]]] = []
+        self._stack = contextlib.ExitStack()
+
+    @contextlib.contextmanager
+    def scope(self) -> Iterator[None]:
+        scope = self._task.app._batch_scope
+        with scope(self._jobs[0]) if scope else contextlib.nullcontext():
+            yield
+
+    async def decode(self, blocking: bool) -> None:
+        for job in self._jobs:
+            job._task.journal = None
+            try:
+                await execute.decode_values(job, blocking)
+            except BaseException as error:
+                self._outcomes[job] = execute.raised(job, error)
+
+    def enter(self) -> Items:
+        try:
+            self._stack.enter_context(self.scope())
+        except Exception as error:
+            self._outcomes = {job: execute.raised(job, error) for job in self._jobs}
+        items = []
+        for job in self._jobs:
+            if job in self._outcomes:
+                continue
+            context = self._new_context()
+            attempt = self._attempt(job)
+            with contextlib.suppress(StopIteration):
+                items.append(context.run(attempt.send, None))
+                self._paused.append((context, attempt))
+        return tuple(items)
+
+    def run(self, items: Items, scoped: bool = False) -> Sequence[object]:
+        try:
+            with self.scope() if scoped else contextlib.nullcontext():
+                return batching.results(items, self._batching.fn(items)) if items else ()
+        except BaseException as error:
+            return _fail_all(items, error)
+
+    async def run_async(self, items: Items) -> Sequence[object]:
+        try:
+            return batching.results(items, await self._batching.fn(items)) if items else ()
+        except BaseException as error:
+            return _fail_all(items, error)
+
+    def leave(self, results: Sequence[object]) -> None:
+        for (context, attempt), result in zip(reversed(self._paused), reversed(results), strict=True):
+            frames = result.__traceback__ if isinstance(result, BaseException) else None
+            with contextlib.suppress(StopIteration):
+                context.run(attempt.send, result)
+            if isinstance(result, BaseException):  # Tasks can share it, and each would add its frames.
+                result.__traceback__ = frames
+        try:
+            self._stack.close()
+        except Exception:
+            execute.log.exception("cannot clean up after a batch of %s", self._task.kind)
+
+    async def encode(self, blocking: bool) -> list[Outcome]:
+        retries = True
+        for job, outcome in self._outcomes.items():
+            try:
+                await execute.encode_result(job, outcome, self._result_bytes, blocking, retries)
+            except BaseException as error:
+                if isinstance(error, ValueUnavailable):  # The batch waits for its store once, not for each task.
+                    retries = False
+                self._outcomes[job] = execute.raised(job, error)
+        return [self._outcomes[job] for job in self._jobs]
+
+    def _attempt(self, job: Job) -> Generator[BatchItem[Any], object, None]:
+        """Pause inside the middleware, where an ordinary task would call its function."""
+        task = self._task
+        current.set(job)
+        try:
+            job.raise_if_cancelled()
+            with execute.middleware(task, job) if task.app.middlewares else contextlib.nullcontext():
+                result = yield BatchItem(self._batching.payload_of(**arguments(task, job._task)), job)
+                if isinstance(result, BaseException):
+                    raise result
+                outcome = execute.returned(task, job, result, self._result_bytes)
+            self._outcomes[job] = Outcome(job._slot, "stopped") if job._noticed else outcome
+        except BaseException as error:
+            self._outcomes[job] = execute.raised(job, error)
+
+
+def _fail_all(items: Items, error: BaseException) -> list[BaseException]:
+    if isinstance(error, Cancelled) and any(item.job._noticed for item in items):
+        for item in items:  # The cancellation of one task has ended the call, which costs the others no attempt.
+            item.job._noticed = True
+    return [error] * len(items)

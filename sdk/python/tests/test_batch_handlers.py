@@ -1,0 +1,148 @@
+import asyncio
+import contextvars
+import threading
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+import batches
+import pytest
+
+from switchyard_sdk import App, BatchItem, InvalidArguments, NotRetryable, Snooze, TaskFailed, current_job
+
+
+@dataclass
+class Visit:
+    page: int
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+def test_drain_forms_typed_batches_in_which_a_bad_payload_dies_alone(app, yard, is_async):
+    sizes = []
+
+    def record(items: Sequence[BatchItem[Visit]]) -> list[Visit | Exception]:
+        sizes.append(len(items))
+        return [item.payload if item.payload.page else NotRetryable(type="Zero") for item in items]
+
+    async def record_async(items: Sequence[BatchItem[Visit]]) -> list[Visit | Exception]:
+        return record(items)
+
+    mourned = []
+    mourn = app.task(kind="mourn")(lambda page: mourned.append(page))
+    task = app.batch_task(size=4, wait=3600, on_failure=mourn)(record_async if is_async else record)
+    App().remote(kind=task.kind)(lambda page: None).add("no number")
+    handles = [task.add(Visit(page)) for page in range(7)]
+    assert {a.error.type for a in yard.drain(app, allow_dead=True) if a.error} == {"InvalidPayload", "Zero"}
+    assert sorted(sizes) == [3, 4]
+    assert mourned == [0]
+    assert app.results(handles[1:]) == list(map(Visit, range(1, 7)))
+    assert (asyncio.run(task(Visit(1))) if is_async else task(Visit(1))) == Visit(1)
+
+
+def test_a_dict_answers_for_some_items(app, yard):
+    answers = {0: Snooze(600), 1: NotRetryable(), 2: "two"}
+    task = app.batch_task(kind="some")(lambda items: {i: answers[i.payload] for i in items if i.payload in answers})
+    handles = [task.add(n) for n in range(4)]
+    yard.drain(app, skip_delays=False, allow_dead=True)
+    assert [handle.info().state for handle in handles[:2]] == ["delayed", "dead"]
+    assert app.results(handles[2:]) == ["two", None]
+
+
+def test_mistakes_fail_all_tasks_loudly(app, yard):
+    mistakes = {
+        "no attribute 'sort'": lambda items: items.sort(),
+        "1 results for 2 items": lambda items: [1],
+        "not one of its items": lambda items: {item.job.id: 1 for item in items},
+        "returned str": lambda items: "ok",
+        "returned generator": lambda items: (1 for _ in items),
+        "returned coroutine": lambda items: asyncio.sleep(0),
+        "cannot have steps": lambda items: items[0].job.steps,
+        "use item.job": lambda items: current_job(),
+    }
+    for number, (message, fn) in enumerate(mistakes.items()):
+        task = app.batch_task(kind=f"mistake{number}", max_attempts=1)(fn)
+        app.add_many(map(task.prepare, "ab"))
+        assert [message in a.error.message for a in yard.drain(app, allow_dead=True)] == [True, True]
+
+
+def test_wrong_declarations_and_adds_are_refused():
+    app = App()
+    for options in {"size": 0}, {"size": 1001}, {"wait": -1}, {"at_most_once": True}, {"batch_size": 5}:
+        with pytest.raises(InvalidArguments):
+            app.batch_task(**options)(lambda items: None)
+
+    @app.batch_task
+    def bare(visits: list[Visit]): ...
+
+    @app.batch_task
+    def record(items: Sequence[BatchItem[Visit]]): ...
+
+    with pytest.raises(TypeError, match="BatchItem"):
+        bare.prepare(Visit(1))
+    with pytest.raises(InvalidArguments, match="positional"):
+        record.prepare(page=1)
+    with pytest.raises(InvalidArguments, match="array"):
+        record.prepare([Visit(1)])
+
+
+def test_the_middleware_of_one_task_reaches_neither_others_nor_the_function(app, yard):
+    variable = contextvars.ContextVar("task", default=None)
+    local = threading.local()
+    seen = []
+
+    @app.middleware
+    def bind(job):
+        variable.set(job)
+        local.job = job
+        yield
+        seen.append(variable.get() is job is current_job())
+
+    task = app.batch_task(kind="look")(lambda items: seen.append((variable.get(), vars(local))))
+    app.add_many(map(task.prepare, "ab"))
+    yard.drain(app)
+    assert seen == [(None, {}), True, True]
+
+
+@pytest.mark.parametrize("task", [batches.function, batches.coroutine], ids=["function", "coroutine"])
+def test_a_worker_with_one_slot_fills_batches_through_cancellations_and_a_crash(yard, tmp_path, eventually, task):
+    app = batches.app
+    worker = yard.start_worker("batches:app", *batches.FLAGS, cwd=tmp_path)
+    assert app.results(app.add_many(map(task.prepare, "......")), 120) == [[3, 1]] * 6
+
+    # One cancelled task does not disturb the call, but all of them stop it.
+    cancelled, *others = app.add_many(task.prepare("go") for _ in range(3))
+    eventually(lambda: cancelled.info().progress)
+    cancelled.cancel()
+    eventually(lambda: getattr(others[0].info().progress, "fraction", 0))
+    (tmp_path / "go").touch()
+    assert app.results(others, 120) == [[3, 1]] * 2
+    endless = app.add_many(task.prepare("never") for _ in range(3))
+    eventually(lambda: endless[0].info().progress)
+    for handle in endless:
+        handle.cancel()
+    assert batches.brief.add(0).result(120)
+
+    culprit, *others = app.add_many(map(task.prepare, ["crash", ".", "."]))
+    assert app.results(others, 120) == [[1, 1]] * 2
+    with pytest.raises(TaskFailed, match="WorkerCrashed"):
+        culprit.result(120)
+
+    assert task.using(timeout=5).add(".").result(120)[0] == 1
+
+    filling = task.add(".")
+    eventually(lambda: filling.info().state == "leased")
+    worker.terminate()
+    assert worker.wait() == 0
+    assert filling.info().state == "ready"
+
+
+def test_a_cancelled_task_leaves_a_filling_batch(yard, tmp_path, eventually):
+    task = batches.function
+    log = tmp_path / "log"
+    with log.open("w") as output:
+        yard.start_worker("batches:app", *batches.FLAGS, "--enforce-concurrency", cwd=tmp_path, stderr=output)
+    cancelled = task.add("crash")
+    eventually(lambda: cancelled.info().state == "leased")
+    cancelled.cancel()
+    eventually(lambda: cancelled.id in log.read_text())
+    batches.brief.add(0).result(120)
+    assert batches.app.results([task.add(".") for _ in range(3)], 120) == [[3, 1]] * 3
