@@ -12,9 +12,9 @@ import (
 // by others, or has failed with them, is sent apart. Its IDs make that safe.
 
 const (
-	// maxPatience and minPatience bound how long a call waits for others.
-	maxPatience = 500 * time.Millisecond
-	minPatience = 50 * time.Millisecond
+	// maxWaitLimit and minWaitLimit bound how long a call waits for others.
+	maxWaitLimit = 500 * time.Millisecond
+	minWaitLimit = 50 * time.Millisecond
 	// sharedGrace is how much later than the repetition a shared request may be answered, and still count. Only its
 	// answer tells whether a task was new.
 	sharedGrace = 50 * time.Millisecond
@@ -22,11 +22,11 @@ const (
 
 // awaitShared waits for a call that was submitted. Its results are those of add.
 func (a *adder) awaitShared(ctx context.Context, call *addCall) (*addCall, error) {
-	patience := min(max(time.Until(call.deadline)/4, minPatience), maxPatience)
+	maxWait := min(max(time.Until(call.deadline)/4, minWaitLimit), maxWaitLimit)
 	if call.timer == nil {
-		call.timer = time.NewTimer(patience)
+		call.timer = time.NewTimer(maxWait)
 	} else {
-		call.timer.Reset(patience)
+		call.timer.Reset(maxWait)
 	}
 	defer call.timer.Stop()
 	for {
@@ -40,8 +40,8 @@ func (a *adder) awaitShared(ctx context.Context, call *addCall) (*addCall, error
 		if answered, err := a.overtake(ctx, call); answered != nil {
 			return answered, err
 		}
-		patience *= 2
-		call.timer.Reset(patience)
+		maxWait *= 2
+		call.timer.Reset(maxWait)
 	}
 }
 

@@ -20,7 +20,7 @@ const throttle = time.Second
 // opAdd names all kinds of adds in errors and for observers.
 const opAdd = "add to queue"
 
-// backoffRule is the client's retry.Rule. It has no limit, because calls ride out a failover.
+// backoffRule is the client's retry.Rule. It has no limit, because calls outlast a failover.
 type backoffRule struct {
 	backoff  retry.Backoff
 	failures int

@@ -10,8 +10,8 @@ import (
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
-// relayPatience is how long an await lets a task from an outbox be missing.
-const relayPatience = time.Minute
+// relayTimeout is how long an await lets a task from an outbox be missing.
+const relayTimeout = time.Minute
 
 // mayArrive reports whether the waiter's trouble may only mean that no relay has added its task yet.
 func (w *waiter) mayArrive() bool {
@@ -24,7 +24,7 @@ func (w *waiter) mayArrive() bool {
 		w.trouble = reason.New(e.Code(), why, e.Meta(), `%s; if its transaction has committed, see "switchyard outbox status"`, e.Message())
 	}
 	w.missed = cmp.Or(w.missed, time.Now())
-	return time.Since(w.missed) < relayPatience
+	return time.Since(w.missed) < relayTimeout
 }
 
 // askLater gives such waiters a new poll, after a pause that grows with their wait. Called with mu held.

@@ -98,13 +98,13 @@ func (w *CallWorker) Run(ctx context.Context) error {
 	defer watcher.Wait()
 	defer stopWatching()
 
-	seats := make(chan struct{}, w.opts.Concurrency)
+	slots := make(chan struct{}, w.opts.Concurrency)
 	var handlers sync.WaitGroup
 	defer handlers.Wait()
 	tries := w.client.attempts("poll for calls of queue")
 	waits := polling.Wait{Wanted: w.opts.PollWait}
 	for {
-		n := takeSeats(ctx, seats)
+		n := takeSlots(ctx, slots)
 		if n == 0 {
 			return nil
 		}
@@ -115,12 +115,12 @@ func (w *CallWorker) Run(ctx context.Context) error {
 		waits.Polled(start, time.Now(), err)
 		for _, call := range calls {
 			handlers.Go(func() {
-				defer func() { <-seats }()
+				defer func() { <-slots }()
 				w.serve(work, call)
 			})
 		}
 		for range n - len(calls) {
-			<-seats
+			<-slots
 		}
 		switch {
 		case ctx.Err() != nil:
@@ -140,16 +140,16 @@ func (w *CallWorker) Run(ctx context.Context) error {
 	}
 }
 
-// takeSeats waits for a free seat and takes all that are free; 0 when ctx ended.
-func takeSeats(ctx context.Context, seats chan struct{}) int {
+// takeSlots waits for a free slot and takes all that are free; 0 when ctx ended.
+func takeSlots(ctx context.Context, slots chan struct{}) int {
 	select {
-	case seats <- struct{}{}:
+	case slots <- struct{}{}:
 	case <-ctx.Done():
 		return 0
 	}
 	for n := 1; ; n++ {
 		select {
-		case seats <- struct{}{}:
+		case slots <- struct{}{}:
 			if n+1 == 100 { // as many as one poll should ask for
 				return n + 1
 			}

@@ -149,7 +149,9 @@ func Dial(target string, opts ...DialOption) (*Client, error) {
 	c.hot = conn
 	if o.direct != nil {
 		c.hot = directConn{o.direct}
-		c.tasks, c.steps, c.calls = v1.NewTaskServiceClient(c.hot), v1.NewStepServiceClient(c.hot), v1.NewCallServiceClient(c.hot)
+		c.tasks = v1.NewTaskServiceClient(c.hot)
+		c.steps = v1.NewStepServiceClient(c.hot)
+		c.calls = v1.NewCallServiceClient(c.hot)
 	} else if err := c.useLink(target); err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}

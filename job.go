@@ -50,13 +50,13 @@ type Job struct {
 	// unstarted is set by jobLease.MarkUnstarted.
 	unstarted bool
 	source    *source
-	// origin is the job itself, and seat its place, from its start on.
+	// origin is the job itself, and slot its place, from its start on.
 	origin *Job
-	seat   *seat
+	slot   *slot
 	more   *jobExtras
 	// journal is the page that came with the poll, or nil.
 	journal *v1.Journal
-	// suspended is set once a handler with steps has ended with a release. The seat's mutex guards it.
+	// suspended is set once a handler with steps has ended with a release. The slot's mutex guards it.
 	suspended *recorder
 	// received is when its poll returned, which stands for the start of its lease.
 	received time.Time
@@ -64,14 +64,14 @@ type Job struct {
 	next  *Job
 	token []byte
 	// lease is how long the lease lasts each time, deadline when it ends by this
-	// process's clock. After the start deadline belongs to the seat.
+	// process's clock. After the start deadline belongs to the slot.
 	lease    time.Duration
 	deadline time.Time
 }
 
 // LastAttempt reports whether the task becomes dead if this attempt fails.
 func (j *Job) LastAttempt() bool {
-	if s := j.own().seat; s != nil {
+	if s := j.own().slot; s != nil {
 		// Attempts count from the last step that has succeeded.
 		if r := s.recorder.Load(); r != nil && r.job == j.own() && r.restarted.Load() {
 			return j.MaxAttempts == 1
@@ -123,7 +123,7 @@ func (f HandlerFunc) HandleTask(ctx context.Context, job *Job) error { return f(
 type jobExtras struct {
 	result, checkpoint Value
 	after              []TaskRef
-	// run is set for a turn of a batch handler, which waits for a seat like a job.
+	// run is set for a turn of a batch handler, which waits for a slot like a job.
 	run func()
 }
 
@@ -177,8 +177,8 @@ func (j *Job) Result() Value {
 // sends the latest report a few times per second. Progress is not durable, and
 // ends with the attempt.
 func (j *Job) SetProgress(fraction float64, text string) {
-	if j = j.own(); j.seat != nil {
-		j.seat.setProgress(j, fraction, text)
+	if j = j.own(); j.slot != nil {
+		j.slot.setProgress(j, fraction, text)
 	}
 }
 

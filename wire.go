@@ -138,7 +138,7 @@ func appendTask(dst []byte, t *Task, id string) ([]byte, error) {
 	if err := checkTask(t, id); err != nil {
 		return dst, err
 	}
-	ties, err := encodeTies(t)
+	constraints, err := encodeConstraints(t)
 	if err != nil {
 		return dst, err
 	}
@@ -176,7 +176,7 @@ func appendTask(dst []byte, t *Task, id string) ([]byte, error) {
 	if t.Priority != 0 {
 		size += 1 + protowire.SizeVarint(uint64(t.Priority))
 	}
-	size += sizeBytes(len(t.FairnessKey)) + sizeBytes(len(t.Key)) + len(ties)
+	size += sizeBytes(len(t.FairnessKey)) + sizeBytes(len(t.Key)) + len(constraints)
 	if t.JSON {
 		size += protowire.SizeTag(24) + 1
 	}
@@ -229,7 +229,7 @@ func appendTask(dst []byte, t *Task, id string) ([]byte, error) {
 	if t.Delay > 0 {
 		dst = durationSpan(t.Delay).appendField(dst, 14)
 	}
-	dst = append(appendString(dst, 15, t.Key), ties...)
+	dst = append(appendString(dst, 15, t.Key), constraints...)
 	if t.JSON {
 		dst = protowire.AppendVarint(protowire.AppendTag(dst, 24, protowire.VarintType), 1)
 	}
@@ -538,9 +538,9 @@ func (t *Task) refers() bool { return len(t.After) > 0 || t.Batch != TaskRef{} }
 // orderMatters reports whether the effect of adding the task depends on the tasks before it.
 func (t *Task) orderMatters() bool { return t.Key != "" || t.Unique.spec != nil || t.refers() }
 
-// encodeTies encodes the unique value, the dependencies and the time limits of a task as fields of a TaskSpec. Most
+// encodeConstraints encodes the unique value, the dependencies and the time limits of a task as fields of a TaskSpec. Most
 // tasks have none, so this is left to the generated code.
-func encodeTies(t *Task) ([]byte, error) {
+func encodeConstraints(t *Task) ([]byte, error) {
 	if t.Unique.spec == nil && !t.refers() && t.BatchSize == 0 && !t.IgnoreFailedDependencies &&
 		t.Timeout == 0 && t.KeepResult == 0 && t.KeepCompleted == 0 && t.OnFailure == nil && !t.ChildrenInherit {
 		return nil, nil

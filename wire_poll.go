@@ -22,9 +22,9 @@ type pollResponse struct {
 	// now is the clock to use when the server does not tell its own.
 	now   func() time.Time
 	route *transport.Route
-	// completed is the answer to so many riders, if there is one.
-	riders    int
-	completed *itemsResponse
+	// completed is the answer to so many piggybacked completions, if there is one.
+	piggybacked int
+	completed   *itemsResponse
 	// abandon says that tasks may have been lost between nodes.
 	abandon bool
 }
@@ -46,7 +46,7 @@ func (r *pollResponse) decodeWire(data []byte) error {
 		case 2:
 			serverTime, err = decodeTime(bytes)
 		case 3:
-			if items := (&itemsResponse{want: r.riders}); items.decodeWire(bytes) == nil {
+			if items := (&itemsResponse{want: r.piggybacked}); items.decodeWire(bytes) == nil {
 				r.completed = items
 			}
 		case 4:

@@ -231,7 +231,7 @@ type Worker struct {
 	resultsDropped sync.Once
 
 	jobs     dispatch
-	seats    seats
+	slots    slots
 	results  results
 	batches  batches
 	suspects suspects
@@ -321,7 +321,7 @@ func (w *Worker) Run(ctx context.Context) error {
 
 	for range w.opts.Concurrency {
 		w.handlers.Add(1)
-		go w.serve(w.seats.add(), false)
+		go w.serve(w.slots.add(), false)
 	}
 	var pollers sync.WaitGroup
 	pollers.Go(func() { w.log.watch(pollCtx, w.client.conn) })

@@ -67,11 +67,11 @@ type (
 	gatherFunc = func(handler any, size int, item any, call func(items []any))
 )
 
-// HandleTask keeps the job on its seat until the batch has run, so that all that looks after running jobs applies. The
-// seat no longer counts as a handler, and the batch takes its turn on another one.
+// HandleTask keeps the job on its slot until the batch has run, so that all that looks after running jobs applies. The
+// slot no longer counts as a handler, and the batch takes its turn on another one.
 func (h *batchHandler) HandleTask(ctx context.Context, job *Job) error {
 	item, own := &BatchItem{Job: job, ctx: ctx}, job.own()
-	if own.seat == nil || own.seat.inGroup || own.alone {
+	if own.slot == nil || own.slot.inGroup || own.alone {
 		h.run(ctx, []*BatchItem{item})
 		return item.err
 	}
@@ -88,14 +88,14 @@ func (h *batchHandler) HandleTask(ctx context.Context, job *Job) error {
 		return item.err
 	}
 	// Like any task that waits in the worker, it is handed back if the handlers stay busy.
-	fill, patience := h.Wait, h.Wait+longestSilence
+	fill, maxWait := h.Wait, h.Wait+longestSilence
 	if own.Timeout > 0 {
-		patience = min(patience, time.Until(own.startBy()))
-		fill = min(fill, patience/2)
+		maxWait = min(maxWait, time.Until(own.startBy()))
+		fill = min(fill, maxWait/2)
 	}
 	b := w.batches.join(w, h, item, fill)
-	w.park(own.seat)
-	timer := time.NewTimer(patience)
+	w.park(own.slot)
+	timer := time.NewTimer(maxWait)
 	defer timer.Stop()
 	why := ErrRelease
 	select {
@@ -135,11 +135,11 @@ func (h *batchHandler) run(ctx context.Context, items []*BatchItem) {
 	}
 }
 
-// park puts a new seat in the place of s, which goes when its job has ended.
-func (w *Worker) park(s *seat) {
+// park puts a new slot in the place of s, which goes when its job has ended.
+func (w *Worker) park(s *slot) {
 	if s.parked.CompareAndSwap(false, true) {
 		w.handlers.Add(1)
-		go func() { w.serve(w.seats.add(), true) }()
+		go func() { w.serve(w.slots.add(), true) }()
 	}
 }
 
@@ -149,7 +149,7 @@ type batches struct {
 	filling map[*batchHandler]*taskBatch
 }
 
-// taskBatch is the tasks of one call. It fills, waits for a seat, and runs. Until then, it belongs to batches.mu.
+// taskBatch is the tasks of one call. It fills, waits for a slot, and runs. Until then, it belongs to batches.mu.
 type taskBatch struct {
 	handler *batchHandler
 	items   []*BatchItem
@@ -202,7 +202,7 @@ func (bs *batches) leave(w *Worker, b *taskBatch, item *BatchItem) bool {
 	return true
 }
 
-// close lets a batch wait for a seat. Called with mu held.
+// close lets a batch wait for a slot. Called with mu held.
 func (bs *batches) close(w *Worker, b *taskBatch) {
 	if bs.filling[b.handler] != b {
 		return

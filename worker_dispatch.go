@@ -33,7 +33,7 @@ type dispatch struct {
 	asked, polls int
 	idlePollers  int
 	stopping     bool
-	riders       riders
+	piggybacked  piggybacked
 	// halted says that nothing is fetched or started, because a suspect runs alone. It changes under mu.
 	halted atomic.Bool
 	// pollsPaused says that nothing is fetched, because all slots are stuck.
@@ -243,10 +243,10 @@ func (d *dispatch) dropBatch() {
 	d.batches = d.batches[:n]
 }
 
-// order is what a poller is to do. With neither tasks nor riders, it ends.
+// order is what a poller is to do. With neither tasks nor completions, it ends.
 type order struct {
-	tasks  int // to fetch; such a reservation ends with deliver
-	riders []ack
+	tasks       int // to fetch; such a reservation ends with deliver
+	piggybacked []ack
 	// mayWait says that the poll may wait at the server.
 	mayWait bool
 }
@@ -260,16 +260,16 @@ func (d *dispatch) reserve() order {
 		if n := d.ask(); n > 0 {
 			d.asked += n
 			d.polls++
-			return order{n, d.riders.take(), true}
+			return order{n, d.piggybacked.take(), true}
 		}
-		if d.riders.acks != nil {
+		if d.piggybacked.acks != nil {
 			break
 		}
 		d.idlePollers++
 		d.room.Wait()
 		d.idlePollers--
 	}
-	return order{riders: d.riders.take()}
+	return order{piggybacked: d.piggybacked.take()}
 }
 
 // reserveFor is reserve for one of several queues, or for the only one if l is nil.
@@ -307,7 +307,7 @@ func (d *dispatch) space() int {
 
 // ask decides how many tasks the next poll fetches, 0 for not now.
 func (d *dispatch) ask() int {
-	if d.polls >= d.maxPolls || d.expectsRiders() {
+	if d.polls >= d.maxPolls || d.expectsPiggybacked() {
 		return 0
 	}
 	room := d.space()
@@ -405,7 +405,7 @@ func (d *dispatch) observe(took time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.roundTrips++
-	d.riders.credit = ridesPerMeasure
+	d.piggybacked.credit = piggybacksPerMeasure
 	weight := max(0.1, 1/float64(d.roundTrips))
 	d.roundTrip += (took.Seconds() - d.roundTrip) * weight
 }

@@ -28,16 +28,16 @@ func linkGroups(jobs []Job) []Job {
 	return heads
 }
 
-// groupSeat holds a job from the start of its group to the end, so that its lease is extended all that time.
-type groupSeat struct {
-	seat
+// groupSlot holds a job from the start of its group to the end, so that its lease is extended all that time.
+type groupSlot struct {
+	slot
 	ctx context.Context
 	// A job is either claimed by serveGroup or released by releaseGroupTails. Both change under mu.
 	claimed, released bool
 }
 
 // claim reports whether the job is still the group's to run or settle.
-func (s *groupSeat) claim() bool {
+func (s *groupSlot) claim() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.claimed = !s.released
@@ -46,9 +46,9 @@ func (s *groupSeat) claim() bool {
 
 // releaseGroupTails releases, in each running group, the first waiting job for which late returns true and all behind it.
 func (w *Worker) releaseGroupTails(wg *sync.WaitGroup, late func(*Job) bool) {
-	w.seats.mu.Lock()
-	defer w.seats.mu.Unlock()
-	for s := range w.seats.all {
+	w.slots.mu.Lock()
+	defer w.slots.mu.Unlock()
+	for s := range w.slots.all {
 		group := s.group.Load()
 		if group == nil {
 			continue
@@ -59,7 +59,7 @@ func (w *Worker) releaseGroupTails(wg *sync.WaitGroup, late func(*Job) bool) {
 			if job := g.job; !g.claimed && !g.released && (inTail || late(job)) {
 				g.released = true
 				inTail = true
-				wg.Go(func() { w.settle(&g.seat, job, ErrRelease) })
+				wg.Go(func() { w.settle(&g.slot, job, ErrRelease) })
 			}
 			g.mu.Unlock()
 		}
@@ -67,17 +67,17 @@ func (w *Worker) releaseGroupTails(wg *sync.WaitGroup, late func(*Job) bool) {
 }
 
 // leased reports whether the worker can still count on the lease.
-func (s *groupSeat) leased() bool {
+func (s *groupSlot) leased() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.ctx.Err() == nil && polling.LeaseLeft(s.job.deadline, time.Now()) > 0
 }
 
 // serveGroup runs the jobs of a group in order, until one of them does not succeed or the worker stops.
-func (w *Worker) serveGroup(s *seat, head *Job) {
-	var group []*groupSeat
+func (w *Worker) serveGroup(s *slot, head *Job) {
+	var group []*groupSlot
 	for head != nil {
-		job, g := head, &groupSeat{}
+		job, g := head, &groupSlot{}
 		head, job.next, g.inGroup = job.next, nil, true
 		g.groupHost = s
 		g.ctx = g.begin(job)
@@ -121,14 +121,14 @@ func (w *Worker) serveGroup(s *seat, head *Job) {
 		if g.claim() {
 			unstarted = unstarted || g.job.unstarted
 			g.job.unstarted = unstarted
-			w.settle(&g.seat, g.job, err)
+			w.settle(&g.slot, g.job, err)
 		}
 	}
 }
 
 // completeGroup completes jobs in order. Of two concurrent requests, only the second might arrive, and then
 // a task would be repeated after its successor.
-func (w *Worker) completeGroup(group []*groupSeat) {
+func (w *Worker) completeGroup(group []*groupSlot) {
 	var acks []ack
 	for _, g := range group {
 		job := g.job

@@ -23,7 +23,7 @@ var errLeftToExpire = errors.New("switchyard: the lease was left to expire")
 type jobLease Job
 
 func (j *jobLease) SetTime(d time.Duration) {
-	s := j.seat
+	s := j.slot
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	j.lease = d
@@ -49,7 +49,7 @@ func (j *jobLease) Keep(d time.Duration) {
 
 func (j *jobLease) yieldSlot() {
 	w := j.source.worker
-	s := j.seat
+	s := j.slot
 	if s.inGroup {
 		w.park(s.groupHost)
 		return
@@ -93,7 +93,7 @@ func (j *jobLease) expireAt(end time.Time) {
 
 // stopExtending keeps the worker from extending or settling the lease, and reports whether an extension is still on its way.
 func (j *jobLease) stopExtending() bool {
-	s := j.seat
+	s := j.slot
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.lost = errLeftToExpire

@@ -18,13 +18,13 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/client/errclass"
 )
 
-// The lease renewer looks after leases: one goroutine for all seats, so that a task
+// The lease renewer looks after leases: one goroutine for all slots, so that a task
 // that ends soon costs no timer. It extends the leases of running tasks when a
 // third of their time is over and hands back tasks that wait too long.
 
 // extension is a lease on its way to be extended.
 type extension struct {
-	seat  *seat
+	slot  *slot
 	job   *Job
 	lease time.Duration
 	// asked is the lease time in the request, or 0 for the same as before.
@@ -121,7 +121,7 @@ type extensionGroup struct {
 
 func (w *Worker) dueExtensions(now time.Time) map[extensionGroup][]extension {
 	due := map[extensionGroup][]extension{}
-	w.seats.each(func(s *seat) {
+	w.slots.each(func(s *slot) {
 		switch {
 		case s.lost != nil && !cancelled(s.lost):
 		case s.lost == nil && !s.unrenewed && !now.Before(s.job.deadline) && !s.job.leasedToTimeout():
@@ -176,7 +176,7 @@ func (w *Worker) extend(ctx context.Context, queue string, batch []extension) {
 
 // extended notes the result of an extension that was asked for at start.
 func (w *Worker) extended(e extension, err error, lost bool, start time.Time) {
-	s := e.seat
+	s := e.slot
 	s.mu.Lock()
 	if s.job != e.job {
 		s.mu.Unlock()
@@ -204,8 +204,8 @@ func (w *Worker) extended(e extension, err error, lost bool, start time.Time) {
 	}
 }
 
-// seat is the place of one handler: what runs there, for the lease renewer.
-type seat struct {
+// slot is the place of one handler: what runs there, for the lease renewer.
+type slot struct {
 	mu     sync.Mutex
 	job    *Job // nil between two jobs
 	ctx    context.Context
@@ -221,13 +221,13 @@ type seat struct {
 	lost error
 	// unrenewed says that the handler was cancelled because no extension succeeded in time.
 	unrenewed bool
-	progress  seatProgress
-	// group is set instead of job while the seat runs a group.
-	group atomic.Pointer[[]*groupSeat]
-	// inGroup marks the seat of a group's member.
+	progress  slotProgress
+	// group is set instead of job while the slot runs a group.
+	group atomic.Pointer[[]*groupSlot]
+	// inGroup marks the slot of a group's member.
 	inGroup bool
-	// groupHost is then the seat that runs the group.
-	groupHost *seat
+	// groupHost is then the slot that runs the group.
+	groupHost *slot
 	// leaseTime, unless 0, replaces that of the worker for this job.
 	leaseTime time.Duration
 	// begun is false while a suspect waits for its turn.
@@ -237,7 +237,7 @@ type seat struct {
 	// awaits counts the handler's waits for tasks of the worker's own queues, the first of which began at awaitsSince.
 	awaits      int
 	awaitsSince time.Time
-	// parked says that its job waits in a batch or is stuck, and that another seat has taken its place.
+	// parked says that its job waits in a batch or is stuck, and that another slot has taken its place.
 	parked atomic.Bool
 }
 
@@ -247,14 +247,14 @@ func cancelled(lost error) bool {
 	return errors.Is(lost, ErrTaskCancelled) || errors.Is(lost, ErrTaskNotFound)
 }
 
-// vacate takes the job off the seat, and returns why its lease is lost, if it is.
-func (s *seat) vacate() (lost error) {
+// vacate takes the job off the slot, and returns why its lease is lost, if it is.
+func (s *slot) vacate() (lost error) {
 	s.mu.Lock()
 	cancel, lost := s.cancel, s.lost
 	s.job = nil
 	s.ctx = nil
 	s.cancel = nil
-	s.progress = seatProgress{}
+	s.progress = slotProgress{}
 	s.recorder.Store(nil)
 	s.mu.Unlock()
 	cancel(context.Canceled)
@@ -263,7 +263,7 @@ func (s *seat) vacate() (lost error) {
 
 // endedByOutage reports whether a handler has failed after it was cancelled for want of an extension. Libraries and commands
 // report a cancellation in many ways, so that holds for any error but a permanent one.
-func (s *seat) endedByOutage(err error) bool {
+func (s *slot) endedByOutage(err error) bool {
 	if failureReport(err).NotRetryable {
 		return false
 	}
@@ -273,7 +273,7 @@ func (s *seat) endedByOutage(err error) bool {
 }
 
 // lose cancels the job because of what the server said, and reports whether that is news. Called with mu held.
-func (s *seat) lose(err error) bool {
+func (s *slot) lose(err error) bool {
 	if s.lost != nil {
 		return false
 	}
@@ -295,32 +295,32 @@ type cancellation struct{ error }
 
 func (c cancellation) Unwrap() []error { return []error{c.error, ErrLeaseLost} }
 
-// seats are those of a worker.
-type seats struct {
+// slots are those of a worker.
+type slots struct {
 	mu  sync.Mutex
-	all map[*seat]struct{}
+	all map[*slot]struct{}
 }
 
-func (ss *seats) add() *seat {
+func (ss *slots) add() *slot {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
 	if ss.all == nil {
-		ss.all = map[*seat]struct{}{}
+		ss.all = map[*slot]struct{}{}
 	}
-	s := new(seat)
+	s := new(slot)
 	ss.all[s] = struct{}{}
 	return s
 }
 
-func (ss *seats) remove(s *seat) {
+func (ss *slots) remove(s *slot) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
 	delete(ss.all, s)
 }
 
-// each calls f for each seat that has a job, with the seat's lock held.
-func (ss *seats) each(f func(*seat)) {
-	visit := func(s *seat) {
+// each calls f for each slot that has a job, with the slot's lock held.
+func (ss *slots) each(f func(*slot)) {
+	visit := func(s *slot) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if s.job != nil {
@@ -333,7 +333,7 @@ func (ss *seats) each(f func(*seat)) {
 		visit(s)
 		if group := s.group.Load(); group != nil {
 			for _, g := range *group {
-				visit(&g.seat)
+				visit(&g.slot)
 			}
 		}
 	}

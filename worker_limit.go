@@ -26,8 +26,8 @@ type hardLimit struct {
 type handlerCall struct {
 	limit *hardLimit
 	ctx   context.Context
-	// A call for a task has a seat, and a call for a batch has items.
-	seat  *seat
+	// A call for a task has a slot, and a call for a batch has items.
+	slot  *slot
 	items []*BatchItem
 	// awaits counts its waits for tasks of the worker's own queues.
 	awaits int
@@ -81,7 +81,7 @@ func (c *handlerCall) countAwaits(change int) {
 
 // blocksSlot reports whether the call has a slot, and either waits for a subtask or should have returned.
 func (c *handlerCall) blocksSlot() bool {
-	if c.seat != nil && c.seat.parked.Load() {
+	if c.slot != nil && c.slot.parked.Load() {
 		return false // The call of its batch has the slot.
 	}
 	return c.ctx.Err() != nil || c.awaits > 0 || slices.ContainsFunc(c.items, func(item *BatchItem) bool {

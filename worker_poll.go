@@ -29,8 +29,8 @@ func (s *source) poll(ctx context.Context, l *polling.Subscription) {
 	for {
 		o := w.jobs.reserveFor(l)
 		if o.tasks == 0 {
-			s.completeAlone(o.riders)
-			if o.riders == nil {
+			s.completeAlone(o.piggybacked)
+			if o.piggybacked == nil {
 				return
 			}
 			continue
@@ -41,16 +41,16 @@ func (s *source) poll(ctx context.Context, l *polling.Subscription) {
 		if o.mayWait {
 			wait = waits.Next(start)
 		}
-		if o.riders != nil {
-			wait = min(wait, rideWait)
+		if o.piggybacked != nil {
+			wait = min(wait, piggybackWait)
 		}
-		jobs, err := s.fetch(ctx, o.tasks, wait, o.riders)
+		jobs, err := s.fetch(ctx, o.tasks, wait, o.piggybacked)
 		end := time.Now()
 		waits.Polled(start, end, err)
 		if len(jobs) > 0 {
 			waits.Served(end)
 		}
-		w.jobs.riders.welcome.Store(l == nil && len(jobs) > 0 && end.Sub(start) < rideWait && w.client.takesRiders())
+		w.jobs.piggybacked.enabled.Store(l == nil && len(jobs) > 0 && end.Sub(start) < piggybackWait && w.client.takesPiggybacked())
 		if !w.jobs.deliver(l, o.tasks, jobs, end) {
 			for i := range jobs {
 				w.results.release(&jobs[i])
@@ -65,15 +65,15 @@ func (s *source) poll(ctx context.Context, l *polling.Subscription) {
 		}
 		if err != nil {
 			w.pollErrors.Add(1)
-			// The refusal may be about the riders, and then the next poll succeeds.
-			if (final(err) && o.riders == nil) || w.client.ctx.Err() != nil {
+			// The refusal may be about the completions, and then the next poll succeeds.
+			if (final(err) && o.piggybacked == nil) || w.client.ctx.Err() != nil {
 				tries.end(err)
 				s.abort(err)
 				return
 			}
 			w.log.write(slog.LevelWarn, "poll", "cannot poll; retrying", "error", err, "wait", waits.Next(end).Round(time.Millisecond))
 		}
-		if !tries.polled(ctx, err, len(jobs) == 0 && o.riders == nil && end.Sub(start) < wait/2) {
+		if !tries.polled(ctx, err, len(jobs) == 0 && o.piggybacked == nil && end.Sub(start) < wait/2) {
 			return
 		}
 	}
@@ -191,7 +191,7 @@ func (s *source) introduce(request *v1.PollTasksRequest, now time.Time) bool {
 }
 
 // fetch makes one poll.
-func (s *source) fetch(ctx context.Context, n int, wait time.Duration, riders []ack) ([]Job, error) {
+func (s *source) fetch(ctx context.Context, n int, wait time.Duration, piggybacked []ack) ([]Job, error) {
 	w := s.worker
 	timed := link.WithDeadline(ctx, time.Now().Add(wait+polling.Grace))
 	defer timed.Release()
@@ -204,7 +204,7 @@ func (s *source) fetch(ctx context.Context, n int, wait time.Duration, riders []
 		Wait:      durationpb.New(wait),
 		LeaseTime: durationProto(w.opts.LeaseTime),
 
-		Complete:         s.ridersProto(riders),
+		Complete:         s.piggybackedProto(piggybacked),
 		MaxTasksPerKey:   int32(w.opts.TasksPerKey),
 		StickyWorker:     w.opts.Sticky,
 		QueueMustExist:   s.seen.Load(),
@@ -214,7 +214,7 @@ func (s *source) fetch(ctx context.Context, n int, wait time.Duration, riders []
 		PollId:           newPollID(),
 		AbandonSeconds:   int32(min((wait+polling.Grace+abandonMargin)/time.Second, api.MaxAbandonSeconds)),
 	}
-	response := pollResponse{now: time.Now, route: s.route, riders: len(riders)}
+	response := pollResponse{now: time.Now, route: s.route, piggybacked: len(piggybacked)}
 	start := time.Now()
 	needsFeature := s.introduce(request, start)
 	err := w.client.invoke(ctx, s.route, v1.TaskService_PollTasks_FullMethodName, request, &response, lastAnswer...)
@@ -227,7 +227,7 @@ func (s *source) fetch(ctx context.Context, n int, wait time.Duration, riders []
 	if err != nil || response.abandon {
 		s.abandon(request.PollId)
 	}
-	s.ridersBack(riders, response.completed)
+	s.settlePiggybacked(piggybacked, response.completed)
 	s.seen.polled(err)
 	if err != nil {
 		return nil, err

@@ -13,24 +13,24 @@ import (
 // maxProgressText is how much of a text the server keeps.
 const maxProgressText = 256
 
-// seatProgress is the latest report of the job on a seat.
-type seatProgress struct {
+// slotProgress is the latest report of the job on a slot.
+type slotProgress struct {
 	fraction    float64
 	text        string
 	set, unsent bool
 }
 
 type progressReport struct {
-	seat *seat
+	slot *slot
 	job  *Job
-	seatProgress
+	slotProgress
 }
 
-func (s *seat) setProgress(job *Job, fraction float64, text string) {
+func (s *slot) setProgress(job *Job, fraction float64, text string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.job == job {
-		s.progress = seatProgress{fraction, text, true, true}
+		s.progress = slotProgress{fraction, text, true, true}
 	}
 }
 
@@ -44,9 +44,9 @@ func (r *progressReport) proto() *v1.ReportProgressRequest_Report {
 
 // again has a report sent with the next ones, unless its job has ended.
 func (r *progressReport) again() {
-	r.seat.mu.Lock()
-	defer r.seat.mu.Unlock()
-	r.seat.progress.unsent = r.seat.progress.unsent || r.seat.job == r.job
+	r.slot.mu.Lock()
+	defer r.slot.mu.Unlock()
+	r.slot.progress.unsent = r.slot.progress.unsent || r.slot.job == r.job
 }
 
 // sendProgress sends reports in the background. The next ones wait for that, so that they cannot overtake them.

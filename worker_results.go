@@ -137,12 +137,14 @@ func (r *results) start(base context.Context) (stop func()) {
 // completed, failed and release take a job's ending. The first two wait while
 // too many are on their way.
 func (r *results) completed(job *Job) {
-	q, a, jobs := &job.source.complete, completion(job), &r.worker.jobs
+	q := &job.source.complete
+	a := completion(job)
+	jobs := &r.worker.jobs
 	if !r.admit(q, true, a) {
 		return
 	}
-	// Riders are acknowledged late, which must not hold up the handlers.
-	if !jobs.riders.welcome.Load() || 2*r.unacknowledged() > r.worker.opts.MaxUnacknowledged || !jobs.ride(a) {
+	// Piggybacked completions are acknowledged late, which must not hold up the handlers.
+	if !jobs.piggybacked.enabled.Load() || 2*r.unacknowledged() > r.worker.opts.MaxUnacknowledged || !jobs.piggyback(a) {
 		q.share.Submit(a, 1, a.size(), false)
 	}
 }

@@ -11,17 +11,17 @@ import (
 )
 
 // serve runs tasks, one after the other, until the worker stops. finished says
-// that the seat's last task ended its goroutine.
-func (w *Worker) serve(s *seat, finished bool) {
+// that the slot's last task ended its goroutine.
+func (w *Worker) serve(s *slot, finished bool) {
 	var running *Job
 	defer func() {
 		if running == nil {
-			w.seats.remove(s)
+			w.slots.remove(s)
 			w.handlers.Done()
 			return
 		}
 		// The handler called runtime.Goexit, as testing's FailNow does. Its
-		// goroutine is lost, the seat is not.
+		// goroutine is lost, the slot is not.
 		w.settle(s, running, errGoexit)
 		go w.serve(s, true)
 	}()
@@ -51,13 +51,13 @@ func (w *Worker) serve(s *seat, finished bool) {
 	}
 }
 
-// begin seats a job.
-func (s *seat) begin(job *Job) context.Context {
+// begin puts a job into the slot.
+func (s *slot) begin(job *Job) context.Context {
 	ctx, cancel := context.WithCancelCause((*jobContext)(job))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.job, s.ctx, s.cancel = job, ctx, cancel
-	job.origin, job.seat = job, s
+	job.origin, job.slot = job, s
 	s.extendAt = job.deadline.Add(untilExtension(job.lease) - job.lease)
 	s.extending = false
 	s.lost = nil
@@ -94,7 +94,7 @@ func (w *Worker) handleInTime(ctx context.Context, job *Job) error {
 	defer cancel()
 	err := w.handle(ctx, job)
 	if context.Cause(ctx) == ErrAttemptTimedOut {
-		if r := job.seat.recorder.Load(); r != nil && r.disk.excuses(job.Timeout, time.Now()) {
+		if r := job.slot.recorder.Load(); r != nil && r.disk.excuses(job.Timeout, time.Now()) {
 			return releaseIfInterrupted(err)
 		}
 		return timedOut(job, err)
@@ -146,7 +146,7 @@ func (w *Worker) handle(ctx context.Context, job *Job) (err error) {
 			w.panics.Add(1)
 			err = newPanicError(value)
 		}
-		if r := job.seat.recorder.Load(); r != nil {
+		if r := job.slot.recorder.Load(); r != nil {
 			err = r.end(err)
 		}
 	}()
@@ -154,7 +154,7 @@ func (w *Worker) handle(ctx context.Context, job *Job) (err error) {
 		return err
 	}
 	if w.limit != nil {
-		call := &handlerCall{seat: job.seat}
+		call := &handlerCall{slot: job.slot}
 		ctx = w.limit.begin(ctx, call)
 		defer w.limit.end(call)
 	}
@@ -166,8 +166,8 @@ func (w *Worker) handle(ctx context.Context, job *Job) (err error) {
 	return err
 }
 
-// settle frees the seat and sends the result on its way.
-func (w *Worker) settle(s *seat, job *Job, err error) {
+// settle frees the slot and sends the result on its way.
+func (w *Worker) settle(s *slot, job *Job, err error) {
 	switch lost := s.vacate(); {
 	case cancelled(lost):
 		w.results.stopped(job)

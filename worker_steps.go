@@ -35,9 +35,9 @@ func (j *jobContext) Err() error                  { return j.source.worker.jobsC
 
 func (j *jobContext) Value(key any) any {
 	switch key.(type) {
-	case seatKey:
-		if !j.seat.inGroup {
-			return j.seat
+	case slotKey:
+		if !j.slot.inGroup {
+			return j.slot
 		}
 	case attempt.LeaseKey:
 		return (*jobLease)(j)
@@ -69,7 +69,7 @@ type recorder struct {
 // recorder returns nil unless the job is running in a worker.
 func (j *Job) recorder() *recorder {
 	j = j.own()
-	s := j.seat
+	s := j.slot
 	if s == nil {
 		return nil
 	}
@@ -90,11 +90,11 @@ func (j *Job) recorder() *recorder {
 // suspendedRecorder lets a goroutine that has outlasted its handler reach the run, which may have to be resumed.
 func (j *Job) suspendedRecorder() *recorder {
 	j = j.own()
-	if j.seat == nil {
+	if j.slot == nil {
 		return nil
 	}
-	j.seat.mu.Lock()
-	defer j.seat.mu.Unlock()
+	j.slot.mu.Lock()
+	defer j.slot.mu.Unlock()
 	return j.suspended
 }
 
@@ -105,7 +105,7 @@ func (r *recorder) end(err error) error {
 		err = run.End(err)
 	}
 	r.log.Close()
-	s := r.job.seat
+	s := r.job.slot
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if errors.Is(err, ErrRelease) && run != nil {

@@ -22,20 +22,20 @@ const (
 
 var errHangs = errors.New("the handler ignores its context, and is still running")
 
-// seatKey finds the seat of a handler in its context.
-type seatKey struct{}
+// slotKey finds the slot of a handler in its context.
+type slotKey struct{}
 
 // noteAwait counts a wait of the handler that ctx belongs to, if its worker may have to run one of the tasks.
 func noteAwait(ctx context.Context, tasks []TaskRef) (done func()) {
-	seatDone := noteSeatAwait(ctx, tasks)
+	slotDone := noteSlotAwait(ctx, tasks)
 	call := handlerCallOf(ctx)
 	if call == nil {
-		return seatDone
+		return slotDone
 	}
 	callDone := call.noteAwait(tasks)
 	return func() {
 		callDone()
-		seatDone()
+		slotDone()
 	}
 }
 
@@ -46,8 +46,8 @@ func (w *Worker) servesAny(tasks []TaskRef) bool {
 	})
 }
 
-func noteSeatAwait(ctx context.Context, tasks []TaskRef) (done func()) {
-	s, ok := ctx.Value(seatKey{}).(*seat)
+func noteSlotAwait(ctx context.Context, tasks []TaskRef) (done func()) {
+	s, ok := ctx.Value(slotKey{}).(*slot)
 	if !ok {
 		return func() {}
 	}
@@ -67,8 +67,8 @@ func noteSeatAwait(ctx context.Context, tasks []TaskRef) (done func()) {
 	}
 }
 
-// overdue returns by how much the seat's handler has exceeded its timeout. Like waits, it is called with mu held.
-func (s *seat) overdue(now time.Time) time.Duration {
+// overdue returns by how much the slot's handler has exceeded its timeout. Like waits, it is called with mu held.
+func (s *slot) overdue(now time.Time) time.Duration {
 	if s.job.Timeout == 0 || !s.begun || s.inGroup {
 		return 0
 	}
@@ -78,13 +78,13 @@ func (s *seat) overdue(now time.Time) time.Duration {
 	return now.Sub(s.job.received) - s.job.Timeout
 }
 
-func (s *seat) waits(now time.Time) bool { return s.awaits > 0 && now.Sub(s.awaitsSince) >= watchAfter }
+func (s *slot) waits(now time.Time) bool { return s.awaits > 0 && now.Sub(s.awaitsSince) >= watchAfter }
 
 // unstick fails the attempts that hang, and frees slots.
 func (w *Worker) unstick(wg *sync.WaitGroup, now time.Time) {
 	var parked, stuck int
-	hangs := func(s *seat) bool { return s.overdue(now) > w.opts.CancelTimeout }
-	w.seats.each(func(s *seat) {
+	hangs := func(s *slot) bool { return s.overdue(now) > w.opts.CancelTimeout }
+	w.slots.each(func(s *slot) {
 		job := s.job
 		if s.lost == nil && s.overdue(now) > lateReport {
 			s.lost = ErrAttemptTimedOut
@@ -109,7 +109,7 @@ func (w *Worker) unstick(wg *sync.WaitGroup, now time.Time) {
 	if stuck == 0 || parked >= maxStuck {
 		return
 	}
-	w.seats.each(func(s *seat) {
+	w.slots.each(func(s *slot) {
 		if !s.parked.Load() && (hangs(s) || (stuck >= w.opts.Concurrency && s.waits(now))) {
 			w.park(s)
 			w.log.write(slog.LevelWarn, "stuck "+s.job.Kind, "a handler hangs or waits for a subtask; another task gets its slot", "kind", s.job.Kind, "id", s.job.ID)

@@ -10,7 +10,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/client/polling"
 )
 
-// Suspects are tasks that were with a worker when it died. They wait on their seats, and start a few at a time or alone; see
+// Suspects are tasks that were with a worker when it died. They wait on their slots, and start a few at a time or alone; see
 // "Crashes" in docs/reference/protocol.md.
 
 const (
@@ -56,9 +56,9 @@ func (w *Worker) admit(ctx context.Context, job *Job) (leave func(), ok bool) {
 		s.with(func() { s.waiting-- })
 	case job.alone:
 		resume := w.clearFor(ctx)
-		job.seat.mu.Lock()
-		job.seat.resume = resume
-		job.seat.mu.Unlock()
+		job.slot.mu.Lock()
+		job.slot.resume = resume
+		job.slot.mu.Unlock()
 	default:
 		leave = func() { s.with(func() { s.ramp.Leave(time.Now()) }) }
 	}
@@ -116,10 +116,10 @@ func (w *Worker) beginAttempt(ctx context.Context, job *Job) bool {
 	if err != nil || len(response.GetResults()) != 1 || response.Results[0].GetError() != nil {
 		return false
 	}
-	job.seat.mu.Lock()
-	defer job.seat.mu.Unlock()
+	job.slot.mu.Lock()
+	defer job.slot.mu.Unlock()
 	job.received = time.Now()
-	job.seat.begun = true
+	job.slot.begun = true
 	return true
 }
 

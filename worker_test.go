@@ -190,7 +190,7 @@ func TestWorker_endings(t *testing.T) {
 			if wantPanics := int64(strings.Count(c.err, "panic:")); s.Panics != wantPanics {
 				t.Errorf("%d panics, want %d", s.Panics, wantPanics)
 			}
-			// A seat whose goroutine ended works on.
+			// A slot whose goroutine ended works on.
 			next := addTasks(t, client, 8, func(task *Task) { task.MaxAttempts = 1 })
 			await.True(t, "later tasks run", func() bool {
 				return !slices.ContainsFunc(next, func(id string) bool { s := state(t, client, id).State; return s == TaskReady || s == TaskLeased })

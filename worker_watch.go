@@ -57,7 +57,7 @@ func (w *Worker) watch(ctx context.Context, wg *sync.WaitGroup) {
 			return
 		case a := <-answers:
 			w.endLeases(a.over)
-			// A job that was just between the store and its seat is found with the next round.
+			// A job that was just between the store and its slot is found with the next round.
 			if state := &a.source.watch; a.round == state.round {
 				if state.jobs = nil; a.err != nil {
 					state.pauseUntil = time.Now().Add(watchPause)
@@ -84,7 +84,7 @@ func (w *Worker) survey(now time.Time) (old map[*source][]*Job, reports map[*sou
 		}
 	}
 	w.jobs.each(note)
-	w.seats.each(func(s *seat) {
+	w.slots.each(func(s *slot) {
 		if s.lost != nil {
 			return
 		}
@@ -177,7 +177,7 @@ func (w *Worker) endLeases(over map[*Job]error) {
 			ended = append(ended, job)
 		}
 	}
-	w.seats.each(func(s *seat) {
+	w.slots.each(func(s *slot) {
 		if err := over[s.job]; err != nil && s.lose(err) {
 			ended = append(ended, s.job)
 		}

@@ -69,7 +69,7 @@ func (r *run) noteCalls(w *waiter) {
 func (r *run) holdsOutcomes(now time.Time) bool {
 	expected := r.lateCalls.Before(r.next().GetOrder())
 	if expected != nil && expected != r.heldFor {
-		r.heldUntil = now.Add(min(expected.Delay+firstPatience, maxHold, r.TimeLeft()/2))
+		r.heldUntil = now.Add(min(expected.Delay+firstMaxWait, maxHold, r.TimeLeft()/2))
 	}
 	if expected != nil && !now.Before(r.heldUntil) {
 		r.Warn("an earlier run had called a step by now; if a timer decides that, both branches may run", "step", expected.Label)

@@ -100,7 +100,7 @@ func newRun(a attempt.Attempt) *run {
 	r := &run{
 		Attempt: a, began: time.Now(), linger: stored.GetLinger().AsDuration(), parallel: stored != nil && stored.Order != nil,
 		journal: replay.New(stored), calls: map[string]*call{}, openWaits: map[*call]struct{}{},
-		turns: turns{waiters: map[*waiter]struct{}{}, patience: firstPatience}, ending: ending{ended: refused(err)},
+		turns: turns{waiters: map[*waiter]struct{}{}, maxWait: firstMaxWait}, ending: ending{ended: refused(err)},
 		timing: timing{lateCalls: replay.NewLateCalls(stored)},
 	}
 	for _, s := range stored.GetSteps() {

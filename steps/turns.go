@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// firstPatience is how long outcomes wait for an earlier one whose step has not been called.
-	firstPatience = time.Second
+	// firstMaxWait is how long outcomes wait for an earlier one whose step has not been called.
+	firstMaxWait = time.Second
 	// readEvery is how often a busy handler learns whether its waits have ended.
 	readEvery = time.Second
 	// idleAfter is how long a handler with goroutines must be idle before it is suspended.
@@ -39,7 +39,7 @@ type turns struct {
 	busy, requests int
 	reading        bool
 
-	patience, yielded time.Duration
+	maxWait, yielded time.Duration
 	// These are zero unless the next outcome has no call, the handler is idle, or a read is planned.
 	skipAt, suspendAt, readAt time.Time
 	timer                     *time.Timer
@@ -152,15 +152,15 @@ func (r *run) endTurn(w *waiter) {
 // awaitCancel gives the handler a moment to cancel a step again that it has abandoned in an earlier run. It may never do so, since the
 // cause may have been in the function of a step.
 func (r *run) awaitCancel(w *waiter) {
-	patience := r.patience
+	maxWait := r.maxWait
 	r.unlocked(func() {
 		select {
 		case <-w.ctx.Done():
-		case <-time.After(patience):
+		case <-time.After(maxWait):
 		}
 	})
 	if w.ctx.Err() == nil {
-		r.patience /= 2
+		r.maxWait /= 2
 		r.Warn("an earlier run has cancelled a step, and this one has not; to run it, redrive the task from that step", "step", w.calls[0].name)
 	}
 	r.abandon(w.calls...)
@@ -218,14 +218,14 @@ func due(at *time.Time, condition bool, d time.Duration, now time.Time) bool {
 // skipUncalled passes over the outcomes of steps that the code no longer has, or that it calls in another order.
 func (r *run) skipUncalled(now time.Time) {
 	uncalled := func() bool { return !r.holdsOutcomes(now) && r.next() != nil && r.calls[r.next().GetName()] == nil }
-	patience := r.patience
+	maxWait := r.maxWait
 	if !r.concurrent && slices.ContainsFunc(slices.Collect(maps.Keys(r.waiters)), r.hasOutcome) {
-		patience = 0 // The handler's own goroutine is in no race.
+		maxWait = 0 // The handler's own goroutine is in no race.
 	}
-	if !due(&r.skipAt, len(r.waiters) > 0 && uncalled(), patience, now) {
+	if !due(&r.skipAt, len(r.waiters) > 0 && uncalled(), maxWait, now) {
 		return
 	}
-	r.patience -= patience / 2
+	r.maxWait -= maxWait / 2
 	for uncalled() {
 		r.journal.Pop()
 	}

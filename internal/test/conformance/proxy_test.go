@@ -36,8 +36,8 @@ type request struct {
 	call    string
 	conn    *conn
 	arrived time.Time
-	// rides marks completions on a poll. The call is then "complete", so that its faults hit them either way.
-	rides bool
+	// piggybacks marks completions on a poll. The call is then "complete", so that its faults hit them either way.
+	piggybacks bool
 }
 
 // exchange is a request on its way through the proxy.
@@ -94,7 +94,7 @@ func (p *proxy) serve(w http.ResponseWriter, r *http.Request, transport *http.Tr
 	}
 	x := &exchange{request: request{call, r.Context().Value(connKey{}).(*conn), time.Now(), false}, w: w, r: r, body: body}
 	if call == "poll" {
-		if _, x.rides = x.plainPoll(); x.rides {
+		if _, x.piggybacks = x.plainPoll(); x.piggybacks {
 			x.call = "complete"
 		}
 	}

@@ -41,7 +41,7 @@ func TestWorker_completesAndPollsInOneCall(t *testing.T) {
 		completions := p.seen("complete")
 		require.Len(s, completions, tasks)
 		for i, r := range completions {
-			require.True(s, r.rides, "completion %d went without a poll", i)
+			require.True(s, r.piggybacks, "completion %d went without a poll", i)
 		}
 		// Each pool of handlers also has a first poll, and one that waits at the empty queue.
 		require.Less(s, len(p.seen("poll")), tasks/2, "polls without a completion")
@@ -59,7 +59,7 @@ func TestWorker_sendsAgainWhatAPollHasNotCompleted(t *testing.T) {
 			each(t, func(s *scene) {
 				p := s.proxy()
 				p.always(func(x *exchange) {
-					if x.rides {
+					if x.piggybacks {
 						f(x)
 					} else {
 						pass(x)
@@ -67,7 +67,7 @@ func TestWorker_sendsAgainWhatAPollHasNotCompleted(t *testing.T) {
 				}, "complete")
 				await.True(s, "a completion goes with a poll", func() bool {
 					s.drain(p, 3)
-					return slices.ContainsFunc(p.seen("complete"), func(r request) bool { return r.rides })
+					return slices.ContainsFunc(p.seen("complete"), func(r request) bool { return r.piggybacks })
 				})
 			})
 		})

@@ -72,7 +72,7 @@ func TestWorker_completesAndPollsInOneCallWhilePollsAreQuick(t *testing.T) {
 	}{
 		// The first completion and the 18th go alone, to measure the round trip.
 		"quick polls": {time.Millisecond, tasks - 2},
-		"slow polls":  {2 * rideWait, 0},
+		"slow polls":  {2 * piggybackWait, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
