@@ -44,7 +44,9 @@ def wait_of(op: Op) -> tuple[str, list[Any], dict[str, Any]]:
 
 class Script:
     def __init__(self, dir: str, blocking: bool) -> None:
-        self.dir, self.blocking, self.steps = Path(dir), blocking, current_job().steps
+        self.dir = Path(dir)
+        self.blocking = blocking
+        self.steps = current_job().steps
 
     async def start(self) -> list[Any]:
         return await self.each(json.loads((self.dir / "script.json").read_bytes()))

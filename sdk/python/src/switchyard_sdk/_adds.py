@@ -46,7 +46,8 @@ class _Request:
 class Adds:
     """The adds to one queue, or to the sticky queue of one worker."""
 
-    _action, _start = "/tasks:add", b'{"tasks":['
+    _action = "/tasks:add"
+    _start = b'{"tasks":['
     _hedges = True
 
     def __init__(self, transport: Transport, queue: str, sticky_worker: str) -> None:
@@ -189,7 +190,8 @@ class Adds:
 class Records(Adds):
     """The steps of the tasks of one partition."""
 
-    _action, _start = "/tasks:record", b'{"records":['
+    _action = "/tasks:record"
+    _start = b'{"records":['
     _hedges = False
 
     def send(self, specs: Sequence[bytes]) -> list[Answer]:

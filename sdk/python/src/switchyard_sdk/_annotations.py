@@ -47,7 +47,8 @@ class _Either(type):
 
 def readable(annotation: Any, unions: bool) -> Any:
     """Return an annotation that means the same, and that a decoder knows."""
-    origin, args = typing.get_origin(annotation), typing.get_args(annotation)
+    origin = typing.get_origin(annotation)
+    args = typing.get_args(annotation)
     if annotation is object:
         return Any
     if is_iterable(annotation):
@@ -140,7 +141,8 @@ _MAPPINGS = (dict, collections.abc.Mapping)
 
 def adapt(value: Any, annotation: Any) -> Any:
     """Accept what other languages write: null for an empty list or map, and a string for an integer beyond 2**53."""
-    origin, args = typing.get_origin(annotation) or annotation, typing.get_args(annotation)
+    origin = typing.get_origin(annotation) or annotation
+    args = typing.get_args(annotation)
     if origin in (Annotated, NotRequired, typing.Required):
         return adapt(value, args[0])
     if origin in (Union, types.UnionType):

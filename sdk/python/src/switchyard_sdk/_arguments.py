@@ -26,7 +26,8 @@ def other_owner(task: Task[..., Any], leased: _wire.Leased) -> str:
 
 def arguments(task: Task[..., Any], leased: _wire.Leased) -> dict[str, Any]:
     """Return the arguments, or raise what becomes of a task that this function must not run."""
-    app, payload = task.app, leased.data() or b"{}"
+    app = task.app
+    payload = leased.data() or b"{}"
     if task._owner and (owner := other_owner(task, leased)):
         problem = f"the apps {owner!r} and {app.name!r} both have a task {task.kind}; give it another kind or queue"
         if app.strict:

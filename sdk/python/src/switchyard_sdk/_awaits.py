@@ -64,7 +64,9 @@ class Awaits:
         while rest:
             pause = 0.0
             wait = min(max(until - time.monotonic(), 0), _LONG_WAIT)
-            some, rest, ended = rest[:MAX_TASKS], rest[MAX_TASKS:], False
+            some = rest[:MAX_TASKS]
+            rest = rest[MAX_TASKS:]
+            ended = False
             for i, answer in zip(some, self._poll([tasks[i] for i in some], wait, every=True), strict=True):
                 if isinstance(answer, ServerError):
                     if _unrelayed(tasks[i], answer):
@@ -73,7 +75,8 @@ class Awaits:
                     elif not self._passing(answer) or time.monotonic() >= until:
                         raise answer
                 elif self._over(tasks[i], answer):
-                    known[i], ended = answer, True
+                    known[i] = answer
+                    ended = True
                     continue
                 else:
                     known[i] = answer
@@ -97,7 +100,8 @@ class Awaits:
             except ServerError as error:
                 if not _unrelayed(task, error):
                     raise
-                missed = min(missed, now := time.monotonic())
+                now = time.monotonic()
+                missed = min(missed, now)
                 await asyncio.sleep(_pause(error, now - missed))
 
     def _join(self, task: Awaited) -> asyncio.Future[_wire.Item]:
@@ -137,7 +141,8 @@ class Awaits:
             answers = self._poll([task for task, _ in waits], wait, every=False)
         except Exception as error:  # A token source can raise anything.
             answers = [error] * len(waits)
-        rest, over = [], []
+        rest = []
+        over = []
         for (task, waiter), answer in zip(waits, answers, strict=True):
             if self._over(task, answer) if isinstance(answer, _wire.Item) else not self._passing(answer):
                 over.append((waiter, copy.copy(answer) if isinstance(answer, ServerError) else answer))

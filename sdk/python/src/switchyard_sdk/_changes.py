@@ -50,7 +50,8 @@ def warn_of_lost_numbers(subject: str, value: object, data: bytes) -> None:
 
 
 def _describe(sent: Any, got: Any, texts: bool) -> str | None:
-    name, base = type(sent).__name__, _values.as_base(sent)
+    name = type(sent).__name__
+    base = _values.as_base(sent)
     loses_names = isinstance(sent, tuple) and hasattr(sent, "_fields") and type(got) is list
     becomes_constant = isinstance(got, bool | None) and not isinstance(sent, str | int)
     if loses_names or becomes_constant or _values.changes_type(base, got, texts):

@@ -28,7 +28,8 @@ class Client:
     def __init__(self, settings: Settings, token: Callable[[], str] | None) -> None:
         from ._http import Transport  # A program that only declares tasks need not import it.
 
-        self.pid, self.override = os.getpid(), override
+        self.pid = os.getpid()
+        self.override = override
         self.transport = Transport(override) if override else Transport(settings.completed(), token)
         self._token = None if override else token
         self._shared_adds = functools.lru_cache(_QUEUES)(self._adds)
@@ -63,7 +64,8 @@ class Client:
         return Records(self.transport if token is None else self.transport.with_token(lambda: token), queue, "")
 
     def _awaits(self, queue: str, progress: bool, token: str | None) -> Awaits:
-        transport, context = self.transport, contextvars.copy_context()
+        transport = self.transport
+        context = contextvars.copy_context()
         if source := self._token:  # A wait can outlast its first token.
             transport = transport.with_token(lambda: context.copy().run(source))
         return Awaits(transport, queue, progress)

@@ -34,7 +34,9 @@ class Mismatch(Exception):
 
 class Codec:
     def __init__(self, annotation: Any, check: _values.Check = "bytes", kind: str = "", strict: bool = False) -> None:
-        self.kind, self._check, self._strict = kind, check, strict
+        self.kind = kind
+        self._check = check
+        self._strict = strict
         self._pydantic = _annotations.uses_pydantic(annotation)
         self._annotation = _annotations.readable(annotation, not self._pydantic)
         self._searches = _SEARCHED if self._pydantic and not strict else 0
@@ -45,7 +47,8 @@ class Codec:
         if self._pydantic:
             self._dump, self._load = _pydantic(self._annotation, strict)
         else:
-            self._dump, self._load = dump, msgspec.json.Decoder(self._annotation, dec_hook=_annotations.read).decode
+            self._dump = dump
+            self._load = msgspec.json.Decoder(self._annotation, dec_hook=_annotations.read).decode
         try:
             self.takes_none = self._load(b"null") is None
         except (ValueError, msgspec.DecodeError):
@@ -117,7 +120,9 @@ class Signature:
     """Turns the arguments of a function into a JSON object and back, and likewise its result."""
 
     def __init__(self, fn: Callable[..., Any], kind: str = "", strict: bool = False) -> None:
-        self._fn, self._kind, self._strict = fn, kind, strict
+        self._fn = fn
+        self._kind = kind
+        self._strict = strict
         self._signature = inspect.signature(fn)
         parameters = self._signature.parameters.values()
         for p in parameters:

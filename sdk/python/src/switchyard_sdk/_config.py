@@ -63,7 +63,8 @@ def _address(text: str, certificates: bool) -> Address:
         url = urlsplit(text if "://" in text else "//" + text)
         port = url.port or {"https": 443, "http": 80, "": 7480}.get(url.scheme, 0)
     except ValueError:
-        url, port = urlsplit(""), 0
+        url = urlsplit("")
+        port = 0
     if (
         not url.hostname
         or url.scheme not in ("", "http", "https")

@@ -53,7 +53,8 @@ class Connection:
             status = 100
             while status < 200:
                 version, code, *_ = self._line().split()
-                status, headers = int(code), self._headers()
+                status = int(code)
+                headers = self._headers()
             if not version.startswith(b"HTTP/1."):
                 raise ValueError(version)
             reusable = version == b"HTTP/1.1" and b"close" not in headers.get(b"connection", b"").lower()

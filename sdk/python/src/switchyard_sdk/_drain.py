@@ -36,10 +36,12 @@ if TYPE_CHECKING:
     from .testing import Yard
 
 _MAX_ATTEMPTS = 10_000
-_MAX_RUNS_OF_ONE, _MAX_WAITS_OF_ONE = 100, 1000
+_MAX_RUNS_OF_ONE = 100
+_MAX_WAITS_OF_ONE = 1000
 # A wait without a timeout ends after a year.
 _NO_TIMEOUT = timedelta(days=364)
-_KEEP, _USUAL_KEEP = 365 * 86400, 3600
+_KEEP = 365 * 86400
+_USUAL_KEEP = 3600
 # A ready task is waited for so long. Its limit may be 0.
 _LONGEST_LIMIT = 25 * 3600
 _RESULT_BYTES = _wire.Limits().result_bytes
@@ -64,7 +66,8 @@ class _Run(StepHost, _task_log.LogHost):
     outlasts_outages = False
 
     def __init__(self, drain: Drain, task: Task[..., Any], queue: str, leased: _wire.Leased) -> None:
-        self.drain, self.task = drain, task
+        self.drain = drain
+        self.task = task
         self.attempt = Attempt(Job(task.app, self, queue, leased))
         self.timeout = _wire.seconds(leased.timeout) or math.inf
         self.deadline = math.inf
@@ -150,12 +153,18 @@ class Drain:
         restart_after_steps: bool,
         task_logs: bool,
     ) -> None:
-        self._time_out_waits, self.restart_after_steps, self.task_logs = time_out_waits, restart_after_steps, task_logs
-        self._yard, self._only, self._skip_delays = yard, only, skip_delays
-        self._queues, self._transport = yard._own.queues, yard._own.client.transport
+        self._time_out_waits = time_out_waits
+        self.restart_after_steps = restart_after_steps
+        self.task_logs = task_logs
+        self._yard = yard
+        self._only = only
+        self._skip_delays = skip_delays
+        self._queues = yard._own.queues
+        self._transport = yard._own.client.transport
         self._parallel = _features.PARALLEL_WAITS in self._transport.server_info().features
         self._attempts: list[Attempt] = []
-        self._runs, self._waits = Counter[str](), Counter[str]()
+        self._runs = Counter[str]()
+        self._waits = Counter[str]()
         self._skipped = 0.0
         self._of_other_apps: set[str] = set()
 
@@ -168,7 +177,9 @@ class Drain:
     def run(self) -> None:
         with contextlib.ExitStack() as stack:
             self._capture_logs(stack)
-            runner, has_loop, loop_stack = asyncio.Runner(), False, contextlib.AsyncExitStack()
+            runner = asyncio.Runner()
+            has_loop = False
+            loop_stack = contextlib.AsyncExitStack()
             for run in self._work():
                 if run.task.is_async and not has_loop:
                     has_loop = True
@@ -213,7 +224,8 @@ class Drain:
 
     def _capture_logs(self, stack: contextlib.ExitStack | contextlib.AsyncExitStack) -> None:
         if self.task_logs and not any(isinstance(handler, _task_log.Capture) for handler in logging.root.handlers):
-            logging.root.addHandler(capture := _task_log.Capture())
+            capture = _task_log.Capture()
+            logging.root.addHandler(capture)
             stack.callback(logging.root.removeHandler, capture)
 
     def _apps(self) -> tuple[App, ...]:
@@ -224,9 +236,12 @@ class Drain:
         return {kind: task for app in self._apps() for kind, task in app.tasks.items()}
 
     def _work(self) -> Iterator[_Run]:
-        settled, looked, limited = False, False, 0.0
+        settled = False
+        looked = False
+        limited = 0.0
         while len(self._attempts) < _MAX_ATTEMPTS:
-            tasks, before = self._tasks(), len(self._attempts)
+            tasks = self._tasks()
+            before = len(self._attempts)
             queues = self._worked_queues(tasks)
             for queue, leased in self._poll(tasks, queues):
                 self._runs[leased.id] += 1
@@ -244,7 +259,9 @@ class Drain:
                 self._fill_batch(run, queue)
                 yield run
             if len(self._attempts) > before:
-                settled, looked, limited = False, False, 0
+                settled = False
+                looked = False
+                limited = 0
             elif looked:
                 return
             elif not settled:
@@ -252,7 +269,8 @@ class Drain:
                 settled = True
             elif self._skip_delays and (wait := self._next_wait(tasks, queues, limited)) < math.inf:
                 self._yard.advance(wait)
-                limited, self._skipped = limited + wait, self._skipped + wait
+                limited = limited + wait
+                self._skipped = self._skipped + wait
             else:
                 looked = True  # The clock also runs by itself, so a task may have woken up unseen. Poll once more.
         raise AssertionError(f"tasks are still left after {_MAX_ATTEMPTS} attempts; the last was {self._attempts[-1]}")
@@ -302,7 +320,8 @@ class Drain:
     def _next_wait(self, tasks: dict[str, Task[..., Any]], queues: list[QueueInfo], waited: float) -> float:
         """Return for how long no task can start, in seconds."""
         info: dict[str, Any] = self._transport.json("GET", "/v1/server")
-        now, wait = datetime.fromisoformat(info["now"]), math.inf
+        now = datetime.fromisoformat(info["now"])
+        wait = math.inf
         for queue in queues:
             config = _config(queue)
             rates = [config.get("rateLimit"), config.get("keyRateLimit")]
@@ -348,17 +367,17 @@ class Drain:
             self._report(run, outcome)
 
     def _report(self, run: _Run, outcome: Outcome) -> None:
-        attempt, job = run.attempt, run.attempt.job
+        attempt = run.attempt
+        job = run.attempt.job
         last = outcome.verdict == "failed" and job.attempt == job.max_attempts
-        attempt.verdict, attempt.error, attempt.delay = (
-            "dead" if last else outcome.verdict,
-            outcome.error,
-            outcome.delay,
-        )
+        attempt.verdict = "dead" if last else outcome.verdict
+        attempt.error = outcome.error
+        attempt.delay = outcome.delay
         if outcome.verdict == "stopped":
             outcome = Outcome(0, "released")
         if run.has_recorded and isinstance(job.steps._run.ending, Suspended):
-            attempt.delay, self._runs[job.id] = None, 0
+            attempt.delay = None
+            self._runs[job.id] = 0
             self._waits[job.id] += 1
             if self._waits[job.id] > _MAX_WAITS_OF_ONE:
                 raise AssertionError(f"{job.kind} was suspended {_MAX_WAITS_OF_ONE} times; try skip_delays=False")

@@ -266,7 +266,8 @@ class Transport:
     def _exchange(
         self, at: int, method: str, path: str, body: bytes | None, limit: float, interrupt: Interrupt | None
     ) -> bytes:
-        address, idle = self._addresses[at], self._idle[at]
+        address = self._addresses[at]
+        idle = self._idle[at]
         request = self._head(address, method, path, len(body or b"")) + (body or b"")
         connection = None
         try:
@@ -324,7 +325,9 @@ class Transport:
 
 
 def _refusal(address: Address, response: Response) -> ServerError:
-    status, data, header = response.status, response.body, response.headers.get(b"retry-after", b"")
+    status = response.status
+    data = response.body
+    header = response.headers.get(b"retry-after", b"")
     retry_after = None
     with contextlib.suppress(ValueError):
         retry_after = _seconds(header.decode()) if header else None

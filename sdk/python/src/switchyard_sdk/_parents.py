@@ -54,7 +54,8 @@ class _Parent(Handle[Any]):
     _has_ended = True
 
     def _value(self, item: _wire.Item) -> Any:
-        plain, app = super()._value(item), self._app
+        plain = super()._value(item)
+        app = self._app
         kind = self._kind or (item.task.kind if item.task else "")
         task = app.tasks.get(kind) or app._remotes.get(kind)
         if app.strict:

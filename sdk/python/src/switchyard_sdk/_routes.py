@@ -13,7 +13,8 @@ from . import _wire
 MAX_QUEUES = 1024
 _MAX_OWNERS = 64
 _SHUN_SECONDS = 5.0
-_FIRST_GAP, _LONGEST_GAP = 2.0, 60.0
+_FIRST_GAP = 2.0
+_LONGEST_GAP = 60.0
 _MASK = (1 << 64) - 1
 _GOLDEN = 0x9E3779B97F4A7C15
 
@@ -39,7 +40,8 @@ class Routes:
         self._shunned_until = [-math.inf] * addresses
         self._owners: dict[str, Sequence[str]] = {}
         """The last hint for each queue."""
-        self._ask_at, self._gap = -math.inf, _FIRST_GAP
+        self._ask_at = -math.inf
+        self._gap = _FIRST_GAP
         self._lock = threading.Lock()
 
     def choose(self, queue: str, add: bytes | None, now: float) -> int:
@@ -54,7 +56,8 @@ class Routes:
 
     def leave(self, at: int, now: float) -> None:
         """Hints lead there again only once it has said who it is, since a new owner does not revoke an old hint."""
-        self._nodes[at], self._shunned_until[at] = "", now + _SHUN_SECONDS
+        self._nodes[at] = ""
+        self._shunned_until[at] = now + _SHUN_SECONDS
         if at == self._current:
             self._current = (at + 1) % len(self._nodes)
 

@@ -15,7 +15,8 @@ from .job import Job, current
 from .steps._step import inside
 
 MAX_BYTES = 256 << 10
-_MAX_LINE, _LINE_OVERHEAD = 8 << 10, 64
+_MAX_LINE = 8 << 10
+_LINE_OVERHEAD = 64
 _LEVELS = "debug", "debug", "info", "warn", "error"
 
 _log = logging.getLogger("switchyard.task")
@@ -56,7 +57,9 @@ def _keeper(job: Job, level: int) -> LogHost | None:
 
 
 def _line(job: Job, text: str, level: int) -> _wire.Line:
-    data, step, half = text.encode(errors="backslashreplace"), inside.get(), _MAX_LINE // 2 - 2
+    data = text.encode(errors="backslashreplace")
+    step = inside.get()
+    half = _MAX_LINE // 2 - 2
     if len(data) > _MAX_LINE:
         data = data[:half] + "…".encode() + data[-half:]
     line = _wire.Line(data.decode(errors="ignore"), _LEVELS[min(level // 10, 4)], datetime.now(UTC))

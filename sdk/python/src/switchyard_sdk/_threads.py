@@ -127,7 +127,8 @@ def _set_all(futures: list[tuple[asyncio.Future[T], T | BaseException]]) -> None
 
 def call(fn: Callable[[], T]) -> asyncio.Future[T]:
     """Run fn in a thread, with the context of the caller."""
-    waiter, context = future(), contextvars.copy_context()
+    waiter = future()
+    context = contextvars.copy_context()
 
     def run() -> None:
         value: T | BaseException

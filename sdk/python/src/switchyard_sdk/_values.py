@@ -56,14 +56,18 @@ def _instants(value: Any) -> Any:
 
 def loss(sent: Any, got: Any, path: str, check: Check) -> str | None:
     """Say what JSON has lost of a value that it has not refused. A conversion, as of a tuple to a list, is no loss."""
-    sent, got = as_base(sent), as_base(got)
+    sent = as_base(sent)
+    got = as_base(got)
     if isinstance(sent, float) and not math.isfinite(sent):
         return f"JSON has no {sent} - at `{path}`"
-    parts, arrived = members(sent), members(got)
-    same_class, strict = type(sent) is type(got), check in ("types", "values")
+    parts = members(sent)
+    arrived = members(got)
+    same_class = type(sent) is type(got)
+    strict = check in ("types", "values")
     other_class = f"`{type(sent).__name__}` would arrive as `{type(got).__name__}` - at `{path}`; check the annotation"
     if parts is None or arrived is None:
-        binary, origin = bytes | bytearray | memoryview, type(sent).__module__
+        binary = bytes | bytearray | memoryview
+        origin = type(sent).__module__
         if check == "numbers" or _instants(sent) == _instants(got):
             return None
         if isinstance(sent, binary) != isinstance(got, binary):

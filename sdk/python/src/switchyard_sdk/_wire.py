@@ -16,7 +16,8 @@ NOTHING = Raw()
 
 FAILURE_HEADER = "switchyard-failure"
 # These two are notes from a producer to a worker of this package. Applications do not see them.
-APP_HEADER, KINDS_HEADER = "switchyard-app", "switchyard-parent-kinds"
+APP_HEADER = "switchyard-app"
+KINDS_HEADER = "switchyard-parent-kinds"
 
 
 def _base_value(value: object) -> object:

@@ -289,7 +289,8 @@ class App:
 
     def resource(self, fn: Callable[[], Iterator[T]] | Callable[[], AsyncIterator[T]]) -> Resource[T]:
         """Declare a generator whose value each worker process holds from its start to its end."""
-        self.resources.append(resource := Resource[T](fn))
+        resource = Resource[T](fn)
+        self.resources.append(resource)
         return resource
 
     def handle(self, queue: str, id: str | UUID, key: str = "") -> Handle[Any]:
@@ -318,7 +319,8 @@ class App:
 
     async def add_many_async(self, tasks: Iterable[Prepared[R]]) -> list[Handle[R]]:
         """The asynchronous form of `add_many`."""
-        tasks, context = _prepared(tasks), contextvars.copy_context()
+        tasks = _prepared(tasks)
+        context = contextvars.copy_context()
         if _in_transaction(tasks):
             await _outbox.add_many_async(tasks)
             return [prepared.handle for prepared in tasks]
@@ -350,7 +352,8 @@ class App:
 
     def results(self, handles: Iterable[Handle[R]], timeout: float | timedelta | None = None) -> list[R]:
         """Wait for many tasks in few requests, and return their results in order. It raises like `Handle.result`."""
-        handles, end = list(handles), until(timeout)
+        handles = list(handles)
+        end = until(timeout)
         items: dict[int, _wire.Item] = {}
         for queue in {handle.queue for handle in handles}:
             some = [handle for handle in handles if handle.queue == queue]
@@ -401,7 +404,8 @@ def _groups(tasks: list[Prepared[R]]) -> Iterator[list[Prepared[R]]]:
         refs = [*task.fields.get("after", ()), *filter(None, [task.fields.get("batch")])]
         if any(ref.queue != task.queue and (ref.queue, ref.id) in waiting for ref in refs):
             yield from groups.values()
-            groups, waiting = {}, set()
+            groups = {}
+            waiting = set()
         groups.setdefault((task.queue, task.sticky_worker), []).append(prepared)
         waiting.add((task.queue, prepared.handle.id))
     yield from groups.values()

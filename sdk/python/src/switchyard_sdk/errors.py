@@ -123,7 +123,8 @@ class StepFailed(SwitchyardError, NotRetryable):
     """
 
     def __init__(self, app: App, entry: Step) -> None:
-        error, ref = entry.error, entry.task
+        error = entry.error
+        ref = entry.task
         self.step = entry.name
         self.message, self.stack = (error.message, error.stack) if error else ("", "")
         self.child = app.handle(ref.queue, ref.id, ref.key) if ref else None

@@ -37,8 +37,11 @@ class Handle(Generic[R]):
     _has_ended = False
 
     def __init__(self, app: App, queue: str, id: str, key: str = "", codec: Codec | None = None) -> None:
-        self._app, self._codec = app, codec
-        self.queue, self.id, self.key = queue, id, key
+        self._app = app
+        self._codec = codec
+        self.queue = queue
+        self.id = id
+        self.key = key
         self.already_added = False
         """An earlier add had the same ID."""
         self.merged = False
@@ -84,7 +87,8 @@ class Handle(Generic[R]):
 
     def progress(self) -> Iterator[_wire.Progress]:
         """Yield the task's progress until it has ended. Reports that follow each other closely may be skipped."""
-        awaits, task = self._app.client.awaits(self.queue, True), self._awaited()
+        awaits = self._app.client.awaits(self.queue, True)
+        task = self._awaited()
         while True:
             with waiting([self]):
                 [item] = awaits.wait([task])
@@ -95,7 +99,8 @@ class Handle(Generic[R]):
 
     async def progress_async(self) -> AsyncIterator[_wire.Progress]:
         """The asynchronous form of `progress`."""
-        awaits, task = self._app.client.awaits(self.queue, True), self._awaited()
+        awaits = self._app.client.awaits(self.queue, True)
+        task = self._awaited()
         while True:
             with waiting([self]):
                 item = await awaits.wait_async(task)

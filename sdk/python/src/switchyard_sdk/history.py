@@ -88,7 +88,8 @@ def steps(handle: Handle[Any]) -> Iterator[StepInfo]:
 
 
 def _info(step: _wire.Step) -> StepInfo:
-    error, child = step.error or _wire.ErrorParts(), step.task or _wire.Ref("")
+    error = step.error or _wire.ErrorParts()
+    child = step.task or _wire.Ref("")
     value, value_error = _wire.plain_or_error(step.value)
     return StepInfo(
         name=step.name,
@@ -111,15 +112,19 @@ class LogReader:
     def __init__(self, handle: Handle[Any], cursor: int, follow: bool) -> None:
         if not isinstance(cursor, int):
             raise InvalidArguments(f"the cursor must be the number of a line, not {cursor!r}")
-        self._handle, self._wait = handle, _WAIT_SECONDS if follow else 0
+        self._handle = handle
+        self._wait = _WAIT_SECONDS if follow else 0
         self._cursor = self._last = cursor
         self.done = False
 
     def read(self) -> list[LogLine]:
-        handle, transport = self._handle, self._handle._app.client.transport
+        handle = self._handle
+        transport = self._handle._app.client.transport
         query = urlencode({"key": handle.key, "cursor": self._cursor, "wait": f"{self._wait}s"})
         page = transport.parse(transport.request("GET", handle._path("/log?" + query), wait=self._wait), _decode_page)
         for line in page.lines:
-            line.dropped, self._last = line.number - self._last - 1 if self._last >= 0 else 0, line.number
-        self._cursor, self.done = page.cursor, page.done or not (self._wait or page.more)
+            line.dropped = line.number - self._last - 1 if self._last >= 0 else 0
+            self._last = line.number
+        self._cursor = page.cursor
+        self.done = page.done or not (self._wait or page.more)
         return page.lines

@@ -77,7 +77,10 @@ class Job:
     )
 
     def __init__(self, app: App, host: Host, queue: str, task: _wire.Leased, slot: int = 0) -> None:
-        self._app, self._host, self._task, self._slot = app, host, task, slot
+        self._app = app
+        self._host = host
+        self._task = task
+        self._slot = slot
         self._noticed = False
         self._decoded = False
         self._exception: BaseException | None = None

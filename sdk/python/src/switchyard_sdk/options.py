@@ -102,7 +102,10 @@ def exactly(*kinds: type) -> Rule:
     return check
 
 
-text, integer, number, flag = exactly(str), exactly(int), exactly(int, float), exactly(bool)
+text = exactly(str)
+integer = exactly(int)
+number = exactly(int, float)
+flag = exactly(bool)
 
 
 def duration(value: object) -> str:

@@ -28,7 +28,8 @@ def instrument(app: App, provider: trace.TracerProvider | None = None) -> None:
     @app.middleware
     def process(job: Job) -> Iterator[None]:
         attributes = _attributes("process", job.queue, job.kind, job.id) | {"switchyard.task.attempt": job.attempt}
-        parent, snooze = propagate.extract(job.headers), None
+        parent = propagate.extract(job.headers)
+        snooze = None
         with tracer.start_as_current_span(f"process {job.queue}", parent, trace.SpanKind.CONSUMER, attributes):
             try:
                 yield

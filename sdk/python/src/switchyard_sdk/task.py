@@ -36,7 +36,8 @@ observers: list[Callable[[Prepared[Any]], None]] = []
 
 def new_id() -> str:
     """Return a UUID of version 7, which the server stores faster than a random one."""
-    t, r = f"{time.time_ns() // 1_000_000:012x}", os.urandom(10).hex()
+    t = f"{time.time_ns() // 1_000_000:012x}"
+    r = os.urandom(10).hex()
     return f"{t[:8]}-{t[8:]}-7{r[:3]}-{'89ab'[int(r[3], 16) & 3]}{r[4:7]}-{r[7:19]}"
 
 
@@ -123,7 +124,8 @@ class Prepared(Generic[R]):
 
     def _with(self, **options: Unpack[Options]) -> Prepared[R]:
         other = Prepared(self.task.using(**options), self.payload)
-        other.handle, other.headers = self.handle, self.headers
+        other.handle = self.handle
+        other.headers = self.headers
         return other
 
     def _stored(self) -> msgspec.Raw:
@@ -166,7 +168,9 @@ class Prepared(Generic[R]):
 
     def _added(self, item: _wire.Item) -> Handle[R]:
         handle = self.handle
-        handle.id, handle.already_added, handle.merged = item.id, item.already_added, item.merged
+        handle.id = item.id
+        handle.already_added = item.already_added
+        handle.merged = item.merged
         handle.warning = item.warning
         if item.warning:
             _warn_once(handle.queue, item.warning)
@@ -206,7 +210,8 @@ class Task(Generic[P, R]):
         self.on_commit: Any = None
         self.transaction: Any = None
         self.fields: dict[str, Any] = {}
-        self.__doc__, self.__wrapped__ = fn.__doc__, fn
+        self.__doc__ = fn.__doc__
+        self.__wrapped__ = fn
         self._apply(options)
 
     def __repr__(self) -> str:
@@ -315,4 +320,5 @@ class Task(Generic[P, R]):
 
     def _belong_to(self, app: str) -> None:
         """Keep the task apart from those of other apps whose functions have the same name."""
-        self._owner, self._notes = app, self._notes | {_wire.APP_HEADER: app}
+        self._owner = app
+        self._notes = self._notes | {_wire.APP_HEADER: app}

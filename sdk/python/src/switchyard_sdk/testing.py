@@ -141,7 +141,8 @@ class Yard:
         return worker
 
     def _start(self, directory: Path) -> str:
-        file, log = directory / "address", directory / "log"
+        file = directory / "address"
+        log = directory / "log"
         flags = "--test-clock", "--exit-with-parent", "--listen", "127.0.0.1:0", "--address-file", str(file)
         with log.open("wb") as output:
             server = subprocess.Popen(

@@ -54,8 +54,10 @@ class Broadcast:
     """It belongs to one process."""
 
     def __init__(self, app: App, prefix: str) -> None:
-        self.pid, self.app = os.getpid(), app
-        self.queue, self._bindings = prefix + "kombu.broadcast", prefix + "kombu.bindings"
+        self.pid = os.getpid()
+        self.app = app
+        self.queue = prefix + "kombu.broadcast"
+        self._bindings = prefix + "kombu.bindings"
         self._lock = threading.Lock()
         self._events: deque[Post] = deque(maxlen=_MAX_EVENTS)
         self._sending = False

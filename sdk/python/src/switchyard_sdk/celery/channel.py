@@ -184,7 +184,8 @@ class Channel(virtual.Channel):
     def _listen(self, queue: str, bindings: list[Binding]) -> None:
         address = "listener-" + os.urandom(12).hex()
         if self._is_reply(bindings[0].exchange):
-            address, bindings = reply_address(*bindings[0]), []
+            address = reply_address(*bindings[0])
+            bindings = []
         with self._optional_in_worker():
             self._listeners[queue] = Listener(self.connection.broadcast, address, bindings, self.connection.bell.ring)
 
@@ -192,10 +193,14 @@ class Channel(virtual.Channel):
         self._inplace_augment_message(message, exchange, routing_key)
         copy = _without_ids(message)
         copy["properties"]["delivery_tag"] = _id(message, "")
-        broadcast, post = self.connection.broadcast, Post(exchange, routing_key or "", copy)
+        broadcast = self.connection.broadcast
+        post = Post(exchange, routing_key or "", copy)
         if hooks.is_control(exchange):
             with self._optional_in_worker():
-                broadcast.reply(post) if self._is_reply(exchange) else broadcast.command(post)
+                if self._is_reply(exchange):
+                    broadcast.reply(post)
+                else:
+                    broadcast.command(post)
         elif hooks.is_events(exchange):
             broadcast.send_event(post)
         else:
@@ -265,7 +270,8 @@ class Channel(virtual.Channel):
 
     def _open_inbox(self) -> Inbox:
         if (inbox := self.inbox) is None:
-            http, options = self._app.client.transport, self.connection.options
+            http = self._app.client.transport
+            options = self.connection.options
             inbox = self._own_inbox = Inbox(http, options, self.qos.prefetch_count, self.connection.bell.ring)
         return inbox
 

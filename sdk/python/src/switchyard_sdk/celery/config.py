@@ -100,7 +100,8 @@ def advice(error: ServerError) -> str:
 def _parts(text: str | None, tls: bool) -> dict[str, str]:
     try:
         url = urlsplit((text or "").strip())
-        host, port = url.hostname, url.port or 7480
+        host = url.hostname
+        port = url.port or 7480
     except ValueError:
         host = None
     if not host or url.scheme not in SCHEMES or url.query or url.fragment or (url.username and not url.password):

@@ -53,7 +53,10 @@ class Inbox:
     def __init__(self, http: Transport, options: config.Options, prefetch: int, wake: Callable[[], None]) -> None:
         self.pid = os.getpid()
         self.outbox = Outbox(http)
-        self._http, self._lease_time, self._prefetch, self._wake = http, options.lease_time, prefetch, wake
+        self._http = http
+        self._lease_time = options.lease_time
+        self._prefetch = prefetch
+        self._wake = wake
         self._polls = PollSender(http)
         self._order = Order(options)
         self._watched: set[str] = set()
@@ -165,7 +168,8 @@ class Inbox:
 
     def _wanted(self, queue: str) -> int:
         """Return for how many tasks to poll. Those that wait for better ones do not keep them out."""
-        room, bar = self._room(), self._order.bar
+        room = self._room()
+        bar = self._order.bar
         if bar and self._waiting and max(self._ranks) > bar:
             room += sum(held.rank > bar for held in self._waiting.values())
         if room <= 0 or not self._taking or not self._order.may_poll(queue):
@@ -173,7 +177,8 @@ class Inbox:
         return min(math.ceil(room / len(self._pollers)), _POLL_TASKS)
 
     def _poll(self, queue: str, stop: Interrupt) -> None:
-        polled, failures = False, 0
+        polled = False
+        failures = 0
         while True:
             with self._changed:
                 self._changed.wait_for(lambda: stop.fired or self._wanted(queue) > 0)
@@ -197,7 +202,8 @@ class Inbox:
                         log.warning("cannot poll queue %s, and will keep trying: %s", queue, config.advice(error))
                     self._changed.wait_for(lambda: stop.fired, error.retry_after or backoff(failures))
                 continue
-            polled, failures = True, 0
+            polled = True
+            failures = 0
             with self._changed:
                 if not self._waiting:
                     self._ranks.clear()
@@ -241,11 +247,13 @@ class Inbox:
 
     def _watch(self, queue: str) -> None:
         """Keep cancelled tasks from starting. Tasks that pass quickly cost no request."""
-        path, seen = self._http.path(queue, "/tasks:watch"), set[str]()
+        path = self._http.path(queue, "/tasks:watch")
+        seen = set[str]()
         while not self._closed.wait(_WATCH_PAUSE):
             with self._changed:
                 held = {token for token, held in self._held.items() if held.queue == queue and held.watched}
-            tokens, seen = list(held & seen), held
+            tokens = list(held & seen)
+            seen = held
             answers = self._http.batch(path, tokens, _watch_request, wait=_WATCH_WAIT) if tokens else []
             with self._changed:
                 for token, answer in zip(tokens, answers, strict=True):

@@ -30,10 +30,14 @@ class Listener:
     def __init__(self, broadcast: Broadcast, address: str, bindings: list[Binding], wake: Callable[[], None]) -> None:
         self.pid = os.getpid()
         self.waiting: deque[messages.Message] = deque(maxlen=_MAX_WAITING)
-        self._broadcast, self._address, self._bindings, self._wake = broadcast, address, bindings, wake
+        self._broadcast = broadcast
+        self._address = address
+        self._bindings = bindings
+        self._wake = wake
         self._http = broadcast.app.client.transport
         self._outbox = Outbox(self._http)
-        self._stop, self._closed = Interrupt(), threading.Event()
+        self._stop = Interrupt()
+        self._closed = threading.Event()
         self._receive(0, None)  # A refusal reaches the caller.
         broadcast.bind(address, bindings)
         self._thread = threading.Thread(target=self._listen, name="switchyard-listen", daemon=True)
@@ -46,7 +50,8 @@ class Listener:
             self._thread.join(_STOP_SECONDS)
 
     def _listen(self) -> None:
-        bound_at, failures = time.monotonic(), 0
+        bound_at = time.monotonic()
+        failures = 0
         while not self._closed.is_set():
             try:
                 if failures or time.monotonic() - bound_at > LIFETIME / 4:

@@ -28,7 +28,8 @@ _EARLIEST_ZONE = timezone(timedelta(hours=14))
 
 
 def to_task(message: Message, id: str, options: Options) -> bytes:
-    headers, properties = message["headers"], message["properties"]
+    headers = message["headers"]
+    properties = message["properties"]
     band = min(max(int(properties.get("priority") or 0), 0), 9) // 2
     task: dict[str, Any] = {
         "id": id,
@@ -56,7 +57,8 @@ def to_copy(message: Message, address: str, lifetime: float) -> bytes:
 def from_task(task: _wire.Leased) -> Message | None:
     """Return None for a task that this transport has not added."""
     try:
-        envelope, body = task.headers[_ENVELOPE], bytes(task.data())
+        envelope = task.headers[_ENVELOPE]
+        body = bytes(task.data())
         message: Message = json.loads(body if envelope == _IN_PAYLOAD else envelope)
         message["body"] = base64.b64decode(message["body"]) if envelope == _IN_PAYLOAD else body
         message["properties"]["delivery_tag"] = task.lease_token
@@ -71,7 +73,8 @@ def _content(message: Message) -> dict[str, Any]:
     body = envelope.pop("body") or b""
     body = body.encode() if isinstance(body, str) else bytes(body)
     if len(body) > _MAX_PAYLOAD and not message["headers"].get("compression"):
-        body, envelope["headers"] = zlib.compress(body), {**message["headers"], "compression": "application/x-gzip"}
+        body = zlib.compress(body)
+        envelope["headers"] = {**message["headers"], "compression": "application/x-gzip"}
     if len(text := json.dumps(envelope, separators=(",", ":"))) > _MAX_ENVELOPE:
         whole = json.dumps({**envelope, "body": base64.b64encode(body).decode()})
         return {"headers": {_ENVELOPE: _IN_PAYLOAD}, "text": whole}

@@ -16,7 +16,8 @@ class Order:
     """A task waits while a queue may have a better one. Polls of such a queue do not wait, so that is soon known."""
 
     def __init__(self, options: Options) -> None:
-        self._strategy, self._by_priority = options.queue_order_strategy, options.priority_order == "redis"
+        self._strategy = options.queue_order_strategy
+        self._by_priority = options.priority_order == "redis"
         self.bar: Rank | None = None
         """The rank beyond which tasks have to wait: the best of `_next`."""
         self._queues: list[str] = []

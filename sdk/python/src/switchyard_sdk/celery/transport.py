@@ -60,7 +60,8 @@ class Transport(virtual.Transport):
 
     def __init__(self, client: Any, **kwargs: Any) -> None:
         super().__init__(client, **kwargs)
-        self.app, self.options = config.app_of(client), config.options_of(client)
+        self.app = config.app_of(client)
+        self.options = config.options_of(client)
         self.bound: set[str] = set()
         """The exchanges to which all queues are bound."""
         self.transient: set[str] = set()

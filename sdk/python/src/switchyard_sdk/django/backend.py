@@ -199,7 +199,9 @@ class Backend(BaseTaskBackend):
 
     def _adapt(self, task: base.Task[..., Any]) -> SDKTask[..., Any]:
         self.validate_task(task)
-        options, keep, start = self._options(task), self._defaults["keep"], task.run_after
+        options = self._options(task)
+        keep = self._defaults["keep"]
+        start = task.run_after
         del options["pool"], options["at_most_once"]
         if on_failure := getattr(task, "on_failure", None):
             options["on_failure"] = sdk_task(on_failure) if isinstance(on_failure, base.Task) else on_failure

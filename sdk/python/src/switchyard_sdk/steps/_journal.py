@@ -12,11 +12,18 @@ import msgspec
 from .. import _wire
 from ..errors import InvalidStep, NotRetryable
 
-RUN, SLEEP, RECEIVE = "STEP_TYPE_RUN", "STEP_TYPE_SLEEP", "STEP_TYPE_RECEIVE"
-GATHER, ADD, CHILD = "STEP_TYPE_GATHER", "STEP_TYPE_ADD", "STEP_TYPE_CHILD"
+RUN = "STEP_TYPE_RUN"
+SLEEP = "STEP_TYPE_SLEEP"
+RECEIVE = "STEP_TYPE_RECEIVE"
+GATHER = "STEP_TYPE_GATHER"
+ADD = "STEP_TYPE_ADD"
+CHILD = "STEP_TYPE_CHILD"
 COMPLETED, FAILED = FINISHED = "STEP_STATE_COMPLETED", "STEP_STATE_FAILED"
-NEXT_MESSAGE, CONTINUE = "STEP_TYPE_NEXT_MESSAGE", "STEP_TYPE_CONTINUE"
-WAITING, RETRYING, ABANDONED = "STEP_STATE_WAITING", "STEP_STATE_RETRYING", "STEP_STATE_ABANDONED"
+NEXT_MESSAGE = "STEP_TYPE_NEXT_MESSAGE"
+CONTINUE = "STEP_TYPE_CONTINUE"
+WAITING = "STEP_STATE_WAITING"
+RETRYING = "STEP_STATE_RETRYING"
+ABANDONED = "STEP_STATE_ABANDONED"
 WAITS = SLEEP, RECEIVE, NEXT_MESSAGE, GATHER
 TIMEOUT, LATE = _OWN = "switchyard:timeout ", "switchyard:late "
 """How the names of the SDK's own entries begin."""
@@ -112,7 +119,10 @@ class Journal:
         self.entries[step.name] = step
         if step.type == SLEEP and step.name.startswith(_OWN):
             self.used.add(step.name)
-        self.waiting.add(step.name) if step.state == WAITING else self.waiting.discard(step.name)
+        if step.state == WAITING:
+            self.waiting.add(step.name)
+        else:
+            self.waiting.discard(step.name)
         if step.state in FINISHED and step.name not in self.used:
             self._unused.add(step.name)
 

@@ -202,7 +202,10 @@ class Run:
                     call.turn = None
                     return turn
                 waiter = call.waiter = _waiter(call.blocking)
-            waiter.wait() if isinstance(waiter, _threads.Blocked) else await waiter
+            if isinstance(waiter, _threads.Blocked):
+                waiter.wait()
+            else:
+                await waiter
 
     def _leave(self, call: Call, cancelled: bool) -> None:
         with self._lock:
@@ -307,7 +310,10 @@ class Run:
             self._server.warn(f"{event} after the task was suspended, again; put slow work into a step")
             return
         resume = partial(self._server.resume, 2 * (time.monotonic() - self.job._started) + 1)
-        resume() if blocking else await _threads.call(resume)
+        if blocking:
+            resume()
+        else:
+            await _threads.call(resume)
 
     def _interrupt(self, blocking: bool) -> None:
         if blocking:
@@ -328,7 +334,10 @@ class Run:
                 return
             waiter = self._concluding = _waiter(blocking)
         self._decide()
-        waiter.wait() if isinstance(waiter, _threads.Blocked) else await waiter
+        if isinstance(waiter, _threads.Blocked):
+            waiter.wait()
+        else:
+            await waiter
 
 
 def _waiter(blocking: bool) -> _threads.Waiter[None]:

@@ -96,7 +96,8 @@ class Child(StepHost, LogHost):
         start = self._receive()
         if not isinstance(start, messages.Start):
             return
-        self.result_bytes, self._queues = start.result_bytes, start.queues
+        self.result_bytes = start.result_bytes
+        self._queues = start.queues
         with contextlib.ExitStack() as stack:
             for wanted in app.resources:
                 if not wanted.is_async:

@@ -34,14 +34,19 @@ class Children:
         self.closing = False
         self.paused_until = 0.0
         """After a child has failed to start."""
-        self._target, self._options, self._spawn = target, options, spawn
-        self._receive, self._ended, self._broken = receive, ended, broken
+        self._target = target
+        self._options = options
+        self._spawn = spawn
+        self._receive = receive
+        self._ended = ended
+        self._broken = broken
         self._ever_ready = False
         self._failures = 0
         self._pools: set[Pool] = set()
 
     def start(self, pools: list[Pool], solo: bool = False) -> Process:
-        self.all.append(process := Process(pools, solo))
+        process = Process(pools, solo)
+        self.all.append(process)
         self._spawn(self._run(process))
         return process
 

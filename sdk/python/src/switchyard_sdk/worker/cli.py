@@ -33,7 +33,8 @@ def size(text: str) -> int:
 
 def seconds(text: str) -> float:
     units = {"ms": 0.001, "s": 1, "m": 60, "h": 3600}
-    written, part = text.replace(" ", "").lower(), r"(\d+(?:\.\d+)?)(ms|s|m|h)"
+    written = text.replace(" ", "").lower()
+    part = r"(\d+(?:\.\d+)?)(ms|s|m|h)"
     if re.fullmatch(r"\d+(\.\d+)?", written):
         return float(written)
     if not re.fullmatch(f"({part})+", written):

@@ -22,7 +22,8 @@ _MAX_HELD_FOR_BATCHES = 20_000
 _QUICK_POLLS = 2
 _OVERDUE = 0.5
 # What one poll may list.
-_MAX_KINDS, _MAX_KIND_BYTES = 100, 2000
+_MAX_KINDS = 100
+_MAX_KIND_BYTES = 2000
 
 
 @dataclass(eq=False)
@@ -114,7 +115,8 @@ class Demand:
         self._recent_at = 0.0
 
     def finished(self, count: int, now: float) -> None:
-        self._recent, self._recent_at = self._decayed(now) + count, now
+        self._recent = self._decayed(now) + count
+        self._recent_at = now
 
     def prefetch(self, now: float) -> int:
         return int(self._decayed(now) / 2)

@@ -30,10 +30,13 @@ def error_parts(error: BaseException) -> _wire.ErrorParts:
     for inner in _family(error):
         if codes := ", ".join(_codes(inner)):
             stack += f"{_type_name(inner)} has {codes}\n"
-    name, message, details = _type_name(error), _message(error), None
+    name = _type_name(error)
+    message = _message(error)
+    details = None
     if isinstance(error, NotRetryable | RetryAfter):
         cause = error.__cause__ or error
-        name, message = error.type or _type_name(cause), message or _message(cause)
+        name = error.type or _type_name(cause)
+        message = message or _message(cause)
         if error.details is not None:
             try:
                 data = dump(error.details)

@@ -42,7 +42,8 @@ def call(job: Job, state: State, outcome: Outcome) -> None:
     """It sets `current_job`, so give it a context of its own."""
     current.set(job)
     error = outcome.error or _wire.ErrorParts()
-    exception, job._exception = job._exception, None
+    exception = job._exception
+    job._exception = None
     result, value_error = _wire.plain_or_error(_decode(job, outcome.result))
     told = AttemptOutcome(
         state=state,

@@ -48,8 +48,13 @@ class Keeper:
     ) -> None:
         self.held: dict[str, Lease] = {}
         """By lease token, the oldest first."""
-        self._transport, self._reports, self._spawn, self._kill = transport, reports, spawn, kill
-        self.kinds, self._options, self._max_items = {kind.name: kind for kind in hello.kinds}, options, max_items
+        self._transport = transport
+        self._reports = reports
+        self._spawn = spawn
+        self._kill = kill
+        self.kinds = {kind.name: kind for kind in hello.kinds}
+        self._options = options
+        self._max_items = max_items
         self.unanswered: dict[str, tuple[Lease, bool]] = {}
         """The settled leases whose answer somebody waits for, and whether the hooks do."""
         self._hello = hello
@@ -73,7 +78,8 @@ class Keeper:
     def stop(self, lease: Lease, reason: CancelReason) -> None:
         if lease.stop or lease.reported:
             return
-        lease.stop, lease.stopped_at = reason, time.monotonic()
+        lease.stop = reason
+        lease.stopped_at = time.monotonic()
         log.log(
             logging.INFO if reason == "cancelled" else logging.WARNING,
             "stopping %s %s: %s",
@@ -108,7 +114,8 @@ class Keeper:
         for token, progress in reports.items():
             if lease := self.held.get(token):
                 t = self.timing(lease)
-                t.progress, t.progress_sent = progress, False
+                t.progress = progress
+                t.progress_sent = False
 
     def sweep(self, now: float) -> None:
         renew: defaultdict[str, list[Held]] = defaultdict(list)
@@ -118,16 +125,19 @@ class Keeper:
         for lease in list(self.held.values()):
             if lease.timing is None and now < lease.received + TICK:
                 continue
-            t, queue = self.timing(lease), lease.lane.queue
+            t = self.timing(lease)
+            queue = lease.lane.queue
             self._step(lease, t, now)
             if lease.reported:
                 continue
             if now >= t.renew_at:
                 # A server forgets progress when it restarts.
-                t.renew_at, t.progress_sent = now + t.interval, False
+                t.renew_at = now + t.interval
+                t.progress_sent = False
                 renew[queue].append((lease, t))
             if may_watch and not t.watched and not lease.stop:
-                t.watched, self._watched_at = True, now
+                t.watched = True
+                self._watched_at = now
                 watch[queue].append((lease, t))
             if t.progress and not t.progress_sent and not t.progress_sending:
                 t.progress_sent = t.progress_sending = True
@@ -193,7 +203,8 @@ class Keeper:
             self._spawn(self._renew_together(queue, part))
 
     async def _renew_together(self, queue: str, held: list[Held]) -> None:
-        sent, interval = time.monotonic(), min(t.interval for _, t in held)
+        sent = time.monotonic()
+        interval = min(t.interval for _, t in held)
         extensions = [{"leaseToken": lease.task.lease_token} for lease, _ in held]
         answers = await self._send(queue, "extend", "extensions", extensions, sent + min(interval, 5))
         for (lease, t), answer in zip(held, answers, strict=True):
@@ -233,7 +244,8 @@ class Keeper:
     async def _send(
         self, queue: str, action: str, field: str, items: Sequence[Any], deadline: float, wait: float = 0
     ) -> Iterable[_wire.Item | ServerError]:
-        path, more = self._transport.path(queue, "/tasks:" + action), {"wait": _wire.duration(wait)} if wait else {}
+        path = self._transport.path(queue, "/tasks:" + action)
+        more = {"wait": _wire.duration(wait)} if wait else {}
         return await _threads.call(
             lambda: self._transport.batch(
                 path, items, lambda items: _wire.encode({field: items, **more}), wait=wait, deadline=deadline

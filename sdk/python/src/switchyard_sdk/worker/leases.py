@@ -99,7 +99,8 @@ def batch_goes_on(lease: Lease) -> bool:
 
 def start_anew(lease: Lease, t: Timing, since: float, now: float) -> None:
     """Its turn has come, and its timeout counts from `since`."""
-    lease.received, t.start_by = since, now + min(_MAX_WAIT, t.timeout / 10)
+    lease.received = since
+    t.start_by = now + min(_MAX_WAIT, t.timeout / 10)
 
 
 def next_step(lease: Lease, t: Timing, state: int, now: float, kill_after: float) -> Step | None:

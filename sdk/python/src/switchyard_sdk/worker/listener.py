@@ -21,7 +21,9 @@ _MAX_KEPT = 1000
 class Listener:
     def __init__(self, app: App, context: Callable[[], contextvars.Context], heard: Callable[[], None]) -> None:
         self.notices: queue.SimpleQueue[Stored | Log] = queue.SimpleQueue()
-        self._app, self._context, self._heard = app, context, heard
+        self._app = app
+        self._context = context
+        self._heard = heard
         self._failed: dict[str, Job] = {}
 
     def start(self) -> None:

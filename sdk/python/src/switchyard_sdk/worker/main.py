@@ -31,7 +31,8 @@ def run(target: str, options: WorkerOptions) -> int:
 
 class _Worker:
     def __init__(self, target: str, options: WorkerOptions) -> None:
-        self._target, self._options = target, options
+        self._target = target
+        self._options = options
         self._running: dict[Supervisor, asyncio.Task[bool]] = {}
         self._signalled: dict[int, float] = {}
 

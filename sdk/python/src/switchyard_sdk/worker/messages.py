@@ -161,7 +161,8 @@ WAITING, RUNNING, ENDED = range(3)
 # A task that has any order before it starts is skipped. The first tells one that has started nothing.
 ORDERS: Final[tuple[CancelReason | None, ...]] = (None, None, "cancelled", "timeout", "lease_lost", "shutdown")
 SKIP: Final = 1
-SAVED, FIRST_ATTEMPT = 1, 2
+SAVED = 1
+FIRST_ATTEMPT = 2
 
 
 class Board:

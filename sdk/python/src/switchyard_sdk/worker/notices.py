@@ -78,7 +78,8 @@ class Notices:
         for process, sent in list(self._sent.items()):
             if sent and isinstance(sent[0].message, Stored) and not self.occupies(process):
                 self._children.retire(process, f"a hook has not returned within {_HOOK_SECONDS} s")
-        unsent, self._unsent = self._unsent, []
+        unsent = self._unsent
+        self._unsent = []
         for notice in unsent:
             if notice.crashes >= _MAX_CRASHES:
                 self._give_up(notice)
@@ -112,12 +113,14 @@ class Notices:
         if self.pending >= MAX_PENDING or hasattr(record, "_packed"):
             return True
         record._packed = True
-        self.tell(packed := logs.pack(record, printed=record.levelno < self._console_level))
+        packed = logs.pack(record, printed=record.levelno < self._console_level)
+        self.tell(packed)
         return packed.printed
 
     def _give_up(self, notice: _Notice) -> None:
         self.pending -= 1
-        _print(message := notice.message)
+        message = notice.message
+        _print(message)
         if isinstance(message, Stored):
             log.error(
                 "the hooks have not finished for %s %s, which is %s", message.task.kind, message.task.id, message.state

@@ -40,7 +40,9 @@ class Polls:
     ) -> None:
         self.interrupt = Interrupt()
         self.sender = PollSender(transport, features, options.sticky_worker)
-        self._reports, self._options, self._fail = reports, options, fail
+        self._reports = reports
+        self._options = options
+        self._fail = fail
         self._identity = f"{socket.gethostname()[:100]}:{os.getpid()}"
         self._isolates = "suspects" in features
         self._warned_at: dict[str, float] = {}
@@ -52,7 +54,8 @@ class Polls:
         return self._reports.board(lane.queue) if rides else None
 
     async def send(self, poll: Poll, kinds: list[str], riders: Riders | None) -> _wire.Polled:
-        lane, options = poll.lane, self._options
+        lane = poll.lane
+        options = self._options
         # The first poll, and one after a failure, only has to show whether polling works.
         wait = options.poll_wait if poll.long and lane.polled and not lane.failures else 0
         if kinds is not lane.kinds:
@@ -73,7 +76,8 @@ class Polls:
             request["journalVersion"] = _features.JOURNAL_VERSION
         interrupt = self.interrupt
         if riders:
-            wait, interrupt = min(wait, _RIDE_WAIT), Interrupt()  # A shutdown lets it end by itself.
+            wait = min(wait, _RIDE_WAIT)
+            interrupt = Interrupt()  # A shutdown lets it end by itself.
             request["complete"] = Raw(riders.body)
         try:
             polled = await _threads.call(lambda: self.sender.send(lane.queue, request, wait, interrupt))
@@ -89,7 +93,8 @@ class Polls:
             self._reports.arrived(riders, polled.completed)
         if lane.failures and self._warned_at.pop(lane.queue, 0):
             log.info("polling queue %s again", lane.queue)
-        lane.polled, lane.failures = True, 0
+        lane.polled = True
+        lane.failures = 0
         if polled.abandon:
             lane.paused_until = time.monotonic() + backoff(1)
         return polled

@@ -59,7 +59,8 @@ class Process:
 
     async def run(self, target: str, options: WorkerOptions, receive: Callable[[messages.FromChild], None]) -> int:
         """Start the child, pass on its messages until it has ended, and return its exit code."""
-        (ours, theirs), guard = socket.socketpair(), None
+        (ours, theirs) = socket.socketpair()
+        guard = None
         reader, self._writer = await asyncio.open_unix_connection(sock=ours, limit=1 << 20)
         try:
             with theirs:
@@ -111,12 +112,19 @@ class Process:
 
     def give(self, leases: list[Lease]) -> None:
         """They are all of one lane. If that has a batch handler, they form one batch."""
-        lane, state, order, held, free = leases[0].lane, self.board.state, self.board.order, self.leases, self._free
-        awaits, saved = self.board.awaits, self.board.saved
+        lane = leases[0].lane
+        state = self.board.state
+        order = self.board.order
+        held = self.leases
+        free = self._free
+        awaits = self.board.awaits
+        saved = self.board.saved
         for lease in leases:
             slot = free.pop() if free else len(held)
             state[slot] = order[slot] = awaits[slot] = saved[slot] = 0
-            lease.process, lease.slot, held[slot] = self, slot, lease
+            lease.process = self
+            lease.slot = slot
+            held[slot] = lease
         if lane.batch_size:
             for lease in leases:
                 lease.batch = leases
@@ -143,7 +151,9 @@ class Process:
             lease.task.attempt = 1
 
     def park(self, lease: Lease, parked: bool = True) -> None:
-        lease.parked, pool, change = parked, lease.lane.pool, lease.weight if parked else -lease.weight
+        lease.parked = parked
+        pool = lease.lane.pool
+        change = lease.weight if parked else -lease.weight
         self.held[pool] -= change
         self.parked[pool] += change
         self.send(messages.Resize(pool, self.parked[pool]))

@@ -17,13 +17,17 @@ class Ramp:
 
     def enter(self, now: float) -> bool:
         if not self._running and now - self._left > _FORGETS:
-            self._allowed, self._doubled = 1, now
+            self._allowed = 1
+            self._doubled = now
         if self._running >= self._allowed:
             if now - self._doubled < _DOUBLES:
                 return False
-            self._allowed, self._doubled = 2 * self._allowed, now
+            self._allowed = 2 * self._allowed
+            self._doubled = now
         self._running += 1
         return True
 
     def leave(self, now: float) -> None:
-        self._running, self._allowed, self._left = self._running - 1, self._allowed + 1, now
+        self._running = self._running - 1
+        self._allowed = self._allowed + 1
+        self._left = now

@@ -50,7 +50,8 @@ class Renewer:
         """Start the process, if there are leases and it does not run."""
         if self._held and (self._process is None or self._process.poll() is not None):
             self.close()
-            command, env = [sys.executable, "-P", "-m", __name__], {"PYTHONPATH": os.pathsep.join(sys.path)}
+            command = [sys.executable, "-P", "-m", __name__]
+            env = {"PYTHONPATH": os.pathsep.join(sys.path)}
             self._process = subprocess.Popen(
                 command, stdin=subprocess.PIPE, env=os.environ | env, start_new_session=True
             )
@@ -72,7 +73,8 @@ class Renewer:
 def main() -> None:
     signal.signal(signal.SIGTERM, signal.SIG_IGN)  # The parent still has tasks to finish.
     start = msgspec.json.decode(sys.stdin.buffer.readline(), type=_Start)
-    transport, due = Transport(start.settings), dict[str, tuple[str, float]]()
+    transport = Transport(start.settings)
+    due = dict[str, tuple[str, float]]()
     lock = threading.Lock()
 
     def read() -> None:
@@ -87,7 +89,8 @@ def main() -> None:
     threading.Thread(target=read, daemon=True).start()
     while os.getppid() == start.parent:  # The end of the input would wait for the parent's forks.
         time.sleep(min(start.lease_time / 10, 0.5))
-        now, queues = time.monotonic(), defaultdict(list)
+        now = time.monotonic()
+        queues = defaultdict(list)
         with lock:
             for token, (queue, at) in due.items():
                 if at <= now:

@@ -55,7 +55,8 @@ def harmless(outcome: Outcome, error: ServerError) -> bool:
 
 def body(reports: Sequence[Report]) -> bytes:
     """Return the request for reports that have one action, and for a release one delay."""
-    first, tokens = reports[0][1], [task.lease_token for task, _ in reports]
+    first = reports[0][1]
+    tokens = [task.lease_token for task, _ in reports]
     request: dict[str, Any] = {"leaseTokens": tokens}
     if first.verdict == "completed":
         # The work is done, so it counts even if the lease ran out in an outage, unless another worker has the task.
@@ -107,7 +108,10 @@ class Reports:
         self.unsent = 0
         self.counts: Counter[str] = Counter()
         """The outcomes that the server has accepted."""
-        self._transport, self._max_items, self._spawn, self._sent = transport, max_items, spawn, sent
+        self._transport = transport
+        self._max_items = max_items
+        self._spawn = spawn
+        self._sent = sent
         self.tails = Tails(transport, max_items, spawn)
         self._on_answers = answered
         self._failures: Counter[str] = Counter()
@@ -217,7 +221,8 @@ class Reports:
         reports: list[Report] = []
         size = 0
         while waiting and len(reports) < self._max_items and size < _MAX_BYTES:
-            reports.append(report := waiting.popleft())
+            report = waiting.popleft()
+            reports.append(report)
             if result := report[1].result:
                 size += len(result.json)
             elif error := report[1].error:

@@ -48,7 +48,9 @@ class Threads:
         self._child = child
         self._jobs: queue.SimpleQueue[Work] = queue.SimpleQueue()
         self._lock = threading.Lock()
-        self._slots, self._wanted, self._threads = count, count, 0
+        self._slots = count
+        self._wanted = count
+        self._threads = 0
         self.resize(0)
 
     def resize(self, parked: int) -> None:

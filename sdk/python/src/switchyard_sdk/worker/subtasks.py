@@ -18,7 +18,8 @@ class Subtasks:
     def __init__(self, children: Children, capacity: Mapping[Pool, int]) -> None:
         self.exhausted: set[Pool] = set()
         """The pools that are full of waiting handlers, and can free no more slots."""
-        self._children, self._capacity = children, capacity
+        self._children = children
+        self._capacity = capacity
         self._avoided: dict[Pool, set[str]] = {}
         self._warned: set[str] = set()
 

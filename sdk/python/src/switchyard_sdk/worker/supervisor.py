@@ -101,7 +101,8 @@ class Supervisor:
         return not self._failed
 
     async def _start(self) -> None:
-        options, first = self._options, self._children.start([])
+        options = self._options
+        first = self._children.start([])
         hello = await self._hello
         if not hello.kinds:
             raise SwitchyardError("the app has no tasks; import the modules that declare them where it is defined")
@@ -169,7 +170,9 @@ class Supervisor:
             await asyncio.sleep(_PRUNE_SECONDS)
 
     async def _drain(self) -> None:
-        options, keeper, reports = self._options, self._keeper, self._reports
+        options = self._options
+        keeper = self._keeper
+        reports = self._reports
         for process in self._children.all:
             process.board.stopping[0] = True
         log.info("stopping; waiting up to %g s; tasks held: %d", options.stop_timeout, len(keeper.held))
@@ -197,7 +200,8 @@ class Supervisor:
 
     def _tick(self) -> None:
         self._ticker = asyncio.get_running_loop().call_later(TICK, self._tick)
-        self._keeper.sweep(now := time.monotonic())
+        now = time.monotonic()
+        self._keeper.sweep(now)
         self._notices.sweep(now)
         self._children.dismiss_idle(now, self._has_hooks_to_call)
         for pool in self._demands:
@@ -271,7 +275,8 @@ class Supervisor:
         """Give waiting tasks to the children, and poll for more."""
         if self.stopping.is_set():
             return
-        self._suspects.admit(now := time.monotonic())
+        now = time.monotonic()
+        self._suspects.admit(now)
         for pool, demand in self._demands.items():
             if children := self._children.taking(pool):
                 room = self._distribute(pool, demand, children, now)
@@ -315,10 +320,13 @@ class Supervisor:
             process.give(batch)
 
     async def _poll(self, demand: Demand, poll: Poll, riders: Riders | None) -> None:
-        lane, suspects = poll.lane, self._suspects
+        lane = poll.lane
+        suspects = self._suspects
         polled = await self._polls.send(poll, self._subtasks.kinds(lane), riders)
         demand.answered(poll, len(polled.tasks))
-        now, server_time, held = time.monotonic(), polled.server_time or datetime.now(UTC), self._keeper.held
+        now = time.monotonic()
+        server_time = polled.server_time or datetime.now(UTC)
+        held = self._keeper.held
         deadlines = set()
         for task in polled.tasks:
             held[task.lease_token] = lease = Lease(task, lane, now, server_time)
@@ -341,7 +349,8 @@ class Supervisor:
         self.stopping.set()
 
     def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
-        self._tasks.add(task := asyncio.ensure_future(work))
+        task = asyncio.ensure_future(work)
+        self._tasks.add(task)
         task.add_done_callback(self._finished)
 
     def _finished(self, task: asyncio.Task[None]) -> None:

@@ -24,7 +24,8 @@ from .reports import Spawn
 log = logging.getLogger("switchyard.worker")
 
 # For each pool. Those that wait for subtasks count only towards the second limit.
-_SOLO_CHILDREN, _MAX_SOLO_CHILDREN = 8, 24
+_SOLO_CHILDREN = 8
+_MAX_SOLO_CHILDREN = 24
 _MAX_KNOWN = 10_000
 # A task that may take the whole worker with it keeps the next such task waiting, but only for so long.
 _ALONE_SECONDS = 30
@@ -38,7 +39,10 @@ class Suspects:
         """The IDs of tasks that get a child of their own when they come back, the oldest first."""
         self.waiting: Counter[Pool] = Counter()
         """As of the last `admit`."""
-        self._children, self._keeper, self._spawn, self._changed = children, keeper, spawn, changed
+        self._children = children
+        self._keeper = keeper
+        self._spawn = spawn
+        self._changed = changed
         self._limit = limit
         self._line: list[Lease] = []
         self._beginning: dict[Lease, Process | None] = {}
@@ -47,7 +51,8 @@ class Suspects:
         self._alone: tuple[Lease, float] | None = None
 
     def add(self, lease: Lease) -> None:
-        task, t = lease.task, self._keeper.timing(lease)
+        task = lease.task
+        t = self._keeper.timing(lease)
         if task.suspect:
             log.warning("%s %s was never reported on, so it may hang or crash its worker", task.kind, task.id)
         # The server's timeout cannot be paused. A task that has spent much of it is given back, and gets a new one.
@@ -58,7 +63,8 @@ class Suspects:
 
     def inherit(self, process: Process, how: str) -> None:
         """Deal with the tasks of a child that has ended. A crash costs an attempt only if its cause is certain."""
-        running, keeper = set(process.running()), self._keeper
+        running = set(process.running())
+        keeper = self._keeper
         for lease in process.leases.values():
             process.recount(lease)
             crashed = lease in running and not process.killed and not lease.stop
@@ -81,7 +87,9 @@ class Suspects:
                 keeper.settle(lease, Outcome(0, "stopped"))
             else:
                 log.warning("%s %s will run again alone, since its process %s", lease.task.kind, lease.task.id, how)
-                lease.process, lease.skip, lease.parked = None, False, False
+                lease.process = None
+                lease.skip = False
+                lease.parked = False
                 lease.restarted = True
                 self.add(lease)
 
@@ -113,7 +121,9 @@ class Suspects:
         return sum(lease.lane.pool == pool for lease in self._beginning)
 
     def _admit(self, lease: Lease, now: float, full: set[Pool]) -> bool:
-        task, pool, child = lease.task, lease.lane.pool, None
+        task = lease.task
+        pool = lease.lane.pool
+        child = None
         if self._limit and self._limit.free(pool) <= self.reserved(pool):
             return False
         if task.alone or not task.suspect or task.id in self.known:

@@ -17,7 +17,8 @@ from ..errors import ServerError
 
 log = logging.getLogger("switchyard.worker")
 
-_GAP_SECONDS, _FLUSH_SECONDS = 0.1, 2
+_GAP_SECONDS = 0.1
+_FLUSH_SECONDS = 2
 _MAX_BYTES = 1 << 20
 
 
@@ -46,7 +47,9 @@ class Tails:
         self, transport: Transport, max_items: int, spawn: Callable[[Coroutine[Any, Any, None]], None]
     ) -> None:
         self.queues: dict[str, _Queue] = {}
-        self._transport, self._max_items, self._spawn = transport, max_items, spawn
+        self._transport = transport
+        self._max_items = max_items
+        self._spawn = spawn
         self._warned = False
 
     def append(self, queue: str, token: str, line: _wire.Line, restarted: bool = False) -> None:
@@ -96,7 +99,10 @@ class Tails:
             q.sending[tail.lease_token] = tail
             size += tail.size
         q.waiting |= {token: tail.following for token, tail in q.sending.items() if tail.following}
-        q.hurry.set() if q.waiting else q.hurry.clear()
+        if q.waiting:
+            q.hurry.set()
+        else:
+            q.hurry.clear()
 
     def _try_again(self, error: ServerError) -> bool:
         if not (retryable(error) or error.reason in _reasons.LEASE_OVER or self._warned):
