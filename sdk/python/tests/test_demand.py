@@ -3,12 +3,12 @@ from collections import Counter
 
 import pytest
 
-from switchyard_sdk.worker.demand import Demand, lanes_of
+from switchyard_sdk.worker.demand import Demand, subscriptions_of
 from switchyard_sdk.worker.messages import Kind
 
 
 def demand_of(queues, strict=False):
-    return Demand(lanes_of("thread", [Kind("k", "", "thread", None)], queues), strict, 1000)
+    return Demand(subscriptions_of("thread", [Kind("k", "", "thread", None)], queues), strict, 1000)
 
 
 @pytest.mark.parametrize("seed", range(20))
@@ -19,11 +19,11 @@ def test_busy_queues_share_by_weight_and_an_idle_one_takes_nothing(seed, strict)
     demand, served = demand_of(weights, strict), Counter()
     for step in range(2000):
         room = rng.randint(1, 8)
-        polls = [p for p in demand.plan(room, step) if p.lane.queue != "idle"]
+        polls = [p for p in demand.plan(room, step) if p.subscription.queue != "idle"]
         assert step == 0 or sum(p.count for p in polls) == room
         for poll in polls:
             demand.answered(poll, poll.count)
-            served[poll.lane.queue] += poll.count
+            served[poll.subscription.queue] += poll.count
     for name in "abc":
         share = float(name == "a") if strict else weights[name] / (sum(weights.values()) - 100)
         assert served[name] / served.total() == pytest.approx(share, abs=0.01)
@@ -35,7 +35,7 @@ def test_a_poll_that_hangs_does_not_stop_other_queues():
         demand.answered(poll, 4)
     [hung] = demand.plan(4, 0)
     assert list(demand.plan(4, 0.1)) == []
-    assert [poll.lane is hung.lane for poll in demand.plan(4, 5)] == [False]
+    assert [poll.subscription is hung.subscription for poll in demand.plan(4, 5)] == [False]
 
 
 @pytest.mark.parametrize(("rate", "ahead"), [(2, 0), (1000, 50), (20_000, 1000)])
@@ -48,6 +48,11 @@ def test_prefetch_follows_the_rate(rate, ahead):
 
 def test_many_kinds_are_split_among_polls():
     kinds = [Kind(f"{'é' * (i % 40)}{i}", "", "thread", None) for i in range(500)]
-    lanes = lanes_of("thread", kinds, {"a": 1})
-    assert sorted(name for lane in lanes for name in lane.kinds) == sorted(kind.name for kind in kinds)
-    assert all(len(lane.kinds) <= 100 and len("".join(lane.kinds).encode()) <= 2048 for lane in lanes)
+    subscriptions = subscriptions_of("thread", kinds, {"a": 1})
+    assert sorted(name for subscription in subscriptions for name in subscription.kinds) == sorted(
+        kind.name for kind in kinds
+    )
+    assert all(
+        len(subscription.kinds) <= 100 and len("".join(subscription.kinds).encode()) <= 2048
+        for subscription in subscriptions
+    )

@@ -29,7 +29,7 @@ from switchyard_sdk import (
     _features,
     current_job,
 )
-from switchyard_sdk.worker.ramp import Ramp
+from switchyard_sdk.worker.slow_start import SlowStart
 
 
 @pytest.fixture
@@ -187,11 +187,11 @@ def test_json_logs_keep_extra_and_have_each_line_once(work):
 
 
 def test_suspects_start_one_at_first_and_then_ever_more():
-    ramp = Ramp()
-    assert [sum(ramp.enter(now) for _ in range(99)) for now in (0, 0.4, 0.5, 1, 1.5)] == [1, 0, 1, 2, 4]
+    slow_start = SlowStart()
+    assert [sum(slow_start.enter(now) for _ in range(99)) for now in (0, 0.4, 0.5, 1, 1.5)] == [1, 0, 1, 2, 4]
     for _ in range(8):
-        ramp.leave(2)
-    assert sum(ramp.enter(13) for _ in range(99)) == 1
+        slow_start.leave(2)
+    assert sum(slow_start.enter(13) for _ in range(99)) == 1
 
 
 def test_an_error_keeps_its_causes_codes_and_inner_errors(yard, app):

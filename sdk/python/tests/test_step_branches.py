@@ -15,7 +15,7 @@ from switchyard_sdk.steps import _pace, _pools, _wakeups
 
 
 @pytest.fixture(autouse=True)
-def patient(monkeypatch):
+def long_timeouts(monkeypatch):
     """No limit runs out, however slow the machine is."""
     monkeypatch.setattr(_pace, "BUSY_SECONDS", 500)
     monkeypatch.setattr(_pace, "MISSING_SECONDS", 500)

@@ -6,17 +6,17 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from test_step_branches import patient  # noqa: F401
+from test_step_branches import long_timeouts  # noqa: F401
 from test_steps import start, verdicts
 
 from switchyard_sdk import current_job
-from switchyard_sdk.steps import _markers, _pace, _reactions, _stores, _wakeups
+from switchyard_sdk.steps import _markers, _pace, _reactions, _requests, _wakeups
 
 
 @pytest.fixture
 def warnings(monkeypatch):
     texts = []
-    monkeypatch.setattr(_stores.Server, "warn", lambda self, text: texts.append(text))
+    monkeypatch.setattr(_requests.Server, "warn", lambda self, text: texts.append(text))
     return texts
 
 

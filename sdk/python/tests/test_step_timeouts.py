@@ -6,7 +6,7 @@ import itertools
 import time
 
 import pytest
-from test_step_branches import patient, states  # noqa: F401
+from test_step_branches import long_timeouts, states  # noqa: F401
 from test_steps import start
 
 from switchyard_sdk import Retry

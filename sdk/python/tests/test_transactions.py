@@ -251,7 +251,7 @@ def test_a_wait_gives_up_on_a_task_that_does_not_arrive(app, db, monkeypatch):
     handle = app.task(echo).using(transaction=db).add("")
     with pytest.raises(TimeoutError):
         handle.result(0.05)
-    monkeypatch.setattr(_awaits, "_RELAY_PATIENCE", 0.05)
+    monkeypatch.setattr(_awaits, "_RELAY_TIMEOUT", 0.05)
     for wait in handle.result, lambda: asyncio.run(handle.result_async()):
         with pytest.raises(ServerError, match="outbox status"):
             wait()

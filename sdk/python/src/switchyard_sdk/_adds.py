@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 _MAX_REQUESTS = 2
 _MAX_TASKS = 1000
 _MAX_BYTES = 2 << 20
-_PATIENCE_SECONDS = 0.5
+_SLOW_SECONDS = 0.5
 """A request that takes longer is slow: it may be waiting for a partition that others do not need."""
 
 Answer = _wire.Item | ServerError
@@ -61,7 +61,7 @@ class Adds:
         self._requests: set[_Request] = set()
         self._slow: set[_Request] = set()
         self._watching = False
-        self._patience = min(_PATIENCE_SECONDS, transport.settings.request_timeout / 4)
+        self._slow_after = min(_SLOW_SECONDS, transport.settings.request_timeout / 4)
         self._sticky = bool(sticky_worker)
 
     def add(self, spec: bytes) -> _wire.Item:
@@ -124,13 +124,13 @@ class Adds:
     def _watch(self) -> None:
         """Take slow requests out of the way, for as long as callers wait for each other."""
         while True:
-            time.sleep(self._patience / 5)
+            time.sleep(self._slow_after / 5)
             with self._lock:
-                for request in [r for r in self._requests if time.monotonic() - r.started >= self._patience]:
+                for request in [r for r in self._requests if time.monotonic() - r.started >= self._slow_after]:
                     self._end_request(request)
                     self._slow.add(request)
                     if request.shared:
-                        _threads.start(partial(request.shared.hedge, self._patience))
+                        _threads.start(partial(request.shared.hedge, self._slow_after))
                 for request in self._slow:
                     request.weigh()
                 self._start_sender()

@@ -23,7 +23,7 @@ _LONG_WAIT = 20
 _LONG_POLLS = 32
 _SHORT_WAIT = 0.25
 _OUTAGE = 60
-_RELAY_PATIENCE = 60
+_RELAY_TIMEOUT = 60
 MAX_TASKS = 1000
 
 
@@ -39,7 +39,7 @@ def _unrelayed(task: Awaited, error: ServerError) -> bool:
 
 def _pause(error: ServerError, missing_for: float) -> float:
     """Return when to ask again for a task that no relay has added yet, or give up."""
-    if missing_for >= _RELAY_PATIENCE:
+    if missing_for >= _RELAY_TIMEOUT:
         error.add_note("If its transaction has committed, see `switchyard outbox status`.")
         raise error
     return min(0.01 + missing_for / 4, 1)

@@ -42,13 +42,13 @@ def new_job(app: App, kind: str, queue: str, id: str) -> Job:
 
 def runs(task: Task[..., Any], id: str) -> Iterator[tuple[Job, Prepared[Any] | None]]:
     """Yield a job, and another one with the new arguments each time that it continues as new."""
-    now = datetime.now(UTC)
     successor = None
     for epoch in range(_MAX_RUNS):
-        leased = _wire.Leased(id=id, kind=task.kind, lease_token="", lease_deadline=now, added_at=now, max_attempts=1)
-        leased.journal = _wire.Journal(epoch=epoch)
         host = NoWorker()
-        yield Job(task.app, host, task.queue, leased), successor
+        job = new_job(task.app, task.kind, task.queue, id)
+        job._host = host
+        job._task.journal = _wire.Journal(epoch=epoch)
+        yield job, successor
         if not (successor := host.successor):
             return
     raise NotRetryable(f"a direct call of {task.kind} has continued {_MAX_RUNS} times", type="InvalidStep")

@@ -23,11 +23,11 @@ from .errors import CancelReason, ServerError, Suspended
 from .job import Job, send_checkpoint
 from .queues import QueueInfo
 from .steps._journal import RUN, SLEEP, TIMEOUT, WAITING, WAITS
-from .steps._stores import StepHost
+from .steps._requests import StepHost
 from .task import Task
 from .worker import hooks, reports
 from .worker.context import snapshot
-from .worker.demand import lanes_of
+from .worker.demand import subscriptions_of
 from .worker.execute import execute, execute_async
 from .worker.execute_batch import execute_batch, execute_batch_async
 from .worker.messages import Kind, Outcome, Verdict
@@ -72,7 +72,7 @@ class _Run(StepHost, _task_log.LogHost):
         self.timeout = _wire.seconds(leased.timeout) or math.inf
         self.deadline = math.inf
         self.log_level = logging.INFO if drain.task_logs else None
-        self.tail = _task_log.Tail(leased.lease_token)
+        self.log_buffer = _task_log.LogBuffer(leased.lease_token)
         self.has_recorded = False
         self.others: list[_Run] = []
         """The rest of the batch that it is the first of."""
@@ -84,7 +84,7 @@ class _Run(StepHost, _task_log.LogHost):
         self.has_recorded = True
 
     def log(self, job: Job, line: _wire.Line) -> None:
-        self.tail.append(line)
+        self.log_buffer.append(line)
 
     def stop_reason(self, job: Job) -> CancelReason | None:
         return "timeout" if self.task.app.strict and time.monotonic() >= self.deadline else None
@@ -292,10 +292,12 @@ class Drain:
     def _poll(self, tasks: dict[str, Task[..., Any]], queues: list[QueueInfo]) -> Iterator[tuple[str, _wire.Leased]]:
         """Yield a task of each queue that has one."""
         # One pool stands for all, since every handler runs here.
-        for lane in lanes_of(
+        for subscription in subscriptions_of(
             "thread", [Kind(kind, "", "thread", None) for kind in tasks], {q.name: 1.0 for q in queues}
         ):
-            yield from ((lane.queue, leased) for leased in self._lease(lane.queue, lane.kinds, 1))
+            yield from (
+                (subscription.queue, leased) for leased in self._lease(subscription.queue, subscription.kinds, 1)
+            )
 
     def _fill_batch(self, first: _Run, queue: str) -> None:
         """Add the tasks that are ready now."""
@@ -381,8 +383,8 @@ class Drain:
             self._waits[job.id] += 1
             if self._waits[job.id] > _MAX_WAITS_OF_ONE:
                 raise AssertionError(f"{job.kind} was suspended {_MAX_WAITS_OF_ONE} times; try skip_delays=False")
-        if run.tail.lines:
-            self._transport.batch(self._transport.path(job.queue, "/tasks:log"), [run.tail], _task_log.body)
+        if run.log_buffer.lines:
+            self._transport.batch(self._transport.path(job.queue, "/tasks:log"), [run.log_buffer], _task_log.body)
         if outcome.hold:
             reports.hold(self._transport, job.queue, job._task, outcome)
         path = self._transport.path(job.queue, "/tasks:" + reports.action_of(outcome))

@@ -37,19 +37,19 @@ class Capture(logging.Handler):
 
     def handle(self, record: logging.LogRecord) -> bool:
         job = current.get(None)
-        if job and str(record.name).partition(".")[0] != "switchyard" and (host := _keeper(job, record.levelno)):
+        if job and str(record.name).partition(".")[0] != "switchyard" and (host := _log_host(job, record.levelno)):
             with contextlib.suppress(Exception):  # The program's own handlers complain of a bad format.
                 host.log(job, _line(job, self.format(record), record.levelno))
         return True
 
 
 def write(job: Job, text: str, level: int) -> None:
-    if host := _keeper(job, level):
+    if host := _log_host(job, level):
         host.log(job, _line(job, text, level))
     _log.log(level, "%s", text, stacklevel=3)
 
 
-def _keeper(job: Job, level: int) -> LogHost | None:
+def _log_host(job: Job, level: int) -> LogHost | None:
     host = job._host
     if not isinstance(host, LogHost) or host.log_level is None or level < host.log_level:
         return None
@@ -69,7 +69,7 @@ def _line(job: Job, text: str, level: int) -> _wire.Line:
     return line
 
 
-class Tail:
+class LogBuffer:
     """The newest lines of a task that are not sent yet."""
 
     def __init__(self, lease_token: str) -> None:
@@ -79,7 +79,7 @@ class Tail:
         self.id = os.urandom(8).hex()
         self.restarted = False
         """They are the first of another run under the same lease."""
-        self.following: Tail | None = None
+        self.following: LogBuffer | None = None
 
     def append(self, line: _wire.Line) -> None:
         self.lines.append(line)
@@ -89,13 +89,13 @@ class Tail:
             self.dropped += 1
 
 
-def body(tails: Sequence[Tail]) -> bytes:
-    return _wire.encode({"batches": list(map(_batch, tails))})
+def body(buffers: Sequence[LogBuffer]) -> bytes:
+    return _wire.encode({"batches": list(map(_batch, buffers))})
 
 
-def _batch(tail: Tail) -> dict[str, object]:
-    batch = {"leaseToken": tail.lease_token, "lines": list(tail.lines), "dropped": tail.dropped, "id": tail.id}
-    return batch | {"restarted": True} if tail.restarted else batch
+def _batch(buffer: LogBuffer) -> dict[str, object]:
+    batch = {"leaseToken": buffer.lease_token, "lines": list(buffer.lines), "dropped": buffer.dropped, "id": buffer.id}
+    return batch | {"restarted": True} if buffer.restarted else batch
 
 
 def _size(line: _wire.Line) -> int:

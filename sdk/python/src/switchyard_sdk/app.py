@@ -146,7 +146,7 @@ class App:
         self.middlewares: list[Callable[[Job], AbstractContextManager[object]]] = []
         self.add_middlewares: list[Callable[[Prepared[Any]], AbstractContextManager[object]]] = []
         self._hooks: list[Callable[[Job, AttemptOutcome], object]] = []
-        self._hears_completions = False
+        self._hooks_want_completions = False
         self._more_queues: list[str] = []
         self.queues = Queues(self)
         self._client: Client | None = None
@@ -284,7 +284,7 @@ class App:
         if inspect.iscoroutinefunction(fn) or inspect.isgeneratorfunction(fn) or inspect.isasyncgenfunction(fn):
             raise InvalidArguments("on_outcome needs a plain function, not a coroutine or generator")
         self._hooks.append(fn)
-        self._hears_completions = True
+        self._hooks_want_completions = True
         return fn
 
     def resource(self, fn: Callable[[], Iterator[T]] | Callable[[], AsyncIterator[T]]) -> Resource[T]:

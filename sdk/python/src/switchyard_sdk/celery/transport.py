@@ -86,9 +86,9 @@ class Transport(virtual.Transport):
         for warning in self._ignored:
             _strict.warn(warning)
         http = self.app.client.transport
-        patience = (self.client.connect_timeout or http.settings.request_timeout) * max(len(self.client.alt), 1)
+        timeout = (self.client.connect_timeout or http.settings.request_timeout) * max(len(self.client.alt), 1)
         with recoverable():
-            http.server_info(time.monotonic() + patience)
+            http.server_info(time.monotonic() + timeout)
         super().establish_connection()
         return self
 

@@ -19,8 +19,8 @@ Decisions, without I/O or a clock:
 
 Carrying them out:
     _run        one run of a handler; _local is the same without a server
-    _lone       the short path for a step with nothing beside it
-    _stores     requests
+    _fast_path  the fast path for a step with nothing beside it
+    _requests   requests
     _records    the encoding of their values
     _branches   what the handler is doing, from _tasks and _timeouts for asyncio and from _pools for threads
     _timers     control over the timers of those timeouts

@@ -14,9 +14,9 @@ from ..options import Duration, Retry
 from ..task import Prepared
 from ._children import Add, Continue, Gather
 from ._function import Function, FunctionWithOptions
+from ._requests import StepHost
 from ._run import Run
 from ._step import Step, block
-from ._stores import StepHost
 from ._waits import Message, NextMessage, Receive, ReceiveAny, Sleep, Wait, time_until
 
 if TYPE_CHECKING:

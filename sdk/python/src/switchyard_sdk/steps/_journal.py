@@ -86,7 +86,7 @@ class Journal:
 
     @property
     def size(self) -> int:
-        """A step that has taken the short path is only among the used ones."""
+        """A step that has taken the fast path is only among the used ones."""
         return len(self.used.union(self.entries)) + sum(map(len, self.children.values()))
 
     def first_left_out(self) -> str | None:

@@ -33,7 +33,7 @@ class Pace:
         """When to decide again, even if nothing happens."""
         self._branches = branches
         self._warn = warn
-        self._patience = 1.0
+        self._timeout_scale = 1.0
         self._deadline = deadline
         self._since: dict[str, float] = {}
         self._holding_since: dict[Marker, float] = {}
@@ -64,9 +64,9 @@ class Pace:
         if self._branches.is_alone(call):
             return False
         busy = self._branches.busy()
-        if self._waits("missing", self._patience * (BUSY_SECONDS if busy else MISSING_SECONDS), now):
+        if self._waits("missing", self._timeout_scale * (BUSY_SECONDS if busy else MISSING_SECONDS), now):
             return True
-        self._patience /= 2
+        self._timeout_scale /= 2
         self._warn(f'step "{call.name}" goes on without "{missing}", which had ended before it but is not called')
         return False
 

@@ -62,7 +62,7 @@ class Threads:
         self._reacted = True
         self._joins = False
         """The handler was last seen waiting for a result, and not for the first of several."""
-        self._patience = 1.0
+        self._timeout_scale = 1.0
 
     @property
     def in_use(self) -> bool:
@@ -70,7 +70,7 @@ class Threads:
 
     @property
     def reaction_seconds(self) -> float:
-        return self._patience * (_POOL_REACTION_SECONDS if self._sees_handler() else _OTHER_REACTION_SECONDS)
+        return self._timeout_scale * (_POOL_REACTION_SECONDS if self._sees_handler() else _OTHER_REACTION_SECONDS)
 
     def enter(self, call: Call) -> None:
         self.calling.add(call.thread)
@@ -82,7 +82,7 @@ class Threads:
         elif self._branches:
             self._branches = {thread: branch for thread, branch in self._branches.items() if not branch.ended()}
             if not self._branches:
-                self._patience = 1.0
+                self._timeout_scale = 1.0
 
     def leave(self, call: Call) -> None:
         self.calling.discard(call.thread)
@@ -103,7 +103,7 @@ class Threads:
 
     def give_up(self) -> None:
         self._reacted = True
-        self._patience /= 2
+        self._timeout_scale /= 2
 
     def busy(self) -> bool:
         if any(thread not in self.calling and not branch.ended() for thread, branch in self._branches.items()):

@@ -15,14 +15,14 @@ from ..errors import Cancelled, StepFailed, Suspended
 from ..job import Job, step_timed_out
 from . import _wakeups
 from ._branches import Branches
+from ._fast_path import FastPath
 from ._journal import RUN, Journal, misuse
-from ._lone import LoneStep
 from ._outbox import Request
 from ._pace import Pace
 from ._reactions import Reactions
+from ._requests import Answers, Server, StepHost
 from ._scheduler import Scheduler
 from ._step import Call, Step, Turn, nesting
-from ._stores import Answers, Server, StepHost
 from ._timers import Timer
 
 if TYPE_CHECKING:
@@ -30,6 +30,8 @@ if TYPE_CHECKING:
 
 
 class Run:
+    """`_lock` guards the scheduler's changes. It is never held during a request, an await or a step's function."""
+
     def __init__(self, job: Job, host: StepHost) -> None:
         self.job = job
         self.journal = Journal(job._task.journal or _wire.Journal())
@@ -41,7 +43,7 @@ class Run:
         self._scheduler = Scheduler(self.journal, self._server, pace, _wake)
         self._at_most_once = bool(task and task.at_most_once)
         self._lock = threading.Lock()
-        self._lone = LoneStep(self._lock, self._scheduler, self._branches, self._server)
+        self._fast_path = FastPath(self._lock, self._scheduler, self._branches, self._server)
         self._reactions = Reactions()
         self._loading = False
         self._settling: object = None
@@ -65,7 +67,7 @@ class Run:
         if (timed_out := step_timed_out.get()) and timed_out.is_set():
             raise Cancelled("timeout")
         step = steps[0]
-        call = self._lone.begin(step, blocking) if step.type == RUN and not step.own_attempts else None
+        call = self._fast_path.begin(step, blocking) if step.type == RUN and not step.own_attempts else None
         if call and call.task and not self._branches.is_handler(call):  # It may have siblings that are not known yet.
             with self._lock:
                 self._react_until_idle(call.task)
@@ -74,7 +76,7 @@ class Run:
             if self.ending is not None and self._branches.is_late(call.task):
                 await self._resume(f'step "{call.name}" was called', blocking)
             self._enter(call)
-        elif entry := await self._lone.finish(call, step):
+        elif entry := await self._fast_path.finish(call, step):
             return step.name, step.value(entry, self.journal)
         cancelled = False
         try:
@@ -88,7 +90,7 @@ class Run:
     async def conclude(self, error: BaseException | None, blocking: bool) -> None:
         """Let the running steps finish after the handler has, and raise what overrules its outcome."""
         with self._lock:
-            self._lone.hand_over()
+            self._fast_path.hand_over()
             self._scheduler.close(returned=error is None and not self.job._host.stop_reason(self.job))
             has_branches = self._scheduler.has_calls or self._branches.any_open()
         if error is None and self._branches.handler_is_late():
@@ -116,7 +118,7 @@ class Run:
     def _enter(self, call: Call) -> None:
         scheduler = self._scheduler
         with self._lock:
-            self._lone.hand_over()
+            self._fast_path.hand_over()
             if error := nesting(self.job, call.name):
                 raise scheduler.end(error)
             if scheduler.closed:
@@ -240,7 +242,7 @@ class Run:
             request = scheduler.request(loop is None, now)
             if loop is None and scheduler.pace.wake_at < self._alarm_at:
                 self._alarm_at = scheduler.pace.wake_at
-                _wakeups.call_at(self._alarm_at, partial(self._ring, self._alarm_at))
+                _wakeups.call_at(self._alarm_at, partial(self._fire, self._alarm_at))
             if self._concluding and self._is_quiet():
                 _threads.resolve([(self._concluding, None)])
                 self._concluding = None
@@ -283,7 +285,7 @@ class Run:
                 self._note_outcome(timer.owner)
         self._decide_when_settled(timer.owner.get_loop())
 
-    def _ring(self, at: float) -> None:
+    def _fire(self, at: float) -> None:
         with self._lock:
             if at != self._alarm_at:
                 return

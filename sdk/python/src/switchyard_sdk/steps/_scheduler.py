@@ -31,6 +31,14 @@ class Worker(Protocol):
 
 
 class Scheduler:
+    """It keeps these invariants:
+
+    - The handler gets an outcome only when the server has stored it, and all outcomes of a lower order are known.
+    - No function starts while the outbox has a barrier, such as the abandonment of another step.
+    - `ending` is never cleared, and only one of a higher rank replaces it. No step starts once it is set.
+    - Open calls raise `ending` only when no function runs and no record is unanswered.
+    """
+
     def __init__(self, journal: j.Journal, worker: Worker, pace: Pace, wake: Callable[[Call], None]) -> None:
         self.ending: BaseException | None = None
         self.loaded = False
@@ -56,7 +64,7 @@ class Scheduler:
         self._early: list[Call] = []
         """Those that wait for the features, or for their event loop to settle."""
         self._cancelled_early: list[Call] = []
-        self._held: list[Call] = []
+        self._behind_barriers: list[Call] = []
         """Those whose function starts after the outbox's barriers."""
         self._returning: Call | None = None
         self._open: dict[str, tuple[Call, Step[Any]]] = {}
@@ -154,9 +162,9 @@ class Scheduler:
             self.ending = error
         return self.ending
 
-    # A step that takes the short path
+    # A step that takes the fast path
 
-    def begin_alone(self, call: Call) -> bool:
+    def begin_fast(self, call: Call) -> bool:
         journal = self._journal
         if not (self.loaded and self._worker.parallel) or self.closed or self.ending is not None:
             return False
@@ -169,7 +177,7 @@ class Scheduler:
         call.after_failure = self._failed
         return not self._is_cancelled() and journal.use_if_new(call.name)
 
-    def finish_alone(self, order: int) -> bool:
+    def finish_fast(self, order: int) -> bool:
         if order != self._order.known + 1:
             return False
         self._order.known = order
@@ -291,7 +299,7 @@ class Scheduler:
         if steps[0].type == j.RUN:
             self._prepare_function(call, steps[0])
         if steps[0].type == j.RUN and self._outbox.barriers:
-            self._held.append(call)
+            self._behind_barriers.append(call)
         else:
             self._give(call, steps)
 
@@ -388,10 +396,10 @@ class Scheduler:
             self._outbox.queued = [record for record in self._outbox.queued if record.type not in j.WAITS]
 
     def _go_on(self, now: float) -> None:
-        if self._held and not self._outbox.barriers:
-            for call in filter(self._calls.__contains__, self._held):
+        if self._behind_barriers and not self._outbox.barriers:
+            for call in filter(self._calls.__contains__, self._behind_barriers):
                 self._give(call, list(call.steps))
-            self._held.clear()
+            self._behind_barriers.clear()
         while self.ending is None and (name := self._order.next()) and self._may_follow(name):
             if not self._offer(name, now):
                 self._is_cancelled()
@@ -501,7 +509,14 @@ class Scheduler:
 
     def _has_only_waits(self) -> bool:
         outbox = self._outbox
-        if self.performing or self._returning or self._held or outbox.sending or self._order.has_gap or self.closed:
+        if (
+            self.performing
+            or self._returning
+            or self._behind_barriers
+            or outbox.sending
+            or self._order.has_gap
+            or self.closed
+        ):
             return False
         return self._worker.parallel and all(record.type in j.WAITS or record.abandoned for record in outbox.queued)
 

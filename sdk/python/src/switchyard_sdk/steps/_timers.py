@@ -66,7 +66,7 @@ class Timers:
             self._prune_at = 2 * len(self.new) + _MIN_PRUNE
         timer = Timer(handle, owner)
         self.new.append(timer)
-        handle._callback = self._ring
+        handle._callback = self._fire
         handle._args = (timer,)
 
     def take(self) -> list[Timer]:
@@ -74,7 +74,7 @@ class Timers:
         self.new = []
         return taken
 
-    def _ring(self, timer: Timer) -> None:
+    def _fire(self, timer: Timer) -> None:
         timer.due = True
         self.on_due(timer)
 

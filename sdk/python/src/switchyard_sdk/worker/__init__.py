@@ -3,19 +3,28 @@
 A supervisor process, which runs no user code, polls, renews leases and reports. Its children import the app and run
 the handlers. So no handler can starve its lease, and one that ignores its time limit can be killed.
 
-    cli         the command                          child     a child's main program
-    supervisor  connects the parts below             runners   the three pools in a child
-    demand      decides what to poll for             execute   one call of a handler
-    polls       sends polls                          describe  from an exception to an error
-    leases      decides what a held task needs       context   the variables that handlers start with
-    keeper      renews and watches leases            listener  passes notices to the app
-    reports     sends outcomes                       hooks     calls those of `on_outcome`
-    children    starts, recycles and kills children
-    process     the supervisor's end of a child      messages  what the processes tell each other
-    suspects    keeps apart what may have crashed    logs      where they log to
-    subtasks    frees the slots of waiting handlers  limit     counts slots under a hard limit
-    notices     brings outcomes and logs to a child  renewer   keeps the leases of a Celery worker
-    health      answers liveness probes              tails     sends the logs of tasks
+In the supervisor:
+    cli, main            the command, its signals and reloads
+    supervisor           connects the parts below
+    demand               decides what to poll for, and forms batches
+    polls, poll_sender   send polls
+    leases               the states of a lease, and what it needs next
+    lease_manager        renews, watches and settles leases
+    reports, log_sender  send outcomes, and the logs of tasks
+    children, process    start, recycle and kill children
+    suspects, slow_start isolate tasks that may have crashed
+    subtasks, limit      free the slots of waiting handlers, or enforce a hard limit
+    notices              brings outcomes and logs to a child
+    health               answers liveness probes
+
+In a child:
+    child, runners       its main program, and the three pools
+    execute              one call of a handler; execute_batch for a batch handler
+    describe             from an exception to an error
+    context              the variables that handlers start with
+    listener, hooks      pass notices to the app
+
+Both use `messages` and `logs`. `renewer` renews the leases of a Celery worker.
 """
 
 from .options import WorkerOptions

@@ -27,10 +27,10 @@ from ..app import App
 from ..errors import CancelReason, InvalidArguments, ServerError
 from ..handle import Handle
 from ..job import Job, send_checkpoint
-from ..steps._stores import FULL_DISK_PAUSE, StepHost
+from ..steps._requests import FULL_DISK_PAUSE, StepHost
 from . import context, logs, messages
 from .listener import Listener
-from .messages import ENDED, ORDERS, RUNNING, Board, Outcome
+from .messages import ENDED, ORDERS, RUNNING, Outcome, Scoreboard
 from .runners import CANCEL_SIGNAL, STACK_SIGNAL, Alone, Coroutines, Threads
 
 log = logging.getLogger("switchyard.worker")
@@ -43,10 +43,10 @@ _HOLD_SECONDS = 1.5
 class Child(StepHost, LogHost):
     def __init__(self, launch: messages.Launch, app: App) -> None:
         self.app = app
-        self.board = Board(launch.board)
+        self.scoreboard = Scoreboard(launch.scoreboard)
         self.result_bytes = 0
         self.context = context.snapshot()
-        self._listener = Listener(app, self.context, lambda: self._send(messages.Heard()))
+        self._listener = Listener(app, self.context, lambda: self._send(messages.Ack()))
         self._queues: list[str] = []
         self._waits: Counter[Job] = Counter()
         self._holds: dict[tuple[str, str | None], float] = {}
@@ -85,12 +85,12 @@ class Child(StepHost, LogHost):
             if t.pool and t.signature.codecs  # Annotations that cannot work fail now.
         ]
         token = app.token() if app.token else None
-        hears = bool(app._hooks), app._hears_completions, logs.console_level()
+        interests = bool(app._hooks), app._hooks_want_completions, logs.console_level()
         queues = [*app._more_queues, *(kind.queue for kind in kinds)]
         schedules = app.schedules if self._first else []
         if app._codecs:
             schedules = [schedule.encoded(app._codecs.encode_with_retries) for schedule in schedules]
-        self._send(messages.Hello(app.name, app.settings.completed(), token, kinds, schedules, *hears, queues))
+        self._send(messages.Hello(app.name, app.settings.completed(), token, kinds, schedules, *interests, queues))
         if app.token:
             threading.Thread(target=self._renew_token, name="switchyard-token", daemon=True).start()
         start = self._receive()
@@ -124,8 +124,8 @@ class Child(StepHost, LogHost):
     def begin(self, job: Job) -> bool:
         """Report whether the job may run."""
         # The supervisor does the same in the opposite order, so a task never both runs and is given back.
-        self.board.state[job._slot] = RUNNING
-        if self.board.order[job._slot] or (self._holds and self._is_held(job)):
+        self.scoreboard.state[job._slot] = RUNNING
+        if self.scoreboard.order[job._slot] or (self._holds and self._is_held(job)):
             self.end(job, Outcome(job._slot, "released"))
             return False
         return True
@@ -137,18 +137,18 @@ class Child(StepHost, LogHost):
             held = job.queue, job.fairness_key if outcome.hold == "key" else None
             with self._lock:
                 self._holds[held] = time.monotonic() + min(outcome.delay or 0, _HOLD_SECONDS)
-        self.board.state[outcome.slot] = ENDED
+        self.scoreboard.state[outcome.slot] = ENDED
         self._outcomes.append(outcome)
         self._wake_writer()
 
     def stop_reason(self, job: Job) -> CancelReason | None:
-        return ORDERS[self.board.order[job._slot]]
+        return ORDERS[self.scoreboard.order[job._slot]]
 
     def progress(self, job: Job, progress: _wire.Progress) -> None:
         self._progress[job._task.lease_token] = progress
 
     def save_checkpoint(self, job: Job, value: _wire.Value) -> None:
-        self.board.saved[job._slot] |= messages.SAVED
+        self.scoreboard.saved[job._slot] |= messages.SAVED
         while True:
             try:
                 return send_checkpoint(job, value)
@@ -159,13 +159,13 @@ class Child(StepHost, LogHost):
             job.sleep(FULL_DISK_PAUSE)
 
     def disk_full(self, job: Job) -> None:
-        self.board.disk_full[job._slot] = True
+        self.scoreboard.disk_full[job._slot] = True
 
     def stopping(self) -> bool:
-        return bool(self.board.stopping[0])
+        return bool(self.scoreboard.stopping[0])
 
     def recording(self, job: Job) -> None:
-        self.board.saved[job._slot] |= messages.FIRST_ATTEMPT if job._task.attempt == 1 else messages.SAVED
+        self.scoreboard.saved[job._slot] |= messages.FIRST_ATTEMPT if job._task.attempt == 1 else messages.SAVED
 
     def log(self, job: Job, line: _wire.Line) -> None:
         if os.getpid() != self._pid:  # A fork shares the socket, but not its lock.
@@ -190,7 +190,7 @@ class Child(StepHost, LogHost):
         with self._lock:
             if count := self._waits.pop(job, 0) + change:
                 self._waits[job] = count
-            self.board.awaits[job._slot] = count > 0
+            self.scoreboard.awaits[job._slot] = count > 0
 
     def _is_held(self, job: Job) -> bool:
         with self._lock:
@@ -223,7 +223,7 @@ class Child(StepHost, LogHost):
                 pairs = zip(message.tasks, message.slots, strict=True)
                 self._submit(message.pool, [Job(self.app, self, message.queue, t, slot) for t, slot in pairs])
             elif isinstance(message, messages.Cancel) and message.pool == "thread":
-                self.board.heard[message.slot] = True
+                self.scoreboard.cancel_seen[message.slot] = True
             elif isinstance(message, messages.Cancel) and isinstance(self._main, Coroutines):
                 self._main.cancel(message.slot)
             elif isinstance(message, messages.Stored | messages.Log):
@@ -303,9 +303,9 @@ def main() -> None:
     launch = msgspec.json.decode(sys.argv.pop(), type=messages.Launch)
     _leave_signals_to_supervisor()
     os.set_inheritable(launch.socket, False)
-    os.set_inheritable(launch.board, False)
+    os.set_inheritable(launch.scoreboard, False)
     # With all threads, the one that has crashed could be left out, or be cut from the stored error.
-    faulthandler.enable(launch.board, all_threads=False)
+    faulthandler.enable(launch.scoreboard, all_threads=False)
     faulthandler.register(STACK_SIGNAL)
     sys.path[:] = launch.path
     try:

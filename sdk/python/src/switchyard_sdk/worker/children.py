@@ -86,7 +86,7 @@ class Children:
             else:
                 process.kill_with_stacks()
 
-    def dismiss_idle(self, now: float, needed: Callable[[Process], bool]) -> None:
+    def stop_idle(self, now: float, needed: Callable[[Process], bool]) -> None:
         for process in self.all:
             process.observe(now)
             if now > process.used[1] + _SPARE_SECONDS and (process.solo or self._is_spare(process)):

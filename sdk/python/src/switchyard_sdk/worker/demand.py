@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 _RATE_WINDOW = 0.1
 MAX_PREFETCH = 2000
 """For each child."""
-_MAX_HELD_FOR_BATCHES = 20_000
+_MAX_LEASED_FOR_BATCHES = 20_000
 _QUICK_POLLS = 2
 _OVERDUE = 0.5
 # What one poll may list.
@@ -27,7 +27,7 @@ _MAX_KIND_BYTES = 2000
 
 
 @dataclass(eq=False)
-class Lane:
+class Subscription:
     """Some kinds of one queue, which one poll can ask for."""
 
     pool: Pool
@@ -63,30 +63,32 @@ class Lane:
 
 @dataclass(eq=False)
 class Poll:
-    lane: Lane
+    subscription: Subscription
     count: int
     long: bool
     sent: float
 
     @property
     def slots(self) -> int:
-        return math.ceil(self.count / self.lane.tasks_per_slot)
+        return math.ceil(self.count / self.subscription.tasks_per_slot)
 
 
-def lanes_of(pool: Pool, kinds: Iterable[Kind], queues: Mapping[str, float]) -> list[Lane]:
+def subscriptions_of(pool: Pool, kinds: Iterable[Kind], queues: Mapping[str, float]) -> list[Subscription]:
     """Every queue is polled for every kind that does not skip it, since a producer can send a task to any queue."""
     own = [kind for kind in kinds if kind.pool == pool]
-    lanes = []
+    subscriptions = []
     for queue, weight in queues.items():
         polled = [kind for kind in own if queue not in kind.skipped_queues]
         for group in _groups(kind.name for kind in polled if not kind.batch_size):
-            lanes.append(Lane(pool, queue, group, weight))
+            subscriptions.append(Subscription(pool, queue, group, weight))
         for kind in polled:
             if kind.batch_size:
-                lanes.append(
-                    Lane(pool, queue, [kind.name], weight, batch_size=kind.batch_size, batch_wait=kind.batch_wait)
+                subscriptions.append(
+                    Subscription(
+                        pool, queue, [kind.name], weight, batch_size=kind.batch_size, batch_wait=kind.batch_wait
+                    )
                 )
-    return lanes
+    return subscriptions
 
 
 def _groups(names: Iterable[str]) -> list[list[str]]:
@@ -101,13 +103,13 @@ def _groups(names: Iterable[str]) -> list[list[str]]:
 
 
 class Demand:
-    """A lane with a backlog gets quick polls, which reserve room and take turns by weight.
+    """A subscription with a backlog gets quick polls, which reserve room and take turns by weight.
 
-    Each other lane has a long poll, which reserves nothing: an idle queue must not keep handlers from a busy one.
+    Each other subscription has a long poll, which reserves nothing, so that an idle queue cannot starve a busy one.
     """
 
-    def __init__(self, lanes: list[Lane], strict_order: bool, max_poll: int) -> None:
-        self.lanes = lanes
+    def __init__(self, subscriptions: list[Subscription], strict_order: bool, max_poll: int) -> None:
+        self.subscriptions = subscriptions
         self.polls: set[Poll] = set()
         self._strict_order = strict_order
         self._max_poll = max_poll
@@ -121,52 +123,60 @@ class Demand:
     def prefetch(self, now: float) -> int:
         return int(self._decayed(now) / 2)
 
-    def plan(self, room: int, now: float, held: int = 0) -> Iterator[Poll]:
-        """Yield the polls to send, if the children have room for so many calls, and the worker has `held` tasks."""
+    def plan(self, room: int, now: float, leased: int = 0) -> Iterator[Poll]:
+        """Yield the polls to send, if the children have room for so many calls, and the worker has `leased` tasks."""
         quick = [p for p in self.polls if not p.long and now - p.sent < _OVERDUE]
-        room -= sum(len(lane.waiting) // lane.tasks_per_slot for lane in self.lanes)
+        room -= sum(len(subscription.waiting) // subscription.tasks_per_slot for subscription in self.subscriptions)
         if room <= 0:
             return
-        occupied = {p.lane for p in self.polls.difference(quick)}
-        free = [lane for lane in self.lanes if lane not in occupied and lane.paused_until <= now]
-        if held >= _MAX_HELD_FOR_BATCHES:
-            free = [lane for lane in free if not lane.batch_size]
-        for lane in free:
-            if not lane.backlog:
-                yield self._poll(lane, room, True, now)
+        occupied = {p.subscription for p in self.polls.difference(quick)}
+        free = [
+            subscription
+            for subscription in self.subscriptions
+            if subscription not in occupied and subscription.paused_until <= now
+        ]
+        if leased >= _MAX_LEASED_FOR_BATCHES:
+            free = [subscription for subscription in free if not subscription.batch_size]
+        for subscription in free:
+            if not subscription.backlog:
+                yield self._poll(subscription, room, True, now)
         room -= sum(p.slots for p in quick)
-        busy = [lane for lane in free if lane.backlog]
+        busy = [subscription for subscription in free if subscription.backlog]
         for _ in range(_QUICK_POLLS - len(quick)):
             if room <= 0 or not busy:
                 return
             poll = self._poll(self._first(busy), room, False, now)
-            poll.lane.served += poll.lane.cost(poll.count)
+            poll.subscription.served += poll.subscription.cost(poll.count)
             room -= poll.slots
             yield poll
 
     def answered(self, poll: Poll, got: int) -> None:
         self.polls.discard(poll)
-        lane = poll.lane
-        if poll.long:  # A lane earns no credit while it is idle.
-            others = (other.served for other in self.lanes if other.backlog)
-            lane.served = max(lane.served, min(others, default=0)) + lane.cost(got)
+        subscription = poll.subscription
+        if poll.long:  # A subscription earns no credit while it is idle.
+            others = (other.served for other in self.subscriptions if other.backlog)
+            subscription.served = max(subscription.served, min(others, default=0)) + subscription.cost(got)
         else:
-            lane.served -= lane.cost(poll.count - got)
-        lane.backlog = got > poll.count // 2
+            subscription.served -= subscription.cost(poll.count - got)
+        subscription.backlog = got > poll.count // 2
 
-    def next_waiting(self, now: float) -> Lane | None:
-        """Return the lane whose tasks go to a child first."""
-        lanes = [lane for lane in self.lanes if lane.waiting and lane.can_start(now)]
-        return self._first(lanes) if lanes else None
+    def next_waiting(self, now: float) -> Subscription | None:
+        """Return the subscription whose tasks go to a child first."""
+        subscriptions = [
+            subscription for subscription in self.subscriptions if subscription.waiting and subscription.can_start(now)
+        ]
+        return self._first(subscriptions) if subscriptions else None
 
-    def _first(self, lanes: list[Lane]) -> Lane:
+    def _first(self, subscriptions: list[Subscription]) -> Subscription:
         if self._strict_order:
-            lanes = [lane for lane in lanes if lane.queue == lanes[0].queue]
-        return min(lanes, key=lambda lane: lane.served)
+            subscriptions = [
+                subscription for subscription in subscriptions if subscription.queue == subscriptions[0].queue
+            ]
+        return min(subscriptions, key=lambda subscription: subscription.served)
 
-    def _poll(self, lane: Lane, room: int, long: bool, now: float) -> Poll:
-        filling = len(lane.waiting) % lane.tasks_per_slot
-        poll = Poll(lane, min(room * lane.tasks_per_slot - filling, self._max_poll), long, now)
+    def _poll(self, subscription: Subscription, room: int, long: bool, now: float) -> Poll:
+        filling = len(subscription.waiting) % subscription.tasks_per_slot
+        poll = Poll(subscription, min(room * subscription.tasks_per_slot - filling, self._max_poll), long, now)
         self.polls.add(poll)
         return poll
 

@@ -12,7 +12,7 @@ import msgspec
 
 from .. import _wire
 from ..errors import CancelReason
-from .demand import Lane
+from .demand import Subscription
 from .messages import ENDED, WAITING, Outcome
 
 if TYPE_CHECKING:
@@ -49,8 +49,21 @@ class Timing:
 
 
 class Lease(msgspec.Struct, eq=False):
+    """Until it is reported, a lease is in `LeaseManager.leases`, and in exactly one of three places:
+
+        place                   quarantined   process     moves on to
+        `subscription.waiting`  False         None        a child, in `Process.give`
+        `Suspects`              True          None        either other place, in `Suspects._start`
+        `process.leases`        False         its child   `Suspects` after a crash, in `Suspects.child_ended`
+
+    Only `LeaseManager.settle` sets `reported`, and nothing clears it, so each lease has one report. A reported lease
+    keeps its `slot` until its child has answered for it, and its `process`, which calls the hooks.
+
+    `slot`, `skip`, `parked`, `batch` and `weight` describe its stay in that child, and mean nothing without one.
+    """
+
     task: _wire.Leased
-    lane: Lane
+    subscription: Subscription
     received: float
     server_time: datetime
     process: Process | None = None
@@ -59,10 +72,11 @@ class Lease(msgspec.Struct, eq=False):
     skip: bool = False
     """Its child is told not to start it."""
     stop: CancelReason | None = None
+    """The first reason stays. Only `Suspects.child_ended` clears it, for a timeout that may be a neighbour's fault."""
     stopped_at: float = 0
     reported: bool = False
-    apart: bool = False
-    """It waits for its turn among the suspects, not in its lane."""
+    quarantined: bool = False
+    """It waits for its turn among the suspects, not in its subscription."""
     restarted: bool = False
     """Its handler starts again, and has not logged a line since."""
     parked: bool = False
@@ -80,7 +94,7 @@ def timing(lease: Lease, own_timeout: float | None) -> Timing:
     lease_time = (lease.task.lease_deadline - lease.server_time).total_seconds()
     timeout = _wire.seconds(lease.task.timeout) or own_timeout or math.inf
     # A timeout counts from the start of the lease, so little of it may be spent waiting.
-    start_by = lease.received + min(_MAX_WAIT + lease.lane.batch_wait, timeout / 10)
+    start_by = lease.received + min(_MAX_WAIT + lease.subscription.batch_wait, timeout / 10)
     t = Timing(lease_time, lease.received + lease_time, 0, timeout, start_by)
     t.renew_at = lease.received + t.interval
     return t
@@ -88,7 +102,7 @@ def timing(lease: Lease, own_timeout: float | None) -> Timing:
 
 def fill_by(lease: Lease, t: Timing) -> float:
     """Filling takes at most half of the time that a task with a timeout may wait."""
-    return lease.received + min(lease.lane.batch_wait, t.timeout / 20)
+    return lease.received + min(lease.subscription.batch_wait, t.timeout / 20)
 
 
 def batch_goes_on(lease: Lease) -> bool:
@@ -104,7 +118,7 @@ def start_anew(lease: Lease, t: Timing, since: float, now: float) -> None:
 
 
 def next_step(lease: Lease, t: Timing, state: int, now: float, kill_after: float) -> Step | None:
-    """state is that on the child's board."""
+    """state is that on the child's scoreboard."""
     if state == ENDED:
         return None
     if state == WAITING:
@@ -123,7 +137,7 @@ def next_step(lease: Lease, t: Timing, state: int, now: float, kill_after: float
 
 def is_blocked(lease: Lease, process: Process, now: float) -> bool:
     """Report whether a timeout may be the fault of a neighbour that holds the GIL or the event loop."""
-    if lease.stop != "timeout" or now < lease.stopped_at + _FROZEN_AFTER or process.board.heard[lease.slot]:
+    if lease.stop != "timeout" or now < lease.stopped_at + _FROZEN_AFTER or process.scoreboard.cancel_seen[lease.slot]:
         return False
     running = process.running()
     return lease in running and len(running) > 1

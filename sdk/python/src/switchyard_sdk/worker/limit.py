@@ -23,7 +23,7 @@ class HardLimit:
 
     def free(self, pool: Pool) -> int:
         """Children that run a suspect, or are being replaced, use slots too."""
-        return self._capacity[pool] - sum(p.held[pool] - p.stuck[pool] for p in self._children.all)
+        return self._capacity[pool] - sum(p.used_slots[pool] - p.stuck[pool] for p in self._children.all)
 
     def update(self, pool: Pool, now: float) -> None:
         before = self._waiting_since.get(pool, {})
@@ -32,7 +32,7 @@ class HardLimit:
             for process in self._children.all
             if process.has_waiters()
             for lease in process.running()
-            if lease.lane.pool == pool and process.board.awaits[lease.slot]
+            if lease.subscription.pool == pool and process.scoreboard.awaits[lease.slot]
         }
         self._waiting_since[pool] = waiting
         stuck = len(waiting) >= self._capacity[pool] and now >= max(waiting.values()) + self._grace

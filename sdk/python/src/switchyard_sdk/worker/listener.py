@@ -19,11 +19,11 @@ _MAX_KEPT = 1000
 
 
 class Listener:
-    def __init__(self, app: App, context: Callable[[], contextvars.Context], heard: Callable[[], None]) -> None:
+    def __init__(self, app: App, context: Callable[[], contextvars.Context], acknowledge: Callable[[], None]) -> None:
         self.notices: queue.SimpleQueue[Stored | Log] = queue.SimpleQueue()
         self._app = app
         self._context = context
-        self._heard = heard
+        self._acknowledge = acknowledge
         self._failed: dict[str, Job] = {}
 
     def start(self) -> None:
@@ -40,7 +40,7 @@ class Listener:
                 self._context().run(self._pass_on, self.notices.get())
             except Exception:  # A logging handler has failed.
                 traceback.print_exc()
-            self._heard()
+            self._acknowledge()
 
     def _pass_on(self, notice: Stored | Log) -> None:
         if isinstance(notice, Log):

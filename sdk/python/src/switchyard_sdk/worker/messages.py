@@ -48,7 +48,7 @@ class Launch(msgspec.Struct):
     options: WorkerOptions
     path: list[str]
     socket: int
-    board: int
+    scoreboard: int
     first: bool = False
     """The supervisor takes the schedules from this child."""
 
@@ -62,7 +62,7 @@ class Hello(msgspec.Struct, tag=True):
     kinds: list[Kind]
     schedules: list[Schedule]
     has_hooks: bool
-    hears_completions: bool
+    hooks_want_completions: bool
     console_level: int
     queues: list[str]
     """Those to poll by default."""
@@ -106,7 +106,7 @@ class Run(msgspec.Struct, tag=True):
 
 
 class Cancel(msgspec.Struct, tag=True):
-    """The board has an order for a coroutine."""
+    """The scoreboard has an order for a coroutine."""
 
     slot: int
     pool: Pool
@@ -135,7 +135,7 @@ class Log(msgspec.Struct, tag=True):
     printed: bool
 
 
-class Heard(msgspec.Struct, tag=True):
+class Ack(msgspec.Struct, tag=True):
     """A child is done with its oldest Stored or Log."""
 
 
@@ -143,7 +143,7 @@ class Exit(msgspec.Struct, tag=True):
     pass
 
 
-FromChild = Hello | Ready | Token | Done | Heard | Logged
+FromChild = Hello | Ready | Token | Done | Ack | Logged
 ToChild = Start | Run | Cancel | Resize | Stored | Log | Exit
 
 HEADER: Final = 4
@@ -165,7 +165,7 @@ SAVED = 1
 FIRST_ATTEMPT = 2
 
 
-class Board:
+class Scoreboard:
     """Some bytes for each task in a child. Unlike messages, they work while a handler holds the GIL, or has crashed.
 
     After them, the file has the stack of a fatal signal.
@@ -182,7 +182,7 @@ class Board:
         """The handler waits for a task that this worker may have to run."""
         self.saved = memory[3 * SLOTS : 4 * SLOTS]
         """SAVED if the handler has saved a checkpoint or a step, and FIRST_ATTEMPT if its attempts count anew."""
-        self.heard = memory[4 * SLOTS : 5 * SLOTS]
+        self.cancel_seen = memory[4 * SLOTS : 5 * SLOTS]
         """The child has got round to a Cancel."""
         self.disk_full = memory[5 * SLOTS : 6 * SLOTS]
         """A step or checkpoint has just been refused for lack of space. The supervisor clears it."""

@@ -58,7 +58,7 @@ class Notices:
         self.pending += 1
         self._send(_Notice(message, time.monotonic()), preferred)
 
-    def heard(self, process: Process) -> None:
+    def acknowledge(self, process: Process) -> None:
         if sent := self._sent[process]:
             sent.popleft()
             self.pending -= 1
@@ -89,7 +89,7 @@ class Notices:
             if now > notice.since + _LOG_SECONDS:
                 _print(notice.message)
 
-    def can_be_heard(self) -> bool:
+    def can_be_delivered(self) -> bool:
         """Report whether a shutdown has a reason to wait. If only a new child can call the hooks, start one."""
         coming = any(not p.retiring and not p.exiting for p in self._children.all)
         if not coming and any(isinstance(notice.message, Stored) for notice in self._unsent):

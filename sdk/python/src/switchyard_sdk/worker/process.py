@@ -39,11 +39,12 @@ class Process:
         """It was killed because one of its handlers blocked the others."""
         self.given = 0
         self.leases: dict[int, Lease] = {}
-        self.held: Counter[Pool] = Counter()
+        self.used_slots: Counter[Pool] = Counter()
+        """The sum of the weights of its `leases` that are not parked."""
         self.stuck: Counter[Pool] = Counter()
         """Tasks that it did not start in time, and has not skipped yet. It gets no more of their pool."""
         self.parked: Counter[Pool] = Counter()
-        """They do not count as held."""
+        """They do not count in `used_slots`."""
         self.used = 0, math.inf
         """How many tasks it had been given when it was last seen in use, and when that was."""
         self.memory = 0
@@ -53,9 +54,9 @@ class Process:
         self.exiting = False
         self._ended = False
         self._file = tempfile.TemporaryFile()  # noqa: SIM115 - run closes it.
-        self._file.truncate(messages.Board.SIZE)
-        self._file.seek(messages.Board.SIZE)
-        self.board = messages.Board(self._file.fileno())
+        self._file.truncate(messages.Scoreboard.SIZE)
+        self._file.seek(messages.Scoreboard.SIZE)
+        self.scoreboard = messages.Scoreboard(self._file.fileno())
 
     async def run(self, target: str, options: WorkerOptions, receive: Callable[[messages.FromChild], None]) -> int:
         """Start the child, pass on its messages until it has ended, and return its exit code."""
@@ -87,7 +88,9 @@ class Process:
                 self.exiting = True
                 with contextlib.suppress(OSError):
                     ours.shutdown(socket.SHUT_RD)  # A process that it has forked may hold the other end.
-            self.fatal_stack = os.pread(self._file.fileno(), 16 << 10, messages.Board.SIZE).decode(errors="replace")
+            self.fatal_stack = os.pread(self._file.fileno(), 16 << 10, messages.Scoreboard.SIZE).decode(
+                errors="replace"
+            )
             return code
         finally:
             self._file.close()
@@ -111,58 +114,60 @@ class Process:
             self._writer.write(messages.frame(message))
 
     def give(self, leases: list[Lease]) -> None:
-        """They are all of one lane. If that has a batch handler, they form one batch."""
-        lane = leases[0].lane
-        state = self.board.state
-        order = self.board.order
+        """They are all of one subscription. If that has a batch handler, they form one batch."""
+        subscription = leases[0].subscription
+        state = self.scoreboard.state
+        order = self.scoreboard.order
         held = self.leases
         free = self._free
-        awaits = self.board.awaits
-        saved = self.board.saved
+        awaits = self.scoreboard.awaits
+        saved = self.scoreboard.saved
         for lease in leases:
             slot = free.pop() if free else len(held)
             state[slot] = order[slot] = awaits[slot] = saved[slot] = 0
             lease.process = self
             lease.slot = slot
             held[slot] = lease
-        if lane.batch_size:
+        if subscription.batch_size:
             for lease in leases:
                 lease.batch = leases
                 lease.weight = int(lease is leases[0])
-        self.held[lane.pool] += 1 if lane.batch_size else len(leases)
+        self.used_slots[subscription.pool] += 1 if subscription.batch_size else len(leases)
         self.given += len(leases)
-        self.send(messages.Run(lane.pool, lane.queue, [x.slot for x in leases], [x.task for x in leases]))
+        self.send(
+            messages.Run(subscription.pool, subscription.queue, [x.slot for x in leases], [x.task for x in leases])
+        )
 
     def take(self, slot: int) -> Lease:
         lease = self.leases.pop(slot)
         self._free.append(slot)
-        if self.board.saved[slot]:
+        if self.scoreboard.saved[slot]:
             self.recount(lease)
         if lease.parked:
             self.park(lease, False)
-        self.held[lease.lane.pool] -= lease.weight
+        self.used_slots[lease.subscription.pool] -= lease.weight
         lease.batch = ()
         if lease.reported:
-            self.stuck[lease.lane.pool] -= lease.weight
+            self.stuck[lease.subscription.pool] -= lease.weight
         return lease
 
     def recount(self, lease: Lease) -> None:
-        if self.board.saved[lease.slot] & messages.FIRST_ATTEMPT:
+        if self.scoreboard.saved[lease.slot] & messages.FIRST_ATTEMPT:
             lease.task.attempt = 1
 
     def park(self, lease: Lease, parked: bool = True) -> None:
         lease.parked = parked
-        pool = lease.lane.pool
+        pool = lease.subscription.pool
         change = lease.weight if parked else -lease.weight
-        self.held[pool] -= change
+        self.used_slots[pool] -= change
         self.parked[pool] += change
         self.send(messages.Resize(pool, self.parked[pool]))
 
     def running(self) -> list[Lease]:
-        return [x for x in self.leases.values() if self.board.state[x.slot] == messages.RUNNING and not x.reported]
+        return [x for x in self.leases.values() if self.scoreboard.state[x.slot] == messages.RUNNING and not x.reported]
 
     def has_waiters(self) -> bool:
-        return 1 in self.board.awaits[: len(self.leases) + len(self._free)].tobytes()
+        return 1 in self.scoreboard.awaits[: len(self.leases) + len(self._free)].tobytes()
 
     def observe(self, now: float) -> None:
         if self.leases or self.given != self.used[0] or not self.ready or self.used[1] > now:
@@ -173,15 +178,15 @@ class Process:
 
     def skip(self, lease: Lease) -> None:
         lease.skip = True
-        self.board.order[lease.slot] = self.board.order[lease.slot] or messages.SKIP
+        self.scoreboard.order[lease.slot] = self.scoreboard.order[lease.slot] or messages.SKIP
 
     def stop(self, lease: Lease, reason: CancelReason) -> None:
-        self.board.order[lease.slot] = messages.ORDERS.index(reason)
-        if lease.lane.pool == "process":
+        self.scoreboard.order[lease.slot] = messages.ORDERS.index(reason)
+        if lease.subscription.pool == "process":
             self._signal(os.kill, CANCEL_SIGNAL)
         else:
-            self.board.heard[lease.slot] = False
-            self.send(messages.Cancel(lease.slot, lease.lane.pool))
+            self.scoreboard.cancel_seen[lease.slot] = False
+            self.send(messages.Cancel(lease.slot, lease.subscription.pool))
 
     def exit(self, grace: float) -> None:
         """Let an idle child close its resources."""

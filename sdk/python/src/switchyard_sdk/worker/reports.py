@@ -15,14 +15,14 @@ from .. import _reasons, _threads, _wire
 from .._http import Transport, item_error, retryable, retryable_soon
 from .._wire import partition_of
 from ..errors import ServerError
+from .log_sender import LogSender
 from .messages import Outcome
-from .tails import Tails
 
 log = logging.getLogger("switchyard.worker")
 
 _MAX_REQUESTS = 2
 _MAX_BYTES = 2 << 20
-_MAX_RIDING_BYTES = 4096
+_MAX_PIGGYBACKED_BYTES = 4096
 _FULL_DISK_PAUSE = 1
 _FIRST_TRY_SECONDS = 3
 _NO_RESULT = _wire.Value()
@@ -42,7 +42,7 @@ def try_timeout(transport: Transport, failures: int) -> float:
 
 
 def worth_resending(error: ServerError) -> bool:
-    """The work is done, so its report also waits for what an operator has to mend."""
+    """The work is done, so its report also waits for what an operator has to fix."""
     return retryable(error) or error.reason in _reasons.MENDABLE
 
 
@@ -83,7 +83,7 @@ def hold(transport: Transport, queue: str, task: _wire.Leased, outcome: Outcome)
     transport.request("POST", transport.path(queue, ":hold"), _wire.encode(request), deadline=time.monotonic() + 2)
 
 
-class Riders(NamedTuple):
+class Piggybacked(NamedTuple):
     """Completions that go with a poll."""
 
     queue: str
@@ -96,7 +96,7 @@ _Key = tuple[str, str, float | None, str]
 
 
 @dataclass
-class _Line:
+class _Batcher:
     waiting: deque[Report] = field(default_factory=deque)
     senders: int = 0
 
@@ -112,11 +112,11 @@ class Reports:
         self._max_items = max_items
         self._spawn = spawn
         self._sent = sent
-        self.tails = Tails(transport, max_items, spawn)
+        self.log_sender = LogSender(transport, max_items, spawn)
         self._on_answers = answered
         self._failures: Counter[str] = Counter()
         """Of the reports that are being repeated, by lease token."""
-        self._lines: dict[_Key, _Line] = {}
+        self._batchers: dict[_Key, _Batcher] = {}
 
     def add(self, queue: str, task: _wire.Leased, outcome: Outcome) -> None:
         """The report is sent in the next turn of the event loop, unless a poll takes it along before."""
@@ -127,36 +127,36 @@ class Reports:
         self.unsent += 1
         if outcome.hold:
             self._spawn(self._hold(key, task, outcome))
-        elif self.tails.queues and self.tails.has(queue, task.lease_token):
+        elif self.log_sender.queues and self.log_sender.has(queue, task.lease_token):
             self._spawn(self._after_log(key, task, outcome))
         else:
             self._enqueue(key, (task, outcome))
 
-    def board(self, queue: str) -> Riders | None:
-        """Take the waiting completions of a queue, if all fit into a poll. The caller must call `arrived`."""
-        line = self._lines.get((queue, "complete", None, ""))
-        if not line or not 0 < len(line.waiting) <= self._max_items:
+    def take_for_poll(self, queue: str) -> Piggybacked | None:
+        """Take the waiting completions of a queue, if all fit into a poll. The caller must call `poll_answered`."""
+        batcher = self._batchers.get((queue, "complete", None, ""))
+        if not batcher or not 0 < len(batcher.waiting) <= self._max_items:
             return None
         size = 0
-        for task, outcome in line.waiting:  # This saves encoding large ones twice.
+        for task, outcome in batcher.waiting:  # This saves encoding large ones twice.
             size += len(task.lease_token) + len((outcome.result or _NO_RESULT).json)
-            if size > _MAX_RIDING_BYTES:
+            if size > _MAX_PIGGYBACKED_BYTES:
                 return None
-        reports = list(line.waiting)
-        if len(data := body(reports)) > _MAX_RIDING_BYTES:
+        reports = list(batcher.waiting)
+        if len(data := body(reports)) > _MAX_PIGGYBACKED_BYTES:
             return None
-        line.waiting.clear()
-        return Riders(queue, reports, data)
+        batcher.waiting.clear()
+        return Piggybacked(queue, reports, data)
 
-    def arrived(self, riders: Riders, completed: _wire.Items | None) -> None:
+    def poll_answered(self, piggybacked: Piggybacked, completed: _wire.Items | None) -> None:
         """Take what a poll has answered. Whatever that leaves open is sent again, without a poll."""
-        again = riders.reports
+        again = piggybacked.reports
         if completed and len(completed.results) == len(again):
             again = self._answered(
                 "complete", again, [item_error(r.error) if r.error else r for r in completed.results]
             )
         for report in again:
-            self._enqueue((riders.queue, "complete", None, partition_of(report[0])), report)
+            self._enqueue((piggybacked.queue, "complete", None, partition_of(report[0])), report)
 
     async def _hold(self, key: _Key, task: _wire.Leased, outcome: Outcome) -> None:
         try:
@@ -166,21 +166,21 @@ class Reports:
         await self._after_log(key, task, outcome)
 
     async def _after_log(self, key: _Key, task: _wire.Leased, outcome: Outcome) -> None:
-        await self.tails.flush(key[0], task.lease_token)
+        await self.log_sender.flush(key[0], task.lease_token)
         self._enqueue(key, (task, outcome))
 
     def _enqueue(self, key: _Key, report: Report) -> None:
-        line = self._lines.get(key) or self._lines.setdefault(key, _Line())
-        line.waiting.append(report)
-        if line.senders < _MAX_REQUESTS and len(line.waiting) == 1:
-            line.senders += 1
-            self._spawn(self._send(key, line))
+        batcher = self._batchers.get(key) or self._batchers.setdefault(key, _Batcher())
+        batcher.waiting.append(report)
+        if batcher.senders < _MAX_REQUESTS and len(batcher.waiting) == 1:
+            batcher.senders += 1
+            self._spawn(self._send(key, batcher))
 
-    async def _send(self, key: _Key, line: _Line) -> None:
+    async def _send(self, key: _Key, batcher: _Batcher) -> None:
         queue, action, *_ = key
         path = self._transport.path(queue, "/tasks:" + action)
-        while line.waiting:
-            reports = self._take(line.waiting)
+        while batcher.waiting:
+            reports = self._take(batcher.waiting)
             until = time.monotonic() + try_timeout(self._transport, self._failures[reports[0][0].lease_token])
             answers = await _threads.call(
                 partial(self._transport.batch, path, reports, body, deadline=until, repeats=retryable_soon)
@@ -192,9 +192,9 @@ class Reports:
                 why = next(a for a in answers if isinstance(a, ServerError) and worth_resending(a))
                 log.warning("cannot report %d tasks of queue %s yet: %s", len(again), queue, why)
                 self._spawn(self._postpone(key, again, _FULL_DISK_PAUSE if why.reason == "DISK_FULL" else 0.5))
-        line.senders -= 1
-        if not line.senders:
-            del self._lines[key]
+        batcher.senders -= 1
+        if not batcher.senders:
+            del self._batchers[key]
 
     def _count_failures(self, sent: list[Report], again: list[Report]) -> None:
         if self._failures or again:

@@ -17,7 +17,7 @@ from ..errors import Cancelled
 from ..job import Job
 from .execute import execute, execute_async, raised
 from .execute_batch import execute_batch, execute_batch_async
-from .messages import RUNNING, Board, Outcome
+from .messages import RUNNING, Outcome, Scoreboard
 
 if TYPE_CHECKING:
     import asyncio
@@ -33,7 +33,7 @@ Work = Job | list[Job]
 
 class Child(Protocol):
     app: App
-    board: Board
+    scoreboard: Scoreboard
     result_bytes: int
     context: Callable[[], contextvars.Context]
 
@@ -222,9 +222,9 @@ class Coroutines:
         self._take([])
 
     def _cancel(self, slot: int) -> None:
-        self._child.board.heard[slot] = True
-        # One that has not begun finds the order on the board.
-        if slot in self._running and self._child.board.state[slot] == RUNNING:
+        self._child.scoreboard.cancel_seen[slot] = True
+        # One that has not begun finds the order on the scoreboard.
+        if slot in self._running and self._child.scoreboard.state[slot] == RUNNING:
             job, task = self._running[slot]
             if reason := job.cancelled:
                 task.cancel(reason)

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 from ..task import Pool
 from .children import Children
-from .demand import Lane
+from .demand import Subscription
 
 log = logging.getLogger("switchyard.worker")
 
@@ -23,10 +23,10 @@ class Subtasks:
         self._avoided: dict[Pool, set[str]] = {}
         self._warned: set[str] = set()
 
-    def kinds(self, lane: Lane) -> list[str]:
+    def kinds(self, subscription: Subscription) -> list[str]:
         """Return what to poll for. The subtasks may be behind any number of tasks that would wait as well."""
-        avoided = self._avoided.get(lane.pool)
-        return (avoided and [kind for kind in lane.kinds if kind not in avoided]) or lane.kinds
+        avoided = self._avoided.get(subscription.pool)
+        return (avoided and [kind for kind in subscription.kinds if kind not in avoided]) or subscription.kinds
 
     def unblock(self, pool: Pool, unstarted: int) -> None:
         """`unstarted` tasks take room in the pool without being in a child."""
@@ -35,14 +35,14 @@ class Subtasks:
         children = [p for p in self._children.all if pool in p.pools]
         if not any(p.has_waiters() for p in children):
             return
-        running = [(p, lease) for p in children for lease in p.running() if lease.lane.pool == pool]
-        seated = [(p, lease) for p, lease in running if not lease.parked]
-        room = _MAX_PARKED[pool] - (len(running) - len(seated))
-        if len(seated) + unstarted >= self._capacity[pool] and all(p.board.awaits[x.slot] for p, x in seated):
+        running = [(p, lease) for p in children for lease in p.running() if lease.subscription.pool == pool]
+        in_slots = [(p, lease) for p, lease in running if not lease.parked]
+        room = _MAX_PARKED[pool] - (len(running) - len(in_slots))
+        if len(in_slots) + unstarted >= self._capacity[pool] and all(p.scoreboard.awaits[x.slot] for p, x in in_slots):
             if not room:
                 self.exhausted.add(pool)
             # Some room is left for subtasks that have subtasks.
-            for process, lease in seated[: (room + 1) // 2]:
+            for process, lease in in_slots[: (room + 1) // 2]:
                 room -= 1
                 process.park(lease)
                 if pool == "process":

@@ -17,8 +17,8 @@ from ..errors import ServerError, SwitchyardError
 from ..task import Pool
 from . import hooks, leases, messages, poll_sender
 from .children import Children
-from .demand import MAX_PREFETCH, Demand, Lane, Poll, lanes_of
-from .keeper import TICK, Keeper
+from .demand import MAX_PREFETCH, Demand, Poll, Subscription, subscriptions_of
+from .lease_manager import TICK, LeaseManager
 from .leases import Lease
 from .limit import HardLimit
 from .messages import Outcome
@@ -26,7 +26,7 @@ from .notices import MAX_PENDING, Notices
 from .options import WorkerOptions
 from .polls import Polls
 from .process import Process
-from .reports import Report, Reports, Riders, worth_resending
+from .reports import Piggybacked, Report, Reports, worth_resending
 from .subtasks import Subtasks
 from .suspects import Suspects
 
@@ -39,8 +39,14 @@ _PRUNE_SECONDS = 60
 
 
 class Supervisor:
+    """All its state, and that of its parts, belongs to one event loop. Threads only make requests.
+
+    Each polled task becomes a `Lease`, which ends in `LeaseManager.settle`. Once `stopping` is set, nothing is polled
+    or dispatched, and what earlier polls still bring is released.
+    """
+
     _transport: Transport
-    _keeper: Keeper
+    _lease_manager: LeaseManager
     _reports: Reports
     _polls: Polls
     _suspects: Suspects
@@ -50,7 +56,7 @@ class Supervisor:
         self.outdated = False
         """The code on disk declares other tasks than when this supervisor started."""
         self._failed = False
-        self._hurry = False
+        self._forced = False
         self._options = options
         self._children = Children(target, options, self._spawn, self._receive, self._child_ended, self._fail)
         self._notices = Notices(self._children)
@@ -68,7 +74,7 @@ class Supervisor:
 
     def stop(self) -> None:
         """Stop gracefully; when called again, without waiting for handlers."""
-        self._hurry = self.stopping.is_set()
+        self._forced = self.stopping.is_set()
         self.stopping.set()
 
     def problem(self) -> str:
@@ -89,7 +95,7 @@ class Supervisor:
         self._children.closing = True
         if self._demands:
             await self._drain()
-            await _until(lambda: not self._notices.can_be_heard(), _NOTICE_SECONDS)
+            await _until(lambda: not self._notices.can_be_delivered(), _NOTICE_SECONDS)
         self._notices.close()
         for process in self._children.all:
             process.exit(self._options.kill_after)
@@ -110,16 +116,18 @@ class Supervisor:
         info = self._info = await self._server_info()
         self._notices.relay_log(hello.console_level)
         items = info.limits.batch_items
-        self._reports = Reports(transport, items, self._spawn, self._pump, self._answered)
-        self._keeper = Keeper(transport, self._reports, self._spawn, self._children.kill, hello, options, items)
+        self._reports = Reports(transport, items, self._spawn, self._dispatch, self._answered)
+        self._lease_manager = LeaseManager(
+            transport, self._reports, self._spawn, self._children.kill, hello, options, items
+        )
         self._polls = Polls(transport, self._reports, options, info.features, self._fail)
-        self._suspects = Suspects(self._children, self._keeper, self._spawn, self._pump, self._limit)
+        self._suspects = Suspects(self._children, self._lease_manager, self._spawn, self._dispatch, self._limit)
 
         queues = options.queues or dict.fromkeys(hello.queues, 1.0)
         self._queues = list(queues)
         for pool in get_args(Pool):
-            if lanes := lanes_of(pool, hello.kinds, queues):
-                self._demands[pool] = Demand(lanes, options.strict_order, info.limits.poll_tasks)
+            if subscriptions := subscriptions_of(pool, hello.kinds, queues):
+                self._demands[pool] = Demand(subscriptions, options.strict_order, info.limits.poll_tasks)
         if not self._demands:
             raise SwitchyardError("the backend has no tasks, and no queue of its own; add one to its QUEUES")
         # Coroutines and threads share their children.
@@ -171,24 +179,24 @@ class Supervisor:
 
     async def _drain(self) -> None:
         options = self._options
-        keeper = self._keeper
+        lease_manager = self._lease_manager
         reports = self._reports
         for process in self._children.all:
-            process.board.stopping[0] = True
-        log.info("stopping; waiting up to %g s; tasks held: %d", options.stop_timeout, len(keeper.held))
+            process.scoreboard.stopping[0] = True
+        log.info("stopping; waiting up to %g s; tasks held: %d", options.stop_timeout, len(lease_manager.leases))
         self._polls.interrupt.fire()
         self._polls.sender.abandon_open()
         stop_by = time.monotonic() + options.stop_timeout
-        keeper.give_back_waiting()
-        await _until(lambda: not (keeper.held or reports.unsent) or self._hurry, options.stop_timeout)
-        for lease in keeper.held.values():
-            keeper.stop(lease, "shutdown")
-        await _until(lambda: not keeper.held, options.kill_after + 0.5)
+        lease_manager.release_waiting()
+        await _until(lambda: not (lease_manager.leases or reports.unsent) or self._forced, options.stop_timeout)
+        for lease in lease_manager.leases.values():
+            lease_manager.stop(lease, "shutdown")
+        await _until(lambda: not lease_manager.leases, options.kill_after + 0.5)
         await _until(self._flushed, _FLUSH_SECONDS)
-        patience = min(stop_by - time.monotonic(), poll_sender.FLUSH_SECONDS - _FLUSH_SECONDS)
-        await _until(lambda: self._polls.sender.flushed or self._hurry, patience)
+        timeout = min(stop_by - time.monotonic(), poll_sender.FLUSH_SECONDS - _FLUSH_SECONDS)
+        await _until(lambda: self._polls.sender.flushed or self._forced, timeout)
         self._polls.sender.flush(0)
-        if left := reports.unsent + len(keeper.held):
+        if left := reports.unsent + len(lease_manager.leases):
             self._fail(f"{left} tasks were not reported, and lose an attempt when their leases expire")
         log.info(
             "stopped; tasks completed: %d, attempts failed: %d", reports.counts["complete"], reports.counts["fail"]
@@ -201,53 +209,55 @@ class Supervisor:
     def _tick(self) -> None:
         self._ticker = asyncio.get_running_loop().call_later(TICK, self._tick)
         now = time.monotonic()
-        self._keeper.sweep(now)
+        self._lease_manager.sweep(now)
         self._notices.sweep(now)
-        self._children.dismiss_idle(now, self._has_hooks_to_call)
+        self._children.stop_idle(now, self._has_hooks_to_call)
         for pool in self._demands:
             if self._limit:
                 self._limit.update(pool, now)
                 if pool in self._limit.stuck:
-                    self._keeper.give_back_unassigned(pool)
+                    self._lease_manager.release_unassigned(pool)
             else:
                 self._subtasks.unblock(pool, self._suspects.waiting[pool])
-        self._pump()
+        self._dispatch()
 
     def _has_hooks_to_call(self, process: Process) -> bool:
-        return self._notices.occupies(process) or any(x.process is process for x, _ in self._keeper.unanswered.values())
+        return self._notices.occupies(process) or any(
+            x.process is process for x, _ in self._lease_manager.unanswered.values()
+        )
 
     def _answered(self, reports: list[Report], answers: list[_wire.Item | ServerError]) -> None:
-        if not (unanswered := self._keeper.unanswered):
+        if not (unanswered := self._lease_manager.unanswered):
             return
         for (task, outcome), answer in zip(reports, answers, strict=True):
             if task.lease_token in unanswered and not (isinstance(answer, ServerError) and worth_resending(answer)):
-                lease, heard = unanswered.pop(task.lease_token)
-                if heard:
-                    stored = messages.Stored(lease.lane.queue, task, *hooks.stored(task, outcome, answer))
+                lease, for_hooks = unanswered.pop(task.lease_token)
+                if for_hooks:
+                    stored = messages.Stored(lease.subscription.queue, task, *hooks.stored(task, outcome, answer))
                     self._notices.tell(stored, lease.process)
 
     def _child_ended(self, process: Process, how: str) -> None:
         self._notices.lost(process)
         if process.leases:
-            self._suspects.inherit(process, how)
-            self._pump()
+            self._suspects.child_ended(process, how)
+            self._dispatch()
 
     def _receive(self, process: Process, message: messages.FromChild) -> None:
         if isinstance(message, messages.Done):
-            self._keeper.progress(message.progress)
+            self._lease_manager.progress(message.progress)
             self._settle([(process.take(outcome.slot), outcome) for outcome in message.outcomes])
         elif isinstance(message, messages.Logged):
-            if lease := self._keeper.held.get(message.lease_token):
+            if lease := self._lease_manager.leases.get(message.lease_token):
                 restarted = lease.restarted and self._polls.sender.has_feature(_features.PARALLEL_WAITS)
                 lease.restarted = False
-                self._reports.tails.append(lease.lane.queue, message.lease_token, message.line, restarted)
-        elif isinstance(message, messages.Heard):
-            self._notices.heard(process)
+                self._reports.log_sender.append(lease.subscription.queue, message.lease_token, message.line, restarted)
+        elif isinstance(message, messages.Ack):
+            self._notices.acknowledge(process)
         elif isinstance(message, messages.Token):
             self._token = message.token
         elif isinstance(message, messages.Ready):
             self._notices.sweep(time.monotonic())
-            self._pump()
+            self._dispatch()
         elif not self._hello.done():
             self._token = message.token or ""
             self._hello.set_result(message)
@@ -264,14 +274,16 @@ class Supervisor:
         finished = dict.fromkeys(self._demands, 0)
         for lease, outcome in ended:
             if outcome.verdict != "released" or outcome.delay == 0:
-                finished[lease.lane.pool] += lease.weight
-            self._keeper.settle(lease, self._suspects.starved(lease, outcome) if outcome.out_of_memory else outcome)
+                finished[lease.subscription.pool] += lease.weight
+            self._lease_manager.settle(
+                lease, self._suspects.out_of_memory(lease, outcome) if outcome.out_of_memory else outcome
+            )
         now = time.monotonic()
         for pool, count in finished.items():
             self._demands[pool].finished(count, now)
-        self._pump()
+        self._dispatch()
 
-    def _pump(self) -> None:
+    def _dispatch(self) -> None:
         """Give waiting tasks to the children, and poll for more."""
         if self.stopping.is_set():
             return
@@ -281,67 +293,68 @@ class Supervisor:
             if children := self._children.taking(pool):
                 room = self._distribute(pool, demand, children, now)
                 # While a child is being replaced, its tasks still count, and so do suspects.
-                room -= sum(p.held[pool] - p.stuck[pool] for p in self._children.all if p.retiring or p.solo)
+                room -= sum(p.used_slots[pool] - p.stuck[pool] for p in self._children.all if p.retiring or p.solo)
                 room -= self._suspects.waiting[pool]
                 if self._reports.unsent < _MAX_UNSENT and self._notices.pending < MAX_PENDING:
-                    for poll in demand.plan(room, now, len(self._keeper.held)):
-                        self._spawn(self._poll(demand, poll, self._polls.riders(poll.lane, now)))
+                    for poll in demand.plan(room, now, len(self._lease_manager.leases)):
+                        self._spawn(self._poll(demand, poll, self._polls.piggybacked(poll.subscription, now)))
 
     def _distribute(self, pool: Pool, demand: Demand, children: list[Process], now: float) -> int:
         """Return how many more calls the children have room for."""
         limit = self._slots[pool] + min(demand.prefetch(now) // len(children), MAX_PREFETCH)
         most = self._options.max_tasks or 1 << 62
-        while children and (lane := demand.next_waiting(now)):
-            process = min(children, key=lambda p: p.held[pool])
-            count = min(limit - process.held[pool], -(-len(lane.waiting) // len(children)), most - process.given)
-            if self._limit:  # A child starts what it is given, so prefetched tasks wait in their lanes.
+        while children and (subscription := demand.next_waiting(now)):
+            process = min(children, key=lambda p: p.used_slots[pool])
+            count = min(
+                limit - process.used_slots[pool], -(-len(subscription.waiting) // len(children)), most - process.given
+            )
+            if self._limit:  # A child starts what it is given, so prefetched tasks wait in their subscriptions.
                 free = self._limit.free(pool) - self._suspects.reserved(pool)
-                count = min(count, free, self._slots[pool] - process.held[pool])
-            count = min(count, (messages.SLOTS - len(process.leases)) // lane.tasks_per_slot)
+                count = min(count, free, self._slots[pool] - process.used_slots[pool])
+            count = min(count, (messages.SLOTS - len(process.leases)) // subscription.tasks_per_slot)
             if count <= 0:
                 break
-            if lane.batch_size:
-                self._give_batch(process, lane)
+            if subscription.batch_size:
+                self._give_batch(process, subscription)
             else:
-                process.give([lane.waiting.popleft() for _ in range(count)])
+                process.give([subscription.waiting.popleft() for _ in range(count)])
             if process.given >= most:
                 self._children.retire(process, f"it has had {most} tasks")
                 children.remove(process)
-        return sum(max(min(limit - p.held[pool], most - p.given), 0) for p in children)
+        return sum(max(min(limit - p.used_slots[pool], most - p.given), 0) for p in children)
 
-    def _give_batch(self, process: Process, lane: Lane) -> None:
+    def _give_batch(self, process: Process, subscription: Subscription) -> None:
         batch = []
-        for lease in lane.take_batch():
+        for lease in subscription.take_batch():
             if lease.stop:
-                self._keeper.settle(lease, Outcome(0, "released"))
+                self._lease_manager.settle(lease, Outcome(0, "released"))
             else:
                 batch.append(lease)
         if batch:
             process.give(batch)
 
-    async def _poll(self, demand: Demand, poll: Poll, riders: Riders | None) -> None:
-        lane = poll.lane
+    async def _poll(self, demand: Demand, poll: Poll, piggybacked: Piggybacked | None) -> None:
+        subscription = poll.subscription
         suspects = self._suspects
-        polled = await self._polls.send(poll, self._subtasks.kinds(lane), riders)
+        polled = await self._polls.send(poll, self._subtasks.kinds(subscription), piggybacked)
         demand.answered(poll, len(polled.tasks))
         now = time.monotonic()
         server_time = polled.server_time or datetime.now(UTC)
-        held = self._keeper.held
         deadlines = set()
         for task in polled.tasks:
-            held[task.lease_token] = lease = Lease(task, lane, now, server_time)
+            self._lease_manager.leases[task.lease_token] = lease = Lease(task, subscription, now, server_time)
             if self.stopping.is_set():
-                self._keeper.settle(lease, Outcome(0, "released"))
+                self._lease_manager.settle(lease, Outcome(0, "released"))
             elif task.suspect or task.id in suspects.known:
                 suspects.add(lease)
             else:
-                lane.waiting.append(lease)
-                if lane.batch_size:
-                    lease.fill_by = leases.fill_by(lease, self._keeper.timing(lease))
+                subscription.waiting.append(lease)
+                if subscription.batch_size:
+                    lease.fill_by = leases.fill_by(lease, self._lease_manager.timing(lease))
                     deadlines.add(lease.fill_by)
         for deadline in deadlines:
-            asyncio.get_running_loop().call_later(deadline - now, self._pump)
-        self._pump()
+            asyncio.get_running_loop().call_later(deadline - now, self._dispatch)
+        self._dispatch()
 
     def _fail(self, problem: str) -> None:
         log.error("%s", problem)

@@ -8,7 +8,7 @@ _DOUBLES = 0.5
 _FORGETS = 10
 
 
-class Ramp:
+class SlowStart:
     """One at first, one more for each that ends, and twice as many for each half second."""
 
     def __init__(self) -> None:

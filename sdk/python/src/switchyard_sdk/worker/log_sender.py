@@ -12,7 +12,7 @@ from typing import Any
 
 from .. import _reasons, _threads, _wire
 from .._http import Transport, retryable
-from .._task_log import Tail, body
+from .._task_log import LogBuffer, body
 from ..errors import ServerError
 
 log = logging.getLogger("switchyard.worker")
@@ -24,25 +24,25 @@ _MAX_BYTES = 1 << 20
 
 @dataclass
 class _Queue:
-    """The tails of one queue, by lease token."""
+    """The buffers of one queue, by lease token."""
 
-    waiting: dict[str, Tail] = field(default_factory=dict)
-    sending: dict[str, Tail] = field(default_factory=dict)
-    hurry: asyncio.Event = field(default_factory=asyncio.Event)
+    waiting: dict[str, LogBuffer] = field(default_factory=dict)
+    sending: dict[str, LogBuffer] = field(default_factory=dict)
+    flush_now: asyncio.Event = field(default_factory=asyncio.Event)
     sent: asyncio.Event = field(default_factory=asyncio.Event)
 
-    def tail(self, token: str, restarted: bool) -> Tail:
-        tail = self.waiting.get(token) or self.waiting.setdefault(token, Tail(token))
-        while tail.following:
-            tail = tail.following
-        if restarted and tail.lines:
-            tail.following = Tail(token)
-            tail = tail.following
-        tail.restarted |= restarted
-        return tail
+    def buffer(self, token: str, restarted: bool) -> LogBuffer:
+        buffer = self.waiting.get(token) or self.waiting.setdefault(token, LogBuffer(token))
+        while buffer.following:
+            buffer = buffer.following
+        if restarted and buffer.lines:
+            buffer.following = LogBuffer(token)
+            buffer = buffer.following
+        buffer.restarted |= restarted
+        return buffer
 
 
-class Tails:
+class LogSender:
     def __init__(
         self, transport: Transport, max_items: int, spawn: Callable[[Coroutine[Any, Any, None]], None]
     ) -> None:
@@ -56,7 +56,7 @@ class Tails:
         if queue not in self.queues:
             self.queues[queue] = _Queue()
             self._spawn(self._send(queue, self.queues[queue]))
-        self.queues[queue].tail(token, restarted).append(line)
+        self.queues[queue].buffer(token, restarted).append(line)
 
     def has(self, queue: str, token: str) -> bool:
         q = self.queues.get(queue)
@@ -67,7 +67,7 @@ class Tails:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(_FLUSH_SECONDS):
                 while self.has(queue, token):
-                    self.queues[queue].hurry.set()
+                    self.queues[queue].flush_now.set()
                     await self.queues[queue].sent.wait()
         if q := self.queues.get(queue):
             q.waiting.pop(token, None)
@@ -78,14 +78,14 @@ class Tails:
         while q.waiting or q.sending:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(_GAP_SECONDS):
-                    await q.hurry.wait()
+                    await q.flush_now.wait()
             if not q.sending:
                 self._take(q)
-            tails = list(q.sending.values())
-            answers = await _threads.call(partial(self._transport.batch, path, tails, body)) if tails else []
-            for tail, answer in zip(tails, answers, strict=True):
+            buffers = list(q.sending.values())
+            answers = await _threads.call(partial(self._transport.batch, path, buffers, body)) if buffers else []
+            for buffer, answer in zip(buffers, answers, strict=True):
                 if not (isinstance(answer, ServerError) and self._try_again(answer)):
-                    q.sending.pop(tail.lease_token, None)
+                    q.sending.pop(buffer.lease_token, None)
             q.sent.set()
             q.sent.clear()
             if q.sending:
@@ -95,14 +95,14 @@ class Tails:
     def _take(self, q: _Queue) -> None:
         size = 0
         while q.waiting and size < _MAX_BYTES and len(q.sending) < self._max_items:
-            tail = q.waiting.pop(next(iter(q.waiting)))
-            q.sending[tail.lease_token] = tail
-            size += tail.size
-        q.waiting |= {token: tail.following for token, tail in q.sending.items() if tail.following}
+            buffer = q.waiting.pop(next(iter(q.waiting)))
+            q.sending[buffer.lease_token] = buffer
+            size += buffer.size
+        q.waiting |= {token: buffer.following for token, buffer in q.sending.items() if buffer.following}
         if q.waiting:
-            q.hurry.set()
+            q.flush_now.set()
         else:
-            q.hurry.clear()
+            q.flush_now.clear()
 
     def _try_again(self, error: ServerError) -> bool:
         if not (retryable(error) or error.reason in _reasons.LEASE_OVER or self._warned):

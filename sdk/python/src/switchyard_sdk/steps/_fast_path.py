@@ -1,4 +1,4 @@
-"""The short path for the usual step: a new, plain function with nothing beside it, whose value is simply stored.
+"""The fast path for the usual step: a new, plain function with nothing beside it, whose value is simply stored.
 
 It bypasses the scheduler, which would double the cost. If anything else happens, the scheduler takes the call over,
 and at worst repeats its record.
@@ -12,18 +12,19 @@ from typing import Any
 
 from .. import _wire
 from ._branches import Branches
+from ._requests import Server
 from ._scheduler import Scheduler
 from ._step import Call, Step
-from ._stores import Server
 
 
-class LoneStep:
+class FastPath:
     def __init__(self, lock: threading.Lock, scheduler: Scheduler, branches: Branches, server: Server) -> None:
         self._lock = lock
         self._scheduler = scheduler
         self._branches = branches
         self._server = server
         self._call: Call | None = None
+        """While it is set, the scheduler has no calls: the run calls `hand_over` before it enters another one."""
 
     def begin(self, step: Step[Any], blocking: bool) -> Call | None:
         """Return a call, if the step can take this path."""
@@ -33,7 +34,7 @@ class LoneStep:
             if self._branches.timeouts.pending or self._scheduler.expiries.any_active():
                 return None
             call = Call([step], blocking, time.monotonic())
-            if self._scheduler.begin_alone(call):
+            if self._scheduler.begin_fast(call):
                 self._call = call
             return self._call
 
@@ -51,7 +52,7 @@ class LoneStep:
         with self._lock:
             if self._call is not call:
                 return None
-            if order and self._scheduler.finish_alone(order):
+            if order and self._scheduler.finish_fast(order):
                 self._call = None
                 return _wire.Step(step.name, value=record.value)
             self.hand_over()

@@ -32,10 +32,10 @@ _WATCH_WAIT = 5
 # After a full disk has refused a step or checkpoint, the timeout starts anew when the next try should be over.
 _NEXT_TRY = 1
 
-Held = tuple[Lease, Timing]
+TimedLease = tuple[Lease, Timing]
 
 
-class Keeper:
+class LeaseManager:
     def __init__(
         self,
         transport: Transport,
@@ -46,7 +46,7 @@ class Keeper:
         options: WorkerOptions,
         max_items: int,
     ) -> None:
-        self.held: dict[str, Lease] = {}
+        self.leases: dict[str, Lease] = {}
         """By lease token, the oldest first."""
         self._transport = transport
         self._reports = reports
@@ -63,17 +63,17 @@ class Keeper:
     def settle(self, lease: Lease, outcome: Outcome) -> None:
         if not lease.reported:
             lease.reported = True
-            self.held.pop(lease.task.lease_token, None)
+            self.leases.pop(lease.task.lease_token, None)
             if self._hello.has_hooks or lease.task.alone:
                 self._expect_answer(lease, outcome)
             if outcome.hold:
-                self._give_back_held(lease, outcome)
+                self._release_held(lease, outcome)
             if outcome.verdict == "stopped" or lease.stop:
                 interrupted = outcome.verdict == "stopped"
                 outcome = leases.settled(lease, outcome, self.kinds[lease.task.kind].at_most_once)
                 if lease.stop not in ("cancelled", "lease_lost") and (interrupted or lease.stop == "timeout"):
-                    log_outcome(lease.lane.queue, lease.task, outcome)
-            self._reports.add(lease.lane.queue, lease.task, outcome)
+                    log_outcome(lease.subscription.queue, lease.task, outcome)
+            self._reports.add(lease.subscription.queue, lease.task, outcome)
 
     def stop(self, lease: Lease, reason: CancelReason) -> None:
         if lease.stop or lease.reported:
@@ -93,7 +93,7 @@ class Keeper:
     async def begin(self, lease: Lease) -> bool:
         """Start the attempt of a suspect. There is no retry, after which the start of its timeout would be unknown."""
         transport = self._transport
-        path = transport.path(lease.lane.queue, "/tasks:extend")
+        path = transport.path(lease.subscription.queue, "/tasks:extend")
         body = _wire.encode({"extensions": [{"leaseToken": lease.task.lease_token, "begin": True}]})
         try:
             data = await _threads.call(lambda: transport.request("POST", path, body, interrupt=Interrupt()))
@@ -101,32 +101,32 @@ class Keeper:
         except (ServerError, msgspec.DecodeError):
             return False
 
-    def give_back_waiting(self) -> None:
-        for lease in self.held.values():
+    def release_waiting(self) -> None:
+        for lease in self.leases.values():
             self.timing(lease).start_by = 0
 
-    def give_back_unassigned(self, pool: Pool) -> None:
-        for lease in self.held.values():
-            if lease.lane.pool == pool and not lease.process:
+    def release_unassigned(self, pool: Pool) -> None:
+        for lease in self.leases.values():
+            if lease.subscription.pool == pool and not lease.process:
                 self.timing(lease).start_by = 0
 
     def progress(self, reports: Mapping[str, _wire.Progress]) -> None:
         for token, progress in reports.items():
-            if lease := self.held.get(token):
+            if lease := self.leases.get(token):
                 t = self.timing(lease)
                 t.progress = progress
                 t.progress_sent = False
 
     def sweep(self, now: float) -> None:
-        renew: defaultdict[str, list[Held]] = defaultdict(list)
-        watch: defaultdict[str, list[Held]] = defaultdict(list)
-        progress: defaultdict[str, list[Held]] = defaultdict(list)
+        renew: defaultdict[str, list[TimedLease]] = defaultdict(list)
+        watch: defaultdict[str, list[TimedLease]] = defaultdict(list)
+        progress: defaultdict[str, list[TimedLease]] = defaultdict(list)
         may_watch = now >= self._watched_at + _WATCH_GAP
-        for lease in list(self.held.values()):
+        for lease in list(self.leases.values()):
             if lease.timing is None and now < lease.received + TICK:
                 continue
             t = self.timing(lease)
-            queue = lease.lane.queue
+            queue = lease.subscription.queue
             self._step(lease, t, now)
             if lease.reported:
                 continue
@@ -143,9 +143,9 @@ class Keeper:
                 t.progress_sent = t.progress_sending = True
                 progress[queue].append((lease, t))
         for queues, send in ((renew, self._renew), (watch, self._watch), (progress, self._report_progress)):
-            for queue, held in queues.items():
-                for start in range(0, len(held), self._max_items):
-                    self._spawn(send(queue, held[start : start + self._max_items]))
+            for queue, timed in queues.items():
+                for start in range(0, len(timed), self._max_items):
+                    self._spawn(send(queue, timed[start : start + self._max_items]))
 
     def timing(self, lease: Lease) -> Timing:
         if lease.timing is None:
@@ -154,36 +154,36 @@ class Keeper:
 
     def _expect_answer(self, lease: Lease, outcome: Outcome) -> None:
         if outcome.verdict == "completed" and not lease.stop:
-            heard = self._hello.hears_completions
+            for_hooks = self._hello.hooks_want_completions
         else:
             never_started = outcome.verdict == "released" and outcome.delay is None and lease.stop != "timeout"
-            heard = self._hello.has_hooks and not never_started
-        if heard or lease.task.alone:
-            self.unanswered[lease.task.lease_token] = lease, heard
+            for_hooks = self._hello.has_hooks and not never_started
+        if for_hooks or lease.task.alone:
+            self.unanswered[lease.task.lease_token] = lease, for_hooks
 
-    def _give_back_held(self, holder: Lease, outcome: Outcome) -> None:
-        for lease in self.held.values():
+    def _release_held(self, holder: Lease, outcome: Outcome) -> None:
+        for lease in self.leases.values():
             covered = outcome.hold == "queue" or lease.task.fairness_key == holder.task.fairness_key
-            if covered and lease.lane.queue == holder.lane.queue:
+            if covered and lease.subscription.queue == holder.subscription.queue:
                 self.timing(lease).start_by = 0
                 if lease.process:
                     lease.process.skip(lease)
 
     def _step(self, lease: Lease, t: Timing, now: float) -> None:
         process = lease.process
-        if process and process.board.disk_full[lease.slot]:
-            process.board.disk_full[lease.slot] = False
+        if process and process.scoreboard.disk_full[lease.slot]:
+            process.scoreboard.disk_full[lease.slot] = False
             lease.received = now + _NEXT_TRY
         step = leases.next_step(
-            lease, t, process.board.state[lease.slot] if process else WAITING, now, self._options.kill_after
+            lease, t, process.scoreboard.state[lease.slot] if process else WAITING, now, self._options.kill_after
         )
         if step == "timeout" or step == "lease_lost":
             self.stop(lease, step)
         elif step == "release":
             if process:
-                process.stuck[lease.lane.pool] += lease.weight
-            elif not lease.apart:
-                lease.lane.waiting.remove(lease)
+                process.stuck[lease.subscription.pool] += lease.weight
+            elif not lease.quarantined:
+                lease.subscription.waiting.remove(lease)
             self.settle(lease, Outcome(lease.slot, "released"))
         elif step == "skip" and process:
             process.skip(lease)
@@ -195,39 +195,39 @@ class Keeper:
         elif step == "kill" and process:
             self._kill(process, lease)
 
-    async def _renew(self, queue: str, held: list[Held]) -> None:
-        parts: defaultdict[str, list[Held]] = defaultdict(list)
-        for lease, t in held:
+    async def _renew(self, queue: str, timed: list[TimedLease]) -> None:
+        parts: defaultdict[str, list[TimedLease]] = defaultdict(list)
+        for lease, t in timed:
             parts[partition_of(lease.task) if t.renewal_failed else ""].append((lease, t))
         for part in parts.values():
             self._spawn(self._renew_together(queue, part))
 
-    async def _renew_together(self, queue: str, held: list[Held]) -> None:
+    async def _renew_together(self, queue: str, timed: list[TimedLease]) -> None:
         sent = time.monotonic()
-        interval = min(t.interval for _, t in held)
-        extensions = [{"leaseToken": lease.task.lease_token} for lease, _ in held]
+        interval = min(t.interval for _, t in timed)
+        extensions = [{"leaseToken": lease.task.lease_token} for lease, _ in timed]
         answers = await self._send(queue, "extend", "extensions", extensions, sent + min(interval, 5))
-        for (lease, t), answer in zip(held, answers, strict=True):
+        for (lease, t), answer in zip(timed, answers, strict=True):
             t.renewal_failed = isinstance(answer, ServerError)
             if not isinstance(answer, ServerError):
                 t.expires = max(t.expires, sent + t.lease_time)
             elif not self._ended(lease, t, answer):
                 t.renew_at = min(t.renew_at, sent + 0.5)
 
-    async def _watch(self, queue: str, held: list[Held]) -> None:
-        tokens = [lease.task.lease_token for lease, _ in held]
+    async def _watch(self, queue: str, timed: list[TimedLease]) -> None:
+        tokens = [lease.task.lease_token for lease, _ in timed]
         answers = await self._send(
             queue, "watch", "leaseTokens", tokens, time.monotonic() + _WATCH_WAIT + 2, _WATCH_WAIT
         )
-        for (lease, t), answer in zip(held, answers, strict=True):
+        for (lease, t), answer in zip(timed, answers, strict=True):
             t.watched = False
             if isinstance(answer, ServerError):
                 self._ended(lease, t, answer)
 
-    async def _report_progress(self, queue: str, held: list[Held]) -> None:
-        reports = [{"leaseToken": lease.task.lease_token, "progress": t.progress} for lease, t in held]
+    async def _report_progress(self, queue: str, timed: list[TimedLease]) -> None:
+        reports = [{"leaseToken": lease.task.lease_token, "progress": t.progress} for lease, t in timed]
         await self._send(queue, "progress", "reports", reports, time.monotonic() + 2)
-        for _, t in held:
+        for _, t in timed:
             t.progress_sending = False
 
     def _ended(self, lease: Lease, t: Timing, error: ServerError) -> bool:
@@ -235,7 +235,7 @@ class Keeper:
         if error.reason in ("TASK_CANCELLED", "QUEUE_NOT_FOUND"):
             self.stop(lease, "cancelled")
         elif error.reason in _reasons.LEASE_OVER:
-            late = not lease.apart and time.monotonic() >= lease.received + t.timeout
+            late = not lease.quarantined and time.monotonic() >= lease.received + t.timeout
             self.stop(lease, "timeout" if late else "lease_lost")
         elif not retryable(error):
             log.debug("cannot renew or watch %s: %s", lease.task.id, error)
