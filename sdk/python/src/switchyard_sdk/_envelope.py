@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import binascii
 import re
 from collections.abc import Sequence
 from typing import Annotated, Literal
@@ -23,8 +22,8 @@ class Envelope(msgspec.Struct, gc=False):
 
     def content(self) -> bytes:
         try:
-            return binascii.a2b_base64(self.data, strict_mode=True)
-        except ValueError:
+            return msgspec.convert(self.data, bytes)
+        except (ValueError, msgspec.ValidationError):
             raise InvalidEnvelope("the data of the envelope is not base64") from None
 
 
