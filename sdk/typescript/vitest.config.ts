@@ -2,7 +2,7 @@ import { defineConfig } from "vitest/config";
 
 // The settings of whoever runs the tests would change what they see, and could send their calls to a real server.
 for (const name of Object.keys(process.env)) {
-  if (name.startsWith("SWITCHYARD_")) Reflect.deleteProperty(process.env, name);
+  if (name.startsWith("SWITCHYARD_") && name !== "SWITCHYARD_TEST_S3") Reflect.deleteProperty(process.env, name);
 }
 
 export default defineConfig({

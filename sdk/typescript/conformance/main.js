@@ -4,9 +4,10 @@ import { createInterface } from "node:readline";
 import { BatchError, Client, ServerError, TaskFailed } from "@switchyard/sdk";
 import { followLog } from "@switchyard/sdk/steps";
 import { tasks } from "./tasks.js";
+import { values } from "./values.js";
 
 const { CONFORMANCE_TIMEOUT, CONFORMANCE_FETCH } = process.env;
-const client = new Client({ requestTimeout: 1000 * CONFORMANCE_TIMEOUT, fetch: CONFORMANCE_FETCH && fetch });
+const client = new Client({ requestTimeout: 1000 * CONFORMANCE_TIMEOUT, fetch: CONFORMANCE_FETCH && fetch, values });
 
 const argumentsOf = ({ payload, timeout, on_failure }) => [
   payload,

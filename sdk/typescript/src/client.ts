@@ -11,6 +11,7 @@ import type { OutputOf, Schema } from "./schema.js";
 import { CONNECTION, type ConnectionOptions, settingsOf } from "./settings.js";
 import { type Arguments, defined, type Prepared, type Task } from "./task.js";
 import { type Answer, MAX_ITEMS, own } from "./transport.js";
+import type { ValueCodecs } from "./values/value-codecs.js";
 
 /** Runs around each call that adds tasks, and can change their `headers`. */
 export type AddMiddleware = Middleware<readonly Prepared[]>;
@@ -19,6 +20,8 @@ export interface ClientOptions extends ConnectionOptions {
   middleware?: readonly AddMiddleware[];
   /** Prevents what is otherwise only a warning, also in workers with this client. By default it is SWITCHYARD_STRICT. */
   strict?: boolean;
+  /** Encrypts or offloads all stored values, also in workers with this client. See "@switchyard/sdk/values". */
+  values?: ValueCodecs;
 }
 
 type Handles<T extends readonly Prepared[]> = {
@@ -31,10 +34,18 @@ export const prepared: r.Rule<Prepared> = (value) => {
   return value as Prepared;
 };
 
+/** @internal Its error does not quote the value, which may be a key. */
+export const codecs: r.Rule = (value) => {
+  if (!(value as Partial<ValueCodecs>).encodeInputs) throw new InvalidInput("expected what valueCodecs() returns");
+  return value;
+};
+
 /** Adds tasks and manages queues. It connects on first use, keeps no timers, and needs no closing. */
 export class Client {
   readonly queues: Queues = new Queues(this);
   readonly schedules: Schedules = new Schedules(this);
+  /** @internal */
+  readonly values: ValueCodecs | undefined;
   #warned = false;
   readonly #options: r.Fields;
   readonly #middleware: readonly AddMiddleware[];
@@ -42,13 +53,19 @@ export class Client {
   #pinned = false;
 
   constructor(options: ClientOptions = {}) {
-    this.#options = r.render(options, { ...CONNECTION, strict: r.flag, middleware: r.list(r.callable) });
+    this.#options = r.render(options, {
+      ...CONNECTION,
+      strict: r.flag,
+      middleware: r.list(r.callable),
+      values: codecs,
+    });
+    this.values = this.#options.values as ValueCodecs | undefined;
     this.#middleware = (this.#options.middleware as AddMiddleware[] | undefined) ?? [];
   }
 
   /** @internal Returns a client that no other test server takes over. */
-  static on(connection: Connection): Client {
-    const client = new Client();
+  static on(connection: Connection, options: ClientOptions): Client {
+    const client = new Client(options);
     client.#connection = connection;
     client.#pinned = true;
     return client;
@@ -79,7 +96,8 @@ export class Client {
     const send = async (): Promise<TaskHandle<OutputOf<O>>> => {
       const { connection } = this;
       const token = connection.transport.token && (await connection.transport.credential());
-      const answer = await connection.adds(one.queue, one.stickyWorker, token).add(one.encode());
+      const payloads = this.values && (await this.values.encodeInputs([one]));
+      const answer = await connection.adds(one.queue, one.stickyWorker, token).add(one.encode(payloads));
       const added = this.#added(connection, one, answer);
       if (added instanceof ServerError) throw added;
       return added;
@@ -157,11 +175,13 @@ export class Client {
   ): Promise<TaskHandle[]> {
     return this.around(tasks, async () => {
       const { connection } = this;
-      const target = tasks.find((task) => task.transaction)?.transaction?.adds(connection, tasks, more) ?? connection;
+      const payloads = this.values && (await this.values.encodeInputs(tasks));
+      const target =
+        tasks.find((task) => task.transaction)?.transaction?.adds(connection, tasks, more, payloads) ?? connection;
       const added = new Map<Prepared, TaskHandle | ServerError>();
       const batch = new Batch((task, answer) => added.set(task, this.#added(connection, task, answer)));
       for (const part of [tasks.slice(0, barrier), tasks.slice(barrier)]) {
-        await batch.add(target, part, (task) => task.encode(more?.(task, added)));
+        await batch.add(target, part, (task) => task.encode(payloads, more?.(task, added)));
         batch.stop = [...added.values()].find((result) => result instanceof ServerError);
       }
       const results = tasks.map((task) => added.get(task) as TaskHandle);

@@ -51,6 +51,9 @@ export class InvalidInput extends SwitchyardError {
     brand(this, "InvalidInput");
   }
 
+  /** @internal The issues are about an option, so they quote no stored value. */
+  declare ofOption?: true;
+
   constructor(
     subject: string,
     readonly issues: readonly Issue[] = [],

@@ -35,11 +35,6 @@ export interface Sent {
   readonly unread: number;
 }
 
-const namedValue = (what: string, name: string, value: unknown): r.Fields => ({
-  name,
-  value: { json: JSON.parse(stringify(value, `${what} ${r.text(name)}`)) as unknown },
-});
-
 const WAIT: r.Rules<WaitOptions> = { signal: r.signal, timeout: r.span };
 /** Pauses that grow by 4 ms up to this one give a task from an outbox a minute to arrive. */
 const LAST_PAUSE = 700;
@@ -85,7 +80,7 @@ export class TaskHandle<Result = unknown> implements TaskRef {
         return { task: this.#completed };
       });
     const info = infoOf(task as wire.Task);
-    if (info.state !== "completed") throw new TaskFailed(info);
+    if (info.state !== "completed") throw new TaskFailed((await this.#client.values?.infoOf(info.raw)) ?? info);
     const { result, resultState } = info.raw;
     this.#completed = {
       state: info.raw.state,
@@ -94,9 +89,10 @@ export class TaskHandle<Result = unknown> implements TaskRef {
     const problem = `task ${this.id} is completed, but its result`;
     if (resultState === "RESULT_STATE_EXPIRED") throw new ResultUnavailable(`${problem} has expired; raise keepResult`);
     if (resultState === "RESULT_STATE_WITHHELD") throw new ResultUnavailable(`${problem} needs the right "payloads"`);
-    if (checksNothing(this.#output)) return (info.result ?? null) as Result;
+    const value = (await this.#client.values?.decode(result)) ?? result;
+    if (checksNothing(this.#output)) return (wire.decode(value) ?? null) as Result;
     try {
-      return (await read(this.#output, wire.parse(result, null), "the schema refuses it")) as Result;
+      return (await read(this.#output, wire.parse(value, null), "the schema refuses it")) as Result;
     } catch (cause) {
       throw new ResultUnavailable(`${problem} does not fit: ${messageOf(cause)}`, { cause });
     }
@@ -123,7 +119,7 @@ export class TaskHandle<Result = unknown> implements TaskRef {
   /** Returns the task's state, progress and error, without waiting. */
   async info(): Promise<TaskInfo> {
     const { task } = await this.call<{ task: wire.Task }>(`?key=${encodeURIComponent(this.key)}`);
-    return infoOf(task);
+    return this.#client.values?.infoOf(task) ?? infoOf(task);
   }
 
   /** Cancels the task, and aborts the signal of its handler. It returns false if the task had ended in another way. */
@@ -139,12 +135,15 @@ export class TaskHandle<Result = unknown> implements TaskRef {
 
   /** Sends a JSON value for `steps.receive`, which is kept until the task asks for it. Each name holds one value. */
   async signal(name: string, value: unknown = null): Promise<void> {
-    await this.call(":signal", namedValue("signal", name, value), { needs: ["steps"] });
+    await this.call(":signal", await this.#namedValue("signal", name, value), { needs: ["steps"] });
   }
 
   /** Sends a JSON value for `steps.nextMessage`, behind the others of its name. It rejects if the task has ended. */
   async send(name: string, value: unknown = null, options: SendOptions = {}): Promise<Sent> {
-    const body = { ...namedValue("message", name, value), messageId: r.render(options, { id: r.text }).id || newId() };
+    const body = {
+      ...(await this.#namedValue("message", name, value)),
+      messageId: r.render(options, { id: r.text }).id || newId(),
+    };
     const sent = await this.call<Sent>(":send", body, { needs: ["messages"] });
     return { ...sent, state: stateOf(sent) };
   }
@@ -171,10 +170,21 @@ export class TaskHandle<Result = unknown> implements TaskRef {
   }
 
   /** @internal */
+  get client(): Client {
+    return this.#client;
+  }
+
+  /** @internal */
   async call<T>(rest: string, body?: r.Fields, call?: Call): Promise<T> {
     const { transport } = this.#client.connection;
     const path = transport.path(this.queue, `/tasks/${this.id}${rest}`);
     return transport.request(body ? "POST" : "GET", path, body && { key: this.key, ...body }, call);
+  }
+
+  async #namedValue(what: "signal" | "message", name: string, value: unknown): Promise<r.Fields> {
+    const json = stringify(value, `${what} ${r.text(name)}`);
+    const stored = (await this.#client.values?.encodeSent(what, this.id, name, json)) ?? json;
+    return { name, value: { json: JSON.parse(stored) as unknown } };
   }
 
   /** Returns a series of waits that share the signal and the timeout. */

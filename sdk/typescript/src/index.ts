@@ -4,6 +4,14 @@
  * @module @switchyard/sdk
  */
 
+export type {
+  BatchContext,
+  BatchFunction,
+  BatchItem,
+  BatchOptions,
+  BatchOutcomes,
+  ItemOutcome,
+} from "./batch-handler.js";
 export { type AddMiddleware, Client, type ClientOptions } from "./client.js";
 export {
   BatchError,

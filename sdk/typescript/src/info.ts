@@ -51,6 +51,8 @@ export interface TaskInfo {
   /** The step at which it waits, or has last failed. */
   readonly step?: string;
   readonly result: unknown;
+  /** Why the codecs could not decode `input` or `result`, which is then undefined. */
+  readonly valueError?: Error;
   /** That of the last attempt that failed. */
   readonly error?: Failure;
   /** The task as the HTTP API returns it, with `attempts` and much more. */

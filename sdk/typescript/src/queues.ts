@@ -227,7 +227,7 @@ export class Queues {
       for (const value of [values].flat()) query.append(`filter.${name}`, value as string);
     }
     for await (const task of transport.pages<wire.Task>(transport.path(queue, "/tasks"), "tasks", query)) {
-      const info = infoOf(task);
+      const info = (await this.#client.values?.infoOf(task)) ?? infoOf(task);
       // Lists have no results.
       yield info.state !== "completed"
         ? info

@@ -155,7 +155,9 @@ export function render(options: unknown, rules: Record<string, Rule | undefined>
     try {
       if (value != null) fields[name] = rule(value);
     } catch (error) {
-      throw new InvalidInput("invalid option", [{ path: name, message: messageOf(error) }]);
+      throw Object.assign(new InvalidInput("invalid option", [{ path: name, message: messageOf(error) }]), {
+        ofOption: true,
+      });
     }
   }
   return fields;

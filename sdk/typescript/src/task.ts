@@ -1,4 +1,5 @@
 // Definitions of tasks, which producers and workers share.
+import type { BatchFunction, BatchOptions } from "./batch-handler.js";
 import { InvalidInput } from "./errors.js";
 import type { Job, WorkflowJob } from "./job.js";
 import { stringify } from "./json.js";
@@ -36,6 +37,8 @@ export interface Handler {
   readonly task: Task;
   readonly run: (input: never, job: Job) => unknown;
   readonly atMostOnce: boolean;
+  /** @internal If it is set, `run` is a BatchFunction. */
+  readonly batch?: { size: number; wait: number };
 }
 
 /** @internal */
@@ -91,6 +94,13 @@ export class Task<I extends Schema = Schema, O extends Schema = Schema> {
       throw new InvalidInput(`atMostOnce needs maxAttempts: 1 in the definition of ${this.kind}`);
     }
     return { task: this, run: run as unknown as Handler["run"], atMostOnce };
+  }
+
+  /** Gives the task code that handles several at once. A call takes one slot, and each task has its own outcome. */
+  handleBatch(options: BatchOptions, run: BatchFunction<OutputOf<I>, InputOf<O>>): Handler {
+    const rules = { size: r.integer(1, 1000, "a whole number from 1 to 1000"), wait: r.span };
+    const batch = { size: 100, wait: 100, ...r.render(options, rules) };
+    return { ...this.handle(run as never), batch };
   }
 
   /** Returns one task for `addMany` or `addBatch`. It has its ID already, so it is added only once. */
@@ -173,10 +183,10 @@ export class Prepared<Result = unknown> implements TaskRef {
     this.payload = await check(this.task.input, this.payload, this.input, subject, strict);
   }
 
-  /** @internal Returns the TaskSpec. */
-  encode(more?: r.Fields): string {
+  /** @internal Returns the TaskSpec. `payloads` has what the codecs have made, if the client has any. */
+  encode(payloads: Map<Prepared, string> | undefined, more?: r.Fields): string {
     const spec: r.Fields = { id: this.id, kind: this.task.kind, ...this.fields, ...more };
     if (Object.keys(this.headers).length) spec.headers = r.render({ headers: this.headers }, { headers }).headers;
-    return `${JSON.stringify(spec).slice(0, -1)},"json":${this.payload}}`;
+    return `${JSON.stringify(spec).slice(0, -1)},"json":${payloads?.get(this) ?? this.payload}}`;
   }
 }

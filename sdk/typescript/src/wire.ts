@@ -168,8 +168,12 @@ export interface ServerInfo {
 /** Returns the JSON of a value, also if it is not marked as such. It throws if there is none. */
 export function parse(value: Value | undefined, none: unknown): unknown {
   if (value?.json !== undefined) return value.json;
-  if (value?.text) return JSON.parse(value.text);
-  return value?.payload ? JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(bytes(value.payload))) : none;
+  try {
+    if (value?.text) return JSON.parse(value.text);
+    return value?.payload ? JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(bytes(value.payload))) : none;
+  } catch {
+    throw new SyntaxError("it is not JSON"); // The parser's own message quotes the value.
+  }
 }
 
 /** Returns the JSON of a value, or else its text or bytes. */

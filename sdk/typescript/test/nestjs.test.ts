@@ -2,8 +2,9 @@ import "reflect-metadata";
 import { Controller, Global, Inject, Injectable, Module, type ModuleMetadata, Scope } from "@nestjs/common";
 import { REQUEST } from "@nestjs/core";
 import { Test } from "@nestjs/testing";
-import { Client, defineTask, type DurableJob, type Job, NotRetryable } from "@switchyard/sdk";
-import { Handles, SWITCHYARD_OPTIONS, SwitchyardModule, TaskHandlers } from "@switchyard/sdk/nestjs";
+import { type BatchItem, Client, defineTask, type DurableJob, type Job, NotRetryable } from "@switchyard/sdk";
+import { Handles, HandlesBatch, SWITCHYARD_OPTIONS, SwitchyardModule, TaskHandlers } from "@switchyard/sdk/nestjs";
+import { encryption, valueCodecs } from "@switchyard/sdk/values";
 import { expect } from "vitest";
 import { z } from "zod";
 import { aborted, cleanups, exec, file, gate, test } from "./helpers.js";
@@ -53,6 +54,23 @@ test("a method can gather the result of another", async ({ client }) => {
   }
   await start({ imports: [SwitchyardModule.forRoot({ worker: {} })], providers: [Party, Greeter] });
   expect(await (await client.add(other)).result()).toEqual(["Hello, Ada"]);
+});
+
+test("a method handles a batch of encrypted tasks", async ({ client }) => {
+  @Injectable({ scope: Scope.REQUEST })
+  class Crowd {
+    constructor(@Inject(REQUEST) readonly request: BatchItem[]) {}
+
+    @HandlesBatch(greet, { size: 2, wait: "1m" })
+    greet(items: readonly BatchItem<{ name: string }>[]) {
+      return items.map(({ input }) => `${input.name} of ${this.request.length}`);
+    }
+  }
+  const values = valueCodecs(encryption(`k1:${"A".repeat(43)}=`));
+  const app = await start({ imports: [SwitchyardModule.forRoot({ values, worker: {} })], providers: [Crowd] });
+  const [ada] = await app.get(Client).addMany(["Ada", "Bo"].map((name) => greet.prepare({ name })));
+  expect(await ada.result()).toBe("Ada of 2");
+  expect((await client.handleOf(greet, ada.id).info()).result).toContain("$switchyard");
 });
 
 test("forRootAsync takes its options from other providers", async ({ client }) => {

@@ -1,5 +1,6 @@
 import { Client, defineTask, InvalidInput, WaitTimeout } from "@switchyard/sdk";
 import { firstTime, inTransaction, type Transaction } from "@switchyard/sdk/outbox";
+import { encryption, valueCodecs } from "@switchyard/sdk/values";
 import { sql } from "drizzle-orm";
 import { drizzle } from "drizzle-orm/node-postgres";
 import knex from "knex";
@@ -31,6 +32,14 @@ describe.skipIf(skipPostgres).each(Object.entries(SCHEMAS))("in a transaction, w
     await db.query(`DROP SCHEMA IF EXISTS switchyard_outbox CASCADE; ${schema}`);
     transaction = inTransaction(db);
     return () => db.end();
+  });
+
+  test("with codecs, its rows hold envelopes", async () => {
+    const client = new Client({ fetch: vi.fn(), values: valueCodecs(encryption(`k1:${"A".repeat(43)}=`)) });
+    await client.add(echo, "a secret", { transaction });
+    await client.addMany([1, 2].map(() => echo.prepare("a secret", { transaction })));
+    expect((await rows()).map(({ payload }) => JSON.parse(payload)[0])).toEqual(Array(3).fill("$switchyard"));
+    expect(JSON.stringify(await rows())).not.toContain("a secret");
   });
 
   test("tasks and marks share its fate, pass the middleware and need no server", async () => {

@@ -1,7 +1,8 @@
 // Turns methods of providers into handlers.
 import { Inject, Injectable } from "@nestjs/common";
 import { ContextIdFactory, ModuleRef, ModulesContainer } from "@nestjs/core";
-import type { Job, WorkflowJob } from "../job.js";
+import type { BatchFunction, BatchOptions } from "../batch-handler.js";
+import type { WorkflowJob } from "../job.js";
 import * as r from "../rules.js";
 import type { InputOf, OutputOf, Schema } from "../schema.js";
 import { defined, type Handler, type HandlerOptions, type Task } from "../task.js";
@@ -9,9 +10,9 @@ import { defined, type Handler, type HandlerOptions, type Task } from "../task.j
 // The marks are on the prototype, so other decorators may replace the method.
 const MARKS = Symbol.for("switchyard.handles");
 
-type Mark = { method: string | symbol; task: Task; options: HandlerOptions };
+type Mark = { method: string | symbol; task: Task; options: HandlerOptions; batch?: BatchOptions };
 type Marked = { [MARKS]?: Mark[] };
-type Provider = Record<string | symbol, (input: unknown, job: Job) => unknown>;
+type Provider = Record<string | symbol, (input: unknown, job: unknown) => unknown>;
 
 /** Makes a method of a provider the handler of a task. In a request-scoped provider, REQUEST is the Job. */
 export function Handles<I extends Schema, O extends Schema>(
@@ -22,15 +23,31 @@ export function Handles<I extends Schema, O extends Schema>(
   method: string | symbol,
   descriptor: TypedPropertyDescriptor<Method>,
 ) => void {
-  const { kind } = defined(task);
+  return decorator({ task, options });
+}
+
+/** Makes a method of a provider the batch handler of a task. In a request-scoped provider, REQUEST is the items. */
+export function HandlesBatch<I extends Schema, O extends Schema>(
+  task: Task<I, O>,
+  options: BatchOptions = {},
+): <Method extends BatchFunction<OutputOf<I>, InputOf<O>>>(
+  prototype: object,
+  method: string | symbol,
+  descriptor: TypedPropertyDescriptor<Method>,
+) => void {
+  return decorator({ task, options: {}, batch: r.object(options) });
+}
+
+function decorator(declared: Omit<Mark, "method">): (prototype: object, method: string | symbol) => void {
+  const { kind } = defined(declared.task);
   return (prototype: Marked, method) => {
     r.expect(typeof prototype === "object", "@Handles on a method that is not static", prototype);
     const others = prototype[MARKS]?.filter((mark) => mark.method !== method || mark.task.kind !== kind) ?? [];
-    prototype[MARKS] = [...others, { method, task, options }];
+    prototype[MARKS] = [...others, { method, ...declared }];
   };
 }
 
-/** Finds the methods with `@Handles`. In a test: `yard.drain(app.get(TaskHandlers).all())`. */
+/** Finds the methods with `@Handles` or `@HandlesBatch`. In a test: `yard.drain(app.get(TaskHandlers).all())`. */
 @Injectable()
 export class TaskHandlers {
   constructor(@Inject(ModulesContainer) private readonly modules: ModulesContainer) {}
@@ -47,12 +64,15 @@ export class TaskHandlers {
         if (!instance || wrapper.isAlias || seen.has(instance)) continue;
         seen.add(instance);
         const single = wrapper.isDependencyTreeStatic() && !wrapper.isTransient;
-        for (const { method, task, options } of (Object.getPrototypeOf(instance) as Marked | null)?.[MARKS] ?? []) {
-          const run = async (input: unknown, job: Job): Promise<unknown> => {
-            const provider = single ? (instance as Provider) : await scoped(injector, wrapper.token, job);
+        for (const { method, task, options, batch } of (Object.getPrototypeOf(instance) as Marked | null)?.[MARKS] ??
+          []) {
+          const run = async (input: unknown, job: unknown): Promise<unknown> => {
+            const provider = single
+              ? (instance as Provider)
+              : await scoped(injector, wrapper.token, batch ? input : job);
             return (provider[method] as Provider[string])(input, job);
           };
-          handlers.push(task.handle(run, options));
+          handlers.push(batch ? task.handleBatch(batch, run as BatchFunction) : task.handle(run, options));
         }
       }
     }
@@ -60,8 +80,8 @@ export class TaskHandlers {
   }
 }
 
-function scoped(injector: ModuleRef, token: Parameters<ModuleRef["resolve"]>[0], job: Job): Promise<Provider> {
+function scoped(injector: ModuleRef, token: Parameters<ModuleRef["resolve"]>[0], request: unknown): Promise<Provider> {
   const context = ContextIdFactory.create();
-  injector.registerRequestByContextId(job, context);
+  injector.registerRequestByContextId(request, context);
   return injector.resolve(token, context);
 }

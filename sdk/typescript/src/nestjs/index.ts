@@ -4,7 +4,7 @@
  * @module @switchyard/sdk/nestjs
  */
 
-export { Handles, TaskHandlers } from "./handlers.js";
+export { Handles, HandlesBatch, TaskHandlers } from "./handlers.js";
 export { SwitchyardModule } from "./module.js";
 export { SWITCHYARD_OPTIONS, type SwitchyardAsyncOptions, type SwitchyardOptions } from "./options.js";
 export { WorkerHealth } from "./runner.js";

@@ -74,7 +74,12 @@ export class Transaction {
   }
 
   /** @internal Stands in for the connection while these tasks are added. */
-  adds(connection: Connection, tasks: Prepared[], isBatch: unknown): { adds(queue: string): Pick<Adds, "addMany"> } {
+  adds(
+    connection: Connection,
+    tasks: Prepared[],
+    isBatch: unknown,
+    encoded: Map<Prepared, string> | undefined,
+  ): { adds(queue: string): Pick<Adds, "addMany"> } {
     for (const { transaction, stickyWorker, fields } of tasks) {
       if (transaction?.source !== this.source) {
         throw new InvalidInput("tasks that are added together must have the same transaction");
@@ -84,7 +89,9 @@ export class Transaction {
     }
     const { namespace } = connection.transport.settings;
     // As on the server, the first task with an ID counts.
-    const payloads = new Map(tasks.map(({ queue, id, payload }) => [queue + id, payload] as const).reverse());
+    const payloads = new Map(
+      tasks.map((task) => [task.queue + task.id, encoded?.get(task) ?? task.payload] as const).reverse(),
+    );
     const addMany = async (queue: string, specs: string[]): Promise<Answer[]> => {
       const rows = specs.map((spec): Row => {
         const { kind, ...fields } = JSON.parse(spec) as { kind: string; id: string };

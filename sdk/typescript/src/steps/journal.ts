@@ -17,6 +17,8 @@ export interface StepInfo {
   readonly failures?: number;
   /** It needs the right "payloads". */
   readonly value: unknown;
+  /** Why the codecs could not decode `value`, which is then undefined. */
+  readonly valueError?: Error;
   /** The last one, which a completed step has overcome. */
   readonly error?: Failure;
   /** The signal or message that has ended a wait. */
@@ -55,7 +57,11 @@ export async function listSteps(handle: TaskHandle): Promise<StepInfo[]> {
   let pageToken = "";
   do {
     const page = await get<wire.Journal>(handle, "steps", { pageToken });
-    steps.push(...(page.steps ?? []).map(stepOf));
+    for (const step of page.steps ?? []) {
+      const info = stepOf(step);
+      await handle.client.values?.decodeInto(info, { value: step.value });
+      steps.push(info);
+    }
     pageToken = page.nextPageToken ?? "";
   } while (pageToken);
   return steps;

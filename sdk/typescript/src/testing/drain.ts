@@ -11,6 +11,7 @@ import type { Handler } from "../task.js";
 import { NotRetryable } from "../verdicts.js";
 import { advise, warn } from "../warnings.js";
 import * as wire from "../wire.js";
+import { BatchCall } from "../worker/batch-call.js";
 import { callers, type Origin } from "../worker/context.js";
 import { execute, type JobMiddleware } from "../worker/execute.js";
 import { callHook, type Hooks } from "../worker/hooks.js";
@@ -55,6 +56,8 @@ export interface Attempt {
   readonly delay?: number;
   readonly progress: readonly Progress[];
 }
+
+type Ended = { task: wire.Leased; outcome: Outcome } & Pick<Attempt, "job" | "thrown" | "progress">;
 
 export class Drain {
   private readonly handlers: Map<string, Handler>;
@@ -114,7 +117,7 @@ export class Drain {
   private async work(isDone?: () => Promise<unknown>): Promise<boolean> {
     for (let settled = false, looked = false, waited = 0; !(await isDone?.());) {
       const before = this.attempts.length;
-      for await (const [queue, task] of this.poll()) await this.attempt(queue, task);
+      for await (const [queue, tasks] of this.poll()) if (tasks.length) await this.attempt(queue, tasks);
       if (this.attempts.length > before) {
         settled = false;
         looked = false;
@@ -135,11 +138,11 @@ export class Drain {
     return true;
   }
 
-  /** Yields a task of each queue that has one, except those that only keep dead letters. */
-  private async *poll(): AsyncGenerator<[string, wire.Leased]> {
+  /** Yields the tasks for one call at a time, from all queues except those that only keep dead letters. */
+  private async *poll(): AsyncGenerator<[string, wire.Leased[]]> {
     type Config = { keepResult?: string; keepCompleted?: string; deadLetterQueue?: string };
-    const { queues, connection, strict } = this.client;
-    const { journalVersion, missingFeatures } = stepSupport(this.features);
+    const { queues, strict } = this.client;
+    const singles = [...this.handlers].flatMap(([kind, { batch }]) => (batch ? [] : kind));
     const configs = new Map<string, Config>();
     for await (const { name, raw } of queues.list()) configs.set(name, (raw.queue as { config?: Config }).config ?? {});
     const letters = new Set([...configs.values()].map((config) => config.deadLetterQueue));
@@ -152,16 +155,31 @@ export class Drain {
       else if (!strict && this.clock.skipped > USUAL_KEEP && wire.ms(keepResult) === r.span(KEEP)) {
         advise("drain has kept results for over an hour, after which they expire by default");
       }
-      for (const kinds of kindGroups(this.handlers.keys())) {
-        const poll = { identity: "drain", wait: "0s", leaseTime: "3600s", kinds, onlyKinds: true, journalVersion };
-        const path = connection.transport.path(name, "/tasks:poll");
-        for (const task of (await connection.transport.request<wire.Polled>("POST", path, poll)).tasks)
-          yield [name, { ...task, missingFeatures }];
-      }
+      for (const kinds of kindGroups(singles)) yield [name, await this.lease(name, kinds, 1)];
+      for (const [kind, { batch }] of this.handlers)
+        if (batch) yield [name, await this.lease(name, [kind], batch.size)];
     }
   }
 
-  private async attempt(queue: string, task: wire.Leased): Promise<void> {
+  /** Leases up to so many ready tasks. One poll may not bring all. */
+  private async lease(queue: string, kinds: string[], count: number): Promise<wire.Leased[]> {
+    const { transport } = this.client.connection;
+    const { journalVersion, missingFeatures } = stepSupport(this.features);
+    const path = transport.path(queue, "/tasks:poll");
+    const poll = { identity: "drain", wait: "0s", leaseTime: "3600s", kinds, onlyKinds: true, journalVersion };
+    const leased: wire.Leased[] = [];
+    while (leased.length < count) {
+      const { tasks } = await transport.request<wire.Polled>("POST", path, {
+        ...poll,
+        maxTasks: count - leased.length,
+      });
+      if (!tasks.length) break;
+      for (const task of tasks) leased.push({ ...task, missingFeatures });
+    }
+    return leased;
+  }
+
+  private countRun(task: wire.Leased): void {
     const runs = (this.runs.get(task.id) ?? 0) + 1;
     this.runs.set(task.id, runs);
     const suspensions = this.suspensions.get(task.id) ?? 0;
@@ -170,25 +188,42 @@ export class Drain {
       const count = endless ? `${runs - 1} runs of ${task.kind}` : `${MAX_ATTEMPTS} attempts`;
       throw new SwitchyardError(`tasks are still left after ${count}; try skipDelays: false`);
     }
+  }
 
-    const { outcome, ...seen } = await this.call(queue, task);
+  /** Runs one task, or one batch. */
+  private async attempt(queue: string, tasks: wire.Leased[]): Promise<void> {
+    for (const task of tasks) this.countRun(task);
+    const handler = this.handlers.get((tasks[0] as wire.Leased).kind) as Handler;
+    const caller = new Waits((isDone) => this.work(isDone));
+    const calls = tasks.map((task) => this.prepare(queue, task, caller));
+    const jobs = calls.map(({ job }) => job);
+    const batch = handler.batch && this.origin.run(caller, () => new BatchCall(handler, jobs));
+    const ended = await Promise.all(calls.map(({ run }) => run(batch)));
+    await caller.end();
+    for (const one of ended) await this.record(queue, one);
+  }
+
+  private async record(queue: string, { task, outcome, ...seen }: Ended): Promise<void> {
     const { suspendedAt } = outcome;
-    if (suspendedAt) this.suspensions.set(task.id, suspensions + 1);
-    this.attempts.push({
+    if (suspendedAt) this.suspensions.set(task.id, (this.suspensions.get(task.id) ?? 0) + 1);
+    const attempt: Attempt = {
       ...seen,
       ...(suspendedAt && { suspendedAt }),
       delay: outcome.delay,
       verdict: isLast(task, outcome) ? "dead" : outcome.verdict === "stopped" ? "released" : outcome.verdict,
       result: outcome.result && (JSON.parse(outcome.result) as unknown),
       error: outcome.error && failureOf(outcome.error),
-    });
+    };
+    await this.client.values?.decodeInto(attempt, { result: { json: attempt.result } });
+    this.attempts.push(attempt);
     await this.report({ queue, task, outcome });
   }
 
-  private async call(
+  private prepare(
     queue: string,
     task: wire.Leased,
-  ): Promise<{ outcome: Outcome } & Pick<Attempt, "job" | "thrown" | "progress">> {
+    caller: Caller,
+  ): { job: RunningJob; run: (batch?: BatchCall) => Promise<Ended> } {
     const { client, handlers, resultBytes } = this;
     const handler = handlers.get(task.kind) as Handler;
     const timeout = wire.ms(task.timeout ?? (handler.task.defaults.timeout as string | undefined)) || Infinity;
@@ -208,24 +243,25 @@ export class Drain {
     const job = new RunningJob(runtime, 0, queue, task);
     const call = { handler, middleware: this.options.middleware ?? [], job, payload: task, resultBytes };
 
-    let thrown: unknown;
-    let timer: NodeJS.Timeout | undefined;
-    const caller = new Waits((isDone) => this.work(isDone));
-    let outcome = await new Promise<Outcome>((resolve) => {
-      const expire = (): void => {
-        expired = true;
-        job.abort("timeout");
-        resolve({ verdict: "stopped" });
-      };
-      if (client.strict && timeout < r.MAX_TIMER) timer = setTimeout(expire, timeout);
-      void this.origin.run(caller, () => execute(call, (error) => (thrown = error))).then(resolve);
-    });
-    clearTimeout(timer);
-    if (stopCode()) outcome = timedOut(timeout, outcome);
-    else if (late()) advise(`${task.kind} took longer than its timeout, which drain ignores but a worker does not`);
-    await log.close();
-    await caller.end();
-    return { outcome, job, thrown, progress };
+    const run = async (batch?: BatchCall): Promise<Ended> => {
+      let thrown: unknown;
+      let timer: NodeJS.Timeout | undefined;
+      let outcome = await new Promise<Outcome>((resolve) => {
+        const expire = (): void => {
+          expired = true;
+          job.abort("timeout");
+          resolve({ verdict: "stopped" });
+        };
+        if (client.strict && timeout < r.MAX_TIMER) timer = setTimeout(expire, timeout);
+        void this.origin.run(caller, () => execute({ ...call, batch }, (error) => (thrown = error))).then(resolve);
+      });
+      clearTimeout(timer);
+      if (stopCode()) outcome = timedOut(timeout, outcome);
+      else if (late()) advise(`${task.kind} took longer than its timeout, which drain ignores but a worker does not`);
+      await log.close();
+      return { task, outcome, job, thrown, progress };
+    };
+    return { job, run };
   }
 
   private async report(attempt: Stored): Promise<void> {
@@ -234,7 +270,7 @@ export class Drain {
     if (outcome.hold) await transport.request("POST", transport.path(queue, ":hold"), holdBody(outcome));
     const [answer] = await transport.batch(transport.path(queue, `/tasks:${actionOf(outcome)}`), [attempt], reportBody);
     // After a timeout, the server may have failed the attempt by itself.
-    if (!(answer instanceof ServerError) || outcome.imposed) await callHook(this.options, attempt);
+    if (!(answer instanceof ServerError) || outcome.imposed) await callHook(this.options, attempt, this.client.values);
     else if (answer.reason !== "TASK_CANCELLED") throw answer;
   }
 }

@@ -4,7 +4,7 @@
  * @module @switchyard/sdk/testing
  */
 
-import { Client } from "../client.js";
+import { Client, codecs } from "../client.js";
 import { Connection, overrides } from "../connection.js";
 import { InvalidInput } from "../errors.js";
 import type { TaskHandle } from "../handle.js";
@@ -15,6 +15,7 @@ import type { InputOf, OutputOf, Schema } from "../schema.js";
 import { settingsOf } from "../settings.js";
 import { handleOf } from "../steps/call.js";
 import type { Handler, Task } from "../task.js";
+import type { ValueCodecs } from "../values/value-codecs.js";
 import { Origin } from "../worker/context.js";
 import { Clock } from "./clock.js";
 import { type Attempt, Drain, type DrainOptions } from "./drain.js";
@@ -39,6 +40,8 @@ export interface TestServerOptions {
   takeOver?: boolean;
   /** Strict mode, for `drain` and for clients that do not say. By default it is SWITCHYARD_STRICT. */
   strict?: boolean;
+  /** The codecs of `client` and `drain`. Other clients keep their own. */
+  values?: ValueCodecs;
 }
 
 /** Starts an empty server with its data in memory. Close it, or declare it with `await using`. */
@@ -47,12 +50,14 @@ export async function startTestServer(options: TestServerOptions = {}): Promise<
     program = "switchyard",
     takeOver = true,
     strict,
+    values,
   } = r.render(options, {
     program: r.text,
     takeOver: r.flag,
     strict: r.flag,
+    values: codecs,
   }) as typeof options;
-  return new TestServer(await startServer(program), takeOver, strict);
+  return new TestServer(await startServer(program), takeOver, strict, values);
 }
 
 class TestServer {
@@ -65,14 +70,14 @@ class TestServer {
   readonly #origin = new Origin();
 
   /** @internal */
-  constructor(process: ServerProcess, takeOver: boolean, strict?: boolean) {
+  constructor(process: ServerProcess, takeOver: boolean, strict?: boolean, values?: ValueCodecs) {
     this.address = process.address;
     this.#process = process;
     const connection = new Connection(settingsOf({ address: this.address, requestTimeout: 60_000 }, () => undefined));
     connection.added = ({ task, input, headers }, handle) =>
       this.#added.push({ kind: task.kind, input, headers, handle });
     connection.strict = strict ?? connection.strict;
-    this.client = Client.on(connection);
+    this.client = Client.on(connection, { values });
     this.#clock = new Clock(this.client);
     if (takeOver) overrides().push(connection);
   }

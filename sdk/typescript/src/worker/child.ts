@@ -54,7 +54,11 @@ export const isWorkerChild: boolean = !!role;
 function signatureOf({ handlers, queues }: Config, client: Client): string {
   const { urls, namespace } = client.connection.transport.settings;
   const parts = [[...handlers.keys()].sort(), queues.map(([name]) => name).sort(), urls.toSorted(), namespace];
-  return createHash("sha256").update(JSON.stringify(parts)).digest("hex");
+  // A child without its parent's codecs would store plain values, and one without a batch handler would get batches.
+  const batched = [...handlers].flatMap(([kind, { batch }]) => (batch ? kind : [])).sort();
+  return createHash("sha256")
+    .update(JSON.stringify([parts, client.values?.names, batched]))
+    .digest("hex");
 }
 
 const claimed = new Set<string>();

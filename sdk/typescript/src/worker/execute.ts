@@ -7,17 +7,24 @@ import { around, type Middleware } from "../middleware.js";
 import { checksNothing, read } from "../schema.js";
 import { Suspended } from "../steps/errors.js";
 import type { Handler, Task } from "../task.js";
+import { envelopeIn } from "../values/envelope.js";
+import { InvalidEnvelope, ValueUnavailable } from "../values/errors.js";
 import { HoldFairnessKey, HoldQueue, NotRetryable, RetryAfter, Snooze } from "../verdicts.js";
-import { advise } from "../warnings.js";
+import { advise, warn } from "../warnings.js";
 import * as wire from "../wire.js";
+import { BatchCall } from "./batch-call.js";
 import { partsOf } from "./failure.js";
 import type { RunningJob } from "./job.js";
 import type { Outcome } from "./messages.js";
+import { redact } from "./redact.js";
 
 /** Runs around each handler. It can see or replace the handler's error, but not swallow it. */
 export type JobMiddleware = Middleware<Job>;
 
 export const COMPLETED: Outcome = { verdict: "completed" };
+
+/** How long a task pauses that cannot read a value in its last attempt. */
+const UNAVAILABLE_PAUSE = 10_000;
 
 export interface Call {
   handler: Handler;
@@ -25,15 +32,25 @@ export interface Call {
   job: RunningJob;
   payload: wire.Leased;
   resultBytes: number;
+  /** Without it, a batch handler gets this job alone. */
+  batch?: BatchCall;
+  /** `execute` sets it when it calls the handler. */
+  started?: true;
 }
 
 /** It never rejects. `thrown` is what the handler has thrown, for tests. */
 export async function execute(call: Call, thrown?: (error: unknown) => void): Promise<Outcome> {
-  const { middleware, job } = call;
+  const { middleware, job, handler } = call;
+  const { values } = job.client;
+  if (handler.batch) call.batch ??= new BatchCall(handler, [job]);
   try {
+    const payload = values ? await values.decodePayload(call.payload) : call.payload;
+    if (values && call.payload.checkpoint) await job.decodeCheckpoint(values);
     if (call.payload.journal || call.payload.startsAgain) await job.openRun().load();
-    return await (middleware.length ? around(middleware, job, () => run(call)) : run(call));
+    if (values) job.throwIfAborted(); // A store may have been slow.
+    return await (middleware.length ? around(middleware, job, () => run(call, payload)) : run(call, payload));
   } catch (error) {
+    redact(job.client, error);
     thrown?.(error);
     // Middleware that wraps every error must not turn a wait into a failure.
     const ending = job.run?.ending?.error;
@@ -48,14 +65,27 @@ export async function execute(call: Call, thrown?: (error: unknown) => void): Pr
       return { verdict: "released", delay: error.delay, hold: error.delay ? hold : undefined };
     }
     if (job.returnedLate) return { verdict: "stopped", returned: true };
-    const verdict = job.noticed ? "stopped" : error instanceof NotRetryable ? "dead" : "failed";
+    if (error instanceof ValueUnavailable && waitsForValue(call, error)) {
+      job.warn(`${error.message}; this is its last attempt, so it is released instead of failed`);
+      return { verdict: "released", delay: UNAVAILABLE_PAUSE };
+    }
+    const permanent = error instanceof NotRetryable || error instanceof InvalidEnvelope;
+    const verdict = job.noticed ? "stopped" : permanent ? "dead" : "failed";
     return { verdict, error: partsOf(error), delay: error instanceof RetryAfter ? error.delay : undefined };
   } finally {
     job.end();
+    call.batch?.stopExpecting(job);
   }
 }
 
-async function run({ handler, job, payload, resultBytes }: Call): Promise<Outcome> {
+/** A missing key must not kill tasks. In a test nobody would bring it, so there the task dies with the cause. */
+function waitsForValue({ job, handler, started }: Call, error: ValueUnavailable): boolean {
+  if (error.writing || job.inTest || (handler.atMostOnce && started)) return false;
+  return job.attempt === job.maxAttempts;
+}
+
+async function run(call: Call, payload: wire.Value): Promise<Outcome> {
+  const { handler, job, batch, resultBytes } = call;
   const { task } = handler;
   let input: unknown;
   try {
@@ -63,50 +93,71 @@ async function run({ handler, job, payload, resultBytes }: Call): Promise<Outcom
   } catch {
     throw new NotRetryable(`the input of ${task.kind} is not JSON`, { type: "InvalidPayload" });
   }
-  if (!checksNothing(task.input)) input = await inputOf(task, input, job);
+  if (!job.client.values && Array.isArray(input) && envelopeIn(payload))
+    input = await undecodedInputOf(task, input, job);
+  else if (!checksNothing(task.input)) input = await inputOf(task, input, job);
+  call.started = true;
   let value: unknown;
   try {
-    value = await handler.run(input as never, job);
+    value = await (batch ? batch.join(input, job) : handler.run(input as never, job));
   } catch (error) {
     await job.run?.close(error);
     throw error;
   }
   if (job.run) await job.run.complete();
   job.returned();
-  return value === undefined && checksNothing(task.output)
-    ? COMPLETED
-    : completion(task, value, resultBytes, job.client.strict);
+  return value === undefined && checksNothing(task.output) ? COMPLETED : completion(task, value, resultBytes, job);
 }
 
-async function completion(task: Task, value: unknown, resultBytes: number, strict: boolean): Promise<Outcome> {
+async function completion(task: Task, value: unknown, resultBytes: number, job: RunningJob): Promise<Outcome> {
+  const { strict, values } = job.client;
   const subject = `the result of ${task.kind}`;
   let result: string;
   try {
     result = await check(task.output, stringify(value ?? null, subject), value, subject, strict);
   } catch (error) {
-    throw misfit(error, "InvalidResult");
+    throw misfit(job, error, "InvalidResult");
+  }
+  if (values && value !== undefined) {
+    try {
+      result = await job.retryEncoding(() => values.encode(result));
+    } catch (error) {
+      throw misfit(job, error, "ResultTooLarge");
+    }
   }
   const size = Buffer.byteLength(result);
   if (size > resultBytes) {
-    const problem = `${subject} has ${size} bytes, but at most ${resultBytes} are allowed; return a reference`;
+    const problem = `${subject} has ${size} bytes, but at most ${resultBytes} are allowed; to offload it, see docs/guides/values.md`;
     throw new NotRetryable(problem, { type: "ResultTooLarge" });
   }
   return value === undefined ? COMPLETED : { verdict: "completed", result };
 }
 
 /** A value that does not fit never will. A check that has failed to run may pass later. */
-function misfit(error: unknown, type: string): unknown {
-  return error instanceof InvalidInput ? new NotRetryable(error.message, { type }) : error;
+function misfit({ client }: RunningJob, error: unknown, type: string): unknown {
+  if (!(error instanceof InvalidInput)) return error;
+  return new NotRetryable(redact(client, error).message, client.values ? { type, cause: error } : { type });
+}
+
+/** A worker without codecs passes an envelope on. If the schema refuses that, another worker may have them. */
+function undecodedInputOf(task: Task, envelope: unknown, job: RunningJob): Promise<unknown> {
+  const owner = job.inTest ? "startTestServer" : "the worker's client";
+  const problem = `the input of ${task.kind} is encoded, but ${owner} has no option values; see docs/guides/values.md`;
+  warn(problem);
+  return inputOf(task, envelope, job).catch((error: unknown) => {
+    throw error instanceof NotRetryable ? new ValueUnavailable(problem) : error;
+  });
 }
 
 /** A newer producer may have sent fields that this worker would do without. */
 async function inputOf({ kind, input: schema }: Task, value: unknown, job: RunningJob): Promise<unknown> {
   const input = await read(schema, value, `the input of ${kind}`).catch((error: unknown) => {
-    throw misfit(error, "InvalidPayload");
+    throw misfit(job, error, "InvalidPayload");
   });
   const [unknown] = job.failed ? [] : await unknownFields(schema, value, input, job.client.strict);
   if (!unknown) return input;
-  const problem = `the input of ${kind} has the field ${fieldName(unknown)}, which this worker does not know`;
+  const field = job.client.values ? "a field" : `the field ${fieldName(unknown)}`;
+  const problem = `the input of ${kind} has ${field}, which this worker does not know`;
   if (job.client.strict) throw Object.assign(new Error(problem), { name: "UnknownField" });
   advise(`${problem}, so the task runs without it`);
   return input;

@@ -5,14 +5,15 @@ import type { Caller } from "../connection.js";
 import type { Handler } from "../task.js";
 import type { AbortCode } from "../verdicts.js";
 import type * as wire from "../wire.js";
+import { BatchCall } from "./batch-call.js";
 import { SlotTable } from "./slot-table.js";
 import { capturingConsole } from "./console.js";
 import { callers, Origin } from "./context.js";
-import { COMPLETED, execute } from "./execute.js";
+import { type Call, COMPLETED, execute } from "./execute.js";
 import { partsOf } from "./failure.js";
 import { RunningJob, type JobRuntime } from "./job.js";
 import { writeLog } from "./logger.js";
-import type { Given, Hold, Order, Report } from "./messages.js";
+import type { Given, Hold, Order, Outcome, Report } from "./messages.js";
 import type { Config } from "./options.js";
 import { covers } from "./requests.js";
 import { type SlotState, Slots } from "./slots.js";
@@ -24,6 +25,24 @@ const TURN = 10;
 const LONG_WAIT = 100;
 /** How long a dying process gives its thread to report why. */
 const CRASH_REPORT_TIMEOUT = 500;
+
+interface Assigned {
+  slot: number;
+  given: Given;
+}
+
+interface AssignedBatch {
+  slot: number;
+  members: Assigned[];
+}
+
+/** A running task of a batch. */
+interface Member {
+  job: RunningJob;
+  state: SlotState;
+  /** The slots of the batch's tasks that have neither ended nor been given up. Without any, the batch hangs. */
+  live: Set<number>;
+}
 
 export class Executor implements JobRuntime {
   readonly slotTable: SlotTable;
@@ -39,7 +58,9 @@ export class Executor implements JobRuntime {
   });
   /** The last suspect that has run alone in its last attempt. */
   private lastSuspect: SlotState | undefined;
-  private readonly waiting: { slot: number; given: Given }[] = [];
+  private readonly waiting: (Assigned | AssignedBatch)[] = [];
+  /** By slot. `slots` has only their batches. */
+  private readonly members = new Map<number, Member>();
   /** The handlers that any stray wait may belong to. */
   private untracked = new Set<SlotState>();
   private resultBytes = 0;
@@ -64,19 +85,14 @@ export class Executor implements JobRuntime {
   }
 
   receive(order: Order): void {
-    const state = "slot" in order ? this.slots.all.get(order.slot) : undefined;
-    if (order.type === "stop" && state) {
-      this.report({ slot: order.slot, aborted: true });
-      state.job.abort(order.code);
-    }
-    if (order.type === "park" && state) {
-      state.hangs = true;
-      this.slots.review(state);
-    }
+    if (order.type === "stop") this.stop(order.slot, order.code);
+    if (order.type === "park") this.park(order.slot);
     if (order.type === "stopping") this.stopping = true;
     if (order.type !== "tasks") return;
     const tasks = JSON.parse(order.tasks) as Given[];
-    order.slots.forEach((slot, i) => this.waiting.push({ slot, given: tasks[i] as Given }));
+    const members = order.slots.map((slot, i) => ({ slot, given: tasks[i] as Given }));
+    if (order.batch) this.waiting.push({ slot: order.batch, members });
+    else for (const member of members) this.waiting.push(member);
     this.resultBytes = order.resultBytes;
     this.schedule();
   }
@@ -85,7 +101,8 @@ export class Executor implements JobRuntime {
   abandon(): void {
     callers.listeners.delete(this);
     this.waiting.length = 0;
-    for (const { slot, job } of this.slots.all.values()) {
+    for (const [slot, { job }] of [...this.slots.all, ...this.members]) {
+      if (!job) continue;
       if (!this.slotTable.stopCode(slot)) this.slotTable.stop(slot, "lease_lost");
       job.abort(this.slotTable.stopCode(slot) as AbortCode);
     }
@@ -159,27 +176,91 @@ export class Executor implements JobRuntime {
 
   private readonly next = (): void => {
     const entry = this.waiting.shift();
-    if (entry && this.slotTable.start(entry.slot)) void this.run(entry.slot, entry.given);
-    else if (entry) this.report({ slot: entry.slot, outcome: { verdict: "released" } });
+    if (entry && "members" in entry) this.runBatch(entry);
+    else if (entry && this.claim(entry.slot)) void this.run(entry.slot, entry.given);
     this.scheduled = false;
     this.schedule();
   };
 
+  private stop(slot: number, code: AbortCode): void {
+    const job = (this.slots.all.get(slot) ?? this.members.get(slot))?.job;
+    if (!job) return;
+    this.report({ slot, aborted: true });
+    job.abort(code);
+  }
+
+  private park(slot: number): void {
+    const member = this.members.get(slot);
+    member?.live.delete(slot);
+    const state = member?.state ?? this.slots.all.get(slot);
+    if (!state || member?.live.size) return;
+    state.hangs = true;
+    this.slots.review(state);
+  }
+
+  /** Marks a task as started, or gives up its slot if the supervisor has recalled it first. */
+  private claim(slot: number): boolean {
+    const started = this.slotTable.start(slot);
+    if (started) this.starting?.(slot);
+    else this.report({ slot, outcome: { verdict: "released" } });
+    return started;
+  }
+
   private async run(slot: number, [queue, task]: Given): Promise<void> {
-    const { handlers, middleware } = this.config;
     const job = new RunningJob(this, slot, queue, task);
     const state: SlotState = { slot, job, waits: 0, hangs: false };
     this.slots.all.set(slot, state);
     if (task.alone && task.attempt === task.maxAttempts) this.lastSuspect = state;
-    this.starting?.(slot);
+    const outcome = await this.execute(state, job, task);
+    this.leave(state);
+    this.finish(slot, queue, outcome);
+  }
+
+  /** The batch leaves its slot before its last task is reported, after which the supervisor has forgotten it. */
+  private runBatch(assigned: AssignedBatch): void {
+    const started = assigned.members
+      .filter(({ slot }) => this.claim(slot))
+      .map(({ slot, given: [queue, task] }) => ({ slot, task, job: new RunningJob(this, slot, queue, task) }));
+    if (!started[0]) return;
+    const state: SlotState = { slot: assigned.slot, waits: 0, hangs: false };
+    this.slots.all.set(state.slot, state);
+    const handler = this.handlers.get(started[0].task.kind) as Handler;
+    const jobs = started.map(({ job }) => job);
+    const batch = this.origin.run(this.callerOf(state), () => new BatchCall(handler, jobs));
+    const live = new Set(started.map(({ slot }) => slot));
+    let left = started.length;
+    for (const { slot, task, job } of started) {
+      this.members.set(slot, { job, state, live });
+      void this.execute(state, job, task, batch).then((outcome) => {
+        left--;
+        if (left)
+          this.park(slot); // Only tasks that hang may be left.
+        else this.leave(state);
+        this.members.delete(slot);
+        this.finish(slot, job.queue, outcome);
+      });
+    }
+  }
+
+  private execute(state: SlotState, job: RunningJob, task: wire.Leased, batch?: BatchCall): Promise<Outcome> {
+    const { handlers, middleware, captureConsole } = this.config;
     const handler = handlers.get(task.kind) as Handler;
-    const call = { handler, middleware, job, payload: task, resultBytes: this.resultBytes };
-    const caller: Caller = { waits: (wait, { queue }) => this.watch([state], queue, wait()) };
-    const outcome = await this.origin.run(caller, () =>
-      this.config.captureConsole ? capturingConsole(job.log, () => execute(call)) : execute(call),
+    const call: Call = { handler, middleware, job, payload: task, resultBytes: this.resultBytes, batch };
+    return this.origin.run(this.callerOf(state), () =>
+      captureConsole ? capturingConsole(job.log, () => execute(call)) : execute(call),
     );
+  }
+
+  private callerOf(state: SlotState): Caller {
+    return { waits: (wait, { queue }) => this.watch([state], queue, wait()) };
+  }
+
+  private leave(state: SlotState): void {
     this.slots.leave(state);
     if (this.untracked.size) this.untracked.delete(state);
+  }
+
+  private finish(slot: number, queue: string, outcome: Outcome): void {
     this.report(outcome === COMPLETED ? slot : { slot, outcome });
     if (outcome.hold) this.holdBack(queue, outcome.hold);
     this.schedule();
@@ -203,7 +284,7 @@ export class Executor implements JobRuntime {
 
   /** These tasks would start before the supervisor could recall them. */
   private holdBack(queue: string, hold: Hold): void {
-    for (const { slot, given } of this.waiting)
+    for (const { slot, given } of this.waiting.flatMap((entry) => ("members" in entry ? entry.members : entry)))
       if (given[0] === queue && covers(hold, given[1])) this.slotTable.recall(slot);
   }
 }

@@ -31,7 +31,7 @@ export function partsOf(error: unknown): wire.ErrorParts {
 }
 
 /** Returns an error, its causes and its inner errors, each with the words that introduce it. */
-function familyOf(member: unknown, relation = "", family = new Map<unknown, string>()): Map<unknown, string> {
+export function familyOf(member: unknown, relation = "", family = new Map<unknown, string>()): Map<unknown, string> {
   if (member == null || family.has(member) || family.size >= MAX_ERRORS) return family;
   family.set(member, relation);
   const { cause, errors, error, suppressed } = member as Record<string, unknown>;

@@ -1,5 +1,6 @@
 // Tells the application how attempts have ended.
 import { type Failure, failureOf } from "../info.js";
+import type { ValueCodecs } from "../values/value-codecs.js";
 import * as wire from "../wire.js";
 import type { Stored } from "./messages.js";
 import { isLast } from "./requests.js";
@@ -13,6 +14,8 @@ interface EndedAttempt {
   readonly headers: Readonly<Record<string, string>>;
   /** As it is stored, without the schema's transforms. */
   readonly input: unknown;
+  /** Why the codecs could not decode `input` or `result`, which is then undefined. */
+  readonly valueError?: Error;
 }
 
 export interface CompletedAttempt extends EndedAttempt {
@@ -32,10 +35,21 @@ export interface Hooks {
   onFailed?: (attempt: FailedAttempt) => unknown;
 }
 
-export async function callHook({ onCompleted, onFailed }: Hooks, { queue, task, outcome }: Stored): Promise<void> {
+export async function callHook(
+  { onCompleted, onFailed }: Hooks,
+  { queue, task, outcome }: Stored,
+  values: ValueCodecs | undefined,
+): Promise<void> {
   const { id, kind, key, attempt, headers } = task;
   const ended = { id, kind, queue, key, attempt, headers, input: wire.decode(task) };
   const { verdict, result, error } = outcome;
-  if (verdict === "completed") await onCompleted?.({ ...ended, result: JSON.parse(result ?? "null") });
-  else if (error) await onFailed?.({ ...ended, error: failureOf(error), dead: isLast(task, outcome) });
+  if (verdict === "completed" && onCompleted) {
+    const completed = { ...ended, result: JSON.parse(result ?? "null") as unknown };
+    if (values)
+      await values.decodeInto(completed, { input: task, ...(result && { result: { json: completed.result } }) });
+    await onCompleted(completed);
+  } else if (error && onFailed) {
+    if (values) await values.decodeInto(ended, { input: task });
+    await onFailed({ ...ended, error: failureOf(error), dead: isLast(task, outcome) });
+  }
 }

@@ -7,7 +7,9 @@ import { expect } from "../rules.js";
 import { checksNothing, type OutputOf, type Schema } from "../schema.js";
 import type { WorkflowSteps } from "../steps/types.js";
 import type { Handler, Task } from "../task.js";
-import { type Answer, sleep } from "../transport.js";
+import { type Answer, backoff, now, sleep } from "../transport.js";
+import { ValueUnavailable } from "../values/errors.js";
+import type { ValueCodecs } from "../values/value-codecs.js";
 import { type AbortCode, NotRetryable, TaskAborted } from "../verdicts.js";
 import { advise } from "../warnings.js";
 import * as wire from "../wire.js";
@@ -42,6 +44,7 @@ export interface JobRuntime {
 }
 
 const MAX_PROGRESS_TEXT = 1024;
+const ENCODE_TIMEOUT = 60_000;
 
 export class RunningJob implements WorkflowJob {
   readonly id: string;
@@ -58,6 +61,9 @@ export class RunningJob implements WorkflowJob {
   #run: Run | undefined;
   #steps: WorkflowSteps | undefined;
   #log: TaskLog | undefined;
+  /** The task has it as it is stored, and this is decoded. */
+  #checkpoint: wire.Value | undefined;
+  #lastSave: Promise<unknown> | undefined;
   #ended = false;
   #returnedLate = false;
   #progressAt = -Infinity;
@@ -80,6 +86,7 @@ export class RunningJob implements WorkflowJob {
     this.#runtime = runtime;
     this.#slot = slot;
     this.#task = task;
+    this.#checkpoint = task.checkpoint;
   }
 
   get client(): Client {
@@ -126,7 +133,17 @@ export class RunningJob implements WorkflowJob {
   };
 
   readonly saveCheckpoint = async (value: unknown): Promise<void> => {
-    const checkpoint = { json: JSON.parse(stringify(value, "the checkpoint")) as unknown };
+    const json = stringify(value, "the checkpoint");
+    const { values } = this.client;
+    if (!values) return this.#save(json, json);
+    // A small checkpoint must not overtake a large one.
+    const save = async (): Promise<void> => this.#save(json, await this.retryEncoding(() => values.encode(json)));
+    this.#lastSave = Promise.resolve(this.#lastSave).then(save, save);
+    await this.#lastSave;
+  };
+
+  async #save(json: string, stored: string): Promise<void> {
+    const checkpoint = { json: JSON.parse(stored) as unknown };
     const { transport } = this.client.connection;
     const report = { leaseToken: this.#task.leaseToken, checkpoint };
     const path = transport.path(this.queue, "/tasks:progress");
@@ -142,9 +159,32 @@ export class RunningJob implements WorkflowJob {
       if (answer.reason !== "TASK_CANCELLED" && answer.reason !== "LEASE_LOST") throw answer;
       this.lose(answer.reason);
     }
-    this.#task.checkpoint = checkpoint;
+    this.#checkpoint = stored === json ? checkpoint : { json: JSON.parse(json) };
     if (!this.#ended) this.#runtime.saved?.(this.#slot, checkpoint);
-  };
+  }
+
+  async decodeCheckpoint(values: ValueCodecs): Promise<void> {
+    this.#checkpoint = await values.decode(this.#task.checkpoint);
+  }
+
+  /** The work behind a value is done, so its encoding outlasts a short outage of a store. */
+  async retryEncoding<T>(encode: () => Promise<T>): Promise<T> {
+    const deadline = now() + ENCODE_TIMEOUT;
+    for (let failures = 0; ; failures++) {
+      try {
+        return await encode();
+      } catch (error) {
+        if (!(error instanceof ValueUnavailable) || this.inTest || this.#ended || now() >= deadline) throw error;
+        if (!failures) this.warn(`${error.message}; trying again`);
+      }
+      await sleep(backoff(failures));
+      this.throwIfAborted();
+    }
+  }
+
+  get inTest(): boolean {
+    return !!this.#runtime.test;
+  }
 
   /** Follows a write that a full disk has refused. The pause does not count towards the timeout. */
   async pauseForSpace(): Promise<void> {
@@ -153,7 +193,7 @@ export class RunningJob implements WorkflowJob {
   }
 
   get checkpoint(): unknown {
-    return wire.decode(this.#task.checkpoint);
+    return wire.decode(this.#checkpoint);
   }
 
   get failed(): FailedTask | undefined {

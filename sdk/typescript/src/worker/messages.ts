@@ -37,8 +37,8 @@ export interface Stored {
 
 /** A task has a slot from the order that brings it to the one report that ends it. */
 export type Order =
-  /** `tasks` is the JSON of an array of Given. */
-  | { type: "tasks"; slots: number[]; tasks: string; resultBytes: number }
+  /** `tasks` is the JSON of an array of Given. With `batch`, they share a call, for which that negative slot stands. */
+  | { type: "tasks"; slots: number[]; tasks: string; resultBytes: number; batch?: number }
   | { type: "stop"; slot: number; code: AbortCode }
   | { type: "recall"; slot: number; token: string }
   | { type: "park"; slot: number }
@@ -75,6 +75,7 @@ export interface Kind {
   /** It applies if the server has none for the task. 0 is no limit. */
   timeout: number;
   atMostOnce: boolean;
+  batch: { size: number; wait: number } | undefined;
 }
 
 export interface Isolation {

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Client } from "../client.js";
 import { messageOf, ServerError } from "../errors.js";
 import { retryable } from "../transport.js";
+import { ValueUnavailable } from "../values/errors.js";
 import type { Level } from "./messages.js";
 import type { Config } from "./options.js";
 
@@ -22,9 +23,13 @@ export async function keepSchedules(
         await client.schedules.put(schedule, owner);
         stored = true;
       } catch (error) {
-        if (!(error instanceof ServerError)) throw error;
-        const { reason, detail } = error;
-        if (!retryable(error)) throw new ServerError(reason, `schedule ${schedule.name}: ${detail}`);
+        if (error instanceof ValueUnavailable)
+          log("warn", `cannot store schedule ${schedule.name} yet: ${error.message}`);
+        else if (!retryable(error)) {
+          throw error instanceof ServerError
+            ? new ServerError(error.reason, `schedule ${schedule.name}: ${error.detail}`)
+            : error;
+        }
         await sleep(1000, undefined, { signal });
       }
     }

@@ -5,6 +5,8 @@ import type { AbortCode } from "../verdicts.js";
 export const MAX_PREFETCH = 2000;
 /** How many handlers of one process may go on without counting towards its concurrency. */
 export const MAX_PARKED = 10_000;
+/** How many tasks of one process may be in batches. */
+export const MAX_BATCHED = 100_000;
 
 const [WAITING, STARTED, RECALLED] = [0, 1, 2];
 const CODES = [undefined, "cancelled", "timeout", "lease_lost", "shutdown"] as const;
@@ -18,7 +20,7 @@ export class SlotTable {
   }
 
   static for(concurrency: number): SlotTable {
-    return new SlotTable(new SharedArrayBuffer(2 * (concurrency + MAX_PREFETCH + MAX_PARKED)));
+    return new SlotTable(new SharedArrayBuffer(2 * (concurrency + MAX_PREFETCH + MAX_PARKED + MAX_BATCHED)));
   }
 
   clear(slot: number): void {

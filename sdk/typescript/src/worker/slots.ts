@@ -4,7 +4,8 @@ import type { RunningJob } from "./job.js";
 
 export interface SlotState {
   readonly slot: number;
-  readonly job: RunningJob;
+  /** A batch has none of its own. */
+  readonly job?: RunningJob;
   /** Its long waits for tasks that this worker may have to run. */
   waits: number;
   hangs: boolean;

@@ -139,7 +139,7 @@ export class Worker {
   #announce(attempt: Stored, withHook: boolean): void {
     const call = async (): Promise<void> => {
       if (this.#config.sentry) captureImposed(this.#config.sentry, attempt);
-      if (withHook) await callHook(this.#config, attempt);
+      if (withHook) await callHook(this.#config, attempt, this.#client.values);
     };
     const { kind, id } = attempt.task;
     const called: Promise<void> = call()
@@ -181,11 +181,12 @@ export class Worker {
       notify: { complete: !!this.#config.onCompleted, fail: !!(this.#config.onFailed ?? this.#config.sentry) },
       settings: transport.settings,
       token: transport.token && (await transport.credential()),
-      kinds: [...handlers.values()].map(({ task, atMostOnce }) => {
+      kinds: [...handlers.values()].map(({ task, atMostOnce, batch }) => {
         return {
           name: task.kind,
           timeout: wire.ms(task.defaults.timeout as string | undefined) || defaultTimeout,
           atMostOnce,
+          batch,
         };
       }),
       isolation: this.#config.isolation === "process" ? isolationOf(this.#config, this.#client) : undefined,

@@ -4,7 +4,7 @@ import type * as wire from "../../wire.js";
 import { ignore, StepPromise } from "./promise.js";
 
 /** Stores a step, whose `fields` are JSON without braces. `returned` is set for a function that has succeeded. */
-export type Store = (fields: string, returned?: { value?: wire.Value }) => Promise<wire.Step>;
+export type Store = (fields: string | Promise<string>, returned?: { value?: wire.Value }) => Promise<wire.Step>;
 
 /** What a call does. */
 export interface Plan<T = unknown> {

@@ -40,7 +40,7 @@ function continueAsNew(run: Run, args: unknown[]): Promise<never> {
     const { task } = run.runtime.handlers.get(kind) as Handler;
     const [input] = args;
     const isTask = typeof (input as { encode?: unknown } | null | undefined)?.encode === "function";
-    r.expect(args.length < 2 && !isTask, "only the task's next input", input);
+    r.expect(args.length < 2 && !isTask, "only the task's next input", isTask ? input : args);
     const next = args.length ? task.prepare(input, { queue }) : undefined;
     // The task keeps its headers, so those of the definition must not replace them.
     for (const header in headers) delete next?.headers[header];
@@ -53,7 +53,7 @@ const named = (name: string, value: unknown): unknown => ({ name, value });
 export function stepsOf(run: Run): WorkflowSteps {
   const { test } = run.runtime;
   const gather = (settled: boolean) => (name: string, children: unknown, options: unknown) =>
-    run.step(name, () => gathering(run, r.list(prepared)(children), options, settled)) as never;
+    run.step(name, () => gathering(run, name, r.list(prepared)(children), options, settled)) as never;
   return {
     run: (name: string, ...rest: unknown[]) => run.step(name, () => running(run, name, rest)) as never,
     sleep: (name, time) => run.step(name, () => sleeping(time, test?.skipped ?? 0)),
@@ -69,7 +69,7 @@ export function stepsOf(run: Run): WorkflowSteps {
     first: (...waits: unknown[]) => run.admit("first", () => run.races.first(waits.flat())) as never,
     gather: gather(false),
     gatherSettled: gather(true),
-    add: (name, child) => run.step(name, () => adding(run, prepared(child))),
+    add: (name, child) => run.step(name, () => adding(run, name, prepared(child))),
     continueAsNew: (...args) => continueAsNew(run, args),
     key: (name) => run.journal.key(r.text(name)),
   };

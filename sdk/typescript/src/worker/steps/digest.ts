@@ -1,9 +1,12 @@
 // Recognises children when a replay lists them in another order. It does no I/O.
 import { createHash } from "node:crypto";
 import type { Prepared } from "../../task.js";
+import { ValueUnavailable } from "../../values/errors.js";
+import type { ValueCodecs } from "../../values/value-codecs.js";
 
 const PARTS = 3;
 const HASH_LENGTH = 16;
+const TAG_LENGTH = 6;
 
 function withSortedKeys(_: string, value: unknown): unknown {
   if (typeof value !== "object" || !value || Array.isArray(value)) return value;
@@ -15,6 +18,22 @@ const hash = (value: unknown): string =>
 
 export const digestOf = ({ task, payload, queue, key, headers }: Prepared): string =>
   [[task.kind, JSON.parse(payload)], [queue, key], headers].map(hash).join(".");
+
+/**
+ * Replaces the hash of each payload, which would confirm a guess, with a keyed one. A step whose children are `recorded`
+ * keeps their key, so that they still match after a rotation.
+ */
+export function keyed(values: ValueCodecs | undefined, digests: string[], recorded: { digest?: string }[]): string[] {
+  const tags = values?.digests("key").map((digest) => digest.slice(0, TAG_LENGTH)) ?? [];
+  const tag = recorded.length ? recorded[0]?.digest?.match(/^([^.~]+)~/)?.[1] : tags[0];
+  if (!tag) return digests;
+  const index = tags.indexOf(tag);
+  if (!values || index < 0)
+    throw new ValueUnavailable("the children of a step were added with a key that this client lacks");
+  return digests.map((digest) =>
+    digest.replace(/^[^.]*/, (plain) => `${tag}~${values.digests(`child\n${plain}`)[index]}`),
+  );
+}
 
 /** Returns the entry of each child, and whether one of them was recorded with another kind or payload. */
 export function match<T extends { digest?: string }>(

@@ -21,7 +21,8 @@ export function verdictOf(name: unknown, error: unknown): unknown {
   const reason = error instanceof ServerError ? error.reason : undefined;
   if (reason === "INVALID_STEP") return invalid((error as ServerError).detail); // It names the step.
   if (reason !== "REQUEST_TOO_LARGE" && !(error instanceof InvalidInput)) return error;
-  return invalid(about(typeof name === "string" ? name.slice(0, MAX_NAME) : "", messageOf(error)));
+  const advice = reason ? "; to offload large values, see docs/guides/values.md" : "";
+  return invalid(about(typeof name === "string" ? name.slice(0, MAX_NAME) : "", messageOf(error) + advice));
 }
 
 /** A failure goes before a snooze, and that before a suspension. */

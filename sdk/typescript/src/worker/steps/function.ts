@@ -7,9 +7,11 @@ import * as r from "../../rules.js";
 import { checksNothing, type Schema } from "../../schema.js";
 import type { StepContext, StepOptions } from "../../steps/types.js";
 import { now } from "../../transport.js";
+import { isValueError } from "../../values/errors.js";
 import { NotRetryable, RetryAfter, Snooze, TaskAborted } from "../../verdicts.js";
 import * as wire from "../../wire.js";
 import { partsOf } from "../failure.js";
+import { redact } from "../redact.js";
 import type { Plan, Store } from "./call.js";
 import { isFinished } from "./journal.js";
 import { fieldsOf, valueOf } from "./plans.js";
@@ -97,14 +99,22 @@ export class FunctionPlan implements Plan {
 
   private storeValue(store: Store, json: string | undefined): Promise<unknown> {
     if (json === undefined) return store(this.commonFields(), {});
-    return store(`"value":{"json":${json}},${this.commonFields()}`, { value: { json: JSON.parse(json) } });
+    const { job } = this.run;
+    const { values } = job.client;
+    const common = this.commonFields();
+    const fieldsWith = (stored: string): string => `"value":{"json":${stored}},${common}`;
+    const fields = values ? job.retryEncoding(() => values.encode(json)).then(fieldsWith) : fieldsWith(json);
+    return store(fields, { value: { json: JSON.parse(json) } });
   }
 
   private async storeError(store: Store, error: unknown): Promise<void> {
     const { run } = this;
     run.job.throwIfAborted();
-    if (error instanceof Snooze || (run.ending && error === run.ending.error)) throw error;
-    const failure = fieldsOf({ error: partsOf(error), notRetryable: error instanceof NotRetryable });
+    if (error instanceof Snooze || isValueError(error) || (run.ending && error === run.ending.error)) throw error;
+    const failure = fieldsOf({
+      error: partsOf(redact(run.job.client, error)),
+      notRetryable: error instanceof NotRetryable,
+    });
     const backoff = error instanceof RetryAfter && retry({ initial: error.delay, max: error.delay, jitter: 0 });
     const step = await store(`${failure},${this.commonFields(backoff ? { retry: backoff } : {})}`);
     if (!isFinished(step) && !this.policy) run.end(error);

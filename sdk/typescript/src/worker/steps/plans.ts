@@ -10,7 +10,7 @@ import type { Prepared } from "../../task.js";
 import * as wire from "../../wire.js";
 import type { RunningJob } from "../job.js";
 import type { Plan, Store } from "./call.js";
-import { digestOf, match } from "./digest.js";
+import { digestOf, keyed, match } from "./digest.js";
 import { failureIn } from "./errors.js";
 import { hasFailed } from "./journal.js";
 import type { Run } from "./run.js";
@@ -55,7 +55,13 @@ export function receiving<T>(
   };
 }
 
-export function gathering(run: Run, children: Prepared[], options: unknown, settled: boolean): Plan<unknown[]> {
+export function gathering(
+  run: Run,
+  name: string,
+  children: Prepared[],
+  options: unknown,
+  settled: boolean,
+): Plan<unknown[]> {
   const digests = children.map(digestOf);
   const fields = { type: "STEP_TYPE_GATHER", wait: timeoutOf(options), ignoreFailures: settled };
   const outcomeOf = async (step: wire.Step, i: number): Promise<unknown> => {
@@ -67,16 +73,16 @@ export function gathering(run: Run, children: Prepared[], options: unknown, sett
   return {
     type: "GATHER",
     children: children.length,
-    begin: (store) => start(run, children, digests, fields, store),
-    read: ({ name }, steps) => Promise.all(pair(run.job, name, digests, steps).map(outcomeOf)),
+    begin: (store) => start(run, name, children, digests, fields, store),
+    read: (_, steps) => Promise.all(pair(run.job, name, digests, steps).map(outcomeOf)),
   };
 }
 
-export function adding<Result>(run: Run, child: Prepared): Plan<TaskHandle<Result>> {
+export function adding<Result>(run: Run, name: string, child: Prepared): Plan<TaskHandle<Result>> {
   const digests = [digestOf(child)];
   return {
     type: "ADD",
-    begin: (store) => start(run, [child], digests, { type: "STEP_TYPE_ADD" }, store),
+    begin: (store) => start(run, name, [child], digests, { type: "STEP_TYPE_ADD" }, store),
     read(step) {
       pair(run.job, step.name, digests, [step]);
       return new TaskHandle(run.job.client, step.task as TaskRef, child.task.output);
@@ -90,30 +96,45 @@ export async function recordContinuation(run: Run, next: Prepared | undefined): 
   if (!next) return run.record({ fields: type });
   const { client, kind } = run.job;
   await next.check(client.strict);
-  await client.around([next], () => {
-    const spec = `{${fieldsOf({ kind, headers: headers(next.headers) })},"json":${next.payload}}`;
+  await client.around([next], async () => {
+    const { values } = client;
+    const payload = values ? await run.job.retryEncoding(() => values.encode(next.payload)) : next.payload;
+    const spec = `{${fieldsOf({ kind, headers: headers(next.headers) })},"json":${payload}}`;
     return run.record({ fields: `${type},"children":[{"task":${spec}}]` });
   });
 }
 
 function pair(job: RunningJob, name: string, digests: string[], entries: wire.Step[]): wire.Step[] {
-  const { paired, changed } = match(digests, entries);
+  const { paired, changed } = match(keyed(job.client.values, digests, entries), entries);
   if (changed)
     job.warn(about(name, "a child has another kind or input than when it was added, so its position decides"));
   return paired;
 }
 
 /** Children pass the same checks and middleware as other adds. */
-async function start(run: Run, children: Prepared[], digests: string[], fields: r.Fields, store: Store): Promise<void> {
+async function start(
+  run: Run,
+  name: string,
+  children: Prepared[],
+  plainDigests: string[],
+  fields: r.Fields,
+  store: Store,
+): Promise<void> {
   const { client } = run.job;
   if (children.some((child) => child.ownId || child.stickyWorker || child.transaction)) {
     throw new InvalidInput("a child can have no id or stickyWorker, and no transaction");
   }
-  const encode = (child: Prepared, i: number): string => {
-    const head = fieldsOf({ queue: child.queue, digest: run.recorder.parallel ? digests[i] : undefined });
-    return `{${head},"task":${child.encode({ id: undefined })}}`;
+  const { values } = client;
+  const entry = run.journal.entries.get(name);
+  const digests = keyed(values, plainDigests, entry?.step.digest ? [entry.step] : (entry?.children ?? []));
+  const fieldsWith = (payloads?: Map<Prepared, string>): string => {
+    const specs = children.map((child, i) => {
+      const head = fieldsOf({ queue: child.queue, digest: run.recorder.parallel ? digests[i] : undefined });
+      return `{${head},"task":${child.encode(payloads, { id: undefined })}}`;
+    });
+    return `${fieldsOf(fields)},"children":[${specs.join()}]`;
   };
   await client.around(await checked(children, client.strict), () =>
-    store(`${fieldsOf(fields)},"children":[${children.map(encode).join()}]`),
+    store(values ? run.job.retryEncoding(() => values.encodeInputs(children)).then(fieldsWith) : fieldsWith()),
   );
 }

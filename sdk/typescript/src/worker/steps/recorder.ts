@@ -6,6 +6,7 @@ import { LEASE_OVER, MENDABLE } from "../../reasons.js";
 import { seconds } from "../../rules.js";
 import { STEPS } from "../../steps/call.js";
 import { type Answer, backoff, fitting, own, retryable, type Transport } from "../../transport.js";
+import { forEachLimited } from "../../values/concurrency.js";
 import type * as wire from "../../wire.js";
 import { diskFull } from "../disk-full.js";
 import type { RunningJob } from "../job.js";
@@ -21,8 +22,8 @@ let recorders = 0;
 
 export interface StepRecord {
   name?: string;
-  /** JSON without its braces. */
-  fields?: string;
+  /** JSON without its braces. While codecs are at work it is a promise, and the record keeps its place in the order. */
+  fields?: string | Promise<string>;
   afterFailure?: boolean;
   /** The answer will not have the step. */
   short?: boolean;
@@ -32,6 +33,9 @@ export interface StepRecord {
 
 interface Waiter {
   record: StepRecord;
+  fields?: string;
+  /** It is set until `fields` is, and never rejects. */
+  encoding?: Promise<void>;
   resolve: (answer: wire.Item) => void;
   reject: (error: unknown) => void;
 }
@@ -92,7 +96,10 @@ export class Recorder {
 
   record(record: StepRecord): Promise<wire.Item> {
     return new Promise((resolve, reject) => {
-      this.waiting.push({ record, resolve, reject });
+      const waiter: Waiter = { record, resolve, reject };
+      if (typeof record.fields === "object") waiter.encoding = this.awaitFields(waiter, record.fields);
+      else waiter.fields = record.fields;
+      this.waiting.push(waiter);
       this.schedule();
     });
   }
@@ -100,6 +107,30 @@ export class Recorder {
   /** Takes back a suspension. */
   async resume(linger: number): Promise<void> {
     await this.post("resume", { linger: seconds(linger) });
+  }
+
+  private async awaitFields(waiter: Waiter, fields: Promise<string>): Promise<void> {
+    try {
+      waiter.fields = await fields;
+      waiter.encoding = undefined;
+    } catch (error) {
+      this.waiting.splice(this.waiting.indexOf(waiter), 1);
+      waiter.reject(error);
+    }
+  }
+
+  /** Values are decoded before the journal gets them, so the speed of a store cannot change the order of outcomes. */
+  private decode(steps: wire.Step[]): Promise<void> {
+    return forEachLimited(steps, async (step) => {
+      step.value = await this.job.client.values?.decode(step.value);
+    });
+  }
+
+  /** Takes the first records that are encoded and fit into a request. */
+  private take(): Waiter[] {
+    const count = fitting(this.waiting, ({ fields }) => fields?.length ?? 0);
+    const unready = this.waiting.findIndex(({ encoding }) => !!encoding);
+    return this.waiting.splice(0, unready < 0 ? count : Math.min(count, unready));
   }
 
   private schedule(): void {
@@ -110,12 +141,13 @@ export class Recorder {
 
   private async serve(): Promise<void> {
     for (const read of this.reads.splice(0)) await read();
-    const count = fitting(this.waiting, ({ record }) => record.fields?.length ?? 0);
-    let left = this.waiting.splice(0, count);
+    if (this.waiting[0]?.encoding) await this.waiting[0].encoding;
+    let left = this.take();
     for (let failures = 0; left.length; failures++) {
       try {
         const token = this.transport.token ? await this.transport.credential() : "";
         const answers = await this.send(left, token, failures);
+        if (this.job.client.values) await this.decode(answers.flatMap((answer) => (answer as wire.Item).step ?? []));
         left = this.settle(left, answers);
         if (left.length) throw own(answers.find(isUnanswered) as ServerError);
       } catch (error) {
@@ -132,7 +164,7 @@ export class Recorder {
     const last = waiters.length - 1;
     const idle = this.parallel && waiters.every(({ record }) => record.waits);
     this.sentSuspendAfter = idle ? this.idleAfter(waiters.length) : undefined;
-    const records = waiters.map(({ record }, i) => this.encode(record, i === last ? this.sentSuspendAfter : undefined));
+    const records = waiters.map((waiter, i) => this.encode(waiter, i === last ? this.sentSuspendAfter : undefined));
     // The answer to a repetition has the whole value.
     const spec = !failures && waiters.every(({ record }) => record.short) ? this.spec : undefined;
     const item = { records, spec, partition: partitionOf(this.task.leaseToken) };
@@ -156,7 +188,7 @@ export class Recorder {
     resolve(answer);
   }
 
-  private encode({ name, fields, afterFailure }: StepRecord, suspendAfter: number | undefined): string {
+  private encode({ record: { name, afterFailure }, fields }: Waiter, suspendAfter: number | undefined): string {
     let json = `{"leaseToken":"${this.task.leaseToken}"`;
     if (name) json += `,"name":${JSON.stringify(name)}`;
     if (fields) json += `,${fields}`;
@@ -172,6 +204,7 @@ export class Recorder {
       page = await this.page(page.nextPageToken, after);
       steps = steps.concat(page.steps ?? []);
     }
+    if (this.job.client.values) await this.decode(steps);
     return { ...first, steps };
   }
 

@@ -7,9 +7,11 @@
 import { InvalidInput, messageOf } from "../../errors.js";
 import * as r from "../../rules.js";
 import { about, Suspended } from "../../steps/errors.js";
+import { isValueError } from "../../values/errors.js";
 import { Snooze } from "../../verdicts.js";
 import * as wire from "../../wire.js";
 import type { RunningJob, JobRuntime } from "../job.js";
+import { redact } from "../redact.js";
 import { Call, type Plan } from "./call.js";
 import { failureIn, MAX_NAME, misfit, rank, verdictOf } from "./errors.js";
 import { HiddenLosers } from "./hidden-losers.js";
@@ -95,7 +97,9 @@ export class Run {
       const outer = currentStep(this)?.name;
       if (outer) throw new InvalidInput(`it is inside step ${JSON.stringify(outer)}, and steps cannot nest`);
       if (this.closed) return rejected(new InvalidInput(about(name, "its handler has ended; await every step")));
-      if (this.runtime.handlers.get(this.job.kind)?.atMostOnce) {
+      const handler = this.runtime.handlers.get(this.job.kind);
+      if (handler?.batch) throw new InvalidInput("a batch handler cannot have steps");
+      if (handler?.atMostOnce) {
         throw new InvalidInput("a handler with steps starts again, which atMostOnce forbids");
       }
       return call();
@@ -155,7 +159,7 @@ export class Run {
 
   /** Like `end`, for an error that a step has met. */
   fail(name: string, error: unknown): unknown {
-    return this.end(verdictOf(name, error));
+    return this.end(verdictOf(name, redact(this.job.client, error)));
   }
 
   /** Like `close`, for a handler that has returned. */
@@ -238,7 +242,7 @@ export class Run {
       throw failureIn(step);
     }
     const refuse = (error: unknown): never => {
-      throw this.end(misfit(name, messageOf(error)));
+      throw this.end(isValueError(error) ? error : misfit(name, messageOf(redact(this.job.client, error))));
     };
     try {
       const value = plan.read(step, children);

@@ -130,7 +130,7 @@ export class Starter {
   private async store(
     call: Call,
     afterFailure: boolean,
-    fields: string,
+    fields: Parameters<Store>[0],
     returned: Parameters<Store>[1],
   ): Promise<wire.Step> {
     const { journal, recorder } = this.run;

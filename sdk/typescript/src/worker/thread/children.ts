@@ -208,7 +208,9 @@ class Child extends Host {
     if (!this.pool.proven && !this.dismissed) {
       const entry = this.pool.isolation.args.join(" ");
       const advice = `a child runs \`${entry}\` again; name another file as entry, or skip the rest with isWorkerChild`;
-      return this.events.fail(`${message} before it ran a worker with the same kinds, queues and server; ${advice}`);
+      return this.events.fail(
+        `${message} before it ran a worker with the same kinds, queues and server, and the same codecs and batch handlers; ${advice}`,
+      );
     }
     if (!this.killOutcome && !this.dismissed) log("error", `${message}; replacing it`);
     this.retire();

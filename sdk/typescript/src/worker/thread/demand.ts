@@ -1,6 +1,5 @@
 // Decides which queues a worker polls, and for how many tasks. It does no I/O and reads no clock.
-import { kindGroups } from "../requests.js";
-import type { Lease } from "./leases.js";
+import type { Subscription } from "./subscription.js";
 
 /** A worker fetches ahead what it finishes in half of this time, so fast handlers never wait and slow ones hoard nothing. */
 const RATE_WINDOW = 100;
@@ -9,34 +8,13 @@ const PREFETCH_PAUSE = 60_000;
 const QUICK_POLLS = 2;
 const OVERDUE = 500;
 
-/** Some kinds of one queue, which one poll can ask for. */
-export class Subscription {
-  backlog = false;
-  served = 0;
-  pausedUntil = 0;
-  failures = 0;
-  polled = false;
-  /** Tasks that no executor has yet. */
-  waiting: Lease[] = [];
-
-  constructor(
-    readonly queue: string,
-    readonly kinds: string[],
-    readonly weight: number,
-  ) {}
-}
-
 export interface Poll {
   subscription: Subscription;
   count: number;
+  /** How many slots so many tasks take. */
+  slots: number;
   long: boolean;
   sent: number;
-}
-
-/** Every queue is polled for every kind, since a producer can send a task to any queue. */
-export function subscriptionsOf(kinds: string[], queues: [string, number][]): Subscription[] {
-  const groups = kindGroups(kinds);
-  return queues.flatMap(([queue, weight]) => groups.map((group) => new Subscription(queue, group, weight)));
 }
 
 /**
@@ -71,26 +49,27 @@ export class Demand {
     return now < this.noPrefetchUntil ? 0 : Math.floor(this.decayed(now) / 2);
   }
 
-  /** Returns the polls to send, if there is room for so many tasks. */
+  /** Returns the polls to send, if there is room in so many slots. */
   plan(room: number, now: number): Poll[] {
-    for (const subscription of this.subscriptions) room -= subscription.waiting.length;
+    for (const subscription of this.subscriptions) room -= subscription.ready(now);
     if (room <= 0) return [];
     const quick = [...this.polls].filter((poll) => !poll.long && now - poll.sent < OVERDUE);
     const occupied = new Set([...this.polls].filter((poll) => !quick.includes(poll)).map((poll) => poll.subscription));
     const free = this.subscriptions.filter(
-      (subscription) => !occupied.has(subscription) && subscription.pausedUntil <= now,
+      (subscription) => !occupied.has(subscription) && subscription.pausedUntil <= now && subscription.wanted(room) > 0,
     );
     const planned = free
       .filter((subscription) => !subscription.backlog)
       .map((subscription) => this.poll(subscription, room, true, now));
 
-    for (const poll of quick) room -= poll.count;
-    const busy = free.filter((subscription) => subscription.backlog);
+    for (const poll of quick) room -= poll.slots;
+    let busy = free.filter((subscription) => subscription.backlog);
     for (let n = quick.length; n < QUICK_POLLS && room > 0 && busy.length; n++) {
       const poll = this.poll(this.first(busy), room, false, now);
-      poll.subscription.served += poll.count / poll.subscription.weight;
-      room -= poll.count;
+      poll.subscription.served += poll.slots / poll.subscription.weight;
+      room -= poll.slots;
       planned.push(poll);
+      busy = busy.filter((subscription) => subscription.wanted(room) > 0);
     }
     return planned;
   }
@@ -98,31 +77,37 @@ export class Demand {
   answered(poll: Poll, got: number): void {
     this.polls.delete(poll);
     const { subscription } = poll;
+    const used = subscription.slotsFor(got);
+    subscription.outstanding -= poll.count - got;
     if (poll.long) {
       // A subscription earns no credit while it is idle.
       const others = this.subscriptions.filter((other) => other.backlog).map((other) => other.served);
       subscription.served =
-        Math.max(subscription.served, others.length ? Math.min(...others) : 0) + got / subscription.weight;
+        Math.max(subscription.served, others.length ? Math.min(...others) : 0) + used / subscription.weight;
     } else {
-      subscription.served -= (poll.count - got) / subscription.weight;
+      subscription.served -= (poll.slots - used) / subscription.weight;
     }
     subscription.backlog = got > poll.count >> 1;
   }
 
   /** Returns the subscription whose tasks go to an executor first. */
-  nextWaiting(): Subscription | undefined {
-    const subscriptions = this.subscriptions.filter((subscription) => subscription.waiting.length);
+  nextWaiting(now: number): Subscription | undefined {
+    const subscriptions = this.subscriptions.filter((subscription) => subscription.ready(now));
     return subscriptions.length ? this.first(subscriptions) : undefined;
   }
 
   private first(subscriptions: Subscription[]): Subscription {
     return subscriptions.reduce((best, subscription) =>
-      !this.strictOrder && subscription.served < best.served ? subscription : best,
+      (!this.strictOrder || subscription.queue === best.queue) && subscription.served < best.served
+        ? subscription
+        : best,
     );
   }
 
   private poll(subscription: Subscription, room: number, long: boolean, now: number): Poll {
-    const poll = { subscription, count: Math.min(room, this.maxPoll), long, sent: now };
+    const count = Math.min(subscription.wanted(room), this.maxPoll);
+    subscription.outstanding += count;
+    const poll = { subscription, count, slots: subscription.slotsFor(count), long, sent: now };
     this.polls.add(poll);
     return poll;
   }

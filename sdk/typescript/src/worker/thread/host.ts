@@ -2,11 +2,12 @@
 import type { MessagePort } from "node:worker_threads";
 import { now } from "../../transport.js";
 import type * as wire from "../../wire.js";
-import type { SlotTable } from "../slot-table.js";
+import { MAX_BATCHED, type SlotTable } from "../slot-table.js";
 import { timeoutRestart } from "../disk-full.js";
 import type { Order, Outcome, Report } from "../messages.js";
-import type { Lease } from "./leases.js";
+import { Batch, type Lease } from "./leases.js";
 import { log } from "./log.js";
+import type { Subscription } from "./subscription.js";
 
 const COMPLETED: Outcome = { verdict: "completed" };
 
@@ -36,12 +37,17 @@ export abstract class Host {
   /** By slot. A lease stays here until the executor has reported on it, even if the server was told earlier. */
   readonly leases = new Map<number, Lease>();
   /** Those whose handlers hang or wait for subtasks. Without a hard limit, they leave their room to others. */
-  readonly parked = new Set<Lease>();
+  readonly parked = new Set<Lease | Batch>();
   /** The number of suspects that are about to come. */
   reserved = 0;
   /** It will run no more tasks. */
   retired = false;
   private readonly free: number[] = [];
+  /** By their slots, which are negative and never used again. Each has at least one lease. */
+  private readonly batches = new Map<number, Batch>();
+  private lastBatchSlot = 0;
+  /** The number of leases in `batches`. */
+  private batched = 0;
 
   constructor(protected readonly events: Events) {}
 
@@ -51,7 +57,7 @@ export abstract class Host {
 
   /** The load under a hard limit, where parked handlers count. */
   get occupied(): number {
-    return this.leases.size + this.reserved;
+    return this.leases.size - this.batched + this.batches.size + this.reserved;
   }
 
   abstract send(order: Order): void;
@@ -64,7 +70,21 @@ export abstract class Host {
   /** Deals with a timeout that the event loop has not even noticed. */
   blocked?(lease: Lease): void;
 
-  give(leases: Lease[], resultBytes: number): void {
+  /** Takes waiting tasks for at most so many slots, and reports whether it had room for any. */
+  takeFrom({ waiting, batchSize }: Subscription, slots: number, resultBytes: number): boolean {
+    if (slots <= 0) return false;
+    if (batchSize === 1) {
+      this.give(waiting.splice(0, slots), resultBytes);
+      return true;
+    }
+    if (this.batched + batchSize > MAX_BATCHED) return false;
+    const leases = waiting.splice(0, batchSize);
+    this.lastBatchSlot--;
+    this.give(leases, resultBytes, new Batch(this.lastBatchSlot, leases.length));
+    return true;
+  }
+
+  give(leases: Lease[], resultBytes: number, batch?: Batch): void {
     const slots: number[] = [];
     const tasks: string[] = [];
     for (const lease of leases) {
@@ -81,8 +101,14 @@ export abstract class Host {
       lease.slot = this.free.pop() ?? this.leases.size;
       slots.push(lease.slot);
       this.leases.set(lease.slot, lease);
+      lease.batch = batch;
+      batch?.leases.add(lease);
     }
-    this.send({ type: "tasks", slots, tasks: `[${tasks.join()}]`, resultBytes });
+    if (batch?.leases.size) {
+      this.batches.set(batch.slot, batch);
+      this.batched += batch.leases.size;
+    }
+    this.send({ type: "tasks", slots, tasks: `[${tasks.join()}]`, resultBytes, batch: batch?.slot });
   }
 
   protected receive(report: Report): void {
@@ -96,7 +122,7 @@ export abstract class Host {
       else if ("diskFull" in report) lease.began = timeoutRestart(now());
       else if ("aborted" in report) lease.aborted = true;
       else {
-        this.parked[report.parked ? "add" : "delete"](lease);
+        this.parked[report.parked ? "add" : "delete"](this.batches.get(slot) ?? lease);
         this.events.changed();
       }
       return;
@@ -104,7 +130,16 @@ export abstract class Host {
     this.parked.delete(lease);
     this.leases.delete(slot);
     this.free.push(slot);
+    if (lease.batch) this.leaveBatch(lease, lease.batch);
     this.events.ended(lease, typeof report === "number" ? COMPLETED : report.outcome);
+  }
+
+  private leaveBatch(lease: Lease, batch: Batch): void {
+    this.batched--;
+    batch.leases.delete(lease);
+    if (batch.leases.size) return;
+    this.batches.delete(batch.slot);
+    this.parked.delete(batch);
   }
 }
 

@@ -7,7 +7,7 @@ import type { AbortCode } from "../../verdicts.js";
 import type * as wire from "../../wire.js";
 import type { Outcome } from "../messages.js";
 import { partitionOf } from "../requests.js";
-import { isBlocked, type Lease, nextStep, settled, type Timing, timingOf } from "./leases.js";
+import { isBlocked, isDispensable, type Lease, nextStep, settled, type Timing, timingOf } from "./leases.js";
 import { log, logFailure } from "./log.js";
 import type { LostAttempts } from "./lost-attempts.js";
 import type { Reports } from "./reports.js";
@@ -38,6 +38,7 @@ export class LeaseManager {
   settle(lease: Lease, outcome: Outcome): void {
     if (lease.reported) return;
     lease.reported = true;
+    lease.subscription.outstanding--;
     this.leased.delete(lease);
     const final = settled(lease, outcome);
     if (lease.stop !== "cancelled" && lease.stop !== "lease_lost") {
@@ -118,7 +119,9 @@ export class LeaseManager {
     if (isBlocked(lease, time)) lease.host?.blocked?.(lease);
     const step = nextStep(lease, t, lease.host?.started(lease) ?? false, time, this.killAfter);
     if (step === "recall") this.recall(lease);
-    else if (step === "kill") {
+    else if (step === "kill" && isDispensable(lease) && lease.batch?.wanted) {
+      lease.stoppedAt = time; // A cancelled task must not end the call that others share.
+    } else if (step === "kill") {
       lease.killed = true;
       lease.host?.kill(lease);
     } else if (step) this.stop(lease, step);

@@ -4,7 +4,7 @@ import * as wire from "../../wire.js";
 import type { LogSender } from "../log-sender.js";
 import type { Kind, Outcome } from "../messages.js";
 import { timedOut } from "../requests.js";
-import type { Subscription } from "./demand.js";
+import type { Subscription } from "./subscription.js";
 import type { Host } from "./host.js";
 
 export const HEARTBEAT = 15_000;
@@ -28,7 +28,33 @@ export interface Timing {
   progressSending?: boolean;
 }
 
+/** Tasks that share one call of a batch handler, and count as one towards the concurrency. */
+export class Batch {
+  /** Those on which the executor has yet to report. */
+  readonly leases = new Set<Lease>();
+
+  constructor(
+    readonly slot: number,
+    readonly size: number,
+  ) {}
+
+  get killed(): boolean {
+    return [...this.leases].every(({ killed }) => killed);
+  }
+
+  /** Some task still needs the call. */
+  get wanted(): boolean {
+    for (const lease of this.leases) if (!lease.reported && !isDispensable(lease)) return true;
+    return false;
+  }
+}
+
+/** Its outcome no longer matters, and it does no harm if the call goes on. */
+export const isDispensable = ({ stop, task }: Lease): boolean =>
+  stop === "cancelled" || (stop === "lease_lost" && !task.key);
+
 export class Lease {
+  batch: Batch | undefined;
   host: Host | undefined;
   slot = 0;
   timing: Timing | undefined;
@@ -57,14 +83,22 @@ export class Lease {
     this.began = task.suspect ? Infinity : received;
   }
 
+  get timeout(): number {
+    return wire.ms(this.task.timeout) || this.kind.timeout || Infinity;
+  }
+
+  /** Until when it waits for its batch to fill. That is well before `nextStep` recalls it. */
+  get fillBy(): number {
+    return this.received + Math.min(this.kind.batch?.wait ?? 0, this.timeout / 20);
+  }
+
   toString(): string {
     return `${this.task.kind} ${this.task.id}`;
   }
 }
 
-export function timingOf({ task, kind, received, serverTime }: Lease): Timing {
+export function timingOf({ task, timeout, received, serverTime }: Lease): Timing {
   const leaseTime = Date.parse(task.leaseDeadline) - Date.parse(serverTime);
-  const timeout = wire.ms(task.timeout) || kind.timeout || Infinity;
   const interval = Math.min(leaseTime / 3, HEARTBEAT);
   return { leaseTime, expires: received + leaseTime, interval, renewAt: received + interval, timeout };
 }
@@ -74,7 +108,8 @@ export type Step = "recall" | "timeout" | "lease_lost" | "kill";
 export function nextStep(lease: Lease, t: Timing, started: boolean, now: number, killAfter: number): Step | undefined {
   if (!started) {
     // The timeout is running already, so little of it may be spent waiting.
-    const startBy = lease.began + Math.min(lease.isolated ? Infinity : MAX_WAIT, t.timeout / 10);
+    const maxWait = lease.isolated ? Infinity : MAX_WAIT + (lease.kind.batch?.wait ?? 0);
+    const startBy = lease.began + Math.min(maxWait, t.timeout / 10);
     return lease.stop || now >= startBy ? "recall" : undefined;
   }
   if (lease.stop) {

@@ -12,7 +12,7 @@ import { backoff, now, retryable, sleep, type Transport } from "../../transport.
 import type * as wire from "../../wire.js";
 import { LogSender } from "../log-sender.js";
 import type { Kind, Outcome, Plan, Problem } from "../messages.js";
-import { Demand, type Subscription, subscriptionsOf, type Poll } from "./demand.js";
+import { Demand, type Poll } from "./demand.js";
 import { Health } from "./health.js";
 import { Holds } from "./holds.js";
 import type { Events, Host, Hosts } from "./host.js";
@@ -23,6 +23,7 @@ import { log } from "./log.js";
 import { LostAttempts } from "./lost-attempts.js";
 import { PollSender } from "./poll-sender.js";
 import { Reports } from "./reports.js";
+import { type Subscription, subscriptionsOf } from "./subscription.js";
 import { Suspects } from "./suspects.js";
 
 const POLL_WAIT = 20_000;
@@ -69,6 +70,7 @@ export class Supervisor implements Events {
   private problem: Problem | undefined;
   private finished = 0;
   private pumping = false;
+  private fillTimer: NodeJS.Timeout | undefined;
   /** From when on polls take completions along. */
   private piggybackFrom: number;
 
@@ -82,7 +84,7 @@ export class Supervisor implements Events {
     const { limits, features } = server;
     this.piggybackFrom = features.includes("complete_and_poll") ? 0 : Infinity;
     this.kinds = new Map(plan.kinds.map((kind) => [kind.name, kind]));
-    this.demand = new Demand(subscriptionsOf([...this.kinds.keys()], plan.queues), plan.strictOrder, limits.pollTasks);
+    this.demand = new Demand(subscriptionsOf(plan.kinds, plan.queues), plan.strictOrder, limits.pollTasks);
     this.polls = new PollSender(transport, features, plan.stickyWorker);
     this.reports = new Reports(transport, limits.batchItems, plan.notify, () => this.changed());
     const lost = new LostAttempts(transport, plan.notify.fail);
@@ -124,7 +126,7 @@ export class Supervisor implements Events {
 
   ended(lease: Lease, outcome: Outcome): void {
     if (outcome.fatal) this.fail(`${String(lease)} has crashed the worker`);
-    if (outcome.verdict !== "released" || outcome.suspendedAt) this.finished++;
+    if (outcome.verdict !== "released" || outcome.suspendedAt) this.finished += 1 / (lease.batch?.size ?? 1);
     this.changed(); // First, so that the next poll is planned before the report leaves, and can take it along.
     if (outcome.hold) void this.holds.place(lease, outcome.hold, outcome);
     else this.leaseManager.settle(lease, outcome);
@@ -197,6 +199,7 @@ export class Supervisor implements Events {
     this.suspects.admit(time);
     if (this.suspects.halted || !taking.length) return;
     let room = this.limit ? this.fillSlots(this.limit, taking, time) : this.distribute(taking, time);
+    this.wakeForBatches(time);
     if (this.holds.pending.size) return;
     // The tasks of a process that runs a suspect, or is being replaced, still count.
     const others = this.hosts.all.filter((host) => !host.taking);
@@ -206,18 +209,25 @@ export class Supervisor implements Events {
     if (this.reports.unsent < MAX_UNSENT) for (const poll of this.demand.plan(room, time)) void this.poll(poll);
   }
 
-  /** Returns how many more tasks the hosts have room for. */
+  /** Pumps again when the wait of a batch ends, if that is before the next tick. */
+  private wakeForBatches(time: number): void {
+    let next = Infinity;
+    for (const { fillBy } of this.demand.subscriptions) if (fillBy > time) next = Math.min(next, fillBy);
+    clearTimeout(this.fillTimer);
+    if (next <= time + TICK) this.fillTimer = setTimeout(() => this.pump(), Math.ceil(next - time));
+  }
+
+  /** Returns how many more tasks or batches the hosts have room for. */
   private distribute(hosts: Host[], time: number): number {
     const { concurrency } = this.plan;
     const prefetch = this.suspects.waiting.size ? 0 : this.plan.prefetch; // A suspect needs a free slot.
     const limit = concurrency + Math.min(Math.floor(this.demand.prefetch(time) / hosts.length), prefetch);
     for (;;) {
-      const subscription = this.demand.nextWaiting();
+      const subscription = this.demand.nextWaiting(time);
       if (!subscription) break;
       const host = hosts.reduce((best, other) => (other.load < best.load ? other : best));
       const count = Math.min(limit - host.load, Math.ceil(subscription.waiting.length / hosts.length));
-      if (count <= 0) break;
-      host.give(subscription.waiting.splice(0, count), this.server.limits.resultBytes);
+      if (!host.takeFrom(subscription, count, this.server.limits.resultBytes)) break;
     }
     return hosts.reduce((room, host) => room + Math.max(limit - host.load, 0), 0);
   }
@@ -226,7 +236,7 @@ export class Supervisor implements Events {
   private fillSlots(limit: HardLimit, hosts: Host[], time: number): number {
     const { concurrency, prefetch } = this.plan;
     for (;;) {
-      const subscription = this.demand.nextWaiting();
+      const subscription = this.demand.nextWaiting(time);
       if (!subscription) break;
       const host = hosts.reduce((best, other) => (other.occupied < best.occupied ? other : best));
       const count = Math.min(
@@ -234,8 +244,7 @@ export class Supervisor implements Events {
         concurrency - host.occupied,
         Math.ceil(subscription.waiting.length / hosts.length),
       );
-      if (count <= 0) break;
-      host.give(subscription.waiting.splice(0, count), this.server.limits.resultBytes);
+      if (!host.takeFrom(subscription, count, this.server.limits.resultBytes)) break;
     }
     const room = hosts.reduce((sum, host) => sum + concurrency - host.occupied, 0);
     const ahead = this.suspects.waiting.size ? 0 : Math.min(this.demand.prefetch(time), prefetch * hosts.length);

@@ -1,0 +1,35 @@
+// The types of `task.handleBatch`.
+import type { Job, TaskLog } from "./job.js";
+import type { Duration } from "./rules.js";
+
+export interface BatchOptions {
+  /** The most tasks in one call, from 1 to 1,000; 100 by default. */
+  size?: number;
+  /** How long the first task waits for others; 100 ms by default, and at most a twentieth of its timeout. */
+  wait?: Duration;
+}
+
+/** One task in the call of a batch handler. */
+export interface BatchItem<Input = unknown> {
+  readonly input: Input;
+  readonly job: Job & { readonly log: TaskLog };
+}
+
+export interface BatchContext {
+  /** It aborts once the signals of all items have. */
+  readonly signal: AbortSignal;
+}
+
+/** What a single handler would return or throw, a promise of that, or an entry of Promise.allSettled. */
+export type ItemOutcome<Result = unknown> =
+  Result | Error | PromiseLike<Result | Error> | PromiseSettledResult<Result | Error>;
+
+/** Nothing completes all tasks. An array has an outcome for each item. Items that a Map leaves out are completed. */
+export type BatchOutcomes<Result = unknown> =
+  void | readonly ItemOutcome<Result>[] | ReadonlyMap<BatchItem, ItemOutcome<Result>>;
+
+/** What it throws is the outcome of all items. */
+export type BatchFunction<Input = unknown, Result = unknown> = (
+  items: readonly BatchItem<Input>[],
+  batch: BatchContext,
+) => BatchOutcomes<Result> | PromiseLike<BatchOutcomes<Result>>;

@@ -1,0 +1,33 @@
+// Limits and orders the work of codecs.
+const MAX_AT_ONCE = 16;
+
+/** Spares a store a thousand requests at once. After an error, no further action begins. */
+export async function forEachLimited<T>(items: readonly T[], action: (item: T) => Promise<void>): Promise<void> {
+  if (items.length === 1) return action(items[0] as T);
+  const left = items.toReversed();
+  const work = async (): Promise<void> => {
+    try {
+      while (left.length) await action(left.pop() as T);
+    } finally {
+      left.length = 0;
+    }
+  };
+  await Promise.all(Array.from({ length: Math.min(items.length, MAX_AT_ONCE) }, work));
+}
+
+/** Keeps a small value from overtaking a large one that is still on its way to a store. */
+export class Sequencer {
+  readonly #last = new Map<string, Promise<unknown>>();
+
+  /** Settles like `work`, but after all earlier work with one of these keys. */
+  inOrder<T>(keys: string[], work: Promise<T>): Promise<T> {
+    if (!keys.length) return work;
+    const earlier = keys.flatMap((key) => this.#last.get(key) ?? []);
+    const result: Promise<T> = Promise.allSettled([work, ...earlier]).then(() => {
+      for (const key of keys) if (this.#last.get(key) === result) this.#last.delete(key);
+      return work;
+    });
+    for (const key of keys) this.#last.set(key, result);
+    return result;
+  }
+}

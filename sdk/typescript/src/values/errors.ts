@@ -1,0 +1,22 @@
+import { brand, SwitchyardError } from "../errors.js";
+
+/** A key or a codec is missing, or a store has failed. A worker retries the task. */
+export class ValueUnavailable extends SwitchyardError {
+  static {
+    brand(this, "ValueUnavailable");
+  }
+
+  /** @internal The value was being stored, not read. */
+  declare writing?: true;
+}
+
+/** A stored value is damaged, forged, or plain where that is refused. A worker makes the task dead. */
+export class InvalidEnvelope extends SwitchyardError {
+  static {
+    brand(this, "InvalidEnvelope");
+  }
+}
+
+/** @internal */
+export const isValueError = (error: unknown): boolean =>
+  error instanceof ValueUnavailable || error instanceof InvalidEnvelope;

@@ -1,0 +1,165 @@
+// Passes values through a client's codecs. The producer imports only the type, which keeps this out of its bundle.
+import { InvalidInput } from "../errors.js";
+import { infoOf, type TaskInfo } from "../info.js";
+import type { Unique } from "../options.js";
+import type { Prepared } from "../task.js";
+import * as wire from "../wire.js";
+import { bytesFrom, type Codec, codecError, isCodec } from "./codec.js";
+import { forEachLimited, Sequencer } from "./concurrency.js";
+import {
+  envelopeIn,
+  envelopeJson,
+  frameOf,
+  fromBase64,
+  isAbsent,
+  MAX_CODECS,
+  startsWithMarker,
+  valueInFrame,
+} from "./envelope.js";
+import { InvalidEnvelope, ValueUnavailable } from "./errors.js";
+
+/** Returns the option `values` of a client. A value passes through the codecs in this order, so encryption goes first. */
+export function valueCodecs(...codecs: Codec[]): ValueCodecs {
+  if (!codecs.length || codecs.length > MAX_CODECS || !codecs.every(isCodec)) {
+    throw new InvalidInput(
+      `valueCodecs takes 1 to ${MAX_CODECS} codecs, as in valueCodecs(encryption(keys), offload(store))`,
+    );
+  }
+  const byName = new Map<string, Codec>();
+  for (const codec of codecs) {
+    if (byName.has(codec.name)) throw new InvalidInput(`two codecs have the name ${codec.name}`);
+    if (codec.name === "aes-gcm" && byName.has("offload")) {
+      throw new InvalidInput("put encryption before offload, or the store would get plain values");
+    }
+    byName.set(codec.name, codec);
+  }
+  return new ValueCodecs(byName);
+}
+
+/** What `valueCodecs` returns. */
+export class ValueCodecs {
+  /** The names of the codecs, in their order. */
+  readonly names: readonly string[];
+  readonly #codecs: Map<string, Codec>;
+  readonly #sequencer = new Sequencer();
+
+  /** @internal */
+  constructor(codecs: Map<string, Codec>) {
+    this.names = [...codecs.keys()];
+    this.#codecs = codecs;
+  }
+
+  /** @internal Returns the JSON to store. */
+  async encode(json: string, digests: readonly string[] = []): Promise<string> {
+    const applied: string[] = [];
+    let data = frameOf(json);
+    for (const codec of this.#codecs.values()) {
+      try {
+        const output = await codec.encode(data);
+        if (output == null && codec.required)
+          throw new InvalidInput(`the required codec ${codec.name} has declined a value`);
+        if (output == null) continue;
+        data = bytesFrom("encode", output);
+        applied.push(codec.name);
+      } catch (error) {
+        throw codecError(codec, "encode", error);
+      }
+    }
+    return applied.length || startsWithMarker(json) ? envelopeJson(applied, data, digests) : json;
+  }
+
+  /** @internal Returns the payloads to store. The tasks stay plain, since another client may add them too. */
+  encodeInputs(tasks: readonly Prepared[]): Promise<Map<Prepared, string>> {
+    const payloads = new Map<Prepared, string>();
+    const encoded = forEachLimited(tasks, async (task) => {
+      payloads.set(task, await this.encode(task.payload));
+    });
+    return this.#sequencer.inOrder(
+      orderKeys(tasks),
+      encoded.then(() => payloads),
+    );
+  }
+
+  /** @internal */
+  encodeSent(what: "signal" | "message", taskId: string, name: string, json: string): Promise<string> {
+    const digests = what === "signal" ? this.digests(`signal\n${taskId.toLowerCase()}\n${name}\nj${json}`) : [];
+    return this.#sequencer.inOrder([taskId], this.encode(json, digests));
+  }
+
+  /** @internal */
+  digests(text: string): readonly string[] {
+    for (const codec of this.#codecs.values()) {
+      try {
+        const digests = codec.digests?.(Buffer.from(text));
+        if (digests?.length) return digests;
+      } catch (error) {
+        throw codecError(codec, "digest", error);
+      }
+    }
+    return [];
+  }
+
+  /** @internal For a value that may be absent. */
+  async decode(value: wire.Value | undefined): Promise<wire.Value | undefined> {
+    return !value || isAbsent(value) ? value : this.decodePayload(value);
+  }
+
+  /** @internal A payload is never absent, so even an empty one needs the required codecs. */
+  async decodePayload(value: wire.Value): Promise<wire.Value> {
+    const envelope = envelopeIn(value);
+    const codecs = this.#listed(envelope?.codecs ?? []);
+    if (!envelope) return value;
+    let data = fromBase64(envelope.data);
+    if (!data) throw new InvalidEnvelope("the data of an envelope is not base64");
+    for (const codec of codecs.reverse()) {
+      try {
+        data = bytesFrom("decode", await codec.decode(data));
+      } catch (error) {
+        throw codecError(codec, "decode", error);
+      }
+    }
+    return valueInFrame(data);
+  }
+
+  /** @internal Sets fields of a view to decoded values. One that cannot be decoded is undefined, with `valueError`. */
+  async decodeInto<T extends object>(view: T, stored: { [Field in keyof T]?: wire.Value }): Promise<T> {
+    for (const field in stored) {
+      try {
+        Object.assign(view, { [field]: wire.decode(await this.decode(stored[field])) });
+      } catch (valueError) {
+        Object.assign(view, { [field]: undefined, valueError });
+      }
+    }
+    return view;
+  }
+
+  /** @internal */
+  infoOf(task: wire.Task): Promise<TaskInfo> {
+    return this.decodeInto(infoOf(task), { input: task, result: task.result });
+  }
+
+  #listed(names: string[]): Codec[] {
+    const codecs = names.map((name) => {
+      const codec = this.#codecs.get(name);
+      if (codec) return codec;
+      throw new ValueUnavailable(
+        `a value needs the codec ${JSON.stringify(name.slice(0, 64))}, which this client lacks`,
+      );
+    });
+    for (const { name, required } of this.#codecs.values()) {
+      if (required && !names.includes(name))
+        throw new InvalidEnvelope(`a value is not encoded with ${name}, which this client requires`);
+    }
+    return codecs;
+  }
+}
+
+/** Adds with one key or unique value must keep their order. */
+function orderKeys(tasks: readonly Prepared[]): string[] {
+  const keys: string[] = [];
+  for (const { queue, key, fields } of tasks) {
+    const group = key || (fields.unique as Unique | undefined)?.value;
+    if (group) keys.push(`${queue}/${group}`);
+  }
+  return keys;
+}

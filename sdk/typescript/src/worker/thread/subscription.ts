@@ -1,0 +1,65 @@
+// What one poll can ask for, and the tasks that such polls have brought. It does no I/O and reads no clock.
+import type { Kind } from "../messages.js";
+import { kindGroups } from "../requests.js";
+import type { Lease } from "./leases.js";
+
+/** The most tasks that a worker leases for one batch handler and queue. */
+const MAX_LEASED = 10_000;
+
+/** Some kinds of one queue. A kind with a batch handler has a subscription of its own, in which its batches fill. */
+export class Subscription {
+  backlog = false;
+  /** The slots that it has used, divided by its weight. */
+  served = 0;
+  pausedUntil = 0;
+  failures = 0;
+  polled = false;
+  /** The tasks that its open polls may bring, and those that have come and have no outcome yet. */
+  outstanding = 0;
+  /** Tasks that no executor has yet. */
+  waiting: Lease[] = [];
+
+  constructor(
+    readonly queue: string,
+    readonly kinds: string[],
+    readonly weight: number,
+    /** How many tasks share a slot. */
+    readonly batchSize = 1,
+    private readonly maxOutstanding = Infinity,
+  ) {}
+
+  /** When the batch that is not full has to start, if there is one. */
+  get fillBy(): number {
+    if (!this.partial) return Infinity;
+    return Math.min(...this.waiting.slice(-this.partial).map(({ fillBy }) => fillBy));
+  }
+
+  /** Returns how many slots its waiting tasks need. A batch that is still filling needs none. */
+  ready(now: number): number {
+    return Math.floor(this.waiting.length / this.batchSize) + (now >= this.fillBy ? 1 : 0);
+  }
+
+  /** Returns how many more tasks it takes to fill so many slots. */
+  wanted(slots: number): number {
+    return Math.min(slots * this.batchSize - this.partial, this.maxOutstanding - this.outstanding);
+  }
+
+  slotsFor(tasks: number): number {
+    return Math.ceil(tasks / this.batchSize);
+  }
+
+  private get partial(): number {
+    return this.waiting.length % this.batchSize;
+  }
+}
+
+/** Every queue is polled for every kind, since a producer can send a task to any queue. */
+export function subscriptionsOf(kinds: Kind[], queues: [string, number][]): Subscription[] {
+  const groups = kindGroups(kinds.filter(({ batch }) => !batch).map(({ name }) => name));
+  return queues.flatMap(([queue, weight]) => [
+    ...groups.map((group) => new Subscription(queue, group, weight)),
+    ...kinds.flatMap(({ name, batch }) =>
+      batch ? new Subscription(queue, [name], weight, batch.size, MAX_LEASED) : [],
+    ),
+  ]);
+}
