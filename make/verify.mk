@@ -104,6 +104,17 @@ deployment: ## The commands of docs/deploy.md, from the package to a secure clus
 backups: ## Backups in S3, against SeaweedFS, whose program weed must be on PATH
 	$(GO) test -count=1 ./internal/cluster/backup/archive -run S3 -s3
 
+# The test in Go starts SeaweedFS, and then makes the other two targets.
+.PHONY: offloading python-offloading typescript-offloading
+offloading: test-server sdks ## Large values in S3 through killed workers, in each SDK; also needs weed
+	$(GO) test -count=1 ./examples/s3store -offloading
+
+python-offloading:
+	$(IN_SDK) pytest -q tests/test_codec_recipes.py -k s3
+
+typescript-offloading:
+	$(IN_TYPESCRIPT) vitest run test/s3.test.ts
+
 .PHONY: attacks
 attacks: ## Hostile clients against a real process: its resident memory must stay within the budget
 	$(GO) test -count=1 -v -run TestAttacks ./internal/test/crashtest -attacks

@@ -70,7 +70,7 @@ func printDescription(a *cli.App, d *v1.DescribeQueueResponse) error {
 	t.Field("Leased", text.Count(n.GetLeased()))
 	t.Field("Dead", text.Count(n.GetDead()))
 	if k := d.GetKept(); k != nil {
-		t.Field("Kept", fmt.Sprintf("%s, %s without results", text.Plural(k.GetTasks(), "completed task"), cli.BytesText(uint64(k.GetCompletedBytes()))))
+		t.Field("Kept", fmt.Sprintf("%s, %s without results", text.Plural(k.GetTasks(), "ended task"), cli.BytesText(uint64(k.GetCompletedBytes()))))
 	}
 	for _, to := range slices.Sorted(maps.Keys(d.GetOutgoing())) {
 		t.Field("Outgoing", fmt.Sprintf("%s to queue %s", text.Count(d.GetOutgoing()[to]), to))

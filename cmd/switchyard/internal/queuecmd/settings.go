@@ -174,7 +174,7 @@ func showTTL(c *v1.QueueConfig) []string {
 }
 
 func showKeptBytes(c *v1.QueueConfig) []string {
-	return lineIf(c.KeepCompletedBytes > 0, cli.BytesText(uint64(c.KeepCompletedBytes))+" of completed tasks")
+	return lineIf(c.KeepCompletedBytes > 0, cli.BytesText(uint64(c.KeepCompletedBytes))+" of ended tasks")
 }
 
 func showRetry(c *v1.QueueConfig) []string {

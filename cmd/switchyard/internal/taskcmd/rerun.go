@@ -20,7 +20,8 @@ func newTaskRerunCommand(a *cli.App) *cobra.Command {
 once, keeps its parents, and has no unique value.
 
 The task must have been kept whole, with --keep-completed of "add" or of its
-queue. To retry a dead task, use "queue redrive".`,
+queue, or by the server's matching.keep_completed.
+To retry a dead task, use "queue redrive".`,
 		Example: "  switchyard task rerun mails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10",
 		Args:    cli.ExactArgs("QUEUE", "ID"),
 		RunE: func(c *cobra.Command, args []string) error {

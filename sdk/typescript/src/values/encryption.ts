@@ -31,18 +31,9 @@ export function encryption(keys: string | Uint8Array | { file: string | URL }, o
   };
 }
 
-/** Nonces are drawn in bulk, which is much cheaper. Each byte is handed out once. */
-let unusedNonces: Buffer = Buffer.alloc(0);
-
-function nextNonce(): Buffer {
-  if (!unusedNonces.length) unusedNonces = randomBytes(128 * NONCE_BYTES);
-  const nonce = unusedNonces.subarray(0, NONCE_BYTES);
-  unusedNonces = unusedNonces.subarray(NONCE_BYTES);
-  return nonce;
-}
-
 function encrypt(key: Key, data: Uint8Array): Buffer {
-  const nonce = nextNonce();
+  // A pool of nonces would be faster, but every copy of a snapshot of the process would use the same ones.
+  const nonce = randomBytes(NONCE_BYTES);
   const cipher = createCipheriv("aes-256-gcm", key.cipher, nonce).setAAD(key.header);
   return Buffer.concat([key.header, nonce, cipher.update(data), cipher.final(), cipher.getAuthTag()]);
 }
