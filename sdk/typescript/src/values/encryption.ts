@@ -1,7 +1,7 @@
 import { createCipheriv, createDecipheriv, createHmac, randomBytes } from "node:crypto";
 import { InvalidInput } from "../errors.js";
 import * as r from "../rules.js";
-import type { Codec } from "./codec.js";
+import { bytesFrom, type Codec } from "./codec.js";
 import { InvalidEnvelope, ValueUnavailable } from "./errors.js";
 import { type Key, KEY_ID, readKeys } from "./keys.js";
 
@@ -25,7 +25,7 @@ export function encryption(keys: string | Uint8Array | { file: string | URL }, o
     name: "aes-gcm",
     required: r.render(options, { refusePlain: r.flag }).refusePlain === true,
     encode: (data) => encrypt(all[0] as Key, data),
-    decode: (data) => decrypt(byId, data),
+    decode: (data) => decrypt(byId, bytesFrom("decode", data)),
     digests: (data) =>
       all.map((key) => createHmac("sha256", key.digest).update(data).digest().toString("base64url", 0, DIGEST_BYTES)),
   };
@@ -38,11 +38,11 @@ function encrypt(key: Key, data: Uint8Array): Buffer {
   return Buffer.concat([key.header, nonce, cipher.update(data), cipher.final(), cipher.getAuthTag()]);
 }
 
-function decrypt(keys: Map<string, Key>, data: Uint8Array): Buffer {
+function decrypt(keys: Map<string, Key>, data: Buffer): Buffer {
   const nonceAt = 1 + (data[0] ?? 0);
   const textAt = nonceAt + NONCE_BYTES;
   const tagAt = data.length - TAG_BYTES;
-  const id = String.fromCharCode(...data.subarray(1, nonceAt));
+  const id = data.toString("latin1", 1, nonceAt);
   if (tagAt < textAt || !KEY_ID.test(id)) throw new InvalidEnvelope("an encrypted value is malformed");
   const key = keys.get(id);
   if (!key) throw new ValueUnavailable(`the key ${id} is missing; add it to the keys of this client`);

@@ -39,10 +39,10 @@ function arrayIn(base64: string): unknown {
   }
 }
 
-/** Node.js skips what is not base64, so the bytes are encoded again to compare. */
+/** Node.js skips what is not base64, which shows in the length. */
 export function fromBase64(text: string): Buffer | undefined {
   const bytes = Buffer.from(text, "base64");
-  return bytes.toString("base64") === text ? bytes : undefined;
+  return text.length % 4 === 0 && bytes.length === Buffer.byteLength(text, "base64") ? bytes : undefined;
 }
 
 export const frameOf = (json: string): Buffer => Buffer.from(`j${json}`);

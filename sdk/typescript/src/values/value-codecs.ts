@@ -55,7 +55,8 @@ export class ValueCodecs {
     let data = frameOf(json);
     for (const codec of this.#codecs.values()) {
       try {
-        const output = await codec.encode(data);
+        const pending = codec.encode(data);
+        const output = pending instanceof Uint8Array ? pending : await pending;
         if (output == null && codec.required)
           throw new InvalidInput(`the required codec ${codec.name} has declined a value`);
         if (output == null) continue;
@@ -113,7 +114,8 @@ export class ValueCodecs {
     if (!data) throw new InvalidEnvelope("the data of an envelope is not base64");
     for (const codec of codecs.reverse()) {
       try {
-        data = bytesFrom("decode", await codec.decode(data));
+        const pending = codec.decode(data);
+        data = bytesFrom("decode", pending instanceof Uint8Array ? pending : await pending);
       } catch (error) {
         throw codecError(codec, "decode", error);
       }

@@ -44,8 +44,9 @@ def execute(task: Task[..., Any], job: Job, result_bytes: int) -> Outcome:
     """Run a function. It sets `current_job`, so give it a context of its own."""
     current.set(job)
     try:
-        if task.app._codecs:
-            block(decode_values(job, blocking=True))
+        codecs = task.app._codecs and _job_values.codecs_of(job)
+        if codecs:
+            _job_values.decode(codecs, job)
         if task.app.middlewares:
             with middleware(task, job):
                 outcome = returned(task, job, _call(task, job), result_bytes)
@@ -53,7 +54,7 @@ def execute(task: Task[..., Any], job: Job, result_bytes: int) -> Outcome:
                 return Outcome(job._slot, "stopped")
         else:
             outcome = returned(task, job, _call(task, job), result_bytes)
-        if task.app._codecs:
+        if codecs and outcome.result is not None:
             block(encode_result(job, outcome, result_bytes, blocking=True))
         return outcome
     except BaseException as error:
