@@ -43,7 +43,8 @@ func (i *BatchItem) Done(err error) { i.err, i.answered = err, true }
 // A call counts once towards WorkerOptions.Concurrency, and a batch that is
 // still filling does not count. Middleware runs for each task, around its wait
 // and the call. A worker that stops releases the batches that have not started.
-// Tasks that TasksPerKey has fetched together come one at a time.
+// Tasks that TasksPerKey has fetched together come one at a time. So does a task
+// in its last retry, so that it cannot die of another task in its batch.
 //
 // BatchHandler panics if the options are invalid.
 func BatchHandler(opts BatchOptions, f func(ctx context.Context, items []*BatchItem) error) Handler {
@@ -71,7 +72,7 @@ type (
 // slot no longer counts as a handler, and the batch takes its turn on another one.
 func (h *batchHandler) HandleTask(ctx context.Context, job *Job) error {
 	item, own := &BatchItem{Job: job, ctx: ctx}, job.own()
-	if own.slot == nil || own.slot.inGroup || own.alone {
+	if own.slot == nil || own.slot.inGroup || own.alone || (own.Attempt > 1 && own.LastAttempt()) {
 		h.run(ctx, []*BatchItem{item})
 		return item.err
 	}

@@ -38,6 +38,8 @@ func (w *Worker) decodeJob(ctx context.Context, job *Job) error {
 		}
 		return nil
 	}
+	ctx, cancel := job.readContext(ctx)
+	defer cancel()
 	payload := BytesValue(job.Payload) // An empty payload is still a value, which a codec may refuse.
 	payload.Format = job.Format
 	payload, err := c.decodeValue(ctx, "the payload", payload)
@@ -55,6 +57,14 @@ func (w *Worker) decodeJob(ctx context.Context, job *Job) error {
 	return nil
 }
 
+// readContext ends before the attempt does, so that a store that hangs is reported as such, and not as the handler's timeout.
+func (j *Job) readContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	if j.Timeout == 0 || !j.hasCodecs() {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, (j.Timeout-time.Since(j.received))/4*3)
+}
+
 func (j *Job) hasCodecs() bool { return j.source != nil && j.source.worker.client.opts.codecs != nil }
 
 // lacksCodecs reports whether the payload is an envelope that nothing has opened.
@@ -68,7 +78,7 @@ var errNoCodecs = readError{codecError("decode", "the payload", errors.New("it w
 // withoutValues describes an error of decoding a payload without quoting from it, since errors are stored readable.
 func withoutValues(err error) error {
 	if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		return fmt.Errorf("the field %q is not of the type %v", mismatch.Field, mismatch.Type)
+		return fmt.Errorf("%s is not of the type %v", cmp.Or(mismatch.Field, "a value"), mismatch.Type)
 	}
 	if errors.Is(err, errUnknownField) {
 		return errUnknownField
@@ -106,8 +116,10 @@ func (w *Worker) encodeWithRetries(ctx context.Context, v valuecodec.Value) (val
 // store cannot change their order.
 func (r *recorder) decodeSteps(steps ...*v1.Step) error {
 	codecs := r.worker.client.opts.codecs
+	ctx, cancel := r.job.readContext(r.ctx)
+	defer cancel()
 	for _, s := range steps {
-		if err := cmp.Or(codecs.DecodeProto(r.ctx, s.GetValue()), codecs.CheckChildDigest(s.GetDigest())); err != nil {
+		if err := cmp.Or(codecs.DecodeProto(ctx, s.GetValue()), codecs.CheckChildDigest(s.GetDigest())); err != nil {
 			return readError{codecError("decode", "step "+quote(s.GetName()), err)}
 		}
 	}

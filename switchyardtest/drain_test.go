@@ -228,3 +228,16 @@ func TestDrain_runsFailureHandlers(t *testing.T) {
 	require.Equal(t, charge.ID, failed.ID)
 	require.Equal(t, switchyard.FailureInvalidPayload, failed.Failure.Type)
 }
+
+func TestDrain_runsTheLastRetryOfABatchSingly(t *testing.T) {
+	yard := switchyardtest.Start(t)
+	for range 2 {
+		add(t, yard, "q", switchyard.Task{Kind: "k", MaxAttempts: 2, Retry: &switchyard.RetryPolicy{NoBackoff: true}})
+	}
+	var sizes []int
+	yard.Drain(t, switchyard.BatchHandler(switchyard.BatchOptions{}, func(_ context.Context, items []*switchyard.BatchItem) error {
+		sizes = append(sizes, len(items))
+		return errors.New("no")
+	}))
+	require.Equal(t, []int{2, 1, 1}, sizes)
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"runtime"
+	"strings"
 )
 
 // Directory is a Store in the directory of this path, which all producers and
@@ -15,6 +16,9 @@ type Directory string
 // Put writes a file, which readers see whole or not at all. It creates the
 // directory if necessary.
 func (d Directory) Put(_ context.Context, name string, data []byte) error {
+	if strings.Contains(string(d), "://") {
+		return errors.New("a Directory is a path, not a URL; for S3, see docs/guides/values.md")
+	}
 	if err := os.MkdirAll(string(d), 0o777); err != nil {
 		return err
 	}

@@ -41,12 +41,16 @@ func Offload(store Store, opts OffloadOptions) switchyard.ValueCodec {
 	opts.Above = cmp.Or(opts.Above, 32<<10)
 	opts.MaxBytes = cmp.Or(opts.MaxBytes, 256<<20)
 	opts.Timeout = cmp.Or(opts.Timeout, time.Minute)
-	return &offload{store, opts}
+	return &offload{store, opts, make(chan struct{}, maxCalls)}
 }
+
+// maxCalls limits the calls of a store in progress, including those that nobody waits for any more.
+const maxCalls = 256
 
 type offload struct {
 	store Store
 	OffloadOptions
+	calls chan struct{}
 }
 
 func (o *offload) Name() string { return envelope.Offload }
@@ -58,10 +62,9 @@ func (o *offload) Encode(ctx context.Context, data []byte) ([]byte, error) {
 	if len(data) <= o.Above {
 		return nil, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
-	defer cancel()
 	name := nameOf(data)
-	if err := o.store.Put(ctx, name, data); err != nil {
+	_, err := o.call(ctx, func(ctx context.Context) ([]byte, error) { return nil, o.store.Put(ctx, name, data) })
+	if err != nil {
 		return nil, fmt.Errorf("put %s: %w", name, err)
 	}
 	return []byte(name), nil
@@ -72,9 +75,7 @@ func (o *offload) Decode(ctx context.Context, reference []byte) ([]byte, error) 
 	if !isName(name) {
 		return nil, fmt.Errorf("%w: its reference is not a SHA-256", switchyard.ErrInvalidEnvelope)
 	}
-	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
-	defer cancel()
-	data, err := o.store.Get(ctx, name)
+	data, err := o.call(ctx, func(ctx context.Context) ([]byte, error) { return o.store.Get(ctx, name) })
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("get %s: %w", name, err)
@@ -84,6 +85,36 @@ func (o *offload) Decode(ctx context.Context, reference []byte) ([]byte, error) 
 		return nil, fmt.Errorf("%w: what the store has as %s does not have that hash", switchyard.ErrInvalidEnvelope, name)
 	}
 	return data, nil
+}
+
+// call returns in time even if the store ignores its context, as a stalled mount does.
+func (o *offload) call(ctx context.Context, f func(context.Context) ([]byte, error)) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
+	defer cancel()
+	select {
+	case o.calls <- struct{}{}:
+	case <-ctx.Done():
+		return nil, fmt.Errorf("waiting for the store: %w", ctx.Err())
+	}
+	var data []byte
+	var err error
+	done := make(chan struct{})
+	go func() {
+		defer func() {
+			if value := recover(); value != nil {
+				err = fmt.Errorf("panic: %v", value)
+			}
+			<-o.calls
+			close(done)
+		}()
+		data, err = f(ctx)
+	}()
+	select {
+	case <-done:
+		return data, err
+	case <-ctx.Done():
+		return nil, fmt.Errorf("the store has not answered: %w", ctx.Err())
+	}
 }
 
 func nameOf(data []byte) string { return fmt.Sprintf("%x", sha256.Sum256(data)) }

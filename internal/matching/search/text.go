@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 )
 
 // Text is what somebody has typed in order to find a task. It matches in upper or lower case, and whatever the spacing around the
@@ -130,6 +132,9 @@ const (
 func Excerpt(payload []byte, t *Text) string {
 	if !utf8.Valid(payload) {
 		return ""
+	}
+	if envelope.Label(payload) != "" {
+		payload = []byte(envelope.Text(payload))
 	}
 	if t != nil && !t.In(payload) && t.InPayload(payload) {
 		payload = unescaped(payload)

@@ -36,7 +36,7 @@ var Switchyard = Rules{
 	Within:  []Order{queues, store},
 	Support: map[string][]string{"internal/test": nil, "internal/measure": {"cmd"}},
 	Pure: []string{
-		"balance", "retry", "internal/access", "internal/access/quota", "internal/base/feature", "internal/base/input",
+		"balance", "retry", "internal/access", "internal/access/quota", "internal/base/envelope", "internal/base/feature", "internal/base/input",
 		"internal/base/text", "internal/cluster/doctor", "internal/diagnose/errorgroup", "internal/diagnose/finding",
 		"internal/matching/forecast", "internal/diagnose/lag", "internal/matching/allowance", "internal/matching/bound",
 		"internal/matching/bulk", "internal/matching/delivery", "internal/matching/depend", "internal/matching/handling", "internal/matching/keygate",

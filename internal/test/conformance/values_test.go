@@ -2,6 +2,8 @@ package conformance
 
 import (
 	"encoding/json"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -164,5 +166,19 @@ func TestValues_forgedAndRefusedValuesReachNoHandler(t *testing.T) {
 			require.Equal(s, switchyard.FailureInvalidEnvelope, s.ends(x.id, switchyard.TaskDead, 1).Failure.Type)
 			x.ran()
 		}
+	})
+}
+
+func TestValues_aStoreThatHangsIsNoTimeoutOfTheHandler(t *testing.T) {
+	each(t, func(s *scene) {
+		store := s.TempDir()
+		name := strings.Repeat("0", 64)
+		require.NoError(s, exec.Command("mkfifo", filepath.Join(store, name)).Run())
+		reference := []any{"$switchyard", object{"codecs": []string{"offload"}, "data": []byte(name)}}
+		s.worker(settings{store: store})
+		id := s.add("echo", reference, switchyard.Task{JSON: true, Timeout: 4 * time.Second, MaxAttempts: switchyard.UnlimitedAttempts})
+		s.until(id, "names the store", func(task *switchyard.TaskInfo) bool {
+			return task.Failure != nil && task.Failure.Type == switchyard.FailureValueUnavailable
+		})
 	})
 }

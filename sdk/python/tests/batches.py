@@ -30,3 +30,8 @@ def function(items):
 @app.batch_task(wait=0.3)
 def brief(items):
     return [os.getpid()] * len(items)
+
+
+@app.batch_task(size=3, wait=3600, max_attempts=2, retry=Retry(0))
+def invert(items):
+    return [1 / item.payload for item in items]

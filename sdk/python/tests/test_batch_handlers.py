@@ -146,3 +146,13 @@ def test_a_cancelled_task_leaves_a_filling_batch(yard, tmp_path, eventually):
     eventually(lambda: cancelled.id in log.read_text())
     batches.brief.add(0).result(120)
     assert batches.app.results([task.add(".") for _ in range(3)], 120) == [[3, 1]] * 3
+
+
+@pytest.mark.parametrize("in_worker", [False, True])
+def test_the_last_retry_runs_singly(yard, tmp_path, in_worker):
+    _, *others = batches.app.add_many(map(batches.invert.prepare, [0, 1, 2]))
+    if in_worker:
+        yard.start_worker("batches:app", *batches.FLAGS, cwd=tmp_path)
+    else:
+        yard.drain(batches.app, allow_dead=True)
+    assert batches.app.results(others, 120) == [1, 0.5]

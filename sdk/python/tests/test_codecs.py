@@ -326,3 +326,18 @@ def test_bad_lists_of_codecs_are_refused():
     for codecs in key, [key, key], [in_memory({}), key], [Encryption], [OLD]:
         with pytest.raises(InvalidArguments):
             App(value_codecs=codecs)
+
+
+def test_a_slow_value_does_not_keep_its_batch_from_the_handler(yard):
+    store = {}
+    called = threading.Event()
+    app = App(value_codecs=[Offload(store.__setitem__, lambda name: called.wait(120) and store[name], above=1000)])
+
+    @app.batch_task()
+    def measure(items):
+        called.set()
+        return [len(item.payload) for item in items]
+
+    handles = app.add_many(map(measure.prepare, ["x" * 2000, "x"]))
+    yard.drain(app)
+    assert app.results(handles) == [2000, 1]

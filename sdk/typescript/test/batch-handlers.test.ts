@@ -4,6 +4,7 @@ import {
   defineTask,
   InvalidInput,
   NotRetryable,
+  RetryAfter,
   type TaskHandle,
   type WorkflowJob,
 } from "@switchyard/sdk";
@@ -154,4 +155,16 @@ test("after the crash of a worker, its tasks run singly", async ({ yard }) => {
   await yard.advance("10m");
   work(encrypting, { handlers: isolated.handlers });
   expect(await outcomes(handles)).toEqual([1, 1, 1]);
+});
+
+test.for(["drain", "worker"])("the last retry runs singly in a %s", async (place, { yard, client }) => {
+  const twice = defineTask({ kind: "twice", input: z.number(), maxAttempts: 2 });
+  const handler = twice.handleBatch({ size: 3, wait: "1h" }, (items) => {
+    if (items.some(({ input }) => !input)) throw new RetryAfter(0);
+    return items.map(() => items.length);
+  });
+  const [, ...others] = await client.addMany([0, 1, 2].map((input) => twice.prepare(input)));
+  if (place === "drain") await yard.drain([handler], { allowDead: true });
+  else work(client, { handlers: [handler], concurrency: 1 });
+  expect(await outcomes(others)).toEqual([1, 1]);
 });

@@ -19,6 +19,9 @@ import (
 // loadValueKeys reads the file of --value-keys.
 func (a *App) loadValueKeys() error {
 	if a.valueKeys == "" {
+		if a.globals.Changed("value-keys") {
+			return Usagef("--value-keys is empty")
+		}
 		if a.refusePlain {
 			return Usagef("--refuse-plain-values needs --value-keys")
 		}
@@ -37,6 +40,9 @@ func (a *App) loadValueKeys() error {
 	}
 	return nil
 }
+
+// Encrypts reports whether the command has keys for values.
+func (a *App) Encrypts() bool { return a.encryption != nil }
 
 // valueConn does for the generated clients what the SDK does with its value codecs.
 type valueConn struct {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 	"github.com/switchyard-dev/switchyard/internal/base/input"
 )
 
@@ -39,13 +40,14 @@ type lineReader struct {
 	defaults *addFlags
 	given    func(flag string) bool
 
-	flags   addFlags
-	command *cobra.Command // sets flags
-	fields  []string
+	flags    addFlags
+	command  *cobra.Command // sets flags
+	fields   []string
+	encrypts bool
 }
 
 func newLineReader(a *cli.App, defaults *addFlags, given func(string) bool) *lineReader {
-	r := &lineReader{defaults: defaults, given: given, fields: slices.Clone(contentFields)}
+	r := &lineReader{defaults: defaults, given: given, fields: slices.Clone(contentFields), encrypts: a.Encrypts()}
 	r.command = r.flags.command(a)
 	cli.ReadAsTyped(r.command)
 	r.command.Flags().VisitAll(func(f *pflag.Flag) {
@@ -83,6 +85,9 @@ func (r *lineReader) task(line []byte, now time.Time) (t switchyard.Task, err er
 		}
 	}
 	err = setContent(&t, fields, now)
+	if _, encoded := envelope.Parse(t.Payload); encoded && r.encrypts {
+		return t, errors.New("the payload is encoded already; to copy such tasks, list and add them without --value-keys")
+	}
 	return t, err
 }
 

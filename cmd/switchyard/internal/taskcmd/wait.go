@@ -16,6 +16,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/base/text"
 )
@@ -234,6 +235,9 @@ func (w *wait) note(i int, o switchyard.Outcome, errs io.Writer) {
 			v.Result = viewValue(t.Result)
 		} else {
 			w.results[i] = t.Result.Data
+		}
+		if label := envelope.Label(t.Result.Data); label != "" && !w.app.Encrypts() && w.ended.Load() <= maxRefusedShown {
+			fmt.Fprintf(errs, "warning: the result of task %s is %s; see --value-keys\n", t.ID, label)
 		}
 		if err == nil && t.Result.IsZero() {
 			w.resultless++

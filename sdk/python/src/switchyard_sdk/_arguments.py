@@ -49,7 +49,8 @@ def arguments(task: Task[..., Any], leased: _wire.Leased) -> dict[str, Any]:
         return named
     # A failure handler takes only what it needs.
     if len(sent := _fields(payload) or {}) > len(named) and _wire.FAILURE_HEADER not in leased.headers:
-        problem = f"{task.kind} has no parameter {min(sent.keys() - named.keys())[:100]!r} in this worker"
+        name = "for a field of its payload" if app._codecs else repr(min(sent.keys() - named.keys())[:100])
+        problem = f"{task.kind} has no parameter {name} in this worker"
         if app.strict:
             raise InvalidArguments(problem)  # A newer worker may get the retry.
         _strict.advise(f"{problem}, and runs without that argument")

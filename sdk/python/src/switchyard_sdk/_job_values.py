@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import math
+import time
 from collections.abc import Callable, Iterable
+from contextvars import ContextVar
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -13,6 +16,21 @@ from .errors import InvalidEnvelope, ValueUnavailable
 if TYPE_CHECKING:
     from .job import Job
     from .values._chain import Chain
+
+# It comes before the end of the attempt, so that a store that hangs is not reported as the handler's timeout.
+read_deadline: ContextVar[float] = ContextVar("read_deadline", default=math.inf)
+
+
+def timeout_of(job: Job) -> float:
+    task = job._app.tasks.get(job.kind)
+    given = job._task.timeout or (task.fields.get("timeout") if task else None)
+    return _wire.seconds(given) or getattr(job._host, "default_timeout", 0) or math.inf
+
+
+def deadline_of(job: Job) -> float:
+    """Return when a read that begins now has to end."""
+    now = time.monotonic()
+    return now + 0.75 * (job._started + timeout_of(job) - now)
 
 
 def codecs_of(job: Job) -> Chain | None:
@@ -26,11 +44,13 @@ def decodes_inline(codecs: Chain, task: _wire.Leased) -> bool:
     return codecs.decodes_inline(task) and codecs.decodes_inline(task.checkpoint)
 
 
-def decode(codecs: Chain, job: Job) -> None:
+def decode(codecs: Chain, job: Job, deadline: float | None = None) -> None:
     """Replace the task's values with plain ones. Never twice: a plain value may look like an envelope."""
     task = job._task
     if job._decoded:
         return
+    deadline = deadline or deadline_of(job)
+    token = read_deadline.set(deadline)
     try:
         payload = codecs.decode(task)
         if task.checkpoint and task.checkpoint._is_present():
@@ -38,19 +58,24 @@ def decode(codecs: Chain, job: Job) -> None:
         task._assign(payload)
         job._decoded = True
         if task.journal:
-            decode_steps(codecs, task.journal.steps)
+            decode_steps(codecs, task.journal.steps, deadline)
     except ValueUnavailable as error:
         error._before_handler = True
         raise
+    finally:
+        read_deadline.reset(token)
 
 
-def decode_steps(codecs: Chain, steps: Iterable[_wire.Step]) -> None:
+def decode_steps(codecs: Chain, steps: Iterable[_wire.Step], deadline: float) -> None:
     for step in steps:
         if step.value and step.value._is_present():
+            token = read_deadline.set(deadline)
             try:
                 step.value = codecs.decode(step.value)
             except InvalidEnvelope as error:  # It is fatal only if the handler asks for this step.
                 step.value = _wire.Unreadable.because(error)
+            finally:
+                read_deadline.reset(token)
 
 
 def encode(codecs: Chain, job: Job, json: msgspec.Raw, sleep: Callable[[float], None]) -> msgspec.Raw:

@@ -153,6 +153,11 @@ class App:
         apps[id(self)] = self
 
     @property
+    def value_codecs(self) -> tuple[ValueCodec, ...]:
+        """Those that the app was made with. They cannot be changed."""
+        return tuple(self._codecs._codecs.values()) if self._codecs else ()
+
+    @property
     def client(self) -> Client:
         """For the integrations of this package."""
         if self._client is None or not self._client.current():

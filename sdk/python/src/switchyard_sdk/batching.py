@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any, Generic, TypeVar
 
+from . import _wire
 from .errors import InvalidArguments
 from .job import Job
 from .options import Duration
@@ -50,6 +51,11 @@ def declare(fn: Callable[..., Any], size: int, wait: Duration) -> Batching:
     except TypeError:
         raise InvalidArguments("a batch handler is a function with one parameter, for its items") from None
     return Batching(fn, size, float(seconds))
+
+
+def runs_singly(task: _wire.Leased) -> bool:
+    """A task in its last retry must not die of another task in its batch."""
+    return 1 < task.attempt == task.max_attempts
 
 
 def results(items: Sequence[BatchItem[Any]], returned: object) -> Sequence[object]:

@@ -20,7 +20,16 @@ import { taskLogs } from "../worker/log.js";
 import { LogSender } from "../worker/log-sender.js";
 import type { Outcome, Stored } from "../worker/messages.js";
 import { handlerList } from "../worker/options.js";
-import { actionOf, holdBody, isLast, kindGroups, reportBody, stepSupport, timedOut } from "../worker/requests.js";
+import {
+  actionOf,
+  holdBody,
+  isLast,
+  isLastRetry,
+  kindGroups,
+  reportBody,
+  stepSupport,
+  timedOut,
+} from "../worker/requests.js";
 import type { Clock } from "./clock.js";
 
 const MAX_ATTEMPTS = 10_000;
@@ -156,8 +165,12 @@ export class Drain {
         advise("drain has kept results for over an hour, after which they expire by default");
       }
       for (const kinds of kindGroups(singles)) yield [name, await this.lease(name, kinds, 1)];
-      for (const [kind, { batch }] of this.handlers)
-        if (batch) yield [name, await this.lease(name, [kind], batch.size)];
+      for (const [kind, { batch }] of this.handlers) {
+        if (!batch) continue;
+        const tasks = await this.lease(name, [kind], batch.size);
+        for (const task of tasks.filter(isLastRetry)) yield [name, [task]];
+        yield [name, tasks.filter((task) => !isLastRetry(task))];
+      }
     }
   }
 

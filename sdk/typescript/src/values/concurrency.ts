@@ -1,4 +1,8 @@
 // Limits and orders the work of codecs.
+import { clearTimeout, setTimeout } from "node:timers";
+import * as r from "../rules.js";
+import { ValueUnavailable } from "./errors.js";
+
 const MAX_AT_ONCE = 16;
 
 /** Spares a store a thousand requests at once. After an error, no further action begins. */
@@ -30,4 +34,15 @@ export class Sequencer {
     for (const key of keys) this.#last.set(key, result);
     return result;
   }
+}
+
+export function within<T>(timeout: number, answer: T): Promise<Awaited<T>> {
+  return new Promise((resolve, reject) => {
+    const expire = (): void =>
+      reject(new ValueUnavailable(`the store has not answered within ${Math.round(timeout) / 1000}s`));
+    const timer = setTimeout(expire, Math.min(timeout, r.MAX_TIMER));
+    Promise.resolve(answer)
+      .finally(() => clearTimeout(timer))
+      .then(resolve, reject);
+  });
 }

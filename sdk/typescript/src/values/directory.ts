@@ -8,6 +8,7 @@ import { checkedName, type Store } from "./offload.js";
 /** A store for `offload` in a directory that all producers and workers share. It is created on first use. */
 export function directory(path: string | URL): Store {
   r.expect(path instanceof URL || !!r.text(path), "the path of a directory", path);
+  r.expect(path instanceof URL || !path.includes("://"), "a path; for S3, see docs/guides/values.md", "a URL");
   const root = resolve(path instanceof URL ? fileURLToPath(path) : path);
   return {
     put: async (name, data) => replace(root, checkedName(name), data),

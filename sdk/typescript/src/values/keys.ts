@@ -34,7 +34,8 @@ export function readKeys(source: unknown): Map<string, Key> {
     if (!KEY_ID.test(id)) throw invalid("needs an ID of 1 to 64 letters, digits and . _ -");
     if (keys.has(id)) throw invalid("has the ID of an earlier one");
     const secret = fromBase64(base64);
-    if (secret?.length !== KEY_BYTES || secret.toString("base64") !== base64) throw invalid(`needs ${KEY_BYTES} bytes in base64`);
+    if (secret?.length !== KEY_BYTES || secret.toString("base64") !== base64)
+      throw invalid(`needs ${KEY_BYTES} bytes in base64`);
     keys.set(id, {
       header: Buffer.from([id.length, ...Buffer.from(id)]),
       cipher: derive(secret, "switchyard encryption"),

@@ -1,8 +1,8 @@
 import { webcrypto } from "node:crypto";
-import { clearTimeout, setTimeout } from "node:timers";
 import { InvalidInput } from "../errors.js";
 import * as r from "../rules.js";
 import { bytesFrom, type Codec } from "./codec.js";
+import { within } from "./concurrency.js";
 import { InvalidEnvelope } from "./errors.js";
 
 /** Keeps bytes under names of 64 hexadecimal digits. Nothing deletes them, so give the store an expiry. */
@@ -30,13 +30,12 @@ const RULES: r.Rules<OffloadOptions> = {
 };
 
 /** Puts large values into a store, and gives the server only their names. */
-export function offload(options: OffloadOptions): Codec {
-  const {
-    above = 32 << 10,
-    maxBytes = 256 << 20,
-    timeout = 60_000,
-  } = r.render(options, RULES) as Record<string, number>;
-  if (!options.put || !options.get) throw new InvalidInput("offload needs put and get, as in offload(directory(path))");
+export function offload(options: OffloadOptions, limits: Omit<OffloadOptions, keyof Store> = {}): Codec {
+  // An instance of a class has fields of its own, which are no options.
+  const given = options?.constructor?.name === "Object" ? { ...options, ...limits } : limits;
+  const { above = 32 << 10, maxBytes = 256 << 20, timeout = 60_000 } = r.render(given, RULES) as Record<string, number>;
+  if (!options?.put || !options.get)
+    throw new InvalidInput("offload needs put and get, as in offload(directory(path))");
 
   async function put(data: Uint8Array): Promise<Uint8Array> {
     const name = await nameOf(data);
@@ -74,14 +73,4 @@ export function checkedName(name: string): string {
 /** Web Crypto hashes off the event loop. */
 async function nameOf(data: Uint8Array): Promise<string> {
   return Buffer.from(await webcrypto.subtle.digest("SHA-256", data)).toString("hex");
-}
-
-function within(timeout: number, answer: unknown): Promise<unknown> {
-  return new Promise((resolve, reject) => {
-    const expire = (): void => reject(new Error(`the store has not answered within ${timeout / 1000}s`));
-    const timer = setTimeout(expire, Math.min(timeout, r.MAX_TIMER));
-    Promise.resolve(answer)
-      .finally(() => clearTimeout(timer))
-      .then(resolve, reject);
-  });
 }

@@ -7,8 +7,10 @@ import { around, type Middleware } from "../middleware.js";
 import { checksNothing, read } from "../schema.js";
 import { Suspended } from "../steps/errors.js";
 import type { Handler, Task } from "../task.js";
+import { within } from "../values/concurrency.js";
 import { envelopeIn } from "../values/envelope.js";
 import { InvalidEnvelope, ValueUnavailable } from "../values/errors.js";
+import type { ValueCodecs } from "../values/value-codecs.js";
 import { HoldFairnessKey, HoldQueue, NotRetryable, RetryAfter, Snooze } from "../verdicts.js";
 import { advise, warn } from "../warnings.js";
 import * as wire from "../wire.js";
@@ -44,9 +46,8 @@ export async function execute(call: Call, thrown?: (error: unknown) => void): Pr
   const { values } = job.client;
   if (handler.batch) call.batch ??= new BatchCall(handler, [job]);
   try {
-    const payload = values ? await values.decodePayload(call.payload) : call.payload;
-    if (values && call.payload.checkpoint) await job.decodeCheckpoint(values);
-    if (call.payload.journal || call.payload.startsAgain) await job.openRun().load();
+    const payload = values ? await decodeInTime(call, values) : call.payload;
+    if (!values && hasJournal(call)) await job.openRun().load();
     if (values) job.throwIfAborted(); // A store may have been slow.
     return await (middleware.length ? around(middleware, job, () => run(call, payload)) : run(call, payload));
   } catch (error) {
@@ -76,6 +77,22 @@ export async function execute(call: Call, thrown?: (error: unknown) => void): Pr
     job.end();
     call.batch?.stopExpecting(job);
   }
+}
+
+const hasJournal = ({ payload }: Call): boolean => !!(payload.journal ?? payload.startsAgain);
+
+/** It gives up before the attempt ends, so that a store that hangs is not reported as the handler's timeout. */
+function decodeInTime(call: Call, values: ValueCodecs): Promise<wire.Value> {
+  const decoded = decode(call, values);
+  return values.names.every((name) => name === "aes-gcm") ? decoded : within(0.75 * call.job.timeout, decoded);
+}
+
+async function decode(call: Call, values: ValueCodecs): Promise<wire.Value> {
+  const { job } = call;
+  const payload = await values.decodePayload(call.payload);
+  if (call.payload.checkpoint) await job.decodeCheckpoint(values);
+  if (hasJournal(call)) await job.openRun().load();
+  return payload;
 }
 
 /** A missing key must not kill tasks. In a test nobody would bring it, so there the task dies with the cause. */

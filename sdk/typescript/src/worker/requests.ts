@@ -87,3 +87,6 @@ export function reportBody(ended: Ended[]): string | object {
       };
   }
 }
+
+/** A task in its last retry gets no batch, so that it cannot die of another task. */
+export const isLastRetry = ({ attempt, maxAttempts }: wire.Leased): boolean => attempt !== 1 && attempt === maxAttempts;

@@ -191,7 +191,7 @@ class Server:
     def _decode(self, steps: list[_wire.Step]) -> None:
         """The scheduler gets only decoded entries, so the speed of a store cannot change their order."""
         if self._codecs:
-            _job_values.decode_steps(self._codecs, steps)
+            _job_values.decode_steps(self._codecs, steps, _job_values.deadline_of(self._job))
             return
         for step in steps:
             _envelope.warn_if_encoded(step.value, "the value of a step")

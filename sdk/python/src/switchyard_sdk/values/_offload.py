@@ -8,18 +8,21 @@ import inspect
 import os
 import re
 import threading
+import time
 from collections.abc import Callable
 from concurrent import futures
 from typing import Self
 
 from .. import _threads
 from .._envelope import GUIDE
+from .._job_values import read_deadline
 from ..errors import InvalidArguments, InvalidEnvelope, ValueUnavailable, _ValueTooLarge
 from ._directory import Directory
 
 _ABOVE = 32 << 10
 _MAX_BYTES = 256 << 20
 _TIMEOUT_SECONDS = 60
+_MAX_CALLS = 256  # including those that nobody waits for any more
 _NAME = re.compile(rb"[0-9a-f]{64}")
 _MUST_BLOCK = "must be a plain function that returns when it is done; the SDK calls it off the event loop"
 
@@ -55,6 +58,7 @@ class Offload:
         self._above = above
         self._max_bytes = max_bytes
         self._timeout = timeout
+        self._calls = threading.Semaphore(_MAX_CALLS)
 
     @classmethod
     def directory(
@@ -68,6 +72,8 @@ class Offload:
         """Offload to a directory that all producers and workers share. It is created if it is missing."""
         if not path:
             raise InvalidArguments("the path of the directory is empty")
+        if "://" in str(path):
+            raise InvalidArguments(f"a directory is a path, not a URL; for S3, see {GUIDE}")
         store = Directory(path)
         return cls(store.put, store.get, above, max_bytes=max_bytes, timeout=timeout)
 
@@ -104,9 +110,13 @@ class Offload:
             except BaseException as error:
                 future.set_exception(error)
 
-        _threads.start(run)
-        if not futures.wait([future], self._timeout).done:
-            raise ValueUnavailable(f"the store's {description} has not returned within {self._timeout:g} s")
+        timeout = max(min(self._timeout, read_deadline.get() - time.monotonic()), 0)
+        deadline = time.monotonic() + timeout
+        if timeout and self._calls.acquire(timeout=timeout):
+            future.add_done_callback(lambda _: self._calls.release())
+            _threads.start(run)
+        if not futures.wait([future], deadline - time.monotonic()).done:
+            raise ValueUnavailable(f"the store's {description} has not returned within {timeout:.3g} s")
         try:
             result = future.result()
         except (InvalidEnvelope, MemoryError):

@@ -45,6 +45,7 @@ class Child(StepHost, LogHost):
         self.app = app
         self.scoreboard = Scoreboard(launch.scoreboard)
         self.result_bytes = 0
+        self.default_timeout = launch.options.default_timeout
         self.context = context.snapshot()
         self._listener = Listener(app, self.context, lambda: self._send(messages.Ack()))
         self._queues: list[str] = []

@@ -40,7 +40,7 @@ class Subscription:
     failures: int = 0
     polled: bool = False
     waiting: deque[Lease] = field(default_factory=deque)
-    """Tasks that no child has yet. Suspects are at the front."""
+    """Tasks that no child has yet. Suspects, and others that get no batch, are at the front."""
     batch_size: int = 0
     """0 unless its only kind has a batch handler. Batches then fill in `waiting`."""
     batch_wait: float = 0

@@ -65,7 +65,7 @@ async def execute_async(task: Task[..., Any], job: Job, result_bytes: int) -> Ou
     current.set(job)
     try:
         if task.app._codecs:
-            await decode_values(job, blocking=False)
+            await _decode_values(job)
         if task.app.middlewares:
             with middleware(task, job):
                 outcome = returned(task, job, await _call_async(task, job), result_bytes)
@@ -80,11 +80,11 @@ async def execute_async(task: Task[..., Any], job: Job, result_bytes: int) -> Ou
         return raised(job, error)
 
 
-async def decode_values(job: Job, blocking: bool) -> None:
+async def _decode_values(job: Job) -> None:
     codecs = _job_values.codecs_of(job)
     if codecs is None:
         return
-    if blocking or _job_values.decodes_inline(codecs, job._task):
+    if _job_values.decodes_inline(codecs, job._task):
         _job_values.decode(codecs, job)
     else:
         await _threads.call(partial(_job_values.decode, codecs, job))

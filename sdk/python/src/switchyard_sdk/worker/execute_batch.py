@@ -16,6 +16,7 @@ from ..job import Job, current
 from ..steps._step import block
 from ..task import Task
 from . import execute
+from .batch_reads import Reads
 from .messages import Outcome
 
 NewContext = Callable[[], contextvars.Context]
@@ -24,27 +25,46 @@ Items = tuple[BatchItem[Any], ...]
 
 def execute_batch(task: Task[..., Any], jobs: list[Job], result_bytes: int, context: NewContext) -> list[Outcome]:
     """Return the outcomes in the order of the jobs."""
-    call = _Call(task, jobs, result_bytes, context)
-    block(call.decode(blocking=True))
-    if task.app.middlewares:
-        # The function must not see what one task's middleware binds to a thread. If that were a transaction, the
-        # failure of this task would roll back the work of those that complete.
-        with ThreadPoolExecutor(1, "switchyard-middleware") as thread:
-            items = thread.submit(call.enter).result()
-            results = call.run(items, scoped=True)
-            thread.submit(call.leave, results).result()
-    else:
-        call.leave(call.run(call.enter()))
-    return block(call.encode(blocking=True))
+    return block(execute_batch_async(task, jobs, result_bytes, context, blocking=True))
 
 
 async def execute_batch_async(
-    task: Task[..., Any], jobs: list[Job], result_bytes: int, context: NewContext
+    task: Task[..., Any], jobs: list[Job], result_bytes: int, context: NewContext, blocking: bool = False
 ) -> list[Outcome]:
-    call = _Call(task, jobs, result_bytes, context)
-    await call.decode(blocking=False)
-    call.leave(await call.run_async(call.enter()))
-    return await call.encode(blocking=False)
+    """Jobs whose values are slow to read get a second call."""
+    outcomes: dict[Job, Outcome] = {}
+
+    async def run(ready: list[Job]) -> None:
+        for group in _groups(ready):
+            call = _Call(task, group, result_bytes, context)
+            outcomes.update(zip(group, await call.execute(blocking), strict=True))
+
+    for job in jobs:
+        job._task.journal = None
+    if task.app._codecs:
+        reads = Reads(task.app._codecs, jobs)
+        for for_all in False, True:
+            try:
+                await reads.wait(blocking, for_all)
+                errors = reads.errors.copy()
+            except BaseException as stopped:
+                errors = dict.fromkeys(jobs, stopped)
+            for job, error in errors.items():
+                if error and job not in outcomes:
+                    outcomes[job] = execute.raised(job, error)
+            await run([job for job in jobs if job in errors and job not in outcomes])
+            if len(outcomes) == len(jobs):
+                break
+    else:
+        await run(jobs)
+    return [outcomes[job] for job in jobs]
+
+
+def _groups(jobs: list[Job]) -> list[list[Job]]:
+    """A worker has set apart the jobs that run singly, but a drain has not."""
+    groups = [[job] for job in jobs if batching.runs_singly(job._task)]
+    together = [job for job in jobs if not batching.runs_singly(job._task)]
+    return [*groups, together] if together else groups
 
 
 class _Call:
@@ -67,13 +87,19 @@ class _Call:
         with scope(self._jobs[0]) if scope else contextlib.nullcontext():
             yield
 
-    async def decode(self, blocking: bool) -> None:
-        for job in self._jobs:
-            job._task.journal = None
-            try:
-                await execute.decode_values(job, blocking)
-            except BaseException as error:
-                self._outcomes[job] = execute.raised(job, error)
+    async def execute(self, blocking: bool) -> list[Outcome]:
+        if not blocking:
+            self.leave(await self.run_async(self.enter()))
+        elif self._task.app.middlewares:
+            # The function must not see what one task's middleware binds to a thread. If that were a transaction, the
+            # failure of this task would roll back the work of those that complete.
+            with ThreadPoolExecutor(1, "switchyard-middleware") as thread:
+                items = thread.submit(self.enter).result()
+                results = self.run(items, scoped=True)
+                thread.submit(self.leave, results).result()
+        else:
+            self.leave(self.run(self.enter()))
+        return await self.encode(blocking)
 
     def enter(self) -> Items:
         try:

@@ -11,7 +11,7 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import Any, get_args
 
-from .. import _features, _threads, _wire, schedules
+from .. import _features, _threads, _wire, batching, schedules
 from .._http import Transport, retryable
 from ..errors import ServerError, SwitchyardError
 from ..task import Pool
@@ -347,6 +347,8 @@ class Supervisor:
                 self._lease_manager.settle(lease, Outcome(0, "released"))
             elif task.suspect or task.id in suspects.known:
                 suspects.add(lease)
+            elif subscription.batch_size and batching.runs_singly(task):
+                subscription.waiting.appendleft(lease)
             else:
                 subscription.waiting.append(lease)
                 if subscription.batch_size:

@@ -71,14 +71,14 @@ export abstract class Host {
   blocked?(lease: Lease): void;
 
   /** Takes waiting tasks for at most so many slots, and reports whether it had room for any. */
-  takeFrom({ waiting, batchSize }: Subscription, slots: number, resultBytes: number): boolean {
+  takeFrom({ waiting, batchSize, singles }: Subscription, slots: number, resultBytes: number): boolean {
     if (slots <= 0) return false;
     if (batchSize === 1) {
       this.give(waiting.splice(0, slots), resultBytes);
       return true;
     }
     if (this.batched + batchSize > MAX_BATCHED) return false;
-    const leases = waiting.splice(0, batchSize);
+    const leases = waiting.splice(0, singles ? 1 : batchSize);
     this.lastBatchSlot--;
     this.give(leases, resultBytes, new Batch(this.lastBatchSlot, leases.length));
     return true;

@@ -1,6 +1,6 @@
 // What one poll can ask for, and the tasks that such polls have brought. It does no I/O and reads no clock.
 import type { Kind } from "../messages.js";
-import { kindGroups } from "../requests.js";
+import { isLastRetry, kindGroups } from "../requests.js";
 import type { Lease } from "./leases.js";
 
 /** The most tasks that a worker leases for one batch handler and queue. */
@@ -16,7 +16,7 @@ export class Subscription {
   polled = false;
   /** The tasks that its open polls may bring, and those that have come and have no outcome yet. */
   outstanding = 0;
-  /** Tasks that no executor has yet. */
+  /** Tasks that no executor has yet. Those that get no batch are at the front. */
   waiting: Lease[] = [];
 
   constructor(
@@ -36,7 +36,9 @@ export class Subscription {
 
   /** Returns how many slots its waiting tasks need. A batch that is still filling needs none. */
   ready(now: number): number {
-    return Math.floor(this.waiting.length / this.batchSize) + (now >= this.fillBy ? 1 : 0);
+    return (
+      this.singles + Math.floor((this.waiting.length - this.singles) / this.batchSize) + (now >= this.fillBy ? 1 : 0)
+    );
   }
 
   /** Returns how many more tasks it takes to fill so many slots. */
@@ -44,12 +46,23 @@ export class Subscription {
     return Math.min(slots * this.batchSize - this.partial, this.maxOutstanding - this.outstanding);
   }
 
+  add(lease: Lease): void {
+    if (this.batchSize > 1 && isLastRetry(lease.task)) this.waiting.unshift(lease);
+    else this.waiting.push(lease);
+  }
+
+  /** How many of the waiting tasks get no batch. */
+  get singles(): number {
+    const count = this.waiting.findIndex(({ task }) => !isLastRetry(task));
+    return count < 0 ? this.waiting.length : count;
+  }
+
   slotsFor(tasks: number): number {
     return Math.ceil(tasks / this.batchSize);
   }
 
   private get partial(): number {
-    return this.waiting.length % this.batchSize;
+    return (this.waiting.length - this.singles) % this.batchSize;
   }
 }
 

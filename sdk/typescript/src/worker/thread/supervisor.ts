@@ -302,7 +302,7 @@ export class Supervisor implements Events {
   private accept(lease: Lease): void {
     const unwanted = this.stop.wanted || this.holds.cover(lease) || (this.suspects.halted && !lease.task.suspect);
     if (unwanted) this.leaseManager.settle(lease, { verdict: "released" });
-    else if (!this.suspects.take(lease)) lease.subscription.waiting.push(lease);
+    else if (!this.suspects.take(lease)) lease.subscription.add(lease);
   }
 
   private pollFailed(subscription: Subscription, error: unknown): void {
