@@ -2,8 +2,10 @@
 
 import asyncio
 import os
+import time
 
 from switchyard_sdk import App, Retry
+from switchyard_sdk.values import Offload
 
 app = App()
 FLAGS = "--threads=1", "--concurrency=1", "--default-timeout=0", "--kill-after=0"
@@ -35,3 +37,31 @@ def brief(items):
 @app.batch_task(size=3, wait=3600, max_attempts=2, retry=Retry(0))
 def invert(items):
     return [1 / item.payload for item in items]
+
+
+def wait_for(file):
+    while not os.path.exists(file):
+        time.sleep(0.02)
+
+
+def put(name, data):
+    if b"y" in data:
+        wait_for("writable")
+
+
+def get(name):
+    wait_for("readable")
+    return b'j"' + b"x" * 2000 + b'"'
+
+
+slow = App(value_codecs=[Offload(put, get, above=1000, timeout=3600)])
+
+
+@slow.batch_task(size=3, wait=3600)
+def slow_function(items):
+    return ["y" * 2000 if item.payload == "y" else len(item.payload) for item in items]
+
+
+@slow.batch_task(size=3, wait=3600)
+async def slow_coroutine(items):
+    return slow_function.fn(items)

@@ -156,3 +156,15 @@ def test_the_last_retry_runs_singly(yard, tmp_path, in_worker):
     else:
         yard.drain(batches.app, allow_dead=True)
     assert batches.app.results(others, 120) == [1, 0.5]
+
+
+@pytest.mark.parametrize("task", [batches.slow_function, batches.slow_coroutine], ids=["function", "coroutine"])
+def test_an_outcome_does_not_wait_for_the_store_of_another_task(yard, tmp_path, task):
+    yard.start_worker("batches:slow", *batches.FLAGS, "--enforce-concurrency", cwd=tmp_path)
+    small, writer, reader = batches.slow.add_many(map(task.prepare, ["a", "y", "x" * 2000]))
+    assert small.result(120) == 1
+    (tmp_path / "readable").touch()
+    assert reader.result(120) == 2000
+    assert writer.info().state == "leased"
+    (tmp_path / "writable").touch()
+    assert batches.slow.results(batches.slow.add_many(map(task.prepare, "abc")), 120) == [1, 1, 1]

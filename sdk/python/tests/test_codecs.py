@@ -341,3 +341,14 @@ def test_a_slow_value_does_not_keep_its_batch_from_the_handler(yard):
     handles = app.add_many(map(measure.prepare, ["x" * 2000, "x"]))
     yard.drain(app)
     assert app.results(handles) == [2000, 1]
+
+
+def test_a_direct_call_gathers_from_a_batch_handler_without_codecs():
+    app = App(strict=True, value_codecs=[Encryption("k:" + "A" * 43 + "=", refuse_plain=True)])
+    double = app.batch_task(kind="double")(lambda items: [2 * item.payload for item in items])
+
+    @app.task
+    def parent():
+        return current_job().steps.gather("both", [double.prepare(1), double.prepare(2)])
+
+    assert parent() == [2, 4]

@@ -114,7 +114,9 @@ class _Run(StepHost, _task_log.LogHost):
         """Return its own outcome, and those of the others."""
         jobs = self._start()
         if self.task._batching:
-            return self._all_timed(execute_batch(self.task, jobs, _RESULT_BYTES, snapshot()))
+            outcomes: dict[Job, Outcome] = {}
+            execute_batch(self.task, jobs, _RESULT_BYTES, snapshot(), outcomes.__setitem__)
+            return self._all_timed(outcomes)
         return [self._timed(execute(self.task, jobs[0], _RESULT_BYTES))]
 
     async def call_async(self) -> list[Outcome]:
@@ -122,7 +124,9 @@ class _Run(StepHost, _task_log.LogHost):
         timeout = max(run.timeout for run in (self, *self.others))
         async with asyncio.timeout(timeout if self.task.app.strict and timeout < math.inf else None):
             if self.task._batching:
-                return self._all_timed(await execute_batch_async(self.task, jobs, _RESULT_BYTES, snapshot()))
+                outcomes: dict[Job, Outcome] = {}
+                await execute_batch_async(self.task, jobs, _RESULT_BYTES, snapshot(), outcomes.__setitem__)
+                return self._all_timed(outcomes)
             return [self._timed(await execute_async(self.task, jobs[0], _RESULT_BYTES))]
 
     def _start(self) -> list[Job]:
@@ -130,8 +134,8 @@ class _Run(StepHost, _task_log.LogHost):
             run.deadline = time.monotonic() + run.timeout
         return [run.attempt.job for run in (self, *self.others)]
 
-    def _all_timed(self, outcomes: list[Outcome]) -> list[Outcome]:
-        return [run._timed(outcome) for run, outcome in zip((self, *self.others), outcomes, strict=True)]
+    def _all_timed(self, outcomes: dict[Job, Outcome]) -> list[Outcome]:
+        return [run._timed(outcomes[run.attempt.job]) for run in (self, *self.others)]
 
     def _timed(self, outcome: Outcome) -> Outcome:
         if time.monotonic() < self.deadline:

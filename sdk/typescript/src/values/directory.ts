@@ -7,6 +7,7 @@ import { checkedName, type Store } from "./offload.js";
 
 /** A store for `offload` in a directory that all producers and workers share. It is created on first use. */
 export function directory(path: string | URL): Store {
+  r.expect(arguments.length === 1, "only a path; limits go to offload", arguments.length);
   r.expect(path instanceof URL || !!r.text(path), "the path of a directory", path);
   r.expect(path instanceof URL || !path.includes("://"), "a path; for S3, see docs/guides/values.md", "a URL");
   const root = resolve(path instanceof URL ? fileURLToPath(path) : path);

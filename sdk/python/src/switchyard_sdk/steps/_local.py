@@ -113,7 +113,7 @@ async def _child(name: str, child: Prepared[Any], blocking: bool) -> _wire.Step:
 
 async def _execute(child: Prepared[Any], job: Job, blocking: bool) -> Outcome:
     if child.task._batching:
-        return (await _execute_batch(child, job, blocking))[0]
+        return await _execute_batch(child, job, blocking)
     if child.task.is_async:
         work = execute_async(child.task, job, sys.maxsize)
         return asyncio.run(work) if blocking else await asyncio.create_task(work)
@@ -122,9 +122,15 @@ async def _execute(child: Prepared[Any], job: Job, blocking: bool) -> Outcome:
     return await asyncio.to_thread(execute, child.task, job, sys.maxsize)
 
 
-async def _execute_batch(child: Prepared[Any], job: Job, blocking: bool) -> list[Outcome]:
-    arguments = child.task, [job], sys.maxsize, contextvars.copy_context().copy
-    if child.task.is_async:
-        work = execute_batch_async(*arguments)
-        return asyncio.run(work) if blocking else await work
-    return execute_batch(*arguments) if blocking else await asyncio.to_thread(execute_batch, *arguments)
+async def _execute_batch(child: Prepared[Any], job: Job, blocking: bool) -> Outcome:
+    outcomes: dict[Job, Outcome] = {}
+    arguments = child.task, [job], sys.maxsize, contextvars.copy_context().copy, outcomes.__setitem__
+    if child.task.is_async and blocking:
+        asyncio.run(execute_batch_async(*arguments))
+    elif child.task.is_async:
+        await execute_batch_async(*arguments)
+    elif blocking:
+        execute_batch(*arguments)
+    else:
+        await asyncio.to_thread(execute_batch, *arguments)
+    return outcomes[job]

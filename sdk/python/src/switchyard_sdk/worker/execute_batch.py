@@ -8,56 +8,49 @@ from collections.abc import Callable, Generator, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from .. import batching
+from .. import _job_values, batching
 from .._arguments import arguments
 from ..batching import BatchItem
-from ..errors import Cancelled, ValueUnavailable
+from ..errors import Cancelled
 from ..job import Job, current
 from ..steps._step import block
 from ..task import Task
 from . import execute
-from .batch_reads import Reads
+from .batch_values import BatchValues, Report
 from .messages import Outcome
 
 NewContext = Callable[[], contextvars.Context]
 Items = tuple[BatchItem[Any], ...]
 
 
-def execute_batch(task: Task[..., Any], jobs: list[Job], result_bytes: int, context: NewContext) -> list[Outcome]:
-    """Return the outcomes in the order of the jobs."""
-    return block(execute_batch_async(task, jobs, result_bytes, context, blocking=True))
+def execute_batch(
+    task: Task[..., Any], jobs: list[Job], result_bytes: int, context: NewContext, report: Report
+) -> None:
+    block(execute_batch_async(task, jobs, result_bytes, context, report))
 
 
 async def execute_batch_async(
-    task: Task[..., Any], jobs: list[Job], result_bytes: int, context: NewContext, blocking: bool = False
-) -> list[Outcome]:
-    """Jobs whose values are slow to read get a second call."""
-    outcomes: dict[Job, Outcome] = {}
+    task: Task[..., Any], jobs: list[Job], result_bytes: int, context: NewContext, report: Report
+) -> None:
+    """Report each outcome as soon as it is known, since the job's timeout is running."""
+    blocking = not task.is_async
 
-    async def run(ready: list[Job]) -> None:
+    async def run(ready: list[Job], finish: Report) -> None:
         for group in _groups(ready):
-            call = _Call(task, group, result_bytes, context)
-            outcomes.update(zip(group, await call.execute(blocking), strict=True))
+            outcomes = await _Call(task, group, result_bytes, context).execute(blocking)
+            for job in group:
+                finish(job, outcomes[job])
 
     for job in jobs:
         job._task.journal = None
-    if task.app._codecs:
-        reads = Reads(task.app._codecs, jobs)
-        for for_all in False, True:
-            try:
-                await reads.wait(blocking, for_all)
-                errors = reads.errors.copy()
-            except BaseException as stopped:
-                errors = dict.fromkeys(jobs, stopped)
-            for job, error in errors.items():
-                if error and job not in outcomes:
-                    outcomes[job] = execute.raised(job, error)
-            await run([job for job in jobs if job in errors and job not in outcomes])
-            if len(outcomes) == len(jobs):
-                break
-    else:
-        await run(jobs)
-    return [outcomes[job] for job in jobs]
+    codecs = _job_values.codecs_of(jobs[0])
+    if codecs is None:
+        await run(jobs, report)
+        return
+    values = BatchValues(codecs, jobs, result_bytes, report, blocking)
+    while values.untaken:
+        await run(await values.take(), values.store)
+    await values.close()
 
 
 def _groups(jobs: list[Job]) -> list[list[Job]]:
@@ -87,7 +80,7 @@ class _Call:
         with scope(self._jobs[0]) if scope else contextlib.nullcontext():
             yield
 
-    async def execute(self, blocking: bool) -> list[Outcome]:
+    async def execute(self, blocking: bool) -> dict[Job, Outcome]:
         if not blocking:
             self.leave(await self.run_async(self.enter()))
         elif self._task.app.middlewares:
@@ -99,7 +92,7 @@ class _Call:
                 thread.submit(self.leave, results).result()
         else:
             self.leave(self.run(self.enter()))
-        return await self.encode(blocking)
+        return self._outcomes
 
     def enter(self) -> Items:
         try:
@@ -141,17 +134,6 @@ class _Call:
             self._stack.close()
         except Exception:
             execute.log.exception("cannot clean up after a batch of %s", self._task.kind)
-
-    async def encode(self, blocking: bool) -> list[Outcome]:
-        retries = True
-        for job, outcome in self._outcomes.items():
-            try:
-                await execute.encode_result(job, outcome, self._result_bytes, blocking, retries)
-            except BaseException as error:
-                if isinstance(error, ValueUnavailable):  # The batch waits for its store once, not for each task.
-                    retries = False
-                self._outcomes[job] = execute.raised(job, error)
-        return [self._outcomes[job] for job in self._jobs]
 
     def _attempt(self, job: Job) -> Generator[BatchItem[Any], object, None]:
         """Pause inside the middleware, where an ordinary task would call its function."""

@@ -86,7 +86,7 @@ class Lease(msgspec.Struct, eq=False):
     batch: Sequence[Lease] = ()
     """The leases that its child has got for the same call, including itself."""
     weight: int = 1
-    """How many slots of its pool it takes. In a batch, the first lease takes one and the others none."""
+    """How many slots of its pool it takes. In a batch, one lease takes one and the others none."""
 
 
 def timing(lease: Lease, own_timeout: float | None) -> Timing:

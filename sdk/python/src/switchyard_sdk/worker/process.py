@@ -11,7 +11,7 @@ import socket
 import sys
 import tempfile
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from .. import _wire
 from ..errors import CancelReason
@@ -145,8 +145,11 @@ class Process:
             self.recount(lease)
         if lease.parked:
             self.park(lease, False)
-        self.used_slots[lease.subscription.pool] -= lease.weight
+        batch = lease.batch
         lease.batch = ()
+        if batch and lease.weight and not lease.reported:
+            _pass_weight(lease, batch)
+        self.used_slots[lease.subscription.pool] -= lease.weight
         if lease.reported:
             self.stuck[lease.subscription.pool] -= lease.weight
         return lease
@@ -218,3 +221,12 @@ def describe_exit(code: int, memory: int) -> str:
     if hint and memory:
         hint += f" (it was last seen with {memory >> 20} MiB)"
     return f"was ended by signal {-code} ({signal.strsignal(-code)}){hint}"
+
+
+def _pass_weight(lease: Lease, batch: Sequence[Lease]) -> None:
+    """A batch keeps its slot until its last task has ended."""
+    for other in reversed(batch):
+        if other.batch and not other.reported and not other.parked:
+            other.weight = 1
+            lease.weight = 0
+            return

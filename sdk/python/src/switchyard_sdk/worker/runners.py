@@ -84,9 +84,7 @@ class Threads:
         jobs = list(filter(child.begin, batch))
         if jobs:
             task = child.app.tasks[jobs[0].kind]
-            outcomes = child.context().run(execute_batch, task, jobs, child.result_bytes, child.context)
-            for job, outcome in zip(jobs, outcomes, strict=True):
-                child.end(job, outcome)
+            child.context().run(execute_batch, task, jobs, child.result_bytes, child.context, child.end)
 
 
 class Alone:
@@ -207,15 +205,29 @@ class Coroutines:
             self._start_next()
 
     async def _execute_batch(self, batch: list[Job], active: dict[int, Job]) -> None:
+        import asyncio
+
         child = self._child
         jobs = list(filter(child.begin, batch))
         if not jobs:
             return
         active.update((job._slot, job) for job in jobs)
-        outcomes = await execute_batch_async(child.app.tasks[jobs[0].kind], jobs, child.result_bytes, child.context)
-        active.clear()
-        for job, outcome in zip(jobs, outcomes, strict=True):
-            child.end(job, outcome)
+        call = asyncio.current_task()
+        loop_thread = threading.get_ident()
+
+        def end_from_thread(job: Job, outcome: Outcome) -> None:
+            end(job, outcome)
+            if call and not active:  # If it is still running, then only for cancelled jobs.
+                call.cancel()
+
+        def end(job: Job, outcome: Outcome) -> None:
+            if threading.get_ident() == loop_thread:
+                active.pop(job._slot, None)
+                child.end(job, outcome)
+            else:
+                self._loop.call_soon_threadsafe(end_from_thread, job, outcome)
+
+        await execute_batch_async(child.app.tasks[jobs[0].kind], jobs, child.result_bytes, child.context, end)
 
     def _batch_ended(self, call: asyncio.Task[None]) -> None:
         del self._batches[call]
