@@ -6,6 +6,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/internal/client/errclass"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // A request is answered when all its partitions have answered, and fails if one of them does. So a call that is held up
@@ -22,11 +23,12 @@ const (
 
 // awaitShared waits for a call that was submitted. Its results are those of add.
 func (a *adder) awaitShared(ctx context.Context, call *addCall) (*addCall, error) {
-	maxWait := min(max(time.Until(call.deadline)/4, minWaitLimit), maxWaitLimit)
+	left := time.Until(call.deadline)
+	pause := pace.Doubling(min(max(left/4, minWaitLimit), maxWaitLimit), max(left, maxWaitLimit))
 	if call.timer == nil {
-		call.timer = time.NewTimer(maxWait)
+		call.timer = time.NewTimer(pause.Next())
 	} else {
-		call.timer.Reset(maxWait)
+		call.timer.Reset(pause.Next())
 	}
 	defer call.timer.Stop()
 	for {
@@ -40,8 +42,7 @@ func (a *adder) awaitShared(ctx context.Context, call *addCall) (*addCall, error
 		if answered, err := a.overtake(ctx, call); answered != nil {
 			return answered, err
 		}
-		maxWait *= 2
-		call.timer.Reset(maxWait)
+		call.timer.Reset(pause.Next())
 	}
 }
 

@@ -78,7 +78,7 @@ var errNoCodecs = readError{codecError("decode", "the payload", errors.New("it w
 // withoutValues describes an error of decoding a payload without quoting from it, since errors are stored readable.
 func withoutValues(err error) error {
 	if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		return fmt.Errorf("%s is not of the type %v", cmp.Or(mismatch.Field, "a value"), mismatch.Type)
+		return fmt.Errorf("%s has a value that is not of the type %v", cmp.Or(mismatch.Field, "it"), mismatch.Type)
 	}
 	if errors.Is(err, errUnknownField) {
 		return errUnknownField
