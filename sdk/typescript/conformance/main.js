@@ -78,5 +78,6 @@ const commands = {
 createInterface({ input: process.stdin }).on("line", async (line) => {
   const command = JSON.parse(line);
   if (command.op === "work") return commands.work(command);
-  console.log(JSON.stringify((await commands[command.op](command).catch(refused)) ?? {}));
+  const answer = (await commands[command.op](command).catch(refused)) ?? {};
+  process.stdout.write(`${JSON.stringify(answer)}\n`); // In Bun, console.log drops what a pipe has no room for.
 });
