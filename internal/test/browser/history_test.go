@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -41,7 +42,9 @@ func startShop(t *testing.T) *shop {
 	s.db, err = pgx.Connect(t.Context(), url)
 	s.must(err)
 	s.sql(string(schema) + troubles)
-	program, err := harness.Build("./examples/shop/go")
+	// harness.Build would put a program named "go" on the PATH of the SDKs' tests.
+	program := filepath.Join(t.TempDir(), "shop")
+	err = harness.BuildVariant(t.Context(), "../../..", program, nil, "./examples/shop/go")
 	s.must(err)
 	worker := exec.Command(program, "worker")
 	worker.Env = []string{"SWITCHYARD_ADDRESS=" + s.Addr, "DATABASE_URL=" + url}
