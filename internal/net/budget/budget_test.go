@@ -98,6 +98,21 @@ func TestTransfers_responsesDisplaceTheSlowestClient(t *testing.T) {
 	})
 }
 
+func TestTransfers_aTinyOneGivesWayOnlyWhenItIsStuck(t *testing.T) {
+	for age, closed := range map[time.Duration]bool{2 * tick: false, 2 * crowdedTimeout: true} {
+		withClients(t, func(t *testing.T, tiny, b, c *client) {
+			tiny.Charge(new(Reservation), 100)
+			time.Sleep(age)
+			for range 2 {
+				b.Charge(new(Reservation), 4*mib)
+				c.Charge(new(Reservation), 4*mib)
+			}
+			require.True(t, b.gone.Load() || c.gone.Load())
+			require.Equal(t, closed, tiny.gone.Load(), age)
+		})
+	}
+}
+
 func TestTransfers_slowSendersGiveWayWhenOthersAreRefused(t *testing.T) {
 	withClients(t, func(t *testing.T, a, b, c *client) {
 		require.Empty(t, refusedBy(a.Receive(6*mib))+refusedBy(b.Receive(6*mib)))

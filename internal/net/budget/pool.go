@@ -33,6 +33,8 @@ const (
 	crowdedTimeout = 2 * time.Second
 	// farMore is the factor by which an owner must hold more than another to give way to it.
 	farMore = 2
+	// tinyTransfer is the size in bytes up to which closing a connection frees next to nothing.
+	tinyTransfer = 1 << 10
 )
 
 // Why a connection is closed.
@@ -206,6 +208,22 @@ type straggler struct {
 	since   int64 // the tick of its oldest transfer, including those without a timeout
 }
 
+// harmless reports whether a connection holds next to nothing, and not for long. On a busy node, even a prompt client's response can be
+// older than all the transfers of a flood.
+func (s straggler) harmless() bool { return s.bytes <= tinyTransfer && s.age <= crowdedTimeout }
+
+// slowestFirst is the order in which the connections of one owner give way. Harmless ones come last.
+func slowestFirst(a, b straggler) int {
+	switch {
+	case a.harmless() == b.harmless():
+		return cmp.Or(cmp.Compare(a.since, b.since), cmp.Compare(b.bytes, a.bytes))
+	case a.harmless():
+		return 1
+	default:
+		return -1
+	}
+}
+
 // stragglers returns the connections with transfers in the order in which they give way, and the bytes of each owner.
 func (p *Pool) stragglers() (all []straggler, byOwner map[string]int64) {
 	now := p.now.Load()
@@ -229,7 +247,7 @@ func (p *Pool) stragglers() (all []straggler, byOwner map[string]int64) {
 		a.mu.Unlock()
 	}
 	p.mu.Unlock()
-	slices.SortFunc(all, func(a, b straggler) int { return cmp.Or(cmp.Compare(a.since, b.since), cmp.Compare(b.bytes, a.bytes)) })
+	slices.SortFunc(all, slowestFirst)
 	byOwner = map[string]int64{}
 	for i, s := range slices.Backward(all) {
 		byOwner[s.owner] += s.bytes
