@@ -141,6 +141,40 @@ func TestRerunFromStep_keepsEarlierStepsAndGetsLaterMessagesAgain(t *testing.T) 
 	require.EqualValues(t, 2, s.shipments.Load())
 }
 
+func TestRerunFromStep_theCopyGetsItsMessagesAgainAfterARedrive(t *testing.T) {
+	yard := switchyardtest.Start(t)
+	var seen []string
+	var failure error
+	handler := switchyard.HandlerFunc(func(ctx context.Context, _ *switchyard.Job) error {
+		seen = nil
+		for _, name := range []string{"first", "second", "third"} {
+			m, err := steps.NextMessage[string](ctx, name, 0, "chat")
+			if err != nil {
+				return err
+			}
+			seen = append(seen, m.Value)
+		}
+		return failure
+	})
+	task := add(t, yard, switchyard.Task{Kind: "k", KeepCompleted: time.Hour})
+	sent := []string{"a", "b", "c"}
+	for _, text := range sent {
+		_, err := yard.Client.Send(t.Context(), task, "chat", text)
+		require.NoError(t, err)
+	}
+	yard.Drain(t, handler).RequireCompleted(t)
+
+	failure = switchyard.NotRetryable(errors.New("broken"))
+	copied, err := yard.Client.RerunFromStep(t.Context(), task, "third")
+	require.NoError(t, err)
+	yard.Drain(t, handler)
+
+	failure = nil
+	require.NoError(t, yard.Client.RedriveFromStep(t.Context(), copied.Ref(), "first"))
+	yard.Drain(t, handler)
+	require.Equal(t, sent, seen)
+}
+
 func TestRedrive_fromAStepInBulkTakesLiveRunsOnlyByState(t *testing.T) {
 	yard, s := startShop(t, switchyard.QueueConfig{Partitions: 2}, "plain", "waits", "fails", "fails")
 	for _, c := range []struct {

@@ -15,10 +15,18 @@ import (
 func Copy(steps []*v1.Step) ([]rows.Step, rows.TaskFlags) {
 	entries := make([]rows.Step, len(steps))
 	flags := rows.FlagSteps
-	var gather uint64
+	var number, gather uint64
 	for i, step := range steps {
 		s := entryOf(step)
-		s.Number = uint64(i + 1)
+		if s.Type == rows.StepNextMessage && s.Signal != "" {
+			// A consumed message has no entry, but keeps a number, under which a redrive gives it back.
+			number++
+			replay := s.Replay()
+			replay.Message = number
+			s.SetReplay(replay)
+		}
+		number++
+		s.Number = number
 		if s.Type == rows.StepChild {
 			s.Gather = gather
 		} else {

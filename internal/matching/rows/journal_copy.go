@@ -1,9 +1,9 @@
 package rows
 
-// PutJournal gives the new task seq a journal with these entries, which are numbered from 1. It returns the journal's size.
+// PutJournal gives the new task seq a journal with these entries, whose numbers ascend. It returns the journal's size.
 func (b *Batch) PutJournal(uid, seq uint64, entries []Step) int64 {
 	// With one advance, the failures among them stand.
-	head := &Journal{Seq: seq, Last: uint64(len(entries)), Entries: int64(len(entries)), Advances: 1}
+	head := &Journal{Seq: seq, Entries: int64(len(entries)), Advances: 1}
 	state := RunState{WaitsListed: true}
 	var unread []UnreadMessage
 	for _, s := range entries {
@@ -15,6 +15,7 @@ func (b *Batch) PutJournal(uid, seq uint64, entries []Step) int64 {
 		if s.Type == StepMessage {
 			unread = append(unread, s.AsUnread())
 		}
+		head.Last = s.Number
 		head.Bytes += s.Size()
 		state.Order = max(state.Order, s.Replay().Order)
 	}
