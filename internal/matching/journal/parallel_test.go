@@ -248,6 +248,18 @@ func TestRedrive_reopensWhatWasAbandonedAfterTheFailure(t *testing.T) {
 	require.Equal(t, []v1.StepState{abandoned, retrying, retrying}, r.states())
 }
 
+func TestDescribe_doesNotBlameADeathOnAStepWhoseErrorIsEmpty(t *testing.T) {
+	r := newRig(t)
+	silent := failure("notify", true)
+	silent.Error = &v1.TaskError{Type: "TimeoutError"}
+	r.record(parallel(failure("ship", true)))
+	r.record(parallel(silent))
+	r.record(parallel(&journal.Record{AfterFailure: true}))
+	require.Equal(t, "ship", r.describeDead("declined").GetStandingFailure())
+	require.Equal(t, "notify", r.describeDead("TimeoutError").GetStandingFailure())
+	require.Nil(t, r.describeDead("lease ran out").StandingFailure)
+}
+
 func TestRedrive_leavesAFailureWhoseCompensationHasBegun(t *testing.T) {
 	r := newRig(t)
 	r.record(parallel(failure("ship", true)))

@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -141,7 +142,8 @@ func (r *Run) standingFailure() *string {
 		}
 		// Workers do not say which step an uncaught error has come from, but they pass on its message.
 		message, _, _ := strings.Cut(s.Error.Message, "\n")
-		if strings.Contains(r.task.LastError, message[:min(len(message), comparedBytes)]) {
+		text := cmp.Or(message, s.Error.Type)
+		if text != "" && strings.Contains(r.task.LastError, text[:min(len(text), comparedBytes)]) {
 			name = &s.Name
 		}
 	}
