@@ -175,6 +175,32 @@ func TestRerunFromStep_theCopyGetsItsMessagesAgainAfterARedrive(t *testing.T) {
 	require.Equal(t, sent, seen)
 }
 
+func TestRedriveFromStep_discardsAMessageOnlyOnRequest(t *testing.T) {
+	yard := switchyardtest.Start(t)
+	var seen []string
+	handler := switchyard.HandlerFunc(func(ctx context.Context, _ *switchyard.Job) error {
+		m, err := steps.NextMessage[string](ctx, "turn", 0, "chat")
+		if err != nil {
+			return err
+		}
+		seen = append(seen, m.Value)
+		return switchyard.NotRetryable(errors.New("broken"))
+	})
+	task := add(t, yard, switchyard.Task{Kind: "k"})
+	for _, text := range []string{"a", "b"} {
+		_, err := yard.Client.Send(t.Context(), task, "chat", text)
+		require.NoError(t, err)
+	}
+	yard.Drain(t, handler)
+	for _, receiver := range []string{"", "turn"} {
+		request := &v1.RedriveFromStepRequest{Queue: task.Queue, Id: task.ID, Step: "turn", DiscardReceived: receiver}
+		_, err := yard.Client.StepService().RedriveFromStep(t.Context(), request)
+		require.NoError(t, err)
+		yard.Drain(t, handler)
+	}
+	require.Equal(t, []string{"a", "a", "b"}, seen)
+}
+
 func TestRedrive_fromAStepInBulkTakesLiveRunsOnlyByState(t *testing.T) {
 	yard, s := startShop(t, switchyard.QueueConfig{Partitions: 2}, "plain", "waits", "fails", "fails")
 	for _, c := range []struct {

@@ -114,8 +114,17 @@ func (f *Frontend) ResumeTask(ctx context.Context, req *v1.ResumeTaskRequest) (*
 
 func (f *Frontend) RedriveFromStep(ctx context.Context, req *v1.RedriveFromStepRequest) (*v1.RedriveFromStepResponse, error) {
 	resp, err := serve(ctx, f, v1.StepService_RedriveFromStep_FullMethodName, req, f.backend.RedriveFromStep, func() error {
-		if err := f.require(feature.StepOperations); req.KeepLater && err != nil {
+		discards := req.DiscardReceived != ""
+		if err := f.require(feature.StepOperations); (req.KeepLater || discards) && err != nil {
 			return err
+		}
+		if discards {
+			if req.KeepLater {
+				return invalid(reason.InvalidRequest, "discard_received", "discard_received cannot be combined with keep_later")
+			}
+			if err := checkStepName("discard_received", req.DiscardReceived); err != nil {
+				return err
+			}
 		}
 		return cmp.Or(f.checkRun(&req.Namespace, req.Queue, &req.Id, req.Key), checkStepName("step", req.Step))
 	})

@@ -7,13 +7,14 @@
 package switchyardv1
 
 import (
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
+
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
 )
 
 const (
@@ -833,9 +834,12 @@ type RedriveFromStepRequest struct {
 	Step string `protobuf:"bytes,5,opt,name=step,proto3" json:"step,omitempty"`
 	// Tries only this step again, with its old key, even if its failure stands. It must have failed, and the task
 	// must be dead. Needs the feature "step_operations".
-	KeepLater     bool `protobuf:"varint,6,opt,name=keep_later,json=keepLater,proto3" json:"keep_later,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	KeepLater bool `protobuf:"varint,6,opt,name=keep_later,json=keepLater,proto3" json:"keep_later,omitempty"`
+	// One of the steps that run again, whose message or signal is discarded, for example because the handler
+	// cannot read it. Needs the feature "step_operations".
+	DiscardReceived string `protobuf:"bytes,7,opt,name=discard_received,json=discardReceived,proto3" json:"discard_received,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *RedriveFromStepRequest) Reset() {
@@ -908,6 +912,13 @@ func (x *RedriveFromStepRequest) GetKeepLater() bool {
 		return x.KeepLater
 	}
 	return false
+}
+
+func (x *RedriveFromStepRequest) GetDiscardReceived() string {
+	if x != nil {
+		return x.DiscardReceived
+	}
+	return ""
 }
 
 type RedriveFromStepResponse struct {
@@ -1884,7 +1895,7 @@ const file_switchyard_v1_step_proto_rawDesc = "" +
 	"\vlease_token\x18\x03 \x01(\fR\n" +
 	"leaseToken\x121\n" +
 	"\x06linger\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x06linger\"\x14\n" +
-	"\x12ResumeTaskResponse\"\xa1\x01\n" +
+	"\x12ResumeTaskResponse\"\xcc\x01\n" +
 	"\x16RedriveFromStepRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x0e\n" +
@@ -1892,7 +1903,8 @@ const file_switchyard_v1_step_proto_rawDesc = "" +
 	"\x03key\x18\x04 \x01(\tR\x03key\x12\x12\n" +
 	"\x04step\x18\x05 \x01(\tR\x04step\x12\x1d\n" +
 	"\n" +
-	"keep_later\x18\x06 \x01(\bR\tkeepLater\"7\n" +
+	"keep_later\x18\x06 \x01(\bR\tkeepLater\x12)\n" +
+	"\x10discard_received\x18\a \x01(\tR\x0fdiscardReceived\"7\n" +
 	"\x17RedriveFromStepResponse\x12\x1c\n" +
 	"\tdiscarded\x18\x01 \x01(\x05R\tdiscarded\"\x81\x02\n" +
 	"\aLogLine\x12\x12\n" +

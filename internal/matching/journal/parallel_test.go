@@ -167,18 +167,46 @@ func TestMessages_keepTheirOrderWhenAWaitIsAbandonedOrDiscarded(t *testing.T) {
 	require.Equal(t, "a", r.read("lost"))
 	r.record(abandon(nextMessage("lost")))
 	require.Equal(t, "ab", r.read("1")+r.read("2"))
-	redriveFrom := func(step string) {
-		r.task.State = rows.StoredDead
-		run := r.open()
-		_, err := run.RedriveFrom(step)
-		require.NoError(t, err)
-		r.apply(run)
-		r.attempt(1)
-	}
-	redriveFrom("1")
+	require.NoError(t, r.redriveFrom("1", ""))
 	require.Equal(t, "ab", r.read("1")+r.read("2"))
-	redriveFrom("2")
-	require.Equal(t, "c", r.read("2"), "the message that the handler could not get past is dropped")
+	require.NoError(t, r.redriveFrom("2", ""))
+	require.Equal(t, "bc", r.read("2")+r.read("3"))
+}
+
+func (r *rig) redriveFrom(step, receiver string) error {
+	r.task.State = rows.StoredDead
+	run := r.open()
+	if _, err := run.RedriveFrom(step, receiver); err != nil {
+		return err
+	}
+	r.apply(run)
+	r.attempt(1)
+	return nil
+}
+
+func TestRedriveFrom_discardsOnlyTheMessageOfTheNamedStep(t *testing.T) {
+	for _, c := range []struct{ from, receiver, unread string }{{"1", "1", "bcd"}, {"1", "2", "acd"}, {"2", "3", "bde"}} {
+		r := newRig(t)
+		r.send("a", "b", "c", "d", "e")
+		require.Equal(t, "abc", r.read("1")+r.read("2")+r.read("3"))
+		r.record(abandon(sleep("silence", time.Hour)))
+		for _, wrong := range []string{"1", "silence", "unknown"} {
+			require.Equal(t, reason.StepNotFound, reason.Of(r.redriveFrom("2", wrong)), wrong)
+		}
+		require.NoError(t, r.redriveFrom(c.from, c.receiver))
+		require.Equal(t, c.unread, r.read("x")+r.read("y")+r.read("z"))
+	}
+}
+
+func TestRedriveFrom_discardsTheSignalOfTheNamedStep(t *testing.T) {
+	for _, from := range []string{"charge", "approve"} {
+		r := newRig(t)
+		r.record(success("charge", ""))
+		r.record(receive("approve"))
+		r.signal("approve", "1")
+		require.NoError(t, r.redriveFrom(from, "approve"))
+		require.False(t, r.signal("approve", "2").GetAlreadySent())
+	}
 }
 
 func TestSend_namesTheLimitAndLosesNothing(t *testing.T) {

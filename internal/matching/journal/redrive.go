@@ -54,7 +54,8 @@ func (r *Run) reopenAbandoned(entries []*entry, after int32) {
 }
 
 // RedriveFrom runs a dead, retrying or suspended task again without a step and the later ones, and returns their number.
-func (r *Run) RedriveFrom(name string) (discarded int32, _ error) {
+// If receiver names one of them, its message or signal is discarded.
+func (r *Run) RedriveFrom(name, receiver string) (discarded int32, _ error) {
 	dead := r.task.State == rows.StoredDead
 	if !r.task.CanRewind() {
 		return 0, refusal(reason.TaskNotDead, "task %s is neither dead, suspended nor waiting for a retry", r.task.ID)
@@ -62,6 +63,14 @@ func (r *Run) RedriveFrom(name string) (discarded int32, _ error) {
 	first := r.named(name, false)
 	if first == nil {
 		return 0, refusal(reason.StepNotFound, "task %s has no such step", r.task.ID)
+	}
+	if receiver != "" {
+		s := r.named(receiver, false)
+		if s == nil || s.Number < first.Number || s.State != rows.StepCompleted || s.Signal == "" {
+			return 0, refusal(reason.StepNotFound, "from that step on, task %s has no step %q that has received a message or a signal", r.task.ID, receiver)
+		}
+		s.replay.Message = 0 // so that it is not returned
+		r.discardSignalOf(s)
 	}
 	discarded = r.discardFrom(first)
 	r.edit.Redrive = dead
@@ -103,10 +112,7 @@ func (r *Run) discardFrom(first *entry) (discarded int32) {
 	// Otherwise a wrong signal could never be corrected.
 	r.discardSignalOf(first)
 	for _, s := range later {
-		// The same goes for a message that the handler could not read. If it has gone on from there, it gets the message again.
-		if s != first || discarded > 1 {
-			r.returnMessage(s)
-		}
+		r.returnMessage(s)
 	}
 	r.head.Epoch++
 	r.head.Advances++ // Earlier failures stay, since they have led to this step.

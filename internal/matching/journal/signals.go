@@ -59,7 +59,7 @@ func (r *Run) Signal(name string, v *v1.Value) (*v1.SignalTaskResponse, error) {
 		return nil, nil
 	case old != nil:
 		return nil, refusal(reason.SignalExists, "task %s has already got it with another value, and each name holds only one; for several values, send messages; "+
-			"if the handler has failed of that value, redrive the task from the step that received it", r.task.ID)
+			"to replace a value that the handler cannot read, redrive the task from the step that received it, or from an earlier one with --discard-received", r.task.ID)
 	}
 	if why := r.full(1, len(value)); why != "" {
 		return nil, refusal(reason.InvalidStep, "%s", why)

@@ -59,14 +59,14 @@ func TestRedriveFrom_discardsLaterStepsAndTheSignalOfTheFirst(t *testing.T) {
 	r.signal("approve", "1")
 	r.signal("other", "1")
 	r.record(gather(1))
-	_, err := r.open().RedriveFrom("approve")
+	_, err := r.open().RedriveFrom("approve", "")
 	require.Equal(t, reason.TaskNotDead, reason.Of(err))
 	r.task.State = rows.StoredDead
-	_, err = r.open().RedriveFrom("unknown")
+	_, err = r.open().RedriveFrom("unknown", "")
 	require.Equal(t, reason.StepNotFound, reason.Of(err))
 
 	run := r.open()
-	discarded, err := run.RedriveFrom("approve")
+	discarded, err := run.RedriveFrom("approve", "")
 	require.NoError(t, err)
 	r.apply(run)
 	require.EqualValues(t, 2, discarded)

@@ -116,7 +116,7 @@ func (svc *Service) PartitionRedriveFromStep(ctx context.Context, preq *v1.Parti
 			resp.Discarded = 1
 			return r.RedriveOnly(req.GetStep())
 		}
-		resp.Discarded, err = r.RedriveFrom(req.GetStep())
+		resp.Discarded, err = r.RedriveFrom(req.GetStep(), req.GetDiscardReceived())
 		return err
 	})
 	if err != nil {

@@ -104,7 +104,7 @@ func listDead(ctx context.Context, a *cli.App, conn *cli.Conn, queue string, lim
 func newQueueRedriveCommand(a *cli.App) *cobra.Command {
 	var limit int64
 	var all, yes, keepLater bool
-	var to, step string
+	var to, step, receiver string
 	var sparing taskcmd.Sparing
 	c := &cobra.Command{
 		Use:        "redrive QUEUE (ID... | --all)",
@@ -124,7 +124,9 @@ give their IDs.
 
 A task keeps its completed steps. With --from-step, that step and all later ones
 run again, with new idempotency keys and new children. By ID, that also works for
-a task that is suspended or waits for a retry.
+a task that is suspended or waits for a retry. The steps get their messages and
+signals again, except a signal that the first of them has received. To get rid
+of another, give --discard-received the name of the step that has received it.
 
 --all succeeds if nothing is dead. It exits with code 4 if the queue has dead
 tasks or dead letters but none can be redriven.
@@ -146,11 +148,15 @@ To filter the tasks or limit the rate, use "task update --redrive".`,
 			switch {
 			case keepLater && (step == "" || len(args) != 2 || sparing.SkipHandled):
 				return cli.UsageOf(c, fmt.Errorf("--keep-later needs --from-step and exactly one ID, without --skip-handled"))
+			case receiver != "" && (step == "" || len(args) != 2 || sparing.SkipHandled || keepLater):
+				return cli.UsageOf(c, fmt.Errorf("--discard-received needs --from-step and exactly one ID, without --skip-handled or --keep-later"))
 			case !c.Flags().Changed("from-step"):
 			case step == "" || to != "" || limit != 0:
 				return cli.UsageOf(c, fmt.Errorf("--from-step needs the name of a step, and cannot be combined with --to or --limit"))
 			case len(args) == 2 && !sparing.SkipHandled:
-				return redriveFromStep(c.Context(), a, args[0], args[1], step, keepLater)
+				return redriveFromStep(c.Context(), a, &v1.RedriveFromStepRequest{
+					Namespace: a.Namespace, Queue: args[0], Id: args[1], Step: step, KeepLater: keepLater, DiscardReceived: receiver,
+				})
 			default:
 				return taskcmd.RedriveFromStep(a, c, args, sparing, step)
 			}
@@ -198,28 +204,35 @@ To filter the tasks or limit the rate, use "task update --redrive".`,
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask before moving dead letters to a queue they did not come from")
 	c.Flags().BoolVar(&all, "all", false, "redrive all dead tasks")
 	c.Flags().BoolVar(&keepLater, "keep-later", false, "with --from-step, try only that failed step again, and keep the later ones")
+	c.Flags().StringVar(&receiver, "discard-received", "", "with --from-step, discard the message or signal that this `STEP` has received")
 	sparing.AddSkipHandled(c)
 	c.Flags().Int64Var(&limit, "limit", 0, "maximum number of tasks; 0 for no limit")
 	return c
 }
 
-func redriveFromStep(ctx context.Context, a *cli.App, queue, id, step string, keepLater bool) error {
-	if keepLater { // An older server would discard them.
+func redriveFromStep(ctx context.Context, a *cli.App, req *v1.RedriveFromStepRequest) error {
+	// An older server would ignore these options.
+	if req.KeepLater {
 		if err := a.Require(ctx, feature.StepOperations, "--keep-later"); err != nil {
+			return err
+		}
+	}
+	if req.DiscardReceived != "" {
+		if err := a.Require(ctx, feature.StepOperations, "--discard-received"); err != nil {
 			return err
 		}
 	}
 	if err := a.Require(ctx, feature.Steps, "--from-step"); err != nil {
 		return err
 	}
-	resp, err := a.Steps().RedriveFromStep(ctx, &v1.RedriveFromStepRequest{Namespace: a.Namespace, Queue: queue, Id: id, Step: step, KeepLater: keepLater})
+	resp, err := a.Steps().RedriveFromStep(ctx, req)
 	if err != nil {
 		return err
 	}
 	if a.JSON() {
 		return a.PrintJSON(map[string]int64{"redriven": 1, "discarded_steps": int64(resp.GetDiscarded())})
 	}
-	_, err = fmt.Fprintf(a.Stdout, "redrove task %s from step %q; %s will run again\n", id, step, text.Plural(resp.GetDiscarded(), "step"))
+	_, err = fmt.Fprintf(a.Stdout, "redrove task %s from step %q; %s will run again\n", req.Id, req.Step, text.Plural(resp.GetDiscarded(), "step"))
 	return err
 }
 
