@@ -3,12 +3,14 @@ package method
 import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/errorgroup"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 )
 
 const (
 	// fanOutBytes covers a queue's row with all its fairness keys, and the goroutines that call its partitions.
 	fanOutBytes = 256 << 10
+	// kindStatsBytes and fairnessCountBytes cover what the limits in package queues allow statistics, and a count of fairness keys.
+	kindStatsBytes     = 16 << 20
+	fairnessCountBytes = 1 << 20
 	// pollerBytes is the memory of a described poller without its identity.
 	pollerBytes = 128
 	// historyBytes covers the last hour of a queue, as the history owner sends it and in the response.
@@ -26,7 +28,7 @@ func taskPage(l *api.Limits) int    { return 2*(api.PageBytes+l.PayloadBytes) + 
 func deadPage(l *api.Limits) int    { return 2*api.PageBytes + l.PayloadBytes }
 func queuePage(*api.Limits) int     { return 2*api.PageBytes + fanOutBytes }
 func historyPage(*api.Limits) int   { return 4*fanOutBytes + api.ListedHistories*historyBytes }
-func kindStats(*api.Limits) int     { return queues.KindStatsBytes }
+func kindStats(*api.Limits) int     { return kindStatsBytes }
 func allOperations(*api.Limits) int { return 3*api.PageBytes + fanOutBytes }
 
 // errorGroups covers one step of the search, and the groups.
@@ -40,5 +42,5 @@ func oneHistory(*api.Limits) int { return fanOutBytes + historyBytes }
 
 // queueDescription counts each poller twice: for its partition and for the queue.
 func queueDescription(l *api.Limits) int {
-	return api.PageBytes + 2*api.DescribedPollers*(pollerBytes+l.IdentityBytes) + 2*api.DescribedKindBytes + queues.FairnessCountBytes
+	return api.PageBytes + 2*api.DescribedPollers*(pollerBytes+l.IdentityBytes) + 2*api.DescribedKindBytes + fairnessCountBytes
 }

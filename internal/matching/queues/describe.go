@@ -349,9 +349,7 @@ func (q *Queues) outgoing(ctx context.Context, row *v1.StoredQueue) (map[string]
 
 // No counter is kept for each fairness key, because there can be as many keys as tasks. A count reads the tasks instead.
 const (
-	// FairnessCountBytes is about the most memory that a count needs.
-	FairnessCountBytes = 1 << 20
-	// A count stops after so many tasks, different keys, or time.
+	// A count stops after so many tasks, different keys, or time. Package method reserves memory for that much.
 	fairnessTasks = 20_000
 	fairnessKeys  = 2_000
 	fairnessTime  = 500 * time.Millisecond

@@ -24,9 +24,7 @@ const (
 	statsPage = 4096
 	// queueKinds is how many kinds of a queue are listed by name, and statsPoints how many points a response has.
 	queueKinds  = 100
-	statsPoints = 20_000
-	// KindStatsBytes is about the memory that these allow a call.
-	KindStatsBytes = 16 << 20
+	statsPoints = 20_000 // Package method reserves memory for that many.
 )
 
 // EachKindHours calls fn with the statistics of a partition from an hour on, a page at a time.
