@@ -230,7 +230,7 @@ func TestExplain_offersToCancelTheHeadOfAGroupOnlyIfNoReleaseWouldDo(t *testing.
 	toExplain(t, &v1.QueueConfig{Ordered: true}, func(f *fixture) {
 		specs := f.addSpecs(2, func(_ int, s *v1.TaskSpec) { s.Key = "k" })
 		f.takeFor("w", 1, 15)
-		require.Contains(f, f.explain(specs[1].Id, nil).String(), "deletes the task permanently")
+		require.Contains(f, f.explain(specs[1].Id, nil).String(), "ends the task permanently")
 		time.Sleep(time.Minute)
 		e := f.explain(specs[1].Id, nil).String()
 		require.Contains(f, e, "--release")

@@ -316,7 +316,7 @@ func (r Remedy) Advice(namespace, queue string) Advice {
 	case Prioritize:
 		return run("give it priority 1", "task update", r.Task, "--priority", "1")
 	case Cancel:
-		return run("cancel task "+r.Task, "task cancel", r.Task).with("This deletes the task permanently.")
+		return run("cancel task "+r.Task, "task cancel", r.Task).with("This ends the task permanently.")
 	case Redrive:
 		return run("redrive task "+r.Task, "queue redrive", r.Task)
 	case LeaveDead:

@@ -19,7 +19,8 @@ func newQueuePurgeCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "purge QUEUE",
 		Short: "Delete all waiting tasks in a queue",
-		Long: `Permanently delete a queue's ready, delayed, retrying and held tasks.
+		Long: `Delete a queue's ready, delayed, retrying and held tasks. They never run, but
+stay in the history as cancelled if the queue keeps ended tasks.
 --include-dead also deletes dead tasks and dead letters. Leased tasks are kept.
 --keep-started also keeps tasks that are partway through their steps.
 The command asks for confirmation; scripts need --yes.
