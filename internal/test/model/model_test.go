@@ -49,6 +49,8 @@ type task struct {
 type queue struct {
 	exists, paused bool
 	unloads        bool // partitions may leave memory at any time, and leases end later then
+	// Until oldOwnersUntil, a lease can come from a former owner, and then passes to the new one.
+	oldOwnersUntil time.Time
 	config         *v1.QueueConfig
 	most           int32 // partitions that it ever had
 	tasks          []*task
@@ -299,6 +301,7 @@ func (q *queue) take(got []*v1.LeasedTask, lease time.Duration, at time.Time) er
 			t.old = append(t.old, t.token)
 		}
 		t.state, t.token, t.started, t.late, t.attempt = leased, g.GetLeaseToken(), true, q.unloads, t.attempt+1
+		t.late = t.late || !start.After(q.oldOwnersUntil)
 		t.met["leased"] = true
 		q.granted = append(q.granted, at)
 	}

@@ -409,9 +409,13 @@ func expectState(got, want v1.TaskState) error {
 	return nil
 }
 
+// ownershipDelay is for how long a former owner goes on serving its waiting polls: the default of Options.OwnershipDelay.
+const ownershipDelay = 500 * time.Millisecond
+
 func (r *run) disturb(kind string) error {
 	if kind == "move" {
 		r.c.move(r.r.IntN(2) == 0)
+		r.q.oldOwnersUntil = time.Now().Add(ownershipDelay)
 	} else if err := r.c.restart(r.r.IntN(len(r.c.nodes)), r.r.IntN(2) == 0); err != nil {
 		return err
 	}
