@@ -244,6 +244,18 @@ def test_only_what_is_committed_is_added(manage):
     run(manage, program)
 
 
+def test_a_cancelled_task_has_no_result(manage):
+    program = """
+        with Yard():
+            result = welcome.enqueue("cancelled")
+            result.refresh()
+            task_backends["default"].app.handle("mail", result.id.partition(".")[0]).cancel()
+            with pytest.raises(TaskResultDoesNotExist):
+                result.refresh()
+    """
+    run(manage, program)
+
+
 def test_djangos_own_runner_gets_a_server(manage):
     assert manage("test", "shop.tests").wait() == 0
 

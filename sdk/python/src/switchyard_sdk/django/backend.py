@@ -118,7 +118,7 @@ class Backend(BaseTaskBackend):
             # A relay may move it between the first two looks.
             row = unrelayed.find(aliases, queue, id)
             info = _views.task(self.app._codecs, row) if row else self._info(queue, id)
-        if info is None:
+        if info is None or info.state == "cancelled":  # Django has no status for that.
             raise TaskResultDoesNotExist(result_id)
         if info.result_state == "RESULT_STATE_WITHHELD":
             raise ResultUnavailable("reading results needs the right `payloads`")

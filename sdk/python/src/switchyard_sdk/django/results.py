@@ -91,7 +91,7 @@ def stored(task: base.Task[..., Any], info: _wire.TaskInfo) -> base.TaskResult[A
         enqueued_at=local(info.added_at),
         started_at=local(attempts[0].started_at) if attempts else None,
         last_attempted_at=local(attempts[-1].started_at) if attempts else None,
-        finished_at=local(info.completed_at or info.dead_at),
+        finished_at=local(info.completed_at or info.dead_at or info.ended_at),
         errors=errors or ([error("", info.last_error)] if info.last_error else []),
         # The server lists the last ten attempts.
         worker_ids=[""] * (info.attempt - len(attempts)) + [a.worker_identity for a in attempts],
