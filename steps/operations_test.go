@@ -184,6 +184,9 @@ func TestRedriveFromStep_discardsAMessageOnlyOnRequest(t *testing.T) {
 			return err
 		}
 		seen = append(seen, m.Value)
+		if m.Value == "b" {
+			return approval(ctx)
+		}
 		return switchyard.NotRetryable(errors.New("broken"))
 	})
 	task := add(t, yard, switchyard.Task{Kind: "k"})
@@ -192,13 +195,16 @@ func TestRedriveFromStep_discardsAMessageOnlyOnRequest(t *testing.T) {
 		require.NoError(t, err)
 	}
 	yard.Drain(t, handler)
+	request := &v1.RedriveFromStepRequest{Queue: task.Queue, Id: task.ID, Step: "turn"}
 	for _, receiver := range []string{"", "turn"} {
-		request := &v1.RedriveFromStepRequest{Queue: task.Queue, Id: task.ID, Step: "turn", DiscardReceived: receiver}
+		request.DiscardReceived = receiver
 		_, err := yard.Client.StepService().RedriveFromStep(t.Context(), request)
 		require.NoError(t, err)
 		yard.Drain(t, handler)
 	}
 	require.Equal(t, []string{"a", "a", "b"}, seen)
+	_, err := yard.Client.StepService().RedriveFromStep(t.Context(), request)
+	require.Equal(t, reason.TaskNotDead, reason.Of(err), "a repeated request must not discard the valid message")
 }
 
 func TestRedrive_fromAStepInBulkTakesLiveRunsOnlyByState(t *testing.T) {

@@ -7,14 +7,13 @@
 package switchyardv1
 
 import (
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
-
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
 )
 
 const (
@@ -836,7 +835,7 @@ type RedriveFromStepRequest struct {
 	// must be dead. Needs the feature "step_operations".
 	KeepLater bool `protobuf:"varint,6,opt,name=keep_later,json=keepLater,proto3" json:"keep_later,omitempty"`
 	// One of the steps that run again, whose message or signal is discarded, for example because the handler
-	// cannot read it. Needs the feature "step_operations".
+	// cannot read it. The task must be dead or retrying. Needs the feature "step_operations".
 	DiscardReceived string `protobuf:"bytes,7,opt,name=discard_received,json=discardReceived,proto3" json:"discard_received,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache

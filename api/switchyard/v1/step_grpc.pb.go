@@ -60,7 +60,7 @@ type StepServiceClient interface {
 	// RedriveFromStep runs a dead, retrying or suspended task again, without a step and all later ones. They get new
 	// idempotency keys, and their unfinished or dead children are cancelled.
 	// Signals stay, except one that the named step has received. The messages that they have consumed are unread
-	// again, unless the named step is the last one.
+	// again. To drop a message or another signal, set discard_received.
 	RedriveFromStep(ctx context.Context, in *RedriveFromStepRequest, opts ...grpc.CallOption) (*RedriveFromStepResponse, error)
 	// AppendLogs adds lines to the logs of leased tasks. A log keeps about its last 1 MiB.
 	AppendLogs(ctx context.Context, in *AppendLogsRequest, opts ...grpc.CallOption) (*AppendLogsResponse, error)
@@ -196,7 +196,7 @@ type StepServiceServer interface {
 	// RedriveFromStep runs a dead, retrying or suspended task again, without a step and all later ones. They get new
 	// idempotency keys, and their unfinished or dead children are cancelled.
 	// Signals stay, except one that the named step has received. The messages that they have consumed are unread
-	// again, unless the named step is the last one.
+	// again. To drop a message or another signal, set discard_received.
 	RedriveFromStep(context.Context, *RedriveFromStepRequest) (*RedriveFromStepResponse, error)
 	// AppendLogs adds lines to the logs of leased tasks. A log keeps about its last 1 MiB.
 	AppendLogs(context.Context, *AppendLogsRequest) (*AppendLogsResponse, error)

@@ -198,6 +198,17 @@ func TestRedriveFrom_discardsOnlyTheMessageOfTheNamedStep(t *testing.T) {
 	}
 }
 
+func TestRedriveFrom_restartsATimerThatHasLostToTheStep(t *testing.T) {
+	r := newRig(t)
+	r.send("a")
+	r.record(parallel(sleep("silence", time.Hour)))
+	require.Equal(t, "a", r.read("turn"))
+	r.record(abandon(sleep("silence", 0)))
+	require.NoError(t, r.redriveFrom("turn", ""))
+	require.Empty(t, r.states())
+	require.Equal(t, "a", r.read("turn"))
+}
+
 func TestRedriveFrom_discardsTheSignalOfTheNamedStep(t *testing.T) {
 	for _, from := range []string{"charge", "approve"} {
 		r := newRig(t)

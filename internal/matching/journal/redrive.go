@@ -65,6 +65,10 @@ func (r *Run) RedriveFrom(name, receiver string) (discarded int32, _ error) {
 		return 0, refusal(reason.StepNotFound, "task %s has no such step", r.task.ID)
 	}
 	if receiver != "" {
+		// If the task has recovered, a repeated request would discard the next, valid message.
+		if !dead && r.task.State != rows.StoredScheduled {
+			return 0, refusal(reason.TaskNotDead, "task %s is neither dead nor waiting for a retry, so nothing was discarded", r.task.ID)
+		}
 		s := r.named(receiver, false)
 		if s == nil || s.Number < first.Number || s.State != rows.StepCompleted || s.Signal == "" {
 			return 0, refusal(reason.StepNotFound, "from that step on, task %s has no step %q that has received a message or a signal", r.task.ID, receiver)
@@ -106,6 +110,7 @@ func (r *Run) discardFrom(first *entry) (discarded int32) {
 		}
 	}
 	if first.replay.Order > 0 {
+		r.discardLostWaits(r.between(r.state.First, first.Number), first.replay.Order)
 		r.reopenAbandoned(r.between(r.state.First, first.Number), first.replay.Order)
 	}
 	r.discardIdleMarkers(r.between(r.state.First, first.Number))
@@ -119,6 +124,18 @@ func (r *Run) discardFrom(first *entry) (discarded int32) {
 	r.head.Failed = false
 	r.noteFailure("")
 	return discarded
+}
+
+// discardLostWaits lets the waits begin anew that were still open at an outcome, unless they have received something. With their old
+// deadlines, they would win at once against the step to which they have lost. A handler that fails may not have abandoned them.
+func (r *Run) discardLostWaits(entries []*entry, after int32) {
+	for _, s := range entries {
+		timed := s.Type == rows.StepSleep || s.Type == rows.StepReceive || s.Type == rows.StepNextMessage
+		wasOpen := s.State == rows.StepWaiting || s.replay.Order > after
+		if timed && wasOpen && s.Signal == "" {
+			r.discard(s)
+		}
+	}
 }
 
 // latePrefix begins the name of an SDK's marker for a late call; see docs/reference/protocol-steps.md.

@@ -45,3 +45,23 @@ def test_a_queue_can_limit_dead_runs(app):
     app.queues.create("dead")
     app.queues.create("q", dead_letter_queue="dead", limit_dead_runs=True)
     assert app.queues.describe("q").details["queue"]["config"]["limitDeadRuns"]
+
+
+def test_a_message_wins_its_race_again_after_a_late_redrive(app, yard):
+    broken = True
+
+    def chat(steps):
+        first = steps.first(steps.waits.sleep("silence", 60), steps.waits.next_message("turn", "say"))
+        if broken:
+            point(-1)
+        return first[0]
+
+    handle = start(app, chat)
+    yard.drain(skip_delays=False)
+    handle.send("say", 1)
+    yard.drain(allow_dead=True)
+    yard.advance(120)
+    broken = False
+    handle.redrive_from("turn")
+    yard.drain()
+    assert handle.result() == "turn"

@@ -25,7 +25,7 @@ func newQueueDeadCommand(a *cli.App) *cobra.Command {
 		Short: "List a queue's dead tasks",
 		Long: `List a queue's dead tasks, oldest first. A task dies when its last attempt fails
 or its worker marks it as not retryable. Retry dead tasks with "queue redrive".
-Delete them with "task cancel" or "queue purge --include-dead".`,
+Remove them with "task cancel" or "queue purge --include-dead".`,
 		Example: `  switchyard queue dead thumbnails
   switchyard queue dead thumbnails --limit 0 -o json`,
 		Args: cli.ExactArgs("QUEUE"),
@@ -228,6 +228,9 @@ func redriveFromStep(ctx context.Context, a *cli.App, req *v1.RedriveFromStepReq
 	resp, err := a.Steps().RedriveFromStep(ctx, req)
 	if err != nil {
 		return err
+	}
+	if req.DiscardReceived != "" {
+		fmt.Fprintf(a.Stderr, "Discarded what step %q had received.\n", req.DiscardReceived)
 	}
 	if a.JSON() {
 		return a.PrintJSON(map[string]int64{"redriven": 1, "discarded_steps": int64(resp.GetDiscarded())})
