@@ -21,7 +21,8 @@ FAULTS ?= week
 EACH   ?= 15s
 run-shop = $(GO) run ./internal/test/faults -shop
 
-shop: export GOGC ?= 400
+# The nodes inherit this, and the soak is about their usual memory.
+shop: export GOGC ?= $(if $(filter soak,$(FAULTS)),,400)
 shop: export CGO_ENABLED ?= 0
 
 .PHONY: shop
