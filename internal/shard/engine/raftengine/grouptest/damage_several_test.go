@@ -128,7 +128,8 @@ func TestDamage_ofTheRowsOfTwoMembers(t *testing.T) {
 func TestDamage_ofTheRowsOfAllMembers(t *testing.T) {
 	tier.Declare(t, tier.Slow)
 	t.Parallel()
-	const passOnFor = time.Second
+	// No single term may last this long, even though a leader that is cut off takes a while to step down.
+	const passOnFor = 2 * time.Second
 	for name, interrupted := range map[string]bool{"the leader stays": false, "no leader stays for long": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -156,7 +157,7 @@ func TestDamage_ofTheRowsOfAllMembers(t *testing.T) {
 				m.start()
 			}
 			if interrupted {
-				g.endEachTermAfter(passOnFor / 2)
+				g.endEachTermAfter(500 * time.Millisecond)
 			}
 			var master *member
 			await.True(t, "there is a master", func() bool {
