@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -154,6 +155,31 @@ func TestCallersMistakes_doNotCountAgainstTheServer(t *testing.T) {
 			require.Zero(t, tr.Balancer().Stats().Results[balance.Failure], "%s: %v", name, err)
 		}
 	})
+}
+
+// readErrorFirst settles a race in net/http: it always reports the closed connection, not why it was closed.
+type readErrorFirst struct{ http.RoundTripper }
+
+func (b readErrorFirst) RoundTrip(r *http.Request) (*http.Response, error) {
+	resp, err := b.RoundTripper.RoundTrip(r)
+	if err != nil {
+		return nil, net.ErrClosed
+	}
+	return resp, nil
+}
+
+func TestRejectedRequest_isNotMistakenForABrokenConnection(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(serveParity))
+	defer server.Close()
+	_, tr, _ := newClient(t, Config{Endpoints: []Endpoint{{URL: server.URL}}, Base: readErrorFirst{server.Client().Transport}})
+	r := newRequest(t, "PUT", server.URL, strings.NewReader("abc"))
+	r.ContentLength = -1
+	r.Trailer = http.Header{"Trailer": nil}
+
+	_, err := tr.RoundTrip(r)
+
+	require.ErrorContains(t, err, "invalid Trailer key")
+	require.Zero(t, tr.Balancer().Stats().Results[balance.Failure])
 }
 
 func TestStalledUpload_endsWithEveryTimeout(t *testing.T) {

@@ -14,13 +14,30 @@ type progress struct {
 	asked      atomic.Bool // for a connection
 	connected  atomic.Bool
 	unanswered atomic.Bool // written with HTTP/1; tracked only by forbidReplay
+	// rejection is why net/http would not write the request.
+	rejection atomic.Pointer[error]
 }
 
 func (p *progress) trace() *httptrace.ClientTrace {
 	return &httptrace.ClientTrace{
 		GetConn: func(string) { p.asked.Store(true) },
 		GotConn: func(httptrace.GotConnInfo) { p.connected.Store(true) },
+		WroteRequest: func(info httptrace.WroteRequestInfo) {
+			if malformed(info.Err) {
+				p.rejection.Store(new(info.Err))
+			}
+		},
 	}
+}
+
+// causeOf returns the reason for a failed round trip. When HTTP/1 rejects a request while writing
+// it, it closes the connection, and may report the read that fails as a result.
+func (p *progress) causeOf(err error) error {
+	rejection := p.rejection.Load()
+	if rejection == nil || malformed(err) {
+		return err
+	}
+	return *rejection
 }
 
 // unsent reports whether the request has certainly not been sent, which is never the case with a

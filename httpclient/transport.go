@@ -390,6 +390,7 @@ func (c *call) once(parent context.Context, limit time.Duration, own bool, avoid
 	a.CallerGone = parent.Err() != nil || overdueAt(parent, time.Now())
 	if err != nil {
 		cancel(nil)
+		err = progress.causeOf(err)
 		if timedOut {
 			err = errAttemptTimeout
 		} else if errors.Is(context.Cause(ctx), errBroken) {
