@@ -306,7 +306,7 @@ func (r Remedy) Advice(namespace, queue string) Advice {
 			"Replace JSON with its value."}
 	case RedriveFromStep:
 		return run("redrive it from that step", "queue redrive", r.Task, "--from-step", r.Step).
-			with("That step and all later ones run again with new keys, also those of parallel branches. If one has undone earlier work, name the earlier step.")
+			with("That step and all later ones run again with new keys, also those of parallel branches. If one has undone earlier work, name the earlier step. " + badValueCaution)
 	case RetryStep:
 		return run("or try only that step again", "queue redrive", r.Task, "--from-step", r.Step, "--keep-later").
 			with("Do that only if no later step has compensated for its failure.")
@@ -324,7 +324,7 @@ func (r Remedy) Advice(namespace, queue string) Advice {
 			return Advice{Text: "leave it dead, or cancel it", Caution: "Running it again could ship an order that was refunded."}
 		}
 		return Advice{Text: "leave it dead, or redrive it with --from-step and the first step that was undone",
-			Caution: "A plain redrive skips the completed steps, and could ship an order that was refunded."}
+			Caution: "A plain redrive skips the completed steps, and could ship an order that was refunded. " + badValueCaution}
 	case LeaveToCaller:
 		return Advice{Text: "leave it to its caller, task " + r.Task + ", which has yet to deal with the failure"}
 	case RedriveGroup:
@@ -422,3 +422,6 @@ func span(d time.Duration) string {
 	}
 	return d.Round(time.Microsecond).String()
 }
+
+// badValueCaution goes with every advice to redrive from a step. The server cannot tell whether a value was bad.
+const badValueCaution = "If a bad signal or message has caused the failure, add --discard-received with the step that received it, or the task fails again."

@@ -104,7 +104,8 @@ func listDead(ctx context.Context, a *cli.App, conn *cli.Conn, queue string, lim
 func newQueueRedriveCommand(a *cli.App) *cobra.Command {
 	var limit int64
 	var all, yes, keepLater bool
-	var to, step, receiver string
+	var to, step string
+	var receivers []string
 	var sparing taskcmd.Sparing
 	c := &cobra.Command{
 		Use:        "redrive QUEUE (ID... | --all)",
@@ -145,7 +146,10 @@ To filter the tasks or limit the rate, use "task update --redrive".`,
 			if !all && len(args) == 1 {
 				return cli.UsageOf(c, fmt.Errorf("no tasks selected: specify IDs or --all"))
 			}
+			receiver := cmp.Or(receivers...)
 			switch {
+			case len(receivers) > 1 || slices.Contains(receivers, ""):
+				return cli.UsageOf(c, fmt.Errorf("--discard-received needs the name of exactly one step"))
 			case keepLater && (step == "" || len(args) != 2 || sparing.SkipHandled):
 				return cli.UsageOf(c, fmt.Errorf("--keep-later needs --from-step and exactly one ID, without --skip-handled"))
 			case receiver != "" && (step == "" || len(args) != 2 || sparing.SkipHandled || keepLater):
@@ -204,7 +208,7 @@ To filter the tasks or limit the rate, use "task update --redrive".`,
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask before moving dead letters to a queue they did not come from")
 	c.Flags().BoolVar(&all, "all", false, "redrive all dead tasks")
 	c.Flags().BoolVar(&keepLater, "keep-later", false, "with --from-step, try only that failed step again, and keep the later ones")
-	c.Flags().StringVar(&receiver, "discard-received", "", "with --from-step, discard the message or signal that this `STEP` has received")
+	c.Flags().StringArrayVar(&receivers, "discard-received", nil, "with --from-step, discard the message or signal that this `STEP` has received")
 	sparing.AddSkipHandled(c)
 	c.Flags().Int64Var(&limit, "limit", 0, "maximum number of tasks; 0 for no limit")
 	return c
