@@ -130,7 +130,11 @@ const OTHER_NAMES: Record<string, { option?: string; advice?: string } | undefin
   backoff: { option: "retry" },
   connection: { option: "address" },
   deduplication: { option: "unique" },
-  jobId: { option: "unique", advice: "unique: value, which holds until the task ends, and client.find to look it up" },
+  jobId: {
+    option: "unique",
+    advice:
+      "unique: value, which holds until the task ends, and client.find to look it up; to hold it longer, use unique: { value, window }",
+  },
   limiter: { advice: "client.queues.create(queue, { rateLimit })" },
   lockDuration: { option: "leaseTime" },
   name: { option: "kind" },
