@@ -27,6 +27,10 @@ func forEachSDK(t *testing.T, language string, test func(t *testing.T, commit, d
 			t.Run(commit+"/"+name, func(t *testing.T) {
 				copied := t.TempDir()
 				require.NoError(t, os.CopyFS(copied, os.DirFS(source)))
+				apply(t, copied, repairs)
+				if tree == root {
+					apply(t, copied, adaptations[commit])
+				}
 				test(t, commit, filepath.Join(copied, "sdk", language), filepath.Join(tree, "sdk", language))
 			})
 		}
@@ -44,39 +48,6 @@ func runWithServer(t *testing.T, dir string, env []string, program string, args 
 	return string(out)
 }
 
-// outdated has the tests of a release that describe a limit of its SDK, and so cannot pass with the current one. Each comes with
-// what the page on upgrading says about the change.
-var outdated = map[string]map[string]string{
-	"e1517758/python": {
-		"test_what_cannot_be_delivered_raises": "Celery messages over the payload limit",
-		"test_options_cover_the_protocol":      "`QueueSettings` has more fields",
-	},
-	"e1517758/typescript": {
-		"a Date where the schema takes no string is refused": "A `Date` is accepted",
-		"waits for a task which has not run fails the drain": "wait for another task inside `drain`",
-		"bundles without Node.js, in under 15 KB":            "no longer fits in 15 KB",
-	},
-	"229672a9/python": {
-		"test_a_wait_lets_parallel_steps_finish_and_is_no_failure": "Waits run together.",
-	},
-	"229672a9/typescript": {
-		"bundles without Node.js, in under 17 KB": "nor in 17 KB",
-		"a race keeps its winner":                 "only when no step is running",
-		"steps share a request without defaults":  "`journalVersion`",
-	},
-}
-
-// leftOut returns the names of the tests that do not run with the SDK in a directory.
-func leftOut(t *testing.T, commit, language, from string) (names []string) {
-	if from == filepath.Join(root, "sdk", language) {
-		for name, listed := range outdated[commit+"/"+language] {
-			require.NoError(t, checkListed(listed))
-			names = append(names, name)
-		}
-	}
-	return names
-}
-
 // venv has the programs of the Python environment that the Makefile sets up.
 func venv() string { return filepath.Join(root, "sdk", "python", ".venv", "bin") }
 
@@ -86,7 +57,7 @@ func TestPython_programsOfAReleasePassWithItsSDKAndTheCurrentOne(t *testing.T) {
 		env := []string{"PYTHONPATH=" + filepath.Join(from, "src"), "PYTHONPYCACHEPREFIX=" + t.TempDir(), "PYTHONDONTWRITEBYTECODE="}
 		require.Contains(t, runWithServer(t, dir, env, python, "-c", "import switchyard_sdk as s; print(s.__file__)"), from)
 		args := []string{"-m", "pytest", "-q", "-n", "4"}
-		if names := leftOut(t, commit, "python", from); names != nil {
+		if names := leftOut(commit, "python", from); names != nil {
 			args = append(args, "-k", "not ("+strings.Join(names, " or ")+")")
 		}
 		require.Contains(t, runWithServer(t, dir, env, python, args...), " passed")
@@ -101,7 +72,7 @@ func TestTypeScript_programsOfAReleasePassWithItsSDKAndTheCurrentOne(t *testing.
 		runWithServer(t, dir, nil, "npm", "ci", "--include=dev", "--ignore-scripts", "--no-audit", "--no-fund")
 		runWithServer(t, dir, nil, "node", "build.js")
 		args := []string{"vitest", "run", "--exclude", "test/packages.test.ts"}
-		if names := leftOut(t, commit, "typescript", from); names != nil {
+		if names := leftOut(commit, "typescript", from); names != nil {
 			args = append(args, "-t", "^(?!.*("+strings.Join(names, "|")+"))")
 		}
 		require.Contains(t, runWithServer(t, dir, nil, "npx", args...), " passed")

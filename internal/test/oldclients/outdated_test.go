@@ -1,0 +1,85 @@
+package oldclients
+
+import (
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// outdated has the tests of a release that describe a limit of its SDK, and so cannot pass with the current one. Each comes with
+// what the page on upgrading says about the change.
+var outdated = map[string]map[string]string{
+	"e1517758/python": {
+		"test_what_cannot_be_delivered_raises": "Celery messages over the payload limit",
+		"test_options_cover_the_protocol":      "`QueueSettings` has more fields",
+	},
+	"e1517758/typescript": {
+		"a Date where the schema takes no string is refused": "A `Date` is accepted",
+		"waits for a task which has not run fails the drain": "wait for another task inside `drain`",
+		"bundles without Node.js, in under 15 KB":            "no longer fits in 15 KB",
+	},
+	"229672a9/python": {
+		"test_a_wait_lets_parallel_steps_finish_and_is_no_failure": "Waits run together.",
+	},
+	"229672a9/typescript": {
+		"bundles without Node.js, in under 17 KB": "between 17 and 18 KB",
+		"a race keeps its winner":                 "only when no step is running",
+		"steps share a request without defaults":  "`journalVersion`",
+	},
+}
+
+// leftOut returns the names of the tests that do not run with the SDK in a directory.
+func leftOut(commit, language, from string) []string {
+	if from == filepath.Join(root, "sdk", language) {
+		return slices.Sorted(maps.Keys(outdated[commit+"/"+language]))
+	}
+	return nil
+}
+
+func TestOutdatedTests_areExplainedInTheUpgradeNotes(t *testing.T) {
+	for _, tests := range outdated {
+		for name, listed := range tests {
+			require.NoError(t, checkListed(listed), name)
+		}
+	}
+}
+
+// edit replaces text in a file of a release's tests. The path is relative to sdk/.
+type edit struct{ path, old, new string }
+
+// repairs correct tests that would fail with their own release too.
+var repairs = []edit{
+	// On 1 and 2 January, the next year's 3 January is more than a year away, which no server accepts.
+	{"typescript/test/adds.test.ts", "new Date().getUTCFullYear() + 1", "new Date(Date.now() + 363 * 86_400_000).getUTCFullYear()"},
+}
+
+// adaptations let a release's unit tests run with the current SDK, although they use its private names or list its fields.
+// Public names never belong here; the SDKs' baselines say which those are.
+var adaptations = map[string][]edit{
+	"e1517758": {
+		{"python/tests/test_demand.py", "lane", "subscription"},
+	},
+	"229672a9": {
+		{"python/tests/test_demand.py", "lane", "subscription"},
+		{"python/tests/test_failures.py", "worker.ramp import Ramp", "worker.slow_start import SlowStart as Ramp"},
+		{"python/tests/test_transactions.py", "_RELAY_PATIENCE", "_RELAY_TIMEOUT"},
+		{"python/tests/test_tasks.py", `- {"fairness_rate_limit"}`, `- {"fairness_rate_limit", "limit_dead_runs"}`},
+	},
+}
+
+// apply makes the edits in a copy of a release.
+func apply(t *testing.T, tree string, edits []edit) {
+	t.Helper()
+	for _, e := range edits {
+		path := filepath.Join(tree, "sdk", e.path)
+		content, err := os.ReadFile(path)
+		require.NoError(t, err)
+		edited := strings.ReplaceAll(string(content), e.old, e.new)
+		require.NoError(t, os.WriteFile(path, []byte(edited), 0o644))
+	}
+}
