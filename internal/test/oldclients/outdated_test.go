@@ -58,7 +58,7 @@ var repairs = []edit{
 	{"typescript/test/adds.test.ts", "new Date().getUTCFullYear() + 1", "new Date(Date.now() + 363 * 86_400_000).getUTCFullYear()"},
 }
 
-// adaptations let a release's unit tests run with the current SDK, although they use its private names or list its fields.
+// adaptations let a release's unit tests run with the current SDK, although they depend on how its SDK was built.
 // Public names never belong here; the SDKs' baselines say which those are.
 var adaptations = map[string][]edit{
 	"e1517758": {
@@ -69,6 +69,8 @@ var adaptations = map[string][]edit{
 		{"python/tests/test_failures.py", "worker.ramp import Ramp", "worker.slow_start import SlowStart as Ramp"},
 		{"python/tests/test_transactions.py", "_RELAY_PATIENCE", "_RELAY_TIMEOUT"},
 		{"python/tests/test_tasks.py", `- {"fairness_rate_limit"}`, `- {"fairness_rate_limit", "limit_dead_runs"}`},
+		// That SDK could not read a chunked answer to a lone add, and so needed a fourth request.
+		{"typescript/test/direct.test.ts", "false,\n    4,", "false,\n    3,"},
 	},
 }
 
