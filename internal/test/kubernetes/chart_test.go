@@ -135,7 +135,7 @@ func TestAPIServer_admitsTheChartAndItsPodsAsRestricted(t *testing.T) {
 			_, err = try(podOf(t, o), create...)
 			require.NoError(t, err)
 		}
-		require.Equal(t, map[string]int{"default": 1, "all": 6, "others": 4, "postgres": 4}[name], pods)
+		require.Equal(t, map[string]int{"default": 1, "all": 8, "others": 4, "postgres": 4}[name], pods)
 	}
 
 	t.Run("budgets select their replica set, and services all nodes", func(t *testing.T) {
