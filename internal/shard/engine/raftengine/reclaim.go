@@ -15,6 +15,8 @@ import (
 const (
 	// reclaimEvery is how often that is considered.
 	reclaimEvery = 30 * time.Second
+	// reclaimSooner replaces it on a disk that is filling up, where the next few tasks could be refused meanwhile.
+	reclaimSooner = 3 * time.Second
 	// worthReclaiming is the least number of bytes for which it is done.
 	worthReclaiming = 64 << 20
 )
@@ -38,7 +40,11 @@ func (r *reclaimer) next(size uint64, flushes int64) (flush, snapshot bool) {
 
 // reclaim takes the steps that are due.
 func (e *Engine) reclaim(r *reclaimer) {
-	if time.Since(r.at) < reclaimEvery {
+	interval := reclaimEvery
+	if e.room.low.Load() {
+		interval = reclaimSooner
+	}
+	if time.Since(r.at) < interval {
 		return
 	}
 	r.at = time.Now()
