@@ -281,6 +281,22 @@ def test_a_slow_store_neither_blocks_the_loop_nor_reorders_a_key(yard):
     asyncio.run(main())
 
 
+def test_small_adds_stay_behind_a_large_one_with_their_key_even_if_one_is_refused(yard):
+    app = encrypting()
+    app.queues.create("default", ordered=True)
+    lengths = []
+    measure = app.task(kind="measure")(lambda value: lengths.append(len(value))).using(key="k")
+
+    async def main():
+        sizes = (600_000, 1, 2, 1_200_000, 3, 4)
+        await asyncio.gather(*(measure.add_async("x" * size) for size in sizes), return_exceptions=True)
+
+    for _ in range(5):
+        asyncio.run(main())
+    yard.drain(app)
+    assert lengths == [600_000, 1, 2, 3, 4] * 5
+
+
 def test_a_store_that_fails_is_no_failure_of_a_step(yard):
     app = App(value_codecs=[Offload(lambda *_: 1 / 0, bytes)])
     steps = app.task(kind="steps")(lambda: current_job().steps.run("big", lambda: "x" * 50_000))

@@ -96,8 +96,9 @@ export class Client {
     const send = async (): Promise<TaskHandle<OutputOf<O>>> => {
       const { connection } = this;
       const token = connection.transport.token && (await connection.transport.credential());
-      const payloads = this.values && (await this.values.encodeInputs([one]));
-      const answer = await connection.adds(one.queue, one.stickyWorker, token).add(one.encode(payloads));
+      const enqueue = (payloads?: Map<Prepared, string>): Promise<Answer> =>
+        connection.adds(one.queue, one.stickyWorker, token).add(one.encode(payloads));
+      const answer = await (this.values?.addInOrder(one, enqueue) ?? enqueue());
       const added = this.#added(connection, one, answer);
       if (added instanceof ServerError) throw added;
       return added;

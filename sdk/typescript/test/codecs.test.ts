@@ -222,6 +222,18 @@ test("a slow or failing store reorders neither adds nor steps, and repeats no wo
   expect(await (await client.add(flow)).result()).toBe(true);
 });
 
+test("small adds stay behind a large one with their key, even if one between them is refused", async ({ client }) => {
+  const encrypting = clientWith(encryption(NEW));
+  const sizes = [600_000, 1, 2, 1_200_000, 3, 4];
+  for (const queue of ["a", "b", "c", "d", "e"]) {
+    await client.queues.create(queue, { ordered: true });
+    await Promise.allSettled(sizes.map((size) => encrypting.add(echo, "x".repeat(size), { queue, key: "one" })));
+    const lengths: number[] = [];
+    work(encrypting, { queues: [queue], handlers: [echo.handle((input) => lengths.push(String(input).length))] });
+    await expect.poll(() => lengths).toEqual([600_000, 1, 2, 3, 4]);
+  }
+});
+
 test("the errors of schemas quote no values", async () => {
   await using yard = await startTestServer({ values: valueCodecs(encryption(NEW)) });
   const typed = defineTask({ kind: "flow", input: v.number() });

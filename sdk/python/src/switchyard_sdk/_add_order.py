@@ -7,13 +7,19 @@ from typing import TYPE_CHECKING
 
 from msgspec import Raw
 
+from . import _threads, _wire
+
 if TYPE_CHECKING:
     import asyncio
 
+    from ._adds import Adds
     from .values._chain import Chain
 
 # The future of the newest add of each event loop and group. It is done only when those of all earlier adds are.
 _newest: dict[Hashable, asyncio.Future[None]] = {}
+
+# For each group with unanswered adds, the later ones.
+_held: dict[Hashable, list[tuple[bytes, asyncio.Future[_wire.Item]]]] = {}
 
 
 async def encode(codecs: Chain, payload: bytes, group: Hashable) -> Raw:
@@ -42,3 +48,27 @@ async def encode(codecs: Chain, payload: bytes, group: Hashable) -> Raw:
             previous.add_done_callback(finish)
         else:
             finish()
+
+
+def enqueue(adds: Adds, spec: bytes, group: Hashable) -> asyncio.Future[_wire.Item]:
+    """Hold an add until the group's earlier ones are answered, since in a parallel request it could overtake them."""
+    answer = _threads.future()
+    key = (answer.get_loop(), adds, group)
+    if key in _held:
+        _held[key].append((spec, answer))
+    else:
+        _held[key] = [(spec, answer)]
+        _send_held(adds, key)
+    return answer
+
+
+def _send_held(adds: Adds, key: Hashable) -> None:
+    import asyncio
+
+    callers = _held.pop(key)
+    if not callers:
+        return
+    adds.enqueue(callers)
+    _held[key] = []
+    answered = asyncio.gather(*(answer for _, answer in callers), return_exceptions=True)
+    answered.add_done_callback(lambda _: _send_held(adds, key))

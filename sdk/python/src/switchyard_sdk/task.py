@@ -97,11 +97,13 @@ class Prepared(Generic[R]):
             return await sync_to_async(self.add)()
         adds = task.app.client.adds(task.queue, task.sticky_worker)
         try:
-            if not task.app.add_middlewares:
-                stored = await self._stored_async() if task.app._codecs else None
-                return self._added(await adds.add_async(self._encode(stored)))
-            with self._middleware():
-                return self._added(await adds.add_async(self._encode(await self._stored_async())))
+            if not task.app.add_middlewares and not task.app._codecs:
+                return self._added(await adds.add_async(self._encode()))
+            with self._middleware() if task.app.add_middlewares else contextlib.nullcontext():
+                spec = self._encode(await self._stored_async())
+                if task.app._codecs and (group := self._order_group()):
+                    return self._added(await _add_order.enqueue(adds, spec, group))
+                return self._added(await adds.add_async(spec))
         except Unavailable as error:
             error.task_id = self.handle.id
             raise
@@ -138,10 +140,16 @@ class Prepared(Generic[R]):
         codecs = task.app._codecs
         if codecs is None:
             return msgspec.Raw(self.payload)
-        group = task.fields.get("key") or task.fields.get("unique", {}).get("value")
+        group = self._order_group()
         if group:
             return await _add_order.encode(codecs, self.payload, (task.queue, group))
         return await codecs.encode_async(self.payload)
+
+    def _order_group(self) -> str | None:
+        """Adds with one key or unique value must keep their order."""
+        fields = self.task.fields
+        group: str | None = fields.get("key") or fields.get("unique", {}).get("value")
+        return group
 
     def _spec(self) -> dict[str, Any]:
         """Its payload is plain. Whoever sends it applies the app's codecs."""

@@ -36,6 +36,41 @@ export class Sequencer {
   }
 }
 
+interface Round {
+  start: Promise<void>;
+  started: boolean;
+  results: Promise<unknown>[];
+}
+
+/**
+ * Keeps adds with one key out of parallel requests, in which they could change places. Those that arrive while a round
+ * is unanswered form the next round. They start together, and so share a request.
+ */
+export class Rounds {
+  readonly #last = new Map<string, Round>();
+
+  join<T>(key: string, send: () => Promise<T>): Promise<T> {
+    const last = this.#last.get(key);
+    const round = last && !last.started ? last : this.#after(key, last);
+    const result = round.start.then(send);
+    round.results.push(result);
+    return result;
+  }
+
+  #after(key: string, previous: Round | undefined): Round {
+    const forget = (): void => {
+      if (this.#last.get(key) === round) this.#last.delete(key);
+    };
+    const start = Promise.allSettled(previous?.results ?? []).then(() => {
+      round.started = true;
+      void Promise.allSettled(round.results).then(forget);
+    });
+    const round: Round = { start, started: false, results: [] };
+    this.#last.set(key, round);
+    return round;
+  }
+}
+
 export function within<T>(timeout: number, answer: T): Promise<Awaited<T>> {
   return new Promise((resolve, reject) => {
     const expire = (): void =>

@@ -5,7 +5,7 @@ import type { Unique } from "../options.js";
 import type { Prepared } from "../task.js";
 import * as wire from "../wire.js";
 import { bytesFrom, type Codec, codecError, isCodec } from "./codec.js";
-import { forEachLimited, Sequencer } from "./concurrency.js";
+import { forEachLimited, Rounds, Sequencer } from "./concurrency.js";
 import {
   envelopeIn,
   envelopeJson,
@@ -42,6 +42,7 @@ export class ValueCodecs {
   readonly names: readonly string[];
   readonly #codecs: Map<string, Codec>;
   readonly #sequencer = new Sequencer();
+  readonly #rounds = new Rounds();
 
   /** @internal */
   constructor(codecs: Map<string, Codec>) {
@@ -79,6 +80,13 @@ export class ValueCodecs {
       orderKeys(tasks),
       encoded.then(() => payloads),
     );
+  }
+
+  /** @internal Encodes a task, and sends it behind the earlier adds with its key or unique value. */
+  async addInOrder<T>(task: Prepared, send: (payloads: Map<Prepared, string>) => Promise<T>): Promise<T> {
+    const payloads = await this.encodeInputs([task]);
+    const [key] = orderKeys([task]);
+    return key ? this.#rounds.join(key, () => send(payloads)) : send(payloads);
   }
 
   /** @internal */
