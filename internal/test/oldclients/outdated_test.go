@@ -55,8 +55,11 @@ type edit struct{ path, old, new string }
 // repairs correct tests that would fail with their own release too.
 var repairs = []edit{
 	// On 1 and 2 January, the next year's 3 January is more than a year away, which no server accepts.
-	{"typescript/test/adds.test.ts", "new Date().getUTCFullYear() + 1", "new Date(Date.now() + 363 * 86_400_000).getUTCFullYear()"},
+	{"typescript/test/adds.test.ts", "new Date(Date.UTC(new Date().getUTCFullYear() + 1, 0, 3))", thirdOfNextMonth},
+	{"typescript/test/adds.test.ts", `"-01-03T00:00:00"`, thirdOfNextMonth + ".toISOString().slice(0, 19)"},
 }
+
+const thirdOfNextMonth = "new Date(Date.UTC(new Date().getUTCFullYear(), new Date().getUTCMonth() + 1, 3))"
 
 // adaptations let a release's unit tests run with the current SDK, although they depend on how its SDK was built.
 // Public names never belong here; the SDKs' baselines say which those are.
@@ -81,6 +84,7 @@ func apply(t *testing.T, tree string, edits []edit) {
 		path := filepath.Join(tree, "sdk", e.path)
 		content, err := os.ReadFile(path)
 		require.NoError(t, err)
+		require.Contains(t, string(content), e.old, "an edit of %s matches nothing", e.path)
 		edited := strings.ReplaceAll(string(content), e.old, e.new)
 		require.NoError(t, os.WriteFile(path, []byte(edited), 0o644))
 	}
