@@ -17,6 +17,7 @@ type Holder struct {
 
 	asking bool
 	former bool   // the limit has changed since the last question
+	again  bool   // Retry has been called since the last question
 	polls  bool   // the last question said that polls wait
 	sent   Report // with it
 	askAt  int64  // no question for more before this
@@ -81,6 +82,7 @@ func (h *Holder) Next(now int64, want int, polls bool) (q Ask, ok bool) {
 		h.polls = polls
 	}
 	h.asking, h.sent, h.tellAt = true, h.durable, now+int64(tellPause)
+	h.again = false
 	return Ask{Report: h.durable, Rate: h.rate, Granted: h.granted, Want: want, Polls: polls}, true
 }
 
@@ -118,8 +120,10 @@ func (h *Holder) Answered(now int64, a Answer, err error) {
 	former := h.former
 	h.asking, h.former = false, false
 	if err != nil {
-		h.askAt = now + int64(h.pause)
-		h.pause = retry.Doubling(firstPause, maxWait).After(h.pause)
+		if !h.again {
+			h.askAt = now + int64(h.pause)
+			h.pause = retry.Doubling(firstPause, maxWait).After(h.pause)
+		}
 		return
 	}
 	h.pause, h.told = firstPause, h.sent
@@ -136,5 +140,9 @@ func (h *Holder) Answered(now int64, a Answer, err error) {
 	}
 }
 
-// Retry lets the next question be sent at once, because the root or the limit has changed.
-func (h *Holder) Retry() { h.askAt, h.pause = 0, firstPause }
+// Retry lets the next question be sent at once, because the root or the limit has changed. That also holds if an
+// earlier question has yet to fail.
+func (h *Holder) Retry() {
+	h.askAt, h.pause = 0, firstPause
+	h.again = true
+}

@@ -92,6 +92,7 @@ type forwarding struct {
 	delayWritesUntil int64    // no batch is written before this, unless the expected poll arrives
 	offering         bool     // an offer is at the parent
 	offerServed      bool     // it has brought a poll that took a task
+	rootLoaded       bool     // RootLoaded has arrived since it was made
 	offerAt          int64    // no offer before this
 	offerWait        int64    // the pause if the next offer fails as well
 	nothingFor       []uint64 // as in that offer

@@ -46,6 +46,7 @@ func (RootLoaded) step(c *Partition) {
 	if c.failure == nil {
 		// While the root was not in memory, offers failed, and the next one has been postponed.
 		c.fwd.offerAt = 0
+		c.fwd.rootLoaded = true
 		if c.limit != nil && c.limit.holder != nil {
 			c.limit.holder.Retry()
 		}
@@ -167,6 +168,7 @@ func (c *Partition) offerTasks() {
 		f.renewals++
 	}
 	f.offering, f.offerServed, f.nothingFor = true, false, nil
+	f.rootLoaded = false
 	if c.servable() || c.withholds() {
 		for filter := range c.ready.eachFilter {
 			f.nothingFor = append(f.nothingFor, filter.hash)
@@ -204,6 +206,9 @@ func (c *Partition) offerEnded(r OfferReturned) {
 	f.offering, f.near, f.delayWritesUntil = false, r.Local, 0
 	// There are four pauses, each of which prevents another waste.
 	switch {
+	case r.Err != nil && f.rootLoaded:
+		// No pause: the news that the root has loaded can overtake its refusal, and the next offer may succeed.
+		return
 	case r.Err != nil:
 		// Calls to a parent that cannot be reached. This pause doubles.
 		f.offerAt, f.offerWait = c.now+f.offerWait, nextNeighbourPause(f.offerWait)

@@ -382,3 +382,24 @@ func TestForward_a_poll_that_does_not_wait_finds_a_task_here_after_an_outdated_o
 	s.deliverAll()
 	require.Equal(t, []string{id}, s.got(p))
 }
+
+func TestForward_a_refused_offer_is_repeated_once_the_root_has_loaded(t *testing.T) {
+	refusal := partition.OfferReturned{Err: errors.New("the root is not loaded")}
+	for name, overtakes := range map[string]bool{"the refusal comes first": false, "the news comes first": true} {
+		t.Run(name, func(t *testing.T) {
+			s := newTree(t, 0, 1)
+			s.put(1)
+			if overtakes {
+				s.At(1).Do(partition.RootLoaded{})
+			}
+			s.answerOffer(1, refusal)
+			if !overtakes {
+				s.At(1).Do(partition.RootLoaded{})
+			}
+			require.True(t, s.At(1).Offering())
+
+			s.answerOffer(1, refusal)
+			require.False(t, s.At(1).Offering(), "a later failure is followed by a pause")
+		})
+	}
+}
