@@ -113,6 +113,8 @@ func (t *trial) look() error {
 				t.require(err == nil || reason.Of(err) == reason.TaskNotFound, "get %v: %v", j, err)
 				seen[j] = resp.GetTask()
 				j.sequence = cmp.Or(j.sequence, seen[j].GetSequence())
+				cause := seen[j].GetDeath().GetDependency()
+				j.diedOf.queue, j.diedOf.id = cause.GetQueue(), cause.GetId()
 				// Turns can be so short that no look sees them.
 				aside := seen[j].GetHeldBy() == v1.HoldReason_HOLD_REASON_RUN_AGAIN
 				if j.aside && !aside || !j.looked && j.Unique != nil {

@@ -21,6 +21,9 @@ type waits struct {
 	orphan                bool // it is dead because of a parent
 	lost                  bool // one of those is gone for good
 	mayRevive, mustRevive bool
+
+	// diedOf is the parent that the server last showed as the cause of its death.
+	diedOf struct{ queue, id string }
 }
 
 // blocked reports whether a job waits for parents or members.
@@ -137,12 +140,14 @@ func (w *world) hear(j, parent *job) {
 	}
 }
 
-// expect tells a job that a dead parent has come back. Which of several the job has died of is left to the server.
+// expect tells a job that a dead parent has come back. Which of several the job has died of is left to the server, but
+// the job has to come back with the one that the server has named.
 func (j *job) expect(parent *job) {
 	if j.state == dead && j.orphan && !j.lost && (j.deadline.IsZero() || time.Now().Before(j.deadline)) {
 		j.mayRevive = true
-		j.mustRevive = !slices.ContainsFunc(j.parents, func(p *job) bool { return p != parent && p.state == dead }) &&
-			(j.deadline.IsZero() || time.Until(j.deadline) > margin)
+		named := j.diedOf.queue == parent.site.name && j.diedOf.id == parent.Id
+		only := !slices.ContainsFunc(j.parents, func(p *job) bool { return p != parent && p.state == dead })
+		j.mustRevive = (j.mustRevive || named || only) && (j.deadline.IsZero() || time.Until(j.deadline) > margin)
 	}
 }
 
