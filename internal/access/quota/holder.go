@@ -171,7 +171,12 @@ func (h *Holder) Report(now time.Duration) Report {
 	h.expire(now)
 	s := &h.state
 	for r := range Resources {
-		s.Credit[r] = min(s.Credit[r], s.Want[r]+h.reserve[r])
+		if keep := s.Want[r] + h.reserve[r]; s.Credit[r] > keep {
+			s.Credit[r] = keep
+			// The ledger has room again. The request that this credit was meant for may not have woken up yet, and must
+			// ask again instead of being refused.
+			h.exhaustedUntil[r] = 0
+		}
 	}
 	s.Number++
 	h.reportedAt = now

@@ -79,10 +79,6 @@ func (t *tenant) take(ctx, conn context.Context, d quota.Demand) (quota.Amounts,
 			timeout = time.After(admitTime)
 		}
 		select {
-		case t.short <- struct{}{}:
-		default:
-		}
-		select {
 		case <-answered:
 		case <-ctx.Done():
 			return taken, nil, ctx.Err()
@@ -92,7 +88,7 @@ func (t *tenant) take(ctx, conn context.Context, d quota.Demand) (quota.Amounts,
 	}
 }
 
-// try decides about a request, or returns what it has to wait for.
+// try decides about a request, or asks for a report and returns what to wait for.
 func (t *tenant) try(conn context.Context, d quota.Demand) (quota.Amounts, *quota.Refusal, <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -106,6 +102,11 @@ func (t *tenant) try(conn context.Context, d quota.Demand) (quota.Amounts, *quot
 	}
 	taken, refusal, wait := t.holder.Take(t.used, d)
 	if wait {
+		// Under the lock, so that the signal cannot arrive after the report that answers it.
+		select {
+		case t.short <- struct{}{}:
+		default:
+		}
 		return taken, nil, t.answered
 	}
 	if taken[quota.Connections] > 0 {
