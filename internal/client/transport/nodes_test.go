@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/resolver"
 	"google.golang.org/grpc/resolver/manual"
@@ -72,6 +74,19 @@ func listing(names ...string) (s resolver.State) {
 	return s
 }
 
+// fallback returns a connection that answers as the node "grpc". A call ends up there if the balancer picks a node that has stopped,
+// before its endpoint has noticed.
+func fallback(t *testing.T) *grpc.ClientConn {
+	answer := func(_ context.Context, _ string, _, reply any, _ *grpc.ClientConn, _ grpc.UnaryInvoker, _ ...grpc.CallOption) error {
+		reply.(*v1.GetServerInfoResponse).Node = "grpc"
+		return nil
+	}
+	conn, err := grpc.NewClient("passthrough:///unused", grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithUnaryInterceptor(answer))
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = conn.Close() })
+	return conn
+}
+
 func withFleet(t *testing.T, test func(*testing.T, *fleet)) {
 	bubble.Test(t, func(t *testing.T) {
 		f := &fleet{t: t, dns: manual.NewBuilderWithScheme("dns"), nodes: map[string]*node{}}
@@ -85,13 +100,14 @@ func withFleet(t *testing.T, test func(*testing.T, *fleet)) {
 			f.nodes[name] = n
 		}
 		f.dns.InitialState(listing("a", "b", "c"))
-		var err error
-		f.Nodes, err = NewNodes(NodesOptions{Resolver: f.dns, Link: link.ClientOptions{Codec: codec, MaxMessage: 1 << 10}, Dial: func(address string) link.Dialer {
+		dial := func(address string) link.Dialer {
 			return func(ctx context.Context) (net.Conn, error) {
 				c, err := f.nodes[address].listener.DialContext(ctx)
 				return freezing{c, &f.nodes[address].frozen}, err
 			}
-		}})
+		}
+		var err error
+		f.Nodes, err = NewNodes(NodesOptions{Resolver: f.dns, Link: link.ClientOptions{Codec: codec, MaxMessage: 1 << 10}, Dial: dial, GRPC: fallback(t)})
 		require.NoError(t, err)
 		defer f.Close()
 		f.reached()
