@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -69,16 +70,23 @@ func messagesOf(t *testing.T, method string) (req, resp proto.Message, streams b
 	return r.Interface(), out.New().Interface(), m.IsStreamingServer()
 }
 
-// httpOf returns how a method is called over HTTP; not ok when it is not.
-func httpOf(t testing.TB, method string) (verb, path string, ok bool) {
-	t.Helper()
+// openAPIPaths are parsed once, which takes long with the race detector.
+var openAPIPaths = sync.OnceValues(func() (map[string]map[string]struct{ OperationID string }, error) {
 	var doc struct {
 		Paths map[string]map[string]struct{ OperationID string }
 	}
-	require.NoError(t, json.Unmarshal(api.OpenAPI(), &doc))
+	err := json.Unmarshal(api.OpenAPI(), &doc)
+	return doc.Paths, err
+})
+
+// httpOf returns how a method is called over HTTP; not ok when it is not.
+func httpOf(t testing.TB, method string) (verb, path string, ok bool) {
+	t.Helper()
+	paths, err := openAPIPaths()
+	require.NoError(t, err)
 	service, name, _ := strings.Cut(method[1:], "/")
 	want := service[strings.LastIndexByte(service, '.')+1:] + "_" + name
-	for path, verbs := range doc.Paths {
+	for path, verbs := range paths {
 		for verb, o := range verbs {
 			if o.OperationID == want {
 				path = strings.NewReplacer("{namespace}", "ns", "{queue}", "q", "{id}", "x").Replace(path)
