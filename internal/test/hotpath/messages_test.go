@@ -28,9 +28,10 @@ const (
 func within(t *testing.T, addresses []string, tasks int, bounds map[string]float64, work func()) {
 	t.Helper()
 	read := func() map[string]float64 {
+		lines := scrape(t, addresses...)
 		counts := map[string]float64{}
 		for name := range bounds {
-			counts[name] = metric(t, name, addresses...)
+			counts[name] = total(t, name, lines)
 		}
 		return counts
 	}

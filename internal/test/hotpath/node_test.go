@@ -104,21 +104,41 @@ func startCluster(t *testing.T, sets, members int) (c cluster) {
 	return c
 }
 
-// metric adds up, over nodes, the series whose lines match a pattern after "switchyard_".
-func metric(t *testing.T, pattern string, addresses ...string) (sum float64) {
-	line := regexp.MustCompile(`(?m)^switchyard_` + pattern + `.* (\S+)$`)
+// scrape returns the lines of the metrics of some nodes. It avoids compression, which takes seconds with the race detector.
+func scrape(t *testing.T, addresses ...string) (lines []string) {
 	for _, address := range addresses {
-		resp, err := http.Get("http://" + address + "/metrics")
+		req, err := http.NewRequest(http.MethodGet, "http://"+address+"/metrics", nil)
+		require.NoError(t, err)
+		req.Header.Set("Accept-Encoding", "identity")
+		resp, err := http.DefaultClient.Do(req)
 		require.NoError(t, err)
 		page, err := io.ReadAll(resp.Body)
 		require.NoError(t, errors.Join(err, resp.Body.Close()))
-		for _, match := range line.FindAllStringSubmatch(string(page), -1) {
+		lines = append(lines, strings.Split(string(page), "\n")...)
+	}
+	return lines
+}
+
+// total adds up the series whose lines match a pattern after "switchyard_".
+func total(t *testing.T, pattern string, lines []string) (sum float64) {
+	series := regexp.MustCompile(`switchyard_` + pattern + `.* (\S+)$`)
+	prefix, _ := series.LiteralPrefix()
+	for _, line := range lines {
+		if !strings.HasPrefix(line, prefix) {
+			continue
+		}
+		if match := series.FindStringSubmatch(line); match != nil {
 			value, err := strconv.ParseFloat(match[1], 64)
 			require.NoError(t, err)
 			sum += value
 		}
 	}
 	return sum
+}
+
+// metric is the total of a pattern over some nodes.
+func metric(t *testing.T, pattern string, addresses ...string) float64 {
+	return total(t, pattern, scrape(t, addresses...))
 }
 
 func connect(t *testing.T, target string, options ...switchyard.DialOption) *switchyard.Client {
