@@ -28,6 +28,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/storage/storagerpc"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage/transferrpc"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 const (
@@ -35,9 +36,13 @@ const (
 	buckets   = 30
 )
 
-// heartbeat is generous enough for a busy machine with the race detector, where nine members
-// share two cores.
-const heartbeat = 600 * time.Millisecond
+// heartbeat is generous enough for a busy machine, where nine members share two cores.
+func heartbeat() time.Duration {
+	if tier.RaceDetector {
+		return 1200 * time.Millisecond
+	}
+	return 600 * time.Millisecond
+}
 
 // closeGrace is how long a member that is killed may take to let go of its directory.
 const closeGrace = 30 * time.Second
@@ -308,7 +313,7 @@ func (n *node) start(ctx context.Context) error {
 		OpenEngine: func(ctx context.Context, m engine.Machine) (engine.Engine, error) {
 			e, err := raftengine.Open(ctx, raftengine.Options{
 				Dir: n.dir, Machine: m, BucketCount: buckets, ClusterID: clusterID, Transport: tr, Logger: log,
-				HeartbeatTimeout: heartbeat, ElectionTimeout: heartbeat, OnFatal: func(err error) { n.ended(p, err) },
+				HeartbeatTimeout: heartbeat(), ElectionTimeout: heartbeat(), OnFatal: func(err error) { n.ended(p, err) },
 				// Small, so that snapshots are taken, and sent to those who were away.
 				SnapshotBytes: 1 << 20, TrailingBytes: 256 << 10, CacheBytes: 4 << 20, MemTableBytes: 1 << 20,
 			}.WithLogFS(p.disk).WithCloseGrace(closeGrace))
