@@ -4,9 +4,12 @@ import (
 	"fmt"
 	"math"
 	"testing"
+
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func TestWeightClasses_shareByWeightTimesMembers(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	for name, policy := range map[string]Policy{
 		"p2c classes": P2C{WeightClasses: true}, "p2c": P2C{}, "heap": Heap{}, "round robin": RoundRobin{},
 	} {

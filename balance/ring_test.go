@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // ringOf makes a deterministic aperture over servers in the order given.
@@ -55,6 +57,7 @@ func TestRing_edgeGetsItsFractionUnderLoad(t *testing.T) {
 }
 
 func TestRing_coversAllServersEqually(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	worst := 0.0
 	for clients := 1; clients <= 80; clients++ {
 		for servers := 1; servers <= 80; servers++ {

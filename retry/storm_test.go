@@ -4,6 +4,8 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // storm runs 100 clients for 60 s; from 10 s to 40 s the servers fail half of all
@@ -48,6 +50,7 @@ func storm(t *testing.T, perSecond int, budget func() *Budget) (all, late float6
 }
 
 func TestStorm_theBudgetHoldsTheLoadDown(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	const perSecond = 100
 	reserve := 10.0 / perSecond
 	for name, c := range map[string]BudgetConfig{

@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 var (
@@ -89,6 +91,7 @@ func TestDocs_findUnknownCommandsAndFlags(t *testing.T) {
 }
 
 func TestDocs_showOnlyCommandsAndFlagsThatExist(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	pages, err := filepath.Glob("../../docs/*.md")
 	require.NoError(t, err)
 	nested, err := filepath.Glob("../../docs/*/*.md")

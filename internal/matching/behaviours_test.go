@@ -21,10 +21,12 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // testdata/behaviours.md says which test holds which behaviour; each of them exists.
 func TestBehaviours_the_tests_that_the_docs_name_are_there(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	const repo = "../.."
 	tests := map[string]bool{}
 	require.NoError(t, filepath.WalkDir(repo, func(file string, d os.DirEntry, err error) error {

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 const formedBuckets = 30
@@ -208,6 +210,7 @@ func newFormingCluster(t *testing.T, seed uint64) *formingCluster {
 }
 
 func TestNextStep_createsEachReplicaSetExactlyOnce(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	for seed := range uint64(100) {
 		c := newFormingCluster(t, seed)
 		for turn := range 600 {

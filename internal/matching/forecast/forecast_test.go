@@ -192,6 +192,7 @@ func TestCatchUp(t *testing.T) {
 }
 
 func TestExplain_endsWithFiniteNumbersWhateverTheScene(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	r := rand.New(rand.NewPCG(1, 2))
 	odd := func() float64 { return []float64{0, 0, 1e-300, 1e-3, 0.5, 1, 7, 1e4, 1e9}[r.IntN(9)] }
 	for range 60 {

@@ -164,6 +164,7 @@ func TestFairness_small_keys_are_not_kept_waiting_by_a_large_one(t *testing.T) {
 }
 
 func TestFairness_weights_make_shares(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	weights := map[string]float32{"a": 1, "b": 2, "c": 5}
 	for _, own := range []bool{true, false} { // said by the tasks, or by the queue
 		r := newRig(t, partition.Limits{WindowTasks: 200})

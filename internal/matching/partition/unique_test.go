@@ -14,6 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/unique"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // setUnique gives a task of a script its unique value, and its name as the payload.
@@ -130,6 +131,7 @@ func TestUnique_aRepairRebuildsTheIndex(t *testing.T) {
 // TestPartition_uniqueValuesUnderRacesAndCrashes has producers race for a few values of each mode, while reads and writes
 // take random times and little fits into memory.
 func TestPartition_uniqueValuesUnderRacesAndCrashes(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	for seed := range uint64(*simSeeds / 6) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { raceForValues(t, seed) })
 	}

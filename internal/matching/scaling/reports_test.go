@@ -3,6 +3,8 @@ package scaling
 import (
 	"testing"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // With a backlog cap, new tasks go where there is room. A root whose own backlog is full gets none of them, and must not
@@ -70,6 +72,7 @@ func TestManager_aFullRootDoesNotShrinkAQueueUnderLoad(t *testing.T) {
 
 // 80 tasks a second arrive in batches. At 20 for each, they need 4 partitions all the time.
 func TestManager_doesNotShrinkUnderSteadyLoadWhateverTheWindows(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	windows := []time.Duration{time.Second, 2 * time.Second, 7 * time.Second, time.Minute}
 	for name, trouble := range map[string]func(f *fleet, second int){
 		"none": func(*fleet, int) {},

@@ -10,9 +10,12 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func TestBubbles_comeFromPackageBubble(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	root := os.DirFS(filepath.Join("..", "..", ".."))
 	plain := regexp.MustCompile(`\bsynctest\.Test\(`)
 	var found []string

@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // produces reports whether the statement in a header assigns what the condition tests.
@@ -55,6 +57,7 @@ func foldedIfs(t *testing.T, name string, source []byte) (found []token.Position
 
 // The exempt files are older than this rule. Their list may only shrink.
 func TestIfs_hideNoOtherStatement(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	list, err := os.ReadFile("testdata/folded-ifs-exempt.txt")
 	require.NoError(t, err)
 	exempt := strings.Fields(string(list))

@@ -14,6 +14,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // ownPauses lists the directories and files that may compute pauses or sleep on their own.
@@ -76,6 +78,7 @@ func sleeps(node ast.Node) bool {
 }
 
 func TestPauses_comeFromPackageRetry(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	root, fset := filepath.Join("..", "..", ".."), token.NewFileSet()
 	require.NoError(t, fs.WalkDir(os.DirFS(root), ".", func(path string, d fs.DirEntry, err error) error {
 		exempt := slices.Contains(ownPauses, path)

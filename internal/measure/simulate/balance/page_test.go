@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // wellFormed parses a text as XML to its end.
@@ -23,6 +25,7 @@ func wellFormed(text string) error {
 }
 
 func TestWritePage_standsAlone(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	w := Tail()
 	w.Name, w.Duration = `a <b> & "c"`, 2*time.Second
 	w.Faults[2].From, w.Faults[2].To = 500*time.Millisecond, time.Second
