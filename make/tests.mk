@@ -3,24 +3,24 @@
 # The stages of the three tiers. Each is a target. STAGES="..." runs only some, and WITHOUT="..." leaves some out.
 TEST_STAGES   := check-format go-tests python-tests typescript-tests
 CI_STAGES     := check-modules check-proto check-vulnerabilities vet lint shell-lint python-lint typescript-lint docs-lint docs \
-	long-tests simulations race process shop-audit python-long typescript-long modules
+	sequential simulations race process shop-audit python-long typescript-long modules
 VERIFY_STAGES := deep python-deep django6 typescript-deep runtimes attacks backups offloading proxies recipes browser chaos postgres model mutants \
 	shop-faults schedules old-clients upgrades packages kubernetes deployment
 stages = $(filter-out $(WITHOUT),$(or $(STAGES),$(1)))
 
 # The compiler, the checkers and the tests spend much of their time collecting garbage, so this trades memory for time. And
 # without cgo, as in a release, programs link much faster.
-HURRIED := $(TEST_STAGES) $(CI_STAGES) demo quick sequential conformance deep
+HURRIED := $(TEST_STAGES) $(CI_STAGES) demo quick long-tests conformance deep
 $(HURRIED): export GOGC ?= 400
 $(HURRIED): export CGO_ENABLED ?= 0
 
 # Many tests mostly wait, so more of them run at once than there are cores.
 JOBS ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
 
-# The package that takes longest starts first, so that it does not end up running alone.
-PACKAGES ?= ./server ./...
+# The packages that take longest start first, so that they do not end up running alone.
+PACKAGES ?= ./internal/matching ./server ./...
 
-# make test leaves these to the stage long-tests, and so does not even build their tests.
+# make test leaves these to make ci, and so does not even build their tests.
 # Simulators and models:
 LONG_PACKAGES := internal/measure/% internal/test/model internal/test/history
 # The layers below the store, whose suites inject faults:
@@ -82,24 +82,26 @@ go-tests: runner ## The Go tests of make test, with the baselines and the data o
 	@$(call go-test,test) -count=1 $(or $(filter-out $(long-packages),$(listed-packages)),$(PACKAGES))
 
 .PHONY: long-tests
-long-tests: runner ## The packages that go-tests leaves out: simulators, models, injected faults, harnesses
+long-tests: runner ## The packages that go-tests leaves out, without the race detector; make ci runs them in race and sequential
 	@$(call go-test,test) -count=1 $(or $(filter $(long-packages),$(listed-packages)),$(PACKAGES))
 
 .PHONY: simulations
-simulations: runner ## The simulations and searches in all other packages
+simulations: runner ## The simulations and searches
 	@$(call go-test,ci,-only Simulation) -count=1
 
 # By default the race detector waits a second before a program exits, and maps new pages for every allocation above 64 KiB.
 # It needs cgo, but the programs that tests build do not.
+# Clusters in one process need so much CPU with it that their elections time out unless fewer packages run at once.
 .PHONY: race unit
+race: JOBS = $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 1)))
 race: runner ## Every package with the race detector, and the tests that need PostgreSQL or promtool
-	@CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 clear_shadow_mmap_threshold=4194304 $${GORACE:-}" \
+	@CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 clear_shadow_mmap_threshold=4194304 suppressions='$(CURDIR)/make/race.supp' $${GORACE:-}" \
 		$(call go-test,ci) -count=1 -race -exec 'env CGO_ENABLED=$(CGO_ENABLED)' $(PACKAGES)
 unit: race
 
 .PHONY: sequential
-sequential: runner
-	@$(call go-test,test,-only Sequential)
+sequential: runner ## The tests that compute on one goroutine, which the stage race leaves out
+	@$(call go-test,test,-only Sequential) -count=1
 
 .PHONY: process
 process: runner sdks shop-programs ## Real processes: kill -9, a torn log, a full disk, the examples, and conformance

@@ -110,10 +110,12 @@ func TestProcesses_noRequestFails(t *testing.T) {
 	tier.Declare(t, tier.Slow)
 	table := []string{"| policy | requests | failed | p50 | p99 | longest | retries | backups sent / won |", "|---|---|---|---|---|---|---|---|"}
 	for _, name := range grpcbalance.Names() {
-		if tier.RaceDetector && name != "switchyard_p2c_least_loaded" {
-			continue // the client alone would take all of a small machine
-		}
-		t.Run(name, func(t *testing.T) { table = append(table, underFire(t, name)) })
+		t.Run(name, func(t *testing.T) {
+			if name != "switchyard_p2c_least_loaded" {
+				tier.Declare(t, tier.Process) // With the race detector, the client alone would take all of a small machine.
+			}
+			table = append(table, underFire(t, name))
+		})
 	}
 	t.Log("\n" + strings.Join(table, "\n"))
 }

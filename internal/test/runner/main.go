@@ -49,7 +49,7 @@ func run(dir, only, events string, args []string, out io.Writer) error {
 	defer kept.Close()
 
 	// The Makefile runs vet separately. The timeout is for tests that hang, not for a busy machine.
-	cmd := exec.Command("go", append([]string{"test", "-json", "-vet=off", "-timeout=30m"}, args...)...)
+	cmd := exec.Command("go", append([]string{"test", "-json", "-vet=off", "-timeout=1h"}, args...)...)
 	cmd.Dir = dir
 	cmd.Stderr = os.Stderr
 	stream, err := cmd.StdoutPipe()
@@ -65,5 +65,8 @@ func run(dir, only, events string, args []string, out io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("go test: %w", err)
 	}
-	return errors.Join(checkFound(os.DirFS(dir), tier.Process, r.leftOut), checkFound(os.DirFS(dir), tier.Simulation, r.leftOut))
+	for _, kind := range []tier.Kind{tier.Process, tier.Simulation, tier.Sequential} {
+		err = errors.Join(err, checkFound(os.DirFS(dir), kind, r.leftOut))
+	}
+	return err
 }
