@@ -57,10 +57,11 @@ test: ## The server, a cluster and the three SDKs; needs Go, Python and Node.js
 	@GO='$(GO)' scripts/build-with-progress.sh $(BIN)/test/switchyard -buildvcs=false -ldflags=-w
 	@BACKGROUND='python-tests typescript-tests' scripts/stages.sh test $(call stages,$(TEST_STAGES))
 
+# The checks of other languages use one core each, so they run beside those of Go.
 .PHONY: ci
 ci: ## What CI adds: linters, simulations, the race detector, processes, the shop, PostgreSQL, the other modules
 	@scripts/prerequisites.sh ci
-	@scripts/stages.sh ci $(call stages,$(CI_STAGES))
+	@BACKGROUND='shell-lint python-lint typescript-lint docs-lint docs' scripts/stages.sh ci $(call stages,$(CI_STAGES))
 
 # What a part of make verify has passed with: the files, and the variables that change its work.
 VERIFIED = $(shell { git rev-parse HEAD^{tree}; git diff --binary HEAD; git ls-files -o --exclude-standard | git hash-object --stdin-paths; \

@@ -2,7 +2,7 @@
 # Usage: stages.sh TIER TARGET...
 # Runs make targets in turn, also after one has failed. It ends with their times, what they skipped, and the failures.
 # If RESUME is set, a target that has already passed with the same value is not run again.
-# The targets in BACKGROUND run in turn beside the others, and show their output when they end.
+# The targets in BACKGROUND run in turn beside the others, and show their output when they end. Those listed after the last of them wait.
 set -uo pipefail
 
 tier=$1
@@ -39,6 +39,12 @@ in_background() { [[ " $background " == *" $1 "* ]]; }
 # A stage that never reports has failed.
 for stage; do echo '0:00 FAILED' >"$logs/$stage.result"; done
 
+# The stages up to the last one in the background.
+overlapping=0
+for ((i = 1; i <= $#; i++)); do
+	if in_background "${!i}"; then overlapping=$i; fi
+done
+
 # The two sides of a pipeline run at once and, unlike a job with &, both get Ctrl-C. Nothing goes through the pipe.
 {
 	for stage; do
@@ -46,10 +52,13 @@ for stage; do echo '0:00 FAILED' >"$logs/$stage.result"; done
 		echo "== $stage runs in the background"
 		output=$(run "$stage") || exit
 		echo "$output"
-	done >&3 | for stage; do
+	done >&3 | for stage in "${@:1:overlapping}"; do
 		in_background "$stage" || run "$stage"
 	done
 } 3>&1
+for stage in "${@:overlapping+1}"; do
+	(run "$stage")
+done
 
 table='' failed=''
 for stage; do
