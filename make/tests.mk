@@ -4,8 +4,8 @@
 TEST_STAGES   := check-format go-tests python-tests typescript-tests
 CI_STAGES     := check-modules check-proto check-vulnerabilities vet lint shell-lint python-lint typescript-lint docs-lint docs \
 	sequential simulations race process shop-audit python-long typescript-long modules
-VERIFY_STAGES := deep python-deep django6 typescript-deep runtimes attacks backups offloading proxies recipes browser chaos postgres model mutants \
-	shop-faults schedules old-clients upgrades packages kubernetes deployment
+VERIFY_STAGES := long-tests deep python-deep django6 typescript-deep runtimes attacks backups offloading proxies recipes browser chaos postgres \
+	model mutants shop-faults schedules old-clients upgrades packages kubernetes deployment
 stages = $(filter-out $(WITHOUT),$(or $(STAGES),$(1)))
 
 # The compiler, the checkers and the tests spend much of their time collecting garbage, so this trades memory for time. And
@@ -83,7 +83,7 @@ go-tests: runner ## The Go tests of make test, with the baselines and the data o
 	@$(call go-test,test) -count=1 $(or $(filter-out $(long-packages),$(listed-packages)),$(PACKAGES))
 
 .PHONY: long-tests
-long-tests: runner ## The packages that go-tests leaves out, without the race detector; make ci runs them in race and sequential
+long-tests: runner ## A stage of make verify: the packages that go-tests leaves out, without the race detector
 	@$(call go-test,test) -count=1 $(or $(filter $(long-packages),$(listed-packages)),$(PACKAGES))
 
 .PHONY: simulations
