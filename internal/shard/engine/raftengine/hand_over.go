@@ -93,7 +93,7 @@ func (e *Engine) transfer(ctx context.Context, term uint64, to raft.Server) erro
 // their answer only with the next change of master, and hold their places in the window until then.
 func (e *Engine) awaitAccepting(m *mastership) {
 	for e.lead.master.Load() == m {
-		if err := e.raft.Barrier(0).Error(); !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
+		if err := e.endAtStop(e.raft.Barrier(0)).Error(); !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 			return
 		}
 		// Raft tells nobody when it has given up, so it is asked again.

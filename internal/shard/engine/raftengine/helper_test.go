@@ -28,8 +28,7 @@ func TestMain(m *testing.M) {
 		victim()
 		return
 	}
-	// Raft never answers a transfer of mastership that it was asked for in the moment of its end.
-	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine.(*Engine).await.func1"))
+	goleak.VerifyTestMain(m)
 }
 
 // book is a machine that writes one row per command and counts commands in a row of its

@@ -51,10 +51,9 @@ func (e *Engine) asMaster(ctx context.Context, do func(*mastership) error) error
 // await waits for a future of Raft and converts its error into one of the store.
 func (e *Engine) await(ctx context.Context, f raft.Future) error {
 	// Raft's futures know no context. The channel has room for the result, so the goroutine ends
-	// even if the caller has left. Only a transfer of mastership that Raft accepts in the moment of
-	// its end is never answered; that goroutine stays until the process ends.
+	// even if the caller has left.
 	outcome := make(chan error, 1)
-	go func() { outcome <- f.Error() }()
+	go func() { outcome <- e.endAtStop(f).Error() }()
 	var err error
 	select {
 	case err = <-outcome:

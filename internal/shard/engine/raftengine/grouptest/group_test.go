@@ -32,8 +32,7 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
-	// Raft never answers a transfer of mastership that it was asked for in the moment of its end.
-	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine.(*Engine).await.func1"))
+	goleak.VerifyTestMain(m)
 }
 
 // list is a machine whose command adds a row named by its arguments.
