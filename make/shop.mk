@@ -24,6 +24,8 @@ run-shop = $(GO) run ./internal/test/faults -shop
 # The nodes inherit this, and the soak is about their usual memory.
 shop: export GOGC ?= $(if $(filter soak,$(FAULTS)),,400)
 shop: export CGO_ENABLED ?= 0
+# Otherwise each restart of a Python program compiles Django again.
+shop shop-audit: export PYTHONDONTWRITEBYTECODE :=
 
 .PHONY: shop
 shop: shop-programs ## Audit examples/shop after a week of faults, or after some: make shop SHOP=django FAULTS=pauses SEED=7

@@ -23,6 +23,7 @@ import (
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/test/harness"
 	"github.com/switchyard-dev/switchyard/internal/test/history"
 	"github.com/switchyard-dev/switchyard/internal/test/recorded"
@@ -41,6 +42,8 @@ type pipelines struct {
 	ended     atomic.Int64
 	// before is the history of the cluster that this one was restored from.
 	before []history.RunEvent
+	// began is before the first add, in this cluster or in the one that it was restored from.
+	began time.Time
 }
 
 func stepsUnderFaults(r *run) {
@@ -57,7 +60,7 @@ func stepsUnderFaults(r *run) {
 		r.putQueue(queue, &v1.QueueConfig{Partitions: 4, KeyConcurrency: proto.Int32(1), LeaseTime: durationpb.New(leaseTime),
 			MaxAttempts: api.UnlimitedAttempts, Retry: &v1.RetryPolicy{NoBackoff: true}})
 	}
-	p := &pipelines{run: r}
+	p := &pipelines{run: r, began: time.Now()}
 	backups := &constrainedRun{run: r}
 	var backup taken
 	events, err := p.drive(runs, func() {
@@ -176,10 +179,7 @@ func (p *pipelines) follow(task switchyard.TaskRef, known map[history.RunEvent]b
 		}
 		witness(p.output, e)
 	}
-	do(history.RunAdded, "", "", func() error {
-		_, err := p.client.Add(p.ctx, runsQueue, switchyard.Task{ID: task.ID, Key: task.Key, Kind: "pipeline", Payload: []byte("null")})
-		return err
-	})
+	do(history.RunAdded, "", "", func() error { return p.add(task) })
 	for i, name := range signalNames {
 		do(history.SignalSent, name, name+task.ID, func() error {
 			recorded.Pause(p.ctx, time.Duration(i*rand.IntN(2000))*time.Millisecond)
@@ -194,6 +194,18 @@ func (p *pipelines) follow(task switchyard.TaskRef, known map[history.RunEvent]b
 		return err
 	})
 	p.ended.Add(1)
+}
+
+// add adds a run that a backup may have already. On a slow machine its ID can be too old to be recognised as a repeat.
+func (p *pipelines) add(task switchyard.TaskRef) error {
+	if time.Since(p.began) > time.Duration(rows.DedupWindow)-time.Minute {
+		_, err := p.client.Get(p.ctx, runsQueue, task.ID, switchyard.ByKey(task.Key))
+		if !errors.Is(err, switchyard.ErrTaskNotFound) {
+			return err
+		}
+	}
+	_, err := p.client.Add(p.ctx, runsQueue, switchyard.Task{ID: task.ID, Key: task.Key, Kind: "pipeline", Payload: []byte("null")})
+	return err
 }
 
 func (p *pipelines) history() ([]history.RunEvent, error) {
@@ -215,7 +227,7 @@ func (p *pipelines) finishRestored(backups *constrainedRun, b taken, runs []swit
 		return err
 	}
 	defer r.close()
-	next := &pipelines{run: r}
+	next := &pipelines{run: r, began: p.began}
 	for _, e := range events {
 		e.Undone = e.At >= b.began-int64(clockError)
 		if e.At <= b.done+int64(clockError) && e.Op != history.RunEnded && e.Op != history.SignalReceived {
