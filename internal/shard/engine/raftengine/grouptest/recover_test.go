@@ -105,10 +105,11 @@ func TestRecover_ofADamagedLog(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 3)
 	all := rows("a", 50)
-	for _, name := range all {
+	for i, name := range all {
 		g.add(name)
+		// A replica that falls behind could get all rows in one frame, and the damage would leave none.
+		g.wantEverywhere(all[:i+1])
 	}
-	g.wantEverywhere(all)
 	survivor := g.replica()
 	g.loseAllBut(survivor)
 	spoil(t, survivor.dir, "log/")
