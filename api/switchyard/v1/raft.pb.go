@@ -35,8 +35,8 @@ type RaftSender struct {
 	// one group takes nothing from another.
 	Group string `protobuf:"bytes,5,opt,name=group,proto3" json:"group,omitempty"`
 	// With entries, snapshots and requests for votes: which masters wrote the
-	// sender's log up to the entry "last", or "applied" when that is 0. Empty from
-	// versions that do not tell.
+	// sender's log up to the entry "last", or "applied" when that is 0. With
+	// heartbeats: only the latest ones. Empty from versions that do not tell.
 	Stretches     []*RaftStretch `protobuf:"bytes,6,rep,name=stretches,proto3" json:"stretches,omitempty"`
 	Applied       uint64         `protobuf:"varint,7,opt,name=applied,proto3" json:"applied,omitempty"`
 	Last          uint64         `protobuf:"varint,8,opt,name=last,proto3" json:"last,omitempty"`

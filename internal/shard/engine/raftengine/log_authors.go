@@ -95,6 +95,8 @@ func (e *Engine) known() raftrpc.Written {
 
 func (e *Engine) Written() raftrpc.Written { return e.toEnd(e.known()) }
 
+func (e *Engine) WrittenApplied() raftrpc.Written { return e.known() }
+
 // toEnd looks up in the log who wrote what is not applied yet.
 func (e *Engine) toEnd(w raftrpc.Written) raftrpc.Written {
 	last, err := e.log.LastIndex()

@@ -149,6 +149,8 @@ func (n *node) Applied() (uint64, uint64) {
 
 func (n *node) Written() Written { return Written{} }
 
+func (n *node) WrittenApplied() Written { return Written{} }
+
 func (n *node) Follow(string, uint64, Written) error { return nil }
 
 func (n *node) HasRival(string, uint64) (bool, bool) { return false, false }

@@ -195,7 +195,7 @@ func (t *Transport) heartbeat(id raft.ServerID, address raft.ServerAddress, term
 	stamp := t.progress.begin()
 	var resp *v1.HeartbeatResponse
 	p, err := t.control(id, address, t.opts.HeartbeatTimeout, func(ctx context.Context, c v1.RaftServiceClient) (err error) {
-		resp, err = c.Heartbeat(ctx, &v1.HeartbeatRequest{Sender: t.sender(id), Term: term})
+		resp, err = c.Heartbeat(ctx, &v1.HeartbeatRequest{Sender: t.heartbeatSender(id), Term: term})
 		return err
 	})
 	if p != nil {

@@ -138,8 +138,15 @@ func (s *server) Heartbeat(ctx context.Context, req *v1.HeartbeatRequest) (*v1.H
 	}
 	from := req.GetSender().GetFrom()
 	cmd := &raft.AppendEntriesRequest{RPCHeader: header(from), Term: req.GetTerm()}
+	keepalive := h.Keepalive(req.GetTerm())
+	// A master counts on the members that answer its heartbeats, so it gets no answer where its entries would be refused.
+	if !keepalive {
+		if err := h.Follow(from, req.GetTerm(), writtenOf(req.GetSender())); err != nil {
+			return nil, reason.New(codes.Unavailable, reason.NotReady, nil, "%v", err)
+		}
+	}
 	var answer any
-	if beat := s.t.beat.Load(); beat != nil && h.Keepalive(req.GetTerm()) {
+	if beat := s.t.beat.Load(); beat != nil && keepalive {
 		// Beside Raft's own goroutine, which may be at the disk.
 		ch := make(chan raft.RPCResponse, 1)
 		(*beat)(raft.RPC{Command: cmd, RespChan: ch})

@@ -124,9 +124,12 @@ type Host interface {
 	Adopt(clusterID, group string) error
 	// Written says which masters wrote this member's log.
 	Written() Written
+	// WrittenApplied is Written up to the last entry that is applied. It does not wait for the disk.
+	WrittenApplied() Written
 	// Follow is called before the first entries or the first snapshot that a master sends on a
-	// connection, with its identity, its term and its log. It fails when that log lacks entries that this
-	// member knows to be committed: they must not be replaced. It may ask the master.
+	// connection, and before a heartbeat that would make it this member's master. It gets the master's
+	// identity, term and log, and fails when that log lacks entries that this member knows to be
+	// committed: they must not be replaced. It may ask the master.
 	Follow(master string, term uint64, log Written) error
 	// HasRival tells whether this member cannot take that identity for the master of that term, because it knows
 	// another one, and whether it still follows that one or is it.
@@ -326,6 +329,20 @@ func (t *Transport) writer(to raft.ServerID) *v1.RaftSender {
 	s := t.sender(to)
 	if h := t.attached(); h != nil {
 		h.Written().tell(s)
+	}
+	return s
+}
+
+// heartbeatStretches keeps heartbeats small. A member that is more masters behind compares logs when entries come.
+const heartbeatStretches = 8
+
+// heartbeatSender is sender with the latest masters of what is applied here.
+func (t *Transport) heartbeatSender(to raft.ServerID) *v1.RaftSender {
+	s := t.sender(to)
+	if h := t.attached(); h != nil {
+		w := h.WrittenApplied()
+		w.Stretches = w.Stretches[max(0, len(w.Stretches)-heartbeatStretches):]
+		w.tell(s)
 	}
 	return s
 }

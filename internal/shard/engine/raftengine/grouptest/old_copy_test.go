@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
@@ -40,6 +42,13 @@ func putBack(t *testing.T, m *member, copied string) {
 	}
 }
 
+// longLease keeps a master in its place for a while after it has lost its majority.
+func longLease(o raftengine.Options) raftengine.Options {
+	o.HeartbeatTimeout = 4 * time.Second
+	o.ElectionTimeout = 4 * time.Second
+	return o
+}
+
 // TestOldCopy_doesNotMakeTheOthersForget: nobody can keep a member that was started from an older copy from
 // electing one that was away, but the member that has what the two lack must keep it and say so.
 func TestOldCopy_doesNotMakeTheOthersForget(t *testing.T) {
@@ -49,15 +58,22 @@ func TestOldCopy_doesNotMakeTheOthersForget(t *testing.T) {
 		// outrun: the others have dropped the log from which they could tell what it lacks.
 		// later: the others have agreed on a later term than the one of the entries that they lack.
 		// ahead: these entries are of a later term than any of the others, so Raft would make the member the master.
-		cut, outrun, later, ahead bool
+		// leads: the member still takes itself for the master when it can be reached again.
+		cut, outrun, later, ahead, leads bool
 	}{
 		{name: "killed"}, {name: "killed, and a later term", later: true}, {name: "killed, and the others have dropped their log", outrun: true},
 		{name: "cut off", cut: true}, {name: "killed, in a later term", ahead: true},
 		{name: "cut off, in a later term, and the others have dropped their log", cut: true, outrun: true, ahead: true},
+		{name: "cut off, in a later term, and still the master", cut: true, ahead: true, leads: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			g := newGroupOf(t, 3, func(m *member) { m.options = smallLog })
+			g := newGroupOf(t, 3, func(m *member) {
+				m.options = smallLog
+				if c.leads && m.id == "b" {
+					m.options = longLease
+				}
+			})
 			a, b, behind := g.members[0], g.members[1], g.members[2]
 			g.addMany(rows("both", 20))
 			g.wantEverywhere(rows("both", 20))
@@ -72,6 +88,9 @@ func TestOldCopy_doesNotMakeTheOthersForget(t *testing.T) {
 				if err := g.onMaster(func(m *member) error { return m.engine.HandOver(testContext(t), "") }); err != nil {
 					t.Fatal(err)
 				}
+			}
+			if c.leads {
+				require.NoError(t, g.onMaster(func(m *member) error { return m.engine.HandOver(testContext(t), b.id) }))
 			}
 			g.addMany(rows("last", 20))
 			want := append(rows("both", 20), rows("last", 20)...)
