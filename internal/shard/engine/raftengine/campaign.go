@@ -13,12 +13,13 @@ import (
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
-// voting keeps two members from standing at once, because a split vote costs a whole election timeout. A member grants no
-// pre-vote while it is busy with a vote, and of two whose pre-votes cross, the one with the greater identity gives way.
+// voting is this member's part in elections. It neither stands nor grants a pre-vote while it is busy with a vote.
 type voting struct {
+	candidacy candidacy
 	// storing runs while a term or a vote is written, and active since the last step of an election.
 	storing, active timer
-	// yielded counts the pre-votes that were granted to members with a lesser identity.
+	// yielded counts the pre-votes that were granted to members with a lesser identity. It settles crossing requests in the
+	// rounds that Raft begins, whose start and end candidacy does not see.
 	yielded atomic.Uint64
 }
 
@@ -46,7 +47,10 @@ func (e *Engine) campaign(ctx context.Context) {
 	if !pace.Sleep(ctx, rand.N(tickEvery/2)) || !e.mayCampaign() {
 		return
 	}
-	if !e.winsPreVote() || !e.mayCampaign() {
+	term := e.raft.CurrentTerm() + 1
+	e.voting.candidacy.ask(time.Now())
+	won := e.winsPreVote(term) && e.mayCampaign()
+	if !e.voting.candidacy.finish(won, term, time.Now()) {
 		return
 	}
 	e.voting.active.begin()
@@ -54,6 +58,7 @@ func (e *Engine) campaign(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, tickEvery)
 	defer cancel()
 	if err := e.opts.Transport.Campaign(ctx); err != nil {
+		e.voting.candidacy.withdraw()
 		e.opts.Logger.Debug("cannot stand for election", "error", err)
 	}
 }
@@ -68,9 +73,9 @@ func (e *Engine) mayCampaign() bool {
 }
 
 // winsPreVote asks the other voters. It does not wait for the last answer after a refusal, since a lost master gives none.
-func (e *Engine) winsPreVote() bool {
+func (e *Engine) winsPreVote(term uint64) bool {
 	last := lastEntry(e.raft)
-	req := &raft.RequestPreVoteRequest{Term: e.raft.CurrentTerm() + 1, LastLogIndex: last.index, LastLogTerm: last.term}
+	req := &raft.RequestPreVoteRequest{Term: term, LastLogIndex: last.index, LastLogTerm: last.term}
 	others := e.otherVoters()
 	answers := make(chan bool, len(others))
 	ctx, cancel := context.WithTimeout(context.Background(), e.opts.ElectionTimeout)

@@ -82,7 +82,7 @@
 // # Who is the master
 //
 //	master_loss.go, heartbeats.go        when a replica gives up on its master
-//	campaign.go                          pre-votes, and how split votes are avoided
+//	campaign.go, candidacy.go            pre-votes, and how split votes are avoided
 //	election_timeout.go, vote_store.go   how long an election may take
 //	slow_master.go, hand_over.go         a master that gives way
 //

@@ -1,8 +1,10 @@
 package raftengine
 
 import (
+	"cmp"
 	"context"
 	"strconv"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -117,8 +119,13 @@ func (e *Engine) WouldVote(candidate string, term, lastIndex, lastTerm uint64) (
 		return current, false
 	}
 	own := lastEntry(r)
-	yes = lastTerm > own.term || (lastTerm == own.term && lastIndex >= own.index)
-	if yes && candidate < e.Identity() {
+	ahead := cmp.Or(cmp.Compare(lastTerm, own.term), cmp.Compare(lastIndex, own.index))
+	if ahead < 0 {
+		return current, false
+	}
+	lesser := candidate < e.Identity()
+	yes = e.voting.candidacy.grant(term, ahead > 0 || lesser, time.Now(), e.opts.ElectionTimeout)
+	if yes && lesser {
 		e.voting.yielded.Add(1)
 	}
 	return current, yes

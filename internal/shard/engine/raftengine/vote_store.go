@@ -2,6 +2,7 @@ package raftengine
 
 import (
 	"bytes"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -17,9 +18,14 @@ func (s voteStore) Set(key, value []byte) error {
 }
 
 func (s voteStore) SetUint64(key []byte, v uint64) error {
-	// A candidate that hears from a master stores its term again, and would answer no heartbeat meanwhile.
-	if r := s.e.raftUp.Load(); r != nil && bytes.Equal(key, keyTerm) && v == r.CurrentTerm() {
-		return nil
+	if r := s.e.raftUp.Load(); r != nil && bytes.Equal(key, keyTerm) {
+		// A candidate that hears from a master stores its term again, and would answer no heartbeat meanwhile.
+		if v == r.CurrentTerm() {
+			return nil
+		}
+		if r.State() == raft.Candidate {
+			s.e.voting.candidacy.stand(v, time.Now())
+		}
 	}
 	return s.timed(func() error { return s.StableStore.SetUint64(key, v) })
 }

@@ -1,12 +1,18 @@
 package grouptest
 
 import (
+	"context"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc"
 
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 // longTimeouts makes a member wait for a silent master as long as a test waits for anything.
@@ -23,6 +29,73 @@ func TestElection_doesNotWaitForAMasterWhosePortRefuses(t *testing.T) {
 	g.wantEverywhere([]string{"a"})
 
 	g.master().kill()
+	g.add("b")
+	g.wantEverywhere([]string{"a", "b"})
+}
+
+// heldVotes holds back requests for votes until release is closed, and lets pre-votes pass.
+type heldVotes struct {
+	release chan struct{}
+	mu      sync.Mutex
+	// candidates have asked for a vote, and preVotes counts the answers to pre-votes since the first did.
+	candidates map[string]bool
+	preVotes   int
+}
+
+func (s *heldVotes) seen() (candidates, preVotes int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.candidates), s.preVotes
+}
+
+func (s *heldVotes) send(ctx context.Context, req *v1.RequestVoteRequest, send func() error) error {
+	if req.GetPreVote() {
+		err := send()
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if err == nil && len(s.candidates) > 0 {
+			s.preVotes++
+		}
+		return err
+	}
+	s.mu.Lock()
+	s.candidates[req.GetSender().GetFrom()] = true
+	s.mu.Unlock()
+	select {
+	case <-s.release:
+		return send()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func TestElection_hasOneCandidateWhileItsVotesAreSlow(t *testing.T) {
+	t.Parallel()
+	var slow atomic.Pointer[heldVotes]
+	intercept := func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, next grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+		send := func() error { return next(ctx, method, req, reply, cc, opts...) }
+		if vote, ok := req.(*v1.RequestVoteRequest); ok && slow.Load() != nil {
+			return slow.Load().send(ctx, vote, send)
+		}
+		return send()
+	}
+	g := newGroupOf(t, 3, func(m *member) {
+		m.options = longTimeouts
+		m.dial = []grpc.DialOption{grpc.WithUnaryInterceptor(intercept)}
+	})
+	g.add("a")
+	g.wantEverywhere([]string{"a"})
+
+	votes := &heldVotes{release: make(chan struct{}), candidates: map[string]bool{}}
+	slow.Store(votes)
+	g.master().kill()
+	await.True(t, "the other member has tried to stand", func() bool {
+		candidates, preVotes := votes.seen()
+		return candidates > 1 || preVotes >= 5
+	})
+	candidates, _ := votes.seen()
+	close(votes.release)
+	require.Equal(t, 1, candidates)
 	g.add("b")
 	g.wantEverywhere([]string{"a", "b"})
 }
