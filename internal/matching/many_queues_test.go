@@ -2,6 +2,7 @@ package matching
 
 import (
 	"context"
+	"fmt"
 	"runtime"
 	"strconv"
 	"strings"
@@ -79,9 +80,16 @@ func TestIdleQueues_stayWithinTheirBudgets(t *testing.T) {
 				f.Shed()
 				return len(f.All()) == c.loaded && runtime.NumGoroutine() < goroutines+queues/4
 			})
-			each := (liveBytes() - bytes) / queues
+			// Tasks are counted in the background, and a count needs some 60 kB while it runs.
+			var each int64
+			await.NoError(t, "the queues are within their budget", func() error {
+				each = (liveBytes() - bytes) / queues
+				if each > c.bytesEach {
+					return fmt.Errorf("%d bytes for each queue; the budget is %d", each, c.bytesEach)
+				}
+				return nil
+			})
 			t.Logf("%d bytes for each queue", each)
-			require.LessOrEqual(t, each, c.bytesEach)
 		})
 	}
 }
