@@ -33,5 +33,6 @@ func restoreStored(t *testing.T, program, commit string) {
 			assert.Contains(t, protojson.Format(answer), "LEASE_", "a token from before is refused")
 		}
 	}
+	u.readEncoded(u.Encoded)
 	u.run("shard check")
 }

@@ -15,7 +15,11 @@ import (
 )
 
 func (n *node) poll(q queue, most int, lease string) []*v1.LeasedTask {
-	request := q.request(`"identity":"worker","maxTasks":%d,"wait":"0.01s","leaseTime":%q`, most, lease)
+	return n.pollJournals(q, most, lease, 0)
+}
+
+func (n *node) pollJournals(q queue, most int, lease string, version int) []*v1.LeasedTask {
+	request := q.request(`"identity":"worker","maxTasks":%d,"wait":"0.01s","leaseTime":%q,"journalVersion":%d`, most, lease, version)
 	return n.call("TaskService/PollTasks", request).(*v1.PollTasksResponse).Tasks
 }
 
@@ -82,7 +86,13 @@ func (n *node) drain(tasks []*task) {
 func (n *node) work(q queue, open map[string]*task) {
 	var ids []string
 	var tokens [][]byte
-	for _, got := range n.poll(q, 100, "600s") {
+	version := 0
+	for _, t := range open {
+		if t.queue == q {
+			version = max(version, t.JournalVersion)
+		}
+	}
+	for _, got := range n.pollJournals(q, 100, "600s", version) {
 		t := open[got.Id]
 		require.True(n.t, t != nil && t.queue == q && t.Lease == nil && !slices.Contains(ids, t.ID), "%v must not deliver %.300v", q, got)
 		assert.Empty(n.t, changes("", t.Content, decode(n.t, withZeros.Format(got))), "%v delivers %s with other content", q, t.ID)

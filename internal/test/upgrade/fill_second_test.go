@@ -13,7 +13,7 @@ import (
 // The features that the second release brought.
 
 func (f *filler) quotas(namespace string) {
-	f.call("NamespaceService/CreateNamespace", fmt.Sprintf(`{"namespace":%q,"quotas":{"queues":50,"tasks":10000,"bytes":100000000,
+	f.call("NamespaceService/CreateNamespace", fmt.Sprintf(`{"namespace":%q,"quotas":{"queues":100,"tasks":10000,"bytes":100000000,
 		"addsPerSecond":10000,"pollsPerSecond":10000,"connections":100,"inFlightAdds":100,"inFlightPolls":100,
 		"partitionsPerQueue":8,"stickyQueuesPerQueue":3,"schedulesPerQueue":5}}`, namespace))
 	f.question("NamespaceService/DescribeNamespace", fmt.Sprintf(`{"namespace":%q}`, namespace))

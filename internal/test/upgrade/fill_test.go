@@ -20,6 +20,8 @@ const (
 	third = "e1517758"
 	// fourth brought steps, failure handlers, holds and the outbox.
 	fourth = "229672a9"
+	// fifth brought the history, messages, parallel waits, value codecs and version 2 of the outbox.
+	fifth = "04c242f4"
 )
 
 // fill lets a release use every feature that it stores, twice: before a clean stop, which leaves rows, and before
@@ -28,6 +30,11 @@ func fill(t *testing.T, commit string, database *pgtest.Server) (archive []byte,
 	require.Contains(t, releases.Commits(), commit, "add it to releases.txt first")
 	f := &filler{node: newNode(t, buildWithLongLimits(t, commit)), commit: commit}
 	f.Env = append(f.Env, agesAllowed...)
+	if f.since(fifth) {
+		// By default, a development server keeps ended tasks for a week, after which its answers would change.
+		f.Set("MATCHING_KEEP_COMPLETED=0s")
+		f.Encoded = newEncodedValues()
+	}
 	f.buckets = 250
 	f.database = database
 	f.start()
@@ -111,6 +118,16 @@ func (f *filler) namespace(name string) {
 		f.failureHandlers(name)
 		f.holds(name)
 		f.suspects(name)
+	}
+	if f.since(fifth) {
+		f.history(name)
+		f.parallelWaits(name)
+		f.messages(name)
+		f.handledFailures(name)
+		f.stepOperations(name)
+		f.lostPoll(name)
+		f.relayed(name)
+		f.encoded(name)
 	}
 	f.question("QueueService/ListQueues", fmt.Sprintf(`{"namespace":%q}`, name))
 	f.run(fmt.Sprintf("shard call kv.put %s Zoë", name))

@@ -2,17 +2,21 @@ package upgrade
 
 import (
 	"fmt"
+	"slices"
 	"syscall"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/harness"
 	"github.com/switchyard-dev/switchyard/internal/test/pgtest"
 	"github.com/switchyard-dev/switchyard/internal/test/releases"
 	"github.com/switchyard-dev/switchyard/internal/test/tier"
+	sqloutbox "github.com/switchyard-dev/switchyard/outbox"
 )
 
 func TestOutboxes_ofEveryReleaseAreRelayedWhole(t *testing.T) {
@@ -49,6 +53,12 @@ func TestStoreOutbox(t *testing.T) {
 	o.add("mail", `to_json(repeat('x', 2000))`, `{}`, `{}`)
 	relay := o.startRelay()
 	o.awaitRows("rejected", 1)
+	hasOwner := slices.Contains(releases.Since(fifth), *store)
+	if hasOwner {
+		o.supersede()
+		require.NoError(t, pgtest.Query(o.application.URL(), "SELECT store_id FROM switchyard_outbox.owner", &o.owner))
+		require.NotEmpty(t, o.owner)
+	}
 	o.awaitRows("tasks WHERE lane <> queue", 1)
 	_, err = relay.Stop(syscall.SIGTERM, await.Limit)
 	require.NoError(t, err)
@@ -63,8 +73,50 @@ func TestStoreOutbox(t *testing.T) {
 		event.After = before
 		before = []string{event.ID}
 	}
-	save(t, outboxReportFile, report{Tasks: o.tasks}.lines())
+	if hasOwner {
+		o.addNewOptions()
+		o.addEncoded()
+	}
+	save(t, outboxReportFile, report{Tasks: o.tasks, Encoded: o.encoded, Owner: o.owner}.lines())
 	save(t, outboxFile, dump(t, o.application))
+}
+
+// supersede leaves a rejected row that no retry may send, because newer content has reached the release's server.
+func (o *outbox) supersede() {
+	const unique = `{"unique":{"value":"profile","mode":"MODE_REPLACE"}}`
+	others := len(o.tasks)
+	o.add("profiles", `to_json(repeat('x', 2000))`, unique, `{}`)
+	o.awaitRows("rejected", 2)
+	o.add("profiles", `'1'`, unique, `{}`)
+	o.awaitRows("rejected WHERE superseded", 1)
+	o.tasks = o.tasks[:others]
+}
+
+// addNewOptions adds a row with the options that version 2 brought.
+func (o *outbox) addNewOptions() {
+	o.add(newOptionsQueue, `NULL`, `{"childrenInherit":true,"onFailure":{"kind":"undo","onCancel":true}}`, `{}`)
+}
+
+const newOptionsQueue = "new-options"
+
+// addEncoded lets the SDK add an encrypted and an offloaded payload.
+func (o *outbox) addEncoded() {
+	ctx := o.t.Context()
+	o.encoded = newEncodedValues()
+	q := queue{Namespace: "default", Queue: "encoded"}
+	client := o.dialWithCodecs(q.Namespace, o.encoded)
+	defer client.Close()
+	conn, err := pgx.Connect(ctx, o.application.URL())
+	require.NoError(o.t, err)
+	defer conn.Close(ctx)
+	for _, text := range []string{secret, document} {
+		require.NoError(o.t, pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
+			added, err := sqloutbox.Add(ctx, client, tx, q.Queue, switchyard.Task{Kind: "k", Payload: []byte(encode(text))})
+			o.tasks = append(o.tasks, &task{queue: q, ID: added.ID, Content: map[string]any{"kind": "k"}})
+			o.encoded.Tasks = append(o.encoded.Tasks, encodedTask{queue: q, ID: added.ID, Kind: "k", Text: text})
+			return err
+		}))
+	}
 }
 
 // outbox is an application's database, with an empty server to relay it to.
@@ -72,6 +124,8 @@ type outbox struct {
 	*node
 	application *pgtest.Server
 	tasks       []*task
+	encoded     *encodedValues
+	owner       string
 }
 
 func newOutbox(t *testing.T, program string, settings ...string) *outbox {
@@ -86,8 +140,15 @@ func newOutbox(t *testing.T, program string, settings ...string) *outbox {
 
 func openOutbox(t *testing.T, commit string) *outbox {
 	o := newOutbox(t, harness.Program(t))
-	o.tasks = storedReport(t, commit, outboxReportFile).Tasks
+	r := storedReport(t, commit, outboxReportFile)
+	o.tasks = r.Tasks
+	o.encoded = r.Encoded
+	o.owner = r.Owner
 	load(t, o.application, fixture(t, commit, outboxFile))
+	if o.owner != "" {
+		// The dump stands for the database itself. A relay rejects the rows of what it takes for a copy.
+		require.NoError(t, pgtest.Exec(o.application.URL(), "UPDATE switchyard_outbox.owner SET table_oid = tableoid"))
+	}
 	return o
 }
 
@@ -123,11 +184,21 @@ func (o *outbox) awaitRows(from string, want int) {
 }
 
 func (o *outbox) verify() {
+	if o.owner != "" {
+		assert.Contains(o.t, o.run("outbox status -o json"), o.owner)
+	}
 	o.add("mail", `'1'`, `{}`, `{"payload":"MQ=="}`)
 	o.run("outbox retry --reason PAYLOAD_TOO_LARGE")
 	o.startRelay()
 	o.awaitRows("tasks", 0)
 	o.awaitRows("rejected", 0)
+	o.readEncoded(o.encoded)
+	for _, t := range o.tasks {
+		if t.Queue == newOptionsQueue {
+			got := o.ask(exchange{Method: "TaskService/GetTask", Request: []byte(t.request(`"id":%q`, t.ID))}, withZeros)
+			assert.Empty(o.t, changes("", decode(o.t, `{"task":{"childrenInherit":true,"onFailure":{"onCancel":true}}}`), got))
+		}
+	}
 	o.drain(o.tasks)
 	assert.False(o.t, o.firstTime(), "the mark is kept")
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -27,6 +28,10 @@ type report struct {
 	// Steps try what no question shows, and make the tasks ready that wait for a time or for an operator.
 	Steps []exchange `json:"steps"`
 	Tasks []*task    `json:"tasks"`
+	// Encoded is set from the first release that has value codecs.
+	Encoded *encodedValues `json:"encoded,omitempty"`
+	// Owner is the ID of the server that an outbox has fed, from version 2 of its schema.
+	Owner string `json:"owner,omitempty"`
 }
 
 // exchange is a call or a command, with the least that its answer must have.
@@ -38,6 +43,8 @@ type exchange struct {
 	Answer  any             `json:"answer,omitempty"`
 	// Fleeting is for a task that has ended, which a queue remembers for only ten minutes.
 	Fleeting bool `json:"fleeting,omitempty"`
+	// Until is for a step that reads statistics, which a queue deletes after some weeks.
+	Until time.Time `json:"until,omitzero"`
 }
 
 // task is a task that has yet to be completed.
@@ -49,6 +56,8 @@ type task struct {
 	After   []string       `json:"after,omitempty"`  // tasks that must be completed before it is delivered
 	Behind  string         `json:"behind,omitempty"` // the task that must be delivered before it
 	Later   bool           `json:"later,omitempty"`  // a step adds it
+	// JournalVersion is what a poll must ask for to get it.
+	JournalVersion int `json:"journalVersion,omitempty"`
 }
 
 // withZeros writes the fields that have no value too, so that a 0 that becomes a 1 is a change and not an addition.

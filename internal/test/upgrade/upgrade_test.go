@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -111,8 +112,12 @@ func (u upgraded) compare(wanted func(exchange) bool) {
 func (u upgraded) verify() {
 	u.compare(func(exchange) bool { return true })
 	for _, e := range u.Steps {
+		if !e.Until.IsZero() && time.Now().After(e.Until) {
+			continue
+		}
 		require.Empty(u.t, changes("", e.Answer, u.ask(e, withZeros)), "%s%s %s", e.Command, e.Method, e.Request)
 	}
+	u.readEncoded(u.Encoded)
 	u.drain(u.Tasks)
 	u.run("shard check")
 	u.stop()
