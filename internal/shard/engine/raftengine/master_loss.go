@@ -88,7 +88,8 @@ func (e *Engine) watchMaster() {
 }
 
 func (e *Engine) isLost(ctx context.Context, c contact) bool {
-	if e.raft.State() != raft.Follower {
+	// A candidate can have a master too: Raft leaves the loser of a contest a candidate, and never clears the winner's name.
+	if state := e.raft.State(); state == raft.Leader || state == raft.Shutdown {
 		return false
 	}
 	health := c.judge(e.began, time.Now(), e.opts.HeartbeatTimeout)
