@@ -201,7 +201,13 @@ type IdentifyRequest struct {
 	// The sender does not ask whether it can be spared.
 	ClaimOnly bool `protobuf:"varint,2,opt,name=claim_only,json=claimOnly,proto3" json:"claim_only,omitempty"`
 	// A random number that changes when the sender restarts.
-	Process       uint64 `protobuf:"fixed64,3,opt,name=process,proto3" json:"process,omitempty"`
+	Process uint64 `protobuf:"fixed64,3,opt,name=process,proto3" json:"process,omitempty"`
+	// The sender tests whether it can call the receiver. The answer needs only
+	// "identity" and "reports".
+	Probe bool `protobuf:"varint,4,opt,name=probe,proto3" json:"probe,omitempty"`
+	// With a probe: the sender is the master, and wants to know who can call whom.
+	// The receiver then probes all members for a while.
+	Survey        bool `protobuf:"varint,5,opt,name=survey,proto3" json:"survey,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -257,6 +263,20 @@ func (x *IdentifyRequest) GetProcess() uint64 {
 	return 0
 }
 
+func (x *IdentifyRequest) GetProbe() bool {
+	if x != nil {
+		return x.Probe
+	}
+	return false
+}
+
+func (x *IdentifyRequest) GetSurvey() bool {
+	if x != nil {
+		return x.Survey
+	}
+	return false
+}
+
 type IdentifyResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Identity string                 `protobuf:"bytes,1,opt,name=identity,proto3" json:"identity,omitempty"`
@@ -267,7 +287,10 @@ type IdentifyResponse struct {
 	// The group has a master, or needs nobody to elect one.
 	Serving bool `protobuf:"varint,4,opt,name=serving,proto3" json:"serving,omitempty"`
 	// The group has one member.
-	Alone         bool `protobuf:"varint,5,opt,name=alone,proto3" json:"alone,omitempty"`
+	Alone bool `protobuf:"varint,5,opt,name=alone,proto3" json:"alone,omitempty"`
+	// For a probe: the member's own report, and in a survey also those of the
+	// members that it reaches. Empty from versions that do not tell.
+	Reports       []*RaftReport `protobuf:"bytes,6,rep,name=reports,proto3" json:"reports,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -337,6 +360,84 @@ func (x *IdentifyResponse) GetAlone() bool {
 	return false
 }
 
+func (x *IdentifyResponse) GetReports() []*RaftReport {
+	if x != nil {
+		return x.Reports
+	}
+	return nil
+}
+
+// RaftReport says whom a member can call. It has not tried those that it does not
+// name. All names are identities.
+type RaftReport struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	From    string                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
+	Reached []string               `protobuf:"bytes,2,rep,name=reached,proto3" json:"reached,omitempty"`
+	Missed  []string               `protobuf:"bytes,3,rep,name=missed,proto3" json:"missed,omitempty"`
+	// The member cannot serve as the master now.
+	Declines      bool `protobuf:"varint,4,opt,name=declines,proto3" json:"declines,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RaftReport) Reset() {
+	*x = RaftReport{}
+	mi := &file_switchyard_v1_raft_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RaftReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RaftReport) ProtoMessage() {}
+
+func (x *RaftReport) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_raft_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RaftReport.ProtoReflect.Descriptor instead.
+func (*RaftReport) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *RaftReport) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *RaftReport) GetReached() []string {
+	if x != nil {
+		return x.Reached
+	}
+	return nil
+}
+
+func (x *RaftReport) GetMissed() []string {
+	if x != nil {
+		return x.Missed
+	}
+	return nil
+}
+
+func (x *RaftReport) GetDeclines() bool {
+	if x != nil {
+		return x.Declines
+	}
+	return false
+}
+
 type ReportForgottenRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The receiver's identity is not known: "to" is its name.
@@ -347,7 +448,7 @@ type ReportForgottenRequest struct {
 
 func (x *ReportForgottenRequest) Reset() {
 	*x = ReportForgottenRequest{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[4]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -359,7 +460,7 @@ func (x *ReportForgottenRequest) String() string {
 func (*ReportForgottenRequest) ProtoMessage() {}
 
 func (x *ReportForgottenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[4]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -372,7 +473,7 @@ func (x *ReportForgottenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportForgottenRequest.ProtoReflect.Descriptor instead.
 func (*ReportForgottenRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{4}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ReportForgottenRequest) GetSender() *RaftSender {
@@ -390,7 +491,7 @@ type ReportForgottenResponse struct {
 
 func (x *ReportForgottenResponse) Reset() {
 	*x = ReportForgottenResponse{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[5]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -402,7 +503,7 @@ func (x *ReportForgottenResponse) String() string {
 func (*ReportForgottenResponse) ProtoMessage() {}
 
 func (x *ReportForgottenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[5]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -415,7 +516,7 @@ func (x *ReportForgottenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportForgottenResponse.ProtoReflect.Descriptor instead.
 func (*ReportForgottenResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{5}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{6}
 }
 
 type RaftEntry struct {
@@ -435,7 +536,7 @@ type RaftEntry struct {
 
 func (x *RaftEntry) Reset() {
 	*x = RaftEntry{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[6]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -447,7 +548,7 @@ func (x *RaftEntry) String() string {
 func (*RaftEntry) ProtoMessage() {}
 
 func (x *RaftEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[6]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -460,7 +561,7 @@ func (x *RaftEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftEntry.ProtoReflect.Descriptor instead.
 func (*RaftEntry) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{6}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RaftEntry) GetIndex() uint64 {
@@ -531,7 +632,7 @@ type AppendEntriesRequest struct {
 
 func (x *AppendEntriesRequest) Reset() {
 	*x = AppendEntriesRequest{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[7]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -543,7 +644,7 @@ func (x *AppendEntriesRequest) String() string {
 func (*AppendEntriesRequest) ProtoMessage() {}
 
 func (x *AppendEntriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[7]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -556,7 +657,7 @@ func (x *AppendEntriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendEntriesRequest.ProtoReflect.Descriptor instead.
 func (*AppendEntriesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{7}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *AppendEntriesRequest) GetSender() *RaftSender {
@@ -620,7 +721,7 @@ type AppendEntriesResponse struct {
 
 func (x *AppendEntriesResponse) Reset() {
 	*x = AppendEntriesResponse{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[8]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -632,7 +733,7 @@ func (x *AppendEntriesResponse) String() string {
 func (*AppendEntriesResponse) ProtoMessage() {}
 
 func (x *AppendEntriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[8]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -645,7 +746,7 @@ func (x *AppendEntriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendEntriesResponse.ProtoReflect.Descriptor instead.
 func (*AppendEntriesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{8}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *AppendEntriesResponse) GetTerm() uint64 {
@@ -686,7 +787,7 @@ type HeartbeatRequest struct {
 
 func (x *HeartbeatRequest) Reset() {
 	*x = HeartbeatRequest{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[9]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -698,7 +799,7 @@ func (x *HeartbeatRequest) String() string {
 func (*HeartbeatRequest) ProtoMessage() {}
 
 func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[9]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -711,7 +812,7 @@ func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatRequest.ProtoReflect.Descriptor instead.
 func (*HeartbeatRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{9}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *HeartbeatRequest) GetSender() *RaftSender {
@@ -734,14 +835,16 @@ type HeartbeatResponse struct {
 	LastIndex uint64                 `protobuf:"varint,2,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
 	Success   bool                   `protobuf:"varint,3,opt,name=success,proto3" json:"success,omitempty"`
 	// The member's disk is so full that only what makes room should be written.
-	NoRoom        bool `protobuf:"varint,5,opt,name=no_room,json=noRoom,proto3" json:"no_room,omitempty"`
+	NoRoom bool `protobuf:"varint,5,opt,name=no_room,json=noRoom,proto3" json:"no_room,omitempty"`
+	// There is a member that this one cannot call. A survey says which.
+	MissesMembers bool `protobuf:"varint,6,opt,name=misses_members,json=missesMembers,proto3" json:"misses_members,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HeartbeatResponse) Reset() {
 	*x = HeartbeatResponse{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[10]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -753,7 +856,7 @@ func (x *HeartbeatResponse) String() string {
 func (*HeartbeatResponse) ProtoMessage() {}
 
 func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[10]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -766,7 +869,7 @@ func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatResponse.ProtoReflect.Descriptor instead.
 func (*HeartbeatResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{10}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *HeartbeatResponse) GetTerm() uint64 {
@@ -797,6 +900,13 @@ func (x *HeartbeatResponse) GetNoRoom() bool {
 	return false
 }
 
+func (x *HeartbeatResponse) GetMissesMembers() bool {
+	if x != nil {
+		return x.MissesMembers
+	}
+	return false
+}
+
 type ReadIndexRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Sender        *RaftSender            `protobuf:"bytes,1,opt,name=sender,proto3" json:"sender,omitempty"`
@@ -806,7 +916,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[11]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -818,7 +928,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[11]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -831,7 +941,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{11}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ReadIndexRequest) GetSender() *RaftSender {
@@ -850,7 +960,7 @@ type ReadIndexResponse struct {
 
 func (x *ReadIndexResponse) Reset() {
 	*x = ReadIndexResponse{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[12]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -862,7 +972,7 @@ func (x *ReadIndexResponse) String() string {
 func (*ReadIndexResponse) ProtoMessage() {}
 
 func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[12]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -875,7 +985,7 @@ func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResponse.ProtoReflect.Descriptor instead.
 func (*ReadIndexResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{12}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ReadIndexResponse) GetIndex() uint64 {
@@ -901,7 +1011,7 @@ type RequestVoteRequest struct {
 
 func (x *RequestVoteRequest) Reset() {
 	*x = RequestVoteRequest{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[13]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -913,7 +1023,7 @@ func (x *RequestVoteRequest) String() string {
 func (*RequestVoteRequest) ProtoMessage() {}
 
 func (x *RequestVoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[13]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -926,7 +1036,7 @@ func (x *RequestVoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestVoteRequest.ProtoReflect.Descriptor instead.
 func (*RequestVoteRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{13}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RequestVoteRequest) GetSender() *RaftSender {
@@ -981,7 +1091,7 @@ type RequestVoteResponse struct {
 
 func (x *RequestVoteResponse) Reset() {
 	*x = RequestVoteResponse{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[14]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -993,7 +1103,7 @@ func (x *RequestVoteResponse) String() string {
 func (*RequestVoteResponse) ProtoMessage() {}
 
 func (x *RequestVoteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[14]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1006,7 +1116,7 @@ func (x *RequestVoteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestVoteResponse.ProtoReflect.Descriptor instead.
 func (*RequestVoteResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{14}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RequestVoteResponse) GetTerm() uint64 {
@@ -1032,7 +1142,7 @@ type TimeoutNowRequest struct {
 
 func (x *TimeoutNowRequest) Reset() {
 	*x = TimeoutNowRequest{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[15]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1044,7 +1154,7 @@ func (x *TimeoutNowRequest) String() string {
 func (*TimeoutNowRequest) ProtoMessage() {}
 
 func (x *TimeoutNowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[15]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1057,7 +1167,7 @@ func (x *TimeoutNowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeoutNowRequest.ProtoReflect.Descriptor instead.
 func (*TimeoutNowRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{15}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *TimeoutNowRequest) GetSender() *RaftSender {
@@ -1075,7 +1185,7 @@ type TimeoutNowResponse struct {
 
 func (x *TimeoutNowResponse) Reset() {
 	*x = TimeoutNowResponse{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[16]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1087,7 +1197,7 @@ func (x *TimeoutNowResponse) String() string {
 func (*TimeoutNowResponse) ProtoMessage() {}
 
 func (x *TimeoutNowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[16]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1100,7 +1210,7 @@ func (x *TimeoutNowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeoutNowResponse.ProtoReflect.Descriptor instead.
 func (*TimeoutNowResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{16}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{17}
 }
 
 // InstallSnapshotRequest is the beginning of a snapshot, or a chunk of it.
@@ -1123,7 +1233,7 @@ type InstallSnapshotRequest struct {
 
 func (x *InstallSnapshotRequest) Reset() {
 	*x = InstallSnapshotRequest{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[17]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1135,7 +1245,7 @@ func (x *InstallSnapshotRequest) String() string {
 func (*InstallSnapshotRequest) ProtoMessage() {}
 
 func (x *InstallSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[17]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1148,7 +1258,7 @@ func (x *InstallSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*InstallSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{17}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *InstallSnapshotRequest) GetSender() *RaftSender {
@@ -1224,7 +1334,7 @@ type InstallSnapshotResponse struct {
 
 func (x *InstallSnapshotResponse) Reset() {
 	*x = InstallSnapshotResponse{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[18]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1236,7 +1346,7 @@ func (x *InstallSnapshotResponse) String() string {
 func (*InstallSnapshotResponse) ProtoMessage() {}
 
 func (x *InstallSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[18]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1249,7 +1359,7 @@ func (x *InstallSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*InstallSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{18}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *InstallSnapshotResponse) GetTerm() uint64 {
@@ -1277,7 +1387,7 @@ type ListKeptTablesRequest struct {
 
 func (x *ListKeptTablesRequest) Reset() {
 	*x = ListKeptTablesRequest{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[19]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1289,7 +1399,7 @@ func (x *ListKeptTablesRequest) String() string {
 func (*ListKeptTablesRequest) ProtoMessage() {}
 
 func (x *ListKeptTablesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[19]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1302,7 +1412,7 @@ func (x *ListKeptTablesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeptTablesRequest.ProtoReflect.Descriptor instead.
 func (*ListKeptTablesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{19}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListKeptTablesRequest) GetSender() *RaftSender {
@@ -1328,7 +1438,7 @@ type ListKeptTablesResponse struct {
 
 func (x *ListKeptTablesResponse) Reset() {
 	*x = ListKeptTablesResponse{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[20]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1340,7 +1450,7 @@ func (x *ListKeptTablesResponse) String() string {
 func (*ListKeptTablesResponse) ProtoMessage() {}
 
 func (x *ListKeptTablesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[20]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1353,7 +1463,7 @@ func (x *ListKeptTablesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeptTablesResponse.ProtoReflect.Descriptor instead.
 func (*ListKeptTablesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{20}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListKeptTablesResponse) GetNames() []string {
@@ -1383,18 +1493,27 @@ const file_switchyard_v1_raft_proto_rawDesc = "" +
 	"\vRaftStretch\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\x04R\x04from\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x14\n" +
-	"\x05began\x18\x03 \x01(\x03R\x05began\"}\n" +
+	"\x05began\x18\x03 \x01(\x03R\x05began\"\xab\x01\n" +
 	"\x0fIdentifyRequest\x121\n" +
 	"\x06sender\x18\x01 \x01(\v2\x19.switchyard.v1.RaftSenderR\x06sender\x12\x1d\n" +
 	"\n" +
 	"claim_only\x18\x02 \x01(\bR\tclaimOnly\x12\x18\n" +
-	"\aprocess\x18\x03 \x01(\x06R\aprocess\"\x9e\x01\n" +
+	"\aprocess\x18\x03 \x01(\x06R\aprocess\x12\x14\n" +
+	"\x05probe\x18\x04 \x01(\bR\x05probe\x12\x16\n" +
+	"\x06survey\x18\x05 \x01(\bR\x06survey\"\xd3\x01\n" +
 	"\x10IdentifyResponse\x12\x1a\n" +
 	"\bidentity\x18\x01 \x01(\tR\bidentity\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12(\n" +
 	"\x10can_spare_sender\x18\x03 \x01(\bR\x0ecanSpareSender\x12\x18\n" +
 	"\aserving\x18\x04 \x01(\bR\aserving\x12\x14\n" +
-	"\x05alone\x18\x05 \x01(\bR\x05alone\"K\n" +
+	"\x05alone\x18\x05 \x01(\bR\x05alone\x123\n" +
+	"\areports\x18\x06 \x03(\v2\x19.switchyard.v1.RaftReportR\areports\"n\n" +
+	"\n" +
+	"RaftReport\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\tR\x04from\x12\x18\n" +
+	"\areached\x18\x02 \x03(\tR\areached\x12\x16\n" +
+	"\x06missed\x18\x03 \x03(\tR\x06missed\x12\x1a\n" +
+	"\bdeclines\x18\x04 \x01(\bR\bdeclines\"K\n" +
 	"\x16ReportForgottenRequest\x121\n" +
 	"\x06sender\x18\x01 \x01(\v2\x19.switchyard.v1.RaftSenderR\x06sender\"\x19\n" +
 	"\x17ReportForgottenResponse\"\xb8\x01\n" +
@@ -1425,13 +1544,14 @@ const file_switchyard_v1_raft_proto_rawDesc = "" +
 	"\x10no_retry_backoff\x18\x04 \x01(\bR\x0enoRetryBackoff\"Y\n" +
 	"\x10HeartbeatRequest\x121\n" +
 	"\x06sender\x18\x01 \x01(\v2\x19.switchyard.v1.RaftSenderR\x06sender\x12\x12\n" +
-	"\x04term\x18\x02 \x01(\x04R\x04term\"\x89\x01\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\"\xb0\x01\n" +
 	"\x11HeartbeatResponse\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x1d\n" +
 	"\n" +
 	"last_index\x18\x02 \x01(\x04R\tlastIndex\x12\x18\n" +
 	"\asuccess\x18\x03 \x01(\bR\asuccess\x12\x17\n" +
-	"\ano_room\x18\x05 \x01(\bR\x06noRoomJ\x04\b\x04\x10\x05R\bno_voice\"E\n" +
+	"\ano_room\x18\x05 \x01(\bR\x06noRoom\x12%\n" +
+	"\x0emisses_members\x18\x06 \x01(\bR\rmissesMembersJ\x04\b\x04\x10\x05R\bno_voice\"E\n" +
 	"\x10ReadIndexRequest\x121\n" +
 	"\x06sender\x18\x01 \x01(\v2\x19.switchyard.v1.RaftSenderR\x06sender\")\n" +
 	"\x11ReadIndexResponse\x12\x14\n" +
@@ -1493,65 +1613,67 @@ func file_switchyard_v1_raft_proto_rawDescGZIP() []byte {
 	return file_switchyard_v1_raft_proto_rawDescData
 }
 
-var file_switchyard_v1_raft_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_switchyard_v1_raft_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_switchyard_v1_raft_proto_goTypes = []any{
 	(*RaftSender)(nil),              // 0: switchyard.v1.RaftSender
 	(*RaftStretch)(nil),             // 1: switchyard.v1.RaftStretch
 	(*IdentifyRequest)(nil),         // 2: switchyard.v1.IdentifyRequest
 	(*IdentifyResponse)(nil),        // 3: switchyard.v1.IdentifyResponse
-	(*ReportForgottenRequest)(nil),  // 4: switchyard.v1.ReportForgottenRequest
-	(*ReportForgottenResponse)(nil), // 5: switchyard.v1.ReportForgottenResponse
-	(*RaftEntry)(nil),               // 6: switchyard.v1.RaftEntry
-	(*AppendEntriesRequest)(nil),    // 7: switchyard.v1.AppendEntriesRequest
-	(*AppendEntriesResponse)(nil),   // 8: switchyard.v1.AppendEntriesResponse
-	(*HeartbeatRequest)(nil),        // 9: switchyard.v1.HeartbeatRequest
-	(*HeartbeatResponse)(nil),       // 10: switchyard.v1.HeartbeatResponse
-	(*ReadIndexRequest)(nil),        // 11: switchyard.v1.ReadIndexRequest
-	(*ReadIndexResponse)(nil),       // 12: switchyard.v1.ReadIndexResponse
-	(*RequestVoteRequest)(nil),      // 13: switchyard.v1.RequestVoteRequest
-	(*RequestVoteResponse)(nil),     // 14: switchyard.v1.RequestVoteResponse
-	(*TimeoutNowRequest)(nil),       // 15: switchyard.v1.TimeoutNowRequest
-	(*TimeoutNowResponse)(nil),      // 16: switchyard.v1.TimeoutNowResponse
-	(*InstallSnapshotRequest)(nil),  // 17: switchyard.v1.InstallSnapshotRequest
-	(*InstallSnapshotResponse)(nil), // 18: switchyard.v1.InstallSnapshotResponse
-	(*ListKeptTablesRequest)(nil),   // 19: switchyard.v1.ListKeptTablesRequest
-	(*ListKeptTablesResponse)(nil),  // 20: switchyard.v1.ListKeptTablesResponse
+	(*RaftReport)(nil),              // 4: switchyard.v1.RaftReport
+	(*ReportForgottenRequest)(nil),  // 5: switchyard.v1.ReportForgottenRequest
+	(*ReportForgottenResponse)(nil), // 6: switchyard.v1.ReportForgottenResponse
+	(*RaftEntry)(nil),               // 7: switchyard.v1.RaftEntry
+	(*AppendEntriesRequest)(nil),    // 8: switchyard.v1.AppendEntriesRequest
+	(*AppendEntriesResponse)(nil),   // 9: switchyard.v1.AppendEntriesResponse
+	(*HeartbeatRequest)(nil),        // 10: switchyard.v1.HeartbeatRequest
+	(*HeartbeatResponse)(nil),       // 11: switchyard.v1.HeartbeatResponse
+	(*ReadIndexRequest)(nil),        // 12: switchyard.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil),       // 13: switchyard.v1.ReadIndexResponse
+	(*RequestVoteRequest)(nil),      // 14: switchyard.v1.RequestVoteRequest
+	(*RequestVoteResponse)(nil),     // 15: switchyard.v1.RequestVoteResponse
+	(*TimeoutNowRequest)(nil),       // 16: switchyard.v1.TimeoutNowRequest
+	(*TimeoutNowResponse)(nil),      // 17: switchyard.v1.TimeoutNowResponse
+	(*InstallSnapshotRequest)(nil),  // 18: switchyard.v1.InstallSnapshotRequest
+	(*InstallSnapshotResponse)(nil), // 19: switchyard.v1.InstallSnapshotResponse
+	(*ListKeptTablesRequest)(nil),   // 20: switchyard.v1.ListKeptTablesRequest
+	(*ListKeptTablesResponse)(nil),  // 21: switchyard.v1.ListKeptTablesResponse
 }
 var file_switchyard_v1_raft_proto_depIdxs = []int32{
 	1,  // 0: switchyard.v1.RaftSender.stretches:type_name -> switchyard.v1.RaftStretch
 	0,  // 1: switchyard.v1.IdentifyRequest.sender:type_name -> switchyard.v1.RaftSender
-	0,  // 2: switchyard.v1.ReportForgottenRequest.sender:type_name -> switchyard.v1.RaftSender
-	0,  // 3: switchyard.v1.AppendEntriesRequest.sender:type_name -> switchyard.v1.RaftSender
-	6,  // 4: switchyard.v1.AppendEntriesRequest.entries:type_name -> switchyard.v1.RaftEntry
-	0,  // 5: switchyard.v1.HeartbeatRequest.sender:type_name -> switchyard.v1.RaftSender
-	0,  // 6: switchyard.v1.ReadIndexRequest.sender:type_name -> switchyard.v1.RaftSender
-	0,  // 7: switchyard.v1.RequestVoteRequest.sender:type_name -> switchyard.v1.RaftSender
-	0,  // 8: switchyard.v1.TimeoutNowRequest.sender:type_name -> switchyard.v1.RaftSender
-	0,  // 9: switchyard.v1.InstallSnapshotRequest.sender:type_name -> switchyard.v1.RaftSender
-	0,  // 10: switchyard.v1.ListKeptTablesRequest.sender:type_name -> switchyard.v1.RaftSender
-	7,  // 11: switchyard.v1.RaftService.AppendEntries:input_type -> switchyard.v1.AppendEntriesRequest
-	9,  // 12: switchyard.v1.RaftService.Heartbeat:input_type -> switchyard.v1.HeartbeatRequest
-	11, // 13: switchyard.v1.RaftService.ReadIndex:input_type -> switchyard.v1.ReadIndexRequest
-	13, // 14: switchyard.v1.RaftService.RequestVote:input_type -> switchyard.v1.RequestVoteRequest
-	15, // 15: switchyard.v1.RaftService.TimeoutNow:input_type -> switchyard.v1.TimeoutNowRequest
-	2,  // 16: switchyard.v1.RaftService.Identify:input_type -> switchyard.v1.IdentifyRequest
-	4,  // 17: switchyard.v1.RaftService.ReportForgotten:input_type -> switchyard.v1.ReportForgottenRequest
-	17, // 18: switchyard.v1.RaftService.InstallSnapshot:input_type -> switchyard.v1.InstallSnapshotRequest
-	19, // 19: switchyard.v1.RaftService.ListKeptTables:input_type -> switchyard.v1.ListKeptTablesRequest
-	8,  // 20: switchyard.v1.RaftService.AppendEntries:output_type -> switchyard.v1.AppendEntriesResponse
-	10, // 21: switchyard.v1.RaftService.Heartbeat:output_type -> switchyard.v1.HeartbeatResponse
-	12, // 22: switchyard.v1.RaftService.ReadIndex:output_type -> switchyard.v1.ReadIndexResponse
-	14, // 23: switchyard.v1.RaftService.RequestVote:output_type -> switchyard.v1.RequestVoteResponse
-	16, // 24: switchyard.v1.RaftService.TimeoutNow:output_type -> switchyard.v1.TimeoutNowResponse
-	3,  // 25: switchyard.v1.RaftService.Identify:output_type -> switchyard.v1.IdentifyResponse
-	5,  // 26: switchyard.v1.RaftService.ReportForgotten:output_type -> switchyard.v1.ReportForgottenResponse
-	18, // 27: switchyard.v1.RaftService.InstallSnapshot:output_type -> switchyard.v1.InstallSnapshotResponse
-	20, // 28: switchyard.v1.RaftService.ListKeptTables:output_type -> switchyard.v1.ListKeptTablesResponse
-	20, // [20:29] is the sub-list for method output_type
-	11, // [11:20] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	4,  // 2: switchyard.v1.IdentifyResponse.reports:type_name -> switchyard.v1.RaftReport
+	0,  // 3: switchyard.v1.ReportForgottenRequest.sender:type_name -> switchyard.v1.RaftSender
+	0,  // 4: switchyard.v1.AppendEntriesRequest.sender:type_name -> switchyard.v1.RaftSender
+	7,  // 5: switchyard.v1.AppendEntriesRequest.entries:type_name -> switchyard.v1.RaftEntry
+	0,  // 6: switchyard.v1.HeartbeatRequest.sender:type_name -> switchyard.v1.RaftSender
+	0,  // 7: switchyard.v1.ReadIndexRequest.sender:type_name -> switchyard.v1.RaftSender
+	0,  // 8: switchyard.v1.RequestVoteRequest.sender:type_name -> switchyard.v1.RaftSender
+	0,  // 9: switchyard.v1.TimeoutNowRequest.sender:type_name -> switchyard.v1.RaftSender
+	0,  // 10: switchyard.v1.InstallSnapshotRequest.sender:type_name -> switchyard.v1.RaftSender
+	0,  // 11: switchyard.v1.ListKeptTablesRequest.sender:type_name -> switchyard.v1.RaftSender
+	8,  // 12: switchyard.v1.RaftService.AppendEntries:input_type -> switchyard.v1.AppendEntriesRequest
+	10, // 13: switchyard.v1.RaftService.Heartbeat:input_type -> switchyard.v1.HeartbeatRequest
+	12, // 14: switchyard.v1.RaftService.ReadIndex:input_type -> switchyard.v1.ReadIndexRequest
+	14, // 15: switchyard.v1.RaftService.RequestVote:input_type -> switchyard.v1.RequestVoteRequest
+	16, // 16: switchyard.v1.RaftService.TimeoutNow:input_type -> switchyard.v1.TimeoutNowRequest
+	2,  // 17: switchyard.v1.RaftService.Identify:input_type -> switchyard.v1.IdentifyRequest
+	5,  // 18: switchyard.v1.RaftService.ReportForgotten:input_type -> switchyard.v1.ReportForgottenRequest
+	18, // 19: switchyard.v1.RaftService.InstallSnapshot:input_type -> switchyard.v1.InstallSnapshotRequest
+	20, // 20: switchyard.v1.RaftService.ListKeptTables:input_type -> switchyard.v1.ListKeptTablesRequest
+	9,  // 21: switchyard.v1.RaftService.AppendEntries:output_type -> switchyard.v1.AppendEntriesResponse
+	11, // 22: switchyard.v1.RaftService.Heartbeat:output_type -> switchyard.v1.HeartbeatResponse
+	13, // 23: switchyard.v1.RaftService.ReadIndex:output_type -> switchyard.v1.ReadIndexResponse
+	15, // 24: switchyard.v1.RaftService.RequestVote:output_type -> switchyard.v1.RequestVoteResponse
+	17, // 25: switchyard.v1.RaftService.TimeoutNow:output_type -> switchyard.v1.TimeoutNowResponse
+	3,  // 26: switchyard.v1.RaftService.Identify:output_type -> switchyard.v1.IdentifyResponse
+	6,  // 27: switchyard.v1.RaftService.ReportForgotten:output_type -> switchyard.v1.ReportForgottenResponse
+	19, // 28: switchyard.v1.RaftService.InstallSnapshot:output_type -> switchyard.v1.InstallSnapshotResponse
+	21, // 29: switchyard.v1.RaftService.ListKeptTables:output_type -> switchyard.v1.ListKeptTablesResponse
+	21, // [21:30] is the sub-list for method output_type
+	12, // [12:21] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_raft_proto_init() }
@@ -1565,7 +1687,7 @@ func file_switchyard_v1_raft_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_raft_proto_rawDesc), len(file_switchyard_v1_raft_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   21,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -205,7 +205,7 @@ func (t *Transport) heartbeat(id raft.ServerID, address raft.ServerAddress, term
 		return nil, err
 	}
 	t.progress.answer(id, term, stamp, 0, resp.GetSuccess() && resp.GetTerm() == term)
-	t.progress.diskFull(id, resp.GetNoRoom())
+	t.progress.condition(id, resp)
 	return resp, nil
 }
 

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
 // progress is what the answers of other members say about them, while this member is
@@ -25,6 +27,7 @@ type peerProgress struct {
 	match     uint64
 	contact   time.Time
 	full      bool   // what it last said of its disk
+	misses    bool   // and of its links
 	confirmed uint64 // largest stamp of a request that was answered in favour of term
 }
 
@@ -76,11 +79,21 @@ func (p *progress) answer(id raft.ServerID, term, stamp, match uint64, ok bool) 
 	}
 }
 
-// diskFull notes what a member said of its disk.
-func (p *progress) diskFull(id raft.ServerID, full bool) {
+// condition notes what a member said of itself.
+func (p *progress) condition(id raft.ServerID, resp *v1.HeartbeatResponse) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.at(id, 0).full = full
+	pp := p.at(id, 0)
+	pp.full = resp.GetNoRoom()
+	pp.misses = resp.GetMissesMembers()
+}
+
+// MissesMembers tells whether a member said last that there is one that it cannot call.
+func (t *Transport) MissesMembers(id string) bool {
+	t.progress.mu.Lock()
+	defer t.progress.mu.Unlock()
+	pp := t.progress.of[raft.ServerID(id)]
+	return pp != nil && pp.misses
 }
 
 // DiskFull tells whether a member said last that its disk is nearly full.
