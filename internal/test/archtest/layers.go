@@ -42,7 +42,7 @@ var Switchyard = Rules{
 		"internal/matching/bulk", "internal/matching/delivery", "internal/matching/depend", "internal/matching/handling", "internal/matching/keygate",
 		"internal/matching/keyhome", "internal/matching/kindstats", "internal/matching/meter", "internal/matching/partition", "internal/matching/routing",
 		"internal/matching/rows", "internal/matching/scaling", "internal/matching/search", "internal/matching/slots",
-		"internal/matching/unique", "internal/shard", "internal/shard/keyspace", "internal/shard/membership/ring",
+		"internal/matching/unique", "internal/shard", "internal/shard/engine/election", "internal/shard/keyspace", "internal/shard/membership/ring",
 		"internal/shard/rebalancer/spread", "internal/shard/record",
 	},
 	Impure: []string{

@@ -140,6 +140,9 @@ func (e *Engine) decideRoom() {
 		return
 	}
 	e.room.handedOver = time.Now()
+	if fittest, ok := e.fittest(e.survey(m.term, 0), canReplace); ok {
+		successor = raftrpc.NameOf(string(fittest.ID))
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), handOverAtClose)
 	defer cancel()
 	e.opts.Logger.Warn("this member's disk is nearly full; handing over mastership", "member", successor)

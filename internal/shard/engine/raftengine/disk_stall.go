@@ -106,8 +106,10 @@ func (e *Engine) stallIsShared(s stall) bool {
 // callElection asks a replica to take over from this stalled master. Silence alone would never depose one whose writes
 // each end before the replicas miss it.
 func (e *Engine) callElection() {
-	successor, ok := e.replacement(e.raft.CurrentTerm(), e.raft.CommitIndex())
-	if !ok {
+	term := e.raft.CurrentTerm()
+	committed := e.raft.CommitIndex()
+	successor, ok := e.fittest(e.survey(term, committed), canReplace)
+	if !ok || !e.replaceable(term, committed) {
 		return
 	}
 	e.background.Go(func() {

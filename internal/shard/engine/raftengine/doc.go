@@ -84,7 +84,8 @@
 //	master_loss.go, heartbeats.go        when a replica gives up on its master
 //	campaign.go, candidacy.go            pre-votes, and how split votes are avoided
 //	election_timeout.go, vote_store.go   how long an election may take
-//	slow_master.go, hand_over.go         a master that gives way
+//	fit_master.go                        who can call whom, and a master that gives way to a better connected member
+//	slow_master.go, hand_over.go         one that gives way for other reasons
 //
 // # Who is a member
 //

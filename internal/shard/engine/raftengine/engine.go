@@ -90,6 +90,7 @@ type Engine struct {
 	background sync.WaitGroup
 	lead       leading
 	voting     voting
+	links      links
 	// electionsMu guards elections and the changes of Raft's timeouts.
 	electionsMu sync.Mutex
 	elections   elections

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/election"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 )
 
@@ -105,8 +107,8 @@ func (e *Engine) awaitAccepting(m *mastership) {
 	}
 }
 
-// successor waits until a member answers that can take over, and returns the one with most of the
-// log. With an id, only that member will do. It returns nil if this member is no longer the master.
+// successor waits until a member answers that can take over, and returns the fittest one.
+// With an id, only that member will do. It returns nil if this member is no longer the master.
 func (e *Engine) successor(ctx context.Context, m *mastership, id string) (*raft.Server, error) {
 	t := e.opts.Transport
 	from := t.Stamp()
@@ -116,27 +118,19 @@ func (e *Engine) successor(ctx context.Context, m *mastership, id string) (*raft
 	for {
 		// Taken before the members are looked at, so that no answer is missed in between.
 		changed := t.Changed()
-		var best *raft.Server
-		var most uint64
-		voters := 0
-		for _, s := range e.servers() {
-			if s.Suffrage != raft.Voter || string(s.ID) == e.Identity() || id != "" && raftrpc.NameOf(string(s.ID)) != id {
-				continue
-			}
-			voters++
-			match, _ := t.Progress(string(s.ID), m.term)
+		wanted := func(identity string) bool { return id == "" || raftrpc.NameOf(identity) == id }
+		exists := slices.ContainsFunc(e.otherVoters(), func(s raft.Server) bool { return wanted(string(s.ID)) })
+		best, found := e.fittest(e.survey(m.term, 0), func(other election.Member) bool {
 			// An answer from before the call does not show that the member is still there.
-			if t.Confirmed(string(s.ID), m.term) > from && (best == nil || match > most) {
-				best, most = &s, match
-			}
-		}
+			return wanted(other.ID) && t.Confirmed(other.ID, m.term) > from
+		})
 		switch {
-		case voters == 0 && id != "":
+		case !exists && id != "":
 			return nil, &shard.Error{Code: shard.InvalidConfig, Reason: fmt.Sprintf("there is no other voter named %s", id)}
-		case voters == 0:
+		case !exists:
 			return nil, &shard.Error{Code: shard.InvalidConfig, Reason: "there is no other voter"}
-		case best != nil:
-			return best, nil
+		case found:
+			return &best, nil
 		}
 		select {
 		case <-changed:

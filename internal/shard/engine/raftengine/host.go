@@ -120,7 +120,7 @@ func (e *Engine) WouldVote(candidate string, term, lastIndex, lastTerm uint64) (
 	}
 	own := lastEntry(r)
 	ahead := cmp.Or(cmp.Compare(lastTerm, own.term), cmp.Compare(lastIndex, own.index))
-	if ahead < 0 {
+	if ahead < 0 || e.defers(r, candidate) {
 		return current, false
 	}
 	lesser := candidate < e.Identity()

@@ -203,6 +203,8 @@ func (e *Engine) followLeadership() {
 	down := e.down
 	silent := make(map[string]bool)
 	var slow slowMaster
+	links := e.newLinkWatch()
+	defer links.close()
 	for {
 		select {
 		case <-e.stop:
@@ -238,6 +240,7 @@ func (e *Engine) followLeadership() {
 			e.checkDeposed()
 			e.checkDisk()
 			e.checkSyncs(&slow)
+			e.checkLinks(links)
 			e.paceElections()
 			continue
 		case <-look.C:

@@ -1,11 +1,9 @@
 package raftengine
 
 import (
-	"context"
 	"time"
 
-	"github.com/hashicorp/raft"
-
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/election"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 	"github.com/switchyard-dev/switchyard/retry"
 )
@@ -80,45 +78,38 @@ func (s *slowMaster) attempt(term uint64, now time.Time) bool {
 	return true
 }
 
-// replacement returns the voter with most of the log, if those that answer, have space and have the entry at index are a
-// majority without this member.
-func (e *Engine) replacement(term, index uint64) (best raft.Server, ok bool) {
+// replaceable reports whether the voters that answer, have space and have the entry at index are a majority without this member.
+func (e *Engine) replaceable(term, index uint64) bool {
 	others := e.otherVoters()
-	var fit int
-	var most uint64
+	fit := 0
 	for _, s := range others {
-		match, heard := e.opts.Transport.Progress(string(s.ID), term)
-		if match < index || time.Since(heard) > e.opts.HeartbeatTimeout || e.opts.Transport.DiskFull(string(s.ID)) {
-			continue
-		}
-		fit++
-		if match >= most {
-			best = s
-			most = match
+		if canReplace(e.memberOf(s, term, index)) {
+			fit++
 		}
 	}
-	return best, fit > (len(others)+1)/2
+	return fit > (len(others)+1)/2
 }
+
+func canReplace(m election.Member) bool { return !m.Behind && !m.Full }
 
 // checkSyncs hands mastership over if slow says so. It runs on the goroutine of followLeadership.
 func (e *Engine) checkSyncs(slow *slowMaster) {
 	m := e.lead.master.Load()
 	latest := e.log.syncing.Load()
-	if m == nil || latest == nil {
+	if m == nil || latest == nil || e.opts.Transport == nil {
 		return
 	}
-	successor, replicated := e.replacement(m.term, latest.first)
-	if !slow.observe(syncSample{running: e.log.syncTimer.running(), replicated: replicated}, m.term, time.Now()) {
+	sample := syncSample{running: e.log.syncTimer.running(), replicated: e.replaceable(m.term, latest.first)}
+	if !slow.observe(sample, m.term, time.Now()) {
+		return
+	}
+	s := e.survey(m.term, latest.first)
+	successor, ok := e.fittest(s, canReplace)
+	// A member that is less fit would hand mastership back.
+	if !ok || s.Fitness(string(successor.ID)).Compare(s.Fitness(e.Identity())) < 0 {
 		return
 	}
 	name := raftrpc.NameOf(string(successor.ID))
 	e.opts.Logger.Warn("this member syncs far more slowly than its replicas; handing over mastership", "member", name)
-	// Close must not wait for this, since Raft may never answer it then.
-	go func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 2*settleTimeout)
-		defer cancel()
-		if err := e.HandOver(ctx, name); err != nil && !isClosed(m.lost) {
-			e.opts.Logger.Warn("mastership could not be handed over", "error", err)
-		}
-	}()
+	e.giveWay(m, name)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/election"
 )
 
 // keyTerm is where Raft keeps its term.
@@ -46,6 +47,7 @@ func (e *Engine) startRaft(at position) error {
 	}
 	var transport raft.Transport
 	if e.opts.Transport != nil {
+		e.links.known = election.Links{Self: e.Identity(), Patience: e.patience()}
 		transport = preVoteRetrier{e.opts.Transport, e}
 		e.opts.Transport.Attach(e)
 	}

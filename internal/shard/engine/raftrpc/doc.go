@@ -11,6 +11,8 @@
 // connections are closed and opened again. After a network failure, a new connection works long
 // before an old one has noticed that it is broken.
 //
+// A [Prober] has a third connection, with which a replica tests that it can call its master.
+//
 // # Entries
 //
 // Entries are sent over one stream per term and member. Many requests can be in flight, and are

@@ -165,7 +165,7 @@ func (s *server) Heartbeat(ctx context.Context, req *v1.HeartbeatRequest) (*v1.H
 	if !ok {
 		return nil, errAnswer
 	}
-	return &v1.HeartbeatResponse{Term: r.Term, LastIndex: r.LastLog, Success: r.Success, NoRoom: h.DiskFull()}, nil
+	return &v1.HeartbeatResponse{Term: r.Term, LastIndex: r.LastLog, Success: r.Success, NoRoom: h.DiskFull(), MissesMembers: h.MissesMembers()}, nil
 }
 
 func (s *server) ReadIndex(ctx context.Context, req *v1.ReadIndexRequest) (*v1.ReadIndexResponse, error) {
@@ -187,6 +187,9 @@ func (s *server) Identify(_ context.Context, req *v1.IdentifyRequest) (*v1.Ident
 	}
 	if why := s.t.out.Load(); why != nil {
 		return nil, refuse("member %s is out of service: %v", s.t.opts.ID, *why)
+	}
+	if req.GetProbe() {
+		return answerProbe(h, req.GetSurvey()), nil
 	}
 	c := h.Claim()
 	// A member that has been spared counts as gone for a while, so a mere look at the claim must not ask for that.

@@ -17,6 +17,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/election"
 )
 
 // Options of New. The zero value of a field is its default.
@@ -175,6 +176,10 @@ type Host interface {
 	Keepalive(term uint64) bool
 	// MasterLost tells whether this member has given up on its master, even if Raft has not yet.
 	MasterLost() bool
+	// MissesMembers tells whether there is a member that this one cannot call.
+	MissesMembers() bool
+	// Reports answers a probe with this member's own report, and in a survey also with those of the members that it reaches.
+	Reports(survey bool) []election.Report
 	// WouldVote tells whether this member would vote for a candidate at that term whose log ends
 	// with that entry, and its own term. Nothing is stored.
 	WouldVote(candidate string, term, lastIndex, lastTerm uint64) (current uint64, yes bool)

@@ -1,0 +1,153 @@
+package election
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Member is what the one who decides knows of a member, apart from the reports.
+type Member struct {
+	ID    string
+	Voter bool
+	// Match is the last entry of the log that it is known to have, and Behind says that it has not caught up.
+	Match  uint64
+	Behind bool
+	// Full says that its disk has no room.
+	Full bool
+}
+
+// Survey is what one member knows of its group.
+//
+// A link is broken only if its caller says so, and a member runs only if somebody has heard from it. So the silence of an
+// older release counts against nobody, and neither does a member that nobody reaches.
+type Survey struct {
+	Members []Member
+	Reports []Report
+	// Lost is a master that was given up on. It does not run, whatever older reports say.
+	Lost string
+}
+
+// Fitness says how well a member would serve as the master. It does not depend on who the master is, so that mastership
+// never moves in a circle. A new criterion is a field here, with its place in Compare and its facts in Member or Report.
+type Fitness struct {
+	// Callable is false if so many voters cannot call it that the rest are no majority.
+	Callable bool
+	// Linked counts the other running members that can call it and be called by it, and Callers those that can call it.
+	Linked, Callers int
+}
+
+// Compare is positive if f is fitter than other, and negative if it is less fit.
+func (f Fitness) Compare(other Fitness) int {
+	return cmp.Or(
+		compareBools(f.Callable, other.Callable),
+		cmp.Compare(f.Linked, other.Linked),
+		cmp.Compare(f.Callers, other.Callers),
+	)
+}
+
+func compareBools(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return 1
+	}
+	return -1
+}
+
+// Fitness judges a member.
+func (s Survey) Fitness(id string) Fitness {
+	var f Fitness
+	for _, m := range s.Members {
+		if m.ID == id || !s.runs(m.ID) || s.broken(m.ID, id) {
+			continue
+		}
+		f.Callers++
+		if !s.broken(id, m.ID) {
+			f.Linked++
+		}
+	}
+	f.Callable = s.majority(func(voter string) bool { return !s.broken(voter, id) })
+	return f
+}
+
+// Best returns the fittest of the accepted voters, and of equals the one with most of the log. It leaves out those that a
+// majority cannot call.
+func (s Survey) Best(accept func(Member) bool) (id string, ok bool) {
+	var best Fitness
+	var most uint64
+	for _, m := range s.Members {
+		f := s.Fitness(m.ID)
+		if !m.Voter || !f.Callable || !accept(m) {
+			continue
+		}
+		if !ok || cmp.Or(f.Compare(best), cmp.Compare(m.Match, most)) > 0 {
+			id = m.ID
+			ok = true
+			best = f
+			most = m.Match
+		}
+	}
+	return id, ok
+}
+
+// Outdone reports whether another member is fitter than this one, and could be elected once it has caught up.
+func (s Survey) Outdone(id string) bool {
+	_, ok := s.Best(func(m Member) bool { return s.outdoes(m, id) })
+	return ok
+}
+
+// Successor returns the member to which a master should give way, if any. The master must be able to call it.
+func (s Survey) Successor(master string) (id string, ok bool) {
+	return s.Best(func(m Member) bool { return !m.Behind && !s.broken(master, m.ID) && s.outdoes(m, master) })
+}
+
+func (s Survey) outdoes(m Member, id string) bool {
+	if m.Full || s.report(m.ID).Declines || !s.runs(m.ID) {
+		return false
+	}
+	electable := s.majority(func(voter string) bool { return s.runs(voter) && !s.broken(m.ID, voter) })
+	return electable && s.Fitness(m.ID).Compare(s.Fitness(id)) > 0
+}
+
+// BrokenLinks returns the running members that cannot call a member, and those that it cannot call.
+func (s Survey) BrokenLinks(id string) (from, to []string) {
+	for _, m := range s.Members {
+		if s.runs(m.ID) && s.broken(m.ID, id) {
+			from = append(from, m.ID)
+		}
+		if s.runs(m.ID) && s.broken(id, m.ID) {
+			to = append(to, m.ID)
+		}
+	}
+	return from, to
+}
+
+func (s Survey) report(id string) Report {
+	for _, r := range s.Reports {
+		if r.From == id && id != s.Lost {
+			return r
+		}
+	}
+	return Report{}
+}
+
+func (s Survey) broken(from, to string) bool { return slices.Contains(s.report(from).Missed, to) }
+
+func (s Survey) runs(id string) bool {
+	return id != s.Lost && slices.ContainsFunc(s.Reports, func(r Report) bool { return r.From == id || slices.Contains(r.Reached, id) })
+}
+
+func (s Survey) majority(counts func(voter string) bool) bool {
+	var voters, counted int
+	for _, m := range s.Members {
+		if !m.Voter {
+			continue
+		}
+		voters++
+		if counts(m.ID) {
+			counted++
+		}
+	}
+	return counted > voters/2
+}

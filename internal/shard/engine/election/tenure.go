@@ -1,0 +1,67 @@
+package election
+
+import "time"
+
+const (
+	// maxHoldDoublings bounds the wait between attempts to give way.
+	maxHoldDoublings = 4
+	// calmHolds is for how many holds a member must not be outdone before its earlier attempts are forgotten.
+	calmHolds = 3
+)
+
+// Tenure decides when a master gives way to a fitter member: after it has been outdone without a break for longer than any
+// pause or restart makes it seem so. An attempt holds up writes, so the wait doubles while attempts do not help.
+type Tenure struct {
+	Patience Patience
+
+	// since is when the present wait began, or zero, and outdone is when this member last was that.
+	since, outdone time.Time
+	attempts       int
+}
+
+// Observe takes a survey of the master, and returns the member to hand over to now, if any.
+func (t *Tenure) Observe(s Survey, master string, now time.Time) (successor string, ok bool) {
+	if !s.Outdone(master) {
+		t.Reset()
+		return "", false
+	}
+	hold := t.Patience.hold()
+	if t.since.IsZero() {
+		t.since = now
+		if now.Sub(t.outdone) >= calmHolds*hold {
+			t.attempts = 0
+		}
+	}
+	t.outdone = now
+	if now.Sub(t.since) < hold<<min(max(t.attempts-1, 0), maxHoldDoublings) {
+		return "", false
+	}
+	successor, ok = s.Successor(master)
+	if ok {
+		t.attempts++
+		t.since = now
+	}
+	return successor, ok
+}
+
+// Reset notes that this member is not the master, or that no other one is fitter.
+func (t *Tenure) Reset() { t.since = time.Time{} }
+
+// Deferral makes a voter refuse candidates that another member outdoes. The fitter one may lack entries, or never stand, so
+// that ends after a while.
+type Deferral struct {
+	// contact is the voter's last one with a master when it began to refuse, at since.
+	contact, since time.Time
+}
+
+// Refuses decides on a candidate. contact is when the voter last heard from a master, or voted.
+func (d *Deferral) Refuses(s Survey, candidate string, contact, now time.Time, limit time.Duration) bool {
+	if !s.Outdone(candidate) {
+		return false
+	}
+	if d.since.IsZero() || !contact.Equal(d.contact) {
+		d.contact = contact
+		d.since = now
+	}
+	return now.Sub(d.since) < limit
+}
