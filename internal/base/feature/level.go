@@ -15,11 +15,13 @@ const (
 	ExtensibleRows Level = 3
 	// Fourth is the level of release 229672a9.
 	Fourth Level = 4
-	// Fifth is the only level that no release has, and so the only one that may gain features.
+	// Fifth is the level of release 04c242f4.
 	Fifth Level = 5
+	// Sixth is the only level that no release has, and so the only one that may gain features.
+	Sixth Level = 6
 
 	// Newest is the highest level that this program supports.
-	Newest = Fifth
+	Newest = Sixth
 )
 
 // Release names the release whose highest level this is, for the two that do not announce their version. Otherwise it
