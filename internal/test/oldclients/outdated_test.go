@@ -53,8 +53,13 @@ func TestOutdatedTests_areExplainedInTheUpgradeNotes(t *testing.T) {
 type edit struct{ path, old, new string }
 
 // repairs correct tests that would fail with their own release too.
-var repairs = []edit{
-	// On 1 and 2 January, the next year's 3 January is more than a year away, which no server accepts.
+var repairs = map[string][]edit{
+	"e1517758": nearerDate,
+	"229672a9": nearerDate,
+}
+
+// On 1 and 2 January, the next year's 3 January is more than a year away, which no server accepts.
+var nearerDate = []edit{
 	{"typescript/test/adds.test.ts", "new Date(Date.UTC(new Date().getUTCFullYear() + 1, 0, 3))", thirdOfNextMonth},
 	{"typescript/test/adds.test.ts", `"-01-03T00:00:00"`, thirdOfNextMonth + ".toISOString().slice(0, 19)"},
 }

@@ -27,7 +27,7 @@ func forEachSDK(t *testing.T, language string, test func(t *testing.T, commit, d
 			t.Run(commit+"/"+name, func(t *testing.T) {
 				copied := t.TempDir()
 				require.NoError(t, os.CopyFS(copied, os.DirFS(source)))
-				apply(t, copied, repairs)
+				apply(t, copied, repairs[commit])
 				if tree == root {
 					apply(t, copied, adaptations[commit])
 				}
