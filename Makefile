@@ -80,8 +80,8 @@ baselines: $(VENV)/installed $(TYPESCRIPT)/dist/cjs/index.js ## At a release: ad
 	$(TOOL) buf build --exclude-source-info -o proto/baseline.txtpb
 
 .PHONY: record-release
-record-release: ## Record COMMIT, by default HEAD, as a release: the list, the baselines and its data
-	@scripts/record-release.sh $(or $(COMMIT),HEAD)
+record-release: ## Record COMMIT, by default HEAD, as release NUMBER, by default the next: the list, the baselines and its data
+	@scripts/record-release.sh $(or $(COMMIT),HEAD) $(NUMBER)
 
 .PHONY: screenshots
 screenshots: build ## The console's pictures in docs/img, after a company has worked for an hour: make screenshots WORK=15m

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Records a commit as a release: lists it, adds what it offers to the baselines, and lets its program write a data
 # directory, a backup, a PostgreSQL dump and an outbox. It can be run again after a failure.
+# Usage: record-release.sh COMMIT [NUMBER]. The number is by default the next minor one, such as 0.6 after 0.5.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -19,12 +20,24 @@ if [ -n "$changed" ]; then
 fi
 
 list=internal/test/releases/releases.txt
-grep -qx "$commit" "$list" || echo "$commit" >>"$list"
+listed=$(awk -v commit="$commit" '!/^#/ && $2 "" == commit "" { print $1 }' "$list")
+next=$(awk -F '[. ]' '/^[0-9]/ { number = $1 "." ($2 + 1) } END { print number }' "$list")
+number=${2:-${listed:-$next}}
+if [ -z "$listed" ]; then
+	if ! [[ $number =~ ^[0-9]+\.[0-9]+(\.[0-9]+)?$ ]] || grep -q "^${number//./\\.} " "$list"; then
+		echo "$number is not a new number of a release, such as $next" >&2
+		exit 2
+	fi
+	echo "$number $commit" >>"$list"
+elif [ "$number" != "$listed" ]; then
+	echo "$commit is already release $listed" >&2
+	exit 2
+fi
 make --no-print-directory baselines
 
 export TEST_TIER=ci
 "${GO:-go}" test -vet=off -count=1 -timeout 30m ./internal/test/upgrade -run '^TestStore' -store "$commit"
 "${GO:-go}" test -vet=off -count=1 -timeout 30m ./internal/test/upgrade -run "ofEveryRelease/$commit"
 
-echo "Recorded $commit. Its feature level is now closed. Commit these files:"
+echo "Recorded $commit as $number. Its feature level is now closed. Name it in CHANGELOG.md and docs/upgrading.md, and commit these files:"
 git status --short

@@ -14,12 +14,32 @@ import (
 //go:embed releases.txt
 var list string
 
-// Commits returns the released commits, oldest first. It needs no git history.
-func Commits() []string {
-	var commits []string
+// Release is a line of releases.txt.
+type Release struct {
+	// Number is such as "0.5".
+	Number string
+	// Commit names the release's fixtures, and its directory in bin/releases.
+	Commit string
+}
+
+// All returns the releases, oldest first. It needs no git history.
+func All() []Release {
+	var all []Release
 	for line := range strings.Lines(list) {
 		line, _, _ = strings.Cut(line, "#")
-		commits = append(commits, strings.Fields(line)...)
+		number, commit, _ := strings.Cut(strings.TrimSpace(line), " ")
+		if number != "" {
+			all = append(all, Release{Number: number, Commit: commit})
+		}
+	}
+	return all
+}
+
+// Commits returns the commits of All.
+func Commits() []string {
+	var commits []string
+	for _, r := range All() {
+		commits = append(commits, r.Commit)
 	}
 	return commits
 }
