@@ -75,7 +75,8 @@ func (e *Engine) checkLinks(w *linkWatch) {
 
 func (e *Engine) situation(m *mastership, servers []raft.Server) election.Situation {
 	var s election.Situation
-	if _, master := e.raft.LeaderWithID(); !e.MasterLost() {
+	if !e.MasterLost() {
+		_, master := e.raft.LeaderWithID()
 		s.Master = string(master)
 	}
 	for _, server := range servers {
