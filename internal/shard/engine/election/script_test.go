@@ -10,10 +10,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 )
 
-const (
-	tick    = 100 * time.Millisecond
-	timeout = 1500 * time.Millisecond
-)
+const timeout = 1500 * time.Millisecond
 
 var epoch = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 
@@ -66,6 +63,7 @@ func newGroup(names []string) *group {
 		g.members = append(g.members, &member{
 			Member: Member{ID: name, Voter: true}, waiting: map[string]time.Time{},
 			links: Links{Self: name, Patience: Patience(timeout)}, tenure: Tenure{Patience: Patience(timeout)},
+			votes: votes{voter: Voter{Self: name, Timeout: timeout}},
 		})
 	}
 	return g
@@ -87,7 +85,7 @@ func (g *group) do(t *testing.T, words []string) {
 		}
 	case "set", "unset":
 		m := g.member(args[0])
-		flags := map[string]*bool{"down": &m.down, "old": &m.old, "declines": &m.declines, "full": &m.Full, "behind": &m.Behind, "voter": &m.Voter}
+		flags := map[string]*bool{"down": &m.down, "old": &m.old, "declines": &m.declines, "full": &m.Full, "behind": &m.Behind, "voter": &m.Voter, "busy": &m.busy}
 		*flags[args[1]] = words[0] == "set"
 	case "stuck":
 		g.stuck = true
@@ -119,7 +117,7 @@ func (g *group) reaches(from, to string) bool {
 
 func (g *group) run(d time.Duration) {
 	for began := g.now; g.now.Sub(began) < d; {
-		g.now = g.now.Add(tick)
+		g.now = g.now.Add(Tick)
 		for _, m := range g.members {
 			if !m.down && !m.old {
 				g.probe(m)

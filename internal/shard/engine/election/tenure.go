@@ -46,22 +46,3 @@ func (t *Tenure) Observe(s Survey, master string, now time.Time) (successor stri
 
 // Reset notes that this member is not the master, or that no other one is fitter.
 func (t *Tenure) Reset() { t.since = time.Time{} }
-
-// Deferral makes a voter refuse candidates that another member outdoes. The fitter one may lack entries, or never stand, so
-// that ends after a while.
-type Deferral struct {
-	// contact is the voter's last one with a master when it began to refuse, at since.
-	contact, since time.Time
-}
-
-// Refuses decides on a candidate. contact is when the voter last heard from a master, or voted.
-func (d *Deferral) Refuses(s Survey, candidate string, contact, now time.Time, limit time.Duration) bool {
-	if !s.Outdone(candidate) {
-		return false
-	}
-	if d.since.IsZero() || !contact.Equal(d.contact) {
-		d.contact = contact
-		d.since = now
-	}
-	return now.Sub(d.since) < limit
-}

@@ -4,23 +4,22 @@ import (
 	"context"
 	"math/rand/v2"
 	"slices"
-	"sync/atomic"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
-	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/election"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // voting is this member's part in elections. It neither stands nor grants a pre-vote while it is busy with a vote.
 type voting struct {
-	candidacy candidacy
+	mu    sync.Mutex
+	voter election.Voter
 	// storing runs while a term or a vote is written, and active since the last step of an election.
 	storing, active timer
-	// yielded counts the pre-votes that were granted to members with a lesser identity. It settles crossing requests in the
-	// rounds that Raft begins, whose start and end candidacy does not see.
-	yielded atomic.Uint64
+	held            heldPreVotes
 }
 
 func (v *voting) busy() bool {
@@ -29,6 +28,13 @@ func (v *voting) busy() bool {
 	}
 	since := v.active.running()
 	return since > 0 && since < tickEvery
+}
+
+// with calls do under the lock.
+func (v *voting) with(do func(*election.Voter)) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	do(&v.voter)
 }
 
 // otherVoters returns the voters apart from this member.
@@ -41,30 +47,49 @@ func (e *Engine) otherVoters() (others []raft.Server) {
 	return others
 }
 
+// WouldVote implements raftrpc.Host.
+func (e *Engine) WouldVote(candidate string, term, lastIndex, lastTerm uint64) (current uint64, yes bool) {
+	r := e.raftUp.Load()
+	if r == nil || e.failure() != nil {
+		return 0, false
+	}
+	req := election.Request{Candidate: candidate, Term: term, Last: election.Position{Term: lastTerm, Index: lastIndex}}
+	contact := e.lastContact()
+	state := election.State{Contact: contact, MasterLost: e.lostAfter(contact), Busy: e.voting.busy(), Last: lastEntry(r), Survey: e.voterSurvey()}
+	var verdict election.Verdict
+	e.voting.with(func(v *election.Voter) { verdict = v.Answer(req, state, time.Now()) })
+	if verdict != election.Granted {
+		e.opts.Logger.Debug("this member refuses a pre-vote", "candidate", candidate, "term", term, "reason", verdict)
+	}
+	return contact.Term, verdict == election.Granted
+}
+
 // campaign begins an election if a majority would vote for this member, and so has lost the master too.
 func (e *Engine) campaign(ctx context.Context) {
 	// All replicas miss their master at the same moment.
-	if !pace.Sleep(ctx, rand.N(tickEvery/2)) || !e.mayCampaign() {
+	if !pace.Sleep(ctx, rand.N(tickEvery/2)) {
 		return
 	}
 	term := e.raft.CurrentTerm() + 1
-	e.voting.candidacy.ask(time.Now())
-	won := e.winsPreVote(term) && e.mayCampaign()
-	if !e.voting.candidacy.finish(won, term, time.Now()) {
+	if !e.mayCampaign(term) {
+		return
+	}
+	e.voting.with(func(v *election.Voter) { v.Ask(time.Now()) })
+	won := e.winsPreVote(ctx, term) && e.mayCampaign(term)
+	var stands bool
+	e.voting.with(func(v *election.Voter) { stands = v.Finish(won, term, time.Now()) })
+	if !stands {
 		return
 	}
 	e.voting.active.begin()
-	// The answers are out of date if Raft is busy for long.
-	ctx, cancel := context.WithTimeout(ctx, tickEvery)
-	defer cancel()
-	if err := e.opts.Transport.Campaign(ctx); err != nil {
-		e.voting.candidacy.withdraw()
+	if err := e.stand(ctx, term); err != nil {
+		e.voting.with((*election.Voter).Withdraw)
 		e.opts.Logger.Debug("cannot stand for election", "error", err)
 	}
 }
 
-func (e *Engine) mayCampaign() bool {
-	if e.closing.Load() || e.raft.State() != raft.Follower || !e.MasterLost() || e.voting.busy() {
+func (e *Engine) mayCampaign(term uint64) bool {
+	if e.closing.Load() || !e.canStand(term) || !e.MasterLost() || e.voting.busy() {
 		return false
 	}
 	return slices.ContainsFunc(e.servers(), func(s raft.Server) bool {
@@ -72,68 +97,74 @@ func (e *Engine) mayCampaign() bool {
 	})
 }
 
-// winsPreVote asks the other voters. It does not wait for the last answer after a refusal, since a lost master gives none.
-func (e *Engine) winsPreVote(term uint64) bool {
+// preVote is a voter's answer.
+type preVote struct {
+	voter raft.Server
+	raft.RequestPreVoteResponse
+	err error
+}
+
+// winsPreVote asks the other voters. While it waits for one, which may be the lost master, it asks those again that have
+// refused: they may be ready a moment later.
+func (e *Engine) winsPreVote(ctx context.Context, term uint64) bool {
 	last := lastEntry(e.raft)
-	req := &raft.RequestPreVoteRequest{Term: term, LastLogIndex: last.index, LastLogTerm: last.term}
-	others := e.otherVoters()
-	answers := make(chan bool, len(others))
-	ctx, cancel := context.WithTimeout(context.Background(), e.opts.ElectionTimeout)
+	req := &raft.RequestPreVoteRequest{Term: term, LastLogIndex: last.Index, LastLogTerm: last.Term}
+	ctx, cancel := context.WithTimeout(ctx, 2*e.raft.ReloadableConfig().ElectionTimeout)
 	defer cancel()
-	for _, s := range others {
-		e.background.Go(func() {
-			resp, err := e.askPreVote(ctx, s, req)
-			answers <- err == nil && resp.Granted
-			if err == nil && !resp.Granted {
-				time.AfterFunc(tickEvery/2, cancel)
-			}
-		})
+	others := e.otherVoters()
+	answers := make(chan preVote, len(others))
+	pending := 0
+	ask := func(voters []raft.Server) {
+		for _, s := range voters {
+			pending++
+			e.background.Go(func() {
+				resp, err := e.opts.Transport.PreVote(ctx, s, req)
+				answers <- preVote{s, resp, err}
+			})
+		}
 	}
+	ask(others)
 	missing := (len(others) + 1) / 2
-	for range others {
+	var again []raft.Server
+	tick := time.NewTicker(tickEvery)
+	defer tick.Stop()
+	for pending > 0 {
 		select {
-		case granted := <-answers:
-			if granted {
-				missing--
+		case a := <-answers:
+			pending--
+			if !e.countPreVote(a, term) {
+				again = append(again, a.voter)
+				continue
 			}
+			missing--
+			if missing == 0 {
+				return true
+			}
+		case <-tick.C:
+			var open bool
+			e.voting.with(func(v *election.Voter) { open = v.AskAgain() })
+			if !open || !e.mayCampaign(term) {
+				return false
+			}
+			ask(again)
+			again = nil
+		case <-ctx.Done():
+			return false
 		case <-e.stop:
 			return false
-		}
-		if missing == 0 {
-			return true
 		}
 	}
 	return false
 }
 
-func (e *Engine) askPreVote(ctx context.Context, voter raft.Server, req *raft.RequestPreVoteRequest) (raft.RequestPreVoteResponse, error) {
-	yielded := e.voting.yielded.Load()
-	resp, err := e.opts.Transport.PreVote(ctx, voter, req)
-	resp.Granted = resp.Granted && e.voting.yielded.Load() == yielded
-	return resp, err
-}
-
-// preVoteRetrier is the transport as Raft sees it. After a pre-vote has failed, Raft would wait out its election timeout,
-// although the voter may be ready a moment later.
-type preVoteRetrier struct {
-	*raftrpc.Transport
-	e *Engine
-}
-
-func (t preVoteRetrier) RequestPreVote(id raft.ServerID, address raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) (err error) {
-	r := t.e.raftUp.Load()
-	if r == nil {
-		return errStarting
+// countPreVote takes note of an answer, and reports whether it is in favour.
+func (e *Engine) countPreVote(a preVote, term uint64) bool {
+	if a.err != nil || a.Granted {
+		return a.err == nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 2*r.ReloadableConfig().ElectionTimeout)
-	defer cancel()
-	for {
-		*resp, err = t.e.askPreVote(ctx, raft.Server{ID: id, Address: address}, req)
-		if resp.Granted || resp.Term > req.Term {
-			return err
-		}
-		if !pace.Sleep(ctx, pace.Jitter(2*tickEvery)) || r.State() != raft.Candidate || r.CurrentTerm() >= req.Term {
-			return err
-		}
+	e.voting.with((*election.Voter).Refused)
+	if a.Term > term {
+		e.voting.held.answer(term, a.RequestPreVoteResponse)
 	}
+	return false
 }

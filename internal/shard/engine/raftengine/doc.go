@@ -81,11 +81,13 @@
 //
 // # Who is the master
 //
-//	master_loss.go, heartbeats.go        when a replica gives up on its master
-//	campaign.go, candidacy.go            pre-votes, and how split votes are avoided
-//	election_timeout.go, vote_store.go   how long an election may take
-//	fit_master.go                        who can call whom, and a master that gives way to a better connected member
-//	slow_master.go, hand_over.go         one that gives way for other reasons
+// Package election has the rules, and these files apply them:
+//
+//	master_loss.go, campaign.go    a replica gives up on its master, and asks for pre-votes
+//	election_timeout.go            how long an election may take
+//	fit_master.go                  who can call whom, and a master that gives way to a better connected member
+//	slow_master.go, hand_over.go   one that gives way for other reasons
+//	raft_workarounds.go            what relies on how hashicorp/raft works inside
 //
 // # Who is a member
 //

@@ -14,6 +14,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/election"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/wal"
@@ -93,7 +94,7 @@ type Engine struct {
 	links      links
 	// electionsMu guards elections and the changes of Raft's timeouts.
 	electionsMu sync.Mutex
-	elections   elections
+	elections   election.Pace
 	// tablesWritten runs since Pebble last wrote to a file.
 	tablesWritten timer
 	// barrier confirms that this member is the master, and renewal renews readLease.

@@ -14,9 +14,8 @@ import (
 
 // links is what this member knows about who can call whom. Package election has the rules.
 type links struct {
-	mu       sync.Mutex
-	known    election.Links
-	deferral election.Deferral
+	mu    sync.Mutex
+	known election.Links
 }
 
 // linkWatch is the state of checkLinks. Only the goroutine of followLeadership uses it.
@@ -159,9 +158,9 @@ func (e *Engine) memberOf(server raft.Server, term, index uint64) election.Membe
 }
 
 // voterSurvey returns what any member knows of its group.
-func (e *Engine) voterSurvey(r *raft.Raft) election.Survey {
+func (e *Engine) voterSurvey() election.Survey {
 	s := election.Survey{Reports: e.reports()}
-	for _, server := range r.GetConfiguration().Configuration().Servers {
+	for _, server := range e.servers() {
 		s.Members = append(s.Members, election.Member{ID: string(server.ID), Voter: server.Suffrage == raft.Voter})
 	}
 	return s
@@ -202,15 +201,4 @@ func (e *Engine) MissesMembers() bool {
 	e.links.mu.Lock()
 	defer e.links.mu.Unlock()
 	return e.links.known.MissesAny(time.Now())
-}
-
-// defers reports whether this member refuses a pre-vote because it knows a fitter member than the candidate.
-func (e *Engine) defers(r *raft.Raft, candidate string) bool {
-	s := e.voterSurvey(r)
-	if _, master := r.LeaderWithID(); string(master) != candidate {
-		s.Lost = string(master)
-	}
-	e.links.mu.Lock()
-	defer e.links.mu.Unlock()
-	return e.links.deferral.Refuses(s, candidate, r.LastContact(), time.Now(), e.opts.ElectionTimeout)
 }

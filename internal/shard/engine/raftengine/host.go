@@ -1,10 +1,7 @@
 package raftengine
 
 import (
-	"cmp"
 	"context"
-	"strconv"
-	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -100,51 +97,6 @@ func (e *Engine) Keepalive(term uint64) bool {
 func (e *Engine) Leads(term uint64) bool {
 	r := e.raftUp.Load()
 	return r == nil || r.State() == raft.Leader && r.CurrentTerm() == term
-}
-
-// WouldVote implements raftrpc.Host. It answers a pre-vote by the rules of a real vote, but stores
-// nothing.
-func (e *Engine) WouldVote(candidate string, term, lastIndex, lastTerm uint64) (current uint64, yes bool) {
-	r := e.raftUp.Load()
-	if r == nil || e.failure() != nil {
-		return 0, false
-	}
-	current = r.CurrentTerm()
-	// A member that has a master does not help to replace it. So one that was cut off for a while
-	// cannot disturb the others when it returns.
-	if _, master := r.LeaderWithID(); master != "" && string(master) != candidate && !e.MasterLost() {
-		return current, false
-	}
-	if term < current || e.voting.busy() {
-		return current, false
-	}
-	own := lastEntry(r)
-	ahead := cmp.Or(cmp.Compare(lastTerm, own.term), cmp.Compare(lastIndex, own.index))
-	if ahead < 0 || e.defers(r, candidate) {
-		return current, false
-	}
-	lesser := candidate < e.Identity()
-	yes = e.voting.candidacy.grant(term, ahead > 0 || lesser, time.Now(), e.opts.ElectionTimeout)
-	if yes && lesser {
-		e.voting.yielded.Add(1)
-	}
-	return current, yes
-}
-
-// lastEntry returns the end of Raft's log.
-func lastEntry(r *raft.Raft) position {
-	// Raft offers the terms of its last entries only as text.
-	stats := r.Stats()
-	number := func(name string) uint64 {
-		n, _ := strconv.ParseUint(stats[name], 10, 64) // Raft wrote it
-		return n
-	}
-	last := position{index: number("last_log_index"), term: number("last_log_term")}
-	// Right after an installed snapshot the log is empty, and the snapshot is the end of the log.
-	if at := number("last_snapshot_index"); at > last.index {
-		return position{index: at, term: number("last_snapshot_term")}
-	}
-	return last
 }
 
 // Installing implements raftrpc.Host. While a snapshot from another member is being installed, this

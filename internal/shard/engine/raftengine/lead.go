@@ -13,6 +13,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/base/cadence"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/election"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 )
 
@@ -38,7 +39,7 @@ type leading struct {
 	// stalls is set while the disk does not respond; see checkDisk.
 	stalls atomic.Bool
 	// lostAfter is the contact after which the master was found to be lost, or nil; see watchMaster.
-	lostAfter atomic.Pointer[contact]
+	lostAfter atomic.Pointer[election.Contact]
 	// heartbeats has the IDs of the members to which one is under way; see sendHeartbeats.
 	heartbeats sync.Map
 
@@ -184,7 +185,7 @@ func (e *Engine) bootstrapped() bool {
 // tickEvery is how often a member checks its disk and its master, and watchEvery how often a
 // master checks for members that have gone silent.
 const (
-	tickEvery  = 100 * time.Millisecond
+	tickEvery  = election.Tick
 	watchEvery = 2 * time.Second
 )
 

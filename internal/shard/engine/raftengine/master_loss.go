@@ -4,63 +4,29 @@ import (
 	"context"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/switchyard-dev/switchyard/internal/base/cadence"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/election"
 )
 
 // Raft misses its master after one to three heartbeat timeouts, and refuses its vote until then. So a replica watches the
 // master itself. It takes it for lost after one timeout, or as soon as its port refuses calls. That decides only when an
 // election begins: neither a write nor a read relies on these times.
 
-const (
-	// probeAfter is the silence after which a replica calls its master. It has missed a heartbeat by then.
-	probeAfter = tickEvery * 3 / 2
-	// startWaitDivisor gives the part of the heartbeat timeout for which a member that has just started waits for a master.
-	startWaitDivisor = 5
-)
-
-// contact is the last message from a master, or the last vote. at is zero if there has been none since the start.
-type contact struct {
-	master raft.ServerID
-	term   uint64
-	at     time.Time
-}
-
-type masterHealth int
-
-const (
-	masterAlive masterHealth = iota
-	// masterLate counts as lost if its port refuses calls.
-	masterLate
-	masterLost
-)
-
-// judge says what the time since a contact means, for a member that has been running since started.
-func (c contact) judge(started, now time.Time, timeout time.Duration) masterHealth {
-	silence := now.Sub(c.at)
-	if c.at.IsZero() {
-		silence = now.Sub(started)
-		timeout /= startWaitDivisor
-	}
-	switch {
-	case silence >= timeout:
-		return masterLost
-	case silence >= probeAfter && c.master != "":
-		return masterLate
-	}
-	return masterAlive
-}
-
-func (e *Engine) lastContact() contact {
+func (e *Engine) lastContact() election.Contact {
 	_, master := e.raft.LeaderWithID()
-	return contact{master: master, term: e.raft.CurrentTerm(), at: e.raft.LastContact()}
+	return election.Contact{Master: string(master), Term: e.raft.CurrentTerm(), At: e.raft.LastContact()}
 }
 
-// MasterLost implements raftrpc.Host. Any later contact voids the finding.
+// MasterLost implements raftrpc.Host.
 func (e *Engine) MasterLost() bool {
+	// Nothing is found before Raft runs, and messages may arrive sooner.
+	return e.lead.lostAfter.Load() != nil && e.lostAfter(e.lastContact())
+}
+
+// lostAfter reports whether the master was found to be lost after a contact. Any later one voids the finding.
+func (e *Engine) lostAfter(c election.Contact) bool {
 	lost := e.lead.lostAfter.Load()
-	return lost != nil && *lost == e.lastContact()
+	return lost != nil && *lost == c
 }
 
 // watchMaster stands for election whenever the master is lost, until the engine stops.
@@ -73,7 +39,7 @@ func (e *Engine) watchMaster() {
 		case <-e.stop:
 			return
 		}
-		var lost *contact
+		var lost *election.Contact
 		if c := e.lastContact(); e.isLost(ctx, c) {
 			lost = new(c)
 		}
@@ -87,19 +53,18 @@ func (e *Engine) watchMaster() {
 	}
 }
 
-func (e *Engine) isLost(ctx context.Context, c contact) bool {
-	// A candidate can have a master too: Raft leaves the loser of a contest a candidate, and never clears the winner's name.
-	if state := e.raft.State(); state == raft.Leader || state == raft.Shutdown {
+func (e *Engine) isLost(ctx context.Context, c election.Contact) bool {
+	if !watchesMaster(e.raft.State()) {
 		return false
 	}
-	health := c.judge(e.began, time.Now(), e.opts.HeartbeatTimeout)
-	if health != masterLate {
-		return health == masterLost
+	health := c.Judge(e.began, time.Now(), e.opts.HeartbeatTimeout)
+	if health != election.Late {
+		return health == election.Lost
 	}
 	ctx, cancel := context.WithTimeout(ctx, tickEvery)
 	defer cancel()
 	for _, s := range e.servers() {
-		if s.ID == c.master {
+		if string(s.ID) == c.Master {
 			return e.opts.Transport.Refuses(ctx, s)
 		}
 	}

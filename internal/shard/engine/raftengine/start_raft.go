@@ -11,9 +11,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/election"
 )
 
-// keyTerm is where Raft keeps its term.
-var keyTerm = []byte("CurrentTerm")
-
 // memberAddress is the address of the only member of a replica set without a transport. It is never
 // dialled.
 const memberAddress = raft.ServerAddress("local")
@@ -47,8 +44,10 @@ func (e *Engine) startRaft(at position) error {
 	}
 	var transport raft.Transport
 	if e.opts.Transport != nil {
+		e.voting.voter = election.Voter{Self: e.Identity(), Timeout: e.opts.ElectionTimeout}
+		e.voting.held.answers = make(chan heldAnswer)
 		e.links.known = election.Links{Self: e.Identity(), Patience: e.patience()}
-		transport = preVoteRetrier{e.opts.Transport, e}
+		transport = preVoteHolder{e.opts.Transport, e}
 		e.opts.Transport.Attach(e)
 	}
 	if e.opts.Transport == nil || e.ail.part == partNothing {
@@ -88,7 +87,7 @@ func (e *Engine) startRaft(at position) error {
 		return err
 	}
 	e.raft = r
-	e.elections.settled = r.CurrentTerm()
+	e.elections = election.NewPace(r.CurrentTerm())
 	e.raftUp.Store(r)
 	e.lead.observe(r)
 	if e.opts.Transport != nil {

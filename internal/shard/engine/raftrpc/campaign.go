@@ -28,8 +28,8 @@ func (t *Transport) PreVote(ctx context.Context, voter raft.Server, req *raft.Re
 	return raft.RequestPreVoteResponse{RPCHeader: header(string(voter.ID)), Term: r.GetTerm(), Granted: r.GetGranted()}, err
 }
 
-// Campaign makes this member stand for election at once. That deposes any master, so it must have won a pre-vote.
-func (t *Transport) Campaign(ctx context.Context) error {
-	_, err := t.hand(ctx, &raft.TimeoutNowRequest{RPCHeader: header(t.attached().Identity())}, nil)
+// Deliver gives Raft a message as if another member had sent it, and does not wait for the answer.
+func (t *Transport) Deliver(ctx context.Context, command any) error {
+	_, err := t.hand(ctx, command, nil)
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -36,8 +37,9 @@ func TestElection_followsTheDeathOfAMasterThatHasJustWonAContest(t *testing.T) {
 		term := s.term()
 
 		contest.Store(true)
-		require.NoError(t, s.members["b"].tr.Campaign(t.Context()))
-		require.NoError(t, s.members["c"].tr.Campaign(t.Context()))
+		stand := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
+		require.NoError(t, s.members["b"].tr.Deliver(t.Context(), stand))
+		require.NoError(t, s.members["c"].tr.Deliver(t.Context(), stand))
 		s.awaitMaster("b")
 		time.Sleep(detection / 3)
 		loser := s.members["c"].engine.Status()
@@ -47,5 +49,59 @@ func TestElection_followsTheDeathOfAMasterThatHasJustWonAContest(t *testing.T) {
 
 		s.kill("b")
 		s.awaitMaster("a")
+	})
+}
+
+// Both are candidates by the time that they can call each other, so the election begins with the requests that Raft holds.
+func TestElection_hasOneCandidateAfterALongSilence(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newVirtualSet(t, 3)
+		term := s.term()
+		s.setLinksOf("b", linkSilent)
+		s.kill("a")
+		time.Sleep(10 * detection)
+
+		s.setLinksOf("b", linkWorks)
+		s.awaitMaster("b", "c")
+		require.Equal(t, term+1, s.term())
+	})
+}
+
+// The refusal of c comes at once, and the pre-vote of b much later.
+func TestElection_waitsForASlowVoterAfterARefusal(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newVirtualSet(t, 5, func(s *virtualSet) {
+			s.intercept = func(from, to string, req, _ any, call func() error) error {
+				vote, _ := req.(*v1.RequestVoteRequest)
+				switch {
+				case !vote.GetPreVote():
+				case from != "e":
+					return status.Error(codes.Unavailable, "only e may stand")
+				case to == "c":
+					return nil
+				case to == "b":
+					time.Sleep(detection / 2)
+				}
+				return call()
+			}
+		})
+		s.kill("a")
+		s.awaitMaster("e")
+	})
+}
+
+// Only c has the last entry, but b is two terms ahead of it, and so refuses its pre-votes.
+func TestElection_letsTheMemberWithTheLongestLogCatchUpWithTheTerm(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newVirtualSet(t, 3)
+		s.setLinksOf("b", linkRefused)
+		require.NoError(t, s.add("a"))
+		s.kill("a")
+		later := &raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, Addr: []byte("a")}, Term: s.term() + 2, LeadershipTransfer: true}
+		require.NoError(t, s.members["b"].tr.Deliver(t.Context(), later))
+		time.Sleep(2 * detection)
+
+		s.setLinksOf("b", linkWorks)
+		s.awaitMaster("c")
 	})
 }

@@ -1,0 +1,45 @@
+package election
+
+import "time"
+
+const (
+	// SyncsPerWrite is what one write of a term or a vote takes: a sync of the file, and one of its directory.
+	SyncsPerWrite = 2
+	// syncsPerElection covers three such writes of the candidate, three of a voter, and one to spare.
+	syncsPerElection = 7 * SyncsPerWrite
+	// maxDoublings bounds the election timeout, and so the wait for the next election once a fault has passed.
+	maxDoublings = 4
+)
+
+// Pace decides how long an election may take. The candidate and then each voter sync a term and a vote, so
+// on a slow disk or a busy machine a fixed timeout would end every election before its votes arrive.
+//
+// Only terms count. A member that is cut off loses its pre-votes, stays in its term, and keeps its timeout.
+type Pace struct {
+	// settled is the last term that had a master, or the one in which this member started.
+	settled   uint64
+	doublings uint64
+}
+
+// NewPace returns the pace of a member that starts in a term.
+func NewPace(term uint64) Pace { return Pace{settled: term} }
+
+// Observe notes the state of Raft, and reports whether yet another election has failed and prolonged the timeout.
+func (p *Pace) Observe(term uint64, hasMaster bool) (keepsFailing bool) {
+	if hasMaster {
+		p.settled = term
+	}
+	before := p.doublings
+	// One split vote is normal, and is repeated as fast as ever.
+	p.doublings = min(max(term-p.settled, 1)-1, maxDoublings)
+	return p.doublings != before && p.doublings > 1
+}
+
+// Timeout returns how long an election may take on a disk whose last sync took that long.
+func (p *Pace) Timeout(base, sync time.Duration) time.Duration {
+	doublings := p.doublings
+	for doublings < maxDoublings && base<<doublings < syncsPerElection*sync {
+		doublings++
+	}
+	return base << doublings
+}

@@ -1,0 +1,138 @@
+package election
+
+import (
+	"cmp"
+	"time"
+)
+
+// Voter is a member's part in the rounds of pre-votes that come before every election, except a hand-over. It keeps two
+// members that need each other's vote from standing in one term, because a split vote costs a whole election timeout.
+//
+// A member stands only if it has granted no pre-vote since it asked for its own, and then grants none for that term. For both
+// to stand, each would have to answer the other before asking, which cannot be. Of two whose requests cross, the one with the
+// longer log goes on, or else the one with the lesser identity.
+//
+// Every refusal ends with time, so a member whose own requests are lost cannot keep another from being elected.
+type Voter struct {
+	Self string
+	// Timeout is that of an election.
+	Timeout time.Duration
+
+	// asked is when this member asked for pre-votes. It is zero once that round is over or void.
+	asked time.Time
+	// refused says that a voter has refused since this member last asked.
+	refused bool
+	// term is the last one in which this member stood, and stood is when.
+	term  uint64
+	stood time.Time
+	// deferred is when this member began to refuse candidates that others outdo, after the contact at deferredAfter.
+	deferred, deferredAfter time.Time
+}
+
+// Position is the end of a log.
+type Position struct{ Term, Index uint64 }
+
+// Request asks for a pre-vote.
+type Request struct {
+	Candidate string
+	Term      uint64
+	Last      Position
+}
+
+// State is that of the member that is asked.
+type State struct {
+	Contact Contact
+	// MasterLost says that it has given up on the master of Contact.
+	MasterLost bool
+	// Busy says that it is storing a term or a vote, or has just done so.
+	Busy   bool
+	Last   Position
+	Survey Survey
+}
+
+// Ask begins a round of pre-votes.
+func (v *Voter) Ask(now time.Time) {
+	v.asked = now
+	v.refused = false
+}
+
+// Refused notes a refusal. The round goes on, since other voters may be slow to answer, but it keeps nobody from standing.
+func (v *Voter) Refused() { v.refused = true }
+
+// AskAgain reports whether the round is still open, so that those who have refused may be asked again.
+func (v *Voter) AskAgain() bool {
+	v.refused = false
+	return !v.asked.IsZero()
+}
+
+// Finish ends the round, and reports whether this member now stands in the term.
+func (v *Voter) Finish(won bool, term uint64, now time.Time) bool {
+	stands := won && !v.asked.IsZero()
+	v.asked = time.Time{}
+	if stands {
+		v.Stand(term, now)
+	}
+	return stands
+}
+
+// Stand notes that Raft has begun an election, which in a hand-over it does without a round.
+func (v *Voter) Stand(term uint64, now time.Time) {
+	v.term = term
+	v.stood = now
+}
+
+// Withdraw notes that Raft has not begun the election after all.
+func (v *Voter) Withdraw() { v.Stand(0, time.Time{}) }
+
+// Verdict is the answer to a request for a pre-vote, and the reason for a refusal.
+type Verdict string
+
+const (
+	Granted     Verdict = "granted"
+	HasMaster   Verdict = "it has a master"
+	OldTerm     Verdict = "the term is over"
+	Busy        Verdict = "it is busy with a vote"
+	ShorterLog  Verdict = "the candidate lacks entries"
+	KnowsFitter Verdict = "it knows a fitter member"
+	Stands      Verdict = "it stands itself"
+	GoesFirst   Verdict = "it goes first"
+)
+
+// Answer decides on another member's request, by the rules of a real vote and then by those above.
+func (v *Voter) Answer(r Request, s State, now time.Time) Verdict {
+	otherMaster := s.Contact.Master != "" && s.Contact.Master != r.Candidate
+	ahead := cmp.Or(cmp.Compare(r.Last.Term, s.Last.Term), cmp.Compare(r.Last.Index, s.Last.Index))
+	preferred := ahead > 0 || r.Candidate < v.Self
+	if otherMaster {
+		s.Survey.Lost = s.Contact.Master
+	}
+	switch {
+	// So a member that was cut off for a while cannot disturb the others when it returns.
+	case otherMaster && !s.MasterLost:
+		return HasMaster
+	case r.Term < s.Contact.Term:
+		return OldTerm
+	case s.Busy:
+		return Busy
+	case ahead < 0:
+		return ShorterLog
+	case s.Survey.Outdone(r.Candidate) && v.defers(s.Contact, now):
+		return KnowsFitter
+	case r.Term <= v.term && now.Sub(v.stood) < v.Timeout:
+		return Stands
+	// A round without answers lasts at least a whole timeout, so the other member gets the rest of it.
+	case !preferred && !v.asked.IsZero() && !v.refused && now.Sub(v.asked) < v.Timeout/2:
+		return GoesFirst
+	}
+	v.asked = time.Time{}
+	return Granted
+}
+
+// defers reports whether this member still waits for a fitter candidate, which may lack entries, or never stand.
+func (v *Voter) defers(c Contact, now time.Time) bool {
+	if v.deferred.IsZero() || !c.At.Equal(v.deferredAfter) {
+		v.deferred = now
+		v.deferredAfter = c.At
+	}
+	return now.Sub(v.deferred) < v.Timeout
+}
