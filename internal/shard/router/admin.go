@@ -29,6 +29,24 @@ func (r *Router) OnMaster(ctx context.Context, replicaSet string, fn func(contex
 	return r.onMaster(ctx, s, false, fn)
 }
 
+// RepeatOnMaster is OnMaster for an operation that does no harm if it is carried out twice. While its outcome is
+// unknown, it is repeated after a pause, because such a failure can take no time at all.
+func (r *Router) RepeatOnMaster(ctx context.Context, replicaSet string, fn func(context.Context, v1.StorageServiceClient) error) error {
+	if _, ok := ctx.Deadline(); !ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, r.opts.CallTimeout)
+		defer cancel()
+	}
+	call := pace.Call{Retrier: r.adminRetrier}
+	for {
+		err := r.OnMaster(ctx, replicaSet, fn)
+		if !errors.Is(err, shard.OutcomeUnknown) || !call.Again(ctx, err) {
+			call.End(err)
+			return err
+		}
+	}
+}
+
 // MasterConn calls fn once with a connection to the internal port of a replica set's master, for
 // services other than the storage's. After NON_MASTER, MISSING_MASTER and UNREACHABLE_MASTER it may
 // be called again. The master must be in another process.

@@ -45,25 +45,20 @@ func (s *store) Changed() <-chan struct{} { return s.router.Changed() }
 func ask(ctx context.Context, r *router.Router, name string) (*v1.StorageInfoResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
-	for {
-		var info *v1.StorageInfoResponse
-		err := r.OnMaster(ctx, name, func(ctx context.Context, c v1.StorageServiceClient) error {
-			resp, err := c.StorageInfo(ctx, &v1.StorageInfoRequest{})
-			if err != nil {
-				return err
-			}
-			if engine.State(resp.GetEngineState()) != engine.Master {
-				// It has answered, but somebody else is to be asked.
-				return &shard.Error{Code: shard.NonMaster, ReplicaSet: name, Master: resp.GetMaster()}
-			}
-			info = resp
-			return nil
-		})
-		if !errors.Is(err, shard.OutcomeUnknown) || ctx.Err() != nil {
-			return info, err
+	var info *v1.StorageInfoResponse
+	err := r.RepeatOnMaster(ctx, name, func(ctx context.Context, c v1.StorageServiceClient) error {
+		resp, err := c.StorageInfo(ctx, &v1.StorageInfoRequest{})
+		if err != nil {
+			return err
 		}
-		// To ask twice does no harm.
-	}
+		if engine.State(resp.GetEngineState()) != engine.Master {
+			// It has answered, but somebody else is to be asked.
+			return &shard.Error{Code: shard.NonMaster, ReplicaSet: name, Master: resp.GetMaster()}
+		}
+		info = resp
+		return nil
+	})
+	return info, err
 }
 
 // answer is what a replica set's master said.
@@ -162,16 +157,11 @@ func tell(ctx context.Context, r *router.Router, to []answer, on bool, version u
 	var wg sync.WaitGroup
 	for i, a := range to {
 		wg.Go(func() {
-			for {
-				errs[i] = r.OnMaster(ctx, a.name, func(ctx context.Context, c v1.StorageServiceClient) error {
-					_, err := c.SetRebalancer(ctx, &v1.SetRebalancerRequest{On: on, Version: version})
-					return err
-				})
-				if !errors.Is(errs[i], shard.OutcomeUnknown) || ctx.Err() != nil {
-					return
-				}
-				// The version makes it harmless to say it twice.
-			}
+			// The version makes it harmless to say it twice.
+			errs[i] = r.RepeatOnMaster(ctx, a.name, func(ctx context.Context, c v1.StorageServiceClient) error {
+				_, err := c.SetRebalancer(ctx, &v1.SetRebalancerRequest{On: on, Version: version})
+				return err
+			})
 		})
 	}
 	wg.Wait()

@@ -85,6 +85,8 @@ func NewClient(address string, opts ClientOptions) (*Client, error) {
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}),
 		grpc.WithInitialWindowSize(1 << 20), grpc.WithInitialConnWindowSize(4 << 20),
 		grpc.WithDisableServiceConfig(),
+		grpc.WithChainUnaryInterceptor(markUnsentCalls),
+		grpc.WithChainStreamInterceptor(markUnsentStreams),
 	}
 	// gRPC refuses to connect without an explicit choice.
 	if !opts.Secure {
@@ -201,9 +203,8 @@ func (c *Client) failure(err error) error {
 	}
 	switch status.Code(err) {
 	case codes.Unavailable:
-		// If no connection could be made, nothing was sent. gRPC says this only in its text.
-		dialing := strings.Contains(status.Convert(err).Message(), "Error while dialing")
-		return &ConnError{Address: c.address, Sent: !dialing, Err: err}
+		_, unsent := errors.AsType[unsentError](err)
+		return &ConnError{Address: c.address, Sent: !unsent, Err: err}
 	case codes.Unimplemented:
 		// Every member has this service. So the node is gone, and another program uses its address.
 		if strings.Contains(status.Convert(err).Message(), "unknown service") {
