@@ -338,11 +338,11 @@ func (t *Transport) appendOnce(ctx context.Context, id raft.ServerID, address ra
 
 // openEntries opens a stream of entries to a member.
 func (t *Transport) openEntries(ctx context.Context, id raft.ServerID, address raft.ServerAddress) (v1.RaftService_AppendEntriesClient, error) {
-	c, err := t.data(id, address)
+	p, err := t.peer(id, address)
 	if err != nil {
 		return nil, err
 	}
-	return c.AppendEntries(ctx)
+	return p.openWatched(ctx)
 }
 
 // data returns the stub of a member's lane for entries and snapshots.
