@@ -179,6 +179,7 @@ func New(o Options) (*Engine, error) {
 		Router: o.Router, Peers: e.Peers, Logger: o.Logger, AutoCreateQueues: o.AutoCreateQueues, Partitions: o.Partitions,
 		Now: func() int64 { return e.Now() }, Quota: o.Quota, Restored: func() { e.DoubtAll() },
 		KeepCompleted: o.Limits.KeepCompleted,
+		Level:         o.Level,
 		OnlyHome:      func(id routing.Partition, key string) bool { return e.OnlyHome(id, key) },
 	})
 	if err != nil {

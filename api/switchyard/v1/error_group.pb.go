@@ -447,9 +447,13 @@ type ListErrorGroupsResponse struct {
 	OtherTasks int64 `protobuf:"varint,5,opt,name=other_tasks,json=otherTasks,proto3" json:"other_tasks,omitempty"`
 	// Not all tasks were looked at, so all counts are lower bounds. Those that were added last are
 	// counted first, in all partitions alike.
-	StoppedEarly  bool `protobuf:"varint,6,opt,name=stopped_early,json=stoppedEarly,proto3" json:"stopped_early,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	StoppedEarly bool `protobuf:"varint,6,opt,name=stopped_early,json=stoppedEarly,proto3" json:"stopped_early,omitempty"`
+	// Number of failed tasks that were left out because their payloads are encrypted or offloaded. They meet
+	// the other conditions of the filter. Unset without filter.payload_contains, or if they could not be
+	// counted, as without the feature "unreadable_payloads".
+	UnreadablePayloads *int64 `protobuf:"varint,7,opt,name=unreadable_payloads,json=unreadablePayloads,proto3,oneof" json:"unreadable_payloads,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *ListErrorGroupsResponse) Reset() {
@@ -522,6 +526,13 @@ func (x *ListErrorGroupsResponse) GetStoppedEarly() bool {
 		return x.StoppedEarly
 	}
 	return false
+}
+
+func (x *ListErrorGroupsResponse) GetUnreadablePayloads() int64 {
+	if x != nil && x.UnreadablePayloads != nil {
+		return *x.UnreadablePayloads
+	}
+	return 0
 }
 
 type UpdateErrorGroupRequest struct {
@@ -955,7 +966,7 @@ const file_switchyard_v1_error_group_proto_rawDesc = "" +
 	"\n" +
 	"max_groups\x18\x05 \x01(\x05R\tmaxGroups\x12\x1b\n" +
 	"\tmax_tasks\x18\x06 \x01(\x03R\bmaxTasks\x12\x14\n" +
-	"\x05broad\x18\a \x01(\bR\x05broad\"\xf0\x01\n" +
+	"\x05broad\x18\a \x01(\bR\x05broad\"\xbe\x02\n" +
 	"\x17ListErrorGroupsResponse\x121\n" +
 	"\x06groups\x18\x01 \x03(\v2\x19.switchyard.v1.ErrorGroupR\x06groups\x12\x14\n" +
 	"\x05tasks\x18\x02 \x01(\x03R\x05tasks\x12#\n" +
@@ -963,7 +974,9 @@ const file_switchyard_v1_error_group_proto_rawDesc = "" +
 	"\fhidden_tasks\x18\x04 \x01(\x03R\vhiddenTasks\x12\x1f\n" +
 	"\vother_tasks\x18\x05 \x01(\x03R\n" +
 	"otherTasks\x12#\n" +
-	"\rstopped_early\x18\x06 \x01(\bR\fstoppedEarly\"\x80\x02\n" +
+	"\rstopped_early\x18\x06 \x01(\bR\fstoppedEarly\x124\n" +
+	"\x13unreadable_payloads\x18\a \x01(\x03H\x00R\x12unreadablePayloads\x88\x01\x01B\x16\n" +
+	"\x14_unreadable_payloads\"\x80\x02\n" +
 	"\x17UpdateErrorGroupRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x0e\n" +
@@ -1044,6 +1057,7 @@ func file_switchyard_v1_error_group_proto_init() {
 	}
 	file_switchyard_v1_task_proto_init()
 	file_switchyard_v1_error_group_proto_msgTypes[0].OneofWrappers = []any{}
+	file_switchyard_v1_error_group_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -8140,9 +8140,11 @@ type OperationPart struct {
 	// The skipped tasks, indexed by Skip.Reason. Empty below feature level 3.
 	Skips []int64 `protobuf:"varint,9,rep,packed,name=skips,proto3" json:"skips,omitempty"`
 	// Its share of Operation.handled or Operation.started, depending on the action.
-	Flagged       int64 `protobuf:"varint,10,opt,name=flagged,proto3" json:"flagged,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Flagged int64 `protobuf:"varint,10,opt,name=flagged,proto3" json:"flagged,omitempty"`
+	// Its share of Operation.unreadable_payloads. Needs feature level 6.
+	UnreadablePayloads int64 `protobuf:"varint,11,opt,name=unreadable_payloads,json=unreadablePayloads,proto3" json:"unreadable_payloads,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *OperationPart) Reset() {
@@ -8241,6 +8243,13 @@ func (x *OperationPart) GetSkips() []int64 {
 func (x *OperationPart) GetFlagged() int64 {
 	if x != nil {
 		return x.Flagged
+	}
+	return 0
+}
+
+func (x *OperationPart) GetUnreadablePayloads() int64 {
+	if x != nil {
+		return x.UnreadablePayloads
 	}
 	return 0
 }
@@ -9483,7 +9492,7 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\toperation\x18\x01 \x01(\v2\x18.switchyard.v1.OperationR\toperation\x12 \n" +
 	"\vfingerprint\x18\x02 \x01(\fR\vfingerprint\x122\n" +
 	"\x05parts\x18\x03 \x03(\v2\x1c.switchyard.v1.OperationPartR\x05parts\x12\x18\n" +
-	"\afailure\x18\x04 \x01(\tR\afailure\"\x90\x02\n" +
+	"\afailure\x18\x04 \x01(\tR\afailure\"\xc1\x02\n" +
 	"\rOperationPart\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12#\n" +
 	"\rsticky_worker\x18\x02 \x01(\tR\fstickyWorker\x12\x10\n" +
@@ -9495,7 +9504,8 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x04done\x18\b \x01(\bR\x04done\x12\x14\n" +
 	"\x05skips\x18\t \x03(\x03R\x05skips\x12\x18\n" +
 	"\aflagged\x18\n" +
-	" \x01(\x03R\aflagged\"\xb7\x01\n" +
+	" \x01(\x03R\aflagged\x12/\n" +
+	"\x13unreadable_payloads\x18\v \x01(\x03R\x12unreadablePayloads\"\xb7\x01\n" +
 	"\x16ChangeOperationRequest\x129\n" +
 	"\x05start\x18\x01 \x01(\v2!.switchyard.v1.UpdateTasksRequestH\x00R\x05start\x129\n" +
 	"\x04stop\x18\x02 \x01(\v2#.switchyard.v1.StopOperationRequestH\x00R\x04stop\x12\x1d\n" +

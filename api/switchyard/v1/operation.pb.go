@@ -533,10 +533,14 @@ type Operation struct {
 	// Why tasks were skipped. The counts add up to skipped.
 	Skips []*Skip `protobuf:"bytes,15,rep,name=skips,proto3" json:"skips,omitempty"`
 	// How many of the changed tasks had a failure that was handled, or were part of a run that had started.
-	Handled       *int64 `protobuf:"varint,16,opt,name=handled,proto3,oneof" json:"handled,omitempty"`
-	Started       *int64 `protobuf:"varint,17,opt,name=started,proto3,oneof" json:"started,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Handled *int64 `protobuf:"varint,16,opt,name=handled,proto3,oneof" json:"handled,omitempty"`
+	Started *int64 `protobuf:"varint,17,opt,name=started,proto3,oneof" json:"started,omitempty"`
+	// Tasks that it has not selected because their payloads are encrypted or offloaded. They meet the other
+	// conditions of the request. Exact once it has ended. Unset without filter.payload_contains, or if it was
+	// started without the feature "unreadable_payloads".
+	UnreadablePayloads *int64 `protobuf:"varint,18,opt,name=unreadable_payloads,json=unreadablePayloads,proto3,oneof" json:"unreadable_payloads,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Operation) Reset() {
@@ -684,6 +688,13 @@ func (x *Operation) GetHandled() int64 {
 func (x *Operation) GetStarted() int64 {
 	if x != nil && x.Started != nil {
 		return *x.Started
+	}
+	return 0
+}
+
+func (x *Operation) GetUnreadablePayloads() int64 {
+	if x != nil && x.UnreadablePayloads != nil {
+		return *x.UnreadablePayloads
 	}
 	return 0
 }
@@ -1131,7 +1142,7 @@ const file_switchyard_v1_operation_proto_rawDesc = "" +
 	"\n" +
 	"_from_step\"M\n" +
 	"\x13UpdateTasksResponse\x126\n" +
-	"\toperation\x18\x01 \x01(\v2\x18.switchyard.v1.OperationR\toperation\"\xeb\x05\n" +
+	"\toperation\x18\x01 \x01(\v2\x18.switchyard.v1.OperationR\toperation\"\xb9\x06\n" +
 	"\tOperation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -1152,7 +1163,8 @@ const file_switchyard_v1_operation_proto_rawDesc = "" +
 	"started_by\x18\x0e \x01(\tR\tstartedBy\x12)\n" +
 	"\x05skips\x18\x0f \x03(\v2\x13.switchyard.v1.SkipR\x05skips\x12\x1d\n" +
 	"\ahandled\x18\x10 \x01(\x03H\x00R\ahandled\x88\x01\x01\x12\x1d\n" +
-	"\astarted\x18\x11 \x01(\x03H\x01R\astarted\x88\x01\x01\"z\n" +
+	"\astarted\x18\x11 \x01(\x03H\x01R\astarted\x88\x01\x01\x124\n" +
+	"\x13unreadable_payloads\x18\x12 \x01(\x03H\x02R\x12unreadablePayloads\x88\x01\x01\"z\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rSTATE_RUNNING\x10\x01\x12\x12\n" +
@@ -1164,7 +1176,8 @@ const file_switchyard_v1_operation_proto_rawDesc = "" +
 	"\n" +
 	"\b_handledB\n" +
 	"\n" +
-	"\b_started\"\x94\x04\n" +
+	"\b_startedB\x16\n" +
+	"\x14_unreadable_payloads\"\x94\x04\n" +
 	"\x04Skip\x122\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x1a.switchyard.v1.Skip.ReasonR\x06reason\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x03R\x05count\x12 \n" +

@@ -5256,7 +5256,7 @@ type TaskFilter struct {
 	// The task is leased, and its worker is silent; see QueueExplanation.silent.
 	Silent bool `protobuf:"varint,14,opt,name=silent,proto3" json:"silent,omitempty"`
 	// The payload contains this text, in upper or lower case; at most 1024 bytes. Needs the right
-	// "payloads" and the feature "keep_completed".
+	// "payloads" and the feature "keep_completed". An encrypted or offloaded payload never matches.
 	PayloadContains string `protobuf:"bytes,15,opt,name=payload_contains,json=payloadContains,proto3" json:"payload_contains,omitempty"`
 	// The task waits at a step with this name, or has last failed there. A * at the end stands for any text.
 	// Needs the feature "step_operations".
@@ -5518,8 +5518,12 @@ type SearchTasksResponse struct {
 	QueuesKeepingNothing []string `protobuf:"bytes,8,rep,name=queues_keeping_nothing,json=queuesKeepingNothing,proto3" json:"queues_keeping_nothing,omitempty"`
 	// The caller may not read the payloads of some searched queues.
 	PayloadsWithheld bool `protobuf:"varint,9,opt,name=payloads_withheld,json=payloadsWithheld,proto3" json:"payloads_withheld,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Number of tasks that this page leaves out because their payloads are encrypted or offloaded. They meet
+	// the other conditions, and may have the text. The pages add up. Unset if the request looks for nothing in
+	// payloads, or if they could not be counted, as without the feature "unreadable_payloads".
+	UnreadablePayloads *int64 `protobuf:"varint,10,opt,name=unreadable_payloads,json=unreadablePayloads,proto3,oneof" json:"unreadable_payloads,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *SearchTasksResponse) Reset() {
@@ -5613,6 +5617,13 @@ func (x *SearchTasksResponse) GetPayloadsWithheld() bool {
 		return x.PayloadsWithheld
 	}
 	return false
+}
+
+func (x *SearchTasksResponse) GetUnreadablePayloads() int64 {
+	if x != nil && x.UnreadablePayloads != nil {
+		return *x.UnreadablePayloads
+	}
+	return 0
 }
 
 type FindTasksRequest struct {
@@ -5879,9 +5890,13 @@ type ListTasksResponse struct {
 	// Number of tasks that this call has looked at, whether they match or not.
 	Scanned int64 `protobuf:"varint,4,opt,name=scanned,proto3" json:"scanned,omitempty"`
 	// The page is not full because the call reached its limit of tasks or time.
-	StoppedEarly  bool `protobuf:"varint,5,opt,name=stopped_early,json=stoppedEarly,proto3" json:"stopped_early,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	StoppedEarly bool `protobuf:"varint,5,opt,name=stopped_early,json=stoppedEarly,proto3" json:"stopped_early,omitempty"`
+	// Number of tasks that this page leaves out because their payloads are encrypted or offloaded. They meet
+	// the other conditions of the filter. The pages add up. Unset without filter.payload_contains, or if they
+	// could not be counted, as without the feature "unreadable_payloads".
+	UnreadablePayloads *int64 `protobuf:"varint,6,opt,name=unreadable_payloads,json=unreadablePayloads,proto3,oneof" json:"unreadable_payloads,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *ListTasksResponse) Reset() {
@@ -5947,6 +5962,13 @@ func (x *ListTasksResponse) GetStoppedEarly() bool {
 		return x.StoppedEarly
 	}
 	return false
+}
+
+func (x *ListTasksResponse) GetUnreadablePayloads() int64 {
+	if x != nil && x.UnreadablePayloads != nil {
+		return *x.UnreadablePayloads
+	}
+	return 0
 }
 
 type ExplainTaskRequest struct {
@@ -7687,7 +7709,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x04text\x18\x04 \x01(\tR\x04text\x12\x1b\n" +
 	"\tpage_size\x18\x05 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x06 \x01(\tR\tpageToken\"\xf7\x02\n" +
+	"page_token\x18\x06 \x01(\tR\tpageToken\"\xc5\x03\n" +
 	"\x13SearchTasksResponse\x12)\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x13.switchyard.v1.TaskR\x05tasks\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x18\n" +
@@ -7698,7 +7720,10 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\vmore_queues\x18\a \x01(\bR\n" +
 	"moreQueues\x124\n" +
 	"\x16queues_keeping_nothing\x18\b \x03(\tR\x14queuesKeepingNothing\x12+\n" +
-	"\x11payloads_withheld\x18\t \x01(\bR\x10payloadsWithheld\"\x94\x01\n" +
+	"\x11payloads_withheld\x18\t \x01(\bR\x10payloadsWithheld\x124\n" +
+	"\x13unreadable_payloads\x18\n" +
+	" \x01(\x03H\x00R\x12unreadablePayloads\x88\x01\x01B\x16\n" +
+	"\x14_unreadable_payloads\"\x94\x01\n" +
 	"\x10FindTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x16\n" +
@@ -7720,13 +7745,15 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\areverse\x18\x06 \x01(\bR\areverse\x12)\n" +
 	"\x10include_payloads\x18\a \x01(\bR\x0fincludePayloads\x12\x1d\n" +
 	"\n" +
-	"scan_limit\x18\b \x01(\x05R\tscanLimit\"\xd5\x01\n" +
+	"scan_limit\x18\b \x01(\x05R\tscanLimit\"\xa3\x02\n" +
 	"\x11ListTasksResponse\x12)\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x13.switchyard.v1.TaskR\x05tasks\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12.\n" +
 	"\x13previous_page_token\x18\x03 \x01(\tR\x11previousPageToken\x12\x18\n" +
 	"\ascanned\x18\x04 \x01(\x03R\ascanned\x12#\n" +
-	"\rstopped_early\x18\x05 \x01(\bR\fstoppedEarly\"\x9a\x01\n" +
+	"\rstopped_early\x18\x05 \x01(\bR\fstoppedEarly\x124\n" +
+	"\x13unreadable_payloads\x18\x06 \x01(\x03H\x00R\x12unreadablePayloads\x88\x01\x01B\x16\n" +
+	"\x14_unreadable_payloads\"\x9a\x01\n" +
 	"\x12ExplainTaskRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x0e\n" +
@@ -8189,6 +8216,8 @@ func file_switchyard_v1_task_proto_init() {
 	file_switchyard_v1_task_proto_msgTypes[43].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[47].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[49].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[51].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[55].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[65].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

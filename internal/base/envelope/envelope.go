@@ -85,8 +85,12 @@ func Parse(value []byte) (Envelope, bool) {
 	if data, ok := cutEncrypted(value); ok {
 		return Envelope{Codecs: []string{Encryption}, base64: data}, true
 	}
+	// This comes before the variable, which costs an allocation. A search asks about every payload.
+	if !Resembles(value) {
+		return Envelope{}, false
+	}
 	var elements []any
-	if !Resembles(value) || json.Unmarshal(value, &elements) != nil || len(elements) != 2 {
+	if json.Unmarshal(value, &elements) != nil || len(elements) != 2 {
 		return Envelope{}, false
 	}
 	fields, _ := elements[1].(map[string]any)
@@ -97,6 +101,12 @@ func Parse(value []byte) (Envelope, bool) {
 	}
 	digests, _ := stringList(fields["digests"])
 	return Envelope{Codecs: codecs, Digests: digests, base64: []byte(data)}, true
+}
+
+// Is reports whether a value is an envelope.
+func Is(value []byte) bool {
+	_, ok := Parse(value)
+	return ok
 }
 
 func stringList(value any) (list []string, ok bool) {

@@ -46,6 +46,9 @@ const HiddenTaskRows = "hidden_task_rows"
 // DecimalSpellings is the feature that stores rows under decimal keys such as -0 and 1e5, which earlier programs refuse.
 const DecimalSpellings = "decimal_spellings"
 
+// UnreadablePayloads is the feature that counts the encrypted or offloaded payloads that a filter could not read.
+const UnreadablePayloads = "unreadable_payloads"
+
 // The features that build on Steps.
 const (
 	// ParallelWaits is version 2 of journals: waits run together, and steps end in a recorded order.
@@ -158,6 +161,8 @@ var All = []Feature{
 	{History, Fifth},
 	// Its fields need no new rows, so this version honours them at any level.
 	{RemoteHandlers, Fifth},
+
+	{UnreadablePayloads, Sixth},
 }
 
 // Named returns the feature of a name, if this program has it.

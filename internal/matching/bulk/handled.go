@@ -5,6 +5,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/matching/handling"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/search"
 )
 
 // Handled failures and started runs are skipped if the request says so, and otherwise counted.
@@ -74,6 +75,6 @@ func (p *Plan) Takes(f *rows.Found) bool {
 	if len(p.IDs) > 0 && !slices.Contains(p.IDs, f.ID) {
 		return false
 	}
-	selected, err := p.selects(f)
-	return err == nil && selected && p.skip(f) == NoSkip
+	verdict, err := p.match(f)
+	return err == nil && verdict == search.Match && p.skip(f) == NoSkip
 }

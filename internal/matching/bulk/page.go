@@ -8,6 +8,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/depend"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/search"
 )
 
 const (
@@ -248,14 +249,12 @@ func (r *reader) readErrorType(v rows.View, f *rows.Found) error {
 
 func (r *reader) judge(f *rows.Found) error {
 	r.read += f.Size + f.ErrorSize
-	matches, err := r.selects(f)
+	verdict, err := r.match(f)
 	if err != nil {
 		return err
 	}
-	if !matches {
-		if r.Part.Phase != phaseAhead {
-			r.Part.Examined++
-		}
+	if verdict != search.Match {
+		r.passOver(verdict)
 		return nil
 	}
 	if wait := r.wait(f); wait != NoWait {
@@ -280,4 +279,15 @@ func (r *reader) judge(f *rows.Found) error {
 		r.Tasks, r.bytes = append(r.Tasks, *f), r.bytes+f.Size+f.ErrorSize
 	}
 	return err
+}
+
+// passOver counts a task that is not selected. The counts are stored with the cursor, so a crash cannot count it twice.
+func (r *reader) passOver(verdict search.Verdict) {
+	if r.Part.Phase == phaseAhead {
+		return // The main phase meets it again.
+	}
+	r.Part.Examined++
+	if verdict == search.Unreadable && r.CountsUnreadable {
+		r.Part.AddUnreadable(1)
+	}
 }

@@ -37,6 +37,8 @@ type Plan struct {
 	FailedDependents *bool
 	// SkipHandled and KeepStarted are as in the request.
 	SkipHandled, KeepStarted bool
+	// CountsUnreadable makes the part count the tasks that are search.Unreadable. It needs feature.UnreadablePayloads.
+	CountsUnreadable bool
 	// FromStep is for Redrive, and may be empty.
 	FromStep string
 	// Verdict judges the failure of a task. It is nil below feature.HandledFailures, and started runs are not counted then either.
@@ -84,30 +86,30 @@ func (p *Plan) redrivesOnlyDead() bool {
 	return p.Action == Redrive && (p.FromStep == "" || p.Filter.States == 0)
 }
 
-// selects reports whether the operation selects a task.
-func (p *Plan) selects(f *rows.Found) (bool, error) {
+// match judges a task. The operation selects it only if it is a search.Match.
+func (p *Plan) match(f *rows.Found) (search.Verdict, error) {
 	// A redrive meets dead letters only to count them as skipped, which tells its caller that they need a move.
 	if p.redrivesOnlyDead() && len(p.IDs) == 0 && f.State != rows.StoredDead {
 		if !f.DeadLetter() || f.State == rows.StoredLeased {
-			return false, nil
+			return search.Miss, nil
 		}
 	}
 	// An add that was merged into an older task is as new as any other, and would be lost with it.
 	if (p.Action == Cancel || p.Action == Drop) && len(p.IDs) == 0 && f.Body.Constraints != nil && f.Body.Constraints.Replaced >= p.Before {
-		return false, nil
+		return search.Miss, nil
 	}
 	// A lease granted after a release began has a live worker, and may exist only because the release freed its key.
 	if p.Action == Release && f.State == rows.StoredLeased && f.StartedAt+p.Drift > p.StartedAt {
-		return false, nil
+		return search.Miss, nil
 	}
-	ok, err := p.Filter.Matches(f, p.Clock)
+	verdict, err := p.Filter.Judge(f, p.Clock)
 	if p.Action == Release {
-		return ok, err
+		return verdict, err
 	}
 	// A move that takes the held tasks of a group must also take the one that it has released, or the others overtake it.
 	keepsOrder := p.Action == Move && p.Ordered && f.Constraints.GetKey() != ""
-	if err != nil || !ok && !keepsOrder || !p.released(f) {
-		return ok, err
+	if err != nil || (verdict == search.Miss && !keepsOrder) || !p.released(f) {
+		return verdict, err
 	}
 	// The operation itself may have released the task, by removing the one before it. Cancelling what is ready would then
 	// remove a whole group. So the task must also match in its earlier, held state.
@@ -115,7 +117,7 @@ func (p *Plan) selects(f *rows.Found) (bool, error) {
 	if held.State = rows.StoredHeld; f.State == rows.StoredDead {
 		held.LastError = ""
 	}
-	return p.Filter.Matches(&held, p.Clock)
+	return p.Filter.Judge(&held, p.Clock)
 }
 
 // released reports whether a task may have been held when the operation started, and is no longer.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/search"
 )
 
 // A release that selects one leased task of a group takes back all of them. The partition does that, since only it knows
@@ -69,5 +70,6 @@ func (r *reader) selectsID(id routing.TaskID) (bool, error) {
 	if err := r.readErrorType(r.v, &f); err != nil {
 		return false, err
 	}
-	return r.selects(&f)
+	verdict, err := r.match(&f)
+	return verdict == search.Match, err
 }

@@ -56,11 +56,13 @@ func (x *Explainer) ListErrorGroups(ctx context.Context, req *v1.ListErrorGroups
 	// Who asks for a broad group by its ID gets it in one piece.
 	tally.Broad = func(id string) bool { return req.GetBroad() || id == req.GetFilter().GetErrorGroup() }
 	resp := &v1.ListErrorGroupsResponse{}
-	resp.Tasks, resp.StoppedEarly, err = x.countFailures(ctx, &tally, scans, cmp.Or(req.GetMaxTasks(), api.DefaultGroupedTasks))
+	unreadable := x.queues.NewUnreadableCount(req.GetFilter().GetPayloadContains() != "")
+	resp.Tasks, resp.StoppedEarly, err = x.countFailures(ctx, &tally, &unreadable, scans, cmp.Or(req.GetMaxTasks(), api.DefaultGroupedTasks))
 	if err != nil {
 		return nil, err
 	}
 	resp.OtherTasks = tally.Ungrouped
+	resp.UnreadablePayloads = unreadable.Proto()
 
 	// The sort is stable, so the groups of one status stay in the order of their sizes.
 	now, groups := x.queues.Now(), tally.Groups()
@@ -102,6 +104,15 @@ type failureScan struct {
 	partition routing.Partition
 	queues.Scan
 	letters bool // finds the dead letters that have not failed in this queue, which the other searches miss
+}
+
+// unreadableIn returns how many unreadable tasks of a page this search would have counted. The searches overlap, and the same
+// rule keeps them apart as in deathsOf and failuresOf.
+func (s *failureScan) unreadableIn(page *queues.ScanPage) int64 {
+	if s.letters {
+		return page.Unreadable - page.UnreadableFailed
+	}
+	return page.UnreadableFailed
 }
 
 // failureScans returns the searches that find the failed tasks among those that match a filter. Dead tasks have their own,
@@ -151,7 +162,7 @@ func (x *Explainer) letterScans(ctx context.Context, ids []routing.Partition, fi
 }
 
 // countFailures lets the searches take turns until all are done, or about limit tasks are counted, or time is short.
-func (x *Explainer) countFailures(ctx context.Context, tally *errorgroup.Tally[failedTask], scans []failureScan, limit int64) (counted int64, stopped bool, err error) {
+func (x *Explainer) countFailures(ctx context.Context, tally *errorgroup.Tally[failedTask], unreadable *queues.UnreadableCount, scans []failureScan, limit int64) (counted int64, stopped bool, err error) {
 	// Lower bounds are more useful than a timeout, and the histories of the groups still have to be read.
 	left := time.Duration(math.MaxInt64)
 	if deadline, ok := ctx.Deadline(); ok {
@@ -179,6 +190,7 @@ func (x *Explainer) countFailures(ctx context.Context, tally *errorgroup.Tally[f
 			tally.Add(f)
 		}
 		counted += int64(len(failures))
+		unreadable.Add(s.unreadableIn(&page), page.Counted)
 		if s.From = page.Next; !page.Done {
 			scans = append(scans, s)
 			if page.Effort >= search.StepEffort/2 || len(page.Tasks) >= failureStep/2 {

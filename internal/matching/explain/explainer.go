@@ -36,6 +36,7 @@ type Queues interface {
 type failures interface {
 	TaskPartitions(context.Context, *v1.StoredQueue) ([]routing.Partition, error)
 	StoredMeta(context.Context, routing.Partition) (rows.Meta, bool, error)
+	NewUnreadableCount(looksIntoPayloads bool) queues.UnreadableCount
 	ScanPartition(context.Context, routing.Partition, queues.Scan) (queues.ScanPage, error)
 	RestAfterScan(began time.Time) time.Duration
 	Attempts(context.Context, routing.Partition, *rows.StoredTask) ([]rows.Attempt, error)

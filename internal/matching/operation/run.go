@@ -228,6 +228,13 @@ func changedIn(parts []*v1.OperationPart) (n int64) {
 	return n
 }
 
+func unreadableIn(parts []*v1.OperationPart) (n int64) {
+	for _, p := range parts {
+		n += p.GetUnreadablePayloads()
+	}
+	return n
+}
+
 // sumUp sets the counts of an operation from its parts, and ends it if all of them are done.
 func sumUp(s *v1.StoredOperation, now int64) {
 	op := s.GetOperation()
@@ -238,6 +245,9 @@ func sumUp(s *v1.StoredOperation, now int64) {
 	}
 	op.Total, op.Skips = max(op.GetTotal(), op.GetExamined()), convert.SumSkips(s.GetParts())
 	sumFlagged(op, s.GetParts())
+	if op.UnreadablePayloads != nil {
+		op.UnreadablePayloads = new(unreadableIn(s.GetParts()))
+	}
 	if !allDone(s.GetParts()) {
 		return
 	}

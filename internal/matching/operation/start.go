@@ -15,6 +15,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/bulk"
 	"github.com/switchyard-dev/switchyard/internal/matching/convert"
@@ -88,6 +89,10 @@ func (svc *Service) newOperation(ctx context.Context, root routing.Partition, re
 	op := &v1.Operation{
 		Id: req.GetOperationId(), Namespace: root.Namespace, Queue: root.Queue, Request: req,
 		State: v1.Operation_STATE_RUNNING, StartedAt: convert.Timestamp(svc.Now()),
+	}
+	// This is settled at the start. An operation that began to count when the level rose would report too few.
+	if req.GetFilter().GetPayloadContains() != "" && svc.Level.Level() >= feature.Sixth {
+		op.UnreadablePayloads = new(int64(0))
 	}
 	plan, err := planOf(op)
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/bulk"
 	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
@@ -34,6 +35,8 @@ type moveOrders struct{ sync.Map }
 
 var errOperationEnded = reason.New(codes.NotFound, reason.OperationNotFound, nil, "the operation has ended")
 
+var errLevelBehind = reason.New(codes.Unavailable, reason.NotReady, nil, "its owner has yet to learn that the upgrade is finished")
+
 // StepOperation applies the next page of an operation. Repeating a request takes another step, and never the same one again.
 func (svc *Service) StepOperation(ctx context.Context, req *v1.StepOperationRequest) (*v1.StepOperationResponse, error) {
 	op, known := req.GetOperation(), req.GetPart()
@@ -45,8 +48,13 @@ func (svc *Service) StepOperation(ctx context.Context, req *v1.StepOperationRequ
 	if err != nil {
 		return nil, err
 	}
+	// The root has learnt of the level first, and asks again. Until then, the partition might store its cursor without the count.
+	if plan.CountsUnreadable && svc.Level.Level() < feature.Sixth {
+		return nil, errLevelBehind
+	}
 	// A partition is given up only when it is empty, and not while the counts of a running operation are there.
 	part := rows.OperationPart{Examined: known.GetExamined(), Changed: known.GetChanged(), Skipped: known.GetSkipped(), Done: true}
+	part.AddUnreadable(known.GetUnreadablePayloads())
 	m, ok, err := svc.StoredMeta(ctx, id)
 	if err == nil && ok && m.UID == known.GetUid() {
 		err = svc.With(ctx, id, func(p job.Partition) error {
@@ -69,6 +77,7 @@ func (svc *Service) StepOperation(ctx context.Context, req *v1.StepOperationRequ
 	return &v1.StepOperationResponse{Part: &v1.OperationPart{
 		Partition: id.Number, StickyWorker: id.Sticky, Uid: known.GetUid(), Before: known.GetBefore(),
 		Examined: part.Examined, Changed: part.Changed, Skipped: part.Skipped, Skips: part.Skips(), Flagged: part.Flagged(), Done: part.Done,
+		UnreadablePayloads: part.Unreadable(),
 	}}, nil
 }
 
@@ -213,6 +222,7 @@ func planOf(op *v1.Operation) (*bulk.Plan, error) {
 	p := &bulk.Plan{Action: bulk.Action(req.GetAction()), Priority: uint8(req.GetPriority()), DryRun: req.GetDryRun(), FailedDependents: req.IncludeFailedDependents}
 	p.SkipHandled = req.GetSkipHandled()
 	p.KeepStarted = req.GetKeepStarted()
+	p.CountsUnreadable = op != nil && op.UnreadablePayloads != nil
 	// A newer frontend may have accepted more. Ignoring a condition would change too many tasks.
 	unknown := len(req.ProtoReflect().GetUnknown())+len(req.GetFilter().ProtoReflect().GetUnknown()) > 0
 	badPriority := p.Action == bulk.SetPriority && (p.Priority < 1 || p.Priority > rows.MaxPriority)

@@ -121,6 +121,8 @@ func (q *Queues) fillPage(ctx context.Context, resp *v1.ListTasksResponse, req *
 		Tasks: int(req.GetPageSize()), Bytes: api.PageBytes, MaxScanned: int(cmp.Or(req.GetScanLimit(), api.MaxScanLimit)), MaxEffort: listEffort}
 	// When the page is full, the search goes on a little, so that the last page usually has no token that leads to nothing.
 	beyond := search.StepEffort
+	unreadable := q.NewUnreadableCount(req.GetFilter().GetPayloadContains() != "")
+	defer func() { resp.UnreadablePayloads = unreadable.Proto() }()
 	for i, id := range ids {
 		if s.From = nil; compareTo(id, start) == 0 {
 			s.From = rows.Cursor(start.cursor)
@@ -143,6 +145,7 @@ func (q *Queues) fillPage(ctx context.Context, resp *v1.ListTasksResponse, req *
 				resp.Tasks = append(resp.Tasks, task)
 			}
 			resp.Scanned += int64(page.Scanned)
+			unreadable.Add(page.Unreadable, page.Counted)
 			s.From, s.Tasks, s.Bytes, s.MaxScanned = page.Next, s.Tasks-len(page.Tasks), s.Bytes-page.Bytes, s.MaxScanned-page.Scanned
 			if full {
 				beyond -= page.Effort

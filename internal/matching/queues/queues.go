@@ -16,6 +16,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/access/quota"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -49,6 +50,8 @@ type Options struct {
 	KeepCompleted time.Duration
 	// Now is the wall clock, in unix nanoseconds. Nil for that of the machine.
 	Now func() int64
+	// Level is the feature level of the node; nil for the newest.
+	Level *feature.Gate
 	// Restored is called by StoreRestored. It may be nil.
 	Restored func()
 	// OnlyHome is homes.Service.OnlyHome, or nil on a node without partitions.
@@ -70,6 +73,7 @@ type Queues struct {
 	keep       time.Duration // Options.KeepCompleted
 	onlyHome   func(routing.Partition, string) bool
 	now        func() int64 // wall clock, unix nanoseconds
+	level      *feature.Gate
 	table      queueTable
 	searches   searchPacer
 	// created counts the unknown queues in a row that were new, and changes the calls of RowChanged.
@@ -102,6 +106,7 @@ func New(o Options) (*Queues, error) {
 		o.Now = func() int64 { return time.Now().UnixNano() }
 	}
 	q := &Queues{router: o.Router, peers: o.Peers, log: o.Logger, quota: o.Quota, partitions: o.Partitions, keep: o.KeepCompleted, now: o.Now, restored: o.Restored, onlyHome: o.OnlyHome}
+	q.level = o.Level
 	q.namer, _ = o.Peers.(OwnerNamer)
 	var retries pace.Group
 	if o.Router != nil {

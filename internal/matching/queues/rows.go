@@ -265,7 +265,9 @@ func RegisterFunctions(reg *storage.Registry, written func(key []byte)) {
 	reg.RegisterVersioned(FnStickyForget, forgetStickyRow, rows.KnownArgs)
 	reg.RegisterRead(fnScan, scanRows)
 	reg.RegisterRead(fnScanText, scanText)
+	reg.RegisterRead(fnScanCounting, scanCounting)
 	reg.RegisterRead(fnSearch, searchRows)
+	reg.RegisterRead(fnSearchCounting, searchCounting)
 }
 
 // Queue rows. Arguments: version | hash 4 | key length 2 | key | row.

@@ -17,8 +17,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/search"
 	"github.com/switchyard-dev/switchyard/internal/matching/views"
-	"github.com/switchyard-dev/switchyard/internal/shard"
-	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
@@ -27,6 +25,9 @@ const fnScan = "matching.scan"
 
 // fnScanText is fnScan for a filter that is not search.Filter.Verbatim.
 const fnScanText = "matching.scan_text"
+
+// fnScanCounting is fnScanText that also counts unreadable payloads. It needs feature.UnreadablePayloads.
+const fnScanCounting = "matching.scan_counting"
 
 // Scan asks for one step of a search in a partition.
 type Scan struct {
@@ -60,6 +61,10 @@ type ScanPage struct {
 	NextSeq uint64
 	// Clock is the moment at which the states of the tasks were judged.
 	Clock search.Clock
+	// Unreadable is the number of tasks before Next that are search.Unreadable, and UnreadableFailed how many of those have
+	// failed. Both are known only if Counted is set.
+	Unreadable, UnreadableFailed int64
+	Counted                      bool
 }
 
 // ScanPartition takes one step of a search, which lasts a few milliseconds. It sees everything that was acknowledged
@@ -80,26 +85,33 @@ func (q *Queues) ScanPartition(ctx context.Context, id routing.Partition, s Scan
 			return ScanPage{}, err
 		}
 	}
-	fn := fnScan
-	if s.Filter.GetErrorContains() != "" || s.Filter.GetPayloadContains() != "" {
-		fn = fnScanText
-	}
-	answer, err := q.router.Call(ctx, q.BucketOf(id), router.CallMR, fn, rows.Encode(&args))
-	if errors.Is(err, shard.FunctionNotFound) { // on a node that has yet to be upgraded
-		answer, err = q.router.Call(ctx, q.BucketOf(id), router.CallMR, fnScan, rows.Encode(&args))
-	}
+	answer, fn, err := q.callFirstKnown(ctx, id, q.scanFunctions(s.Filter), rows.Encode(&args))
 	if err != nil {
 		return ScanPage{}, q.StoreError(err)
 	}
 	r := rows.Reader{Rest: answer}
-	var res scanResult
+	res := scanResult{counting: fn == fnScanCounting}
 	if err := rows.Decode(r.Bytes(int(r.U32())), &res); err != nil {
 		return ScanPage{}, q.StoreError(err)
 	}
 	page := ScanPage{Full: res.full, Bytes: len(r.Rest), NextSeq: res.nextSeq, Clock: search.Clock{Now: args.now, Drift: res.drift},
 		Progress: rows.Progress{Next: rows.Cursor(res.next), Done: res.done, Scanned: int(res.scanned), Effort: int(res.effort)}}
+	page.Unreadable = res.unreadable
+	page.UnreadableFailed = res.unreadableFailed
+	page.Counted = res.counting
 	page.Tasks, err = rows.DecodeEntries(r.Rest)
 	return page, q.StoreError(err)
+}
+
+// scanFunctions returns the functions that can serve a filter, the best first.
+func (q *Queues) scanFunctions(f *v1.TaskFilter) []string {
+	switch {
+	case f.GetPayloadContains() != "" && q.countsUnreadable():
+		return []string{fnScanCounting, fnScanText, fnScan}
+	case f.GetPayloadContains() != "" || f.GetErrorContains() != "":
+		return []string{fnScanText, fnScan}
+	}
+	return []string{fnScan}
 }
 
 // silentLeases asks the owner of a partition for scanArgs.silent. Like an explanation, it does not load the partition.
@@ -144,10 +156,25 @@ type scanResult struct {
 	done, full             bool
 	scanned, effort, drift int64
 	nextSeq                uint64
+
+	// counting selects the form of fnScanCounting, which alone has the other two.
+	counting                     bool
+	unreadable, unreadableFailed int64
 }
 
 func (r *scanResult) Fields() []any {
-	return []any{&r.next, &r.done, &r.full, &r.scanned, &r.effort, &r.drift, &r.nextSeq}
+	fields := []any{&r.next, &r.done, &r.full, &r.scanned, &r.effort, &r.drift, &r.nextSeq}
+	if r.counting {
+		return append(fields, &r.unreadable, &r.unreadableFailed)
+	}
+	return fields
+}
+
+func (r *scanResult) countUnreadable(e *rows.Entry) {
+	r.unreadable++
+	if e.Failed() {
+		r.unreadableFailed++
+	}
 }
 
 func (r *scanResult) with(tasks []byte) []byte {
@@ -156,11 +183,15 @@ func (r *scanResult) with(tasks []byte) []byte {
 	return append(append(b, head...), tasks...)
 }
 
-// scanRows is fnScan, and scanText is fnScanText.
-func scanRows(v *storage.View, encoded []byte) ([]byte, error) { return scanStep(v, encoded, true) }
-func scanText(v *storage.View, encoded []byte) ([]byte, error) { return scanStep(v, encoded, false) }
+// scanRows is fnScan, scanText is fnScanText, and scanCounting is fnScanCounting.
+func scanRows(v *storage.View, args []byte) ([]byte, error) { return scanStep(v, args, fnScan) }
+func scanText(v *storage.View, args []byte) ([]byte, error) { return scanStep(v, args, fnScanText) }
+func scanCounting(v *storage.View, args []byte) ([]byte, error) {
+	return scanStep(v, args, fnScanCounting)
+}
 
-func scanStep(v *storage.View, encoded []byte, verbatim bool) ([]byte, error) {
+func scanStep(v *storage.View, encoded []byte, fn string) ([]byte, error) {
+	counting := fn == fnScanCounting
 	var args scanArgs
 	var filter v1.TaskFilter
 	if err := errors.Join(rows.Decode(encoded, &args), proto.Unmarshal([]byte(args.filter), &filter)); err != nil {
@@ -176,15 +207,17 @@ func scanStep(v *storage.View, encoded []byte, verbatim bool) ([]byte, error) {
 	}
 	m, err := views.Meta(v, id)
 	if err != nil || m == nil {
-		return (&scanResult{done: true}).with(nil), err
+		return (&scanResult{done: true, counting: counting}).with(nil), err
 	}
 	step := search.Step{Filter: convert.FilterOf(&filter), From: rows.Cursor(args.from), Reverse: args.reverse, MaxTasks: int(args.maxScanned), MaxEffort: int(args.maxEffort)}
-	step.Filter.BeforeSeq, step.Filter.Verbatim = args.beforeSeq, verbatim
+	step.Filter.BeforeSeq = args.beforeSeq
+	step.Filter.Verbatim = fn == fnScan
 	step.Filter.SilentLeases = decodeSeqs(args.silent)
 	if step.Clock, err = ClockOf(v, m, args.now); err != nil {
 		return nil, err
 	}
-	res := scanResult{drift: step.Clock.Drift, nextSeq: m.NextSeq}
+	res := scanResult{drift: step.Clock.Drift, nextSeq: m.NextSeq, counting: counting}
+	step.Unreadable = res.countUnreadable
 	var tasks []byte
 	p, err := step.Run(v, m, func(e *rows.Entry) (_ bool, err error) {
 		if res.full = args.tasks <= 0 || int64(len(tasks)) >= args.bytes; !res.full {

@@ -17,17 +17,19 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/search"
 	"github.com/switchyard-dev/switchyard/internal/matching/views"
-	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
 // fnSearch is the read function of the store that takes one step of SearchTasks.
 const fnSearch = "matching.search"
 
+// fnSearchCounting is fnSearch with an item for each task that is search.Unreadable. It needs feature.UnreadablePayloads.
+const fnSearchCounting = "matching.search_counting"
+
 // partFront stands for the fresh tasks that rows.PartTail leaves out. They are walked as they are stored.
 const partFront = rows.Parts
 
-// searchStepBytes bounds the matches of a step.
+// searchStepBytes bounds the items of a step.
 const searchStepBytes = 64 << 10
 
 // searchArgs are the arguments of fnSearch.
@@ -62,17 +64,35 @@ func (r *searchResult) Fields() []any {
 	return []any{&r.done, &r.scanned, &r.effort, &r.cursor, &r.items}
 }
 
-func (q *Queues) callSearch(ctx context.Context, id routing.Partition, args *searchArgs) (res searchResult, items []search.Item, err error) {
-	answer, err := q.router.Call(ctx, q.BucketOf(id), router.CallMR, fnSearch, rows.Encode(args))
+// countingItem is the form in which fnSearchCounting returns an item.
+type countingItem struct{ *search.Item }
+
+func (it countingItem) Fields() []any { return append(it.Item.Fields(), &it.Unreadable) }
+
+func itemRecord(item *search.Item, counting bool) rows.Record {
+	if counting {
+		return countingItem{item}
+	}
+	return item
+}
+
+// callSearch takes a step. counted says that the items include the unreadable tasks, which it tries only with count.
+func (q *Queues) callSearch(ctx context.Context, id routing.Partition, args *searchArgs, count bool) (res searchResult, items []search.Item, counted bool, err error) {
+	fns := []string{fnSearch}
+	if count {
+		fns = []string{fnSearchCounting, fnSearch}
+	}
+	answer, fn, err := q.callFirstKnown(ctx, id, fns, rows.Encode(args))
+	counted = fn == fnSearchCounting
 	if err == nil {
 		err = rows.Decode(answer, &res)
 	}
 	for r := (rows.Reader{Rest: []byte(res.items)}); len(r.Rest) > 0 && err == nil; {
 		var item search.Item
-		err = rows.Decode(r.Bytes(int(r.U32())), &item)
+		err = rows.Decode(r.Bytes(int(r.U32())), itemRecord(&item, counted))
 		items = append(items, item)
 	}
-	return res, items, q.StoreError(err)
+	return res, items, counted, q.StoreError(err)
 }
 
 // searchStep is a call of fnSearch in the store.
@@ -83,15 +103,21 @@ type searchStep struct {
 	query     *search.Query
 	clock     search.Clock
 	addedFrom int64
+	counting  bool // the call is of fnSearchCounting
 
 	items  []byte
 	last   search.Item // the last task that was looked at, unless it is among the items
 	tooOld bool        // all further tasks were added before addedFrom
 }
 
-// searchRows is fnSearch.
-func searchRows(v *storage.View, encoded []byte) ([]byte, error) {
-	s := searchStep{v: v}
+// searchRows is fnSearch, and searchCounting is fnSearchCounting.
+func searchRows(v *storage.View, args []byte) ([]byte, error) { return runSearchStep(v, args, false) }
+func searchCounting(v *storage.View, args []byte) ([]byte, error) {
+	return runSearchStep(v, args, true)
+}
+
+func runSearchStep(v *storage.View, encoded []byte, counting bool) ([]byte, error) {
+	s := searchStep{v: v, counting: counting}
 	var filter v1.TaskFilter
 	if err := errors.Join(rows.Decode(encoded, &s.searchArgs), proto.Unmarshal([]byte(s.filter), &filter)); err != nil {
 		return nil, err
@@ -152,7 +178,12 @@ func (s *searchStep) visit(e *rows.Entry) (bool, error) {
 	if s.part == partFront && e.AddedAt > s.notAfter {
 		return true, nil
 	}
-	if ok, err := s.query.Match(e, s.clock); !ok || err != nil {
+	verdict, err := s.query.Judge(e, s.clock)
+	if verdict == search.Unreadable && s.counting {
+		s.last.Unreadable = true
+		s.appendLast()
+	}
+	if verdict != search.Match || err != nil {
 		return true, err
 	}
 	task, err := s.describe(e)
@@ -167,7 +198,7 @@ func (s *searchStep) visit(e *rows.Entry) (bool, error) {
 }
 
 func (s *searchStep) appendLast() {
-	item := rows.Encode(&s.last)
+	item := rows.Encode(itemRecord(&s.last, s.counting))
 	s.items = append(binary.BigEndian.AppendUint32(s.items, uint32(len(item))), item...)
 	s.last = search.Item{}
 }

@@ -49,10 +49,11 @@ type searchedPartition struct {
 
 // taskSearch is a call of SearchTasks.
 type taskSearch struct {
-	q      *Queues
-	req    *v1.SearchTasksRequest
-	filter string // encoded
-	until  time.Time
+	q          *Queues
+	req        *v1.SearchTasksRequest
+	filter     string // encoded
+	until      time.Time
+	unreadable UnreadableCount
 
 	mu         sync.Mutex // for the rest, while the partitions are opened
 	token      searchToken
@@ -78,6 +79,7 @@ func (q *Queues) SearchTasks(ctx context.Context, req *v1.SearchTasksRequest) (*
 		return nil, err
 	}
 	s.until = listDeadline(ctx)
+	s.unreadable = q.NewUnreadableCount(req.GetText() != "" || req.GetFilter().GetPayloadContains() != "")
 	if !s.token.inFronts {
 		err = s.merge(ctx)
 	}
@@ -88,6 +90,7 @@ func (q *Queues) SearchTasks(ctx context.Context, req *v1.SearchTasksRequest) (*
 	if err != nil {
 		return nil, err
 	}
+	s.resp.UnreadablePayloads = s.unreadable.Proto()
 	if s.token.At != rows.Never {
 		s.resp.Reached = convert.Timestamp(s.token.At)
 	}
@@ -160,14 +163,17 @@ func (s *taskSearch) room() int32 {
 	return s.req.GetPageSize() - int32(len(s.resp.Tasks))
 }
 
-func (s *taskSearch) add(match string) error {
-	if match == "" {
+func (s *taskSearch) add(item search.Item) error {
+	if item.Unreadable {
+		s.unreadable.n++
+	}
+	if item.Match == "" {
 		return nil
 	}
 	task := &v1.Task{}
 	s.resp.Tasks = append(s.resp.Tasks, task)
-	s.bytes += len(match)
-	return proto.Unmarshal([]byte(match), task)
+	s.bytes += len(item.Match)
+	return proto.Unmarshal([]byte(item.Match), task)
 }
 
 func (s *taskSearch) merge(ctx context.Context) error {
@@ -224,7 +230,7 @@ func (s *taskSearch) listFronts(ctx context.Context) (bool, error) {
 			p.args.matches = s.room()
 			res, items, err := s.step(ctx, p)
 			for _, item := range items {
-				err = cmp.Or(err, s.add(item.Match))
+				err = cmp.Or(err, s.add(item))
 			}
 			t.frontCursor = res.cursor
 			done = res.done
@@ -238,9 +244,11 @@ func (s *taskSearch) listFronts(ctx context.Context) (bool, error) {
 
 func (s *taskSearch) step(ctx context.Context, p *searchedPartition) (searchResult, []search.Item, error) {
 	began := time.Now()
-	res, items, err := s.q.callSearch(ctx, p.id, &p.args)
+	res, items, counted, err := s.q.callSearch(ctx, p.id, &p.args, s.unreadable.known)
+	s.unreadable.known = counted
 	s.resp.Scanned += res.scanned
-	if res.effort >= search.StepEffort/2 {
+	// A step among small envelopes ends early for lack of room, and its items are as much work as its rows.
+	if res.effort+int64(len(items)) >= search.StepEffort/2 {
 		pace.Sleep(ctx, min(s.q.searches.restAtShare(interactiveShare, began, time.Now()), time.Until(s.until)))
 	}
 	return res, items, err

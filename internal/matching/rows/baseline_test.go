@@ -167,6 +167,11 @@ var writes = map[string]func(*Batch){
 		part.Flag()
 		b.Change(Put(1, part))
 	},
+	"part with unreadable payloads": func(b *Batch) {
+		part := &OperationPart{Number: 3}
+		part.AddUnreadable(2)
+		b.Change(Put(1, part))
+	},
 	"checkpoint": func(b *Batch) { b.SetCheckpoint(1, 2, &Value{1, []byte("text")}) },
 	"keys of records": func(b *Batch) {
 		for _, r := range []Row{&Wait{Seq: 2}, &Edge{Seq: 2, Parent: sampleParent}, &Watch{Seq: 2, Token: 3}, &OutcomeRow{Number: 3, Seq: 2}, &Operation{ID: "id"}, &OperationPart{Number: 3}} {

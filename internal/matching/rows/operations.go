@@ -57,6 +57,21 @@ const partTagSkips Tag = 1
 // partTagFlagged is the tag of the count that Flagged returns. It needs feature.HandledFailures.
 const partTagFlagged Tag = 2
 
+// partTagUnreadable is the tag of the count that Unreadable returns. It needs feature.UnreadablePayloads.
+const partTagUnreadable Tag = 3
+
+// AddUnreadable counts tasks that were not selected because their payloads are encrypted or offloaded.
+func (p *OperationPart) AddUnreadable(n int64) {
+	p.Extensions = p.Extensions.With(partTagUnreadable, binary.AppendVarint(nil, p.Unreadable()+n))
+}
+
+// Unreadable returns how many tasks AddUnreadable has counted.
+func (p *OperationPart) Unreadable() int64 {
+	value, _ := p.Extensions.Get(partTagUnreadable)
+	n, _ := binary.Varint(value)
+	return n
+}
+
 // Flag counts a task that was changed although its failure was handled, or its run had started.
 func (p *OperationPart) Flag() {
 	p.Extensions = p.Extensions.With(partTagFlagged, binary.AppendVarint(nil, p.Flagged()+1))

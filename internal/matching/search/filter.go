@@ -25,7 +25,7 @@ type Filter struct {
 	AttemptsFrom, AttemptsBelow int64
 	// Error is a part of the last error. It must be in lower case.
 	Error string
-	// Payload is a part of the payload. It must be in lower case.
+	// Payload is a part of the payload. It must be in lower case. An envelope is Unreadable.
 	Payload string
 	// Step is the name of one of rows.Found.Steps, or its beginning and a *.
 	Step string
@@ -87,29 +87,30 @@ func (f *Filter) sources() rows.Sources {
 	}
 }
 
-// match reports whether a task matches. If so, its state and its head have been read. It reads as few rows as it can.
-func (f *Filter) match(e *rows.Entry, c Clock) (bool, error) {
-	ok, err := f.matchTask(e, c)
-	if !ok || err != nil || f.Step == "" {
-		return ok, err
+// match judges a task. Unless it is a Miss, its state and its head have been read. It reads as few rows as it can.
+func (f *Filter) match(e *rows.Entry, c Clock) (Verdict, error) {
+	verdict, err := f.matchTask(e, c)
+	if verdict == Miss || err != nil || f.Step == "" {
+		return verdict, err
 	}
 	err = e.ReadSteps()
 	prefix, open := strings.CutSuffix(f.Step, "*")
-	return slices.ContainsFunc(e.Steps, func(name string) bool { return name == f.Step || (open && strings.HasPrefix(name, prefix)) }), err
+	atStep := slices.ContainsFunc(e.Steps, func(name string) bool { return name == f.Step || (open && strings.HasPrefix(name, prefix)) })
+	return min(verdict, verdictOf(atStep)), err
 }
 
-func (f *Filter) matchTask(e *rows.Entry, c Clock) (bool, error) {
+func (f *Filter) matchTask(e *rows.Entry, c Clock) (Verdict, error) {
 	if f.BeforeSeq != 0 && e.Seq >= f.BeforeSeq {
-		return false, nil
+		return Miss, nil
 	}
 	if e.Kept.Whole() && f.matchAdded(e.AddedAt) {
 		if ok, err := f.matchState(e, c); !ok {
-			return false, err
+			return Miss, err
 		}
 		return f.matchHead(e, c)
 	}
 	if e.Gone {
-		return f.states().Has(StateOf(&e.Found, c)) && f.matchAdded(e.AddedAt) && !f.needsTask(), nil
+		return verdictOf(f.states().Has(StateOf(&e.Found, c)) && f.matchAdded(e.AddedAt) && !f.needsTask()), nil
 	}
 	// The state of a leased, held or dead task comes with the walk, and so does the body of a fresh one. Of a scheduled
 	// task, only the time does, but that tells whether it is due and whether a worker has had it.
@@ -117,22 +118,24 @@ func (f *Filter) matchTask(e *rows.Entry, c Clock) (bool, error) {
 	if e.State == rows.StoredScheduled {
 		state := StateOf(&e.Found, c) // Retrying looks like Delayed until the attempts are read.
 		if !f.states().Has(state) && !f.lettersAsDead() && !(state == Delayed && e.Started() && f.states().Has(Retrying)) {
-			return false, nil
+			return Miss, nil
 		}
 		// No worker has had a task that waits on the wall clock, so millions of delayed tasks cost no lookups.
 		if stateFirst = e.Started(); !stateFirst && f.needsPast() {
-			return false, nil
+			return Miss, nil
 		}
 	}
 	if stateFirst {
 		if ok, err := f.matchState(e, c); !ok {
-			return false, err
+			return Miss, err
 		}
 	}
-	if ok, err := f.matchHead(e, c); !ok || stateFirst {
-		return ok, err
+	verdict, err := f.matchHead(e, c)
+	if verdict == Miss || err != nil || stateFirst {
+		return verdict, err
 	}
-	return f.matchState(e, c)
+	ok, err := f.matchState(e, c)
+	return min(verdict, verdictOf(ok)), err
 }
 
 func (f *Filter) matchAdded(at int64) bool {
@@ -179,18 +182,18 @@ func (f *Filter) inError(text string) bool {
 	return f.Error == "" || strings.Contains(strings.ToLower(text), f.Error)
 }
 
-func (f *Filter) matchHead(e *rows.Entry, c Clock) (bool, error) {
+func (f *Filter) matchHead(e *rows.Entry, c Clock) (Verdict, error) {
 	if err := e.ReadHead(); err != nil {
-		return false, err
+		return Miss, err
 	}
 	h := &e.Head
 	// A partition that is not loaded still has the rows of tasks whose time to live is over. They will never run.
 	if h.ExpiresAt != 0 && h.ExpiresAt <= c.Now && !e.Started() && !e.Gone {
-		return false, nil
+		return Miss, nil
 	}
 	for _, want := range f.Headers {
 		if value, ok := h.Header(want.Key); !ok || want.Value != "" && want.Value != string(value) {
-			return false, nil
+			return Miss, nil
 		}
 	}
 	ok := f.matchAdded(e.AddedAt) &&
@@ -198,11 +201,15 @@ func (f *Filter) matchHead(e *rows.Entry, c Clock) (bool, error) {
 		(f.FairKey == "" || f.FairKey == string(h.FairKey)) &&
 		(len(f.Kinds) == 0 || slices.ContainsFunc(f.Kinds, func(kind string) bool { return kind == string(h.Kind) }))
 	if !ok || f.Payload == "" {
-		return ok, nil
+		return verdictOf(ok), nil
 	}
 	payload, err := e.Payload()
+	return judgePayload(payload, f.inPayload), err
+}
+
+func (f *Filter) inPayload(payload []byte) bool {
 	has := func(text []byte) bool { return bytes.Contains(bytes.ToLower(text), []byte(f.Payload)) }
-	return has(payload) || !f.Verbatim && has(unescaped(payload)), err
+	return has(payload) || (!f.Verbatim && has(unescaped(payload)))
 }
 
 // unescaped returns JSON with the escapes in its strings decoded, or nil if the payload is not JSON or has none.

@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/errorgroup"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -70,8 +71,9 @@ func TestFilter_selects(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var got []string
 			for name, task := range tasks() {
-				ok, err := c.filter.Matches(task, clock)
-				if require.NoError(t, err); ok {
+				verdict, err := c.filter.Judge(task, clock)
+				require.NoError(t, err)
+				if verdict == Match {
 					got = append(got, name)
 				}
 			}
@@ -94,5 +96,33 @@ func TestFilter_readsOnlyWhereMatchesCanBe(t *testing.T) {
 		"ended with a kind":  {Filter{States: Ended, Kinds: []string{"k"}}, rows.Sources{Kept: true}},
 	} {
 		require.Equal(t, c.want, c.filter.sources(), name)
+	}
+}
+
+func TestFilter_neverMatchesTheTextOfAnEnvelope(t *testing.T) {
+	sealed := func(codecs ...string) string { return string(envelope.Marshal(codecs, []byte("data"), nil)) }
+	for name, c := range map[string]struct {
+		payload string
+		filter  Filter
+		want    Verdict
+	}{
+		"encrypted":         {sealed(envelope.Encryption), Filter{Payload: "zgf0"}, Unreadable},
+		"offloaded":         {sealed(envelope.Offload), Filter{Payload: "offload"}, Unreadable},
+		"another codec":     {sealed("zstd"), Filter{Payload: "codecs"}, Unreadable},
+		"verbatim":          {sealed(envelope.Encryption), Filter{Payload: "zgf0", Verbatim: true}, Unreadable},
+		"without the text":  {sealed(envelope.Encryption), Filter{Payload: "ibm"}, Unreadable},
+		"spaces and escape": {` [ "\u0024switchyard", {"data": "ibm", "codecs": []} ]`, Filter{Payload: "ibm"}, Unreadable},
+		"another kind":      {sealed(envelope.Encryption), Filter{Payload: "zgf0", Kinds: []string{"sms"}}, Miss},
+		"another state":     {sealed(envelope.Encryption), Filter{Payload: "zgf0", States: 1 << Dead}, Miss},
+		"another step":      {sealed(envelope.Encryption), Filter{Payload: "zgf0", Step: "*"}, Miss},
+		"no text":           {sealed(envelope.Encryption), Filter{Kinds: []string{"mail"}}, Match},
+		"only similar":      {`["$switchyard","ibm"]`, Filter{Payload: "ibm"}, Match},
+	} {
+		task := tasks()["ready"]
+		task.Body.Payload = []byte(c.payload)
+		task.Size = len(task.Body.Append(nil))
+		got, err := c.filter.Judge(task, clock)
+		require.NoError(t, err)
+		require.Equal(t, c.want, got, name)
 	}
 }

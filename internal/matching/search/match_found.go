@@ -4,11 +4,11 @@ import "github.com/switchyard-dev/switchyard/internal/matching/rows"
 
 // These methods are for callers that read tasks in their own order.
 
-// Matches reports whether a task that has been read whole matches.
-func (f *Filter) Matches(task *rows.Found, c Clock) (bool, error) {
+// Judge judges a task that has been read whole.
+func (f *Filter) Judge(task *rows.Found, c Clock) (Verdict, error) {
 	e, err := rows.EntryOf(task)
 	if err != nil {
-		return false, err
+		return Miss, err
 	}
 	return f.match(e, c)
 }

@@ -16,9 +16,15 @@ import (
 type Item struct {
 	Seq     uint64
 	AddedAt int64
-	// Match is the encoded task. Without one, the item only says how far the step has come.
+	// Match is the encoded task, if it matches.
 	Match string
+	// Unreadable says that this is its verdict. Such a task takes its turn like a match, because a step reads further than a
+	// page goes, and only so is it counted on exactly one page. It is not among the Fields.
+	Unreadable bool
 }
+
+// missed reports whether the item only says how far the step has come.
+func (it *Item) missed() bool { return it.Match == "" && !it.Unreadable }
 
 func (it *Item) Fields() []any { return []any{&it.Seq, &it.AddedAt, &it.Match} }
 
@@ -90,7 +96,7 @@ func (s *Source) unread() (rows.Part, bool) {
 // peek returns the next item, whose Seq is 0 if there is none. Of a task that has gone on between two reads, the later state counts.
 func (s *Source) peek() (next Item) {
 	for _, items := range s.items {
-		if len(items) > 0 && (items[0].Seq > next.Seq || (items[0].Seq == next.Seq && items[0].Match != "")) {
+		if len(items) > 0 && (items[0].Seq > next.Seq || (items[0].Seq == next.Seq && !items[0].missed())) {
 			next = items[0]
 		}
 	}
@@ -113,7 +119,7 @@ func (s *Source) skipMisses() {
 	for {
 		_, unread := s.unread()
 		next := s.peek()
-		if unread || next.Seq == 0 || next.Match != "" {
+		if unread || next.Seq == 0 || !next.missed() {
 			return
 		}
 		s.take()
@@ -180,20 +186,20 @@ func (m *Merge) Supply(items []Item, done bool) {
 	m.reorder()
 }
 
-// Take returns the Match of the next item, which may be empty.
-func (m *Merge) Take() string {
+// Take returns the next item, or an empty one in place of an item of an earlier page.
+func (m *Merge) Take() Item {
 	s := m.sources[0]
 	item := s.take()
 	m.reorder()
 	if item.AddedAt > s.NotAfter {
-		return ""
+		return Item{}
 	}
 	s.NotAfter = rows.Never
 	if item.AddedAt < m.place.At || (item.AddedAt == m.place.At && s.UID < m.place.UID) {
 		m.place = Place{At: item.AddedAt, UID: s.UID}
 	}
 	m.Advanced = true
-	return item.Match
+	return item
 }
 
 func (m *Merge) reorder() {

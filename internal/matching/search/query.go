@@ -35,28 +35,33 @@ func (q *Query) Sources() rows.Sources {
 	return s
 }
 
-// Match reports whether a task matches. If so, its state and its head have been read.
-func (q *Query) Match(e *rows.Entry, c Clock) (bool, error) {
+// Judge judges a task. Unless it is a Miss, its state and its head have been read.
+func (q *Query) Judge(e *rows.Entry, c Clock) (Verdict, error) {
 	first := q.filter.match
 	if e.Gone {
 		first = q.filter.matchHead // Its state costs a lookup, and so comes last.
 	}
-	if ok, err := first(e, c); !ok || err != nil {
-		return false, err
+	// The filter has no payload, so it either matches or misses.
+	if verdict, err := first(e, c); verdict == Miss || err != nil {
+		return Miss, err
 	}
-	if ok, err := q.matchText(e); !ok || err != nil || !e.Gone {
-		return ok, err
+	verdict, err := q.matchText(e)
+	if verdict == Miss || err != nil || !e.Gone {
+		return verdict, err
 	}
-	return q.filter.matchState(e, c)
+	ok, err := q.filter.matchState(e, c)
+	return min(verdict, verdictOf(ok)), err
 }
 
-func (q *Query) matchText(e *rows.Entry) (bool, error) {
+func (q *Query) matchText(e *rows.Entry) (Verdict, error) {
 	found := q.text == nil || q.inHead(e)
 	if q.payload == nil && (found || !q.readsPayloads) {
-		return found, nil
+		return verdictOf(found), nil
 	}
 	payload, err := e.Payload()
-	return (found || q.text.InPayload(payload)) && (q.payload == nil || q.payload.InPayload(payload)), err
+	return judgePayload(payload, func(payload []byte) bool {
+		return (found || q.text.InPayload(payload)) && (q.payload == nil || q.payload.InPayload(payload))
+	}), err
 }
 
 func (q *Query) inHead(e *rows.Entry) bool {

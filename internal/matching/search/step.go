@@ -21,6 +21,8 @@ type Step struct {
 	MaxTasks int
 	// MaxEffort makes the step shorter than StepEffort, unless it is 0.
 	MaxEffort int
+	// Unreadable, unless it is nil, is called for each task with that verdict. The next step begins behind it.
+	Unreadable func(*rows.Entry)
 }
 
 // Run calls found for each task that matches, with its state and its head read. If found returns false, the step ends
@@ -34,9 +36,15 @@ func (s *Step) Run(v rows.View, m *rows.Meta, found func(*rows.Entry) (bool, err
 		w.MaxEffort = min(s.MaxEffort, StepEffort)
 	}
 	return w.Run(v, m, func(e *rows.Entry) (bool, error) {
-		if ok, err := filter.match(e, s.Clock); !ok || err != nil {
+		verdict, err := filter.match(e, s.Clock)
+		switch {
+		case err != nil:
 			return true, err
+		case verdict == Match:
+			return found(e)
+		case verdict == Unreadable && s.Unreadable != nil:
+			s.Unreadable(e)
 		}
-		return found(e)
+		return true, nil
 	})
 }

@@ -84,4 +84,6 @@ var exercises = map[string][]exercise{
 	feature.PollIDs:          {{begin: (*exerciser).abandonPoll, tooEarly: (*exerciser).abandonIsRefused}},
 	feature.HandledFailures:  {{begin: (*exerciser).handledFailures}, {begin: (*exerciser).onCancel}},
 	feature.ResumedSnapshots: {{omitted: "no call asks for it; the tests of the Raft engine interrupt copies"}},
+
+	feature.UnreadablePayloads: {{begin: (*exerciser).unreadablePayloads, tooEarly: (*exerciser).unreadablePayloadsAreNotCounted}},
 }

@@ -1,0 +1,39 @@
+//go:build linux
+
+package main
+
+import (
+	"encoding/base64"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/base/envelope"
+)
+
+// cancelByPayload adds a task with an envelope, and starts the operation "customer", which looks for a text in it.
+func (x *exerciser) cancelByPayload(text string) (id string) {
+	sealed := envelope.Marshal([]string{envelope.Encryption}, []byte("secret"), nil)
+	id = x.add(`"kind":"work","payload":%q`, base64.StdEncoding.EncodeToString(sealed))
+	x.call("QueueService/UpdateTasks", `"operationId":"customer","filter":{"payloadContains":%q},"action":"TASK_ACTION_CANCEL"`, text)
+	return id
+}
+
+func (x *exerciser) unreadablePayloads() (check func()) {
+	x.create("")
+	id := x.cancelByPayload("codecs")
+	return func() {
+		x.await("QueueService/GetOperation", `"id":"customer"`, `"operation":{"state":"STATE_DONE","unreadablePayloads":"1"}`)
+		x.await("TaskService/ListTasks", `"filter":{"payloadContains":"codecs"}`, `"unreadablePayloads":"1"`)
+		x.reaches(id, "READY")
+	}
+}
+
+// unreadablePayloadsAreNotCounted looks for a text that is not in the envelope, because an older node would find one that is.
+func (x *exerciser) unreadablePayloadsAreNotCounted() {
+	x.create("")
+	// The oldest level cannot filter by payload at all.
+	if _, _, err := x.try("TaskService/ListTasks", `"filter":{"payloadContains":"text"}`); reason.Of(err) == reason.FeatureNotEnabled {
+		return
+	}
+	x.cancelByPayload("no such text")
+	x.await("QueueService/GetOperation", `"id":"customer"`, `"operation":{"state":"STATE_DONE","unreadablePayloads":null}`)
+}
