@@ -14,6 +14,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/text"
 	"github.com/switchyard-dev/switchyard/internal/console/taskquery"
 	"github.com/switchyard-dev/switchyard/internal/console/taskview"
 )
@@ -43,6 +44,15 @@ type operation struct {
 	sample string
 	// matches is about how many tasks it changes in all, or 0 if that is unknown.
 	matches int64
+}
+
+// Unreadable says how many payloads its filter could not read, or returns "".
+func (o operation) Unreadable() string {
+	var u text.Unreadable
+	if o.GetRequest().GetFilter().GetPayloadContains() != "" {
+		u.Add(o.UnreadablePayloads)
+	}
+	return u.Sentence()
 }
 
 // listOperations returns a page of the operations of a queue, or of all queues. It returns nil if the call fails, because

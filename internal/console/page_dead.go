@@ -363,7 +363,7 @@ func (l *errorList) Heading() string {
 	}
 	switch n := len(l.Groups) + l.Hidden; {
 	case l.Others > 0:
-		return tasks + ", " + tally{int64(n), true}.String() + " errors"
+		return tasks + ", " + tally{N: int64(n), AtLeast: true}.String() + " errors"
 	case n == 1:
 		return tasks + ", one error"
 	default:

@@ -233,12 +233,16 @@ func (r *request) findTasks(list *taskList) error {
 	}
 
 	// A search that fits on one page has counted already.
-	list.Match = tally{int64(len(list.Rows)), list.First != "" || list.Next != "" || list.incomplete()}
+	list.Match = tally{N: int64(len(list.Rows)), AtLeast: list.First != "" || list.Next != "" || list.incomplete()}
 	if list.Queue != "" && list.Changeable && list.Match.AtLeast && len(list.Rows) > 0 {
 		if list.Match, err = r.countTasks(list.queues[0], filter); err != nil {
 			return err
 		}
 		list.Match.N = max(list.Match.N, int64(len(list.Rows)))
+		// The count has usually looked further than this page.
+		if counted := list.Match.unreadable; counted.N > list.Unreadable.N {
+			list.Unreadable = counted
+		}
 	}
 	list.Took = max(time.Since(began), 100*time.Millisecond)
 

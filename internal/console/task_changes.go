@@ -178,6 +178,9 @@ func askTaskChange(r *request) (*entry, error) {
 	}
 	e.Title = c.verb + " " + count.Tasks() + " in " + strings.Join(queues, ", ") + "?"
 	e.Button = c.verb + " " + count.String()
+	if unreadable := count.unreadable.Sentence(); unreadable != "" {
+		e.Facts = append(e.Facts, fact{"Not selected", unreadable})
+	}
 
 	switch c.action {
 	case v1.TaskAction_TASK_ACTION_DELAY:
@@ -267,6 +270,7 @@ func (r *request) selectTasks(c taskChange, e *entry) (count tally, queues []str
 			if err != nil {
 				return count, nil, err
 			}
+			count.unreadable = f.Unreadable
 			if c.filter.GetErrorGroup() != "" && len(f.tasks) > 0 {
 				e.Facts = append(e.Facts, fact{sampleFact, taskview.Pattern(f.tasks[0].GetLastError())})
 			}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/text"
 	"github.com/switchyard-dev/switchyard/internal/console/taskquery"
 )
 
@@ -39,6 +40,7 @@ func (r *request) searchHistory(list *taskList, filter *v1.TaskFilter) error {
 	if req.PageToken != "" {
 		list.First = r.searchURL("tasks", list.Query)
 		list.Scanned, _ = strconv.ParseInt(r.Query.Get("scanned"), 10, 64)
+		list.Unreadable = parseUnreadable(r.Query.Get("unreadable"))
 	}
 	began := time.Now()
 	for more := true; more; more = req.PageToken != "" && len(list.tasks) < listedTasks && time.Since(began) < searchTime {
@@ -53,10 +55,13 @@ func (r *request) searchHistory(list *taskList, filter *v1.TaskFilter) error {
 		h.SearchTasksResponse = resp
 		list.tasks = append(list.tasks, resp.GetTasks()...)
 		list.Scanned += resp.GetScanned()
+		if req.Text != "" || filter.GetPayloadContains() != "" {
+			list.Unreadable.Add(resp.UnreadablePayloads)
+		}
 		req.PageToken = resp.GetNextPageToken()
 	}
 	if req.PageToken != "" {
-		list.Next = r.searchURL("tasks", list.Query, "after", req.PageToken, "scanned", strconv.FormatInt(list.Scanned, 10))
+		list.Next = r.searchURL("tasks", list.Query, "after", req.PageToken, "scanned", strconv.FormatInt(list.Scanned, 10), "unreadable", formatUnreadable(list.Unreadable))
 	}
 	if req.Text != "" {
 		h.InErrors = r.searchURL("tasks", list.Query.TextAsError())
@@ -73,6 +78,25 @@ func (r *request) searchHistory(list *taskList, filter *v1.TaskFilter) error {
 	list.Partial = h.GetMoreQueues()
 	list.AmongCompleted = ""
 	return nil
+}
+
+// uncounted stands for text.Unreadable.Uncounted in an address.
+const uncounted = "unknown"
+
+// formatUnreadable returns the count so far for the address of the next page, and parseUnreadable reads it there.
+func formatUnreadable(u text.Unreadable) string {
+	switch {
+	case u.Uncounted:
+		return uncounted
+	case u.N == 0:
+		return ""
+	}
+	return strconv.FormatInt(u.N, 10)
+}
+
+func parseUnreadable(value string) text.Unreadable {
+	n, _ := strconv.ParseUint(value, 10, 62)
+	return text.Unreadable{N: int64(n), Uncounted: value == uncounted}
 }
 
 // matchesEnded reports whether a search can find tasks that have ended.

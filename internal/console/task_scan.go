@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/text"
 	"github.com/switchyard-dev/switchyard/internal/console/show"
 )
 
@@ -106,8 +107,9 @@ func (q scopedQueue) mayHave(states []v1.TaskState) bool {
 
 // finding is a page of a search.
 type finding struct {
-	tasks   []*v1.Task
-	Scanned int64
+	tasks      []*v1.Task
+	Scanned    int64
+	Unreadable text.Unreadable
 	// nextQueue and nextToken say where the search goes on. It has ended if nextQueue is empty.
 	nextQueue, nextToken, previousToken string
 }
@@ -147,6 +149,9 @@ func (r *request) search(s scope, filter *v1.TaskFilter, from, token string, lim
 			}
 			f.tasks = append(f.tasks, resp.GetTasks()...)
 			f.Scanned += resp.GetScanned()
+			if filter.GetPayloadContains() != "" {
+				f.Unreadable.Add(resp.UnreadablePayloads)
+			}
 			token = resp.GetNextPageToken()
 		}
 	}
@@ -157,6 +162,8 @@ func (r *request) search(s scope, filter *v1.TaskFilter, from, token string, lim
 type tally struct {
 	N       int64
 	AtLeast bool
+	// unreadable are not among them.
+	unreadable text.Unreadable
 }
 
 // String returns "29,870" or "1,000 or more".
@@ -207,8 +214,12 @@ func (r *request) countTasks(q scopedQueue, filter *v1.TaskFilter) (tally, error
 		if err != nil && ctx.Err() != nil && r.ctx.Err() == nil {
 			return tally{AtLeast: true}, nil
 		}
-		return tally{resp.GetTasks(), resp.GetStoppedEarly()}, err
+		count := tally{N: resp.GetTasks(), AtLeast: resp.GetStoppedEarly()}
+		if err == nil && filter.GetPayloadContains() != "" {
+			count.unreadable.Add(resp.UnreadablePayloads)
+		}
+		return count, err
 	}
 	f, err := r.search(scope{queues: []scopedQueue{q}}, filter, q.name, "", 1000)
-	return tally{int64(len(f.tasks)), f.nextQueue != ""}, err
+	return tally{N: int64(len(f.tasks)), AtLeast: f.nextQueue != "", unreadable: f.Unreadable}, err
 }

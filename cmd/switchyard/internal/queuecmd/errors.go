@@ -163,6 +163,7 @@ func listErrorGroups(ctx context.Context, a *cli.App, req *v1.ListErrorGroupsReq
 	if !a.JSON() {
 		defer hintRunNow(a, req.GetQueue(), view.Groups, words, time.Now())
 	}
+	defer taskcmd.ReportUnreadable(a, taskcmd.UnreadableOf(req.GetFilter(), resp.UnreadablePayloads))
 	if view.StoppedEarly {
 		defer fmt.Fprintf(a.Stderr, "Stopped after %s, so the counts are lower bounds. Use --max-tasks 0 and a longer --timeout to count more.\n", text.Plural(view.Tasks, "failed task"))
 	}
@@ -203,7 +204,7 @@ func printErrorGroups(a *cli.App, queue string, v *errorGroupsView) error {
 		}
 		fmt.Fprintf(a.Stderr, "For details: %s\n", a.Command("queue errors", queue, v.Groups[0].ID))
 	}
-	if v.Tasks == 0 && !v.StoppedEarly {
+	if v.Tasks == 0 && !v.StoppedEarly && (v.UnreadablePayloads == nil || *v.UnreadablePayloads == 0) {
 		fmt.Fprintf(a.Stderr, "No failed tasks in queue %s.\n", queue)
 	}
 	if v.HiddenGroups > 0 {

@@ -17,6 +17,8 @@ type errorGroupsView struct {
 	HiddenTasks  int64            `json:"hidden_tasks"`
 	OtherTasks   int64            `json:"other_tasks"`
 	StoppedEarly bool             `json:"stopped_early"`
+
+	UnreadablePayloads *int64 `json:"unreadable_payloads,omitempty"`
 }
 
 type errorGroupView struct {
@@ -71,7 +73,7 @@ type valueCountView struct {
 }
 
 func viewErrorGroups(r *v1.ListErrorGroupsResponse) errorGroupsView {
-	v := errorGroupsView{[]errorGroupView{}, r.GetTasks(), r.GetHiddenGroups(), r.GetHiddenTasks(), r.GetOtherTasks(), r.GetStoppedEarly()}
+	v := errorGroupsView{[]errorGroupView{}, r.GetTasks(), r.GetHiddenGroups(), r.GetHiddenTasks(), r.GetOtherTasks(), r.GetStoppedEarly(), r.UnreadablePayloads}
 	for _, g := range r.GetGroups() {
 		s := g.GetSample()
 		group := errorGroupView{

@@ -59,7 +59,7 @@ func (f *FilterFlags) Add(c *cobra.Command) {
 	fs.Int32Var(&f.maxAttempts, "max-attempts", 0, "only tasks with at most `N` attempts")
 	fs.StringVar(&f.errorText, "error", "", "only tasks whose last error contains this `TEXT`, ignoring case")
 	fs.StringVar(&f.errorGroup, "error-group", "", "only tasks whose last error is in this `GROUP`, as shown by \"queue errors\"")
-	fs.StringVar(&f.payload, "payload-contains", "", "only tasks whose payload contains this `TEXT`, ignoring case; needs the \"payloads\" right")
+	fs.StringVar(&f.payload, "payload-contains", "", "only tasks whose payload contains this `TEXT`, ignoring case; never an encrypted or offloaded one; needs the \"payloads\" right")
 	fs.StringVar(&f.step, "step", "", "only tasks that wait at this `STEP` or have last failed there; it can end in *")
 	fs.StringArrayVar(&f.workers, "worker", nil, "only tasks leased to the worker with this `IDENTITY`; can be repeated")
 	fs.BoolVar(&f.silent, "silent", false, `only tasks held by workers that "explain" reports as silent`)

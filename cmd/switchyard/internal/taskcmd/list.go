@@ -33,6 +33,7 @@ type taskList struct {
 	// The progress line reads these from its own goroutine.
 	matched, scanned atomic.Int64
 	widths           []int // of the columns so far
+	unreadable       text.Unreadable
 }
 
 func newTaskListCommand(a *cli.App) *cobra.Command {
@@ -192,6 +193,7 @@ func (l *taskList) printSummary(a *cli.App, nextPage string, err error) {
 	default:
 		fmt.Fprintf(a.Stderr, "%s.\n", l.summary())
 	}
+	ReportUnreadable(a, l.unreadable)
 }
 
 // pageSize returns how many tasks to ask for next.
@@ -223,6 +225,9 @@ func (l *taskList) eachPage(ctx context.Context, a *cli.App, conn *cli.Conn, req
 			return err
 		}
 		l.scanned.Add(page.GetScanned())
+		if req.GetFilter().GetPayloadContains() != "" {
+			l.unreadable.Add(page.UnreadablePayloads)
+		}
 		matched := l.matched.Add(int64(len(page.GetTasks())))
 		if req.PageToken = page.GetNextPageToken(); req.PageToken == "" || l.limit > 0 && matched >= int64(l.limit) {
 			return nil

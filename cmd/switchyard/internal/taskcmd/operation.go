@@ -159,6 +159,8 @@ type operationView struct {
 	StartedBy string          `json:"started_by,omitempty"`
 	EndedAt   *time.Time      `json:"ended_at,omitempty"`
 	Problem   string          `json:"problem,omitempty"`
+
+	UnreadablePayloads *int64 `json:"unreadable_payloads,omitempty"`
 }
 
 type skipView struct {
@@ -188,6 +190,7 @@ func viewOperation(op *v1.Operation) operationView {
 		DryRun: req.GetDryRun(), RateLimit: req.GetRateLimit(), State: switchyard.OperationState(op.GetState()).String(),
 		Total: op.GetTotal(), Examined: op.GetExamined(), Changed: op.GetChanged(), Skipped: op.GetSkipped(), Handled: op.GetHandled(), Started: op.GetStarted(),
 		StartedAt: cli.ViewTime(op.GetStartedAt()), StartedBy: op.GetStartedBy(), EndedAt: cli.ViewTime(op.GetEndedAt()), Problem: op.GetProblem(),
+		UnreadablePayloads: op.UnreadablePayloads,
 	}
 	if at := op.GetStartedAt().AsTime().Add(req.GetDelay().AsDuration()); req.GetDelay() != nil && (v.RunAt == nil || at.After(*v.RunAt)) {
 		v.RunAt = &at
@@ -251,6 +254,7 @@ func printOperation(a *cli.App, op *v1.Operation) error {
 	t.Field("Examined", text.Count(v.Examined)+" of about "+text.Count(v.Total))
 	t.Field("Changed", text.Count(v.Changed))
 	t.Field("Skipped", skippedText(op))
+	t.Field("Unreadable", unreadableIn(op).Sentence())
 	t.Field("Started", cli.TimeText(v.StartedAt))
 	t.Field("Started by", cli.Printable(v.StartedBy, cli.Unlimited))
 	t.Field("Ended", cli.TimeText(v.EndedAt))

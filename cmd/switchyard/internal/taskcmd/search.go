@@ -39,7 +39,8 @@ newest to the oldest. Ctrl-C stops a long search.
 
 TEXT is looked for in kinds, keys, unique values, fairness keys, last errors and
 payloads, and at the start of IDs. Case and the spacing of JSON do not matter.
-Payloads are searched and shown only with the "payloads" right.`,
+Payloads are searched and shown only with the "payloads" right. Encrypted or
+offloaded payloads cannot be searched; standard error says how many there were.`,
 		Example: `  switchyard task search order-17
   switchyard task search ann@example.com --queue mail --added-after yesterday
   switchyard task search '"customerId": 42' --state completed,cancelled -o json`,
@@ -110,6 +111,9 @@ func (s *taskSearch) printPages(ctx context.Context, a *cli.App, conn *cli.Conn,
 		}
 		s.total.Store(page.GetTotal())
 		s.scanned.Add(page.GetScanned())
+		if req.GetText() != "" || req.GetFilter().GetPayloadContains() != "" {
+			s.unreadable.Add(page.UnreadablePayloads)
+		}
 		s.matched.Add(int64(len(page.GetTasks())))
 		req.PageToken = page.GetNextPageToken()
 		if req.PageToken != "" && s.pageSize() > 0 {

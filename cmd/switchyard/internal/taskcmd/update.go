@@ -167,6 +167,7 @@ func updateTasks(a *cli.App, c *cobra.Command, args []string, f *updateFlags, re
 	if err := f.sparing.Apply(c.Context(), a, req); err != nil {
 		return err
 	}
+	warnOfOlderNodes(c.Context(), a, req)
 	// The command asks only where the change can cost tasks that the user has not named.
 	removes := req.Action == v1.TaskAction_TASK_ACTION_CANCEL || req.Action == v1.TaskAction_TASK_ACTION_DROP
 	if removes && len(req.Ids) == 0 && !f.dryRun {
@@ -335,6 +336,7 @@ var outcomes = map[v1.TaskAction][2]string{
 }
 
 func printOutcome(a *cli.App, op *v1.Operation) error {
+	defer ReportUnreadable(a, unreadableIn(op))
 	if a.JSON() {
 		return a.PrintJSON(viewOperation(op))
 	}
