@@ -95,6 +95,8 @@ type ErrorReport struct {
 	// StoppedEarly says that the count reached MaxTasks or ran short of time, so
 	// all numbers are lower bounds.
 	StoppedEarly bool
+	// Unreadable counts failed tasks that are not among Tasks.
+	Unreadable Unreadable
 }
 
 // ErrorGroups groups the retrying and dead tasks of a queue by their last
@@ -115,7 +117,7 @@ func (q Queues) ErrorGroups(ctx context.Context, queue string, opts ErrorGroupOp
 		return nil, err
 	}
 	report := &ErrorReport{Tasks: response.GetTasks(), HiddenTasks: response.GetHiddenTasks(), OtherTasks: response.GetOtherTasks(),
-		StoppedEarly: response.GetStoppedEarly()}
+		StoppedEarly: response.GetStoppedEarly(), Unreadable: unreadableOf(request.Filter, response.UnreadablePayloads)}
 	for _, g := range response.GetGroups() {
 		group := ErrorGroup{
 			ID: g.GetId(), Pattern: g.GetPattern(), Text: g.GetText(), Retrying: g.GetRetrying(), Dead: g.GetDead(),

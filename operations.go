@@ -130,6 +130,8 @@ type Operation struct {
 	// Of the changed tasks, Handled had a failure that was already handled, and
 	// Started were part of a run that had started.
 	Handled, Started int64
+	// Unreadable is exact once it has ended. It has changed none of those tasks.
+	Unreadable Unreadable
 	// EndedAt is zero until it is done, stopped or failed.
 	StartedAt, EndedAt time.Time
 	// StartedBy is the name of the API key, certificate or token that started
@@ -173,11 +175,15 @@ func skipsOf(op *v1.Operation) *[]Skip {
 }
 
 func operationOf(op *v1.Operation) Operation {
+	var unreadable Unreadable
+	if op != nil {
+		unreadable = unreadableOf(op.GetRequest().GetFilter(), op.UnreadablePayloads)
+	}
 	return Operation{
 		ID: op.GetId(), Queue: op.GetQueue(), Action: Action(op.GetRequest().GetAction()), DryRun: op.GetRequest().GetDryRun(),
 		State: OperationState(op.GetState()), Total: op.GetTotal(), Examined: op.GetExamined(), Changed: op.GetChanged(), Skipped: op.GetSkipped(),
 		StartedAt: timeOf(op.GetStartedAt()), StartedBy: op.GetStartedBy(), EndedAt: timeOf(op.GetEndedAt()), Problem: op.GetProblem(),
-		Handled: op.GetHandled(), Started: op.GetStarted(), skips: skipsOf(op),
+		Handled: op.GetHandled(), Started: op.GetStarted(), Unreadable: unreadable, skips: skipsOf(op),
 	}
 }
 

@@ -139,7 +139,8 @@ type TaskFilter struct {
 	// least so long ago, even if the worker is alive. It is 0, or at least 1 s.
 	SilentFor time.Duration
 	// PayloadContains selects tasks whose payload contains this text, in upper or
-	// lower case; at most 1024 bytes. It needs the right "payloads".
+	// lower case; at most 1024 bytes. It needs the right "payloads". An encrypted
+	// or offloaded payload never matches; see Unreadable.
 	PayloadContains string
 	// Step selects tasks that wait at this step, or have last failed there. A * at
 	// the end stands for any text.
@@ -196,6 +197,22 @@ type ListOptions struct {
 	PageToken string
 }
 
+// Unreadable counts the tasks that TaskFilter.PayloadContains has left out because
+// their payloads are encrypted or offloaded. They meet the rest of the filter.
+type Unreadable struct {
+	Payloads int64
+	// Uncounted says that there may be some, but the server has not counted them,
+	// because it lacks the feature "unreadable_payloads".
+	Uncounted bool
+}
+
+func unreadableOf(filter *v1.TaskFilter, n *int64) Unreadable {
+	if n == nil {
+		return Unreadable{Uncounted: filter.GetPayloadContains() != ""}
+	}
+	return Unreadable{Payloads: *n}
+}
+
 // TaskPage is a part of a list of tasks.
 type TaskPage struct {
 	// Tasks can be few or none, even if more follow. They have no WaitingFor,
@@ -209,6 +226,8 @@ type TaskPage struct {
 	// Next and Previous are tokens for the pages after and before this one. They
 	// are empty at the end and at the start of the list.
 	Next, Previous string
+	// Unreadable is for this page. The pages of a list add up.
+	Unreadable Unreadable
 }
 
 // TaskPage returns one page of the tasks of a queue that match a filter. It is
@@ -231,6 +250,7 @@ func (c *Client) TaskPage(ctx context.Context, queue string, filter TaskFilter, 
 	}
 	page := &TaskPage{Scanned: response.GetScanned(), StoppedEarly: response.GetStoppedEarly(),
 		Next: response.GetNextPageToken(), Previous: response.GetPreviousPageToken()}
+	page.Unreadable = unreadableOf(request.Filter, response.UnreadablePayloads)
 	for _, task := range response.GetTasks() {
 		page.Tasks = append(page.Tasks, c.decodeInfo(ctx, taskInfoOf(task)))
 	}
@@ -240,16 +260,26 @@ func (c *Client) TaskPage(ctx context.Context, queue string, filter TaskFilter, 
 // Tasks iterates over the tasks of a queue that match a filter, partition by
 // partition. It ends after an error. The list is not a snapshot: a task that
 // changes its state meanwhile can come twice or not at all.
+//
+// If the filter could not read some encrypted or offloaded payloads, it logs their
+// number as a warning when it ends. TaskPage returns that number.
 func (c *Client) Tasks(ctx context.Context, queue string, filter TaskFilter, opts ListOptions) iter.Seq2[*TaskInfo, error] {
-	return pages(func(token string) ([]*TaskInfo, string, error) {
+	return func(yield func(*TaskInfo, error) bool) {
 		opts := opts // The sequence may be used more than once.
-		if token != "" {
-			opts.PageToken = token
+		var unreadable int64
+		pages(func(token string) ([]*TaskInfo, string, error) {
+			if token != "" {
+				opts.PageToken = token
+			}
+			page, err := c.TaskPage(ctx, queue, filter, opts)
+			if err != nil {
+				return nil, "", err
+			}
+			unreadable += page.Unreadable.Payloads
+			return page.Tasks, page.Next, nil
+		})(yield)
+		if unreadable > 0 {
+			c.opts.logger.WarnContext(ctx, "the filter could not read encrypted or offloaded values, and left out their tasks", "queue", queue, "tasks", unreadable)
 		}
-		page, err := c.TaskPage(ctx, queue, filter, opts)
-		if err != nil {
-			return nil, "", err
-		}
-		return page.Tasks, page.Next, nil
-	})
+	}
 }

@@ -1,6 +1,8 @@
 import asyncio
+import base64
 import contextlib
 import dataclasses
+import json
 import os
 import pickle
 import re
@@ -339,6 +341,27 @@ def test_middleware_and_resources_wrap_functions_and_coroutines(app, yard):
         app.add_many([lookup.prepare()])
         [attempt] = drain(allow_dead=True)
         assert (attempt.error.type, attempt.error.message, events) == ("KeyError", "'opensession'", ["ann", "closed"])
+
+
+def test_a_search_says_how_many_payloads_it_could_not_read(app, caplog):
+    send = app.task(queue="mail", kind="send")(lambda to: None)
+    send.add("ibm")
+    sealed = ["$switchyard", {"codecs": ["aes-gcm"], "data": "IBMA"}]
+    payload = base64.b64encode(json.dumps(sealed).encode()).decode()
+    app.queues._call("POST", "mail", "/tasks:add", {"tasks": [{"kind": "send", "payload": payload}] * 2})
+    counts = []
+    assert len(list(app.queues.tasks("mail", payload_contains="ibm", on_unreadable=counts.append))) == 1
+    assert (counts, caplog.text) == ([2], "")
+    assert len(list(app.queues.tasks("mail", payload_contains="ibm"))) == 1
+    assert "could not read 2 encrypted or offloaded values in mail" in caplog.text
+
+
+def test_a_search_claims_no_count_if_a_page_has_none(app, monkeypatch):
+    pages = iter([{"unreadablePayloads": "2", "nextPageToken": "next"}, {}])
+    monkeypatch.setattr(app.client.transport, "json", lambda *_: next(pages))
+    counts = []
+    assert list(app.queues.tasks("mail", payload_contains="ibm", on_unreadable=counts.append)) == []
+    assert counts == [None]
 
 
 def test_queues_can_be_managed(app, yard):

@@ -29,7 +29,7 @@ export type { SendOptions, Sent, TaskHandle, WaitOptions } from "./handle.js";
 export type { Failure, Progress, TaskInfo, TaskState } from "./info.js";
 export type { DurableJob, FailedTask, Job, LogLevel, TaskLog, WorkflowJob } from "./job.js";
 export type { AddOptions, Retry, TaskDefaults, TaskRef, Unique } from "./options.js";
-export type { QueueInfo, Queues, QueueSettings, TaskFilter } from "./queues.js";
+export type { QueueInfo, Queues, QueueSettings, TaskFilter, TaskListOptions } from "./queues.js";
 export type { Duration } from "./rules.js";
 export type { Schedule, ScheduleInfo, ScheduleOptions, Schedules } from "./schedules.js";
 export { type InputOf, type OutputOf, type Schema, type Travelled, unchecked } from "./schema.js";

@@ -66,9 +66,18 @@ export interface TaskFilter {
   addedAfter?: Date;
   addedBefore?: Date;
   errorContains?: string;
+  /** It never matches an encrypted or offloaded payload. */
   payloadContains?: string;
   /** The step at which the task waits, or has last failed. A * at the end stands for any text. */
   step?: string;
+}
+
+export interface TaskListOptions {
+  /**
+   * When a search with `payloadContains` ends, this gets the number of tasks that it has left out because their payloads
+   * are encrypted or offloaded, or undefined if the server has not counted them. Without it, some cause a warning.
+   */
+  onUnreadable?: (count: number | undefined) => void;
 }
 
 const COUNTS = ["ready", "delayed", "retrying", "held", "leased", "dead"] as const;
@@ -220,13 +229,34 @@ export class Queues {
   }
 
   /** Lists the tasks of a queue that match the filter. */
-  async *tasks(queue: string, filter: TaskFilter = {}): AsyncGenerator<TaskInfo, void, undefined> {
+  async *tasks(
+    queue: string,
+    filter: TaskFilter = {},
+    options: TaskListOptions = {},
+  ): AsyncGenerator<TaskInfo, void, undefined> {
+    const counts: unknown[] = [];
+    try {
+      yield* this.#tasks(queue, filter, (page) => counts.push(page.unreadablePayloads));
+    } finally {
+      if (counts.length && filter.payloadContains) {
+        const sum = counts.reduce<number>((total, n) => total + Number(n ?? 0), 0);
+        if (options.onUnreadable) options.onUnreadable(counts.includes(undefined) ? undefined : sum);
+        else if (sum) warn(`the search could not read ${String(sum)} encrypted or offloaded values in ${queue}`);
+      }
+    }
+  }
+
+  async *#tasks(
+    queue: string,
+    filter: TaskFilter,
+    onPage: (page: r.Fields) => void,
+  ): AsyncGenerator<TaskInfo, void, undefined> {
     const { transport } = this.#client.connection;
     const query = new URLSearchParams({ includePayloads: "true" });
     for (const [name, values] of Object.entries(r.render(filter, FILTER))) {
       for (const value of [values].flat()) query.append(`filter.${name}`, value as string);
     }
-    for await (const task of transport.pages<wire.Task>(transport.path(queue, "/tasks"), "tasks", query)) {
+    for await (const task of transport.pages<wire.Task>(transport.path(queue, "/tasks"), "tasks", query, onPage)) {
       const info = (await this.#client.values?.infoOf(task)) ?? infoOf(task);
       // Lists have no results.
       yield info.state !== "completed"

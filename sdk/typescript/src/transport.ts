@@ -192,9 +192,15 @@ export class Transport {
   }
 
   /** Yields the entries of a list, page after page. */
-  async *pages<T>(path: string, field: string, query = new URLSearchParams()): AsyncGenerator<T> {
+  async *pages<T>(
+    path: string,
+    field: string,
+    query = new URLSearchParams(),
+    onPage?: (page: Record<string, unknown>) => void,
+  ): AsyncGenerator<T> {
     do {
       const page = await this.request<Record<string, unknown>>("GET", `${path}?${query.toString()}`);
+      onPage?.(page);
       yield* page[field] as T[];
       query.set("pageToken", (page.nextPageToken as string | undefined) ?? "");
     } while (query.get("pageToken"));

@@ -1,5 +1,5 @@
 import { defineTask, NotRetryable, type QueueSettings, type TaskFilter } from "@switchyard/sdk";
-import { expect } from "vitest";
+import { expect, vi } from "vitest";
 import { all, test } from "./helpers.js";
 
 const task = defineTask({ queue: "q", kind: "task" });
@@ -87,6 +87,20 @@ test("tasks can be filtered", async ({ client }) => {
     const found = await all(client.queues.tasks("q", filter));
     expect.soft(found.map(({ input }) => input).sort(), JSON.stringify(filter)).toEqual(inputs);
   }
+});
+
+test("a search says how many payloads it could not read", async ({ client }) => {
+  const sealed = ["$switchyard", { codecs: ["aes-gcm"], data: "IBMA" }];
+  await client.addMany([task.prepare("ibm"), task.prepare(sealed), task.prepare(sealed)]);
+  const onUnreadable = vi.fn();
+  expect(await all(client.queues.tasks("q", { payloadContains: "ibm" }, { onUnreadable }))).toHaveLength(1);
+  await all(client.queues.tasks("q", {}, { onUnreadable }));
+  expect(onUnreadable.mock.calls).toEqual([[2]]);
+
+  const warned = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
+  await all(client.queues.tasks("q", { payloadContains: "ibm" }));
+  expect(warned).toHaveBeenCalledWith(expect.stringContaining("could not read 2 encrypted or offloaded values"));
+  warned.mockRestore();
 });
 
 test("redrive runs the dead tasks that it names, or all", async ({ yard, client }) => {

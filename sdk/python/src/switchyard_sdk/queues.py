@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+import builtins
+import logging
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, TypedDict, Unpack
 from urllib.parse import quote, urlencode
 
@@ -194,10 +196,15 @@ class Queues:
         kinds: Iterable[str] = (),
         payload_contains: str = "",
         step: str = "",
+        on_unreadable: Callable[[int | None], object] | None = None,
     ) -> Iterator[_wire.TaskInfo]:
         """Find tasks; by default all that have not ended, and the dead ones.
 
         `step` is where they wait or have last failed. A * at its end stands for any text.
+
+        `payload_contains` never matches an encrypted or offloaded payload. When such a search ends, `on_unreadable`
+        gets the number of tasks that it has left out for that reason, or None if the server has not counted them.
+        Without it, a number above 0 is logged as a warning.
         """
         query = {
             "filter.states": [f"TASK_STATE_{s.upper()}" for s in _several(states)],
@@ -206,8 +213,15 @@ class Queues:
             "filter.step": [step] if step else [],
             "includePayloads": "true",
         }
-        for task in self._pages(self._app.client.transport.path(queue, "/tasks"), "tasks", query):
-            yield _views.task(self._app._codecs, msgspec.json.decode(_wire.encode(task), type=_wire.TaskInfo))
+        counts: builtins.list[str | None] = []
+        try:
+            for page in self._each_page(self._app.client.transport.path(queue, "/tasks"), query):
+                counts.append(page.get("unreadablePayloads"))
+                for task in page.get("tasks", ()):
+                    yield _views.task(self._app._codecs, msgspec.json.decode(_wire.encode(task), type=_wire.TaskInfo))
+        finally:
+            if payload_contains and counts:
+                _report_unreadable(queue, counts, on_unreadable)
 
     def redrive(
         self, queue: str, ids: Iterable[str] | None = None, *, to_queue: str = "", skip_handled: bool = False
@@ -248,13 +262,28 @@ class Queues:
         return transport.json(method, transport.path(queue, rest), body)
 
     def _pages(self, path: str, field: str, query: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
+        for page in self._each_page(path, query):
+            yield from page.get(field, ())
+
+    def _each_page(self, path: str, query: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
         token = ""
         while True:
             url = f"{path}?{urlencode({**query, 'pageToken': token}, doseq=True)}"
             page: dict[str, Any] = self._app.client.transport.json("GET", url)
-            yield from page.get(field, ())
+            yield page
             if not (token := page.get("nextPageToken", "")):
                 return
+
+
+def _report_unreadable(queue: str, counts: list[str | None], report: Callable[[int | None], object] | None) -> None:
+    """Add up the counts of the pages. One page without a count makes the sum unknown."""
+    counted = sum(int(count or 0) for count in counts)
+    if report is not None:
+        report(None if None in counts else counted)
+    elif counted:
+        logging.getLogger("switchyard").warning(
+            "the search could not read %d encrypted or offloaded values in %s, and left out their tasks", counted, queue
+        )
 
 
 def _several(names: Iterable[str]) -> list[str]:
