@@ -11,8 +11,10 @@ import (
 // and they all probe each other.
 
 const (
-	// probeEvery is the time between the starts of two probes of a link.
+	// probeEvery is the time between the starts of two probes of a link, and calmEvery that time while all is well. An idle
+	// node spends a noticeable part of its time on each call.
 	probeEvery = 500 * time.Millisecond
+	calmEvery  = time.Second
 	// surveyLasts is how long a member probes all others after the master has asked.
 	surveyLasts = 3 * probeEvery
 	// minPatience keeps a short heartbeat timeout from making a slow handshake look like a broken link.
@@ -83,8 +85,12 @@ func (l *Links) Plan(s Situation, now time.Time) (begin, forget []string) {
 			forget = append(forget, id)
 		}
 	}
+	every := calmEvery
+	if all || l.MissesAny(now) {
+		every = probeEvery
+	}
 	for _, id := range s.Others {
-		if (all || id == s.Master || l.probes[id] != nil) && l.begin(id, now) {
+		if (all || id == s.Master || l.probes[id] != nil) && l.begin(id, every, now) {
 			begin = append(begin, id)
 		}
 	}
@@ -100,7 +106,7 @@ func (l *Links) probesAll(s Situation, now time.Time) bool {
 }
 
 // begin records the start of a probe if one is due.
-func (l *Links) begin(id string, now time.Time) bool {
+func (l *Links) begin(id string, every time.Duration, now time.Time) bool {
 	if l.probes == nil {
 		l.probes = make(map[string]*probe)
 	}
@@ -110,7 +116,7 @@ func (l *Links) begin(id string, now time.Time) bool {
 		l.probes[id] = p
 	}
 	// Plan is called at ticks, which come a little early or late.
-	if p.running || now.Before(p.began.Add(probeEvery*9/10)) {
+	if p.running || now.Before(p.began.Add(every-Tick/2)) {
 		return false
 	}
 	p.began = now

@@ -191,7 +191,7 @@ func TestMaster_holdsTheSilenceOfAnOlderReleaseAgainstNobody(t *testing.T) {
 	})
 }
 
-func TestProbes_ofAHealthySetAreTwoASecondFromEachReplica(t *testing.T) {
+func TestProbes_ofAHealthySetAreOneASecondFromEachReplica(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		var probes atomic.Int64
 		s := newVirtualSet(t, 3, func(s *virtualSet) {
@@ -210,6 +210,6 @@ func TestProbes_ofAHealthySetAreTwoASecondFromEachReplica(t *testing.T) {
 
 		probes.Store(0)
 		time.Sleep(10 * time.Second)
-		require.InDelta(t, 40, probes.Load(), 2)
+		require.InDelta(t, 20, probes.Load(), 2)
 	})
 }
