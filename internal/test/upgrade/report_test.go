@@ -81,6 +81,22 @@ func dropLaterFields(answer any) {
 	}
 }
 
+// dropKeptBytes takes the size of the history out of a queue's description. From the fifth release on, it grows with time
+// alone: earlier attempts are measured a while after their task has ended, and a result counts once its own hour is over.
+func dropKeptBytes(answer any) {
+	switch v := answer.(type) {
+	case map[string]any:
+		delete(v, "completedBytes")
+		for _, field := range v {
+			dropKeptBytes(field)
+		}
+	case []any:
+		for _, item := range v {
+			dropKeptBytes(item)
+		}
+	}
+}
+
 // ask returns the answer to an exchange. That of a call which fails is its code.
 func (n *node) ask(e exchange, format protojson.MarshalOptions) any {
 	n.t.Helper()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"flag"
 	"fmt"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -104,6 +105,9 @@ func (u upgraded) compare(wanted func(exchange) bool) {
 		}
 		if u.commit == second {
 			dropLaterFields(e.Answer)
+		}
+		if slices.Contains(releases.Since(fifth), u.commit) {
+			dropKeptBytes(e.Answer)
 		}
 		assert.Empty(u.t, changes("", lasting(e.Answer), answer), "%s%s %s", e.Command, e.Method, e.Request)
 	}
