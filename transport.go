@@ -16,7 +16,8 @@ import (
 // does not do.
 func (c *Client) useLink(target string) (err error) {
 	o := &c.opts
-	if o.grpcOnly || len(o.grpc) > 0 {
+	dial := transport.LinkDialer(o.grpc)
+	if o.grpcOnly || dial == nil {
 		return nil
 	}
 	options := link.ClientOptions{Codec: newCodec(), MaxMessage: o.maxMessage}
@@ -24,13 +25,13 @@ func (c *Client) useLink(target string) (err error) {
 		options.Authorization = transport.APIKey(o.apiKey).Authorization
 	}
 	if transport.IsTCP(target) {
-		options.Dial = link.Secure(target, o.tls, link.TCP(target))
+		options.Dial = link.Secure(target, o.tls, dial(target))
 		one := link.NewClient(options)
 		c.link = one
 		c.hot = &transport.LinkOrGRPC{Link: one, GRPC: c.conn, Renewal: o.renewal}
 	} else if r, parsed := transport.ResolverOf(target); r != nil {
 		c.nodes, err = transport.NewNodes(transport.NodesOptions{
-			Resolver: r, Target: parsed, Link: options, Dial: link.TCP, TLS: o.tls, GRPC: c.conn, Renewal: o.renewal,
+			Resolver: r, Target: parsed, Link: options, Dial: dial, TLS: o.tls, GRPC: c.conn, Renewal: o.renewal,
 		})
 		c.link, c.hot = c.nodes, c.nodes
 	}

@@ -5,6 +5,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/cluster/upgrade"
 	"github.com/switchyard-dev/switchyard/internal/frontend/namespaces"
 	"github.com/switchyard-dev/switchyard/internal/node"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
@@ -25,14 +26,14 @@ func CheckDataFormat(dir string) (DataFormat, error) {
 	registry := node.Functions(namespaces.New(nil), nil)
 	store := storage.NewInspector(registry)
 	store.Missing = func(function string) bool { return !registry.Reserved(function) }
-	d, err := upgrade.Inspect(dir, store)
+	d, err := upgrade.Inspect(raftengine.Disk{}, dir, store)
 	return DataFormat{int(d.Level), d.Writer(), d.Level == feature.First || d.Migrating}, err
 }
 
 // rehearse starts and closes a single node in memory, which tries the addresses, the files and the credentials of c.
 func rehearse(c Config) error {
 	if c.clustered() {
-		l, err := node.Listen(c.Cluster.Listen)
+		l, err := node.Listen(nil, c.Cluster.Listen)
 		if err != nil {
 			return err
 		}

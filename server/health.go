@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/net/port"
+	"github.com/switchyard-dev/switchyard/internal/net/sockets"
 	"github.com/switchyard-dev/switchyard/internal/node"
 )
 
@@ -76,12 +77,12 @@ type probes struct {
 }
 
 // openProbes serves nothing if the address is empty.
-func openProbes(address string, logger *slog.Logger) (*probes, error) {
+func openProbes(network sockets.Network, address string, logger *slog.Logger) (*probes, error) {
 	p := &probes{close: func() {}}
 	if address == "" {
 		return p, nil
 	}
-	l, err := net.Listen("tcp", address)
+	l, err := network.Listen(address)
 	if err != nil {
 		return nil, fmt.Errorf("health.listen: cannot listen on %s: %w", address, err)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/switchyard-dev/switchyard/internal/net/sockets"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
@@ -25,7 +26,7 @@ func TestHealth_addressServesOnlyProbesDespiteIdleConnections(t *testing.T) {
 }
 
 func TestHealth_aNodeThatOpensItsStoreIsAliveButNotReady(t *testing.T) {
-	p, err := openProbes("127.0.0.1:0", slog.New(slog.DiscardHandler))
+	p, err := openProbes(sockets.OrSystem(nil), "127.0.0.1:0", slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
 	defer p.close()
 	require.Equal(t, http.StatusOK, statusOf(t, "GET", p.address+"/healthz", ""))

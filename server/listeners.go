@@ -16,6 +16,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/gateway"
 	"github.com/switchyard-dev/switchyard/internal/net/budget"
 	"github.com/switchyard-dev/switchyard/internal/net/port"
+	"github.com/switchyard-dev/switchyard/internal/net/sockets"
 	"github.com/switchyard-dev/switchyard/internal/node"
 )
 
@@ -78,13 +79,13 @@ func defaultAdminAddress(listen string) string {
 }
 
 // listenAdmin binds the admin address.
-func listenAdmin(c Config, logger *slog.Logger) (net.Listener, error) {
+func listenAdmin(network sockets.Network, c Config, logger *slog.Logger) (net.Listener, error) {
 	address := cmp.Or(c.Admin.Listen, defaultAdminAddress(c.Listen))
-	l, err := net.Listen("tcp", address)
+	l, err := network.Listen(address)
 	if err != nil && c.Admin.Listen == "" {
 		// A port that nobody asked for must not keep the node from starting.
 		logger.Warn("the default admin address is not available; using a free port", "err", err)
-		l, err = net.Listen("tcp", net.JoinHostPort(port.Host(address), "0"))
+		l, err = network.Listen(net.JoinHostPort(port.Host(address), "0"))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("admin.listen: cannot listen on %s: %w", address, err)

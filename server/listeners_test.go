@@ -15,6 +15,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access"
 	rpcs "github.com/switchyard-dev/switchyard/internal/frontend/method"
 	"github.com/switchyard-dev/switchyard/internal/frontend/namespaces"
+	"github.com/switchyard-dev/switchyard/internal/net/sockets"
 	"github.com/switchyard-dev/switchyard/internal/node"
 )
 
@@ -72,7 +73,7 @@ func TestAdmin_defaultAddressIsOnLoopback(t *testing.T) {
 	} {
 		require.Equal(t, want, defaultAdminAddress(listen))
 	}
-	l, err := listenAdmin(Config{Listen: ":65535"}, slog.New(slog.DiscardHandler))
+	l, err := listenAdmin(sockets.OrSystem(nil), Config{Listen: ":65535"}, slog.New(slog.DiscardHandler))
 	require.NoError(t, err, "a default that is not available gives way to a free port")
 	defer l.Close()
 	require.True(t, IsLoopback(l.Addr().String()))

@@ -18,11 +18,17 @@ import (
 // lobbyLogEvery is how often a node that waits for its database says so.
 const lobbyLogEvery = time.Minute
 
+// interruptible is a listener whose Accept can be ended without closing it.
+type interruptible interface {
+	net.Listener
+	SetDeadline(time.Time) error
+}
+
 // lobby answers on the public address while a starting node waits for its database. Probes learn why, and clients try another node
 // instead of waiting for this one. One goroutine uses it.
 type lobby struct {
 	probes   *probes
-	listener *net.TCPListener
+	listener interruptible
 	tls      *tls.Config
 	// private keeps the health checks off the public address.
 	private bool
@@ -67,7 +73,7 @@ func (l *lobby) close() {
 }
 
 // borrowed is a listener whose Close leaves the socket open.
-type borrowed struct{ listener *net.TCPListener }
+type borrowed struct{ listener interruptible }
 
 func (b borrowed) Accept() (net.Conn, error) {
 	conn, err := b.listener.Accept()

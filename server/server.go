@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,6 +29,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/net/link"
 	"github.com/switchyard-dev/switchyard/internal/net/plainhttp"
 	"github.com/switchyard-dev/switchyard/internal/net/port"
+	"github.com/switchyard-dev/switchyard/internal/net/sockets"
 	"github.com/switchyard-dev/switchyard/internal/node"
 	"github.com/switchyard-dev/switchyard/internal/node/serverhook"
 	"github.com/switchyard-dev/switchyard/store"
@@ -97,6 +97,9 @@ func create(ctx context.Context, config Config, logger *slog.Logger, test server
 		return nil, fmt.Errorf("server: %w", err)
 	}
 	options.Matching.Clock = test.Clock
+	options.Network = test.Network
+	options.Gossip.Transport = test.Gossip
+	options.Disk = test.Disk
 	prepared, err := node.Prepare(options, logger, register, func() error { return rehearse(config) })
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
@@ -122,7 +125,8 @@ func newServer(config Config, logger *slog.Logger, test serverhook.Options, open
 	if err != nil {
 		return nil, err
 	}
-	public, err := net.Listen("tcp", config.Listen)
+	network := sockets.OrSystem(test.Network)
+	public, err := network.Listen(config.Listen)
 	if err != nil {
 		return nil, fmt.Errorf("cannot listen on %s: %w", config.Listen, err)
 	}
@@ -132,7 +136,7 @@ func newServer(config Config, logger *slog.Logger, test serverhook.Options, open
 			closeAll(listeners)
 		}
 	}()
-	probes, err := openProbes(config.Health.Listen, logger)
+	probes, err := openProbes(network, config.Health.Listen, logger)
 	if err != nil {
 		return nil, err
 	}
@@ -150,7 +154,7 @@ func newServer(config Config, logger *slog.Logger, test serverhook.Options, open
 			spans.Close()
 		}
 	}()
-	lobby := &lobby{probes: probes, listener: public.(*net.TCPListener), tls: secure, private: config.Admin.Health && !config.Admin.Shared, logger: logger}
+	lobby := &lobby{probes: probes, listener: public.(interruptible), tls: secure, private: config.Admin.Health && !config.Admin.Shared, logger: logger}
 	core, err := open(registry, spans, lobby.wait)
 	lobby.close()
 	if err != nil {
@@ -161,16 +165,19 @@ func newServer(config Config, logger *slog.Logger, test serverhook.Options, open
 			err = errors.Join(err, stopCore(core, config.ShutdownTimeout))
 		}
 	}()
+	if test.Opened != nil {
+		test.Opened(core)
+	}
 	// This comes last, so that its default port is not one that the node needs for its cluster.
 	if !config.Admin.Shared {
-		admin, err := listenAdmin(config, logger)
+		admin, err := listenAdmin(network, config, logger)
 		if err != nil {
 			return nil, err
 		}
 		listeners = append(listeners, newListener(admin, config, true))
 	}
 	if address := config.Console.Listen; address != "" {
-		l, err := net.Listen("tcp", address)
+		l, err := network.Listen(address)
 		if err != nil {
 			return nil, fmt.Errorf("console.listen: cannot listen on %s: %w", address, err)
 		}

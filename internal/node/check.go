@@ -31,12 +31,12 @@ func CheckCertificate(files certs.Files, roles membership.Role, host string) (er
 // CheckDirectory returns why a node could not start with a data directory, as far as its meta.json tells. It only reads,
 // so the node may be running. clusterID is empty for a single node.
 func CheckDirectory(dir, clusterID, name string, buckets uint32) (errs []error) {
-	d, ok, err := raftengine.Describe(dir)
+	d, ok, err := raftengine.Describe(raftengine.Disk{}, dir)
 	if err != nil {
 		return []error{err}
 	}
 	// The first release had another meta.json, which the start migrates.
-	_, old := legacy.Describe(dir)
+	_, old := legacy.Describe(raftengine.Disk{}, dir)
 	if err := raftengine.CheckStart(dir, clusterID == "" && !old); err != nil {
 		errs = append(errs, err)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/frontend/namespaces"
 	"github.com/switchyard-dev/switchyard/internal/matching"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/net/sockets"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine/pgdb"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
@@ -79,6 +80,9 @@ type Options struct {
 	// Postgres, if it has a URL, keeps the store in the place of a data directory. The sizes in Engine apply to it too.
 	Postgres      pgdb.Config
 	PostgresStart pgengine.Start
+	// Network and Disk, if set, replace those of the machine.
+	Network sockets.Network
+	Disk    raftengine.Disk
 	Settings
 }
 

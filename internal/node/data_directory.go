@@ -23,7 +23,7 @@ func inspectData(c Options, functions *storage.Registry, rehearse func() error, 
 	if !c.hasDirectory() {
 		return nil, nil
 	}
-	d, err := upgrade.Inspect(c.Engine.Dir, storage.NewInspector(functions))
+	d, err := upgrade.Inspect(c.Disk, c.Engine.Dir, storage.NewInspector(functions))
 	if err != nil || d.Level != feature.First {
 		return nil, err
 	}

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net"
 	"syscall"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/net/sockets"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/shard/membership"
 )
@@ -27,8 +27,8 @@ func (o Options) silence() time.Duration {
 }
 
 // refuses reports whether a node's port refuses connections.
-func refuses(ctx context.Context, address string) bool {
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+func (o Options) refuses(ctx context.Context, address string) bool {
+	conn, err := sockets.OrSystem(o.Network).Dial(ctx, address)
 	if err == nil {
 		_ = conn.Close()
 	}

@@ -30,7 +30,7 @@ func (p Prepared) openEngine(ctx context.Context, m engine.Machine, n *Member, r
 		if n != nil {
 			o.Address, o.Reach = n.Address(), n.reach
 			o.Silence = p.options.silence()
-			o.Refuses = refuses
+			o.Refuses = p.options.refuses
 			o.Watermarks = n.witness.watermarks(o.ReplicaSet)
 			o.Exchange = n.witness.exchange
 			o.Joined = n.witness.joined
@@ -38,7 +38,7 @@ func (p Prepared) openEngine(ctx context.Context, m engine.Machine, n *Member, r
 		e, err = pgengine.Open(ctx, o)
 	} else {
 		// OnFatal is not needed, because the server watches the engine's status.
-		o := p.options.Engine
+		o := p.options.Engine.WithDisk(p.options.Disk)
 		o.Machine, o.ClusterID, o.MinFreeBytes, o.Logger = m, p.options.ClusterID, p.options.MinFreeBytes, p.logger
 		if n != nil {
 			o.Transport = n.raft

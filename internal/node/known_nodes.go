@@ -3,11 +3,13 @@ package node
 import (
 	"encoding/json"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"sync"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/switchyard-dev/switchyard/internal/cluster/upgrade"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 )
 
 // KnownNodesFile is documented in package server.
@@ -20,14 +22,15 @@ type knownNodes struct {
 	Nodes []upgrade.Record `json:"nodes"`
 
 	mu     sync.Mutex
+	disk   raftengine.Disk
 	dir    string
 	logger *slog.Logger
 }
 
 // loadKnownNodes returns an empty list if the file is missing or damaged.
-func loadKnownNodes(dir string, logger *slog.Logger) *knownNodes {
-	k := &knownNodes{dir: dir, logger: logger}
-	if text, err := os.ReadFile(filepath.Join(dir, KnownNodesFile)); err != nil || json.Unmarshal(text, k) != nil {
+func loadKnownNodes(disk raftengine.Disk, dir string, logger *slog.Logger) *knownNodes {
+	k := &knownNodes{disk: disk, dir: dir, logger: logger}
+	if text, err := disk.ReadFile(filepath.Join(dir, KnownNodesFile)); err != nil || json.Unmarshal(text, k) != nil {
 		k.Gossip, k.Nodes = nil, nil
 	}
 	if k.Nodes == nil {
@@ -60,7 +63,7 @@ func (k *knownNodes) save() error {
 		return err
 	}
 	tmp := filepath.Join(k.dir, KnownNodesFile+".tmp")
-	f, err := os.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	f, err := k.disk.FS().Create(tmp, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
 	}
@@ -74,5 +77,5 @@ func (k *knownNodes) save() error {
 	if err != nil {
 		return err
 	}
-	return os.Rename(tmp, filepath.Join(k.dir, KnownNodesFile))
+	return k.disk.FS().Rename(tmp, filepath.Join(k.dir, KnownNodesFile))
 }

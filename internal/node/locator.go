@@ -8,6 +8,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/cluster/admin"
 	"github.com/switchyard-dev/switchyard/internal/net/port"
+	"github.com/switchyard-dev/switchyard/internal/net/sockets"
 	"github.com/switchyard-dev/switchyard/internal/shard/membership"
 )
 
@@ -17,6 +18,8 @@ const locatedDialTime = time.Second
 // locator connects to nodes that advertise a host name at the IP address from which they gossip. When a node moves,
 // gossip knows at once, while DNS may lead nowhere, or to another node, for as long as it caches.
 type locator struct {
+	network sockets.Network
+
 	mu    sync.Mutex
 	hosts map[string]*location // by advertised address
 }
@@ -73,7 +76,7 @@ func (l *locator) follow(ctx context.Context, members *membership.Membership) {
 func (l *locator) dial(ctx context.Context, address string) (net.Conn, error) {
 	for {
 		at := l.locate(address, "")
-		conn, err := at.dial(ctx, address)
+		conn, err := at.dial(ctx, l.network, address)
 		if err == nil {
 			open, closed := context.WithCancel(context.Background())
 			go l.closeWhenMoved(open, conn, address, at)
@@ -85,16 +88,18 @@ func (l *locator) dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 }
 
-func (at *location) dial(ctx context.Context, address string) (net.Conn, error) {
+func (at *location) dial(ctx context.Context, network sockets.Network, address string) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(at.stays, cancel)()
 	if _, number, _ := net.SplitHostPort(address); at.ip != "" {
-		if conn, err := (&net.Dialer{Timeout: locatedDialTime}).DialContext(ctx, "tcp", net.JoinHostPort(at.ip, number)); err == nil {
+		located, cancel := context.WithTimeout(ctx, locatedDialTime)
+		defer cancel()
+		if conn, err := network.Dial(located, net.JoinHostPort(at.ip, number)); err == nil {
 			return conn, nil
 		}
 	}
-	return new(net.Dialer).DialContext(ctx, "tcp", address)
+	return network.Dial(ctx, address)
 }
 
 // closeWhenMoved closes a connection once gossip has its node at another IP address.

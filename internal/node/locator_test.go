@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/switchyard-dev/switchyard/internal/net/sockets"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
 )
 
@@ -16,7 +17,7 @@ func TestLocator_followsGossipWhileTheNameIsStale(t *testing.T) {
 	_, number, _ := net.SplitHostPort(old.Addr().String())
 	moved, err := net.Listen("tcp", "127.0.0.2:"+number)
 	require.NoError(t, err)
-	l, name := &locator{hosts: map[string]*location{}}, "localhost:"+number
+	l, name := &locator{network: sockets.OrSystem(nil), hosts: map[string]*location{}}, "localhost:"+number
 	reaches := func(want net.Listener) net.Conn {
 		conn, err := l.dial(t.Context(), name)
 		require.NoError(t, err)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -30,6 +29,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/peers"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/net/port"
+	"github.com/switchyard-dev/switchyard/internal/net/sockets"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 	"github.com/switchyard-dev/switchyard/internal/shard/membership"
@@ -106,10 +106,12 @@ func openMember(ctx context.Context, p Prepared, reg prometheus.Registerer) (_ C
 	if err != nil {
 		return nil, err
 	}
-	places := &locator{hosts: map[string]*location{}}
-	if c.followsGossip() {
-		security.dial = slices.Concat(security.dial, []grpc.DialOption{grpc.WithContextDialer(places.dial)})
-		security.places = places
+	places := &locator{network: sockets.OrSystem(c.Network), hosts: map[string]*location{}}
+	switch {
+	case c.followsGossip():
+		security = security.through(places.dial)
+	case c.Network != nil:
+		security = security.through(c.Network.Dial)
 	}
 	n := &Member{config: c, logger: logger, quotas: quotas}
 	n.outlook.Store(&outlook{waits: "this node has just started"})
@@ -120,7 +122,7 @@ func openMember(ctx context.Context, p Prepared, reg prometheus.Registerer) (_ C
 			err = errors.Join(err, n.close(ctx))
 		}
 	}()
-	if n.Listener, err = Listen(c.Listen); err != nil {
+	if n.Listener, err = Listen(c.Network, c.Listen); err != nil {
 		return nil, err
 	}
 	n.servers = gateway.NewPeerServers(logger, security.serve...)
@@ -141,7 +143,7 @@ func openMember(ctx context.Context, p Prepared, reg prometheus.Registerer) (_ C
 	upgrades := upgrade.Options{Gate: &n.level, Storage: n.Storage, Dial: security.dial, Logger: logger}
 	var known *knownNodes
 	if c.hasDirectory() {
-		known = loadKnownNodes(c.Engine.Dir, logger)
+		known = loadKnownNodes(c.Disk, c.Engine.Dir, logger)
 		upgrades.Known, upgrades.Remember = known.Nodes, known.setNodes
 	}
 	if err := n.join(ctx, known, security, reg); err != nil {
@@ -221,9 +223,9 @@ func openMember(ctx context.Context, p Prepared, reg prometheus.Registerer) (_ C
 	return n, nil
 }
 
-// Listen binds the address for other nodes.
-func Listen(address string) (net.Listener, error) {
-	l, err := net.Listen("tcp", address)
+// Listen binds the address for other nodes. network may be nil.
+func Listen(network sockets.Network, address string) (net.Listener, error) {
+	l, err := sockets.OrSystem(network).Listen(address)
 	if err != nil {
 		return nil, fmt.Errorf("cannot listen for other nodes on %s: %w", address, err)
 	}

@@ -30,14 +30,22 @@ type transport struct {
 	serve  []grpc.ServerOption
 	dial   []grpc.DialOption
 	secure bool
-	places *locator // nil if nodes are found by their addresses alone
+	// connect is nil if the machine's dialer will do.
+	connect func(ctx context.Context, address string) (net.Conn, error)
+}
+
+// through returns the transport with another way to make connections.
+func (t transport) through(connect func(ctx context.Context, address string) (net.Conn, error)) transport {
+	t.connect = connect
+	t.dial = slices.Concat(t.dial, []grpc.DialOption{grpc.WithContextDialer(connect)})
+	return t
 }
 
 // stream returns a client for the partitions of another node.
 func (t transport) stream(address string) *link.Client {
 	dial := link.TCP(address)
-	if t.places != nil {
-		dial = func(ctx context.Context) (net.Conn, error) { return t.places.dial(ctx, address) }
+	if t.connect != nil {
+		dial = func(ctx context.Context) (net.Conn, error) { return t.connect(ctx, address) }
 	}
 	if t.secure {
 		dial = link.Secure(address, nodeCreds(t.source), dial)

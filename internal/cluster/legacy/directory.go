@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"os"
 	"path/filepath"
 
 	"github.com/google/uuid"
@@ -34,16 +33,16 @@ type metaFile struct {
 	CopyFirst bool `json:"copy_first"`
 }
 
-func readMetaFile(path string) (m metaFile, ok bool) {
-	text, err := os.ReadFile(path)
+func readMetaFile(disk raftengine.Disk, path string) (m metaFile, ok bool) {
+	text, err := disk.ReadFile(path)
 	ok = err == nil && json.Unmarshal(text, &m) == nil && m.Format == 1
 	return m, ok
 }
 
 // Describe reads the meta.json of a directory that only 15dfdb1 has used. ok is false for any other.
-func Describe(dir string) (d raftengine.Description, ok bool) {
-	m, ok := readMetaFile(filepath.Join(dir, "meta.json"))
-	_, copied := readMetaFile(filepath.Join(dir, "meta.copy.json"))
+func Describe(disk raftengine.Disk, dir string) (d raftengine.Description, ok bool) {
+	m, ok := readMetaFile(disk, filepath.Join(dir, "meta.json"))
+	_, copied := readMetaFile(disk, filepath.Join(dir, "meta.copy.json"))
 	text := fmt.Sprintf("%d|%s|%d|%s|%t", m.Format, m.ClusterID, m.BucketCount, m.MemberID, m.Started)
 	if m.Rows != "" || m.Base != 0 || m.Mute {
 		text += fmt.Sprintf("|%s|%d|%t", m.Rows, m.Base, m.Mute)

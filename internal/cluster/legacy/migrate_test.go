@@ -28,7 +28,7 @@ func linked(t *testing.T, link storage.Link) (*storage.Storage, []Partition) {
 	dir := t.TempDir()
 	out, err := exec.Command("tar", "-xzf", "../../test/upgrade/testdata/15dfdb1.tar.gz", "-C", dir).CombinedOutput()
 	require.NoError(t, err, "%s", out)
-	d, ok := Describe(dir)
+	d, ok := Describe(raftengine.Disk{}, dir)
 	require.True(t, ok)
 	buckets := 2 * d.BucketCount // They were doubled after meta.json was written.
 	functions := storage.NewRegistry()

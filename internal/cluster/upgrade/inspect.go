@@ -31,15 +31,15 @@ func (d *Directory) Writer() string {
 
 // Inspect checks every format in a data directory without changing anything. The error says why this program cannot use
 // the directory, and what to do. Damage is not its subject.
-func Inspect(dir string, store *storage.Inspector) (d Directory, err error) {
+func Inspect(disk raftengine.Disk, dir string, store *storage.Inspector) (d Directory, err error) {
 	var ok bool
-	if d.Description, ok = legacy.Describe(dir); !ok {
-		if d.Description, ok, err = raftengine.Describe(dir); err != nil {
+	if d.Description, ok = legacy.Describe(disk, dir); !ok {
+		if d.Description, ok, err = raftengine.Describe(disk, dir); err != nil {
 			return d, err
 		}
 	}
 	var old legacy.Detector
-	if d.Members, err = raftengine.Inspect(dir, d.Description, inspectors{store, partitions{}, &old}); err != nil {
+	if d.Members, err = raftengine.Inspect(disk, dir, d.Description, inspectors{store, partitions{}, &old}); err != nil {
 		return d, err
 	}
 	first, err := old.Includes(d.Description)

@@ -4,8 +4,13 @@ import (
 	"context"
 	"log/slog"
 
+	"github.com/hashicorp/memberlist"
+
 	"github.com/switchyard-dev/switchyard/internal/base/testclock"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
+	"github.com/switchyard-dev/switchyard/internal/net/sockets"
+	"github.com/switchyard-dev/switchyard/internal/node"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 )
 
 // Options are what a server for tests has beyond its configuration. The zero value is an ordinary server.
@@ -16,6 +21,12 @@ type Options struct {
 	Clock *testclock.Clock
 	// Around, if set, sees the calls that the frontend has checked.
 	Around func(frontend.Backend) frontend.Backend
+	// Opened, if set, is shown the node's core before it serves.
+	Opened func(node.Core)
+	// Network, Gossip and Disk, if set, replace the sockets and the disk of the machine.
+	Network sockets.Network
+	Gossip  memberlist.NodeAwareTransport
+	Disk    raftengine.Disk
 }
 
 // New is server.NewContext with options: it takes a server.Config and returns a *server.Server. Package server sets it.

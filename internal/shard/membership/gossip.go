@@ -61,6 +61,8 @@ type Options struct {
 	Level *feature.Gate
 	// Logger; default slog.Default().
 	Logger *slog.Logger
+	// Transport, if set, replaces the machine's sockets. It listens at Listen already, and Advertise is not used.
+	Transport memberlist.NodeAwareTransport
 
 	// wrap changes how packets travel, in tests.
 	wrap func(*memberlist.NetTransport) memberlist.NodeAwareTransport
@@ -226,6 +228,20 @@ func (o Options) config(ctx context.Context, g *gossip) (*memberlist.Config, err
 		return nil, fmt.Errorf("membership: the secret has %d bytes, but needs at least %d", len(o.Secret), MinSecret)
 	}
 	c.SecretKey = secretKey(o.Secret)
+	c.BindAddr, c.BindPort = host, port
+	inner := o.Transport
+	if inner == nil {
+		if inner, err = o.bind(ctx, g, c, listen); err != nil {
+			return nil, err
+		}
+	}
+	c.Transport, err = bound(inner, cmp.Or(o.MaxConns, DefaultMaxConns), c.TCPTimeout, o.Logger)
+	return c, err
+}
+
+// bind opens the sockets at the address of c, and completes the addresses there.
+func (o Options) bind(ctx context.Context, g *gossip, c *memberlist.Config, listen string) (_ memberlist.NodeAwareTransport, err error) {
+	host, port := c.BindAddr, c.BindPort
 	nc := &memberlist.NetTransportConfig{BindAddrs: []string{host}, BindPort: port, Logger: c.Logger}
 	tries := 1
 	if port == 0 {
@@ -240,7 +256,7 @@ func (o Options) config(ctx context.Context, g *gossip) (*memberlist.Config, err
 	if err != nil {
 		return nil, fmt.Errorf("membership: gossip at %s: %w", listen, err)
 	}
-	c.BindAddr, c.BindPort = host, t.GetAutoBindPort()
+	c.BindPort = t.GetAutoBindPort()
 	c.AdvertisePort = c.BindPort
 	if o.Advertise != "" {
 		if c.AdvertiseAddr, c.AdvertisePort, err = g.names.own(ctx, o.Advertise); err != nil {
@@ -255,12 +271,10 @@ func (o Options) config(ctx context.Context, g *gossip) (*memberlist.Config, err
 			c.AdvertisePort = c.BindPort
 		}
 	}
-	var inner memberlist.NodeAwareTransport = t
 	if o.wrap != nil {
-		inner = o.wrap(t)
+		return o.wrap(t), nil
 	}
-	c.Transport, err = bound(inner, cmp.Or(o.MaxConns, DefaultMaxConns), c.TCPTimeout, o.Logger)
-	return c, err
+	return t, nil
 }
 
 func secretKey(secret string) []byte {

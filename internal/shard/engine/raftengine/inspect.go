@@ -21,9 +21,9 @@ import (
 
 // Describe reads meta.json, or else its copy. ok is false if the directory is new, or if both are damaged, which Open deals
 // with. The error is that of a directory of a later level.
-func Describe(dir string) (d Description, ok bool, err error) {
+func Describe(disk Disk, dir string) (d Description, ok bool, err error) {
 	for _, name := range []string{metaName, metaCopyName} {
-		m, err := readMeta(vfs.Default, filepath.Join(dir, name))
+		m, err := readMeta(disk.FS(), filepath.Join(dir, name))
 		if err != nil {
 			continue
 		}
@@ -51,8 +51,8 @@ func CheckMeta(dir string) (damage string) {
 // log to in. It returns the members of the replica set. It changes nothing, and takes no lock.
 //
 // Damage is no error here, since Open may be able to repair it.
-func Inspect(dir string, d Description, in engine.Inspector) (members []engine.Member, err error) {
-	i := inspection{in: in}
+func Inspect(disk Disk, dir string, d Description, in engine.Inspector) (members []engine.Member, err error) {
+	i := inspection{disk: disk, in: in}
 	m := meta{Rows: d.Rows}
 	if err := i.files(dir, filepath.Join(dir, m.rowsName())); err != nil {
 		by := ""
@@ -71,6 +71,7 @@ func Inspect(dir string, d Description, in engine.Inspector) (members []engine.M
 const useNewer = "use the version that wrote it, or a newer one"
 
 type inspection struct {
+	disk    Disk
 	in      engine.Inspector
 	at      position // of the rows
 	members raft.Configuration
@@ -78,14 +79,14 @@ type inspection struct {
 }
 
 func (i *inspection) files(dir, rows string) error {
-	snapshots := snapshotStore{fs: vfs.Default, dir: filepath.Join(dir, snapshotDir)}
-	names, _ := vfs.Default.List(snapshots.dir) // without the directory there are none
+	snapshots := snapshotStore{fs: i.disk.FS(), dir: filepath.Join(dir, snapshotDir)}
+	names, _ := snapshots.fs.List(snapshots.dir) // without the directory there are none
 	for _, name := range names {
 		if _, err := snapshots.read(name); errors.Is(err, errNewerSnapshot) && !strings.HasPrefix(name, snapshotTmp) {
 			return fmt.Errorf("snapshot %s: %w; %s", name, err, useNewer)
 		}
 	}
-	r := recovery{fs: vfs.Default}
+	r := recovery{fs: i.disk.FS()}
 	if !exists(r.fs, rows) {
 		rows = r.newestSnapshot(dir) // from which Open rebuilds them
 	}
@@ -93,9 +94,9 @@ func (i *inspection) files(dir, rows string) error {
 		return err
 	}
 	log := filepath.Join(dir, logDir)
-	refused, err := wal.Inspect(log, i.at.index, i.entry)
+	refused, err := wal.Inspect(i.disk.Log, log, i.at.index, i.entry)
 	if !wal.IsNewer(err) {
-		err = wal.CheckStable(log, nil, false)
+		err = wal.CheckStable(log, i.disk.Log, false)
 	}
 	if wal.IsNewer(err) {
 		return fmt.Errorf("%w; %s", err, useNewer)

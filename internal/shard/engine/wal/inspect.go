@@ -11,9 +11,12 @@ func IsNewer(err error) bool { return errors.Is(err, errNewVersion) }
 
 // Inspect calls fn with the entries in dir after an index, up to any damage, and changes nothing. An entry that has a side
 // file comes without its data. fn also sees entries that were deleted later; refused is its first error for one that
-// the log still has.
-func Inspect(dir string, after uint64, fn func(*raft.Log) error) (refused, err error) {
-	files, err := listFiles(OS, dir)
+// the log still has. fs may be nil.
+func Inspect(fs FS, dir string, after uint64, fn func(*raft.Log) error) (refused, err error) {
+	if fs == nil {
+		fs = OS
+	}
+	files, err := listFiles(fs, dir)
 	if err != nil {
 		return nil, err
 	}
@@ -39,6 +42,6 @@ func Inspect(dir string, after uint64, fn func(*raft.Log) error) (refused, err e
 			body = body[n:]
 		}
 	}}
-	_, err = c.scanToDamage(files, func(path string) (File, error) { return OS.Open(path, false) })
+	_, err = c.scanToDamage(files, func(path string) (File, error) { return fs.Open(path, false) })
 	return refused, err
 }
