@@ -5,13 +5,12 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/switchyard-dev/switchyard/internal/test/harness"
+	"github.com/switchyard-dev/switchyard/internal/test/mutant"
 )
 
 // builder builds the program under test out of a source tree, which it never changes: what is
@@ -25,30 +24,8 @@ type builder struct {
 // asItIs is the name of the program without edits.
 const asItIs = "as-it-is"
 
-// edit replaces a part of a file, which must be there exactly once.
-type edit struct{ file, old, new string }
-
-var errNotOnce = errors.New("the old text must be there exactly once")
-
-// apply edits a file of an overlay, which has its text, or not yet.
-func (e edit) apply(files map[string]string) error {
-	text, ok := files[e.file]
-	if !ok {
-		b, err := os.ReadFile(e.file)
-		if err != nil {
-			return err
-		}
-		text = string(b)
-	}
-	if n := strings.Count(text, e.old); n != 1 {
-		return fmt.Errorf("%s: found %d times: %w:\n%s", e.file, n, errNotOnce, e.old)
-	}
-	files[e.file] = strings.Replace(text, e.old, e.new, 1)
-	return nil
-}
-
 // build returns the program with some edits. Steered says that its clock and disk can be set wrong.
-func (b *builder) build(steered bool, name string, edits ...edit) (program string, err error) {
+func (b *builder) build(steered bool, name string, edits ...mutant.Edit) (program string, err error) {
 	if steered {
 		name += "-steered"
 	}
@@ -61,10 +38,8 @@ func (b *builder) build(steered bool, name string, edits ...edit) (program strin
 			return "", err
 		}
 	}
-	for _, e := range edits {
-		if err := e.apply(files); err != nil {
-			return "", err
-		}
+	if err := mutant.Apply(files, edits...); err != nil {
+		return "", err
 	}
 	// Even without edits it is not the harness's shared program, which may be built again during a run of hours.
 	program = filepath.Join(b.dir, "switchyard-"+name)
@@ -76,12 +51,10 @@ func (b *builder) build(steered bool, name string, edits ...edit) (program strin
 }
 
 // buildTests returns the test program of a package, with some edits.
-func (b *builder) buildTests(ctx context.Context, pkg, name string, edits ...edit) (program string, err error) {
+func (b *builder) buildTests(ctx context.Context, pkg, name string, edits ...mutant.Edit) (program string, err error) {
 	files := map[string]string{}
-	for _, e := range edits {
-		if err := e.apply(files); err != nil {
-			return "", err
-		}
+	if err := mutant.Apply(files, edits...); err != nil {
+		return "", err
 	}
 	program = filepath.Join(b.dir, name+".test")
 	overlay := program + ".json"

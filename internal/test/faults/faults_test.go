@@ -14,6 +14,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/matching/placement"
 	"github.com/switchyard-dev/switchyard/internal/test/harness"
+	"github.com/switchyard-dev/switchyard/internal/test/mutant"
 	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
@@ -39,7 +40,7 @@ func TestMutants_apply(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	mutants, err := readMutants("testdata/mutants", root)
+	mutants, err := mutant.ReadAll(root)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,18 +48,19 @@ func TestMutants_apply(t *testing.T) {
 		t.Errorf("only %d mutants found", len(mutants))
 	}
 	for _, m := range mutants {
-		if m.test != "" && !hasTest(t, filepath.Join(root, m.testPackage), m.test) {
-			t.Errorf("mutant %s: %s has no %s", m.name, m.testPackage, m.test)
+		if m.Test != "" && !hasTest(t, filepath.Join(root, m.TestPackage), m.Test) {
+			t.Errorf("mutant %s: %s has no %s", m.Name, m.TestPackage, m.Test)
+		}
+		if _, _, ok := find(m.Scenario); m.Scenario != "" && !ok {
+			t.Errorf("mutant %s: there is no scenario %s", m.Name, m.Scenario)
 		}
 		files := map[string]string{}
-		for _, e := range m.edits {
-			if err := e.apply(files); err != nil {
-				t.Errorf("mutant %s: %v", m.name, err)
-			}
+		if err := mutant.Apply(files, m.Edits...); err != nil {
+			t.Errorf("mutant %s: %v", m.Name, err)
 		}
 		for name, text := range files {
 			if _, err := parser.ParseFile(token.NewFileSet(), name, text, 0); err != nil {
-				t.Errorf("mutant %s: %v", m.name, err)
+				t.Errorf("mutant %s: %v", m.Name, err)
 			}
 		}
 	}

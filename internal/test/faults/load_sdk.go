@@ -8,15 +8,11 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"strings"
-	"sync/atomic"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/encoding"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/switchyard-dev/switchyard"
-	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/client/transport"
 	"github.com/switchyard-dev/switchyard/internal/net/link"
 	"github.com/switchyard-dev/switchyard/internal/test/recorded"
@@ -52,7 +48,7 @@ func (t *constrainedRun) startSDK() error {
 	t.atExit(nodes.Close)
 	clients := map[*constrainedQueue]*switchyard.Client{}
 	for _, q := range t.queues {
-		if clients[q], err = dial(switchyard.WithDirect(&recorded.Tap{ClientConnInterface: &hinted{Nodes: nodes, seen: &t.shortcuts}, Recorder: q.recorder})); err != nil {
+		if clients[q], err = dial(switchyard.WithDirect(&recorded.Tap{ClientConnInterface: &recorded.Hinted{Nodes: nodes, Seen: &t.shortcuts}, Recorder: q.recorder})); err != nil {
 			return err
 		}
 	}
@@ -91,29 +87,6 @@ func (t *constrainedRun) startSDK() error {
 	return nil
 }
 
-// shortcuts counts the hints that clients have got, and the polls that have carried completions.
-type shortcuts struct{ hints, piggybacked atomic.Int64 }
-
-// hinted makes the calls for one queue, and follows its hints.
-type hinted struct {
-	*transport.Nodes
-	route transport.Route
-	seen  *shortcuts
-}
-
-func (h *hinted) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
-	if poll, ok := args.(*v1.PollTasksRequest); ok && poll.Complete != nil {
-		h.seen.piggybacked.Add(1)
-	}
-	err := h.InvokeFor(ctx, &h.route, method, args, reply, opts...)
-	if r, ok := reply.(interface{ GetHint() *v1.NodeHint }); ok && err == nil && r.GetHint() != nil {
-		hint, _ := proto.Marshal(r.GetHint())
-		h.route.Learn(hint)
-		h.seen.hints.Add(1)
-	}
-	return err
-}
-
 // sdkKills kills nodes under the load of startSDK.
 func sdkKills(r *run) {
 	t := newConstrainedRun(r)
@@ -125,7 +98,7 @@ func sdkKills(r *run) {
 		t.killOne()
 	}
 	t.drain()
-	if hints, piggybacked := t.shortcuts.hints.Load(), t.shortcuts.piggybacked.Load(); hints == 0 || piggybacked == 0 {
+	if hints, piggybacked := t.shortcuts.Hints.Load(), t.shortcuts.Piggybacked.Load(); hints == 0 || piggybacked == 0 {
 		r.fault("there were %d hints and %d polls with completions, which proves little", hints, piggybacked)
 	}
 }

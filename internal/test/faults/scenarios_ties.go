@@ -32,7 +32,7 @@ type constrainedQueue struct {
 
 // constrainedRun is a run in which tasks relate to each other in every way.
 type constrainedRun struct {
-	shortcuts shortcuts
+	shortcuts recorded.Shortcuts
 	*run
 	// limited has concurrency limits, and its dead tasks move to letters. joined has the tasks that wait for those of
 	// limited, and those of the schedules.

@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"time"
 	"unsafe"
+
+	"github.com/switchyard-dev/switchyard/internal/test/mutant"
 )
 
 // A Go program reads the clock and its files without libc, so nothing can be put between by the
@@ -111,7 +113,7 @@ func faultsDisturb(name string, act int) error {
 
 // steering adds to an overlay what makes a program steerable: two files of the standard library, and
 // edits of others.
-func steering(files map[string]string, edits []edit) ([]edit, error) {
+func steering(files map[string]string, edits []mutant.Edit) ([]mutant.Edit, error) {
 	out, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {
 		return nil, err
@@ -122,10 +124,10 @@ func steering(files map[string]string, edits []edit) ([]edit, error) {
 	files[in("time/zz_faults.go")], files[in("os/zz_faults.go")] = timeFaults, osFaults
 	// Each adds lines to the beginning of a function.
 	begin := func(file, function, lines string) {
-		edits = append(edits, edit{in(file), function + " {\n", function + " {\n" + lines})
+		edits = append(edits, mutant.Edit{File: in(file), Old: function + " {\n", New: function + " {\n" + lines})
 	}
 	const now = "func Now() Time {\n\tsec, nsec, mono := runtimeNow()\n"
-	edits = append(edits, edit{in("time/time.go"), now, now + "\tsec += faultsShift()\n"})
+	edits = append(edits, mutant.Edit{File: in("time/time.go"), Old: now, New: now + "\tsec += faultsShift()\n"})
 	begin("os/file.go", "func OpenFile(name string, flag int, perm FileMode) (*File, error)",
 		fmt.Sprintf("\tif err := faultsDisturb(name, %d); err != nil {\n\t\treturn nil, &PathError{Op: \"open\", Path: name, Err: err}\n\t}\n", opening))
 	for function, act := range map[string]act{

@@ -77,7 +77,7 @@ func statSources(root, pkg string) error {
 }
 
 // BuildVariant builds packages of any source tree as if some files, named by absolute paths, had other texts. It leaves the
-// tree as it is. out is a file, or a directory if it ends with a slash.
+// tree as it is. out is a file, or a directory if it ends with a slash. Flags of go build may precede the packages.
 func BuildVariant(ctx context.Context, source, out string, texts map[string]string, packages ...string) error {
 	dir, err := os.MkdirTemp("", "overlay-")
 	if err != nil {

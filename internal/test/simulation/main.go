@@ -1,0 +1,156 @@
+// Command simulation searches for faults by running whole clusters in virtual time. docs/design/reliability.md describes it, and
+// make simulate runs it.
+//
+// Its packages:
+//
+//	patch, process   a runtime with seeded scheduling, and processes that can be paused
+//	network, disk    TCP, UDP and files in memory, with their faults
+//	plan             what a seed draws
+//	world            the nodes, the clients, the faults and the judges
+//	run, verdict     the program for one seed, and its result
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"runtime"
+	"time"
+)
+
+type options struct {
+	seed   uint64
+	faults faultSet
+	logs   bool
+	repeat int
+
+	from   uint64
+	budget budget
+	jobs   int
+	all    bool
+
+	mutants bool
+	timeout time.Duration
+}
+
+// errFound says that the output has reported a failure.
+var errFound = errors.New("the simulation has failed")
+
+func main() {
+	var o options
+	flag.Uint64Var(&o.seed, "seed", 0, "run only this seed, and print its timeline")
+	flag.Var(&o.faults, "faults", "with -seed: inject only the faults with these `numbers`, such as 3,4, or none")
+	flag.BoolVar(&o.logs, "logs", false, "with -seed: include the logs of nodes and clients")
+	flag.IntVar(&o.repeat, "repeat", 0, "with -seed: run it so many times, and count the runs that take the same course")
+	flag.Uint64Var(&o.from, "from", uint64(time.Now().Unix())*1000, "the first seed of a search")
+	flag.IntVar(&o.budget.seeds, "seeds", 0, "end the search after so many seeds")
+	flag.Float64Var(&o.budget.hours, "hours", 0, "end the search after so many simulated hours")
+	flag.DurationVar(&o.budget.time, "time", 0, "end the search after this real time; 10m if nothing else ends it")
+	flag.IntVar(&o.jobs, "jobs", runtime.GOMAXPROCS(0), "how many seeds run at once")
+	flag.BoolVar(&o.all, "all", false, "list all failing seeds, instead of shrinking the first")
+	flag.BoolVar(&o.mutants, "mutants", false, "put known faults back, and search for each; arguments select those whose names begin so")
+	flag.DurationVar(&o.timeout, "timeout", 10*time.Minute, "the real time after which a run counts as hung")
+	flag.Parse()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	err := o.do(ctx, flag.Args())
+	stop()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "simulation:", err)
+		os.Exit(1)
+	}
+}
+
+func (o options) do(ctx context.Context, args []string) error {
+	switch {
+	case len(args) > 0 && !o.mutants:
+		return fmt.Errorf("unexpected argument %q; see -h", args[0])
+	case o.seed == 0 && (o.faults.chosen || o.logs || o.repeat > 0):
+		return errors.New("-faults, -logs and -repeat need -seed, which must not be 0")
+	case o.jobs < 1 || o.from == 0:
+		return errors.New("-jobs and -from must be at least 1")
+	}
+	if o.budget == (budget{}) {
+		o.budget.time = 10 * time.Minute
+	}
+	dir, err := os.MkdirTemp("", "simulation-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	if o.mutants {
+		return o.findMutants(ctx, dir, args)
+	}
+	fmt.Fprintln(os.Stderr, "building the simulator, which takes minutes the first time")
+	p, err := o.build(ctx, dir)
+	switch {
+	case err != nil:
+		return err
+	case o.repeat > 0:
+		return o.repeatSeed(ctx, p)
+	case o.seed != 0:
+		return o.showSeed(ctx, p)
+	}
+	return o.findFaults(ctx, p)
+}
+
+func (o options) showSeed(ctx context.Context, p program) error {
+	r, err := p.run(ctx, o.seed, o.faults)
+	if err != nil {
+		return err
+	}
+	fmt.Print(r.timeline(o.logs))
+	fmt.Println(r)
+	if r.Broken != "" {
+		return errFound
+	}
+	return nil
+}
+
+func (o options) repeatSeed(ctx context.Context, p program) error {
+	var first outcome
+	same := 0
+	for i := range o.repeat {
+		r, err := p.run(ctx, o.seed, o.faults)
+		if err != nil {
+			return err
+		}
+		if i == 0 {
+			first = r
+		}
+		if r.sameCourse(first) {
+			same++
+		}
+		fmt.Println(r)
+	}
+	fmt.Printf("%d of %d runs took the same course\n", same, o.repeat)
+	if same < o.repeat {
+		return errFound
+	}
+	return nil
+}
+
+func (o options) findFaults(ctx context.Context, p program) error {
+	fmt.Printf("searching from seed %d\n", o.from)
+	s, err := o.search(ctx, p, os.Stdout)
+	if err != nil {
+		return err
+	}
+	fmt.Print(s)
+	if len(s.failures) == 0 {
+		return nil
+	}
+	if o.all {
+		return errFound
+	}
+	fmt.Println("shrinking")
+	small, err := shrink(s.failures[0], func(faults faultSet) (outcome, error) { return p.run(ctx, s.failures[0].seed, faults) })
+	if err != nil {
+		return err
+	}
+	fmt.Print(small.timeline(false))
+	fmt.Printf("%v\nTo repeat it with the nodes' logs: make simulate SEED=%d FAULTS=%v LOGS=1\n", small, small.seed, &small.faults)
+	return errFound
+}

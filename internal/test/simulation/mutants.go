@@ -1,0 +1,51 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
+	"github.com/switchyard-dev/switchyard/internal/test/mutant"
+)
+
+// findMutants puts known faults back, and gives each an ordinary search. Without names, it takes those that are marked for it.
+func (o options) findMutants(ctx context.Context, dir string, names []string) error {
+	root, err := harness.Root()
+	if err != nil {
+		return err
+	}
+	mutants, err := mutant.ReadAll(root)
+	if err != nil {
+		return err
+	}
+	mutants = slices.DeleteFunc(mutants, func(m mutant.Mutant) bool {
+		if len(names) == 0 {
+			return !m.Simulated
+		}
+		return !slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(m.Name, name) })
+	})
+	if len(mutants) == 0 {
+		return fmt.Errorf("no mutant has a name that begins with one of %q", names)
+	}
+	var missed error
+	for _, m := range mutants {
+		p, err := o.build(ctx, dir, m.Edits...)
+		if err != nil {
+			return fmt.Errorf("mutant %s: %w", m.Name, err)
+		}
+		s, err := o.search(ctx, p, io.Discard)
+		if err != nil {
+			return err
+		}
+		if len(s.failures) == 0 {
+			missed = errFound
+			fmt.Printf("%s: NOT found in %d seeds and %.0f s of CPU time\n", m.Name, s.total.seeds, s.total.cpu.Seconds())
+			continue
+		}
+		fmt.Printf("%s: found in %d seeds and %.0f s of CPU time; %.300v\n", m.Name, s.total.seeds, s.total.cpu.Seconds(), s.failures[0].String())
+	}
+	return missed
+}

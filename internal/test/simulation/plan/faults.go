@@ -1,0 +1,142 @@
+package plan
+
+import (
+	"slices"
+	"time"
+)
+
+// Kind is a kind of fault.
+type Kind string
+
+// The faults of a machine.
+const (
+	Kill     Kind = "kill"
+	PowerCut Kind = "power cut"
+	Stop     Kind = "clean stop"
+	Pause    Kind = "pause"
+	// LoseDisk restarts a node with an empty data directory.
+	LoseDisk    Kind = "lost disk"
+	SlowDisk    Kind = "slow disk"
+	FullDisk    Kind = "full disk"
+	FailingDisk Kind = "failing disk"
+)
+
+// The faults of the network.
+const (
+	// Isolate drops all packets of a node, also those of clients.
+	Isolate Kind = "isolation"
+	// Split drops the packets between two nodes and all others.
+	Split Kind = "split"
+	// CutLink drops the packets from one node to another, or in both directions.
+	CutLink Kind = "cut link"
+	// BlockLink has an Effect on the connections that one node opens to another.
+	BlockLink Kind = "blocked link"
+	// Deaf has an Effect on the connections that all other nodes open to one.
+	Deaf Kind = "node that nobody can call"
+)
+
+// What operators do.
+const (
+	// Replace removes a member, empties its data directory and adds it again.
+	Replace     Kind = "replaced member"
+	HandOver    Kind = "hand-over"
+	MoveBuckets Kind = "moving buckets"
+	Repartition Kind = "changed partitions"
+)
+
+// Kinds lists them all.
+var Kinds = []Kind{
+	Kill, PowerCut, Stop, Pause, LoseDisk, SlowDisk, FullDisk, FailingDisk, Isolate, Split, CutLink, BlockLink, Deaf,
+	Replace, HandOver, MoveBuckets, Repartition,
+}
+
+// Effect is what happens to a blocked connection.
+type Effect string
+
+// The effects.
+const (
+	Silent  Effect = "silent"
+	Refused Effect = "refused"
+	Closed  Effect = "accepted and closed"
+)
+
+// Target says which members of a replica set a fault hits. Roles are looked up when it begins.
+type Target int
+
+// The targets.
+const (
+	Master Target = iota
+	Replica
+	// All applies to slow disks, kills and power cuts.
+	All
+)
+
+// Fault is one thing that goes wrong, and ends after a while.
+type Fault struct {
+	Kind    Kind
+	At, For time.Duration
+	// AfterElection, unless it is 0, delays the fault until so long after the next election, if one comes within seconds.
+	AfterElection time.Duration
+	// Burst is the number of adds that are sent as it begins.
+	Burst  int
+	Set    int
+	Target Target
+	Effect Effect
+	// Seed decides the rest, such as which replica, and how slow a disk is.
+	Seed uint64
+}
+
+// MaxFaults limits a plan, so that a set of its faults fits into 64 bits.
+const MaxFaults = 64
+
+func drawFaults(r source, c Cluster) (faults []Fault) {
+	var kinds []Kind
+	if c.Sets > 1 {
+		kinds = append(kinds, MoveBuckets)
+	}
+	for n := len(kinds) + 1 + r.IntN(4); len(kinds) < n; {
+		if k := oneOf(r, Kinds...); k != MoveBuckets && !slices.Contains(kinds, k) {
+			kinds = append(kinds, k)
+		}
+	}
+	// Long faults show whether work goes on, and many short ones try more coincidences.
+	long := oneOf(r, 0.15, 0.4, 0.7)
+	for start := time.Second; start < Length; {
+		at, end := start, start
+		for i := range oneOf(r, 1, 2, 2, 3) {
+			f := drawFault(r, c, oneOf(r, kinds...), long)
+			f.At = at
+			if i > 0 && r.chance(0.4) {
+				f.AfterElection = r.between(time.Millisecond, oneOf(r, 50*time.Millisecond, 2*time.Second))
+			} else if i > 0 {
+				f.At += r.between(0, oneOf(r, time.Second, 5*time.Second))
+			}
+			faults = append(faults, f)
+			at = f.At
+			end = max(end, f.At+f.For)
+		}
+		start = end + r.between(0, oneOf(r, 3*time.Second, 12*time.Second))
+	}
+	return faults[:min(len(faults), MaxFaults)]
+}
+
+func drawFault(r source, c Cluster, kind Kind, long float64) Fault {
+	f := Fault{
+		Kind:   kind,
+		For:    r.between(50*time.Millisecond, oneOf(r, time.Second, 4*time.Second)),
+		Set:    r.IntN(c.Sets),
+		Target: oneOf(r, Master, Master, Replica),
+		Effect: oneOf(r, Silent, Refused, Closed),
+		Seed:   r.Uint64(),
+	}
+	if r.chance(long) {
+		f.For = r.between(12*time.Second, 30*time.Second)
+	}
+	if r.chance(0.6) {
+		f.Burst = 5 + r.IntN(60)
+	}
+	if (kind == SlowDisk || kind == Kill || kind == PowerCut) && r.chance(0.2) {
+		f.Target = All
+	}
+	return f
+}

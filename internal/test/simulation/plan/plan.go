@@ -1,0 +1,101 @@
+package plan
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"time"
+)
+
+// Length is how long faults keep beginning. The cluster forms before that, and settles afterwards.
+const Length = 3 * time.Minute
+
+// Plan is all that a seed decides in advance.
+type Plan struct {
+	Seed    uint64
+	Cluster Cluster
+	Load    Load
+	Faults  []Fault // by their beginning
+}
+
+// Cluster has the nodes and their machines. Each node has all roles.
+type Cluster struct {
+	Sets, Members int
+	Buckets       int
+	// Ring places partitions on the hash ring instead of at their masters.
+	Ring bool
+	// Small has little memory for rows and a short log, so that flushes, snapshots and copies happen within a run.
+	Small bool
+	// Latency and SyncTime are the least times of a packet and of a sync.
+	Latency, SyncTime time.Duration
+}
+
+// Nodes counts them.
+func (c Cluster) Nodes() int { return c.Sets * c.Members }
+
+// Load has the features that clients use besides plain tasks.
+type Load struct {
+	Keys, Unique, Dependencies, Schedules, Steps bool
+	// Partitions is how many each queue has at first.
+	Partitions int
+	// Payload is the size of the tasks in a burst.
+	Payload int
+}
+
+// Draw returns the plan of a seed.
+func Draw(seed uint64) Plan {
+	r := source{rand.New(rand.NewPCG(seed, 0x5eed))}
+	p := Plan{Seed: seed}
+	p.Cluster = Cluster{
+		Sets:     1,
+		Members:  oneOf(r, 3, 3, 3, 3, 3, 4, 5, 5),
+		Buckets:  oneOf(r, 16, 64, 300),
+		Ring:     r.chance(0.2),
+		Small:    r.chance(0.5),
+		Latency:  oneOf(r, 50*time.Microsecond, 250*time.Microsecond, time.Millisecond),
+		SyncTime: oneOf(r, 100*time.Microsecond, time.Millisecond, 5*time.Millisecond),
+	}
+	if p.Cluster.Members == 3 && r.chance(0.25) {
+		p.Cluster.Sets = 2
+	}
+	p.Load = Load{
+		Keys: r.chance(0.4), Unique: r.chance(0.4), Dependencies: r.chance(0.4), Schedules: r.chance(0.4), Steps: r.chance(0.4),
+		Partitions: oneOf(r, 1, 1, 2, 4),
+		Payload:    oneOf(r, 16, 256, 4096),
+	}
+	p.Faults = drawFaults(r, p.Cluster)
+	return p
+}
+
+func (c Cluster) String() string {
+	text := fmt.Sprintf("%d × %d nodes, %d buckets, packets of %v, syncs of %v", c.Sets, c.Members, c.Buckets, c.Latency, c.SyncTime)
+	if c.Ring {
+		text += ", hash ring"
+	}
+	if c.Small {
+		text += ", short log"
+	}
+	return text
+}
+
+func (l Load) String() string {
+	parts := []string{fmt.Sprintf("%d partitions, bursts of %d-byte tasks", l.Partitions, l.Payload)}
+	names := []string{"keys", "unique values", "dependencies", "schedules", "steps"}
+	for i, used := range []bool{l.Keys, l.Unique, l.Dependencies, l.Schedules, l.Steps} {
+		if used {
+			parts = append(parts, names[i])
+		}
+	}
+	return strings.Join(parts, ", ")
+}
+
+type source struct{ *rand.Rand }
+
+func (r source) chance(p float64) bool { return r.Float64() < p }
+
+// between draws whole milliseconds.
+func (r source) between(from, to time.Duration) time.Duration {
+	return (from + time.Duration(r.Int64N(int64(to-from)))).Truncate(time.Millisecond)
+}
+
+func oneOf[T any](r source, choices ...T) T { return choices[r.IntN(len(choices))] }

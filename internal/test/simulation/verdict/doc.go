@@ -1,0 +1,2 @@
+// Package verdict is what a simulated run reports to the search that has started it.
+package verdict

@@ -1,0 +1,188 @@
+package world
+
+import (
+	"context"
+	"fmt"
+	"math/bits"
+	"slices"
+	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/test/simulation/plan"
+	"github.com/switchyard-dev/switchyard/internal/test/simulation/process"
+	"github.com/switchyard-dev/switchyard/internal/test/simulation/verdict"
+)
+
+// The rule: while a majority of each replica set can talk, the add of every client that reaches one of its members succeeds within
+// progressLimit, and so does the delivery of its task. The time counts from the last change of the faults.
+
+const (
+	progressLimit = 10 * time.Second
+	// syncsPerRecovery is how many syncs in a row an election and the loading of a partition may need. On slow disks, their time
+	// is added to the limit.
+	syncsPerRecovery = 20
+	// slowestDisk is the longest sync with which a member still counts as working.
+	slowestDisk = 2 * time.Second
+	// calmTime is how long nothing must have happened before a fault for it to count as a single one.
+	calmTime = 5 * time.Second
+)
+
+type liveness struct {
+	probing bool
+	// roaming is the probe that has the addresses of all nodes.
+	roaming *probe
+	// changed is when the faults last changed, and faults counts those in progress.
+	changed time.Duration
+	faults  int
+	// single is the kind of the fault in progress, if nothing else has happened since long before it.
+	single plan.Kind
+}
+
+// disturbed notes an event after which the cluster may have to recover anew.
+func (w *world) disturbed(what string) {
+	w.say("%s", what)
+	w.liveness.changed = process.Now()
+	w.liveness.single = ""
+}
+
+func (w *world) faultBegins(f *fault, what string) {
+	l := &w.liveness
+	alone := l.faults == 0 && process.Now()-l.changed >= calmTime && len(f.victims) == 1
+	l.faults++
+	w.disturbed(what)
+	if alone {
+		l.single = f.Kind
+	}
+}
+
+func (w *world) faultEnds(what string) {
+	w.liveness.faults--
+	w.disturbed(what)
+}
+
+func (w *world) startProbes() {
+	w.liveness.probing = true
+	w.liveness.roaming = w.startProbe(nil)
+	for _, n := range w.nodes {
+		n.server.probe = w.startProbe(n)
+	}
+}
+
+func (w *world) probes() []*probe {
+	if !w.liveness.probing {
+		return nil
+	}
+	all := []*probe{w.liveness.roaming}
+	for _, n := range w.nodes {
+		if n.server != nil {
+			all = append(all, n.server.probe)
+		}
+	}
+	return all
+}
+
+// probesSucceedAfter returns a check that each probe has had a task delivered that it added after a given time.
+func (w *world) probesSucceedAfter(at time.Duration) func(context.Context) error {
+	return func(context.Context) error {
+		for _, p := range w.probes() {
+			if p.delivered < at {
+				return fmt.Errorf("%s %s", p.name, p.waitsFor)
+			}
+		}
+		return nil
+	}
+}
+
+func (w *world) judgeLiveness() {
+	now := process.Now()
+	for _, p := range w.probes() {
+		if p.waitsFor == "" {
+			continue
+		}
+		waited := now - max(p.since, p.excused, w.liveness.changed)
+		// What this cannot see changes only with the faults, so a short wait needs no closer look.
+		if waited < time.Second {
+			continue
+		}
+		if !w.owesProgress(p.node) {
+			p.excused = now
+			continue
+		}
+		if kind := string(w.liveness.single); kind != "" && waited > w.result.Stalls[kind] {
+			w.result.Stalls[kind] = waited
+		}
+		if waited > w.allowedWait() {
+			w.fail(verdict.Liveness, "%s %s, which it began at %.3f; its last error: %v", p.name, p.waitsFor, p.since.Seconds(), p.lastError)
+		}
+	}
+}
+
+func (w *world) allowedWait() time.Duration {
+	var slowest time.Duration
+	for _, n := range w.nodes {
+		if n.works() {
+			slowest = max(slowest, n.diskFault.slow)
+		}
+	}
+	return progressLimit + syncsPerRecovery*slowest
+}
+
+// works reports whether the node can be one of a majority.
+func (n *node) works() bool {
+	d := n.diskFault
+	return n.server != nil && !n.server.stopping && n.paused == 0 && !n.incomplete && !d.full && !d.failing && d.slow <= slowestDisk
+}
+
+// owesProgress reports whether a client of one node must be served now. With nil, it is a client of all nodes.
+//
+// A queue can have partitions in any replica set, so all of them need a majority. A node that cannot call the members of
+// another replica set is not expected to reach them through others.
+func (w *world) owesProgress(through *node) bool {
+	for _, n := range w.nodes {
+		if n.diskFault.full && n.isMaster() {
+			return false
+		}
+		if through != nil && n.set != through.set && n.server != nil && !w.canTalk(through, n) {
+			return false
+		}
+	}
+	for set := range w.Plan.Cluster.Sets {
+		members := w.inMajority(set)
+		if len(members) == 0 || (through != nil && through.set == set && !slices.Contains(members, through)) {
+			return false
+		}
+	}
+	return true
+}
+
+// inMajority returns the members of a replica set that belong to a working majority in which each can call each.
+func (w *world) inMajority(set int) (found []*node) {
+	members := w.members(set)
+	for choice := range uint(1) << len(members) {
+		if 2*bits.OnesCount(choice) <= len(members) {
+			continue
+		}
+		var chosen []*node
+		for i, n := range members {
+			if choice&(1<<i) != 0 {
+				chosen = append(chosen, n)
+			}
+		}
+		if w.allTalk(chosen) {
+			found = append(found, without(chosen, found...)...)
+		}
+	}
+	return found
+}
+
+func (w *world) allTalk(nodes []*node) bool {
+	for i, a := range nodes {
+		if !a.works() || slices.ContainsFunc(nodes[:i], func(b *node) bool { return !w.canTalk(a, b) }) {
+			return false
+		}
+	}
+	return true
+}
+
+func (w *world) canTalk(a, b *node) bool {
+	return w.network.CanCall(a.host, b.host, clusterPort) && w.network.CanCall(b.host, a.host, clusterPort)
+}

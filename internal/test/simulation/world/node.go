@@ -1,0 +1,224 @@
+package world
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+	"time"
+
+	switchyardnode "github.com/switchyard-dev/switchyard/internal/node"
+	"github.com/switchyard-dev/switchyard/internal/node/serverhook"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
+	"github.com/switchyard-dev/switchyard/internal/test/simulation/disk"
+	"github.com/switchyard-dev/switchyard/internal/test/simulation/network"
+	"github.com/switchyard-dev/switchyard/internal/test/simulation/process"
+	"github.com/switchyard-dev/switchyard/internal/test/simulation/verdict"
+	"github.com/switchyard-dev/switchyard/server"
+)
+
+const (
+	publicPort  = 7480
+	clusterPort = 7481
+	gossipPort  = 7482
+
+	// maxSkew is how far a machine's clock is from the true time.
+	maxSkew = 5 * time.Millisecond
+	// restartDelay is how long a node that has ended by itself stays down.
+	restartDelay = time.Second
+)
+
+// A node is a machine, and the server that runs on it now and then.
+type node struct {
+	w    *world
+	name string
+	set  int
+	host *network.Host
+	disk *disk.Disk
+	skew time.Duration
+
+	server    *incarnation // nil while it is down
+	notBefore time.Duration
+
+	// These count the faults in progress that keep it down, and that keep it paused.
+	keptDown, paused int
+	// diskFault is that of its disk, of which there is one at a time.
+	diskFault diskFault
+	// incomplete says that it may have lost its data or its vote, and has not been seen with them since.
+	incomplete bool
+	// replacing says that an operator is at work on its membership.
+	replacing bool
+}
+
+type diskFault struct {
+	slow          time.Duration
+	full, failing bool
+}
+
+// An incarnation is one process of a node.
+type incarnation struct {
+	process process.Process
+	stop    context.CancelFunc
+	member  *switchyardnode.Member // nil until it has opened its data
+	status  engine.Status          // as of the last look
+	probe   *probe
+	// stopping says that it was asked to end, and mayFail that its disk has given it a reason to.
+	stopping, mayFail bool
+	turns, dials      int64 // at the last check of limits
+}
+
+func newNode(w *world, i int) *node {
+	n := &node{
+		w: w, name: fmt.Sprint("n", i+1), set: i / w.Plan.Cluster.Members,
+		host: w.network.Host(netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)})),
+		skew: between(-maxSkew, maxSkew),
+	}
+	n.newDisk()
+	return n
+}
+
+func (n *node) newDisk() { n.disk = disk.New(n.w.Plan.Cluster.SyncTime, rand.Uint64()) }
+
+func setName(set int) string { return fmt.Sprint("s", set+1) }
+
+func (n *node) config() server.Config {
+	cluster := n.w.Plan.Cluster
+	c := server.DefaultConfig()
+	c.Listen = n.host.Address(publicPort)
+	c.Admin.Shared = true
+	c.Access.AllowAnonymous = true
+	c.DataDir = "/data"
+	c.BucketCount = cluster.Buckets
+	c.Node.Name = n.name
+	c.Cluster.ID = "simulation"
+	c.Cluster.AllowInsecure = true
+	c.Cluster.Listen = n.host.Address(clusterPort)
+	c.Cluster.Gossip = n.host.Address(gossipPort)
+	c.Cluster.ReplicaSet = setName(n.set)
+	c.Cluster.Bootstrap = server.BootstrapConfig{ReplicaSets: cluster.Sets, Members: cluster.Members}
+	for _, seed := range n.w.nodes {
+		c.Cluster.Seeds = append(c.Cluster.Seeds, seed.host.Address(gossipPort))
+	}
+	if cluster.Ring {
+		c.Matching.Placement = "ring"
+	}
+	if cluster.Small {
+		c.Storage.MemtableBytes = 1 << 20
+		c.Storage.SnapshotLogBytes = 1 << 20
+	}
+	return c
+}
+
+// supervise starts the node unless something keeps it down, and notices when it is complete again.
+func (n *node) supervise() {
+	if n.server == nil && n.keptDown == 0 && process.Now() >= n.notBefore {
+		n.start()
+	}
+	if !n.incomplete && !n.diskFault.full {
+		return
+	}
+	n.look()
+	if s := n.server; n.incomplete && s != nil && !n.diskFault.failing && !n.replacing && hasVote(s.status) {
+		n.incomplete = false
+		n.w.disturbed(n.name + " has its vote")
+	}
+}
+
+func hasVote(s engine.Status) bool {
+	return !s.Voteless && !s.Incomplete && slices.ContainsFunc(s.Members, func(m engine.Member) bool { return m.ID == s.Member && m.Voter })
+}
+
+func (n *node) start() {
+	ctx, stop := context.WithCancel(context.Background())
+	s := &incarnation{stop: stop, mayFail: n.diskFault.full || n.diskFault.failing, dials: n.host.Dials()}
+	s.process.Wall = int64(n.skew)
+	// Periodic work follows this clock, so each process has its own phase.
+	s.process.Monotonic = int64(rand.N(time.Hour))
+	n.server = s
+	n.host.PowerOn()
+	n.w.disturbed(n.name + " starts")
+	if n.paused > 0 {
+		s.process.Pause()
+	}
+	s.process.Go(func() {
+		err := n.serve(ctx, s)
+		if err != nil && !s.mayFail && !s.stopping {
+			n.w.fail(verdict.Exit, "%s has ended: %v", n.name, err)
+		}
+		n.kill()
+		n.notBefore = process.Now() + restartDelay
+		n.w.disturbed(fmt.Sprintf("%s has ended: %v", n.name, err))
+	})
+	if n.w.liveness.probing {
+		s.probe = n.w.startProbe(n)
+	}
+}
+
+func (n *node) serve(ctx context.Context, s *incarnation) error {
+	gossip, err := n.host.Gossip(gossipPort)
+	n.w.must(err)
+	made, err := serverhook.New(ctx, n.config(), n.w.logger(n.name), serverhook.Options{
+		Network: n.host, Gossip: gossip, Disk: raftengine.Disk{Files: n.disk.Files(), Log: n.disk.Log()},
+		Opened: func(core switchyardnode.Core) { s.member = core.(*switchyardnode.Member) },
+	})
+	if err != nil {
+		return err
+	}
+	return made.(*server.Server).Run(ctx)
+}
+
+// freeze ends the process for good, and leaves its sockets and files as they are.
+func (n *node) freeze() {
+	if s := n.server; s != nil {
+		s.process.Pause()
+		if s.probe != nil {
+			s.probe.process.Pause()
+		}
+		n.server = nil
+	}
+}
+
+func (n *node) kill() {
+	n.freeze()
+	n.host.CloseAll()
+	n.disk.Release()
+}
+
+func (n *node) cutPower() {
+	n.freeze()
+	n.host.PowerOff()
+	n.disk.PowerCut()
+}
+
+// look refreshes the status in the background. The node's own process reads it, because that takes locks which a paused
+// process may hold.
+func (n *node) look() {
+	if s := n.server; s != nil && s.member != nil && n.paused == 0 {
+		s.process.Go(func() { s.status = s.member.Storage.Status() })
+	}
+}
+
+func (n *node) isMaster() bool { return n.server != nil && n.server.status.State == engine.Master }
+
+// members returns the nodes of a replica set.
+func (w *world) members(set int) []*node {
+	size := w.Plan.Cluster.Members
+	return w.nodes[set*size : (set+1)*size]
+}
+
+// master returns the master with the highest term and that term, or nil.
+func (w *world) master(set int) (master *node, term uint64) {
+	for _, n := range w.members(set) {
+		n.look()
+	}
+	time.Sleep(time.Microsecond)
+	for _, n := range w.members(set) {
+		if n.isMaster() && n.server.status.Term > term {
+			master = n
+			term = n.server.status.Term
+		}
+	}
+	return master, term
+}

@@ -1,0 +1,92 @@
+package world
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/internal/client/transport"
+	"github.com/switchyard-dev/switchyard/internal/test/simulation/network"
+	"github.com/switchyard-dev/switchyard/internal/test/simulation/process"
+)
+
+// probeLease is so long that a task whose lease was lost on its way counts as stuck. A live worker must give that back.
+const probeLease = 10 * time.Minute
+
+// A probe is an application with the SDK's defaults. It adds a task to a queue of its own, waits until its worker gets that, and
+// begins again.
+type probe struct {
+	name string
+	// node is the only one that it calls, or nil. It then runs on that machine, and starts and ends with the server.
+	node    *node
+	process process.Process
+
+	// waitsFor says what it has been waiting for since a given time, or is empty.
+	waitsFor  string
+	since     time.Duration
+	lastError error
+	// excused is when it was last seen to be owed nothing.
+	excused time.Duration
+	// delivered is when it began to add the last task that has reached its worker.
+	delivered time.Duration
+}
+
+func (w *world) startProbe(n *node) *probe {
+	p := &probe{name: "the client of all nodes", node: n}
+	queue, host, targets := "probe", w.clients, w.nodes
+	if n != nil {
+		p.name = "the client of " + n.name
+		queue = "probe-" + n.name
+		host = n.host
+		targets = []*node{n}
+	}
+	p.process.Go(func() { p.run(w.dial(queue, host, targets), queue) })
+	return p
+}
+
+// dial returns a client of the SDK.
+func (w *world) dial(name string, from *network.Host, to []*node, options ...switchyard.DialOption) *switchyard.Client {
+	var addresses []string
+	for _, n := range to {
+		addresses = append(addresses, n.host.Address(publicPort))
+	}
+	options = append(options, switchyard.WithGRPC(transport.WithDialer(from.Dial)), switchyard.WithIdentity(name), switchyard.WithLogger(w.logger(name)))
+	client, err := switchyard.Dial(strings.Join(addresses, ","), options...)
+	w.must(err)
+	return client
+}
+
+func (p *probe) run(client *switchyard.Client, queue string) {
+	var id string
+	handled := make(chan struct{}, 1)
+	handle := func(_ context.Context, job *switchyard.Job) error {
+		if job.ID == id {
+			id = ""
+			handled <- struct{}{}
+		}
+		return nil
+	}
+	worker := switchyard.NewWorker(client, queue, switchyard.HandlerFunc(handle), switchyard.WorkerOptions{LeaseTime: probeLease})
+	go func() { p.lastError = worker.Run(context.Background()) }()
+	for {
+		began := process.Now()
+		id = switchyard.NewID()
+		p.wait("waits for an add")
+		for task := (switchyard.Task{ID: id, Kind: "probe"}); ; time.Sleep(tick) {
+			if _, p.lastError = client.Add(context.Background(), queue, task); p.lastError == nil {
+				break
+			}
+		}
+		p.wait("waits for the delivery of task " + id)
+		<-handled
+		p.delivered = began
+		p.wait("")
+		time.Sleep(between(500*time.Millisecond, 1500*time.Millisecond))
+	}
+}
+
+func (p *probe) wait(what string) {
+	p.waitsFor = what
+	p.since = process.Now()
+}
