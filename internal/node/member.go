@@ -354,7 +354,7 @@ func (n *Member) openQueues(security transport, reg prometheus.Registerer) (err 
 	if !n.config.Roles.Has(membership.Matching) {
 		q, err := queues.New(queues.Options{
 			Router: o.Router, Peers: o.Peers, Logger: o.Logger, AutoCreateQueues: o.AutoCreateQueues, Partitions: o.Partitions, Quota: o.Quota,
-			KeepCompleted: o.Limits.KeepCompleted,
+			KeepCompleted: o.Limits.KeepCompleted, Level: o.Level,
 		})
 		if err == nil {
 			n.Queues, n.Explainer = q, explain.New(q.Inspector())
