@@ -49,6 +49,16 @@ ifeq ($(SCENARIO)$(PLACEMENT)$(ENGINE),masterraft)
 	$(GO) run ./internal/test/faults -placement ring -seed $(SEED) -runs $(RUNS) -beside $(BESIDE) -deliver $(DELIVER) kill stale ties
 endif
 
+# make simulate SEED=7 repeats one run; FAULTS=3,4 keeps only those faults, LOGS=1 adds the logs, and REPEAT=20 compares runs.
+# Without SEED it searches new seeds for TIME or for HOURS of simulated time, beginning at FROM.
+SIMULATE := $(GO) run ./internal/test/simulation
+given = $(if $(filter command line,$(origin $(1))),$(2) '$($(1))')
+
+.PHONY: simulate
+simulate: ## Search for faults in whole clusters in virtual time: make simulate TIME=1h, or SEED=7 for one run and its timeline
+	@$(SIMULATE) $(call given,SEED,-seed) $(call given,FAULTS,-faults) $(call given,REPEAT,-repeat) $(if $(LOGS),-logs) \
+		$(call given,FROM,-from) $(call given,TIME,-time) $(call given,HOURS,-hours)
+
 .PHONY: postgres
 postgres: ## The scenarios of make chaos that apply to PostgreSQL, and its own: directly, and through PgBouncer
 	$(GO) run ./internal/test/faults -placement $(PLACEMENT) -engine postgres -seed $(SEED) -runs $(RUNS) -beside $(BESIDE) -deliver $(DELIVER) $(SCENARIO)

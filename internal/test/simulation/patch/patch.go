@@ -58,13 +58,15 @@ var edits = []edit{
 	after("crypto/internal/sysrand/rand.go", "import (", `"runtime"`),
 	after("crypto/internal/sysrand/rand.go", "func Read(b []byte) {", "if true { runtime.SimRead(b); return }"),
 
-	// The goroutines of the bubble are scheduled by the seed, and never preempted.
+	// The goroutines of the bubble are scheduled by the seed, and never preempted by the real clock.
 	after("runtime/proc.go", "func runqput(pp *p, gp *g, next bool) {", "if gp.bubble != nil { simPut(gp, next); return }"),
 	after("runtime/proc.go", "func runqempty(pp *p) bool {", "if !sim.runnable.empty() { return false }"),
 	before("runtime/proc.go", "\t// Poll network.\n", "if gp := simNext(); gp != nil { return gp, false, false }"),
 	{"runtime/proc.go", 1, "\tif preempted && sched.gcwaiting.Load() {", "if gp.bubble != nil { simPut(gp, false) } else if preempted && sched.gcwaiting.Load() {"},
 	after("runtime/proc.go", "func Gosched() {", "if simYield() { return }"),
 	after("runtime/proc.go", "func retake(now int64) uint32 {", "if true { return 0 }"),
+	after("internal/sync/mutex.go", "func (m *Mutex) Lock() {", "simLock()"),
+	after("internal/sync/runtime.go", "func runtime_nanotime() int64", "//go:linkname simLock\nfunc simLock()"),
 
 	// Goroutines inherit their process, also through timers.
 	after("runtime/runtime2.go", "\tbubble  *synctestBubble", "sim simState"),

@@ -4,5 +4,5 @@
 // Safety is judged at the end by package history. Liveness is judged throughout by probes (liveness.go), and the use of resources
 // once a second (limits.go).
 //
-// It needs package process, under which one goroutine runs at a time and is never preempted. So its own state has no locks.
+// It needs package process, under which one goroutine runs at a time, until it waits. So its own state has no locks.
 package world

@@ -40,6 +40,7 @@ type node struct {
 	skew time.Duration
 
 	server    *incarnation // nil while it is down
+	starts    int
 	notBefore time.Duration
 
 	// These count the faults in progress that keep it down, and that keep it paused.
@@ -137,6 +138,7 @@ func (n *node) start() {
 	// Periodic work follows this clock, so each process has its own phase.
 	s.process.Monotonic = int64(rand.N(time.Hour))
 	n.server = s
+	n.starts++
 	n.host.PowerOn()
 	n.w.disturbed(n.name + " starts")
 	if n.paused > 0 {

@@ -2,6 +2,7 @@ package world
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"time"
 
@@ -37,7 +38,8 @@ func (w *world) startProbe(n *node) *probe {
 	queue, host, targets := "probe", w.clients, w.nodes
 	if n != nil {
 		p.name = "the client of " + n.name
-		queue = "probe-" + n.name
+		// The polls of its predecessor may still wait somewhere, and nobody would give their tasks back.
+		queue = fmt.Sprintf("probe-%s-%d", n.name, n.starts)
 		host = n.host
 		targets = []*node{n}
 	}
