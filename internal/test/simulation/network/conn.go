@@ -90,9 +90,8 @@ type conn struct {
 	closed   bool
 	// vanished says that the side is closed without the peer's knowing.
 	vanished bool
-	// brokenAt is when writes begin to fail, if broken is set.
+	// broken says that a reset is among the incoming segments.
 	broken          bool
-	brokenAt        time.Duration
 	readBy, writeBy time.Duration
 	reader, writer  alarm
 }
@@ -122,10 +121,9 @@ func (c *conn) failAt(at time.Duration, err error) {
 		return
 	}
 	c.broken = true
-	c.brokenAt = at
 	c.incoming = append(c.incoming, segment{err: err, sent: c.network.now(), arrives: at})
 	c.wakeReader()
-	c.writer.move(c.network, min(at, c.writeBy))
+	c.writer.move(c.network, 0)
 }
 
 // breakOff ends the connection for this side from somewhere on the way.
@@ -172,6 +170,11 @@ func (c *conn) retransmit() {
 		c.incoming[i].arrives = at
 	}
 	c.wakeReader()
+}
+
+// allArrived keeps a write from failing before a read would. gRPC spins for as long as only its writer has failed.
+func (c *conn) allArrived() bool {
+	return !slices.ContainsFunc(c.incoming, func(s segment) bool { return s.arrives > c.network.now() })
 }
 
 func (c *conn) nextRead() time.Duration {
@@ -227,7 +230,7 @@ func (c *conn) Write(p []byte) (int, error) {
 		switch {
 		case c.closed:
 			return 0, opError("write", net.ErrClosed)
-		case c.broken && n.now() >= c.brokenAt:
+		case c.broken && c.allArrived():
 			return 0, opError("write", syscall.EPIPE)
 		case n.now() >= c.writeBy:
 			return 0, opError("write", os.ErrDeadlineExceeded)
