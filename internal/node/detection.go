@@ -20,8 +20,9 @@ func (o Options) heartbeatTimeout() time.Duration {
 	return max(cmp.Or(o.Gossip.Detection, membership.DefaultDetection), raftengine.DefaultHeartbeatTimeout)
 }
 
-// silence is how long a router waits for a member's reports, and a member on PostgreSQL for its master's commits. Both are
-// rarer than heartbeats, so it is longer than the detection time, and never below its default.
+// silence is how long a router waits for a member's reports, a call for a sign of life from a partition's owner, and a member on
+// PostgreSQL for its master's commits. All are rarer than heartbeats, so it is longer than the detection time, and never below
+// its default.
 func (o Options) silence() time.Duration {
 	return max(o.Gossip.Detection, membership.DefaultDetection) * 4 / 3
 }

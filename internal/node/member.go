@@ -337,7 +337,8 @@ func (n *Member) join(ctx context.Context, known *knownNodes, security transport
 func (n *Member) openQueues(security transport, reg prometheus.Registerer) (err error) {
 	n.peers, err = peers.New(peers.Options{
 		Members: n.Members, Router: n.Router, DialOptions: append(gateway.PeerDialOptions(), security.dial...),
-		Stream: security.stream, Level: &n.level, BatchSize: n.config.Spread, Logger: n.logger,
+		Credentials: security.creds, Stream: security.stream, Silence: n.config.silence(),
+		Level: &n.level, BatchSize: n.config.Spread, Logger: n.logger,
 	})
 	if err != nil {
 		return err

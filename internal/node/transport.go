@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/tap"
 
@@ -29,6 +30,7 @@ type transport struct {
 	server *tls.Config
 	serve  []grpc.ServerOption
 	dial   []grpc.DialOption
+	creds  credentials.TransportCredentials // those in dial
 	secure bool
 	// connect is nil if the machine's dialer will do.
 	connect func(ctx context.Context, address string) (net.Conn, error)
@@ -41,11 +43,18 @@ func (t transport) through(connect func(ctx context.Context, address string) (ne
 	return t
 }
 
-// stream returns a client for the partitions of another node.
-func (t transport) stream(address string) *link.Client {
-	dial := link.TCP(address)
+// stream returns a client for the partitions of another node. watch wraps its sockets, unless it is nil.
+func (t transport) stream(address string, watch func(net.Conn) net.Conn) *link.Client {
+	plain := link.TCP(address)
 	if t.connect != nil {
-		dial = func(ctx context.Context) (net.Conn, error) { return t.connect(ctx, address) }
+		plain = func(ctx context.Context) (net.Conn, error) { return t.connect(ctx, address) }
+	}
+	var dial link.Dialer = func(ctx context.Context) (net.Conn, error) {
+		conn, err := plain(ctx)
+		if err != nil || watch == nil {
+			return conn, err
+		}
+		return watch(conn), nil
 	}
 	if t.secure {
 		dial = link.Secure(address, nodeCreds(t.source), dial)
@@ -56,7 +65,8 @@ func (t transport) stream(address string) *link.Client {
 // newTransport reads the certificates, if there are any.
 func newTransport(c certs.Files, roles []string, logger *slog.Logger) (transport, error) {
 	if c == (certs.Files{}) {
-		return transport{dial: []grpc.DialOption{grpc.WithTransportCredentials(insecure.NewCredentials())}}, nil
+		creds := insecure.NewCredentials()
+		return transport{creds: creds, dial: []grpc.DialOption{grpc.WithTransportCredentials(creds)}}, nil
 	}
 	source, err := certs.Open(c, logger)
 	if err != nil {
@@ -82,6 +92,7 @@ func newTransport(c certs.Files, roles []string, logger *slog.Logger) (transport
 		server: server,
 		serve:  []grpc.ServerOption{grpc.Creds(gateway.Credentials()), grpc.InTapHandle(checkRole)},
 		dial:   []grpc.DialOption{grpc.WithTransportCredentials(nodeCreds(source))},
+		creds:  nodeCreds(source),
 		secure: true,
 	}, nil
 }

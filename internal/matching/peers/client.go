@@ -52,7 +52,7 @@ func call[Req, Resp any](ctx context.Context, timeout time.Duration, fn func(con
 // as a cancellation, which the caller has not asked for.
 func closedAsLost(ctx context.Context, err error) error {
 	if status.Code(err) == codes.Canceled && ctx.Err() == nil && reason.Of(err) == "" {
-		return status.Error(codes.Unavailable, "the node does not answer")
+		return errNoAnswer
 	}
 	return err
 }

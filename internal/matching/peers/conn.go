@@ -4,10 +4,15 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/status"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
@@ -21,6 +26,11 @@ type connection struct {
 	level  *feature.Gate
 	client *Client
 	gone   time.Time // when its node went, zero while it is there; used only by Peers.run
+
+	viaStream, viaGRPC transport
+	// doubted is set from a silence until there is a new connection. Calls do not wait for that, since their partition may get
+	// another owner first.
+	doubted atomic.Bool
 }
 
 // lastAnswer lets a poll that is cancelled bring back the tasks that it has just leased, so that they can be released.
@@ -28,8 +38,10 @@ var lastAnswer = []grpc.CallOption{link.AwaitAnswer{Limit: 250 * time.Millisecon
 
 func (c *connection) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	if c.stream == nil || c.level.Level() < feature.Fourth || !c.stream.Ready() {
-		return c.ClientConn.Invoke(ctx, method, args, reply, opts...)
+		return c.invokeGRPC(ctx, method, args, reply, opts)
 	}
+	c.viaStream.calls.Add(1)
+	defer c.viaStream.calls.Add(-1)
 	var await []grpc.CallOption
 	if method == v1.MatchingService_PartitionPollTasks_FullMethodName {
 		await = lastAnswer
@@ -45,6 +57,22 @@ func (c *connection) Invoke(ctx context.Context, method string, args, reply any,
 	return err
 }
 
+// errNoAnswer is for calls that were not sent, or whose connection this node has closed.
+var errNoAnswer = status.Error(codes.Unavailable, "the node does not answer")
+
+func (c *connection) invokeGRPC(ctx context.Context, method string, args, reply any, opts []grpc.CallOption) error {
+	if c.doubted.Load() {
+		if c.GetState() != connectivity.Ready {
+			c.Connect()
+			return errNoAnswer
+		}
+		c.doubted.Store(false)
+	}
+	c.viaGRPC.calls.Add(1)
+	defer c.viaGRPC.calls.Add(-1)
+	return c.ClientConn.Invoke(ctx, method, args, reply, opts...)
+}
+
 // Close makes the calls in progress fail.
 func (c *connection) Close() error {
 	if c.stream != nil {
@@ -53,18 +81,25 @@ func (c *connection) Close() error {
 	return c.ClientConn.Close()
 }
 
+// connect returns a connection that uses only gRPC, and is not watched for silence.
 func connect(address string, dialOptions []grpc.DialOption) (*connection, error) {
+	c := new(connection)
+	return c, c.open(address, slices.Concat([]grpc.DialOption{connectWithin(5*time.Second, 5*time.Second)}, dialOptions))
+}
+
+// connectWithin limits an attempt to connect, and the pause before the next.
+func connectWithin(attempt, pause time.Duration) grpc.DialOption {
 	pauses := backoff.DefaultConfig
 	pauses.BaseDelay = 100 * time.Millisecond
-	pauses.MaxDelay = 5 * time.Second
-	options := append([]grpc.DialOption{
-		grpc.WithConnectParams(grpc.ConnectParams{Backoff: pauses, MinConnectTimeout: 5 * time.Second}),
-	}, dialOptions...)
-	conn, err := grpc.NewClient("passthrough:///"+address, options...)
+	pauses.MaxDelay = pause
+	return grpc.WithConnectParams(grpc.ConnectParams{Backoff: pauses, MinConnectTimeout: attempt})
+}
+
+func (c *connection) open(address string, options []grpc.DialOption) (err error) {
+	c.ClientConn, err = grpc.NewClient("passthrough:///"+address, options...)
 	if err != nil {
-		return nil, fmt.Errorf("peers: %w", err)
+		return fmt.Errorf("peers: %w", err)
 	}
-	c := &connection{ClientConn: conn}
 	c.client = NewClient(c)
-	return c, nil
+	return nil
 }

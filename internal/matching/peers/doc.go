@@ -13,6 +13,9 @@
 // arrive. If the node returns before that, they are used again. The delay is short if gossip no
 // longer lists the node, so that calls do not wait for one that is frozen.
 //
+// A socket on which calls wait is pinged while it is quiet, and closed when it stays silent (watch.go). Until there is
+// a new one, calls to that node fail at once, so that their callers look for the owner again.
+//
 // Errors keep their reason: a [Client] returns the error that the engine on the other node
 // returned. If the connection is lost after a request that changes something was sent, the reason
 // is OUTCOME_UNKNOWN. If nothing was sent, it is NOT_READY.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -25,6 +27,7 @@ import (
 
 const (
 	defaultCloseDelay = 30 * time.Second
+	defaultSilence    = 2 * time.Second
 	// lostDelay replaces CloseDelay for a node that gossip no longer lists. It may be frozen or cut off, and the calls
 	// that wait for it go to the new owners only when its connection is closed.
 	lostDelay = time.Second
@@ -38,12 +41,15 @@ type Options struct {
 	Members *membership.Membership
 	// Router knows the masters and their placement rules. Without it, the ring places all partitions.
 	Router *router.Router
-	// DialOptions are for connections to other nodes. Required: they say at least which
-	// credentials are used. Connecting is tried again at most 5 s apart.
+	// Credentials and DialOptions are for gRPC connections to other nodes. Credentials are required, and replace any in DialOptions.
+	Credentials credentials.TransportCredentials
 	DialOptions []grpc.DialOption
-	// Stream returns a client for the stream to a node, which is used once Level allows it. Without it, all calls use gRPC.
-	Stream func(address string) *link.Client
+	// Stream returns a client for the stream to a node, which is used once Level allows it. It must pass its sockets through
+	// watch. Without it, all calls use gRPC.
+	Stream func(address string, watch func(net.Conn) net.Conn) *link.Client
 	Level  *feature.Gate
+	// Silence is how long calls wait for a node that sends nothing, not even the answer to a ping. Default 2 s.
+	Silence time.Duration
 	// BatchSize of spread routing: how many partitions of a queue are laid on successive
 	// nodes; 0 for basic routing. All nodes must have the same.
 	BatchSize routing.Gradual[int]
@@ -102,8 +108,8 @@ func New(o Options) (*Peers, error) {
 	if o.Members == nil {
 		return nil, errors.New("peers: Options.Members is missing")
 	}
-	if len(o.DialOptions) == 0 {
-		return nil, errors.New("peers: Options.DialOptions are missing")
+	if o.Credentials == nil {
+		return nil, errors.New("peers: Options.Credentials are missing")
 	}
 	for _, size := range [...]int{o.BatchSize.Old, o.BatchSize.New} {
 		if size < 0 || size > routing.MaxBatchSize {
@@ -112,6 +118,9 @@ func New(o Options) (*Peers, error) {
 	}
 	if o.CloseDelay <= 0 {
 		o.CloseDelay = defaultCloseDelay
+	}
+	if o.Silence <= 0 {
+		o.Silence = defaultSilence
 	}
 	if o.Logger == nil {
 		o.Logger = slog.Default()
@@ -371,13 +380,9 @@ func (p *Peers) link(address string) (*connection, error) {
 	if l, ok := p.links[address]; ok {
 		return l, nil
 	}
-	l, err := connect(address, p.o.DialOptions)
+	l, err := p.connectWatched(address)
 	if err != nil {
 		return nil, err
-	}
-	if p.o.Stream != nil {
-		l.stream = p.o.Stream(address)
-		l.level = p.o.Level
 	}
 	p.links[address] = l
 	return l, nil

@@ -76,7 +76,8 @@ func node(name string, change ...func(*membership.Node)) membership.Node {
 func newPeers(t *testing.T, o Options, self membership.Node, others ...membership.Node) *Peers {
 	m, err := membership.Static(self, others)
 	require.NoError(t, err)
-	o.Members, o.DialOptions = m, dial
+	o.Members = m
+	o.Credentials = insecure.NewCredentials()
 	p, err := New(o)
 	require.NoError(t, err)
 	t.Cleanup(func() {
@@ -189,9 +190,9 @@ func TestNew_refuses_what_can_not_be(t *testing.T) {
 	m, err := membership.Static(node("1"), nil)
 	require.NoError(t, err)
 	for _, o := range []Options{
-		{DialOptions: dial}, {Members: m},
-		{Members: m, DialOptions: dial, BatchSize: routing.Fixed(-1)},
-		{Members: m, DialOptions: dial, BatchSize: routing.Fixed(routing.MaxBatchSize + 1)},
+		{Credentials: insecure.NewCredentials()}, {Members: m},
+		{Members: m, Credentials: insecure.NewCredentials(), BatchSize: routing.Fixed(-1)},
+		{Members: m, Credentials: insecure.NewCredentials(), BatchSize: routing.Fixed(routing.MaxBatchSize + 1)},
 	} {
 		_, err := New(o)
 		require.Error(t, err)
@@ -236,7 +237,7 @@ func startMember(t *testing.T, ctx context.Context, store *router.Router, name s
 		Logger: quiet,
 	})
 	require.NoError(t, err)
-	m.peers, err = New(Options{Members: m.members, DialOptions: dial, BatchSize: routing.Fixed(4), CloseDelay: 10 * time.Millisecond, Logger: quiet})
+	m.peers, err = New(Options{Members: m.members, Credentials: insecure.NewCredentials(), BatchSize: routing.Fixed(4), CloseDelay: 10 * time.Millisecond, Logger: quiet})
 	require.NoError(t, err)
 	m.engine, err = matching.New(matching.Options{
 		Router: store, AutoCreateQueues: true, Logger: quiet, OwnershipDelay: time.Millisecond, Peers: m.peers, Owns: m.peers.Owns,

@@ -31,5 +31,6 @@
 // Streaming calls are not carried.
 //
 // A client pings when it has sent or received nothing for [pingAfter]; either side gives a
-// connection up on which nothing came for [deadAfter].
+// connection up on which nothing came for [deadAfter]. The server of a shared connection also sends pongs
+// unasked while it reads a lot, for clients that give up much sooner.
 package link

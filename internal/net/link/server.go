@@ -219,6 +219,10 @@ type serverConn struct {
 }
 
 func (c *serverConn) serve() {
+	reader := &receipts{conn: c.conn}
+	if c.s.opts.Shared {
+		c.in.Reset(reader)
+	}
 	preface := make([]byte, len(Preface))
 	if err := c.SetReadDeadline(time.Now().Add(deadAfter)); err != nil {
 		c.end(err)
@@ -232,6 +236,7 @@ func (c *serverConn) serve() {
 		c.end(err)
 		return
 	}
+	reader.greeted = true
 	_ = c.SetReadDeadline(time.Time{})
 	c.running.Add(1)
 	go c.watch()
