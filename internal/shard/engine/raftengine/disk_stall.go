@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/switchyard-dev/switchyard/internal/shard"
 )
 
 // A disk that stalls returns no error, so nothing fails. On a master, commands wait for
@@ -119,6 +121,12 @@ func (e *Engine) callElection() {
 	})
 }
 
+// abandonCommands lets the callers of the commands in flight go to the next master. Raft tells their outcome only once the disk
+// responds, which may be never.
+func (e *Engine) abandonCommands() {
+	e.queue.abandon(&shard.Error{Code: shard.OutcomeUnknown, Reason: "the master's disk stalled while the command was being written"})
+}
+
 // checkDisk gives up mastership when the disk stalls, and resumes it if the disk responds before
 // another member was elected. It runs on the goroutine of followLeadership.
 func (e *Engine) checkDisk() {
@@ -135,15 +143,17 @@ func (e *Engine) checkDisk() {
 		}
 		e.opts.Logger.Error(problem, "directory", e.dir, "writing", s.what, "for", s.lasts.Round(time.Millisecond))
 		// No other member could take over from a single voter, so it waits for its disk.
-		if e.lead.master.Load() == nil || e.alone() {
+		if e.alone() {
+			return
+		}
+		if e.lead.master.Load() == nil {
+			e.abandonCommands()
 			return
 		}
 		e.opts.Logger.Warn("stepping down as master because of a disk stall")
 		e.endMastership()
-		// Commands that Raft has are not answered yet, because the disk may still finish the write.
-		// The fsm answers those that are applied, and stepDown the others once Raft has lost its
-		// leadership.
 		e.queue.demote(e.notMaster)
+		e.abandonCommands()
 		e.callElection()
 	default:
 		e.lead.stalls.Store(false)

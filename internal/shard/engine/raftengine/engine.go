@@ -1,6 +1,7 @@
 package raftengine
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -162,6 +163,10 @@ func (e *Engine) updateMeta(change func(*meta)) error {
 func (e *Engine) Propose(cmd engine.Command, done func([]byte, error)) {
 	err := cmd.Check(e.opts.MaxArgs)
 	if err == nil {
+		if e.opts.Transport != nil {
+			// The caller may get its answer, and so its arguments, while Raft still reads them; see abandonCommands.
+			cmd.Args = bytes.Clone(cmd.Args)
+		}
 		err = e.queue.add(&cmd, &e.clock, false, done)
 	}
 	if err != nil {

@@ -330,6 +330,23 @@ func (q *queue) demote(refuse func() error) []sentProposal {
 	return sent
 }
 
+// abandon answers the proposals that Raft has with err, although they may still take effect. They keep their places, because Raft
+// still uses them. Their arguments must not be the callers' own.
+func (q *queue) abandon(err error) {
+	var waiting []func([]byte, error)
+	q.mu.Lock()
+	for i := range q.sent {
+		if p := *q.at(i); p != nil {
+			waiting = append(waiting, p.done)
+			p.done = func([]byte, error) {}
+		}
+	}
+	q.mu.Unlock()
+	for _, done := range waiting {
+		done(nil, err)
+	}
+}
+
 // cutLocked removes the proposals from slot from onwards and returns them.
 func (q *queue) cutLocked(from int) []*proposal {
 	cut := make([]*proposal, 0, q.count-from)

@@ -11,6 +11,8 @@ import (
 	"google.golang.org/grpc"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
@@ -117,5 +119,31 @@ func TestElection_isCalledByAMasterWhoseDiskStalls(t *testing.T) {
 	require.NotSame(t, old, g.master(old))
 	release()
 	<-answer
+	g.wantEverywhere([]string{"a", "b"})
+}
+
+func TestStall_answersTheCommandsInFlightAndGivesTheirArgumentsBack(t *testing.T) {
+	t.Parallel()
+	g, disks := newFaultyGroup(t, 3, func(o raftengine.Options) raftengine.Options {
+		o.StallTimeout = 2 * time.Second
+		return longTimeouts(o)
+	})
+	g.add("a")
+	g.wantEverywhere([]string{"a"})
+
+	old := g.master()
+	release := disks[old].hangs()
+	defer release()
+	args := []byte("b")
+	answer := make(chan error, 1)
+	old.engine.Propose(engine.Command{Function: "add", Bucket: 1, Args: args}, func(_ []byte, err error) { answer <- err })
+	select {
+	case err := <-answer:
+		require.ErrorIs(t, err, shard.OutcomeUnknown)
+	case <-time.After(waitLimit):
+		t.Fatal("the command waits for the stalled disk")
+	}
+	args[0] = 'x'
+	release()
 	g.wantEverywhere([]string{"a", "b"})
 }
