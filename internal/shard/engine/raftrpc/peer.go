@@ -417,11 +417,19 @@ func (t *Transport) vote(ctx context.Context, id raft.ServerID, address raft.Ser
 		return nil, errHoldsBack
 	}
 	timeout := max(t.opts.VoteTimeout, time.Duration(t.voteWait.Load()))
-	_, err = t.controlWithin(ctx, id, address, timeout, func(ctx context.Context, c v1.RaftServiceClient) (err error) {
+	if req.GetPreVote() {
+		// Like a heartbeat, it waits for no disk.
+		timeout = t.opts.HeartbeatTimeout
+	}
+	p, err := t.controlWithin(ctx, id, address, timeout, func(ctx context.Context, c v1.RaftServiceClient) (err error) {
 		req.Sender = t.writer(id)
 		r, err = c.RequestVote(ctx, req)
 		return err
 	})
+	// Replicas send each other no heartbeats, so nothing else notices that their connection has died.
+	if p != nil && req.GetPreVote() && status.Code(err) == codes.DeadlineExceeded {
+		p.drop()
+	}
 	return r, err
 }
 

@@ -213,3 +213,18 @@ func TestProbes_ofAHealthySetAreOneASecondFromEachReplica(t *testing.T) {
 		require.InDelta(t, 20, probes.Load(), 2)
 	})
 }
+
+func TestElection_leavesConnectionsBetweenReplicasThatHaveDiedSilently(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newVirtualSet(t, 3)
+		// As masters, they connect to each other.
+		for _, name := range []string{"b", "c", "a"} {
+			require.NoError(t, s.members[s.master()].engine.HandOver(t.Context(), name))
+			s.awaitMaster(name)
+		}
+		s.net.loseConnectionsOf("b")
+		s.stays("a", 2*recovery)
+		s.kill("a")
+		s.awaitMaster("b", "c")
+	})
+}
