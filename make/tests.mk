@@ -3,9 +3,9 @@
 # The stages of the three tiers. Each is a target. STAGES="..." runs only some, and WITHOUT="..." leaves some out.
 TEST_STAGES   := check-format go-tests python-tests typescript-tests
 CI_STAGES     := check-modules check-proto check-vulnerabilities vet lint shell-lint python-lint typescript-lint docs-lint docs \
-	sequential simulations race process shop-audit python-long typescript-long modules
+	sequential simulations fixed-seeds race process shop-audit python-long typescript-long modules
 VERIFY_STAGES := long-tests deep python-deep django6 typescript-deep runtimes attacks backups offloading proxies recipes browser chaos postgres \
-	model mutants shop-faults schedules old-clients upgrades packages kubernetes deployment
+	model mutants new-seeds simulated-mutants shop-faults schedules old-clients upgrades packages kubernetes deployment
 stages = $(filter-out $(WITHOUT),$(or $(STAGES),$(1)))
 
 # The compiler, the checkers and the tests spend much of their time collecting garbage, so this trades memory for time. And
@@ -89,6 +89,12 @@ long-tests: runner ## A stage of make verify: the packages that go-tests leaves 
 .PHONY: simulations
 simulations: runner ## The simulations and searches
 	@$(call go-test,ci,-only Simulation) -count=1
+
+# The repetition shows that a seed still decides the whole run.
+.PHONY: fixed-seeds
+fixed-seeds: ## Whole clusters in virtual time, on the same seeds each time
+	@$(SIMULATE) -from 1 -seeds 24
+	@$(SIMULATE) -seed 2 -repeat 2
 
 # By default the race detector waits a second before a program exits, and maps new pages for every allocation above 64 KiB.
 # It needs cgo, but the programs that tests build do not.

@@ -59,6 +59,14 @@ simulate: ## Search for faults in whole clusters in virtual time: make simulate 
 	@$(SIMULATE) $(call given,SEED,-seed) $(call given,FAULTS,-faults) $(call given,REPEAT,-repeat) $(if $(LOGS),-logs) \
 		$(call given,FROM,-from) $(call given,TIME,-time) $(call given,HOURS,-hours)
 
+.PHONY: new-seeds
+new-seeds: ## Ten simulated hours on seeds that have not run before: make new-seeds HOURS=100
+	$(SIMULATE) -from $(SEED)000 -hours $(or $(HOURS),10)
+
+.PHONY: simulated-mutants
+simulated-mutants: ## Put known faults back: an ordinary search of the simulator must find each
+	$(SIMULATE) -mutants -from $(SEED)000 -seeds 1000
+
 .PHONY: postgres
 postgres: ## The scenarios of make chaos that apply to PostgreSQL, and its own: directly, and through PgBouncer
 	$(GO) run ./internal/test/faults -placement $(PLACEMENT) -engine postgres -seed $(SEED) -runs $(RUNS) -beside $(BESIDE) -deliver $(DELIVER) $(SCENARIO)

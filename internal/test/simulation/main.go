@@ -17,6 +17,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"runtime"
 	"time"
 )
@@ -26,6 +27,8 @@ type options struct {
 	faults faultSet
 	logs   bool
 	repeat int
+	// profiles is a directory, or empty.
+	profiles string
 
 	from   uint64
 	budget budget
@@ -44,6 +47,7 @@ func main() {
 	flag.Uint64Var(&o.seed, "seed", 0, "run only this seed, and print its timeline")
 	flag.Var(&o.faults, "faults", "with -seed: inject only the faults with these `numbers`, such as 3,4, or none")
 	flag.BoolVar(&o.logs, "logs", false, "with -seed: include the logs of nodes and clients")
+	flag.StringVar(&o.profiles, "profiles", "", "with -seed: write a CPU profile, and the stacks of all goroutines at the end, to this `directory`")
 	flag.IntVar(&o.repeat, "repeat", 0, "with -seed: run it so many times, and count the runs that take the same course")
 	flag.Uint64Var(&o.from, "from", uint64(time.Now().Unix())*1000, "the first seed of a search")
 	flag.IntVar(&o.budget.seeds, "seeds", 0, "end the search after so many seeds")
@@ -67,8 +71,8 @@ func (o options) do(ctx context.Context, args []string) error {
 	switch {
 	case len(args) > 0 && !o.mutants:
 		return fmt.Errorf("unexpected argument %q; see -h", args[0])
-	case o.seed == 0 && (o.faults.chosen || o.logs || o.repeat > 0):
-		return errors.New("-faults, -logs and -repeat need -seed, which must not be 0")
+	case o.seed == 0 && (o.faults.chosen || o.logs || o.repeat > 0 || o.profiles != ""):
+		return errors.New("-faults, -logs, -profiles and -repeat need -seed, which must not be 0")
 	case o.jobs < 1 || o.from == 0:
 		return errors.New("-jobs and -from must be at least 1")
 	}
@@ -97,6 +101,12 @@ func (o options) do(ctx context.Context, args []string) error {
 }
 
 func (o options) showSeed(ctx context.Context, p program) error {
+	if o.profiles != "" {
+		if err := os.MkdirAll(o.profiles, 0o755); err != nil {
+			return err
+		}
+		p.flags = []string{"-cpuprofile", filepath.Join(o.profiles, "cpu.pprof"), "-stacks", filepath.Join(o.profiles, "stacks.txt")}
+	}
 	r, err := p.run(ctx, o.seed, o.faults)
 	if err != nil {
 		return err

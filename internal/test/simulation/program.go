@@ -25,11 +25,12 @@ const maxOutput = 32 << 20
 type program struct {
 	path    string
 	timeout time.Duration
+	flags   []string
 }
 
 // build makes the program in dir, with some edits.
 func (o options) build(ctx context.Context, dir string, edits ...mutant.Edit) (program, error) {
-	p := program{filepath.Join(dir, "run"), o.timeout}
+	p := program{path: filepath.Join(dir, "run"), timeout: o.timeout}
 	root, err := harness.Root()
 	if err != nil {
 		return p, err
@@ -71,6 +72,7 @@ func (p program) run(ctx context.Context, seed uint64, faults faultSet) (outcome
 	limited, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()
 	cmd := exec.CommandContext(limited, p.path, fmt.Sprint("-seed=", seed), fmt.Sprint("-skip=", faults.skipped()), "-result="+result)
+	cmd.Args = append(cmd.Args, p.flags...)
 	// Nothing else of the environment may reach the run.
 	cmd.Env = []string{"GOMAXPROCS=1", "GOGC=off", "TZ=UTC"}
 	// This signal shows where the program hangs.

@@ -266,8 +266,11 @@ func (c *conn) close() {
 
 // vanish is the loss of power. The kernel no longer sends what has not arrived.
 func (c *conn) vanish() {
+	unacknowledged := slices.DeleteFunc(c.incoming, func(s segment) bool { return s.arrives <= c.network.now() })
 	c.vanished = true
 	c.stop()
+	// The peer keeps sending these, and so learns of the restart.
+	c.incoming = unacknowledged
 	c.peer.dropInFlight()
 	c.peer.wakeReader()
 }

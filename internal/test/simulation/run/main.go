@@ -35,7 +35,7 @@ func main() {
 	go process.Run(*seed, func() { world.Run(world.Options{Plan: plan.Draw(*seed), Skip: *skip, Timeline: os.Stdout, Done: done}) })
 	check(json.NewEncoder(create(*result)).Encode(<-finished))
 	if *stacks != "" {
-		check(pprof.Lookup("goroutine").WriteTo(create(*stacks), 2))
+		check(pprof.Lookup("goroutine").WriteTo(create(*stacks), 1))
 	}
 	pprof.StopCPUProfile()
 }

@@ -2,8 +2,10 @@ package world
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"log/slog"
+	"runtime/pprof"
 
 	"github.com/switchyard-dev/switchyard/internal/test/simulation/process"
 	"github.com/switchyard-dev/switchyard/internal/test/simulation/verdict"
@@ -18,6 +20,11 @@ func (w *world) logger(name string) *slog.Logger {
 		return a
 	}
 	return slog.New(slog.NewTextHandler(logWriter{w, name}, &slog.HandlerOptions{ReplaceAttr: withoutTime}))
+}
+
+// label names the caller, and the goroutines that it starts, in profiles.
+func label(process string) {
+	pprof.SetGoroutineLabels(pprof.WithLabels(context.Background(), pprof.Labels("process", process)))
 }
 
 type logWriter struct {

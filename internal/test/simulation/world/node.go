@@ -145,6 +145,7 @@ func (n *node) start() {
 		s.process.Pause()
 	}
 	s.process.Go(func() {
+		label(fmt.Sprint(n.name, "-", n.starts))
 		err := n.serve(ctx, s)
 		if err != nil && !s.mayFail && !s.stopping {
 			n.w.fail(verdict.Exit, "%s has ended: %v", n.name, err)

@@ -43,7 +43,10 @@ func (w *world) startProbe(n *node) *probe {
 		host = n.host
 		targets = []*node{n}
 	}
-	p.process.Go(func() { p.run(w.dial(queue, host, targets), queue) })
+	p.process.Go(func() {
+		label(queue)
+		p.run(w.dial(queue, host, targets), queue)
+	})
 	return p
 }
 
