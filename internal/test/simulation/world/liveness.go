@@ -111,7 +111,9 @@ func (w *world) judgeLiveness() {
 			w.result.Stalls[kind] = waited
 		}
 		if waited > w.allowedWait() {
-			w.fail(verdict.Liveness, "%s %s, which it began at %.3f; its last error: %v", p.name, p.waitsFor, p.since.Seconds(), p.lastError)
+			stuck := fmt.Sprintf("%s %s, which it began at %.3f; its last error: %v", p.name, p.waitsFor, p.since.Seconds(), p.lastError)
+			w.lookUp(p)
+			w.fail(verdict.Liveness, "%s", stuck)
 		}
 	}
 }

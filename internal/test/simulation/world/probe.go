@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/client/transport"
 	"github.com/switchyard-dev/switchyard/internal/test/simulation/network"
 	"github.com/switchyard-dev/switchyard/internal/test/simulation/process"
@@ -22,6 +23,9 @@ type probe struct {
 	// node is the only one that it calls, or nil. It then runs on that machine, and starts and ends with the server.
 	node    *node
 	process process.Process
+	queue   string
+	// task is the ID of the one on its way.
+	task string
 
 	// waitsFor says what it has been waiting for since a given time, or is empty.
 	waitsFor  string
@@ -43,9 +47,10 @@ func (w *world) startProbe(n *node) *probe {
 		host = n.host
 		targets = []*node{n}
 	}
+	p.queue = queue
 	p.process.Go(func() {
 		label(queue)
-		p.run(w.dial(queue, host, targets), queue)
+		p.run(w.dial(queue, host, targets))
 	})
 	return p
 }
@@ -62,28 +67,27 @@ func (w *world) dial(name string, from *network.Host, to []*node, options ...swi
 	return client
 }
 
-func (p *probe) run(client *switchyard.Client, queue string) {
-	var id string
+func (p *probe) run(client *switchyard.Client) {
 	handled := make(chan struct{}, 1)
 	handle := func(_ context.Context, job *switchyard.Job) error {
-		if job.ID == id {
-			id = ""
+		if job.ID == p.task {
+			p.task = ""
 			handled <- struct{}{}
 		}
 		return nil
 	}
-	worker := switchyard.NewWorker(client, queue, switchyard.HandlerFunc(handle), switchyard.WorkerOptions{LeaseTime: probeLease})
+	worker := switchyard.NewWorker(client, p.queue, switchyard.HandlerFunc(handle), switchyard.WorkerOptions{LeaseTime: probeLease})
 	go func() { p.lastError = worker.Run(context.Background()) }()
 	for {
 		began := process.Now()
-		id = switchyard.NewID()
+		p.task = switchyard.NewID()
 		p.wait("waits for an add")
-		for task := (switchyard.Task{ID: id, Kind: "probe"}); ; time.Sleep(tick) {
-			if _, p.lastError = client.Add(context.Background(), queue, task); p.lastError == nil {
+		for task := (switchyard.Task{ID: p.task, Kind: "probe"}); ; time.Sleep(tick) {
+			if _, p.lastError = client.Add(context.Background(), p.queue, task); p.lastError == nil {
 				break
 			}
 		}
-		p.wait("waits for the delivery of task " + id)
+		p.wait("waits for the delivery of task " + p.task)
 		<-handled
 		p.delivered = began
 		p.wait("")
@@ -94,4 +98,15 @@ func (p *probe) run(client *switchyard.Client, queue string) {
 func (p *probe) wait(what string) {
 	p.waitsFor = what
 	p.since = process.Now()
+}
+
+// lookUp adds to the timeline what each node says of the probe's task.
+func (w *world) lookUp(p *probe) {
+	request := &v1.GetTaskRequest{Queue: p.queue, Id: p.task}
+	for i, conn := range w.operator.conns {
+		ctx, cancel := context.WithTimeout(context.Background(), tick)
+		found, err := v1.NewTaskServiceClient(conn).GetTask(ctx, request)
+		cancel()
+		w.say("%s says of task %s: %v, error %v", w.nodes[i].name, request.Id, found.GetTask(), err)
+	}
 }
