@@ -3,6 +3,7 @@ package matching
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -168,4 +169,36 @@ func TestFencing_an_owner_that_soon_gets_its_partition_back_follows_what_was_set
 	require.NoError(t, err)
 	ring.setOwner(func(routing.Partition) int { return 0 })
 	require.Len(t, a.poll("q", 1, 10*time.Second, 0), 1)
+}
+
+func TestFencing_an_owner_gets_the_tasks_that_a_node_with_outdated_news_has_added(t *testing.T) {
+	for name, c := range map[string]struct{ partitions, addedTo int32 }{"root": {1, 0}, "child": {2, 1}} {
+		t.Run(name, func(t *testing.T) {
+			var outdated atomic.Bool
+			_, fs := newCluster(t, 2, func(routing.Partition) int { return 0 }, func(o *Options) {
+				owns := o.Owns
+				o.Owns = func(id routing.Partition) bool { return owns(id) || outdated.Load() }
+				// Nothing periodic may find the task.
+				o.RefreshTime = time.Hour
+				o.IdleTime = time.Hour
+			})
+			owner, other := fs[0], fs[1]
+			owner.makeQueue("q", int(c.partitions))
+			owner.addTo("q", c.addedTo, spec("first"))
+			owner.complete("q", owner.poll("q", 1, 0, 0)...)
+			ctx, cancel := context.WithCancel(owner.ctx)
+			var working sync.WaitGroup
+			defer working.Wait()
+			defer cancel()
+			var got atomic.Bool
+			working.Go(func() { owner.work(ctx, "q", 1, time.Hour, func(*v1.LeasedTask) { got.Store(true) }) })
+			await.True(t, "the poll waits", func() bool { return owner.describe("q").GetPartitions()[0].GetWaitingPolls() == 1 })
+
+			outdated.Store(true)
+			other.addTo("q", c.addedTo, spec("second"))
+			outdated.Store(false)
+			other.OwnershipChanged()
+			await.True(t, "the worker gets the task", got.Load)
+		})
+	}
 }

@@ -4429,10 +4429,13 @@ func (x *CancelWorkerPollsResponse) GetCancelled() int32 {
 }
 
 type ForceLoadPartitionRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Queue         string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
-	Partition     int32                  `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Partition int32                  `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
+	// The sender has just let go of the partition, so what the owner has in memory may be outdated.
+	// The partition may then be a root, which is checked but not loaded. Older nodes ignore this.
+	Released      bool `protobuf:"varint,4,opt,name=released,proto3" json:"released,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4486,6 +4489,13 @@ func (x *ForceLoadPartitionRequest) GetPartition() int32 {
 		return x.Partition
 	}
 	return 0
+}
+
+func (x *ForceLoadPartitionRequest) GetReleased() bool {
+	if x != nil {
+		return x.Released
+	}
+	return false
 }
 
 type ForceLoadPartitionResponse struct {
@@ -9198,11 +9208,12 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\bidentity\x18\x04 \x01(\tR\bidentity\x12#\n" +
 	"\rsticky_worker\x18\x05 \x01(\tR\fstickyWorker\"9\n" +
 	"\x19CancelWorkerPollsResponse\x12\x1c\n" +
-	"\tcancelled\x18\x01 \x01(\x05R\tcancelled\"m\n" +
+	"\tcancelled\x18\x01 \x01(\x05R\tcancelled\"\x89\x01\n" +
 	"\x19ForceLoadPartitionRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1c\n" +
-	"\tpartition\x18\x03 \x01(\x05R\tpartition\"Q\n" +
+	"\tpartition\x18\x03 \x01(\x05R\tpartition\x12\x1a\n" +
+	"\breleased\x18\x04 \x01(\bR\breleased\"Q\n" +
 	"\x1aForceLoadPartitionResponse\x12\x1d\n" +
 	"\n" +
 	"was_loaded\x18\x01 \x01(\bR\twasLoaded\x12\x14\n" +

@@ -157,7 +157,7 @@ type MatchingServiceClient interface {
 	// its new ones for a while.
 	CancelWorkerPolls(ctx context.Context, in *CancelWorkerPollsRequest, opts ...grpc.CallOption) (*CancelWorkerPollsResponse, error)
 	// ForceLoadPartition loads a partition that has work. It is sent by a root to
-	// its queue's other partitions; it never loads a root or a sticky queue.
+	// its queue's other partitions, and by a former owner; it never loads a root or a sticky queue.
 	ForceLoadPartition(ctx context.Context, in *ForceLoadPartitionRequest, opts ...grpc.CallOption) (*ForceLoadPartitionResponse, error)
 	ForceUnloadPartition(ctx context.Context, in *ForceUnloadPartitionRequest, opts ...grpc.CallOption) (*ForceUnloadPartitionResponse, error)
 	// ConfigurePartition tells a loaded partition that its queue's row has changed.
@@ -858,7 +858,7 @@ type MatchingServiceServer interface {
 	// its new ones for a while.
 	CancelWorkerPolls(context.Context, *CancelWorkerPollsRequest) (*CancelWorkerPollsResponse, error)
 	// ForceLoadPartition loads a partition that has work. It is sent by a root to
-	// its queue's other partitions; it never loads a root or a sticky queue.
+	// its queue's other partitions, and by a former owner; it never loads a root or a sticky queue.
 	ForceLoadPartition(context.Context, *ForceLoadPartitionRequest) (*ForceLoadPartitionResponse, error)
 	ForceUnloadPartition(context.Context, *ForceUnloadPartitionRequest) (*ForceUnloadPartitionResponse, error)
 	// ConfigurePartition tells a loaded partition that its queue's row has changed.

@@ -2,6 +2,7 @@ package owner
 
 import (
 	"context"
+	"slices"
 
 	"google.golang.org/grpc/codes"
 
@@ -14,8 +15,8 @@ import (
 )
 
 // A backlog in a partition that is not in memory is found only by a poll that comes to that very partition. So a root
-// has the other partitions of its queue loaded, and they offer it the tasks that they cannot hand out. Only roots ask, and
-// a root is never asked, so nothing cascades.
+// has the other partitions of its queue loaded, and they offer it the tasks that they cannot hand out. A root is never
+// loaded on request, so nothing cascades.
 
 // loadSiblings has the other partitions loaded in the background, if r is a root.
 func (t *Table) loadSiblings(r *runner.Runner) {
@@ -26,7 +27,7 @@ func (t *Table) loadSiblings(r *runner.Runner) {
 		_ = job.Each(t.Node, job.Siblings(r.ID(), 1, r.Counts().GetRead()), func(_ int32, id routing.Partition) error {
 			ctx, cancel := context.WithTimeout(ctx, job.StoreTimeout)
 			defer cancel()
-			if err := t.askToLoad(ctx, id); err != nil && ctx.Err() == nil {
+			if err := t.askToLoad(ctx, id, false); err != nil && ctx.Err() == nil {
 				t.Log.Debug("cannot load a partition for its root", "partition", id.String(), "err", err)
 			}
 			return nil
@@ -34,12 +35,34 @@ func (t *Table) loadSiblings(r *runner.Runner) {
 	})
 }
 
-func (t *Table) askToLoad(ctx context.Context, id routing.Partition) error {
+// announceRelease tells the owners of partitions that this node has let go of, if these have tasks. A node with outdated news can
+// take a partition from its owner and add tasks to it. The owner notices that only when it next writes, which waiting polls never
+// make it do.
+func (t *Table) announceRelease(ctx context.Context, released []*entry) {
+	_ = job.Each(t.Node, slices.All(released), func(_ int, e *entry) error {
+		<-e.loaded
+		if e.err != nil || e.ID().Sticky != "" || t.AwaitExit(ctx, e.Runner) != nil || !e.Status.Working.Load() {
+			return nil
+		}
+		ctx, cancel := context.WithTimeout(ctx, job.StoreTimeout)
+		defer cancel()
+		if err := t.askToLoad(ctx, e.ID(), true); err != nil && ctx.Err() == nil {
+			// The owner's periodic refresh finds the tasks too.
+			t.Log.Debug("cannot tell the owner of a partition that this node had it", "partition", e.ID().String(), "err", err)
+		}
+		return nil
+	})
+}
+
+func (t *Table) askToLoad(ctx context.Context, id routing.Partition, released bool) error {
 	peer, _, err := t.Peers.Owner(id)
 	if err != nil {
 		return err
 	}
-	resp, err := peer.ForceLoadPartition(ctx, &v1.ForceLoadPartitionRequest{Namespace: id.Namespace, Queue: id.Queue, Partition: id.Number})
+	resp, err := peer.ForceLoadPartition(ctx, &v1.ForceLoadPartitionRequest{Namespace: id.Namespace, Queue: id.Queue, Partition: id.Number, Released: released})
+	if released {
+		return err // The metric counts what roots ask for.
+	}
 	result := "loaded"
 	switch {
 	case err != nil:
@@ -58,6 +81,14 @@ func (t *Table) ForceLoadPartition(ctx context.Context, req *v1.ForceLoadPartiti
 	id, err := job.Addressed(req)
 	if err != nil {
 		return nil, err
+	}
+	if req.GetReleased() {
+		if err := t.unloadIfTaken(ctx, id); err != nil {
+			return nil, err
+		}
+		if id.IsRoot() {
+			return &v1.ForceLoadPartitionResponse{}, nil
+		}
 	}
 	if id.IsRoot() {
 		return nil, reason.New(codes.InvalidArgument, reason.InvalidForward, nil, "a root partition cannot be force-loaded")
@@ -83,6 +114,19 @@ func (t *Table) ForceLoadPartition(ctx context.Context, req *v1.ForceLoadPartiti
 		return nil, err
 	}
 	return &v1.ForceLoadPartitionResponse{}, nil
+}
+
+// unloadIfTaken unloads a partition that another node has loaded since this one did. Its polls end, and load it again.
+func (t *Table) unloadIfTaken(ctx context.Context, id routing.Partition) error {
+	r := t.Present(id)
+	if r == nil {
+		return nil
+	}
+	err := r.Confirm(ctx)
+	if err == job.ErrUnloaded {
+		return t.AwaitExit(ctx, r)
+	}
+	return err
 }
 
 // ForceUnloadPartition unloads a partition. The next call to it loads it again.
