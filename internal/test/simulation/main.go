@@ -88,7 +88,7 @@ func (o options) do(ctx context.Context, args []string) error {
 		return o.findMutants(ctx, dir, args)
 	}
 	fmt.Fprintln(os.Stderr, "building the simulator, which takes minutes the first time")
-	p, err := o.build(ctx, dir)
+	p, err := o.build(ctx, filepath.Join(dir, "run"))
 	switch {
 	case err != nil:
 		return err
@@ -144,7 +144,7 @@ func (o options) repeatSeed(ctx context.Context, p program) error {
 
 func (o options) findFaults(ctx context.Context, p program) error {
 	fmt.Printf("searching from seed %d\n", o.from)
-	s, err := o.search(ctx, p, os.Stdout)
+	s, err := o.search(ctx, p.run, os.Stdout)
 	if err != nil {
 		return err
 	}

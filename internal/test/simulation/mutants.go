@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -30,13 +31,17 @@ func (o options) findMutants(ctx context.Context, dir string, names []string) er
 	if len(mutants) == 0 {
 		return fmt.Errorf("no mutant has a name that begins with one of %q", names)
 	}
+	control, err := o.build(ctx, filepath.Join(dir, "control"))
+	if err != nil {
+		return err
+	}
 	var missed error
 	for _, m := range mutants {
-		p, err := o.build(ctx, dir, m.Edits...)
+		p, err := o.build(ctx, filepath.Join(dir, "mutant"), m.Edits...)
 		if err != nil {
 			return fmt.Errorf("mutant %s: %w", m.Name, err)
 		}
-		s, err := o.search(ctx, p, io.Discard)
+		s, err := o.search(ctx, compared(p, control), io.Discard)
 		if err != nil {
 			return err
 		}
@@ -48,4 +53,20 @@ func (o options) findMutants(ctx context.Context, dir string, names []string) er
 		fmt.Printf("%s: found in %d seeds and %.0f s of CPU time; %.300v\n", m.Name, s.total.seeds, s.total.cpu.Seconds(), s.failures[0].String())
 	}
 	return missed
+}
+
+// compared runs a mutant, and does not count a failure that the program without it has too.
+func compared(mutated, control program) runner {
+	return func(ctx context.Context, seed uint64, faults faultSet) (outcome, error) {
+		r, err := mutated.run(ctx, seed, faults)
+		if err != nil || r.Broken == "" {
+			return r, err
+		}
+		unchanged, err := control.run(ctx, seed, faults)
+		if unchanged.Broken != "" {
+			fmt.Println("without a mutant,", unchanged)
+			r.Broken = ""
+		}
+		return r, err
+	}
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
@@ -28,9 +27,9 @@ type program struct {
 	flags   []string
 }
 
-// build makes the program in dir, with some edits.
-func (o options) build(ctx context.Context, dir string, edits ...mutant.Edit) (program, error) {
-	p := program{path: filepath.Join(dir, "run"), timeout: o.timeout}
+// build makes the program, with some edits.
+func (o options) build(ctx context.Context, path string, edits ...mutant.Edit) (program, error) {
+	p := program{path: path, timeout: o.timeout}
 	root, err := harness.Root()
 	if err != nil {
 		return p, err

@@ -29,8 +29,11 @@ func (b budget) spent(seeds int, simulated, elapsed time.Duration) bool {
 	return (b.seeds > 0 && seeds >= b.seeds) || (b.hours > 0 && simulated.Hours() >= b.hours) || (b.time > 0 && elapsed >= b.time)
 }
 
+// A runner is program.run, or something around it.
+type runner func(context.Context, uint64, faultSet) (outcome, error)
+
 // search runs consecutive seeds until the budget is spent or, without -all, one fails.
-func (o options) search(ctx context.Context, p program, progress io.Writer) (*summary, error) {
+func (o options) search(ctx context.Context, run runner, progress io.Writer) (*summary, error) {
 	s := &summary{bySize: map[int]*effort{}, stalls: map[string]stall{}}
 	began := time.Now()
 	reported := began
@@ -62,7 +65,7 @@ func (o options) search(ctx context.Context, p program, progress io.Writer) (*su
 	for range o.jobs {
 		jobs.Go(func() error {
 			for seed, ok := next(); ok; seed, ok = next() {
-				r, err := p.run(ctx, seed, faultSet{})
+				r, err := run(ctx, seed, faultSet{})
 				if err != nil {
 					return err
 				}
