@@ -24,7 +24,9 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/certs"
+	"github.com/switchyard-dev/switchyard/internal/net/sockets"
 	"github.com/switchyard-dev/switchyard/internal/node"
+	"github.com/switchyard-dev/switchyard/internal/node/serverhook"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/membership"
@@ -44,6 +46,7 @@ type testCluster struct {
 	t         *testing.T
 	change    func(*Config)
 	functions func(node string, f *store.Functions) // nil for none but the usual ones
+	network   sockets.Network                       // nil for that of the machine
 	nodes     map[string]*testNode
 }
 
@@ -88,11 +91,12 @@ func (c *testCluster) with(change func(*Config)) *testCluster {
 
 func (c *testCluster) start(config Config) *testNode {
 	c.t.Helper()
-	s, err := New(config, nil, func(f *store.Functions) {
+	register := func(f *store.Functions) {
 		if c.functions != nil {
 			c.functions(config.Node.Name, f)
 		}
-	})
+	}
+	s, err := create(context.Background(), config, nil, serverhook.Options{Network: c.network}, []func(*store.Functions){register})
 	if err != nil {
 		c.t.Fatal(err)
 	}

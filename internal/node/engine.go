@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine/pgdb"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/shard/membership"
+	"github.com/switchyard-dev/switchyard/internal/shard/membership/reach"
 )
 
 // hasDirectory reports whether the node keeps anything on a disk.
@@ -57,7 +59,7 @@ func (p Prepared) openEngine(ctx context.Context, m engine.Machine, n *Member, r
 	return e, nil
 }
 
-// reach returns how many nodes this one is in contact with, or -1 while another node has its name.
+// reach returns how well this node is connected, or -1 while another node has its name.
 func (n *Member) reach() int {
 	t := n.topology.Load()
 	if t == nil {
@@ -66,7 +68,15 @@ func (n *Member) reach() int {
 	if _, taken := t.members.Namesake(); taken && !isClosed(t.members.Joined()) {
 		return -1
 	}
-	return len(t.members.View().Nodes())
+	return reachOf(t.members.View(), n.config.Name)
+}
+
+// reachOf counts the nodes that gossip lists, as members of all releases do, less those with which a node cannot exchange
+// calls. One that cannot call it counts twice, because a master is mainly called.
+func reachOf(view *membership.View, name string) int {
+	from, to := reach.BrokenLinks(view.Links(), name)
+	to = slices.DeleteFunc(to, func(other string) bool { return slices.Contains(from, other) })
+	return max(len(view.Nodes())-2*len(from)-len(to), 0)
 }
 
 func (o Options) postgres() pgengine.Options {

@@ -218,6 +218,7 @@ func openMember(ctx context.Context, p Prepared, reg prometheus.Registerer) (_ C
 	if err := n.serve(security); err != nil {
 		return nil, err
 	}
+	n.looking.Go(func() { watchLinks(look, n.Members, security, c.silence(), logger) })
 	logger.Info("accepting connections from other nodes", "node", c.Name, "cluster", c.ClusterID,
 		"addr", n.Listener.Addr().String(), "gossip", n.Members.Address(), "roles", c.Roles.String())
 	return n, nil

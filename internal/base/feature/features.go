@@ -49,6 +49,9 @@ const DecimalSpellings = "decimal_spellings"
 // UnreadablePayloads is the feature that counts the encrypted or offloaded payloads that a filter could not read.
 const UnreadablePayloads = "unreadable_payloads"
 
+// BrokenLinks is the feature that gossips which nodes cannot call each other, and keeps partitions away from them.
+const BrokenLinks = "broken_links"
+
 // The features that build on Steps.
 const (
 	// ParallelWaits is version 2 of journals: waits run together, and steps end in a recorded order.
@@ -163,6 +166,7 @@ var All = []Feature{
 	{RemoteHandlers, Fifth},
 
 	{UnreadablePayloads, Sixth},
+	{BrokenLinks, Sixth},
 }
 
 // Named returns the feature of a name, if this program has it.

@@ -4,7 +4,8 @@
 // the same interface as an engine.
 //
 // A partition belongs to the master of its bucket if the rule of that replica set says so, and the
-// master is an active matching node (assignments.go). Otherwise package routing finds it on the ring.
+// master is an active matching node (assignments.go). Otherwise package routing finds it on the ring,
+// which has the matching nodes that package reach chooses.
 // Assignments, ring and connections are kept in a snapshot, which is replaced on news from gossip or the
 // router, and read without a lock. The engine is notified of each change, but searches the store only
 // once a second while buckets move. A [Relay] serves callers that know only the ring.

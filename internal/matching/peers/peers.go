@@ -21,6 +21,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/net/link"
 	"github.com/switchyard-dev/switchyard/internal/shard/membership"
+	"github.com/switchyard-dev/switchyard/internal/shard/membership/reach"
 	"github.com/switchyard-dev/switchyard/internal/shard/membership/ring"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 )
@@ -95,12 +96,15 @@ var (
 // snapshot is what an owner is found with. It never changes.
 type snapshot struct {
 	ready       bool     // this node knows the cluster
-	active      []string // the matching nodes, which are on the ring
+	active      []string // the matching nodes, which are on the ring unless their links are broken
 	ring        *ring.Ring
 	assignments assignments
 	links       map[string]*connection // by the names of nodes; not of this one
 	silent      []string
 }
+
+// reduced reports whether the ring lacks some of the matching nodes.
+func (s *snapshot) reduced() bool { return s.ring != nil && s.ring.Len() < len(s.active) }
 
 // New begins to follow the membership. This node owns nothing, and no owner is found,
 // before the membership has joined the cluster; call Attach before the node takes calls.
@@ -133,9 +137,11 @@ func New(o Options) (*Peers, error) {
 	sub := o.Members.Subscribe(membership.Matching)
 	<-sub.C() // for what is seen now
 	p.now.Store(new(snapshot))
+	links := o.Members.SubscribeLinks()
+	<-links.C()
 	news := p.storeNews()
 	p.refresh(time.Now())
-	go p.run(sub, news)
+	go p.run(sub, links, news)
 	return p, nil
 }
 
@@ -236,10 +242,11 @@ func (p *Peers) storeNews() storeNews {
 }
 
 // run follows the membership and the masters.
-func (p *Peers) run(sub *membership.Subscription, news storeNews) {
+func (p *Peers) run(sub, links *membership.Subscription, news storeNews) {
 	defer close(p.done)
 	defer p.closeAll()
 	defer sub.Close()
+	defer links.Close()
 	joined := p.o.Members.Joined()
 	settling := time.After(p.untilSettling(time.Now()))
 	var rescan <-chan time.Time // set while the engine has yet to look into buckets that have moved
@@ -261,6 +268,7 @@ func (p *Peers) run(sub *membership.Subscription, news storeNews) {
 			changed = true
 			rescan = nil
 		case p.silent = <-p.setSilent:
+		case <-links.C():
 		case <-news.masters:
 		case <-news.buckets:
 		case <-time.After(min(p.closeGone(time.Now()), old.assignments.validFor)):
@@ -271,7 +279,7 @@ func (p *Peers) run(sub *membership.Subscription, news storeNews) {
 		shift := p.now.Load().assignments.since(&old.assignments, p.self)
 		switch {
 		case e == nil:
-		case changed || shift == reassigned:
+		case changed || shift == reassigned || p.now.Load().ring != old.ring:
 			(*e).OwnershipChanged()
 		case shift != unmoved:
 			(*e).PartitionsMoved()
@@ -297,12 +305,13 @@ func (p *Peers) untilSettling(now time.Time) time.Duration {
 
 // refresh makes the snapshot anew.
 func (p *Peers) refresh(now time.Time) {
-	nodes := p.o.Members.View().Active(membership.Matching)
+	view := p.o.Members.View()
+	nodes := view.Active(membership.Matching)
 	s := &snapshot{links: make(map[string]*connection, len(nodes))}
 	for _, n := range nodes {
 		s.active = append(s.active, n.Name)
 	}
-	p.place(s, now)
+	p.place(s, reach.Ring(view.Links()), now)
 	select {
 	case <-p.o.Members.Joined():
 		s.ready = true
@@ -340,10 +349,13 @@ func (p *Peers) refresh(now time.Time) {
 }
 
 // place fills in what decides among the active nodes of a new snapshot.
-func (p *Peers) place(s *snapshot, now time.Time) {
+func (p *Peers) place(s *snapshot, onRing []string, now time.Time) {
 	old := p.now.Load()
-	if s.ring = old.ring; s.ring == nil || !slices.Equal(s.active, old.active) {
-		s.ring = ring.New(s.active)
+	if s.ring = old.ring; s.ring == nil || !slices.Equal(onRing, s.ring.Servers()) {
+		s.ring = ring.New(onRing)
+		if s.reduced() || old.reduced() {
+			p.log.Warn("broken links between nodes have changed the hash ring", "ring", onRing, "matching_nodes", s.active)
+		}
 	}
 	var sets []router.Mastership
 	var ofBucket []int32

@@ -28,8 +28,9 @@ type Partitions interface {
 	UndoPoll(namespace, queue string, tasks []*v1.LeasedTask, calls []*v1.WaitingCall)
 }
 
-// Relay serves a node's partitions over gRPC. Package direct knows only the ring, so the calls that it can make are passed on
-// if their partition belongs to a master on another node. Its methods are generated; gen/main.go lists the rpcs that are left out.
+// Relay serves a node's partitions over gRPC. Package direct knows only the ring of all matching nodes, so the calls that it can
+// make are passed on if their partition belongs to a master on another node, or if broken links keep some nodes off the ring. Its
+// methods are generated; gen/main.go lists the rpcs that are left out.
 type Relay struct {
 	Partitions
 	Peers *Peers
@@ -37,9 +38,9 @@ type Relay struct {
 
 // relay makes a call where it belongs.
 func relay[Req, Resp any](ctx context.Context, r Relay, id routing.Partition, req Req, method func(service, context.Context, Req) (*Resp, error)) (*Resp, error) {
-	// Where the ring decides, a refusal makes the caller refresh its list of nodes.
-	master := r.Peers.now.Load().assignments.owner(id)
-	if master == "" || master == r.Peers.self || fromNode(ctx) {
+	// Where the whole ring decides, a refusal makes the caller refresh its list of nodes.
+	s := r.Peers.now.Load()
+	if (s.assignments.owner(id) == "" && !s.reduced()) || fromNode(ctx) || r.Peers.Owns(id) {
 		return method(r.Partitions, ctx, req)
 	}
 	owner, _, err := r.Peers.Owner(id)

@@ -25,6 +25,11 @@
 // nodes switch at the same time. A start time does the same for a node that joins. It is only set
 // when the node's clock agrees with those of the active nodes (Waits).
 //
+// # Links
+//
+// Gossip goes round a broken link, and uses another port than calls do. So each node also tells which calls
+// fail (Node.Links). Package reach has the rules for that.
+//
 // # Entries
 //
 // An entry is a small value with a key that every node receives, for example the master of a

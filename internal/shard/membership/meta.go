@@ -41,7 +41,7 @@ func (n Node) appendMeta(b []byte) []byte {
 	if n.Levels == (Levels{}) {
 		return b
 	}
-	return n.Levels.append(b, memberlist.MetaMaxSize)
+	return n.appendLinks(n.Levels.append(b, memberlist.MetaMaxSize), memberlist.MetaMaxSize)
 }
 
 // nodeOf is the reverse. Roles that are not known here are left out.
@@ -66,6 +66,7 @@ func nodeOf(name string, meta []byte) (Node, error) {
 	}
 	if len(r.b) > 0 {
 		n.Levels.read(&r)
+		n.readLinks(&r)
 	}
 	if r.bad || count != uint64(n.BucketCount) || splitFrom != uint64(n.SplitFrom) || n.check() != nil {
 		return Node{}, errMeta

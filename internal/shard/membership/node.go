@@ -8,6 +8,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/switchyard-dev/switchyard/internal/shard/membership/reach"
 )
 
 // Role is a set of things that a node does.
@@ -72,6 +74,8 @@ type Node struct {
 	// Spread is how the node places partitions. All nodes must do it alike.
 	Spread Spread
 	Levels Levels
+	// Links says which calls fail. Gossip carries it from feature.Sixth on.
+	Links reach.Report
 	// Start and Stop are the unix seconds from which on, and until which, the node acts in
 	// its roles; 0 for always. All nodes see the change at the same second, if their clocks
 	// are right. Once a second is over a node tells it in a way that no clock can doubt.

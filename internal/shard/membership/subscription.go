@@ -7,6 +7,7 @@ type Subscription struct {
 	m        *Membership
 	role     Role
 	metadata bool
+	links    bool
 	c        chan struct{}
 }
 
@@ -46,10 +47,13 @@ func (s *Subscription) concerns(old, v *View) bool {
 	if s.metadata {
 		return false
 	}
-	if s.role == 0 && !slices.Equal(old.Nodes(), v.Nodes()) {
+	if s.links {
+		return !slices.Equal(old.Active(0), v.Active(0))
+	}
+	if s.role == 0 && !slices.EqualFunc(old.Nodes(), v.Nodes(), sameButForLinks) {
 		return true
 	}
-	return !slices.Equal(old.Active(s.role), v.Active(s.role))
+	return !slices.EqualFunc(old.Active(s.role), v.Active(s.role), sameButForLinks)
 }
 
 func (s *Subscription) ring() {

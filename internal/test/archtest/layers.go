@@ -43,7 +43,7 @@ var Switchyard = Rules{
 		"internal/matching/keyhome", "internal/matching/kindstats", "internal/matching/meter", "internal/matching/partition", "internal/matching/routing",
 		"internal/matching/rows", "internal/matching/scaling", "internal/matching/search", "internal/matching/slots",
 		"internal/matching/unique", "internal/shard", "internal/shard/engine/election", "internal/shard/keyspace", "internal/shard/membership/ring",
-		"internal/shard/rebalancer/spread", "internal/shard/record",
+		"internal/shard/membership/reach", "internal/shard/rebalancer/spread", "internal/shard/record",
 	},
 	Impure: []string{
 		"os", "io/fs", "net", "syscall", "math/rand", "crypto/rand", "log", "database/sql",

@@ -86,4 +86,5 @@ var exercises = map[string][]exercise{
 	feature.ResumedSnapshots: {{omitted: "no call asks for it; the tests of the Raft engine interrupt copies"}},
 
 	feature.UnreadablePayloads: {{begin: (*exerciser).unreadablePayloads, tooEarly: (*exerciser).unreadablePayloadsAreNotCounted}},
+	feature.BrokenLinks:        {{omitted: "no call asks for it; the tests of package node break links at both levels"}},
 }
