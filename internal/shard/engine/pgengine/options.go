@@ -29,8 +29,9 @@ type Options struct {
 	ClusterID string
 	// Name and Address are those of a node in a cluster.
 	Name, Address string
-	// Reach returns how many nodes of the cluster this one is in contact with, or a negative number if it must not lead. The
-	// database would let a master go on that nobody can call, so one hands over to a member that reaches more.
+	// Reach returns how many nodes of the cluster this one is in contact with, less something for each broken link, or a negative
+	// number if it must not lead. The database would let a master go on that nobody can call, so one hands over to a member that
+	// reaches more.
 	Reach func() int
 	// Refuses reports whether the port of a member refuses connections. Such a master is replaced without waiting for Silence.
 	// It may be nil.

@@ -15,7 +15,7 @@ const memberTime = 10 * time.Second
 // Member is a running node.
 type Member struct {
 	engine.Member
-	// Reach is how many nodes of its cluster it is in contact with.
+	// Reach is how many nodes of its cluster it is in contact with, less something for each broken link.
 	Reach int
 }
 
