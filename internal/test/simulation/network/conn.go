@@ -24,8 +24,8 @@ const (
 
 // A connection has two sides.
 type connection struct {
-	client, server *conn
-	stalled        bool
+	client, server     *conn
+	stalled, forgotten bool
 }
 
 func newConnection(from, to *Host, at netip.AddrPort) *connection {
@@ -46,7 +46,7 @@ func (c *connection) finished() bool { return c.client.closed && c.server.closed
 func (c *connection) review() {
 	n := c.client.network
 	effect, affected := n.effect(c.client.host, c.server.host, c.server.local.Port())
-	stalled := affected && effect == Silence
+	stalled := c.forgotten || (affected && effect == Silence)
 	was := c.stalled
 	c.stalled = stalled
 	for _, side := range []*conn{c.client, c.server} {

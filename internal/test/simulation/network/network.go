@@ -78,6 +78,19 @@ func (n *Network) Inject(faults ...Fault) (heal func()) {
 	}
 }
 
+// Forget stalls some of the connections between two hosts for good, as a firewall does that has lost track of them. New ones work.
+func (n *Network) Forget(a, b *Host, which func() bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, c := range n.conns {
+		between := (c.client.host == a && c.server.host == b) || (c.client.host == b && c.server.host == a)
+		if between && which() {
+			c.forgotten = true
+		}
+	}
+	n.review()
+}
+
 // CanCall reports whether nothing keeps one host from connecting to a port of another.
 func (n *Network) CanCall(from, to *Host, port uint16) bool {
 	n.mu.Lock()

@@ -147,6 +147,20 @@ func TestConn_resumesOnlyAtTheNextRetransmission(t *testing.T) {
 	})
 }
 
+func TestForget_silencesOldConnectionsForGoodButNotNewOnes(t *testing.T) {
+	withPair(t, func(p pair) {
+		client, server := p.connect(p.a, p.b)
+		p.Forget(p.b, p.a, func() bool { return true })
+		send(client, "x")
+		_, err := read(server, time.Hour)
+		require.ErrorIs(t, err, os.ErrDeadlineExceeded)
+		client, server = p.connect(p.a, p.b)
+		send(client, "x")
+		_, err = read(server, time.Second)
+		require.NoError(t, err)
+	})
+}
+
 func TestHost_thatWasKilledClosesAndRefuses(t *testing.T) {
 	withPair(t, func(p pair) {
 		client, _ := p.connect(p.a, p.b)

@@ -31,6 +31,8 @@ const (
 	CutLink Kind = "cut link"
 	// BlockLink has an Effect on the connections that one node opens to another.
 	BlockLink Kind = "blocked link"
+	// Forget leaves some of a node's connections with other nodes silent for good.
+	Forget Kind = "forgotten connections"
 	// Deaf has an Effect on the connections that all other nodes open to one.
 	Deaf Kind = "node that nobody can call"
 )
@@ -46,7 +48,7 @@ const (
 
 // Kinds lists them all.
 var Kinds = []Kind{
-	Kill, PowerCut, Stop, Pause, LoseDisk, SlowDisk, FullDisk, FailingDisk, Isolate, Split, CutLink, BlockLink, Deaf,
+	Kill, PowerCut, Stop, Pause, LoseDisk, SlowDisk, FullDisk, FailingDisk, Isolate, Split, CutLink, BlockLink, Forget, Deaf,
 	Replace, HandOver, MoveBuckets, Repartition,
 }
 

@@ -41,6 +41,7 @@ var injectors = map[plan.Kind]func(*fault) injection{
 	plan.Split:       (*fault).split,
 	plan.CutLink:     (*fault).cutLink,
 	plan.BlockLink:   (*fault).blockLink,
+	plan.Forget:      (*fault).forget,
 	plan.Deaf:        (*fault).deafen,
 	plan.Replace:     (*fault).replace,
 	plan.HandOver:    (*fault).handOver,

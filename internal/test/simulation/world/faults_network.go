@@ -63,6 +63,15 @@ func (f *fault) blockLink() injection {
 	return f.block(to, from)
 }
 
+func (f *fault) forget() injection {
+	n := f.victim()
+	percent := oneOf(f.random, 30, 60, 100)
+	for _, other := range without(f.w.nodes, n) {
+		f.w.network.Forget(n.host, other.host, func() bool { return f.random.IntN(100) < percent })
+	}
+	return injection{fmt.Sprintf("%d %% of the connections between %s and other nodes go silent for good", percent, names(n)), func() {}}
+}
+
 func (f *fault) deafen() injection { return f.block(f.victim(), without(f.w.nodes, f.victim())...) }
 
 // block affects the connections that some nodes open to one, with or without those of gossip.
