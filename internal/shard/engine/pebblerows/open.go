@@ -25,7 +25,7 @@ func Open(dir string, o *pebble.Options) (*pebble.DB, error) {
 			_ = o.FS.Remove(path)
 		}
 	}
-	return pebble.Open(dir, o)
+	return pebble.Open(dir, pauseAfterFailures(o))
 }
 
 // unusedKey is in the engines' own space, and never has a row.
