@@ -18,7 +18,7 @@ import (
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
-// missesBeforeRedial is how many heartbeats in a row must time out before the
+// missesBeforeRedial is how many short calls in a row must time out before the
 // connections are taken to be dead.
 const missesBeforeRedial = 2
 
@@ -122,7 +122,7 @@ func (p *peer) client(lane **grpc.ClientConn) (v1.RaftServiceClient, error) {
 
 var errDropped = errors.New("reconnecting to the member")
 
-// heard notes the outcome of a heartbeat.
+// heard notes the outcome of a short call.
 func (p *peer) heard(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -151,9 +151,14 @@ func (t *Transport) controlWithin(ctx context.Context, id raft.ServerID, address
 	if err != nil {
 		return p, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return p, do(ctx, c)
+	err = do(limited, c)
+	// A caller that has left early has learned nothing about the connection.
+	if ctx.Err() == nil {
+		p.heard(err)
+	}
+	return p, err
 }
 
 // PaceHeartbeats makes Raft's heartbeats to all members leave together, once in each period. Call it before Raft starts.
@@ -194,13 +199,10 @@ func (t *Transport) heartbeat(id raft.ServerID, address raft.ServerAddress, term
 	}
 	stamp := t.progress.begin()
 	var resp *v1.HeartbeatResponse
-	p, err := t.control(id, address, t.opts.HeartbeatTimeout, func(ctx context.Context, c v1.RaftServiceClient) (err error) {
+	_, err := t.control(id, address, t.opts.HeartbeatTimeout, func(ctx context.Context, c v1.RaftServiceClient) (err error) {
 		resp, err = c.Heartbeat(ctx, &v1.HeartbeatRequest{Sender: t.heartbeatSender(id), Term: term})
 		return err
 	})
-	if p != nil {
-		p.heard(err)
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -426,7 +428,7 @@ func (t *Transport) vote(ctx context.Context, id raft.ServerID, address raft.Ser
 		r, err = c.RequestVote(ctx, req)
 		return err
 	})
-	// Replicas send each other no heartbeats, so nothing else notices that their connection has died.
+	// Replicas rarely call each other, so their connection may have died long ago, and an election cannot wait for a second miss.
 	if p != nil && req.GetPreVote() && status.Code(err) == codes.DeadlineExceeded {
 		p.drop()
 	}

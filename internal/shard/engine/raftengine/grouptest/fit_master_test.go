@@ -228,3 +228,18 @@ func TestElection_leavesConnectionsBetweenReplicasThatHaveDiedSilently(t *testin
 		s.awaitMaster("b", "c")
 	})
 }
+
+func TestIdentify_leavesAConnectionThatHasDiedSilently(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newVirtualSet(t, 3)
+		identify := func() error {
+			_, _, err := s.members["b"].tr.Identify("c", "c")
+			return err
+		}
+		require.NoError(t, identify())
+		s.net.loseConnectionsOf("c")
+		for began := time.Now(); identify() != nil; time.Sleep(100 * time.Millisecond) {
+			require.Less(t, time.Since(began), recovery)
+		}
+	})
+}
