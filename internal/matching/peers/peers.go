@@ -353,8 +353,10 @@ func (p *Peers) place(s *snapshot, onRing []string, now time.Time) {
 	old := p.now.Load()
 	if s.ring = old.ring; s.ring == nil || !slices.Equal(onRing, s.ring.Servers()) {
 		s.ring = ring.New(onRing)
-		if s.reduced() || old.reduced() {
-			p.log.Warn("broken links between nodes have changed the hash ring", "ring", onRing, "matching_nodes", s.active)
+		if s.reduced() {
+			p.log.Warn("the hash ring leaves out nodes with broken links", "ring", onRing, "matching_nodes", s.active)
+		} else if old.reduced() {
+			p.log.Info("the hash ring has all matching nodes again")
 		}
 	}
 	var sets []router.Mastership
