@@ -92,52 +92,73 @@ type Fault struct {
 const MaxFaults = 64
 
 func drawFaults(r source, c Cluster) (faults []Fault) {
-	var kinds []Kind
-	if c.Sets > 1 {
-		kinds = append(kinds, MoveBuckets)
-	}
-	for n := len(kinds) + 1 + r.IntN(4); len(kinds) < n; {
-		if k := oneOf(r, Kinds...); k != MoveBuckets && !slices.Contains(kinds, k) {
-			kinds = append(kinds, k)
-		}
-	}
+	kinds := drawKinds(r, c)
 	// Long faults show whether work goes on, and many short ones try more coincidences.
-	long := oneOf(r, 0.15, 0.4, 0.7)
+	long := oneOf(r, 0.2, 0.6, 0.9)
 	for start := time.Second; start < Length; {
-		at, end := start, start
-		for i := range oneOf(r, 1, 2, 2, 3) {
-			f := drawFault(r, c, oneOf(r, kinds...), long)
-			f.At = at
-			if i > 0 && r.chance(0.4) {
-				f.AfterElection = r.between(time.Millisecond, oneOf(r, 50*time.Millisecond, 2*time.Second))
-			} else if i > 0 {
-				f.At += r.between(0, oneOf(r, time.Second, 5*time.Second))
-			}
+		episode := drawEpisode(r, c, kinds, r.chance(long))
+		end := start
+		for _, f := range episode {
+			f.At += start
 			faults = append(faults, f)
-			at = f.At
 			end = max(end, f.At+f.For)
 		}
-		start = end + r.between(0, oneOf(r, 3*time.Second, 12*time.Second))
+		start = end + r.between(0, oneOf(r, 3*time.Second, 10*time.Second))
 	}
 	return faults[:min(len(faults), MaxFaults)]
 }
 
-func drawFault(r source, c Cluster, kind Kind, long float64) Fault {
+func drawKinds(r source, c Cluster) (kinds []Kind) {
+	if c.Sets > 1 {
+		kinds = append(kinds, MoveBuckets)
+	}
+	// Crashes are the most common faults, so each other kind should often meet one.
+	if r.chance(0.4) {
+		kinds = append(kinds, oneOf(r, Kill, PowerCut))
+	}
+	for n := len(kinds) + 1 + r.IntN(3); len(kinds) < n; {
+		if k := oneOf(r, Kinds...); k != MoveBuckets && !slices.Contains(kinds, k) {
+			kinds = append(kinds, k)
+		}
+	}
+	return kinds
+}
+
+// drawEpisode returns faults that begin within seconds of time 0. In a long one, they all outlast the limit of liveness.
+func drawEpisode(r source, c Cluster, kinds []Kind, long bool) []Fault {
+	episode := []Fault{drawFault(r, c, oneOf(r, kinds...), long)}
+	for range oneOf(r, 0, 1, 1, 1, 2) {
+		last := episode[len(episode)-1]
+		// Trouble often repeats itself.
+		f := drawFault(r, c, oneOf(r, last.Kind, oneOf(r, kinds...)), long)
+		f.At = last.At
+		if r.chance(0.6) {
+			f.Set = last.Set
+			f.AfterElection = r.between(time.Millisecond, oneOf(r, 100*time.Millisecond, 2*time.Second))
+		} else {
+			f.At += r.between(0, oneOf(r, time.Second, 5*time.Second))
+		}
+		episode = append(episode, f)
+	}
+	return episode
+}
+
+func drawFault(r source, c Cluster, kind Kind, long bool) Fault {
 	f := Fault{
 		Kind:   kind,
 		For:    r.between(50*time.Millisecond, oneOf(r, time.Second, 4*time.Second)),
 		Set:    r.IntN(c.Sets),
-		Target: oneOf(r, Master, Master, Replica),
+		Target: oneOf(r, Master, Master, Master, Replica),
 		Effect: oneOf(r, Silent, Refused, Closed),
 		Seed:   r.Uint64(),
 	}
-	if r.chance(long) {
-		f.For = r.between(12*time.Second, 30*time.Second)
+	if long {
+		f.For = r.between(14*time.Second, oneOf(r, 17*time.Second, 17*time.Second, 30*time.Second))
 	}
-	if r.chance(0.6) {
-		f.Burst = 5 + r.IntN(60)
+	if r.chance(0.7) {
+		f.Burst = 5 + r.IntN(50)
 	}
-	if (kind == SlowDisk || kind == Kill || kind == PowerCut) && r.chance(0.2) {
+	if (kind == SlowDisk || kind == Kill || kind == PowerCut) && r.chance(0.15) {
 		f.Target = All
 	}
 	return f

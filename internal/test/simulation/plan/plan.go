@@ -53,7 +53,7 @@ func Draw(seed uint64) Plan {
 		Ring:     r.chance(0.2),
 		Small:    r.chance(0.5),
 		Latency:  oneOf(r, 50*time.Microsecond, 250*time.Microsecond, time.Millisecond),
-		SyncTime: oneOf(r, 100*time.Microsecond, time.Millisecond, 5*time.Millisecond),
+		SyncTime: oneOf(r, 100*time.Microsecond, time.Millisecond, 5*time.Millisecond, 15*time.Millisecond),
 	}
 	if p.Cluster.Members == 3 && r.chance(0.25) {
 		p.Cluster.Sets = 2
