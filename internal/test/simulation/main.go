@@ -55,7 +55,7 @@ func main() {
 	flag.DurationVar(&o.budget.time, "time", 0, "end the search after this real time; 10m if nothing else ends it")
 	flag.IntVar(&o.jobs, "jobs", runtime.GOMAXPROCS(0), "how many seeds run at once")
 	flag.BoolVar(&o.all, "all", false, "list all failing seeds, instead of shrinking the first")
-	flag.BoolVar(&o.mutants, "mutants", false, "put known faults back, and search for each; arguments select those whose names begin so")
+	flag.BoolVar(&o.mutants, "mutants", false, "put known faults back, and search for each or run -seed with one; arguments select those whose names begin so")
 	flag.DurationVar(&o.timeout, "timeout", 10*time.Minute, "the real time after which a run counts as hung")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -92,15 +92,16 @@ func (o options) do(ctx context.Context, args []string) error {
 	switch {
 	case err != nil:
 		return err
-	case o.repeat > 0:
-		return o.repeatSeed(ctx, p)
 	case o.seed != 0:
-		return o.showSeed(ctx, p)
+		return o.runSeed(ctx, p)
 	}
 	return o.findFaults(ctx, p)
 }
 
-func (o options) showSeed(ctx context.Context, p program) error {
+func (o options) runSeed(ctx context.Context, p program) error {
+	if o.repeat > 0 {
+		return o.repeatSeed(ctx, p)
+	}
 	if o.profiles != "" {
 		if err := os.MkdirAll(o.profiles, 0o755); err != nil {
 			return err

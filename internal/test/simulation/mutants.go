@@ -31,6 +31,16 @@ func (o options) findMutants(ctx context.Context, dir string, names []string) er
 	if len(mutants) == 0 {
 		return fmt.Errorf("no mutant has a name that begins with one of %q", names)
 	}
+	if o.seed != 0 {
+		if len(mutants) > 1 {
+			return fmt.Errorf("-seed needs one mutant, but %d are selected", len(mutants))
+		}
+		p, err := o.build(ctx, filepath.Join(dir, "mutant"), mutants[0].Edits...)
+		if err != nil {
+			return err
+		}
+		return o.runSeed(ctx, p)
+	}
 	control, err := o.build(ctx, filepath.Join(dir, "control"))
 	if err != nil {
 		return err
