@@ -28,9 +28,10 @@ const (
 
 // endpoint is one address of Nodes.
 type endpoint struct {
-	nodes *Nodes
-	link  *link.Client
-	node  atomic.Pointer[balance.Node]
+	nodes   *Nodes
+	link    *link.Client
+	options link.ClientOptions // of link
+	node    atomic.Pointer[balance.Node]
 
 	calls, traffic   atomic.Int64 // in progress, and signs of life so far
 	failedAt         atomic.Pointer[time.Time]
@@ -55,6 +56,7 @@ func newEndpoint(n *Nodes, address string) *endpoint {
 		}
 		return countingConn{c, &e.traffic}, nil
 	})
+	e.options = o
 	e.link = link.NewClient(o)
 	return e
 }
@@ -137,11 +139,22 @@ func (e *endpoint) watch(conn link.Connection) {
 			before := othersTraffic
 			othersTraffic = e.pingOthers()
 			// The connection is closed only while another one shows life. If all are silent, its calls have nowhere better to go.
-			if quiet >= silentPeriods && othersTraffic != before {
+			if quiet >= silentPeriods && (othersTraffic != before || e.answersAnew()) {
 				_ = conn.Close()
 			}
 		}
 	}
+}
+
+// answersAnew reports whether the node answers on a new connection. After a restart of its machine, TCP can take as long as
+// the outage has lasted to find out that the old one is dead.
+func (e *endpoint) answersAnew() bool {
+	ctx, cancel := context.WithTimeout(e.nodes.life, watchEvery)
+	defer cancel()
+	trial := link.NewClient(e.options)
+	defer trial.Close()
+	_, err := trial.Connect(ctx)
+	return err == nil
 }
 
 func (e *endpoint) setSilent(silent bool) {

@@ -34,6 +34,7 @@ type node struct {
 	listener         *bufconn.Listener
 	server           *link.Server
 	frozen, refusing atomic.Bool
+	boots            atomic.Int32
 }
 
 func (n *node) GetServerInfo(ctx context.Context, req *v1.GetServerInfoRequest) (*v1.GetServerInfoResponse, error) {
@@ -48,11 +49,13 @@ func (n *node) GetServerInfo(ctx context.Context, req *v1.GetServerInfoRequest) 
 
 type freezing struct {
 	net.Conn
-	frozen *atomic.Bool
+	node *node
+	// boot is that of the node when the connection was made.
+	boot int32
 }
 
 func (f freezing) Write(p []byte) (int, error) {
-	if f.frozen.Load() {
+	if f.node.frozen.Load() || f.node.boots.Load() != f.boot {
 		return len(p), nil
 	}
 	return f.Conn.Write(p)
@@ -103,7 +106,7 @@ func withFleet(t *testing.T, test func(*testing.T, *fleet)) {
 		dial := func(address string) link.Dialer {
 			return func(ctx context.Context) (net.Conn, error) {
 				c, err := f.nodes[address].listener.DialContext(ctx)
-				return freezing{c, &f.nodes[address].frozen}, err
+				return freezing{c, f.nodes[address], f.nodes[address].boots.Load()}, err
 			}
 		}
 		var err error
@@ -189,5 +192,27 @@ func TestNodes_letALongCallFinishAtAnAddressThatIsNoLongerListed(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, "b", name)
 		require.Equal(t, "ac", f.reached())
+	})
+}
+
+func TestNodes_leaveSilentConnectionsOnceANewOneWorks(t *testing.T) {
+	withFleet(t, func(t *testing.T, f *fleet) {
+		// All machines lose power, and with it their connections.
+		for _, n := range f.nodes {
+			n.frozen.Store(true)
+			n.boots.Add(1)
+		}
+		var ended atomic.Bool
+		go func() {
+			_, _ = f.call()
+			ended.Store(true)
+		}()
+		time.Sleep(10 * time.Second)
+		require.False(t, ended.Load(), "the call has nowhere better to go")
+		for _, n := range f.nodes {
+			n.frozen.Store(false)
+		}
+		time.Sleep(2 * time.Second)
+		require.True(t, ended.Load())
 	})
 }
