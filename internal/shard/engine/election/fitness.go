@@ -32,6 +32,8 @@ type Survey struct {
 type Fitness struct {
 	// Callable is false if so many voters cannot call it that the rest are no majority.
 	Callable bool
+	// Strands counts the members that it is not linked with, although they belong to a majority in which all are linked.
+	Strands int
 	// Linked counts the other running members that can call it and be called by it, and Callers those that can call it.
 	Linked, Callers int
 }
@@ -40,6 +42,7 @@ type Fitness struct {
 func (f Fitness) Compare(other Fitness) int {
 	return cmp.Or(
 		compareBools(f.Callable, other.Callable),
+		cmp.Compare(other.Strands, f.Strands),
 		cmp.Compare(f.Linked, other.Linked),
 		cmp.Compare(f.Callers, other.Callers),
 	)
@@ -59,16 +62,34 @@ func compareBools(a, b bool) int {
 func (s Survey) Fitness(id string) Fitness {
 	var f Fitness
 	for _, m := range s.Members {
-		if m.ID == id || !s.runs(m.ID) || s.broken(m.ID, id) {
+		if m.ID == id || !s.runs(m.ID) {
 			continue
 		}
-		f.Callers++
-		if !s.broken(id, m.ID) {
+		if !s.broken(m.ID, id) {
+			f.Callers++
+		}
+		if s.linked(m.ID, id) {
 			f.Linked++
+		} else if s.growsToMajority([]string{m.ID}, s.Members) {
+			f.Strands++
 		}
 	}
 	f.Callable = s.majority(func(voter string) bool { return !s.broken(voter, id) })
 	return f
+}
+
+// growsToMajority reports whether members that are all linked can become a majority of that kind by taking in some of the rest.
+func (s Survey) growsToMajority(linked []string, rest []Member) bool {
+	if s.majority(func(voter string) bool { return slices.Contains(linked, voter) }) {
+		return true
+	}
+	for i, m := range rest {
+		apart := func(id string) bool { return id == m.ID || !s.linked(id, m.ID) }
+		if m.Voter && s.runs(m.ID) && !slices.ContainsFunc(linked, apart) && s.growsToMajority(append(linked, m.ID), rest[i+1:]) {
+			return true
+		}
+	}
+	return false
 }
 
 // Best returns the fittest of the accepted voters, and of equals the one with most of the log. It leaves out those that a
@@ -133,6 +154,8 @@ func (s Survey) report(id string) Report {
 }
 
 func (s Survey) broken(from, to string) bool { return slices.Contains(s.report(from).Missed, to) }
+
+func (s Survey) linked(a, b string) bool { return !s.broken(a, b) && !s.broken(b, a) }
 
 func (s Survey) runs(id string) bool {
 	return id != s.Lost && slices.ContainsFunc(s.Reports, func(r Report) bool { return r.From == id || slices.Contains(r.Reached, id) })
