@@ -4,13 +4,16 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/peers"
@@ -131,4 +134,48 @@ func TestPostgres_aMasterThatNobodyCanCallHandsOver(t *testing.T) {
 	for name, n := range c.nodes {
 		workOff(t, n, next, name, 1)
 	}
+}
+
+func TestPoll_endsAtAMasterThatHasLostItsMajority(t *testing.T) {
+	tier.Declare(t, tier.Slow)
+	c := newTestCluster(t)
+	for _, name := range []string{"a", "b", "c"} {
+		c.add(name, "s1", allRoles...)
+	}
+	c.bootstrap(c.nodes["a"])
+	c.allReady()
+	var master *testNode
+	await.True(t, "there is a master", func() bool {
+		for _, n := range c.nodes {
+			if n.member.Storage.Status().State == engine.Master {
+				master = n
+			}
+		}
+		return master != nil
+	})
+	workOff(t, master, master, "q", 1)
+	conn := connect(t, master.Server)
+	const wait = time.Minute
+	began := time.Now()
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		_, _ = v1.NewTaskServiceClient(conn).PollTasks(t.Context(), &v1.PollTasksRequest{Queue: "q", Wait: durationpb.New(wait)})
+	}()
+	await.True(t, "the poll waits, unless an election has ended it", func() bool {
+		d, _ := v1.NewQueueServiceClient(conn).DescribeQueue(t.Context(), &v1.DescribeQueueRequest{Queue: "q"})
+		select {
+		case <-ended:
+			return true
+		default:
+			return slices.ContainsFunc(d.GetPartitions(), func(p *v1.PartitionDescription) bool { return p.GetWaitingPolls() > 0 })
+		}
+	})
+	for name, n := range c.nodes {
+		if n != master {
+			c.end(name)
+		}
+	}
+	<-ended
+	require.Less(t, time.Since(began), wait*9/10, "the poll has lasted for its whole wait")
 }

@@ -198,6 +198,9 @@ func (n *Member) watchMajorities(ctx context.Context) {
 		if silent := n.Router.SilentMembers(); !slices.Equal(silent, told) {
 			n.peers.SetSilent(silent)
 			told = silent
+			if n.engine != nil && len(silent) > 0 {
+				n.engine.PartitionsMoved()
+			}
 		}
 	}
 }

@@ -7,6 +7,7 @@
 //
 //   - the ring assigns it to another node (janitor.go)
 //   - another node has taken it, so that the store rejects a write or a read, or one fails for another reason
+//   - polls wait in it, and the node cannot reach a majority of its replica set (janitor.go)
 //   - it has been idle for Options.IdleTime (janitor.go), or another one needs its room (evict.go, memory.go)
 //   - it is deleted, with its queue or because the queue has shrunk ([Table.WhileDeleting])
 //   - it panics, or is repaired ([Table.WhileUnloaded])

@@ -85,6 +85,9 @@ func (t *Table) unloadNotOwned() {
 			t.Log.Debug("partition belongs to another node", "partition", e.ID().String())
 			e.unload()
 			released = append(released, e)
+		} else if e.Status.Waiting.Load() > 0 && t.Router.CheckMajority(t.BucketOf(e.ID())) != nil {
+			// The majority may be elsewhere, with a new owner. Waiting polls write nothing, so they would not find out.
+			e.unload()
 		} else if e.Uncertain() {
 			back = append(back, e)
 		}
