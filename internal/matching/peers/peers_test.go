@@ -53,8 +53,6 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-var dial = []grpc.DialOption{grpc.WithTransportCredentials(insecure.NewCredentials())}
-
 // counter is an engine that counts how often it is told.
 type counter struct {
 	v1.UnimplementedMatchingServiceServer
