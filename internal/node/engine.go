@@ -44,6 +44,7 @@ func (p Prepared) openEngine(ctx context.Context, m engine.Machine, n *Member, r
 		o.Machine, o.ClusterID, o.MinFreeBytes, o.Logger = m, p.options.ClusterID, p.options.MinFreeBytes, p.logger
 		if n != nil {
 			o.Transport = n.raft
+			o.BrokenOutside = n.brokenOutside
 			o.HeartbeatTimeout = p.options.heartbeatTimeout()
 		}
 		ctx, cancel := bounded(ctx)
@@ -69,6 +70,25 @@ func (n *Member) reach() int {
 		return -1
 	}
 	return reachOf(t.members.View(), n.config.Name)
+}
+
+// brokenOutside implements raftengine.Options.BrokenOutside.
+func (n *Member) brokenOutside(name string) int {
+	t := n.topology.Load()
+	if t == nil {
+		return 0
+	}
+	return brokenOutside(t.members.View(), name, n.config.ReplicaSet)
+}
+
+func brokenOutside(view *membership.View, name, set string) (count int) {
+	from, to := reach.BrokenLinks(view.Links(), name)
+	for _, other := range view.Active(0) {
+		if other.ReplicaSet != set && (slices.Contains(from, other.Name) || slices.Contains(to, other.Name)) {
+			count++
+		}
+	}
+	return count
 }
 
 // reachOf counts the nodes that gossip lists, as members of all releases do, less those with which a node cannot exchange

@@ -125,6 +125,8 @@ func TestRing_leavesOutANodeThatNobodyCanCall(t *testing.T) {
 				time.Sleep(4500 * time.Millisecond)
 				require.Equal(t, []string{"bc"}, c.owners(20*time.Second, c.a, c.b, c.c), "the ring keeps an unreachable owner")
 				require.Less(t, reachOf(c.a.members.View(), "a"), reachOf(c.b.members.View(), "b"))
+				require.Equal(t, 2, brokenOutside(c.a.members.View(), "a", "its own"))
+				require.Equal(t, 1, brokenOutside(c.a.members.View(), "b", "its own"))
 				heal()
 				require.Equal(t, []string{"bc"}, c.owners(25*time.Second, c.a, c.b, c.c), "it may fail again")
 				time.Sleep(10 * time.Second)

@@ -14,6 +14,8 @@ type Member struct {
 	Behind bool
 	// Full says that its disk has no room.
 	Full bool
+	// Outside counts the nodes outside of the group with which it cannot exchange calls.
+	Outside int
 }
 
 // Survey is what one member knows of its group.
@@ -36,6 +38,8 @@ type Fitness struct {
 	Strands int
 	// Linked counts the other running members that can call it and be called by it, and Callers those that can call it.
 	Linked, Callers int
+	// Outside is that of Member. A master owns partitions, which call the masters of other groups and are called by all nodes.
+	Outside int
 }
 
 // Compare is positive if f is fitter than other, and negative if it is less fit.
@@ -45,6 +49,7 @@ func (f Fitness) Compare(other Fitness) int {
 		cmp.Compare(other.Strands, f.Strands),
 		cmp.Compare(f.Linked, other.Linked),
 		cmp.Compare(f.Callers, other.Callers),
+		cmp.Compare(other.Outside, f.Outside),
 	)
 }
 
@@ -62,6 +67,9 @@ func compareBools(a, b bool) int {
 func (s Survey) Fitness(id string) Fitness {
 	var f Fitness
 	for _, m := range s.Members {
+		if m.ID == id {
+			f.Outside = m.Outside
+		}
 		if m.ID == id || !s.runs(m.ID) {
 			continue
 		}

@@ -73,7 +73,7 @@ func (e *Engine) checkLinks(w *linkWatch) {
 }
 
 func (e *Engine) situation(m *mastership, servers []raft.Server) election.Situation {
-	var s election.Situation
+	s := election.Situation{Trouble: m != nil && e.brokenOutside(e.Identity()) > 0}
 	if !e.MasterLost() {
 		_, master := e.raft.LeaderWithID()
 		s.Master = string(master)
@@ -116,7 +116,8 @@ func (e *Engine) checkFitness(w *linkWatch, m *mastership) {
 	}
 	from, to := s.BrokenLinks(e.Identity())
 	e.opts.Logger.Warn("calls between this member and others fail, and another member is better connected; handing over mastership",
-		"member", raftrpc.NameOf(successor), "no_calls_from", namesOf(from), "no_calls_to", namesOf(to))
+		"member", raftrpc.NameOf(successor), "no_calls_from", namesOf(from), "no_calls_to", namesOf(to),
+		"broken_links_outside", e.brokenOutside(e.Identity()))
 	e.giveWay(m, raftrpc.NameOf(successor))
 }
 
@@ -154,7 +155,15 @@ func (e *Engine) memberOf(server raft.Server, term, index uint64) election.Membe
 	return election.Member{
 		ID: id, Voter: server.Suffrage == raft.Voter, Match: match,
 		Behind: match < index || time.Since(heard) > e.opts.HeartbeatTimeout, Full: e.opts.Transport.DiskFull(id),
+		Outside: e.brokenOutside(id),
 	}
+}
+
+func (e *Engine) brokenOutside(identity string) int {
+	if e.opts.BrokenOutside == nil {
+		return 0
+	}
+	return e.opts.BrokenOutside(raftrpc.NameOf(identity))
 }
 
 // voterSurvey returns what any member knows of its group.

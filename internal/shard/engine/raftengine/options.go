@@ -65,6 +65,9 @@ type Options struct {
 	// take before it is repeated: at least HeartbeatTimeout, which is its default. It doubles while
 	// elections keep failing, and on a slow disk.
 	HeartbeatTimeout, LeaseTimeout, ElectionTimeout time.Duration
+	// BrokenOutside, if set, counts the nodes outside of the replica set with which the member of a name cannot exchange calls.
+	// A master gives way to a member that has fewer, and is no worse otherwise.
+	BrokenOutside func(name string) int
 	// StallTimeout is how long one write to the disk may take before Status warns, and before a
 	// master lets another member take its place (default 5 s, 10 ms to 10 m).
 	StallTimeout time.Duration

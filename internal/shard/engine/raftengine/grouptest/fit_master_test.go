@@ -243,3 +243,21 @@ func TestIdentify_leavesAConnectionThatHasDiedSilently(t *testing.T) {
 		}
 	})
 }
+
+func TestMaster_handsOverToAMemberWithFewerBrokenLinksToOtherNodes(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		var broken atomic.Pointer[map[string]int]
+		broken.Store(&map[string]int{})
+		s := newVirtualSet(t, 3, func(s *virtualSet) {
+			s.brokenOutside = func(name string) int { return (*broken.Load())[name] }
+		})
+		// All have lost the same node.
+		broken.Store(&map[string]int{"a": 1, "b": 1, "c": 1})
+		s.stays("a", 2*recovery)
+
+		broken.Store(&map[string]int{"a": 1, "b": 1})
+		s.awaitMaster("c")
+		broken.Store(&map[string]int{})
+		s.stays("c", 2*recovery)
+	})
+}

@@ -59,6 +59,7 @@ type virtualSet struct {
 	// intercept sees the single calls between members, and interceptStream the streams.
 	intercept       func(from, to string, req, reply any, call func() error) error
 	interceptStream func(ctx context.Context, from, to string) error
+	brokenOutside   func(name string) int
 
 	mu  sync.Mutex
 	log strings.Builder
@@ -93,7 +94,7 @@ func (s *virtualSet) start(name string) {
 	tr, err := raftrpc.New(raftrpc.Options{ID: name, ReplicaSet: "set-1", Address: name, HeartbeatTimeout: detection, DialOptions: s.dialOptions(name)})
 	require.NoError(s.t, err)
 	e, err := raftengine.Open(s.t.Context(), raftengine.Options{
-		Memory: true, Machine: list{}, BucketCount: 16, Transport: tr, HeartbeatTimeout: detection,
+		Memory: true, Machine: list{}, BucketCount: 16, Transport: tr, HeartbeatTimeout: detection, BrokenOutside: s.brokenOutside,
 		Logger: slog.New(slog.NewTextHandler(s, nil)).With("on", name),
 	})
 	require.NoError(s.t, err)
