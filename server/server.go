@@ -100,6 +100,7 @@ func create(ctx context.Context, config Config, logger *slog.Logger, test server
 	options.Network = test.Network
 	options.Gossip.Transport = test.Gossip
 	options.Disk = test.Disk
+	options.BeginAt = test.BeginAt
 	prepared, err := node.Prepare(options, logger, register, func() error { return rehearse(config) })
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)

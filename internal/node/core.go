@@ -11,6 +11,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	"github.com/switchyard-dev/switchyard/internal/base/certs"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/cluster/admin"
 	"github.com/switchyard-dev/switchyard/internal/cluster/backup"
 	"github.com/switchyard-dev/switchyard/internal/cluster/legacy"
@@ -83,6 +84,8 @@ type Options struct {
 	// Network and Disk, if set, replace those of the machine.
 	Network sockets.Network
 	Disk    raftengine.Disk
+	// BeginAt, if set, limits the feature level of a new cluster.
+	BeginAt feature.Level
 	Settings
 }
 

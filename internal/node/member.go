@@ -140,7 +140,7 @@ func openMember(ctx context.Context, p Prepared, reg prometheus.Registerer) (_ C
 	}
 	ctx, cancel := bounded(ctx)
 	defer cancel()
-	upgrades := upgrade.Options{Gate: &n.level, Storage: n.Storage, Dial: security.dial, Logger: logger}
+	upgrades := upgrade.Options{Gate: &n.level, Storage: n.Storage, Dial: security.dial, BeginAt: c.BeginAt, Logger: logger}
 	var known *knownNodes
 	if c.hasDirectory() {
 		known = loadKnownNodes(c.Disk, c.Engine.Dir, logger)

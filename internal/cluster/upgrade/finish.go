@@ -169,7 +169,7 @@ func (s *Service) BeginAtNewest(ctx context.Context) {
 	// Nobody is asked whether it answers, because that would leave a new cluster behind for no good reason.
 	nodes := s.records()
 	var err error
-	if level := commonLevel(nodes); level > feature.Base {
+	if level := min(commonLevel(nodes), cmp.Or(s.o.BeginAt, feature.Newest)); level > feature.Base {
 		err = s.raiseAll(ctx, level)
 	}
 	if older := behind(nodes, feature.Newest, nil); err == nil && len(older) > 0 {

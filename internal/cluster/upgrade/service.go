@@ -37,6 +37,8 @@ type Options struct {
 	// Known are the records of the node's last run. Remember, if set, is called with those for the next one when they change.
 	Known    []Record
 	Remember func([]Record)
+	// BeginAt, if set, limits the level of a new store.
+	BeginAt feature.Level
 	// Logger is required.
 	Logger *slog.Logger
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/base/testclock"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/net/sockets"
@@ -27,6 +28,8 @@ type Options struct {
 	Network sockets.Network
 	Gossip  memberlist.NodeAwareTransport
 	Disk    raftengine.Disk
+	// BeginAt, if set, is the feature level of a new cluster, as if an older release had created it.
+	BeginAt feature.Level
 }
 
 // New is server.NewContext with options: it takes a server.Config and returns a *server.Server. Package server sets it.

@@ -87,7 +87,9 @@ type conn struct {
 
 	incoming []segment
 	buffered int
-	closed   bool
+	// busyUntil is when the peer will have sent all that it has written.
+	busyUntil time.Duration
+	closed    bool
 	// vanished says that the side is closed without the peer's knowing.
 	vanished bool
 	// broken says that a reset is among the incoming segments.
@@ -102,7 +104,7 @@ func (c *conn) receive(s segment) {
 	s.sent = n.now()
 	s.arrives = never
 	if !c.connection.stalled {
-		s.arrives = s.sent + n.delay(c.peer.host, c.host)
+		s.arrives = c.transmit(len(s.data)) + n.delay(c.peer.host, c.host)
 	}
 	if c.closed && s.arrives != never {
 		c.peer.failAt(s.arrives+n.delay(c.host, c.peer.host), syscall.ECONNRESET)
@@ -113,6 +115,16 @@ func (c *conn) receive(s segment) {
 	if len(c.incoming) == 1 {
 		c.wakeReader()
 	}
+}
+
+// transmit returns when the last of so many further bytes leaves the peer.
+func (c *conn) transmit(bytes int) time.Duration {
+	n := c.network
+	c.busyUntil = max(c.busyUntil, n.now())
+	if n.Bandwidth > 0 && c.host != c.peer.host {
+		c.busyUntil += time.Duration(bytes) * time.Second / time.Duration(n.Bandwidth)
+	}
+	return c.busyUntil
 }
 
 // failAt ends the connection for this side at a given time. What was sent to it before can still be read.

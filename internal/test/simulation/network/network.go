@@ -14,6 +14,9 @@ const never = time.Duration(math.MaxInt64)
 
 // Network connects hosts. It is safe for concurrent use.
 type Network struct {
+	// Bandwidth is the bytes per second of each connection in each direction, or 0 for no limit. Set it before the first use.
+	Bandwidth int
+
 	now     func() time.Duration
 	latency time.Duration
 

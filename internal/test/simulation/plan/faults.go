@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -17,6 +18,7 @@ const (
 	// LoseDisk restarts a node with an empty data directory.
 	LoseDisk    Kind = "lost disk"
 	SlowDisk    Kind = "slow disk"
+	StalledDisk Kind = "stalled disk"
 	FullDisk    Kind = "full disk"
 	FailingDisk Kind = "failing disk"
 )
@@ -48,9 +50,12 @@ const (
 
 // Kinds lists them all.
 var Kinds = []Kind{
-	Kill, PowerCut, Stop, Pause, LoseDisk, SlowDisk, FullDisk, FailingDisk, Isolate, Split, CutLink, BlockLink, Forget, Deaf,
+	Kill, PowerCut, Stop, Pause, LoseDisk, SlowDisk, StalledDisk, FullDisk, FailingDisk, Isolate, Split, CutLink, BlockLink, Forget, Deaf,
 	Replace, HandOver, MoveBuckets, Repartition,
 }
+
+// lastingKinds leave a node half working, so that nobody may notice for a long time. Disks are listed twice to make them likelier.
+var lastingKinds = []Kind{SlowDisk, SlowDisk, StalledDisk, StalledDisk, FullDisk, CutLink, BlockLink, Deaf}
 
 // Effect is what happens to a blocked connection.
 type Effect string
@@ -69,8 +74,10 @@ type Target int
 const (
 	Master Target = iota
 	Replica
-	// All applies to slow disks, kills and power cuts.
+	// All applies to slow and stalled disks, kills and power cuts.
 	All
+	// Troubled is a member that another fault has hit and not yet left. Without one, it is any member.
+	Troubled
 )
 
 // Fault is one thing that goes wrong, and ends after a while.
@@ -91,8 +98,14 @@ type Fault struct {
 // MaxFaults limits a plan, so that a set of its faults fits into 64 bits.
 const MaxFaults = 64
 
-func drawFaults(r source, c Cluster) (faults []Fault) {
+func drawFaults(r source, c Cluster, l Load) (faults []Fault) {
 	kinds := drawKinds(r, c)
+	gaps := []time.Duration{3 * time.Second, 10 * time.Second}
+	if l.Heavy {
+		// Much data matters when it is copied, and that takes a while.
+		kinds = append(kinds, LoseDisk, Replace)
+		gaps = []time.Duration{time.Minute}
+	}
 	// Long faults show whether work goes on, and many short ones try more coincidences.
 	long := oneOf(r, 0.2, 0.6, 0.9)
 	for start := time.Second; start < Length; {
@@ -103,7 +116,11 @@ func drawFaults(r source, c Cluster) (faults []Fault) {
 			faults = append(faults, f)
 			end = max(end, f.At+f.For)
 		}
-		start = end + r.between(0, oneOf(r, 3*time.Second, 10*time.Second))
+		start = end + r.between(0, oneOf(r, gaps...))
+	}
+	if r.chance(0.4) {
+		faults = append(faults, drawLasting(r, c))
+		slices.SortStableFunc(faults, func(a, b Fault) int { return cmp.Compare(a.At, b.At) })
 	}
 	return faults[:min(len(faults), MaxFaults)]
 }
@@ -116,12 +133,27 @@ func drawKinds(r source, c Cluster) (kinds []Kind) {
 	if r.chance(0.4) {
 		kinds = append(kinds, oneOf(r, Kill, PowerCut))
 	}
+	// An operator often reacts to trouble in this way.
+	if r.chance(0.3) {
+		kinds = append(kinds, HandOver)
+	}
 	for n := len(kinds) + 1 + r.IntN(3); len(kinds) < n; {
 		if k := oneOf(r, Kinds...); k != MoveBuckets && !slices.Contains(kinds, k) {
 			kinds = append(kinds, k)
 		}
 	}
 	return kinds
+}
+
+// drawLasting returns a fault that goes on while several episodes come and go.
+func drawLasting(r source, c Cluster) Fault {
+	f := drawFault(r, c, oneOf(r, lastingKinds...), true)
+	f.At = r.between(0, Length/2)
+	f.For = r.between(Length/4, Length/2)
+	if f.Target != All {
+		f.Target = oneOf(r, Master, Replica, Replica)
+	}
+	return f
 }
 
 // drawEpisode returns faults that begin within seconds of time 0. In a long one, they all outlast the limit of liveness.
@@ -148,7 +180,7 @@ func drawFault(r source, c Cluster, kind Kind, long bool) Fault {
 		Kind:   kind,
 		For:    r.between(50*time.Millisecond, oneOf(r, time.Second, 4*time.Second)),
 		Set:    r.IntN(c.Sets),
-		Target: oneOf(r, Master, Master, Master, Replica),
+		Target: oneOf(r, Master, Master, Master, Replica, Troubled),
 		Effect: oneOf(r, Silent, Refused, Closed),
 		Seed:   r.Uint64(),
 	}
@@ -158,8 +190,15 @@ func drawFault(r source, c Cluster, kind Kind, long bool) Fault {
 	if r.chance(0.7) {
 		f.Burst = 5 + r.IntN(50)
 	}
-	if (kind == SlowDisk || kind == Kill || kind == PowerCut) && r.chance(0.15) {
+	switch {
+	case (kind == StalledDisk || kind == Kill || kind == PowerCut) && r.chance(0.15):
 		f.Target = All
+	// Disks are often of one make, or on shared storage.
+	case kind == SlowDisk && r.chance(0.5):
+		f.Target = All
+	// The target of a hand-over is the successor.
+	case kind == HandOver:
+		f.Target = oneOf(r, Master, Replica, Replica, Troubled, Troubled)
 	}
 	return f
 }

@@ -28,6 +28,10 @@ type Cluster struct {
 	Small bool
 	// Latency and SyncTime are the least times of a packet and of a sync.
 	Latency, SyncTime time.Duration
+	// Bandwidth is the bytes per second of each connection, or 0 for no limit.
+	Bandwidth int
+	// Upgrade begins at the feature level of the last release. The nodes are restarted in turn, and the level is raised before the faults begin.
+	Upgrade bool
 }
 
 // Nodes counts them.
@@ -40,6 +44,8 @@ type Load struct {
 	Partitions int
 	// Payload is the size of the tasks in a burst.
 	Payload int
+	// Heavy adds a steady stream of large tasks, which takes a good part of the bandwidth.
+	Heavy bool
 }
 
 // Draw returns the plan of a seed.
@@ -54,6 +60,7 @@ func Draw(seed uint64) Plan {
 		Small:    r.chance(0.5),
 		Latency:  oneOf(r, 50*time.Microsecond, 250*time.Microsecond, time.Millisecond),
 		SyncTime: oneOf(r, 100*time.Microsecond, time.Millisecond, 5*time.Millisecond, 15*time.Millisecond),
+		Upgrade:  r.chance(0.1),
 	}
 	if p.Cluster.Members == 3 && r.chance(0.25) {
 		p.Cluster.Sets = 2
@@ -63,7 +70,13 @@ func Draw(seed uint64) Plan {
 		Partitions: oneOf(r, 1, 1, 2, 4),
 		Payload:    oneOf(r, 16, 256, 4096),
 	}
-	p.Faults = drawFaults(r, p.Cluster)
+	// This is rare, because it costs several times as much as another plan.
+	if p.Cluster.Nodes() == 3 && r.chance(0.05) {
+		p.Load.Heavy = true
+		p.Cluster.Small = true
+		p.Cluster.Bandwidth = 1 << 20
+	}
+	p.Faults = drawFaults(r, p.Cluster, p.Load)
 	return p
 }
 
@@ -75,13 +88,16 @@ func (c Cluster) String() string {
 	if c.Small {
 		text += ", short log"
 	}
+	if c.Bandwidth > 0 {
+		text += fmt.Sprintf(", %d KiB/s for each connection", c.Bandwidth>>10)
+	}
 	return text
 }
 
 func (l Load) String() string {
 	parts := []string{fmt.Sprintf("%d partitions, bursts of %d-byte tasks", l.Partitions, l.Payload)}
-	names := []string{"keys", "unique values", "dependencies", "schedules", "steps"}
-	for i, used := range []bool{l.Keys, l.Unique, l.Dependencies, l.Schedules, l.Steps} {
+	names := []string{"keys", "unique values", "dependencies", "schedules", "steps", "heavy writes"}
+	for i, used := range []bool{l.Keys, l.Unique, l.Dependencies, l.Schedules, l.Steps, l.Heavy} {
 		if used {
 			parts = append(parts, names[i])
 		}

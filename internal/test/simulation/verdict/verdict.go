@@ -35,7 +35,7 @@ type Result struct {
 	Tasks int   `json:"tasks"`
 	// Faults counts those that took effect.
 	Faults int `json:"faults"`
-	// Stalls has the longest time for which a probe had to wait after a single fault in a calm cluster, by the kind of that fault.
+	// Stalls has the longest time from a single fault in a calm cluster until a probe had added a task and received it, by the kind of that fault.
 	Stalls map[string]time.Duration `json:"stalls,omitempty"`
 }
 

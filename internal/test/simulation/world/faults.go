@@ -35,6 +35,7 @@ var injectors = map[plan.Kind]func(*fault) injection{
 	plan.Pause:       (*fault).pause,
 	plan.LoseDisk:    (*fault).loseDisk,
 	plan.SlowDisk:    (*fault).slowDisk,
+	plan.StalledDisk: (*fault).stallDisk,
 	plan.FullDisk:    (*fault).fillDisk,
 	plan.FailingDisk: (*fault).failDisk,
 	plan.Isolate:     (*fault).isolate,
@@ -73,7 +74,7 @@ func (w *world) inject(number int, planned plan.Fault) {
 	w.faultBegins(f, fmt.Sprintf("fault %d: %s", number, in.what))
 	time.Sleep(f.For)
 	in.heal()
-	w.faultEnds(fmt.Sprintf("fault %d ends", number))
+	w.faultEnds(f, fmt.Sprintf("fault %d ends", number))
 }
 
 func (w *world) awaitElection(set int) {
@@ -93,9 +94,22 @@ func (f *fault) chooseVictims() {
 		f.victims = members
 	case f.Target == plan.Master && master != nil:
 		f.victims = []*node{master}
+	case f.Target == plan.Troubled:
+		f.victims = []*node{oneOf(f.random, f.w.troubled(members)...)}
 	default:
 		f.victims = []*node{oneOf(f.random, without(members, master)...)}
 	}
+}
+
+// troubled returns the nodes that a fault in progress has hit, or all if there are none.
+func (w *world) troubled(nodes []*node) []*node {
+	hit := slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool {
+		return !slices.ContainsFunc(w.liveness.faults, func(f *fault) bool { return slices.Contains(f.victims, n) })
+	})
+	if len(hit) == 0 {
+		return nodes
+	}
+	return hit
 }
 
 // victim is the only one, for the kinds that never hit all.

@@ -26,14 +26,7 @@ func (f *fault) kill() injection { return f.takeDown("kill %s", (*node).kill) }
 
 func (f *fault) cutPower() injection { return f.takeDown("cut the power of %s", (*node).cutPower) }
 
-func (f *fault) stop() injection {
-	return f.takeDown("stop %s", func(n *node) {
-		if s := n.server; s != nil {
-			s.stopping = true
-			s.process.Go(s.stop)
-		}
-	})
-}
+func (f *fault) stop() injection { return f.takeDown("stop %s", (*node).stop) }
 
 func (f *fault) pause() injection {
 	n := f.victim()
@@ -66,10 +59,15 @@ func (f *fault) loseDisk() injection {
 }
 
 func (f *fault) slowDisk() injection {
+	return f.delaySyncs(oneOf(f.random, 50*time.Millisecond, 300*time.Millisecond, 500*time.Millisecond, time.Second))
+}
+
+func (f *fault) stallDisk() injection { return f.delaySyncs(time.Hour) }
+
+func (f *fault) delaySyncs(by time.Duration) injection {
 	if slices.ContainsFunc(f.victims, func(n *node) bool { return n.diskFault != diskFault{} || n.replacing }) {
 		return injection{}
 	}
-	by := oneOf(f.random, 50*time.Millisecond, 300*time.Millisecond, time.Second, time.Hour)
 	set := func(by time.Duration) {
 		for _, n := range f.victims {
 			n.diskFault.slow = by

@@ -22,7 +22,7 @@ func (f *fault) operate(what string, call func(context.Context) error) injection
 }
 
 func (f *fault) handOver() injection {
-	to := oneOf(f.random, f.w.members(f.Set)...)
+	to := f.victim()
 	return f.operate("hand over to "+names(to), func(ctx context.Context) error {
 		_, err := f.w.operator.cluster().ChangeMaster(ctx, &v1.ChangeMasterRequest{ReplicaSet: setName(f.Set), Node: to.name})
 		return err

@@ -12,7 +12,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/simulation/verdict"
 )
 
-// The rule: while a majority of each replica set can talk, the add of every client that reaches one of its members succeeds within
+// The rule: while a majority of a replica set can talk, the add of every client that reaches one of those members succeeds within
 // progressLimit, and so does the delivery of its task. The time counts from the last change of the faults.
 
 const (
@@ -30,9 +30,9 @@ type liveness struct {
 	probing bool
 	// roaming is the probe that has the addresses of all nodes.
 	roaming *probe
-	// changed is when the faults last changed, and faults counts those in progress.
+	// changed is when the faults last changed, and faults has those in progress.
 	changed time.Duration
-	faults  int
+	faults  []*fault
 	// single is the kind of the fault in progress, if nothing else has happened since long before it.
 	single plan.Kind
 }
@@ -46,16 +46,23 @@ func (w *world) disturbed(what string) {
 
 func (w *world) faultBegins(f *fault, what string) {
 	l := &w.liveness
-	alone := l.faults == 0 && process.Now()-l.changed >= calmTime && len(f.victims) == 1
-	l.faults++
+	alone := len(l.faults) == 0 && process.Now()-l.changed >= calmTime && len(f.victims) == 1
+	l.faults = append(l.faults, f)
 	w.disturbed(what)
-	if alone {
-		l.single = f.Kind
+	if !alone {
+		return
+	}
+	l.single = f.Kind
+	for _, p := range w.probes() {
+		select {
+		case p.hurry <- struct{}{}:
+		default:
+		}
 	}
 }
 
-func (w *world) faultEnds(what string) {
-	w.liveness.faults--
+func (w *world) faultEnds(f *fault, what string) {
+	w.liveness.faults = slices.DeleteFunc(w.liveness.faults, func(other *fault) bool { return other == f })
 	w.disturbed(what)
 }
 
@@ -98,23 +105,31 @@ func (w *world) judgeLiveness() {
 		if p.waitsFor == "" {
 			continue
 		}
+		w.measureStall(p)
 		waited := now - max(p.since, p.excused, w.liveness.changed)
 		// What this cannot see changes only with the faults, so a short wait needs no closer look.
 		if waited < time.Second {
 			continue
 		}
-		if !w.owesProgress(p.node) {
+		if !w.owesProgress(p) {
 			p.excused = now
 			continue
-		}
-		if kind := string(w.liveness.single); kind != "" && waited > w.result.Stalls[kind] {
-			w.result.Stalls[kind] = waited
 		}
 		if waited > w.allowedWait() {
 			stuck := fmt.Sprintf("%s %s, which it began at %.3f; its last error: %v", p.name, p.waitsFor, p.since.Seconds(), p.lastError)
 			w.lookUp(p)
 			w.fail(verdict.Liveness, "%s", stuck)
 		}
+	}
+}
+
+// measureStall notes the time from a single fault until the probe has both added a task and received it.
+func (w *world) measureStall(p *probe) {
+	l := &w.liveness
+	kind := string(l.single)
+	stall := process.Now() - l.changed
+	if kind != "" && p.delivered < l.changed && p.excused < l.changed && stall > max(w.result.Stalls[kind], time.Second) && w.owesProgress(p) {
+		w.result.Stalls[kind] = stall
 	}
 }
 
@@ -134,26 +149,45 @@ func (n *node) works() bool {
 	return n.server != nil && !n.server.stopping && n.paused == 0 && !n.incomplete && !d.full && !d.failing && d.slow <= slowestDisk
 }
 
-// owesProgress reports whether a client of one node must be served now. With nil, it is a client of all nodes.
-//
-// A queue can have partitions in any replica set, so all of them need a majority. A node that cannot call the members of
-// another replica set is not expected to reach them through others.
-func (w *world) owesProgress(through *node) bool {
+// owesProgress reports whether a probe must be served now.
+func (w *world) owesProgress(p *probe) bool {
 	for _, n := range w.nodes {
-		if n.diskFault.full && n.isMaster() {
-			return false
-		}
-		if through != nil && n.set != through.set && n.server != nil && !w.canTalk(through, n) {
-			return false
-		}
+		n.look()
 	}
+	// A queue that does not exist yet, or whose bucket is moving, may need any replica set.
 	for set := range w.Plan.Cluster.Sets {
 		members := w.inMajority(set)
-		if len(members) == 0 || (through != nil && through.set == set && !slices.Contains(members, through)) {
+		elsewhere := slices.ContainsFunc(members, func(n *node) bool { return !slices.Contains(n.server.homeOf, p) })
+		if p.delivered > 0 && len(members) > 0 && !elsewhere {
+			return w.serves(set, p.node)
+		}
+	}
+	return w.allServe(p.node)
+}
+
+func (w *world) allServe(through *node) bool {
+	for set := range w.Plan.Cluster.Sets {
+		if !w.serves(set, through) {
 			return false
 		}
 	}
 	return true
+}
+
+// serves reports whether a replica set must serve the clients of one node. With nil, they are clients of all nodes.
+//
+// A node of another replica set must serve them too, if it can call all members.
+func (w *world) serves(set int, through *node) bool {
+	majority := w.inMajority(set)
+	switch {
+	case len(majority) == 0, slices.ContainsFunc(w.members(set), func(n *node) bool { return n.diskFault.full && n.isMaster() }):
+		return false
+	case through == nil:
+		return true
+	case through.set == set:
+		return slices.Contains(majority, through)
+	}
+	return through.works() && !slices.ContainsFunc(w.members(set), func(n *node) bool { return n.server != nil && !w.canTalk(through, n) })
 }
 
 // inMajority returns the members of a replica set that belong to a working majority in which each can call each.

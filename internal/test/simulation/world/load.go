@@ -85,6 +85,9 @@ func startLoad(w *world) *load {
 	if features.Schedules {
 		l.startSchedules()
 	}
+	if features.Heavy {
+		l.startHeavy()
+	}
 	if features.Steps {
 		l.runs = startRuns(l)
 	}

@@ -8,8 +8,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	switchyardnode "github.com/switchyard-dev/switchyard/internal/node"
 	"github.com/switchyard-dev/switchyard/internal/node/serverhook"
+	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/test/simulation/disk"
@@ -64,7 +66,9 @@ type incarnation struct {
 	stop    context.CancelFunc
 	member  *switchyardnode.Member // nil until it has opened its data
 	status  engine.Status          // as of the last look
-	probe   *probe
+	// homeOf has the probes whose queues were in its replica set at the last look.
+	homeOf []*probe
+	probe  *probe
 	// stopping says that it was asked to end, and mayFail that its disk has given it a reason to.
 	stopping, mayFail bool
 	turns, dials      int64 // at the last check of limits
@@ -162,10 +166,14 @@ func (n *node) start() {
 func (n *node) serve(ctx context.Context, s *incarnation) error {
 	gossip, err := n.host.Gossip(gossipPort)
 	n.w.must(err)
-	made, err := serverhook.New(ctx, n.config(), n.w.logger(n.name), serverhook.Options{
+	options := serverhook.Options{
 		Network: n.host, Gossip: gossip, Disk: raftengine.Disk{Files: n.disk.Files(), Log: n.disk.Log()},
 		Opened: func(core switchyardnode.Core) { s.member = core.(*switchyardnode.Member) },
-	})
+	}
+	if n.w.Plan.Cluster.Upgrade {
+		options.BeginAt = feature.Newest - 1
+	}
+	made, err := serverhook.New(ctx, n.config(), n.w.logger(n.name), options)
 	if err != nil {
 		return err
 	}
@@ -180,6 +188,14 @@ func (n *node) freeze() {
 			s.probe.process.Pause()
 		}
 		n.server = nil
+	}
+}
+
+// stop asks the server to end.
+func (n *node) stop() {
+	if s := n.server; s != nil {
+		s.stopping = true
+		s.process.Go(s.stop)
 	}
 }
 
@@ -199,7 +215,14 @@ func (n *node) cutPower() {
 // process may hold.
 func (n *node) look() {
 	if s := n.server; s != nil && s.member != nil && n.paused == 0 {
-		s.process.Go(func() { s.status = s.member.Storage.Status() })
+		s.process.Go(func() {
+			store := s.member.Storage
+			s.status = store.Status()
+			s.homeOf = slices.DeleteFunc(n.w.probes(), func(p *probe) bool {
+				state, _ := store.BucketState(p.bucket)
+				return state != shard.Active
+			})
+		})
 	}
 }
 

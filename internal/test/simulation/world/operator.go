@@ -43,6 +43,8 @@ func (o *operator) cluster() v1.ClusterServiceClient { return v1.NewClusterServi
 
 func (o *operator) queues() v1.QueueServiceClient { return v1.NewQueueServiceClient(o.any()) }
 
+func (o *operator) tasks() v1.TaskServiceClient { return v1.NewTaskServiceClient(o.any()) }
+
 // whole returns an error unless all nodes agree that each of them votes and nothing is wrong.
 func (o *operator) whole(ctx context.Context) error {
 	for i, conn := range o.conns {

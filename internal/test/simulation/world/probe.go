@@ -9,6 +9,8 @@ import (
 	"github.com/switchyard-dev/switchyard"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/client/transport"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/test/simulation/network"
 	"github.com/switchyard-dev/switchyard/internal/test/simulation/process"
 )
@@ -24,6 +26,9 @@ type probe struct {
 	node    *node
 	process process.Process
 	queue   string
+	bucket  shard.BucketID // of the queue
+	// hurry ends the pause between two tasks.
+	hurry chan struct{}
 	// task is the ID of the one on its way.
 	task string
 
@@ -38,7 +43,7 @@ type probe struct {
 }
 
 func (w *world) startProbe(n *node) *probe {
-	p := &probe{name: "the client of all nodes", node: n}
+	p := &probe{name: "the client of all nodes", node: n, hurry: make(chan struct{}, 1)}
 	queue, host, targets := "probe", w.clients, w.nodes
 	if n != nil {
 		p.name = "the client of " + n.name
@@ -48,6 +53,7 @@ func (w *world) startProbe(n *node) *probe {
 		targets = []*node{n}
 	}
 	p.queue = queue
+	p.bucket = shard.BucketOf(routing.Root(switchyard.DefaultNamespace, queue).Hash(), uint32(w.Plan.Cluster.Buckets))
 	p.process.Go(func() {
 		label(queue)
 		p.run(w.dial(queue, host, targets))
@@ -91,7 +97,10 @@ func (p *probe) run(client *switchyard.Client) {
 		<-handled
 		p.delivered = began
 		p.wait("")
-		time.Sleep(between(500*time.Millisecond, 1500*time.Millisecond))
+		select {
+		case <-time.After(between(500*time.Millisecond, 1500*time.Millisecond)):
+		case <-p.hurry:
+		}
 	}
 }
 

@@ -52,6 +52,7 @@ type world struct {
 func Run(o Options) {
 	c := o.Plan.Cluster
 	w := &world{Options: o, network: network.New(process.Now, c.Latency, o.Plan.Seed)}
+	w.network.Bandwidth = c.Bandwidth
 	w.result.Stalls = map[string]time.Duration{}
 	w.say("cluster: %v", c)
 	w.say("load: %v", o.Plan.Load)
@@ -65,6 +66,13 @@ func Run(o Options) {
 	w.await("the cluster does not form", w.operator.whole)
 	w.load = startLoad(w)
 	w.startProbes()
+	go w.abandonLeases()
+	if o.Plan.Load.Heavy {
+		go w.judgeRebuilds(0)
+	}
+	if c.Upgrade {
+		w.upgrade()
+	}
 	w.say("the faults begin")
 	var faults sync.WaitGroup
 	for i, f := range o.Plan.Faults {
