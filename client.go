@@ -63,9 +63,9 @@ type Client struct {
 // Dial returns a client for the server at target. The target is "host:port", a
 // comma-separated list of these, or any target that grpc-go supports
 // ("dns:///name:port", "unix:/path"). Calls are balanced over the addresses
-// of a list or of a "dns:///" target, and leave one that goes silent after
-// about 5 s if another one answers. Adds, polls and completions go to the node
-// that owns their queue; see WithoutHints.
+// of a list or of a "dns:///" target, and leave a silent connection within
+// 5 s if another node answers, or the same one on a new connection. Adds, polls
+// and completions go to the node that owns their queue; see WithoutHints.
 //
 // Dial does not wait for the connection. It only fails if an option is invalid.
 func Dial(target string, opts ...DialOption) (*Client, error) {

@@ -99,7 +99,7 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 		}
 		// A write that was in flight when the store lost its master is repeated. The task's ID shows whether it arrived.
 		if ctx.Err() != nil || !job.MasterLost(err) {
-			return nil, err
+			return nil, job.AfterTries(err, unsure != nil || a.Stored || passed != nil)
 		}
 		if errors.Is(err, shard.OutcomeUnknown) {
 			unsure = err
@@ -307,6 +307,7 @@ func (e *Engine) addTo(ctx context.Context, r *runner.Runner, a *partition.Add) 
 				here++
 			}
 		}
+		a.Stored = a.Stored || wrote
 		if !undecided && a.Refused && room.MayGrow() {
 			if room, err = e.Reserve(ctx, r, a, room); err != nil {
 				return err

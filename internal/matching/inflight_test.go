@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -109,6 +110,27 @@ func TestCancel_whoseFirstTryGotNoAnswer_isDone(t *testing.T) {
 	w.send(func() { w.tell(&shard.Error{Code: shard.OutcomeUnknown}) })
 	require.NoError(t, <-answer)
 	require.Equal(t, v1.TaskState_TASK_STATE_CANCELLED, f.get("q", task.GetId()).GetState())
+}
+
+func TestAdd_thatMayHaveArrived_isNotRefusedByANodeThatHasLostThePartition(t *testing.T) {
+	var lost atomic.Bool
+	f := newFixture(t, newStore(t, ""), func(o *Options) {
+		o.Owns = func(id routing.Partition) bool { return id != counted && !lost.Load() }
+	})
+	stalled := f.stallWrites(1)
+	f.makeQueue("q", 1)
+	answer := make(chan error)
+	go func() {
+		_, err := f.PartitionAddTasks(f.ctx, &v1.PartitionAddTasksRequest{
+			Header: &v1.PartitionHeader{}, Request: &v1.AddTasksRequest{Namespace: "default", Queue: "q", Tasks: []*v1.TaskSpec{spec("x")}},
+		})
+		answer <- err
+	}()
+	w := <-stalled
+	lost.Store(true)
+	w.send(func() { w.tell(&shard.Error{Code: shard.OutcomeUnknown}) })
+	// After PARTITION_MOVED, the caller would pass on a refusal by the next owner, such as DISK_FULL.
+	require.Equal(t, reason.OutcomeUnknown, reason.Of(<-answer))
 }
 
 // A producer whose add is refused because the worker is not there adds the task elsewhere.

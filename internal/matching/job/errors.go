@@ -47,6 +47,14 @@ func NoSuchPartition(err error, id routing.Partition) bool {
 	return reason.Of(err) == reason.QueueNotFound || GivenUp(err, id)
 }
 
+// AfterTries returns the error of a call's last try. If an earlier one may have taken effect, that must not promise that nothing was done.
+func AfterTries(err error, unsure bool) error {
+	if err != nil && unsure && reason.Retryable(reason.Of(err)) {
+		return reason.Uncertain(err)
+	}
+	return err
+}
+
 // MasterLost reports whether a write failed, or has an unknown outcome, because the store changed its master.
 func MasterLost(err error) bool {
 	return errors.Is(err, shard.NonMaster) || errors.Is(err, shard.MissingMaster) || errors.Is(err, shard.MasterNotSynced) ||

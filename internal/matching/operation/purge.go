@@ -2,11 +2,13 @@ package operation
 
 import (
 	"context"
+	"errors"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
@@ -48,13 +50,15 @@ func (svc *Service) PurgePartition(ctx context.Context, req *v1.PurgePartitionRe
 // purge removes chunks until find has none. It outlasts the loss of a master: if the caller had to try again, the purge
 // would begin anew and take the tasks added since.
 func (c *change) purge(ctx context.Context, find findTasks) error {
+	unsure := false
 	for call := (pace.Call{Retrier: c.svc.MasterRetrier}); ; {
 		found, err := c.once(ctx, countingStarted(find))
 		if job.MasterLost(err) && call.Again(ctx, err) {
+			unsure = unsure || errors.Is(err, shard.OutcomeUnknown)
 			continue
 		}
 		if call.End(err); err != nil || len(found.tasks) == 0 {
-			return err
+			return job.AfterTries(err, unsure)
 		}
 		call = pace.Call{Retrier: c.svc.MasterRetrier}
 	}

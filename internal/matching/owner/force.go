@@ -2,7 +2,6 @@ package owner
 
 import (
 	"context"
-	"slices"
 
 	"google.golang.org/grpc/codes"
 
@@ -35,22 +34,19 @@ func (t *Table) loadSiblings(r *runner.Runner) {
 	})
 }
 
-// announceRelease tells the owners of partitions that this node has let go of, if these have tasks. A node with outdated news can
+// announceRelease tells the owner of a partition that this node has let go of it, if it has tasks. A node with outdated news can
 // take a partition from its owner and add tasks to it. The owner notices that only when it next writes, which waiting polls never
-// make it do.
-func (t *Table) announceRelease(ctx context.Context, released []*entry) {
-	_ = job.Each(t.Node, slices.All(released), func(_ int, e *entry) error {
-		<-e.loaded
-		if e.err != nil || e.ID().Sticky != "" || t.AwaitExit(ctx, e.Runner) != nil || !e.Status.Working.Load() {
-			return nil
-		}
+// make it do. If the notice is lost, the owner's periodic refresh finds the tasks.
+func (t *Table) announceRelease(r *runner.Runner) {
+	if r.ID().Sticky != "" || !r.Status.Working.Load() || t.Owns(r.ID()) {
+		return
+	}
+	t.Background(func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, job.StoreTimeout)
 		defer cancel()
-		if err := t.askToLoad(ctx, e.ID(), true); err != nil && ctx.Err() == nil {
-			// The owner's periodic refresh finds the tasks too.
-			t.Log.Debug("cannot tell the owner of a partition that this node had it", "partition", e.ID().String(), "err", err)
+		if err := t.askToLoad(ctx, r.ID(), true); err != nil && ctx.Err() == nil {
+			t.Log.Debug("cannot tell the owner of a partition that this node had it", "partition", r.ID().String(), "err", err)
 		}
-		return nil
 	})
 }
 

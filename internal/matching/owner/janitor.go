@@ -79,21 +79,17 @@ func (t *Table) DoubtAll() {
 // unloadNotOwned unloads the partitions that belong to other nodes. Their waiting polls end empty, and the workers find the
 // new owner. Those that are back are unloaded if another node has taken them meanwhile: their polls would miss its tasks.
 func (t *Table) unloadNotOwned() {
-	var released, back []*entry
+	var back []*entry
 	for _, e := range t.snapshot() {
 		if !t.Owns(e.ID()) {
 			t.Log.Debug("partition belongs to another node", "partition", e.ID().String())
 			e.unload()
-			released = append(released, e)
 		} else if e.Status.Waiting.Load() > 0 && t.Router.CheckMajority(t.BucketOf(e.ID())) != nil {
 			// The majority may be elsewhere, with a new owner. Waiting polls write nothing, so they would not find out.
 			e.unload()
 		} else if e.Uncertain() {
 			back = append(back, e)
 		}
-	}
-	if len(released) > 0 {
-		t.Background(func(ctx context.Context) { t.announceRelease(ctx, released) })
 	}
 	if len(back) > 0 {
 		t.Background(func(ctx context.Context) { t.confirmAll(ctx, back) })

@@ -143,6 +143,7 @@ func (t *Table) load(e *entry, why Purpose) {
 			t.Log.Info("partition unloaded", "partition", e.ID().String(), "cause", fault)
 		}
 		t.forget(e.Runner)
+		t.announceRelease(e.Runner)
 		if at := e.Status.DueAt.Load(); at != 0 {
 			t.alarms.Set(rows.Alarm{At: at, Partition: e.ID()})
 		}

@@ -23,6 +23,8 @@ type Add struct {
 	// Results: an item is Full because of the queue's length, or because of Bounds.Dependents.
 	Refused, Crowded bool
 	Overflowed       bool // result: the partition has more tasks than Bounds.DropAbove
+	// Stored is set by the caller once some of the items may be durable.
+	Stored bool
 }
 
 func (a *Add) step(c *Partition) { c.add(a) }

@@ -103,6 +103,7 @@ func (f *fault) failDisk() injection {
 	}
 	failure := oneOf(f.random, disk.FailReads, disk.FailWrites, disk.FailSyncs)
 	n.diskFault.failing = true
+	n.damaged = true
 	n.incomplete = true
 	n.disk.Fail(failure)
 	if n.server != nil {

@@ -51,6 +51,8 @@ type node struct {
 	diskFault diskFault
 	// incomplete says that it may have lost its data or its vote, and has not been seen with them since.
 	incomplete bool
+	// damaged says that its disk has failed since it last had its vote. It may then end in order to be rebuilt.
+	damaged bool
 	// replacing says that an operator is at work on its membership.
 	replacing bool
 }
@@ -127,6 +129,7 @@ func (n *node) supervise() {
 	n.look()
 	if s := n.server; n.incomplete && s != nil && !n.diskFault.failing && !n.replacing && hasVote(s.status) {
 		n.incomplete = false
+		n.damaged = false
 		n.w.disturbed(n.name + " has its vote")
 	}
 }
@@ -137,7 +140,7 @@ func hasVote(s engine.Status) bool {
 
 func (n *node) start() {
 	ctx, stop := context.WithCancel(context.Background())
-	s := &incarnation{stop: stop, mayFail: n.diskFault.full || n.diskFault.failing, dials: n.host.Dials()}
+	s := &incarnation{stop: stop, mayFail: n.diskFault.full || n.damaged, dials: n.host.Dials()}
 	s.process.Wall = int64(n.skew)
 	// Periodic work follows this clock, so each process has its own phase.
 	s.process.Monotonic = int64(rand.N(time.Hour))
