@@ -171,6 +171,30 @@ func TestFencing_an_owner_that_soon_gets_its_partition_back_follows_what_was_set
 	require.Len(t, a.poll("q", 1, 10*time.Second, 0), 1)
 }
 
+func TestFencing_an_owner_gets_the_tasks_of_a_node_with_outdated_news_that_never_tells_it(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		_, fs := newCluster(t, 2, func(routing.Partition) int { return 0 }, func(o *Options) {
+			o.Owns = func(id routing.Partition) bool { return id != counted }
+			o.RefreshTime = time.Hour
+			o.IdleTime = time.Hour
+		})
+		owner, other := fs[0], fs[1]
+		owner.makeQueue("q", 1)
+		owner.PartitionsMoved()
+		ctx, cancel := context.WithCancel(owner.ctx)
+		var working sync.WaitGroup
+		defer working.Wait()
+		defer cancel()
+		var got atomic.Bool
+		working.Go(func() { owner.work(ctx, "q", 1, time.Hour, func(*v1.LeasedTask) { got.Store(true) }) })
+		time.Sleep(5 * time.Second)
+
+		other.addTo("q", 0, spec("x"))
+		time.Sleep(3 * time.Second)
+		require.True(t, got.Load())
+	})
+}
+
 func TestFencing_an_owner_gets_the_tasks_that_a_node_with_outdated_news_has_added(t *testing.T) {
 	for name, c := range map[string]struct{ partitions, addedTo int32 }{"root": {1, 0}, "child": {2, 1}} {
 		t.Run(name, func(t *testing.T) {

@@ -199,7 +199,7 @@ func (n *Member) watchMajorities(ctx context.Context) {
 			n.peers.SetSilent(silent)
 			told = silent
 			if n.engine != nil && len(silent) > 0 {
-				n.engine.PartitionsMoved()
+				n.engine.ReviewPartitions()
 			}
 		}
 	}

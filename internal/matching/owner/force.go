@@ -34,22 +34,6 @@ func (t *Table) loadSiblings(r *runner.Runner) {
 	})
 }
 
-// announceRelease tells the owner of a partition that this node has let go of it, if it has tasks. A node with outdated news can
-// take a partition from its owner and add tasks to it. The owner notices that only when it next writes, which waiting polls never
-// make it do. If the notice is lost, the owner's periodic refresh finds the tasks.
-func (t *Table) announceRelease(r *runner.Runner) {
-	if r.ID().Sticky != "" || !r.Status.Working.Load() || t.Owns(r.ID()) {
-		return
-	}
-	t.Background(func(ctx context.Context) {
-		ctx, cancel := context.WithTimeout(ctx, job.StoreTimeout)
-		defer cancel()
-		if err := t.askToLoad(ctx, r.ID(), true); err != nil && ctx.Err() == nil {
-			t.Log.Debug("cannot tell the owner of a partition that this node had it", "partition", r.ID().String(), "err", err)
-		}
-	})
-}
-
 func (t *Table) askToLoad(ctx context.Context, id routing.Partition, released bool) error {
 	peer, _, err := t.Peers.Owner(id)
 	if err != nil {
@@ -110,19 +94,6 @@ func (t *Table) ForceLoadPartition(ctx context.Context, req *v1.ForceLoadPartiti
 		return nil, err
 	}
 	return &v1.ForceLoadPartitionResponse{}, nil
-}
-
-// unloadIfTaken unloads a partition that another node has loaded since this one did. Its polls end, and load it again.
-func (t *Table) unloadIfTaken(ctx context.Context, id routing.Partition) error {
-	r := t.Present(id)
-	if r == nil {
-		return nil
-	}
-	err := r.Confirm(ctx)
-	if err == job.ErrUnloaded {
-		return t.AwaitExit(ctx, r)
-	}
-	return err
 }
 
 // ForceUnloadPartition unloads a partition. The next call to it loads it again.

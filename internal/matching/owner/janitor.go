@@ -61,6 +61,12 @@ func (t *Table) PartitionsMoved() {
 			e.Doubt()
 		}
 	}
+	t.watchForTakeovers()
+	t.ReviewPartitions()
+}
+
+// ReviewPartitions soon unloads the partitions that belong to other nodes, and those with polls that wait in vain for a majority.
+func (t *Table) ReviewPartitions() {
 	select {
 	case t.changed <- struct{}{}:
 	default:

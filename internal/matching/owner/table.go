@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -54,6 +55,9 @@ type Table struct {
 	dismissed dismissed
 
 	loads chan loadRequest // to goroutines that wait for one
+
+	// roundsLeft counts the rounds in which watchForTakeovers has yet to look.
+	roundsLeft atomic.Int32
 
 	changed                  chan struct{} // ownership may have changed
 	janitorStop, janitorDone chan struct{}

@@ -154,7 +154,7 @@ func (w *world) owesProgress(p *probe) bool {
 	for _, n := range w.nodes {
 		n.look()
 	}
-	// A queue that does not exist yet, or whose bucket is moving, may need any replica set.
+	// A queue may need any replica set if it does not exist yet, or has buckets that are moving or apart.
 	for set := range w.Plan.Cluster.Sets {
 		members := w.inMajority(set)
 		elsewhere := slices.ContainsFunc(members, func(n *node) bool { return !slices.Contains(n.server.homeOf, p) })

@@ -68,7 +68,7 @@ type incarnation struct {
 	stop    context.CancelFunc
 	member  *switchyardnode.Member // nil until it has opened its data
 	status  engine.Status          // as of the last look
-	// homeOf has the probes whose queues were in its replica set at the last look.
+	// homeOf has the probes whose queues were wholly in its replica set at the last look.
 	homeOf []*probe
 	probe  *probe
 	// stopping says that it was asked to end, and mayFail that its disk has given it a reason to.
@@ -108,6 +108,7 @@ func (n *node) config() server.Config {
 	for _, seed := range n.w.nodes {
 		c.Cluster.Seeds = append(c.Cluster.Seeds, seed.host.Address(gossipPort))
 	}
+	c.Matching.Partitions = n.w.Plan.Load.Partitions
 	if cluster.Ring {
 		c.Matching.Placement = "ring"
 	}
@@ -222,8 +223,10 @@ func (n *node) look() {
 			store := s.member.Storage
 			s.status = store.Status()
 			s.homeOf = slices.DeleteFunc(n.w.probes(), func(p *probe) bool {
-				state, _ := store.BucketState(p.bucket)
-				return state != shard.Active
+				return slices.ContainsFunc(p.buckets, func(b shard.BucketID) bool {
+					state, _ := store.BucketState(b)
+					return state != shard.Active
+				})
 			})
 		})
 	}

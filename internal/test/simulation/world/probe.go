@@ -26,7 +26,7 @@ type probe struct {
 	node    *node
 	process process.Process
 	queue   string
-	bucket  shard.BucketID // of the queue
+	buckets []shard.BucketID // of the queue's partitions
 	// hurry ends the pause between two tasks.
 	hurry chan struct{}
 	// task is the ID of the one on its way.
@@ -53,7 +53,10 @@ func (w *world) startProbe(n *node) *probe {
 		targets = []*node{n}
 	}
 	p.queue = queue
-	p.bucket = shard.BucketOf(routing.Root(switchyard.DefaultNamespace, queue).Hash(), uint32(w.Plan.Cluster.Buckets))
+	for n := range int32(w.Plan.Load.Partitions) {
+		partition := routing.Root(switchyard.DefaultNamespace, queue).Sibling(n)
+		p.buckets = append(p.buckets, shard.BucketOf(partition.Hash(), uint32(w.Plan.Cluster.Buckets)))
+	}
 	p.process.Go(func() {
 		label(queue)
 		p.run(w.dial(queue, host, targets))
