@@ -100,6 +100,11 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 		return nil, p.Err
 	}
 	resp := call.elsewhere
+	if p.Abandoned && len(resp.GetTasks()) > 0 {
+		// The other partition may have changed hands since it heard of that.
+		e.UndoPoll(id.Namespace, id.Queue, resp.Tasks, nil)
+		return e.askToAbandon(&acks), nil
+	}
 	if resp == nil {
 		if resp, err = e.pollResponse(r, p); err != nil {
 			return e.undelivered(req, &acks, err)

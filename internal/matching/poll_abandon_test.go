@@ -195,3 +195,46 @@ func TestPoll_asksToBeAbandonedWhenTasksAreLostBetweenNodes(t *testing.T) {
 		})
 	}
 }
+
+// slowForward is the owner of all partitions. It holds up the polls that are forwarded to a parent.
+type slowForward struct {
+	v1.MatchingServiceServer
+	arrive chan struct{}
+}
+
+func (p *slowForward) Owner(routing.Partition) (v1.MatchingServiceServer, bool, error) {
+	return p, false, nil
+}
+
+func (p *slowForward) PartitionPollTasks(ctx context.Context, req *v1.PartitionPollTasksRequest) (*v1.PartitionPollTasksResponse, error) {
+	if req.Header.Forward == v1.Forward_FORWARD_TO_PARENT {
+		<-p.arrive
+	}
+	return p.MatchingServiceServer.PartitionPollTasks(ctx, req)
+}
+
+func TestAbandon_returnsWhatAForwardedPollGetsFromAnOwnerThatHasNotHeardOfIt(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		peer := &slowForward{arrive: make(chan struct{})}
+		f := timelessFixture(t, Options{Router: newStore(t, ""), Peers: peer})
+		peer.MatchingServiceServer = f.Engine
+		f.makeQueue("q", 2)
+		task := spec("x")
+		f.addTo("q", 0, task)
+		answered := make(chan *v1.PartitionPollTasksResponse)
+		go func() {
+			req := namedPoll("poll", 1, time.Minute)
+			req.LeaseTime = durationpb.New(time.Hour)
+			answer, _ := f.PartitionPollTasks(f.ctx, &v1.PartitionPollTasksRequest{Header: &v1.PartitionHeader{Partition: 1}, Request: req})
+			answered <- answer
+		}()
+		time.Sleep(time.Second)
+		f.abandon("poll")
+		f.unloadAll("q", 1)
+		close(peer.arrive)
+
+		require.Empty(t, (<-answered).GetResponse().GetTasks())
+		time.Sleep(time.Second)
+		require.Equal(t, v1.TaskState_TASK_STATE_READY, f.get("q", task.Id).State)
+	})
+}

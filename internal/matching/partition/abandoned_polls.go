@@ -27,6 +27,7 @@ func (a *AbandonPolls) step(c *Partition) {
 	c.eachPoll(func(p *Poll) {
 		if a.IDs[p.Ref.ID] {
 			p.Stale = true
+			p.Abandoned = true
 			c.cancelPoll(p)
 		}
 	})

@@ -35,6 +35,8 @@ type Poll struct {
 	NoWait bool
 	// Stale is a result: the poll must not go on waiting anywhere. See stale_polls.go.
 	Stale bool
+	// Abandoned is a result: the worker has given the poll up. Tasks that it brings from another partition must go back.
+	Abandoned bool
 
 	waiting        bool  // in the list of waiting polls
 	sync           bool  // it was waiting at the end of an earlier turn, so what it gets counts as a sync match

@@ -296,6 +296,10 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 	select {
 	case err = <-p.done:
 		x.recycle(p)
+		if err == errExpired {
+			// A server that was paused counts the call's time from when it has read it.
+			_ = x.send(kindCancel, id)
+		}
 		return err
 	case <-caller.Done():
 	}

@@ -56,7 +56,7 @@ func (x *clientConn) watchDeadline(at time.Time) {
 	}
 }
 
-// expire ends the calls whose deadlines have passed. The server knows these, and needs no word of it.
+// expire ends the calls whose deadlines have passed.
 func (x *clientConn) expire() {
 	x.cmu.Lock()
 	defer x.cmu.Unlock()

@@ -118,3 +118,32 @@ func TestDeadline_endsEachCallAtItsOwnTime(t *testing.T) {
 		require.Equal(t, []time.Duration{time.Second, 2 * time.Second, 3 * time.Second}, []time.Duration{<-ended, <-ended, <-ended})
 	})
 }
+
+func TestDeadline_cancelsItsCallAtAServerThatReadsItLate(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		handlers := &service{began: make(chan struct{}, 1)}
+		l := pipes{conns: make(chan net.Conn)}
+		s := NewServer(ServerOptions{Codec: codec, MaxMessage: 1 << 20})
+		s.RegisterService(handlers.desc(), nil)
+		go func() { _ = s.Serve(l) }()
+		defer s.Stop()
+		defer close(l.conns)
+		v := &valve{shut: make(chan struct{}, 1)}
+		c := NewClient(ClientOptions{Codec: codec, MaxMessage: 1 << 20, Shared: true, Dial: func(ctx context.Context) (_ net.Conn, err error) {
+			v.Conn, err = l.dial(ctx)
+			return v, err
+		}})
+		defer c.Close()
+		require.NoError(t, c.Invoke(t.Context(), "/test.Service/Do", wrapperspb.Bytes(nil), new(wrapperspb.BytesValue)))
+
+		v.shut <- struct{}{}
+		ctx := WithDeadline(t.Context(), time.Now().Add(time.Second))
+		defer ctx.Release()
+		err := c.Invoke(ctx, "/test.Service/Do", wrapperspb.Bytes([]byte("wait")), new(wrapperspb.BytesValue))
+		require.Equal(t, codes.DeadlineExceeded, status.Code(err))
+		<-v.shut
+		<-handlers.began
+		synctest.Wait()
+		require.Zero(t, handlers.waiting.Load())
+	})
+}
