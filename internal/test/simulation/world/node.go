@@ -223,7 +223,7 @@ func (n *node) look() {
 			store := s.member.Storage
 			s.status = store.Status()
 			s.homeOf = slices.DeleteFunc(n.w.probes(), func(p *probe) bool {
-				return slices.ContainsFunc(p.buckets, func(b shard.BucketID) bool {
+				return slices.ContainsFunc(p.buckets(s.member.Queues, n.w.Plan.Load.Partitions), func(b shard.BucketID) bool {
 					state, _ := store.BucketState(b)
 					return state != shard.Active
 				})

@@ -9,6 +9,7 @@ import (
 	"github.com/switchyard-dev/switchyard"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/client/transport"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/test/simulation/network"
@@ -26,7 +27,6 @@ type probe struct {
 	node    *node
 	process process.Process
 	queue   string
-	buckets []shard.BucketID // of the queue's partitions
 	// hurry ends the pause between two tasks.
 	hurry chan struct{}
 	// task is the ID of the one on its way.
@@ -53,15 +53,20 @@ func (w *world) startProbe(n *node) *probe {
 		targets = []*node{n}
 	}
 	p.queue = queue
-	for n := range int32(w.Plan.Load.Partitions) {
-		partition := routing.Root(switchyard.DefaultNamespace, queue).Sibling(n)
-		p.buckets = append(p.buckets, shard.BucketOf(partition.Hash(), uint32(w.Plan.Cluster.Buckets)))
-	}
 	p.process.Go(func() {
 		label(queue)
 		p.run(w.dial(queue, host, targets))
 	})
 	return p
+}
+
+// buckets returns those that the probe's queue needs: one for its settings, and one for each partition.
+func (p *probe) buckets(q *queues.Queues, partitions int) []shard.BucketID {
+	all := []shard.BucketID{q.NamespaceBucket(switchyard.DefaultNamespace)}
+	for n := range int32(partitions) {
+		all = append(all, q.BucketOf(routing.Root(switchyard.DefaultNamespace, p.queue).Sibling(n)))
+	}
+	return all
 }
 
 // dial returns a client of the SDK.
