@@ -76,7 +76,7 @@ const (
 	Replica
 	// All applies to slow and stalled disks, kills and power cuts.
 	All
-	// Troubled is a member that another fault has hit and not yet left. Without one, it is any member.
+	// Troubled is the member that a fault has hit last, or a replica if there is none.
 	Troubled
 )
 
@@ -91,9 +91,15 @@ type Fault struct {
 	Set    int
 	Target Target
 	Effect Effect
-	// Seed decides the rest, such as which replica, and how slow a disk is.
+	// Delay is what a slow disk adds to each sync.
+	Delay time.Duration
+	// Seed decides the rest, such as which replica.
 	Seed uint64
 }
+
+// SyncsPerRecovery is how many syncs in a row an election and the loading of a partition may need. On slow disks, their time
+// is added to the limit of liveness.
+const SyncsPerRecovery = 20
 
 // MaxFaults limits a plan, so that a set of its faults fits into 64 bits.
 const MaxFaults = 64
@@ -102,26 +108,31 @@ func drawFaults(r source, c Cluster, l Load) (faults []Fault) {
 	kinds := drawKinds(r, c)
 	gaps := []time.Duration{3 * time.Second, 10 * time.Second}
 	if l.Heavy {
-		// Much data matters when it is copied, and that takes a while.
-		kinds = append(kinds, LoseDisk, Replace)
-		gaps = []time.Duration{time.Minute}
+		// Much data matters when a member has to catch up, and that takes a while.
+		kinds = append(kinds, oneOf(r, LoseDisk, Replace), oneOf(r, Kill, Isolate), HandOver)
+		gaps = []time.Duration{5 * time.Second, time.Minute}
 	}
 	// Long faults show whether work goes on, and many short ones try more coincidences.
 	long := oneOf(r, 0.2, 0.6, 0.9)
+	var lasting Fault
+	if r.chance(0.4) {
+		lasting = drawLasting(r, c)
+		faults = append(faults, lasting)
+	}
 	for start := time.Second; start < Length; {
-		episode := drawEpisode(r, c, kinds, r.chance(long))
+		isLong := r.chance(long)
 		end := start
-		for _, f := range episode {
+		for _, f := range drawEpisode(r, c, kinds, isLong) {
 			f.At += start
+			if isLong && lasting.At <= f.At && f.At < lasting.At+lasting.For {
+				f.For += SyncsPerRecovery * lasting.Delay
+			}
 			faults = append(faults, f)
 			end = max(end, f.At+f.For)
 		}
 		start = end + r.between(0, oneOf(r, gaps...))
 	}
-	if r.chance(0.4) {
-		faults = append(faults, drawLasting(r, c))
-		slices.SortStableFunc(faults, func(a, b Fault) int { return cmp.Compare(a.At, b.At) })
-	}
+	slices.SortStableFunc(faults, func(a, b Fault) int { return cmp.Compare(a.At, b.At) })
 	return faults[:min(len(faults), MaxFaults)]
 }
 
@@ -148,8 +159,8 @@ func drawKinds(r source, c Cluster) (kinds []Kind) {
 // drawLasting returns a fault that goes on while several episodes come and go.
 func drawLasting(r source, c Cluster) Fault {
 	f := drawFault(r, c, oneOf(r, lastingKinds...), true)
-	f.At = r.between(0, Length/2)
-	f.For = r.between(Length/4, Length/2)
+	f.At = r.between(0, Length/3)
+	f.For = r.between(Length/3, Length*2/3)
 	if f.Target != All {
 		f.Target = oneOf(r, Master, Replica, Replica)
 	}
@@ -183,6 +194,9 @@ func drawFault(r source, c Cluster, kind Kind, long bool) Fault {
 		Target: oneOf(r, Master, Master, Master, Replica, Troubled),
 		Effect: oneOf(r, Silent, Refused, Closed),
 		Seed:   r.Uint64(),
+	}
+	if kind == SlowDisk {
+		f.Delay = oneOf(r, 50*time.Millisecond, 300*time.Millisecond, time.Second, time.Second)
 	}
 	if long {
 		f.For = r.between(14*time.Second, oneOf(r, 17*time.Second, 17*time.Second, 30*time.Second))

@@ -44,7 +44,7 @@ type Load struct {
 	Partitions int
 	// Payload is the size of the tasks in a burst.
 	Payload int
-	// Heavy adds a steady stream of large tasks, which takes a good part of the bandwidth.
+	// Heavy builds up a backlog of large tasks, which takes a quarter of the bandwidth.
 	Heavy bool
 }
 
@@ -70,8 +70,7 @@ func Draw(seed uint64) Plan {
 		Partitions: oneOf(r, 1, 1, 2, 4),
 		Payload:    oneOf(r, 16, 256, 4096),
 	}
-	// This is rare, because it costs several times as much as another plan.
-	if p.Cluster.Nodes() == 3 && r.chance(0.05) {
+	if p.Cluster.Nodes() == 3 && r.chance(0.15) {
 		p.Load.Heavy = true
 		p.Cluster.Small = true
 		p.Cluster.Bandwidth = 1 << 20

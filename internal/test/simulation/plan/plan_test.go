@@ -27,7 +27,7 @@ func TestDraw_coversAllSizesAndPairsOfKindsWithFewKindsInEachPlan(t *testing.T) 
 				pairs[[2]Kind{before.Kind, f.Kind}] = true
 			}
 		}
-		require.LessOrEqual(t, len(kinds), 7)
+		require.LessOrEqual(t, len(kinds), 9)
 	}
 	require.Equal(t, map[int]bool{3: true, 4: true, 5: true, 6: true}, sizes)
 	require.Len(t, pairs, len(Kinds)*len(Kinds), "each kind must begin amid each other one")

@@ -94,22 +94,11 @@ func (f *fault) chooseVictims() {
 		f.victims = members
 	case f.Target == plan.Master && master != nil:
 		f.victims = []*node{master}
-	case f.Target == plan.Troubled:
-		f.victims = []*node{oneOf(f.random, f.w.troubled(members)...)}
+	case f.Target == plan.Troubled && f.w.troubled[f.Set] != nil:
+		f.victims = []*node{f.w.troubled[f.Set]}
 	default:
 		f.victims = []*node{oneOf(f.random, without(members, master)...)}
 	}
-}
-
-// troubled returns the nodes that a fault in progress has hit, or all if there are none.
-func (w *world) troubled(nodes []*node) []*node {
-	hit := slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool {
-		return !slices.ContainsFunc(w.liveness.faults, func(f *fault) bool { return slices.Contains(f.victims, n) })
-	})
-	if len(hit) == 0 {
-		return nodes
-	}
-	return hit
 }
 
 // victim is the only one, for the kinds that never hit all.

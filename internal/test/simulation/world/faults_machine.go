@@ -58,24 +58,22 @@ func (f *fault) loseDisk() injection {
 	})
 }
 
-func (f *fault) slowDisk() injection {
-	return f.delaySyncs(oneOf(f.random, 50*time.Millisecond, 300*time.Millisecond, 500*time.Millisecond, time.Second))
-}
+func (f *fault) slowDisk() injection { return f.delaySyncs(f.Delay) }
 
 func (f *fault) stallDisk() injection { return f.delaySyncs(time.Hour) }
 
 func (f *fault) delaySyncs(by time.Duration) injection {
-	if slices.ContainsFunc(f.victims, func(n *node) bool { return n.diskFault != diskFault{} || n.replacing }) {
+	if slices.ContainsFunc(f.victims, func(n *node) bool { return n.diskFault.full || n.diskFault.failing || n.replacing }) {
 		return injection{}
 	}
-	set := func(by time.Duration) {
+	add := func(by time.Duration) {
 		for _, n := range f.victims {
-			n.diskFault.slow = by
-			n.disk.Slow(by)
+			n.diskFault.slow += by
+			n.disk.Slow(n.diskFault.slow)
 		}
 	}
-	set(by)
-	return injection{fmt.Sprintf("syncs take %v longer on %s", by, names(f.victims...)), func() { set(0) }}
+	add(by)
+	return injection{fmt.Sprintf("syncs take %v longer on %s", by, names(f.victims...)), func() { add(-by) }}
 }
 
 func (f *fault) fillDisk() injection {

@@ -6,66 +6,69 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/switchyard-dev/switchyard"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/simulation/process"
 	"github.com/switchyard-dev/switchyard/internal/test/simulation/verdict"
 )
 
 // The rule: the task of a worker that has died comes back when its lease ends, however often its partition changes hands. A lease
-// stands still while there is no owner, so only calm time counts.
+// stands still while there is no owner, so only the time of polls that succeed counts.
 
 const (
 	abandonedQueue = "abandoned"
-	abandonedTask  = "task"
+	abandonedTask  = "00000000-0000-7000-8000-000000000001"
 	// abandonedLease is long enough for several faults to fall into it.
-	abandonedLease = 20 * time.Second
+	abandonedLease = 30 * time.Second
+	pollWait       = time.Second
 )
 
-// abandonLeases takes one task again and again, and never answers.
-func (w *world) abandonLeases() {
+func (w *world) startAbandoning() {
 	w.load.create(abandonedQueue, &v1.QueueConfig{Partitions: 1})
 	w.await("the task to abandon cannot be added", func(ctx context.Context) error {
-		_, err := w.operator.tasks().AddTasks(ctx, &v1.AddTasksRequest{Queue: abandonedQueue, Tasks: []*v1.TaskSpec{{Id: abandonedTask, Kind: "work"}}})
+		_, err := w.load.client.Add(ctx, abandonedQueue, switchyard.Task{ID: abandonedTask, Kind: "work"})
 		return err
 	})
+	go w.abandonLeases()
+}
+
+// abandonLeases takes the task again and again, and never answers.
+func (w *world) abandonLeases() {
 	var attempt int32
-	var calm time.Duration
+	var polled time.Duration
 	for {
 		began := process.Now()
-		if leased := w.pollAbandoned(); leased != nil {
-			attempt = leased.Attempt
-			calm = 0
-			continue
+		answer, err := w.pollAbandoned()
+		switch {
+		case err != nil:
+			time.Sleep(tick)
+		case len(answer.Tasks) > 0:
+			attempt = answer.Tasks[0].Attempt
+			polled = 0
+		case w.allServe(nil):
+			polled += min(process.Now()-began, pollWait)
 		}
-		if began-w.liveness.changed > w.allowedWait()/2 && w.allServe(nil) {
-			calm += process.Now() - began
-		}
-		if calm < abandonedLease+progressLimit {
+		if polled < abandonedLease+w.allowedWait() {
 			continue
 		}
 		// The answer to a poll may have been lost.
 		switch task := w.findAbandoned(); {
 		case task == nil:
+			time.Sleep(tick)
 		case task.Attempt == attempt:
-			w.fail(verdict.Liveness, "a task with a lease of %v has not come back in %v of calm: %v", abandonedLease, calm, task)
+			w.fail(verdict.Liveness, "a task with a lease of %v has not come back in %v of polls: %v", abandonedLease, polled, task)
 		default:
 			attempt = task.Attempt
-			calm = 0
+			polled = 0
 		}
 	}
 }
 
-// pollAbandoned returns the task, or nil after about a second.
-func (w *world) pollAbandoned() *v1.LeasedTask {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+func (w *world) pollAbandoned() (*v1.PollTasksResponse, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), 3*pollWait)
 	defer cancel()
-	request := &v1.PollTasksRequest{Queue: abandonedQueue, MaxTasks: 1, Wait: durationpb.New(time.Second), LeaseTime: durationpb.New(abandonedLease)}
-	answer, err := w.operator.tasks().PollTasks(ctx, request)
-	if err != nil || len(answer.Tasks) == 0 {
-		time.Sleep(tick)
-		return nil
-	}
-	return answer.Tasks[0]
+	request := &v1.PollTasksRequest{Queue: abandonedQueue, MaxTasks: 1, Wait: durationpb.New(pollWait), LeaseTime: durationpb.New(abandonedLease)}
+	return w.operator.tasks().PollTasks(ctx, request)
 }
 
 // findAbandoned returns the task, or nil if the node that it asks cannot tell.

@@ -17,9 +17,6 @@ import (
 
 const (
 	progressLimit = 10 * time.Second
-	// syncsPerRecovery is how many syncs in a row an election and the loading of a partition may need. On slow disks, their time
-	// is added to the limit.
-	syncsPerRecovery = 20
 	// slowestDisk is the longest sync with which a member still counts as working.
 	slowestDisk = 2 * time.Second
 	// calmTime is how long nothing must have happened before a fault for it to count as a single one.
@@ -46,8 +43,11 @@ func (w *world) disturbed(what string) {
 
 func (w *world) faultBegins(f *fault, what string) {
 	l := &w.liveness
-	alone := len(l.faults) == 0 && process.Now()-l.changed >= calmTime && len(f.victims) == 1
+	alone := len(l.faults) == 0 && process.Now()-l.changed >= calmTime && len(f.victims) == 1 && w.Plan.Cluster.Bandwidth == 0
 	l.faults = append(l.faults, f)
+	if len(f.victims) == 1 && f.Kind != plan.HandOver {
+		w.troubled[f.Set] = f.victim()
+	}
 	w.disturbed(what)
 	if !alone {
 		return
@@ -140,7 +140,7 @@ func (w *world) allowedWait() time.Duration {
 			slowest = max(slowest, n.diskFault.slow)
 		}
 	}
-	return progressLimit + syncsPerRecovery*slowest
+	return progressLimit + plan.SyncsPerRecovery*slowest
 }
 
 // works reports whether the node can be one of a majority.

@@ -37,9 +37,10 @@ type load struct {
 	client *switchyard.Client
 	nodes  *transport.Nodes
 
-	plain  *queue
-	queues []*queue
-	runs   *runs // nil without steps
+	plain   *queue
+	queues  []*queue
+	runs    *runs    // nil without steps
+	backlog *backlog // nil without heavy writes
 
 	adding    bool
 	producers sync.WaitGroup
@@ -86,7 +87,7 @@ func startLoad(w *world) *load {
 		l.startSchedules()
 	}
 	if features.Heavy {
-		l.startHeavy()
+		l.backlog = startBacklog(l)
 	}
 	if features.Steps {
 		l.runs = startRuns(l)
@@ -192,6 +193,9 @@ func (l *load) finish() {
 	l.w.await("tasks are left", l.empty)
 	if l.runs != nil {
 		l.runs.judge()
+	}
+	if l.backlog != nil {
+		l.backlog.judge()
 	}
 	l.stop()
 	l.workers.Wait()

@@ -2,7 +2,6 @@ package world
 
 import (
 	"context"
-	cryptorand "crypto/rand"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -51,22 +50,6 @@ func (l *load) impatient() *recorded.Client {
 func (l *load) addImpatiently(tasks ...*v1.TaskSpec) {
 	for try := 0; try < 5 && len(tasks) > 0; try++ {
 		tasks, _ = l.impatient().Add(context.Background(), tasks) // Errors are in the history.
-	}
-}
-
-// startHeavy writes about 200 KiB in 40 adds a second. The payloads cannot be compressed.
-func (l *load) startHeavy() {
-	const producers, size = 4, 5 << 10
-	q := l.newQueue("heavy", &v1.QueueConfig{})
-	for range producers {
-		l.producers.Go(func() {
-			for l.adding {
-				payload := make([]byte, size)
-				_, _ = cryptorand.Read(payload) // It has no errors.
-				l.add(q, switchyard.Task{Payload: payload})
-				time.Sleep(rand.N(150 * time.Millisecond))
-			}
-		})
 	}
 }
 

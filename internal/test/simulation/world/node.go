@@ -47,7 +47,7 @@ type node struct {
 
 	// These count the faults in progress that keep it down, and that keep it paused.
 	keptDown, paused int
-	// diskFault is that of its disk, of which there is one at a time.
+	// diskFault is that of its disk, of which there is one kind at a time.
 	diskFault diskFault
 	// incomplete says that it may have lost its data or its vote, and has not been seen with them since.
 	incomplete bool

@@ -2,20 +2,29 @@ package world
 
 import (
 	"context"
-	"errors"
 	"math/rand/v2"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/test/simulation/process"
 	"github.com/switchyard-dev/switchyard/internal/test/simulation/verdict"
 )
 
-// upgrade restarts the nodes in turn, and raises the feature level as soon as the last one answers again. That must succeed at once.
+// upgrade restarts the nodes in turn, a master last, and raises the feature level as soon as the last one answers again. That must succeed at once.
 func (w *world) upgrade() {
-	for _, i := range rand.Perm(len(w.nodes)) {
+	order := rand.Perm(len(w.nodes))
+	master, _ := w.master(0)
+	if at := slices.IndexFunc(order, func(i int) bool { return w.nodes[i] == master }); at >= 0 {
+		order = slices.Concat(order[at+1:], order[:at+1])
+	}
+	for _, i := range order {
 		w.await("the cluster does not become whole during an upgrade", w.operator.whole)
 		w.restart(w.nodes[i])
 		w.await(w.nodes[i].name+" does not answer after its restart", func(ctx context.Context) error {
-			_, err := v1.NewServerServiceClient(w.operator.conns[i]).GetServerInfo(ctx, &v1.GetServerInfoRequest{})
+			_, err := v1.NewServerServiceClient(w.operator.conns[i]).GetServerInfo(ctx, &v1.GetServerInfoRequest{}, grpc.WaitForReady(true))
 			return err
 		})
 	}
@@ -39,10 +48,9 @@ func (w *world) restart(n *node) {
 		w.disturbed("stop " + names(n) + " for an upgrade")
 		n.stop()
 	}
-	w.await(n.name+" does not stop", func(context.Context) error {
-		if n.starts == starts {
-			return errors.New("it still runs")
+	for end := process.Now() + settleLimit; n.starts == starts; time.Sleep(tick) {
+		if process.Now() > end {
+			w.fail(verdict.Unsettled, "%s does not stop", n.name)
 		}
-		return nil
-	})
+	}
 }

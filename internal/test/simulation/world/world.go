@@ -43,6 +43,8 @@ type world struct {
 	clients  *network.Host
 	operator *operator
 	load     *load
+	// troubled has the member of each replica set that a fault has hit last.
+	troubled map[int]*node
 	liveness liveness
 	limits   limits
 	result   verdict.Result
@@ -51,7 +53,7 @@ type world struct {
 // Run carries out a plan. Call it from process.Run.
 func Run(o Options) {
 	c := o.Plan.Cluster
-	w := &world{Options: o, network: network.New(process.Now, c.Latency, o.Plan.Seed)}
+	w := &world{Options: o, network: network.New(process.Now, c.Latency, o.Plan.Seed), troubled: map[int]*node{}}
 	w.network.Bandwidth = c.Bandwidth
 	w.result.Stalls = map[string]time.Duration{}
 	w.say("cluster: %v", c)
@@ -66,7 +68,7 @@ func Run(o Options) {
 	w.await("the cluster does not form", w.operator.whole)
 	w.load = startLoad(w)
 	w.startProbes()
-	go w.abandonLeases()
+	w.startAbandoning()
 	if o.Plan.Load.Heavy {
 		go w.judgeRebuilds(0)
 	}
