@@ -1082,9 +1082,11 @@ func (x *RequestVoteRequest) GetPreVote() bool {
 }
 
 type RequestVoteResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
-	Granted       bool                   `protobuf:"varint,2,opt,name=granted,proto3" json:"granted,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Term    uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
+	Granted bool                   `protobuf:"varint,2,opt,name=granted,proto3" json:"granted,omitempty"`
+	// For a pre-vote: how long the voter's last sync took, so that the candidate waits long enough for its vote. 0 before 0.6.
+	SyncNanos     int64 `protobuf:"varint,3,opt,name=sync_nanos,json=syncNanos,proto3" json:"sync_nanos,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1131,6 +1133,13 @@ func (x *RequestVoteResponse) GetGranted() bool {
 		return x.Granted
 	}
 	return false
+}
+
+func (x *RequestVoteResponse) GetSyncNanos() int64 {
+	if x != nil {
+		return x.SyncNanos
+	}
+	return 0
 }
 
 type TimeoutNowRequest struct {
@@ -1563,10 +1572,12 @@ const file_switchyard_v1_raft_proto_rawDesc = "" +
 	"last_index\x18\x03 \x01(\x04R\tlastIndex\x12\x1b\n" +
 	"\tlast_term\x18\x04 \x01(\x04R\blastTerm\x12\x1b\n" +
 	"\thand_over\x18\x05 \x01(\bR\bhandOver\x12\x19\n" +
-	"\bpre_vote\x18\x06 \x01(\bR\apreVote\"C\n" +
+	"\bpre_vote\x18\x06 \x01(\bR\apreVote\"b\n" +
 	"\x13RequestVoteResponse\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x18\n" +
-	"\agranted\x18\x02 \x01(\bR\agranted\"F\n" +
+	"\agranted\x18\x02 \x01(\bR\agranted\x12\x1d\n" +
+	"\n" +
+	"sync_nanos\x18\x03 \x01(\x03R\tsyncNanos\"F\n" +
 	"\x11TimeoutNowRequest\x121\n" +
 	"\x06sender\x18\x01 \x01(\v2\x19.switchyard.v1.RaftSenderR\x06sender\"\x14\n" +
 	"\x12TimeoutNowResponse\"\xb6\x02\n" +

@@ -19,6 +19,8 @@ type Pace struct {
 	// settled is the last term that had a master, or the one in which this member started.
 	settled   uint64
 	doublings uint64
+	// voters is the longest sync of those whose pre-votes have made this member stand, until there is a master.
+	voters time.Duration
 }
 
 // NewPace returns the pace of a member that starts in a term.
@@ -26,8 +28,10 @@ func NewPace(term uint64) Pace { return Pace{settled: term} }
 
 // Observe notes the state of Raft, and reports whether yet another election has failed and prolonged the timeout.
 func (p *Pace) Observe(term uint64, hasMaster bool) (keepsFailing bool) {
-	if hasMaster {
+	// The old master's name may outlast its term's last pre-votes.
+	if hasMaster && term > p.settled {
 		p.settled = term
+		p.voters = 0
 	}
 	before := p.doublings
 	// One split vote is normal, and is repeated as fast as ever.
@@ -35,10 +39,13 @@ func (p *Pace) Observe(term uint64, hasMaster bool) (keepsFailing bool) {
 	return p.doublings != before && p.doublings > 1
 }
 
+// Expect notes the longest sync of the voters that the next election needs.
+func (p *Pace) Expect(sync time.Duration) { p.voters = sync }
+
 // Timeout returns how long an election may take on a disk whose last sync took that long.
 func (p *Pace) Timeout(base, sync time.Duration) time.Duration {
 	doublings := p.doublings
-	for doublings < maxDoublings && base<<doublings < syncsPerElection*sync {
+	for doublings < maxDoublings && base<<doublings < syncsPerElection*max(sync, p.voters) {
 		doublings++
 	}
 	return base << doublings

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/election"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
@@ -100,7 +101,7 @@ func (e *Engine) mayCampaign(term uint64) bool {
 // preVote is a voter's answer.
 type preVote struct {
 	voter raft.Server
-	raft.RequestPreVoteResponse
+	raftrpc.PreVoteAnswer
 	err error
 }
 
@@ -126,6 +127,7 @@ func (e *Engine) winsPreVote(ctx context.Context, term uint64) bool {
 	ask(others)
 	missing := (len(others) + 1) / 2
 	var again []raft.Server
+	var slowest time.Duration
 	tick := time.NewTicker(tickEvery)
 	defer tick.Stop()
 	for pending > 0 {
@@ -136,8 +138,10 @@ func (e *Engine) winsPreVote(ctx context.Context, term uint64) bool {
 				again = append(again, a.voter)
 				continue
 			}
+			slowest = max(slowest, a.SyncTime)
 			missing--
 			if missing == 0 {
+				e.expectVoters(slowest)
 				return true
 			}
 		case <-tick.C:

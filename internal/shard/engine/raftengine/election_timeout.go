@@ -18,7 +18,7 @@ func (e *Engine) paceElections() {
 	defer e.electionsMu.Unlock()
 	_, master := r.LeaderWithID()
 	keepsFailing := e.elections.Observe(r.CurrentTerm(), master != "")
-	timeout := e.elections.Timeout(e.opts.ElectionTimeout, time.Duration(e.metrics.lastSync.Load()))
+	timeout := e.elections.Timeout(e.opts.ElectionTimeout, e.SyncTime())
 	if keepsFailing {
 		e.opts.Logger.Warn("elections keep failing, so they get more time; check for a slow disk or a lack of CPU", "timeout", timeout)
 	}
@@ -32,6 +32,17 @@ func (e *Engine) paceElections() {
 	if err := set(timeout); err != nil {
 		e.opts.Logger.Error("cannot change the election timeout", "error", err)
 	}
+}
+
+// SyncTime implements raftrpc.Host.
+func (e *Engine) SyncTime() time.Duration { return time.Duration(e.metrics.lastSync.Load()) }
+
+// expectVoters gives the coming election time for voters whose syncs take that long.
+func (e *Engine) expectVoters(sync time.Duration) {
+	e.electionsMu.Lock()
+	e.elections.Expect(sync)
+	e.electionsMu.Unlock()
+	e.paceElections()
 }
 
 // timeVoteWrite times a write of Raft's term or vote.

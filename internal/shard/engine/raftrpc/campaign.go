@@ -2,6 +2,7 @@ package raftrpc
 
 import (
 	"context"
+	"time"
 
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc/codes"
@@ -21,11 +22,19 @@ func (t *Transport) Refuses(ctx context.Context, member raft.Server) bool {
 }
 
 // PreVote asks a member whether it would vote for this one.
-func (t *Transport) PreVote(ctx context.Context, voter raft.Server, req *raft.RequestPreVoteRequest) (raft.RequestPreVoteResponse, error) {
+func (t *Transport) PreVote(ctx context.Context, voter raft.Server, req *raft.RequestPreVoteRequest) (PreVoteAnswer, error) {
 	r, err := t.vote(ctx, voter.ID, voter.Address, &v1.RequestVoteRequest{
 		Term: req.Term, LastIndex: req.LastLogIndex, LastTerm: req.LastLogTerm, PreVote: true,
 	})
-	return raft.RequestPreVoteResponse{RPCHeader: header(string(voter.ID)), Term: r.GetTerm(), Granted: r.GetGranted()}, err
+	resp := raft.RequestPreVoteResponse{RPCHeader: header(string(voter.ID)), Term: r.GetTerm(), Granted: r.GetGranted()}
+	return PreVoteAnswer{resp, time.Duration(r.GetSyncNanos())}, err
+}
+
+// PreVoteAnswer is that of one voter.
+type PreVoteAnswer struct {
+	raft.RequestPreVoteResponse
+	// SyncTime is how long its last sync took.
+	SyncTime time.Duration
 }
 
 // Deliver gives Raft a message as if another member had sent it, and does not wait for the answer.

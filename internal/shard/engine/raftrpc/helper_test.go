@@ -186,6 +186,8 @@ func (n *node) Keepalive(term uint64) bool {
 	return id != ""
 }
 
+func (n *node) SyncTime() time.Duration { return 0 }
+
 func (n *node) WouldVote(string, uint64, uint64, uint64) (uint64, bool) {
 	r := n.raft.Load()
 	if r == nil {

@@ -403,8 +403,9 @@ func (t *Transport) RequestVote(id raft.ServerID, address raft.ServerAddress, re
 	return err
 }
 
-func (t *Transport) RequestPreVote(id raft.ServerID, address raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) (err error) {
-	*resp, err = t.PreVote(t.ctx, raft.Server{ID: id, Address: address}, req)
+func (t *Transport) RequestPreVote(id raft.ServerID, address raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	answer, err := t.PreVote(t.ctx, raft.Server{ID: id, Address: address}, req)
+	*resp = answer.RequestPreVoteResponse
 	return err
 }
 

@@ -183,6 +183,8 @@ type Host interface {
 	// WouldVote tells whether this member would vote for a candidate at that term whose log ends
 	// with that entry, and its own term. Nothing is stored.
 	WouldVote(candidate string, term, lastIndex, lastTerm uint64) (current uint64, yes bool)
+	// SyncTime is how long this member's last sync took.
+	SyncTime() time.Duration
 	// Installing waits for the right to install a snapshot from another member; done
 	// gives it back.
 	Installing(ctx context.Context) (done func(), err error)

@@ -105,3 +105,31 @@ func TestElection_letsTheMemberWithTheLongestLogCatchUpWithTheTerm(t *testing.T)
 		s.awaitMaster("c")
 	})
 }
+
+func TestElection_waitsForAVoterThatHasReportedASlowDisk(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		const sync = time.Second
+		s := newVirtualSet(t, 3, func(s *virtualSet) {
+			s.intercept = func(from, _ string, req, reply any, call func() error) error {
+				vote, ok := req.(*v1.RequestVoteRequest)
+				switch {
+				case !ok:
+					return call()
+				case from == "c":
+					return status.Error(codes.Unavailable, "only b may stand")
+				case !vote.PreVote:
+					time.Sleep(6 * sync)
+					return call()
+				}
+				err := call()
+				reply.(*v1.RequestVoteResponse).SyncNanos = int64(sync)
+				return err
+			}
+		})
+		term := s.term()
+		s.kill("a")
+		time.Sleep(6 * sync)
+		s.awaitMaster("b")
+		require.Equal(t, term+1, s.term())
+	})
+}
