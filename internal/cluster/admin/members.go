@@ -81,7 +81,7 @@ func (s *Service) masterInfo(ctx context.Context, set string) (info *v1.StorageI
 		if info, err = c.StorageInfo(ctx, &v1.StorageInfoRequest{}); err != nil {
 			return err
 		}
-		if engine.State(info.GetEngineState()) != engine.Master && len(info.GetMembers()) > 1 {
+		if engine.State(info.GetEngineState()) != engine.Master && len(info.GetMembers()) != 1 {
 			return &shard.Error{Code: shard.NonMaster, ReplicaSet: set, Master: info.GetMaster()}
 		}
 		return nil

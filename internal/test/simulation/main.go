@@ -85,7 +85,7 @@ func (o options) do(ctx context.Context, args []string) error {
 	}
 	defer os.RemoveAll(dir)
 	if o.mutants {
-		return o.findMutants(ctx, dir, args)
+		return o.runMutants(ctx, dir, args)
 	}
 	fmt.Fprintln(os.Stderr, "building the simulator, which takes minutes the first time")
 	p, err := o.build(ctx, filepath.Join(dir, "run"))

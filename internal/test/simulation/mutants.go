@@ -12,15 +12,15 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/mutant"
 )
 
-// findMutants puts known faults back, and gives each an ordinary search. Without names, it takes those that are marked for it.
-func (o options) findMutants(ctx context.Context, dir string, names []string) error {
+// selectMutants returns those whose names begin with one of names. Without names, it takes those that are marked for the simulator.
+func selectMutants(names []string) ([]mutant.Mutant, error) {
 	root, err := harness.Root()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	mutants, err := mutant.ReadAll(root)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	mutants = slices.DeleteFunc(mutants, func(m mutant.Mutant) bool {
 		if len(names) == 0 {
@@ -29,18 +29,31 @@ func (o options) findMutants(ctx context.Context, dir string, names []string) er
 		return !slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(m.Name, name) })
 	})
 	if len(mutants) == 0 {
-		return fmt.Errorf("no mutant has a name that begins with one of %q", names)
+		return nil, fmt.Errorf("no mutant has a name that begins with one of %q", names)
 	}
-	if o.seed != 0 {
-		if len(mutants) > 1 {
-			return fmt.Errorf("-seed needs one mutant, but %d are selected", len(mutants))
-		}
-		p, err := o.build(ctx, filepath.Join(dir, "mutant"), mutants[0].Edits...)
-		if err != nil {
-			return err
-		}
-		return o.runSeed(ctx, p)
+	return mutants, nil
+}
+
+// runMutants runs one seed with a known fault put back, or searches for each of several.
+func (o options) runMutants(ctx context.Context, dir string, names []string) error {
+	mutants, err := selectMutants(names)
+	switch {
+	case err != nil:
+		return err
+	case o.seed == 0:
+		return o.findMutants(ctx, dir, mutants)
+	case len(mutants) > 1:
+		return fmt.Errorf("-seed needs one mutant, but %d are selected", len(mutants))
 	}
+	p, err := o.build(ctx, filepath.Join(dir, "mutant"), mutants[0].Edits...)
+	if err != nil {
+		return err
+	}
+	return o.runSeed(ctx, p)
+}
+
+// findMutants gives each an ordinary search.
+func (o options) findMutants(ctx context.Context, dir string, mutants []mutant.Mutant) error {
 	control, err := o.build(ctx, filepath.Join(dir, "control"))
 	if err != nil {
 		return err

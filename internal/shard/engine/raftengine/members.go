@@ -368,43 +368,6 @@ func (e *Engine) server(name string) (found raft.Server, ok bool) {
 	return found, ok
 }
 
-func (e *Engine) RemoveMember(ctx context.Context, id string) error {
-	return e.asMaster(ctx, func(m *mastership) error {
-		var identities []raft.ServerID
-		otherVoters := 0
-		for _, s := range e.servers() {
-			if raftrpc.NameOf(string(s.ID)) == id {
-				identities = append(identities, s.ID)
-			} else if s.Suffrage == raft.Voter {
-				otherVoters++
-			}
-		}
-		if len(identities) == 0 {
-			return nil
-		}
-		// Without a voter the replica set could never elect a master again.
-		if otherVoters == 0 {
-			return &shard.Error{Code: shard.InvalidConfig, Reason: fmt.Sprintf("member %s is the last voter", id)}
-		}
-		if id == e.id() {
-			// A master never removes itself. If it failed before another member had the entry, it
-			// alone would know that it is removed. It would not stand for election, and would
-			// refuse its vote to the others because their logs are shorter. So it is the next
-			// master that removes it.
-			if err := e.handOver(ctx, m, ""); err != nil && e.lead.master.Load() == m {
-				return err
-			}
-			return e.notMaster()
-		}
-		for _, identity := range identities {
-			if err := e.await(ctx, e.raft.RemoveServer(identity, 0, enqueue(ctx))); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-}
-
 // Bounds of a hand-over: the number of attempts, and how long it waits for what is in flight.
 const (
 	handOverTries  = 3

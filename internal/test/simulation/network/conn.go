@@ -13,14 +13,22 @@ import (
 )
 
 const (
-	// window is how much a connection takes in one direction before its writer blocks.
-	window = 4 << 20
+	// maxWindow is how much a fast connection takes in one direction before its writer blocks.
+	maxWindow = 4 << 20
 	// The pause before a retransmission doubles from the first to the longest.
 	firstRetransmission   = 200 * time.Millisecond
 	longestRetransmission = 120 * time.Second
 	// keepAlive is how often Go probes an idle connection by default.
 	keepAlive = 15 * time.Second
 )
+
+// window is less than maxWindow on a slow network, since the kernel fits its buffers to the connection.
+func (n *Network) window() int {
+	if n.Bandwidth == 0 {
+		return maxWindow
+	}
+	return min(n.Bandwidth/4, maxWindow)
+}
 
 // A connection has two sides.
 type connection struct {
@@ -248,7 +256,7 @@ func (c *conn) Write(p []byte) (int, error) {
 			return 0, opError("write", os.ErrDeadlineExceeded)
 		case len(p) == 0, c.broken:
 			return len(p), nil
-		case c.peer.buffered < window:
+		case c.peer.buffered < n.window():
 			c.peer.receive(segment{data: bytes.Clone(p)})
 			return len(p), nil
 		}

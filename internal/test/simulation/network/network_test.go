@@ -79,7 +79,7 @@ func TestConn_deliversInOrderAndThenTheClose(t *testing.T) {
 func TestConn_blocksTheWriterWhenNobodyReads(t *testing.T) {
 	withPair(t, func(p pair) {
 		client, server := p.connect(p.a, p.b)
-		_, err := client.Write(make([]byte, window))
+		_, err := client.Write(make([]byte, maxWindow))
 		require.NoError(t, err)
 		_ = client.SetWriteDeadline(time.Now().Add(time.Minute))
 		_, err = client.Write([]byte("more"))

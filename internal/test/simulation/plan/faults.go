@@ -183,6 +183,14 @@ func drawEpisode(r source, c Cluster, kinds []Kind, long bool) []Fault {
 		}
 		episode = append(episode, f)
 	}
+	// An operator often hands the mastership back to a member that has returned.
+	if last := episode[len(episode)-1]; last.Kind != HandOver && slices.Contains(kinds, HandOver) && r.chance(0.4) {
+		back := drawFault(r, c, HandOver, long)
+		back.At = last.At + last.For + r.between(0, 3*time.Second)
+		back.Set = last.Set
+		back.Target = Troubled
+		episode = append(episode, back)
+	}
 	return episode
 }
 

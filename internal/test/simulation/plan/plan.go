@@ -44,7 +44,7 @@ type Load struct {
 	Partitions int
 	// Payload is the size of the tasks in a burst.
 	Payload int
-	// Heavy builds up a backlog of large tasks, which takes a quarter of the bandwidth.
+	// Heavy builds up a backlog of large tasks, which takes half of the bandwidth.
 	Heavy bool
 }
 
@@ -73,7 +73,7 @@ func Draw(seed uint64) Plan {
 	if p.Cluster.Nodes() == 3 && r.chance(0.15) {
 		p.Load.Heavy = true
 		p.Cluster.Small = true
-		p.Cluster.Bandwidth = 1 << 20
+		p.Cluster.Bandwidth = 512 << 10
 	}
 	p.Faults = drawFaults(r, p.Cluster, p.Load)
 	return p

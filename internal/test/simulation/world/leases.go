@@ -2,6 +2,7 @@ package world
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -44,6 +45,9 @@ func (w *world) abandonLeases() {
 			time.Sleep(tick)
 		case len(answer.Tasks) > 0:
 			attempt = answer.Tasks[0].Attempt
+			polled = 0
+		// No lease runs out while a result could be waiting for space.
+		case slices.ContainsFunc(w.nodes, func(n *node) bool { return n.diskFault.full }):
 			polled = 0
 		case w.allServe(nil):
 			polled += min(process.Now()-began, pollWait)

@@ -19,6 +19,8 @@ const (
 	progressLimit = 10 * time.Second
 	// slowestDisk is the longest sync with which a member still counts as working.
 	slowestDisk = 2 * time.Second
+	// maxLag is how many log entries a member may lack and still count as working: about two seconds of heavy writes.
+	maxLag = 100
 	// calmTime is how long nothing must have happened before a fault for it to count as a single one.
 	calmTime = 5 * time.Second
 )
@@ -146,7 +148,12 @@ func (w *world) allowedWait() time.Duration {
 // works reports whether the node can be one of a majority.
 func (n *node) works() bool {
 	d := n.diskFault
-	return n.server != nil && !n.server.stopping && n.paused == 0 && !n.incomplete && !d.full && !d.failing && d.slow <= slowestDisk
+	return n.server != nil && !n.server.stopping && n.paused == 0 && !n.incomplete && !d.full && !d.failing && d.slow <= slowestDisk && !n.lags()
+}
+
+// lags reports whether the node lacks more than it can receive in a moment. That takes a limit on the bandwidth.
+func (n *node) lags() bool {
+	return n.w.Plan.Cluster.Bandwidth > 0 && n.server.status.Logged+maxLag < n.w.committed[n.set]
 }
 
 // owesProgress reports whether a probe must be served now.

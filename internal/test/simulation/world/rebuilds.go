@@ -16,6 +16,8 @@ type rebuild struct {
 	term   uint64
 	copies uint32
 	since  time.Duration
+	// arrived says that the member has all of that copy, or nearly so.
+	arrived bool
 }
 
 func (w *world) judgeRebuilds(set int) {
@@ -28,10 +30,12 @@ func (w *world) judgeRebuilds(set int) {
 		for _, m := range master.server.status.Members {
 			before := seen[m.ID]
 			if term == before.term && m.Rebuild.Copies == before.copies {
+				before.arrived = before.arrived || m.Rebuild.CopiedBytes > m.Rebuild.TotalBytes*9/10
+				seen[m.ID] = before
 				continue
 			}
-			seen[m.ID] = rebuild{term, m.Rebuild.Copies, process.Now()}
-			again := term == before.term && before.copies > 0 && m.Rebuild.Copies > before.copies
+			seen[m.ID] = rebuild{term: term, copies: m.Rebuild.Copies, since: process.Now()}
+			again := term == before.term && before.arrived && m.Rebuild.Copies > before.copies
 			if again && w.calmSince(before.since-tick) {
 				w.fail(verdict.Limits, "%s sends %s the rows again, although nothing has happened since it began at %.1f", master.name, m.ID, before.since.Seconds())
 			}

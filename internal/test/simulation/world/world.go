@@ -21,7 +21,7 @@ const (
 	// settleLimit is how long a cluster without faults may take to form, to become whole again, or to finish all tasks.
 	settleLimit = 2 * time.Minute
 	// patience is how long a client or an operator repeats a call. That outlasts all faults.
-	patience = plan.Length + 2*settleLimit
+	patience = 2*plan.Length + 2*settleLimit
 )
 
 // Options describe a run.
@@ -45,15 +45,17 @@ type world struct {
 	load     *load
 	// troubled has the member of each replica set that a fault has hit last.
 	troubled map[int]*node
-	liveness liveness
-	limits   limits
-	result   verdict.Result
+	// committed is the last log entry of each replica set that was seen to be committed.
+	committed map[int]uint64
+	liveness  liveness
+	limits    limits
+	result    verdict.Result
 }
 
 // Run carries out a plan. Call it from process.Run.
 func Run(o Options) {
 	c := o.Plan.Cluster
-	w := &world{Options: o, network: network.New(process.Now, c.Latency, o.Plan.Seed), troubled: map[int]*node{}}
+	w := &world{Options: o, network: network.New(process.Now, c.Latency, o.Plan.Seed), troubled: map[int]*node{}, committed: map[int]uint64{}}
 	w.network.Bandwidth = c.Bandwidth
 	w.result.Stalls = map[string]time.Duration{}
 	w.say("cluster: %v", c)
@@ -109,7 +111,11 @@ func (w *world) supervise() {
 
 // await repeats a check until it passes, and fails the run if that takes longer than settleLimit.
 func (w *world) await(what string, check func(context.Context) error) {
-	if err := repeat(settleLimit, check); err != nil {
+	limit := settleLimit
+	if w.Plan.Load.Heavy {
+		limit += plan.Length // A copy of the backlog takes half of that, and the log since then a quarter.
+	}
+	if err := repeat(limit, check); err != nil {
 		w.fail(verdict.Unsettled, "%s: %v", what, err)
 	}
 }
