@@ -19,7 +19,11 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"slices"
+	"strconv"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/test/simulation/plan"
 )
 
 type options struct {
@@ -44,7 +48,12 @@ var errFound = errors.New("the simulation has failed")
 
 func main() {
 	var o options
-	flag.Uint64Var(&o.seed, "seed", 0, "run only this seed, and print its timeline")
+	flag.Func("seed", "run only this `seed`, and print its timeline", func(text string) (err error) {
+		if o.seed, err = strconv.ParseUint(text, 10, 64); err != nil || o.seed == 0 {
+			return errors.New("a seed is a number from 1 up")
+		}
+		return nil
+	})
 	flag.Var(&o.faults, "faults", "with -seed: inject only the faults with these `numbers`, such as 3,4, or none")
 	flag.BoolVar(&o.logs, "logs", false, "with -seed: include the logs of nodes and clients")
 	flag.StringVar(&o.profiles, "profiles", "", "with -seed: write a CPU profile, and the stacks of all goroutines at the end, to this `directory`")
@@ -52,7 +61,12 @@ func main() {
 	flag.Uint64Var(&o.from, "from", uint64(time.Now().Unix())*1000, "the first seed of a search")
 	flag.IntVar(&o.budget.seeds, "seeds", 0, "end the search after so many seeds")
 	flag.Float64Var(&o.budget.hours, "hours", 0, "end the search after so many simulated hours")
-	flag.DurationVar(&o.budget.time, "time", 0, "end the search after this real time; 10m if nothing else ends it")
+	flag.Func("time", "end the search after this real `time`; 10m if nothing else ends it", func(text string) (err error) {
+		if o.budget.time, err = time.ParseDuration(text); err != nil || o.budget.time <= 0 {
+			return errors.New("a time is positive and has a unit, such as 90s or 1h")
+		}
+		return nil
+	})
 	flag.IntVar(&o.jobs, "jobs", runtime.GOMAXPROCS(0), "how many seeds run at once")
 	flag.BoolVar(&o.all, "all", false, "list all failing seeds, instead of shrinking the first")
 	flag.BoolVar(&o.mutants, "mutants", false, "put known faults back, and search for each or run -seed with one; arguments select those whose names begin so")
@@ -67,14 +81,26 @@ func main() {
 	}
 }
 
-func (o options) do(ctx context.Context, args []string) error {
+func (o options) check(args []string) error {
+	planned := len(plan.Draw(o.seed).Faults)
 	switch {
 	case len(args) > 0 && !o.mutants:
 		return fmt.Errorf("unexpected argument %q; see -h", args[0])
 	case o.seed == 0 && (o.faults.chosen || o.logs || o.repeat > 0 || o.profiles != ""):
-		return errors.New("-faults, -logs, -profiles and -repeat need -seed, which must not be 0")
+		return errors.New("-faults, -logs, -profiles and -repeat need -seed")
 	case o.jobs < 1 || o.from == 0:
 		return errors.New("-jobs and -from must be at least 1")
+	case o.budget.hours < 0 || o.budget.seeds < 0 || o.repeat < 0:
+		return errors.New("-hours, -seeds and -repeat must not be negative")
+	case slices.ContainsFunc(o.faults.numbers, func(n int) bool { return n >= planned }):
+		return fmt.Errorf("seed %d has only the faults 0 to %d", o.seed, planned-1)
+	}
+	return nil
+}
+
+func (o options) do(ctx context.Context, args []string) error {
+	if err := o.check(args); err != nil {
+		return err
 	}
 	if o.budget == (budget{}) {
 		o.budget.time = 10 * time.Minute
@@ -137,7 +163,7 @@ func (o options) repeatSeed(ctx context.Context, p program) error {
 		fmt.Println(r)
 	}
 	fmt.Printf("%d of %d runs took the same course\n", same, o.repeat)
-	if same < o.repeat {
+	if same < o.repeat || first.Broken != "" {
 		return errFound
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/switchyard-dev/switchyard/internal/test/harness"
 	"github.com/switchyard-dev/switchyard/internal/test/mutant"
@@ -59,12 +60,13 @@ func (o options) findMutants(ctx context.Context, dir string, mutants []mutant.M
 		return err
 	}
 	var missed error
+	var controlFailed atomic.Bool
 	for _, m := range mutants {
 		p, err := o.build(ctx, filepath.Join(dir, "mutant"), m.Edits...)
 		if err != nil {
 			return fmt.Errorf("mutant %s: %w", m.Name, err)
 		}
-		s, err := o.search(ctx, compared(p, control), io.Discard)
+		s, err := o.search(ctx, compared(p, control, &controlFailed), io.Discard)
 		if err != nil {
 			return err
 		}
@@ -75,11 +77,14 @@ func (o options) findMutants(ctx context.Context, dir string, mutants []mutant.M
 		}
 		fmt.Printf("%s: found in %d seeds and %.0f s of CPU time; %.300v\n", m.Name, s.total.seeds, s.total.cpu.Seconds(), s.failures[0].String())
 	}
+	if controlFailed.Load() {
+		return errFound
+	}
 	return missed
 }
 
-// compared runs a mutant, and does not count a failure that the program without it has too.
-func compared(mutated, control program) runner {
+// compared runs a mutant, and does not count a failure that the program without it has too. It notes that in controlFailed.
+func compared(mutated, control program, controlFailed *atomic.Bool) runner {
 	return func(ctx context.Context, seed uint64, faults faultSet) (outcome, error) {
 		r, err := mutated.run(ctx, seed, faults)
 		if err != nil || r.Broken == "" {
@@ -88,6 +93,7 @@ func compared(mutated, control program) runner {
 		unchanged, err := control.run(ctx, seed, faults)
 		if unchanged.Broken != "" {
 			fmt.Println("without a mutant,", unchanged)
+			controlFailed.Store(true)
 			r.Broken = ""
 		}
 		return r, err

@@ -218,6 +218,9 @@ func drawFault(r source, c Cluster, kind Kind, long bool) Fault {
 	// Disks are often of one make, or on shared storage.
 	case kind == SlowDisk && r.chance(0.5):
 		f.Target = All
+	// A replica's errors are less likely to be noticed.
+	case kind == FailingDisk:
+		f.Target = oneOf(r, Master, Replica)
 	// The target of a hand-over is the successor.
 	case kind == HandOver:
 		f.Target = oneOf(r, Master, Replica, Replica, Troubled, Troubled)

@@ -58,7 +58,7 @@ func Draw(seed uint64) Plan {
 		Buckets:  oneOf(r, 16, 64, 300),
 		Ring:     r.chance(0.2),
 		Small:    r.chance(0.5),
-		Latency:  oneOf(r, 50*time.Microsecond, 250*time.Microsecond, time.Millisecond),
+		Latency:  oneOf(r, 50*time.Microsecond, 250*time.Microsecond, time.Millisecond, 4*time.Millisecond),
 		SyncTime: oneOf(r, 100*time.Microsecond, time.Millisecond, 5*time.Millisecond, 15*time.Millisecond),
 		Upgrade:  r.chance(0.1),
 	}

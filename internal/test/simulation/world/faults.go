@@ -64,6 +64,10 @@ func (w *world) inject(number int, planned plan.Fault) {
 		w.load.burst(f.Burst, length)
 		time.Sleep(time.Duration(f.random.Int64N(int64(length))))
 	}
+	if w.Skip&(1<<number) != 0 {
+		time.Sleep(f.For)
+		return
+	}
 	f.chooseVictims()
 	in := injectors[f.Kind](f)
 	if in.what == "" {

@@ -99,7 +99,7 @@ func (f *fault) failDisk() injection {
 	if !f.w.maySpare(n) {
 		return injection{}
 	}
-	failure := oneOf(f.random, disk.FailReads, disk.FailWrites, disk.FailSyncs)
+	failure := oneOf(f.random, disk.FailReads, disk.FailReads, disk.FailWrites, disk.FailSyncs)
 	n.diskFault.failing = true
 	n.damaged = true
 	n.incomplete = true

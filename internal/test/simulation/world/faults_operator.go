@@ -49,6 +49,11 @@ func (f *fault) moveBuckets() injection {
 func (f *fault) repartition() injection {
 	name := oneOf(f.random, f.w.load.queueNames()...)
 	partitions := oneOf[int32](f.random, 1, 2, 3, 6)
+	if f.random.IntN(3) == 0 {
+		p := oneOf(f.random, f.w.probes()...)
+		name = p.queue
+		p.partitions = max(p.partitions, partitions)
+	}
 	return f.operate(fmt.Sprintf("give queue %s %d partitions", name, partitions), func(ctx context.Context) error {
 		_, err := f.w.operator.queues().UpdateQueue(ctx, &v1.UpdateQueueRequest{
 			Queue: name, Config: &v1.QueueConfig{Partitions: partitions}, UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{"partitions"}},

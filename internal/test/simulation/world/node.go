@@ -224,7 +224,7 @@ func (n *node) look() {
 			s.status = store.Status()
 			n.w.committed[n.set] = max(n.w.committed[n.set], s.status.Committed)
 			s.homeOf = slices.DeleteFunc(n.w.probes(), func(p *probe) bool {
-				return slices.ContainsFunc(p.buckets(s.member.Queues, n.w.Plan.Load.Partitions), func(b shard.BucketID) bool {
+				return slices.ContainsFunc(p.buckets(s.member.Queues), func(b shard.BucketID) bool {
 					state, _ := store.BucketState(b)
 					return state != shard.Active
 				})

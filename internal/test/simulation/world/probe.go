@@ -3,6 +3,7 @@ package world
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"time"
 
@@ -13,20 +14,28 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/test/simulation/network"
+	"github.com/switchyard-dev/switchyard/internal/test/simulation/plan"
 	"github.com/switchyard-dev/switchyard/internal/test/simulation/process"
+	"github.com/switchyard-dev/switchyard/steps"
 )
 
 // probeLease is so long that a task whose lease was lost on its way counts as stuck. A live worker must give that back.
 const probeLease = 10 * time.Minute
 
+// withSteps is the kind of a task that is suspended once before it counts as delivered.
+const withSteps = "steps"
+
 // A probe is an application with the SDK's defaults. It adds a task to a queue of its own, waits until its worker gets that, and
-// begins again.
+// begins again. Its tasks use the features of the load.
 type probe struct {
 	name string
 	// node is the only one that it calls, or nil. It then runs on that machine, and starts and ends with the server.
 	node    *node
 	process process.Process
 	queue   string
+	// partitions is the most that the queue may have had.
+	partitions int32
+	features   plan.Load
 	// hurry ends the pause between two tasks.
 	hurry chan struct{}
 	// task is the ID of the one on its way.
@@ -43,7 +52,7 @@ type probe struct {
 }
 
 func (w *world) startProbe(n *node) *probe {
-	p := &probe{name: "the client of all nodes", node: n, hurry: make(chan struct{}, 1)}
+	p := &probe{name: "the client of all nodes", node: n, hurry: make(chan struct{}, 1), partitions: int32(w.Plan.Load.Partitions), features: w.Plan.Load}
 	queue, host, targets := "probe", w.clients, w.nodes
 	if n != nil {
 		p.name = "the client of " + n.name
@@ -61,9 +70,9 @@ func (w *world) startProbe(n *node) *probe {
 }
 
 // buckets returns those that the probe's queue needs: one for its settings, and one for each partition.
-func (p *probe) buckets(q *queues.Queues, partitions int) []shard.BucketID {
+func (p *probe) buckets(q *queues.Queues) []shard.BucketID {
 	all := []shard.BucketID{q.NamespaceBucket(switchyard.DefaultNamespace)}
-	for n := range int32(partitions) {
+	for n := range p.partitions {
 		all = append(all, q.BucketOf(routing.Root(switchyard.DefaultNamespace, p.queue).Sibling(n)))
 	}
 	return all
@@ -83,7 +92,12 @@ func (w *world) dial(name string, from *network.Host, to []*node, options ...swi
 
 func (p *probe) run(client *switchyard.Client) {
 	handled := make(chan struct{}, 1)
-	handle := func(_ context.Context, job *switchyard.Job) error {
+	handle := func(ctx context.Context, job *switchyard.Job) error {
+		if job.Kind == withSteps {
+			if err := steps.Sleep(ctx, "nap", tick); err != nil {
+				return err
+			}
+		}
 		if job.ID == p.task {
 			p.task = ""
 			handled <- struct{}{}
@@ -92,11 +106,14 @@ func (p *probe) run(client *switchyard.Client) {
 	}
 	worker := switchyard.NewWorker(client, p.queue, switchyard.HandlerFunc(handle), switchyard.WorkerOptions{LeaseTime: probeLease})
 	go func() { p.lastError = worker.Run(context.Background()) }()
+	var previous []switchyard.TaskRef
 	for {
 		began := process.Now()
-		p.task = switchyard.NewID()
+		task := p.drawTask(previous)
+		previous = []switchyard.TaskRef{{Queue: p.queue, ID: task.ID}}
+		p.task = task.ID
 		p.wait("waits for an add")
-		for task := (switchyard.Task{ID: p.task, Kind: "probe"}); ; time.Sleep(tick) {
+		for ; ; time.Sleep(tick) {
 			if _, p.lastError = client.Add(context.Background(), p.queue, task); p.lastError == nil {
 				break
 			}
@@ -110,6 +127,25 @@ func (p *probe) run(client *switchyard.Client) {
 		case <-p.hurry:
 		}
 	}
+}
+
+// drawTask returns a task that can run as soon as the previous one has been completed.
+func (p *probe) drawTask(previous []switchyard.TaskRef) switchyard.Task {
+	sometimes := func(used bool) bool { return used && rand.IntN(3) == 0 }
+	task := switchyard.Task{ID: switchyard.NewID(), Kind: "probe"}
+	if sometimes(p.features.Keys) {
+		task.Key = someKey()
+	}
+	if sometimes(p.features.Unique) {
+		task.Unique = switchyard.KeepFirst(task.ID)
+	}
+	if sometimes(p.features.Dependencies) {
+		task.After = previous
+	}
+	if sometimes(p.features.Steps) {
+		task.Kind = withSteps
+	}
+	return task
 }
 
 func (p *probe) wait(what string) {

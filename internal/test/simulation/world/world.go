@@ -27,7 +27,7 @@ const (
 // Options describe a run.
 type Options struct {
 	Plan plan.Plan
-	// Skip has a bit for each fault of the plan that is left out.
+	// Skip has a bit for each fault of the plan that is left out. Its burst and its time stay, so that the load is the same.
 	Skip uint64
 	// Timeline gets a line for each event, and for each line of the nodes' logs.
 	Timeline io.Writer
@@ -80,9 +80,7 @@ func Run(o Options) {
 	w.say("the faults begin")
 	var faults sync.WaitGroup
 	for i, f := range o.Plan.Faults {
-		if o.Skip&(1<<i) == 0 {
-			faults.Go(func() { w.inject(i, f) })
-		}
+		faults.Go(func() { w.inject(i, f) })
 	}
 	faults.Wait()
 	w.say("all faults are over")
