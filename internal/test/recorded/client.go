@@ -235,6 +235,7 @@ func (c *Client) Fail(ctx context.Context, tasks []*switchyardv1.LeasedTask, ret
 			request.Failures = append(request.Failures, &switchyardv1.FailTasksRequest_Failure{
 				LeaseToken: token, Error: "on purpose", RetryDelay: durationpb.New(retry), NotRetryable: forGood})
 		}
+		sent := c.Recorder.Now()
 		response, err := c.Tasks.FailTasks(ctx, request)
 		items := make([]*switchyardv1.ItemError, len(response.GetResults()))
 		for i, result := range response.GetResults() {
@@ -242,6 +243,10 @@ func (c *Client) Fail(ctx context.Context, tasks []*switchyardv1.LeasedTask, ret
 			records[i].Dead = result.State == switchyardv1.TaskState_TASK_STATE_DEAD
 			if result.RetryAt != nil {
 				records[i].Deadline = result.RetryAt.AsTime().UnixNano()
+			}
+			// The promise is the pause. Its end is told by the partition's clock, which gains a little with each owner whose clock is ahead.
+			if retry > 0 {
+				records[i].Deadline = min(records[i].Deadline, sent+int64(retry))
 			}
 		}
 		return items, err

@@ -2,7 +2,9 @@ package recorded
 
 import (
 	"context"
+	"math"
 	"sync"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -44,7 +46,7 @@ func (t *Tap) Invoke(ctx context.Context, method string, args, reply any, opts .
 	case *v1.ReleaseTasksRequest:
 		_, err = c.Release(ctx, tasksOf(t, request.LeaseTokens, itself))
 	case *v1.FailTasksRequest:
-		_, err = c.Fail(ctx, tasksOf(t, request.Failures, (*v1.FailTasksRequest_Failure).GetLeaseToken), 0, false)
+		_, err = c.Fail(ctx, tasksOf(t, request.Failures, (*v1.FailTasksRequest_Failure).GetLeaseToken), shortestDelay(request), false)
 	case *v1.ExtendLeasesRequest:
 		tasks := tasksOf(t, request.Extensions, (*v1.ExtendLeasesRequest_Extension).GetLeaseToken)
 		_, err = c.Extend(ctx, tasks, request.Extensions[0].LeaseTime.AsDuration()) // a worker asks the same for all
@@ -71,6 +73,15 @@ func (t *Tap) completing(ctx context.Context, request *v1.CompleteTasksRequest, 
 		}, completed).Complete(ctx, tasksOf(t, request.LeaseTokens, itself))
 		return err
 	}
+}
+
+// shortestDelay returns 0 if a failure leaves its pause to the queue.
+func shortestDelay(request *v1.FailTasksRequest) time.Duration {
+	shortest := time.Duration(math.MaxInt64)
+	for _, f := range request.Failures {
+		shortest = min(shortest, f.RetryDelay.AsDuration())
+	}
+	return shortest
 }
 
 func itself(token []byte) []byte { return token }
