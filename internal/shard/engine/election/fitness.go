@@ -139,6 +139,20 @@ func (s Survey) outdoes(m Member, id string) bool {
 	return electable && s.Fitness(m.ID).Compare(s.Fitness(id)) > 0
 }
 
+// Needs returns a broken link if the voters would have no majority in which all are linked without a member.
+func (s Survey) Needs(id string) (from, to string, needed bool) {
+	s.Members = slices.DeleteFunc(slices.Clone(s.Members), func(m Member) bool { return m.ID == id || !m.Voter })
+	if s.growsToMajority(nil, s.Members) {
+		return "", "", false
+	}
+	for _, m := range s.Members {
+		if _, missed := s.BrokenLinks(m.ID); len(missed) > 0 && s.runs(m.ID) {
+			return m.ID, missed[0], true
+		}
+	}
+	return "", "", false
+}
+
 // BrokenLinks returns the running members that cannot call a member, and those that it cannot call.
 func (s Survey) BrokenLinks(id string) (from, to []string) {
 	for _, m := range s.Members {

@@ -32,6 +32,9 @@ func (p Patience) Late() time.Duration { return p.third() }
 // ProbeTimeout is when a probe is given up, with its connection.
 func (p Patience) ProbeTimeout() time.Duration { return 2 * p.third() }
 
+// SurveyTime is how long it takes the master to ask, the members to find a broken link, and the master to hear of that.
+func (p Patience) SurveyTime() time.Duration { return p.Late() + 3*probeEvery }
+
 // hold is how long a master must be outdone before it gives way. When a member returns, the others notice at different
 // times. The last one must have had time to give up a probe, make another, and report it.
 func (p Patience) hold() time.Duration { return 3*p.third() + probeEvery }

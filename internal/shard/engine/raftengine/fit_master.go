@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -16,6 +17,8 @@ import (
 type links struct {
 	mu    sync.Mutex
 	known election.Links
+	// surveys counts the callers that wait for one although all seems well.
+	surveys atomic.Int32
 }
 
 // linkWatch is the state of checkLinks. Only the goroutine of followLeadership uses it.
@@ -73,7 +76,7 @@ func (e *Engine) checkLinks(w *linkWatch) {
 }
 
 func (e *Engine) situation(m *mastership, servers []raft.Server) election.Situation {
-	s := election.Situation{Trouble: m != nil && e.brokenOutside(e.Identity()) > 0}
+	s := election.Situation{Trouble: m != nil && (e.brokenOutside(e.Identity()) > 0 || e.links.surveys.Load() > 0)}
 	if !e.MasterLost() {
 		_, master := e.raft.LeaderWithID()
 		s.Master = string(master)

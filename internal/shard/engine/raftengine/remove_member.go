@@ -3,12 +3,14 @@ package raftengine
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 func (e *Engine) RemoveMember(ctx context.Context, id string) error {
@@ -33,6 +35,9 @@ func (e *Engine) RemoveMember(ctx context.Context, id string) error {
 			return err
 		}
 		if id == e.id() {
+			if err := e.checkLinksWithoutMaster(ctx, m); err != nil {
+				return err
+			}
 			// A master never removes itself. If it failed before another member had the entry, it
 			// alone would know that it is removed. It would not stand for election, and would
 			// refuse its vote to the others because their logs are shorter. So it is the next
@@ -61,13 +66,14 @@ func (e *Engine) awaitMajorityOf(ctx context.Context, m *mastership, voters []ra
 	defer silence.Stop()
 	for {
 		changed := t.Changed()
-		answering, current := 0, 0
+		var silent []string
+		current := 0
 		for _, s := range voters {
 			self := string(s.ID) == e.Identity()
 			if !self && t.Confirmed(string(s.ID), m.term) <= asked {
+				silent = append(silent, raftrpc.NameOf(string(s.ID)))
 				continue
 			}
-			answering++
 			if match, _ := t.Progress(string(s.ID), m.term); self || match >= last {
 				current++
 			}
@@ -79,8 +85,8 @@ func (e *Engine) awaitMajorityOf(ctx context.Context, m *mastership, voters []ra
 		case <-changed:
 		case <-silence.C:
 			// Those that answer get for as long as the caller waits.
-			if answering <= len(voters)/2 {
-				why := fmt.Sprintf("only %d of the %d voters that would remain are responding; start the others, or remove those first", answering, len(voters))
+			if len(voters)-len(silent) <= len(voters)/2 {
+				why := fmt.Sprintf("the voters that would remain have no majority without %s, from which no answer comes", strings.Join(silent, " and "))
 				return &shard.Error{Code: shard.UnreachableReplica, Reason: why}
 			}
 		case <-m.lost:
@@ -91,4 +97,23 @@ func (e *Engine) awaitMajorityOf(ctx context.Context, m *mastership, voters []ra
 			return errClosed()
 		}
 	}
+}
+
+// checkLinksWithoutMaster returns an error if the others are a majority only by way of this member. Replicas do not call each
+// other while all seems well, so this takes a survey.
+func (e *Engine) checkLinksWithoutMaster(ctx context.Context, m *mastership) error {
+	if len(e.otherVoters()) < 2 {
+		return nil
+	}
+	e.links.surveys.Add(1)
+	defer e.links.surveys.Add(-1)
+	if !pace.Sleep(ctx, e.patience().SurveyTime()) {
+		return ctx.Err()
+	}
+	from, to, needed := e.survey(m.term, 0).Needs(e.Identity())
+	if !needed {
+		return nil
+	}
+	why := fmt.Sprintf("the others have no majority without %s, because %s cannot call %s; repair that link first", e.id(), raftrpc.NameOf(from), raftrpc.NameOf(to))
+	return &shard.Error{Code: shard.UnreachableReplica, Reason: why}
 }

@@ -2,6 +2,7 @@ package grouptest
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -24,4 +25,17 @@ func TestRemoveMember_changesNothingWhileTheOthersAreNoMajority(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRemoveMember_keepsAMasterWhoseReplicasCannotCallEachOther(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newVirtualSet(t, 3)
+		s.net.set("b", "c", linkClosed)
+		s.net.set("c", "b", linkClosed)
+		time.Sleep(recovery)
+		term := s.term()
+		require.ErrorContains(t, s.members["a"].engine.RemoveMember(t.Context(), "a"), "b cannot call c")
+		require.Equal(t, term, s.term())
+		require.NoError(t, s.members["a"].engine.RemoveMember(t.Context(), "c"))
+	})
 }
