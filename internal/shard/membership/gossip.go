@@ -47,7 +47,7 @@ type Options struct {
 	// Less means more false alarms on busy machines. The default is DefaultDetection, the minimum 100 ms.
 	Detection time.Duration
 	// Rejoin is how often seeds and vanished nodes are looked for that are not in view.
-	// Default 10 s.
+	// Default 10 s, and a tenth of it for nodes that have just vanished.
 	Rejoin time.Duration
 	// Align is how far ahead this node announces the second from which on it acts, so that all
 	// nodes change their minds together. It acts at once with 0, or when nobody else does.

@@ -23,6 +23,9 @@ const (
 	// maxVanished bounds how many vanished nodes are looked for, and maxVanishedFor how long.
 	maxVanished    = 256
 	maxVanishedFor = 24 * time.Hour
+	// A node that has vanished within hurryFor is looked for hurry times as often.
+	hurry    = 10
+	hurryFor = 10 * time.Minute
 )
 
 // vanished is a node that may come back into reach.
@@ -54,7 +57,7 @@ func (g *gossip) keepJoining(ctx context.Context, first chan<- error) {
 		default:
 			g.m.log.Warn("cluster: some nodes cannot be reached or reject this one; retrying", "err", err, "in", pause)
 		}
-		if !pace.Sleep(ctx, pace.Jitter(pause)) {
+		if !g.awaitRound(ctx, pace.Jitter(pause)) {
 			return
 		}
 		pause = backoff.After(pause)
@@ -62,6 +65,32 @@ func (g *gossip) keepJoining(ctx context.Context, first chan<- error) {
 			pause = min(pause, refusedPause)
 		}
 	}
+}
+
+// awaitRound waits for a pause, or less while a node may be about to return. Until it is found, the two sides of a healed split
+// take partitions from each other.
+func (g *gossip) awaitRound(ctx context.Context, pause time.Duration) bool {
+	for step := g.rejoin / hurry; pause > 0; pause -= step {
+		if !pace.Sleep(ctx, min(pause, step)) {
+			return false
+		}
+		if g.missesRecentNode() {
+			break
+		}
+	}
+	return true
+}
+
+func (g *gossip) missesRecentNode() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for name, v := range g.vanished {
+		// Those of an earlier run are listed by their addresses.
+		if name != v.address && time.Since(v.at) < hurryFor {
+			return true
+		}
+	}
+	return false
 }
 
 // joinOnce asks everybody who is missing, all at the same time. It returns an error if

@@ -153,8 +153,14 @@ func (p *probe) wait(what string) {
 	p.since = process.Now()
 }
 
-// lookUp adds to the timeline what each node says of the probe's task.
+// lookUp adds to the timeline what each node says of its log, and of the probe's task.
 func (w *world) lookUp(p *probe) {
+	for _, n := range w.nodes {
+		if n.server != nil {
+			s := n.server.status
+			w.say("%s is %s in term %d: %d logged, %d committed, %d applied, %d in flight; %s", n.name, s.State, s.Term, s.Logged, s.Committed, s.Applied, s.InFlight, s.Warning)
+		}
+	}
 	request := &v1.GetTaskRequest{Queue: p.queue, Id: p.task}
 	for i, conn := range w.operator.conns {
 		ctx, cancel := context.WithTimeout(context.Background(), tick)
