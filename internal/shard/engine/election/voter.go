@@ -44,7 +44,7 @@ type State struct {
 	Contact Contact
 	// MasterLost says that it has given up on the master of Contact.
 	MasterLost bool
-	// Busy says that it is storing a term or a vote, or has just done so.
+	// Busy says that it is storing a term or a vote, has just done so, or waits for a disk that is stalled.
 	Busy   bool
 	Last   Position
 	Survey Survey

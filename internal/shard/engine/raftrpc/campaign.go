@@ -21,6 +21,18 @@ func (t *Transport) Refuses(ctx context.Context, member raft.Server) bool {
 	return status.Code(err) == codes.Unavailable
 }
 
+// checkConnection replaces the connection to a voter if that is silent. Replicas rarely call each other, so it may have died long
+// ago. The request for a vote cannot tell, since its answer waits for a disk, and Raft sends it only once.
+func (t *Transport) checkConnection(id raft.ServerID, address raft.ServerAddress) {
+	p, err := t.control(id, address, t.opts.HeartbeatTimeout/3, func(ctx context.Context, c v1.RaftServiceClient) error {
+		_, err := c.Identify(ctx, t.claimRequest(nameOf(id)))
+		return err
+	})
+	if p != nil && status.Code(err) == codes.DeadlineExceeded {
+		p.drop()
+	}
+}
+
 // PreVote asks a member whether it would vote for this one.
 func (t *Transport) PreVote(ctx context.Context, voter raft.Server, req *raft.RequestPreVoteRequest) (PreVoteAnswer, error) {
 	r, err := t.vote(ctx, voter.ID, voter.Address, &v1.RequestVoteRequest{

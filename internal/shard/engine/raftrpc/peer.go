@@ -423,13 +423,15 @@ func (t *Transport) vote(ctx context.Context, id raft.ServerID, address raft.Ser
 	if req.GetPreVote() {
 		// Like a heartbeat, it waits for no disk.
 		timeout = t.opts.HeartbeatTimeout
+	} else {
+		t.checkConnection(id, address)
 	}
 	p, err := t.controlWithin(ctx, id, address, timeout, func(ctx context.Context, c v1.RaftServiceClient) (err error) {
 		req.Sender = t.writer(id)
 		r, err = c.RequestVote(ctx, req)
 		return err
 	})
-	// Replicas rarely call each other, so their connection may have died long ago, and an election cannot wait for a second miss.
+	// An election cannot wait for a second miss; see checkConnection.
 	if p != nil && req.GetPreVote() && status.Code(err) == codes.DeadlineExceeded {
 		p.drop()
 	}

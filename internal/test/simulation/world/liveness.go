@@ -172,7 +172,11 @@ func (w *world) owesProgress(p *probe) bool {
 	return w.allServe(p.node)
 }
 
+// allServe is serves for all replica sets at once. The clients of all nodes need one node for that too.
 func (w *world) allServe(through *node) bool {
+	if through == nil {
+		return slices.ContainsFunc(w.nodes, w.allServe)
+	}
 	for set := range w.Plan.Cluster.Sets {
 		if !w.serves(set, through) {
 			return false

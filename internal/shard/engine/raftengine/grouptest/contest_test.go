@@ -133,3 +133,20 @@ func TestElection_waitsForAVoterThatHasReportedASlowDisk(t *testing.T) {
 		require.Equal(t, term+1, s.term())
 	})
 }
+
+func TestElection_withoutPreVotesLeavesAConnectionThatHasDiedSilently(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newVirtualSet(t, 3)
+		_, _, err := s.members["b"].tr.Identify("c", "c")
+		require.NoError(t, err)
+		s.net.loseConnectionsOf("c")
+		s.stays("a", 2*recovery)
+		term := s.term()
+		s.setCallsTo("a", linkSilent)
+		stand := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
+		require.NoError(t, s.members["b"].tr.Deliver(t.Context(), stand))
+		time.Sleep(time.Second)
+		require.Equal(t, "b", s.master())
+		require.Equal(t, term+1, s.term())
+	})
+}

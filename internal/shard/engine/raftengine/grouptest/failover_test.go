@@ -2,6 +2,7 @@ package grouptest
 
 import (
 	"context"
+	"math"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -120,6 +121,28 @@ func TestElection_isCalledByAMasterWhoseDiskStalls(t *testing.T) {
 	release()
 	<-answer
 	g.wantEverywhere([]string{"a", "b"})
+}
+
+func TestStall_keepsAMemberFromPromisingItsVote(t *testing.T) {
+	t.Parallel()
+	g, disks := newFaultyGroup(t, 3, func(o raftengine.Options) raftengine.Options { return o })
+	g.add("a")
+	g.wantEverywhere([]string{"a"})
+	stalled := g.replica()
+	master := g.master()
+	promises := func() bool {
+		// A master's own request is never refused for its sake.
+		_, yes := stalled.engine.WouldVote(master.engine.Identity(), math.MaxUint32, math.MaxUint32, math.MaxUint32)
+		return yes
+	}
+	await.True(t, "it promises its vote", promises)
+
+	release := disks[stalled].hangs()
+	defer release()
+	g.add("b")
+	await.True(t, "it no longer does", func() bool { return !promises() })
+	release()
+	await.True(t, "it does again", promises)
 }
 
 func TestStall_answersTheCommandsInFlightAndGivesTheirArgumentsBack(t *testing.T) {
