@@ -56,8 +56,8 @@ func (e *Engine) WouldVote(candidate string, term, lastIndex, lastTerm uint64) (
 	}
 	req := election.Request{Candidate: candidate, Term: term, Last: election.Position{Term: lastTerm, Index: lastIndex}}
 	contact := e.lastContact()
-	// A vote is stored only after the log's sync in progress.
-	busy := e.voting.busy() || e.log.syncTimer.running() > e.opts.ElectionTimeout
+	// A vote is stored only after the log's write in progress.
+	busy := e.voting.busy() || max(e.log.timer.running(), e.log.syncTimer.running()) > e.opts.ElectionTimeout
 	state := election.State{Contact: contact, MasterLost: e.lostAfter(contact), Busy: busy, Last: lastEntry(r), Survey: e.voterSurvey()}
 	var verdict election.Verdict
 	e.voting.with(func(v *election.Voter) { verdict = v.Answer(req, state, time.Now()) })
