@@ -139,13 +139,22 @@ var (
 	_ raftrpc.Host  = (*Engine)(nil)
 )
 
-// updateMeta changes meta.json. The change is durable when it returns.
+// updateMeta changes meta.json. The change is durable when it returns. change may be called twice.
 func (e *Engine) updateMeta(change func(*meta)) error {
+	var m meta
+	changes := func() bool {
+		old := e.meta.Load()
+		m = *old
+		change(&m)
+		return m != *old
+	}
+	// Each stream of entries begins here, and must not wait for the syncs of other changes.
+	if !changes() {
+		return nil
+	}
 	e.metaMu.Lock()
 	defer e.metaMu.Unlock()
-	m := *e.meta.Load()
-	change(&m)
-	if m == *e.meta.Load() {
+	if !changes() {
 		return nil
 	}
 	if e.ail.part == partNothing {
