@@ -4,7 +4,6 @@ import (
 	"errors"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -14,14 +13,14 @@ import (
 // failurePause is the time between two attempts to write a table.
 const failurePause = 100 * time.Millisecond
 
-// pauseAfterFailures returns options with which Pebble does not repeat a failed flush at once. On a broken disk, it would create
-// thousands of files a second until the engine has stopped. A full disk is left to the engine, which knows when there is room.
+// pauseAfterFailures returns options with which Pebble does not repeat a failed flush or compaction at once. On a broken or
+// full disk, it would create thousands of files a second until the engine has stopped.
 func pauseAfterFailures(o *pebble.Options) *pebble.Options {
 	fs := &pausingFS{FS: o.FS}
 	o = o.Clone()
 	o.FS = fs
 	o.AddEventListener(pebble.EventListener{BackgroundError: func(err error) {
-		if !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, pebble.ErrCancelledCompaction) && !errors.Is(err, vfs.ErrUnsupported) {
+		if !errors.Is(err, pebble.ErrCancelledCompaction) && !errors.Is(err, vfs.ErrUnsupported) {
 			fs.failed.Store(true)
 		}
 	}})
