@@ -73,6 +73,8 @@ func Draw(seed uint64) Plan {
 	if p.Cluster.Nodes() == 3 && r.chance(0.15) {
 		p.Load.Heavy = true
 		p.Cluster.Small = true
+		// An owner on another node would read megabytes ahead, and its other calls would wait behind those for seconds.
+		p.Cluster.Ring = false
 		p.Cluster.Bandwidth = 512 << 10
 	}
 	p.Faults = drawFaults(r, p.Cluster, p.Load)
