@@ -101,6 +101,7 @@ type snapshot struct {
 	assignments assignments
 	links       map[string]*connection // by the names of nodes; not of this one
 	silent      []string
+	cutOff      cutOff
 }
 
 // reduced reports whether the ring lacks some of the matching nodes.
@@ -180,6 +181,9 @@ func (p *Peers) Owner(id routing.Partition) (v1.MatchingServiceServer, bool, err
 			return *e, true, nil
 		}
 		return nil, false, notReady(id, "this node, which owns it, is starting")
+	}
+	if s.cutOff.lasts(name, time.Now) {
+		return nil, false, routing.CutOff(id, name)
 	}
 	if l, ok := s.links[name]; ok {
 		return l.client, false, nil
@@ -311,6 +315,7 @@ func (p *Peers) refresh(now time.Time) {
 	for _, n := range nodes {
 		s.active = append(s.active, n.Name)
 	}
+	s.cutOff = p.now.Load().cutOff.next(view.Links(), p.self, now)
 	p.place(s, reach.Ring(view.Links()), now)
 	select {
 	case <-p.o.Members.Joined():
