@@ -89,6 +89,8 @@ func (t *Table) unloadNotOwned() {
 	for _, e := range t.snapshot() {
 		if !t.Owns(e.ID()) {
 			t.Log.Debug("partition belongs to another node", "partition", e.ID().String())
+			// The reason may be that this node cannot reach the store, and then callers would wait for the load in vain.
+			e.disown()
 			e.unload()
 		} else if e.Status.Waiting.Load() > 0 && t.Router.CheckMajority(t.BucketOf(e.ID())) != nil {
 			// The majority may be elsewhere, with a new owner. Waiting polls write nothing, so they would not find out.

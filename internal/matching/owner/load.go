@@ -119,20 +119,24 @@ func (t *Table) entry(id routing.Partition, why Purpose) (e *entry, fresh bool, 
 		return nil, false, reason.New(codes.ResourceExhausted, reason.Overloaded, nil,
 			"the node has %d partitions in memory, which is its limit; use fewer queues at a time, or raise matching.max_partitions", t.options.MaxPartitions)
 	}
-	e = &entry{Runner: runner.New(t.ctx, t.Env, id), loaded: make(chan struct{})}
+	owned, disown := context.WithCancel(context.Background())
+	e = &entry{Runner: runner.New(t.ctx, t.Env, id), loaded: make(chan struct{}), disown: disown}
 	t.admit(e)
 	t.entries[id] = e
-	t.startLoad(loadRequest{e, why})
+	t.startLoad(loadRequest{owned, e, why})
 	return e, true, nil
 }
 
 // load takes a partition and starts its runner. It serves everyone who waits for it, so it has a deadline of its own.
-func (t *Table) load(e *entry, why Purpose) {
-	ctx, cancel := context.WithTimeout(context.Background(), job.StoreTimeout)
+func (t *Table) load(owned context.Context, e *entry, why Purpose) {
+	ctx, cancel := context.WithTimeout(owned, job.StoreTimeout)
 	defer cancel()
 	c, err := t.take(ctx, e, why)
 	if err != nil {
-		e.err = t.PartitionError(e.ID(), err)
+		e.err = job.ErrNotOwned
+		if owned.Err() == nil {
+			e.err = t.PartitionError(e.ID(), err)
+		}
 		t.forget(e.Runner)
 		e.Discard()
 		close(e.loaded)

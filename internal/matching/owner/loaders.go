@@ -1,11 +1,15 @@
 package owner
 
-import "time"
+import (
+	"context"
+	"time"
+)
 
 // loaderLinger is how long a goroutine waits for another partition to load.
 const loaderLinger = time.Second
 
 type loadRequest struct {
+	ctx context.Context
 	e   *entry
 	why Purpose
 }
@@ -24,7 +28,7 @@ func (t *Table) loader(r loadRequest) {
 	linger := time.NewTimer(loaderLinger)
 	defer linger.Stop()
 	for {
-		t.load(r.e, r.why)
+		t.load(r.ctx, r.e, r.why)
 		linger.Reset(loaderLinger)
 		select {
 		case r = <-t.loads:

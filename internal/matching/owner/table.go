@@ -69,6 +69,8 @@ type entry struct {
 	loaded   chan struct{}
 	err      error
 	loadedAt int64 // on the monotonic clock
+	// disown breaks the loading off.
+	disown context.CancelFunc
 
 	// These are guarded by the table's lock.
 	evicted bool
