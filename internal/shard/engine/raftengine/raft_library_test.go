@@ -272,3 +272,33 @@ func TestLibrary_tellsItsLastTermOnlyInStats(t *testing.T) {
 		}
 	})
 }
+
+func TestLibrary_commitsEntriesBeyondThoseOfARequest(t *testing.T) {
+	for name, c := range map[string]struct {
+		amend     func(*raft.AppendEntriesRequest)
+		committed uint64
+	}{
+		"as it is": {func(*raft.AppendEntriesRequest) {}, 3},
+		"amended":  {new(Engine).Amend, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onBareRaft(t, func(t *testing.T, b *bareRaft) {
+				send := func(from string, term, committed uint64, entries ...*raft.Log) {
+					req := &raft.AppendEntriesRequest{
+						RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(from), Addr: []byte(from)},
+						Term:      term, PrevLogEntry: 1, PrevLogTerm: 1, Entries: entries, LeaderCommitIndex: committed,
+					}
+					c.amend(req)
+					answer := make(chan raft.RPCResponse, 1)
+					b.rpcs <- raft.RPC{Command: req, RespChan: answer}
+					require.True(t, (<-answer).Response.(*raft.AppendEntriesResponse).Success)
+				}
+				shared, lost := &raft.Log{Index: 2, Term: 2}, &raft.Log{Index: 3, Term: 2}
+				send("b", 2, 1, shared, lost)
+				// The next master has another entry 3, which it has yet to send.
+				send("c", 3, 10, shared)
+				require.Equal(t, c.committed, b.raft.CommitIndex(), "a deposed master's entry is committed")
+			})
+		})
+	}
+}

@@ -108,6 +108,12 @@ func watchesMaster(state raft.RaftState) bool {
 	return state == raft.Follower || state == raft.Candidate
 }
 
+// Amend implements raftrpc.Host. It lets a request commit only what it shows to be the master's. Raft would commit up to the end of
+// this member's log, where a deposed master's entries may follow. See TestLibrary_commitsEntriesBeyondThoseOfARequest.
+func (e *Engine) Amend(req *raft.AppendEntriesRequest) {
+	req.LeaderCommitIndex = min(req.LeaderCommitIndex, req.PrevLogEntry+uint64(len(req.Entries)))
+}
+
 // keyTerm is where Raft keeps its term.
 var keyTerm = []byte("CurrentTerm")
 

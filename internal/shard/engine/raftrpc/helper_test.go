@@ -167,6 +167,8 @@ func (n *node) MayElect(string, Written) bool { return true }
 
 func (n *node) HearCommitted(_, _ uint64) {}
 
+func (n *node) Amend(*raft.AppendEntriesRequest) {}
+
 func (n *node) ReadEntry(uint64, *raft.Log) error { return raft.ErrLogNotFound }
 
 func (n *node) Floor(uint64) (uint64, uint64) { return 0, 0 }

@@ -308,6 +308,7 @@ func (s *server) receiveEntries(ctx context.Context, stream v1.RaftService_Appen
 		if req != nil {
 			h.HearCommitted(req.LeaderCommitIndex, req.Term)
 			trim(h, req)
+			h.Amend(req)
 			if err := h.AdmitEntries(ctx, dataBytes(req.Entries)); err != nil {
 				return refuseForSpace(err)
 			}

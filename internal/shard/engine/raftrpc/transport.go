@@ -153,6 +153,8 @@ type Host interface {
 	ReadIndex(ctx context.Context) (uint64, error)
 	// HearCommitted receives the commit index and the term of each request of a master. The index of a heartbeat is 0.
 	HearCommitted(index, term uint64)
+	// Amend changes a request of a master just before Raft gets it.
+	Amend(*raft.AppendEntriesRequest)
 	// Floor returns the first log entry that Raft can look up here, and its term, when previous
 	// is before it; it and all before it are applied. Otherwise it returns 0.
 	Floor(previous uint64) (index, term uint64)
