@@ -284,14 +284,9 @@ func TestLibrary_commitsEntriesBeyondThoseOfARequest(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			onBareRaft(t, func(t *testing.T, b *bareRaft) {
 				send := func(from string, term, committed uint64, entries ...*raft.Log) {
-					req := &raft.AppendEntriesRequest{
-						RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(from), Addr: []byte(from)},
-						Term:      term, PrevLogEntry: 1, PrevLogTerm: 1, Entries: entries, LeaderCommitIndex: committed,
-					}
+					req := &raft.AppendEntriesRequest{RPCHeader: bareHeader(from), Term: term, PrevLogEntry: 1, PrevLogTerm: 1, Entries: entries, LeaderCommitIndex: committed}
 					c.amend(req)
-					answer := make(chan raft.RPCResponse, 1)
-					b.rpcs <- raft.RPC{Command: req, RespChan: answer}
-					require.True(t, (<-answer).Response.(*raft.AppendEntriesResponse).Success)
+					require.True(t, b.receive(req).(*raft.AppendEntriesResponse).Success)
 				}
 				shared, lost := &raft.Log{Index: 2, Term: 2}, &raft.Log{Index: 3, Term: 2}
 				send("b", 2, 1, shared, lost)
