@@ -183,6 +183,15 @@ func (s Survey) runs(id string) bool {
 	return id != s.Lost && slices.ContainsFunc(s.Reports, func(r Report) bool { return r.From == id || slices.Contains(r.Reached, id) })
 }
 
+func (s Survey) voters() (n int) {
+	for _, m := range s.Members {
+		if m.Voter {
+			n++
+		}
+	}
+	return n
+}
+
 func (s Survey) majority(counts func(voter string) bool) bool {
 	var voters, counted int
 	for _, m := range s.Members {

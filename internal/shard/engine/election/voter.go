@@ -12,6 +12,9 @@ import (
 // to stand, each would have to answer the other before asking, which cannot be. Of two whose requests cross, the one with the
 // longer log goes on, or else the one with the lesser identity.
 //
+// In a group of more than three, two can stand without each other. So a member keeps its first pre-vote of a term for that
+// candidate alone, until the request for the vote itself should have come.
+//
 // Every refusal ends with time, so a member whose own requests are lost cannot keep another from being elected.
 type Voter struct {
 	Self string
@@ -27,6 +30,9 @@ type Voter struct {
 	stood time.Time
 	// deferred is when this member began to refuse candidates that others outdo, after the contact at deferredAfter.
 	deferred, deferredAfter time.Time
+	// promised is the first request that this member granted in the latest term, and promisedAt is when.
+	promised   Request
+	promisedAt time.Time
 }
 
 // Position is the end of a log.
@@ -48,6 +54,8 @@ type State struct {
 	Busy   bool
 	Last   Position
 	Survey Survey
+	// SyncTime is how long its last sync took.
+	SyncTime time.Duration
 }
 
 // Ask begins a round of pre-votes.
@@ -96,6 +104,7 @@ const (
 	KnowsFitter Verdict = "it knows a fitter member"
 	Stands      Verdict = "it stands itself"
 	GoesFirst   Verdict = "it goes first"
+	Promised    Verdict = "it has promised another"
 )
 
 // Answer decides on another member's request, by the rules of a real vote and then by those above.
@@ -123,9 +132,21 @@ func (v *Voter) Answer(r Request, s State, now time.Time) Verdict {
 	// A round without answers lasts at least a whole timeout, so the other member gets the rest of it.
 	case !preferred && !v.asked.IsZero() && !v.refused && now.Sub(v.asked) < v.Timeout/2:
 		return GoesFirst
+	case v.awaitsAnother(r, s, now):
+		return Promised
 	}
 	v.asked = time.Time{}
+	if r.Term > v.promised.Term {
+		v.promised = r
+		v.promisedAt = now
+	}
 	return Granted
+}
+
+// awaitsAnother reports whether another candidate may be storing the term in which it stands. Disks are taken to be alike.
+func (v *Voter) awaitsAnother(r Request, s State, now time.Time) bool {
+	storing := Tick + (SyncsPerWrite+1)*s.SyncTime
+	return s.Survey.voters() > 3 && r.Term == v.promised.Term && r.Candidate != v.promised.Candidate && now.Sub(v.promisedAt) < storing
 }
 
 // defers reports whether this member still waits for a fitter candidate, which may lack entries, or never stand.

@@ -58,7 +58,7 @@ func (e *Engine) WouldVote(candidate string, term, lastIndex, lastTerm uint64) (
 	contact := e.lastContact()
 	// A vote is stored only after the log's write in progress.
 	busy := e.voting.busy() || max(e.log.timer.running(), e.log.syncTimer.running()) > e.opts.ElectionTimeout
-	state := election.State{Contact: contact, MasterLost: e.lostAfter(contact), Busy: busy, Last: lastEntry(r), Survey: e.voterSurvey()}
+	state := election.State{Contact: contact, MasterLost: e.lostAfter(contact), Busy: busy, Last: lastEntry(r), Survey: e.voterSurvey(), SyncTime: e.SyncTime()}
 	var verdict election.Verdict
 	e.voting.with(func(v *election.Voter) { verdict = v.Answer(req, state, time.Now()) })
 	if verdict != election.Granted {
