@@ -484,6 +484,9 @@ func (x *clientConn) watch() {
 		select {
 		case <-x.ended:
 			return
+		case <-x.drained:
+			x.watchDrained()
+			return
 		case now := <-t.C:
 			if now.UnixNano()-x.lastRead.Load() > int64(deadAfter) {
 				x.Close()
@@ -494,4 +497,26 @@ func (x *clientConn) watch() {
 			}
 		}
 	}
+}
+
+// watchDrained gives up sooner on a server that is stopping. Its machine may be gone before its last answers, and those who choose
+// connections no longer look at this one. Pings are counted instead of time, so that a pause of this process is not held against it.
+func (x *clientConn) watchDrained() {
+	t := time.NewTicker(drainedPingEvery)
+	defer t.Stop()
+	heard := x.lastRead.Load()
+	for unanswered := 0; unanswered < drainedPings; {
+		go func() { _ = x.send(kindPing, 0) }() // It may block until the connection is closed.
+		select {
+		case <-x.ended:
+			return
+		case <-t.C:
+		}
+		unanswered++
+		if last := x.lastRead.Load(); last != heard {
+			heard = last
+			unanswered = 0
+		}
+	}
+	x.Close()
 }

@@ -39,10 +39,13 @@ const (
 )
 
 const (
-	frameHead  = 4 + 1 + 8
-	pingAfter  = 10 * time.Second
-	deadAfter  = 40 * time.Second
-	bufferSize = 64 << 10
+	frameHead = 4 + 1 + 8
+	pingAfter = 10 * time.Second
+	deadAfter = 40 * time.Second
+	// After a goaway, a client pings at this pace, and gives up when so many pings in a row have had no answer.
+	drainedPingEvery = time.Second
+	drainedPings     = 3
+	bufferSize       = 64 << 10
 	// requestHead is what stands before the method in a request, and maxMethod the
 	// longest method.
 	requestHead = 4 + 1

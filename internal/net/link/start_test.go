@@ -147,3 +147,27 @@ func TestDeadline_cancelsItsCallAtAServerThatReadsItLate(t *testing.T) {
 		require.Zero(t, handlers.waiting.Load())
 	})
 }
+
+func TestGoaway_leavesACallWaitingOnlyWhileTheServerAnswers(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s, l, held := startHolding(t)
+		v := &valve{shut: make(chan struct{}, 1)}
+		c := NewClient(ClientOptions{Codec: codec, MaxMessage: 1 << 20, Dial: func(ctx context.Context) (_ net.Conn, err error) {
+			v.Conn, err = l.dial(ctx)
+			return v, err
+		}})
+		defer c.Close()
+		outcome := make(chan error, 1)
+		go func() { outcome <- c.Invoke(t.Context(), "/held", wrapperspb.Bytes(nil), new(wrapperspb.BytesValue)) }()
+		defer (<-held).Send(nil, nil)
+		go s.GracefulStop()
+		time.Sleep(time.Minute + drainedPingEvery/2)
+		require.Empty(t, outcome)
+
+		v.shut <- struct{}{}
+		time.Sleep((drainedPings + 1) * drainedPingEvery)
+		<-v.shut
+		require.Len(t, outcome, 1)
+		require.Equal(t, codes.Unavailable, status.Code(<-outcome))
+	})
+}
