@@ -7,13 +7,15 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
+	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/simulation/process"
 	"github.com/switchyard-dev/switchyard/internal/test/simulation/verdict"
 )
 
-// upgrade restarts the nodes in turn, a master last, and raises the feature level as soon as the last one answers again. That must succeed at once.
+// upgrade restarts the nodes in turn, a master last, and raises the feature level as soon as the last one answers again. That must not be refused.
 func (w *world) upgrade() {
 	order := rand.Perm(len(w.nodes))
 	master, _ := w.master(0)
@@ -24,17 +26,18 @@ func (w *world) upgrade() {
 		w.await("the cluster does not become whole during an upgrade", w.operator.whole)
 		w.restart(w.nodes[i])
 		w.await(w.nodes[i].name+" does not answer after its restart", func(ctx context.Context) error {
-			_, err := v1.NewServerServiceClient(w.operator.conns[i]).GetServerInfo(ctx, &v1.GetServerInfoRequest{}, grpc.WaitForReady(true))
+			// A node that is not ready yet answers this too.
+			_, err := healthpb.NewHealthClient(w.operator.conns[i]).Check(ctx, &healthpb.HealthCheckRequest{}, grpc.WaitForReady(true))
 			return err
 		})
 	}
-	err := repeat(0, func(ctx context.Context) error {
+	w.await("the upgrade cannot be finished", func(ctx context.Context) error {
 		_, err := v1.NewUpgradeServiceClient(w.operator.any()).FinishUpgrade(ctx, &v1.FinishUpgradeRequest{})
+		if reason.Of(err) == reason.UpgradeBlocked {
+			w.fail(verdict.Unsettled, "the upgrade is refused although all nodes run: %v", err)
+		}
 		return err
 	})
-	if err != nil {
-		w.fail(verdict.Unsettled, "the upgrade cannot be finished although all nodes run: %v", err)
-	}
 	w.disturbed("the upgrade is finished")
 }
 
