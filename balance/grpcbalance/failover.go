@@ -14,7 +14,7 @@ import (
 // WithFailover returns credentials that let the option "ping" watch and close connections, which
 // gRPC hides from its policies. A failed ping then ends the calls on its connection with
 // UNAVAILABLE, so that they can be retried elsewhere. Since this is drastic, a ping fails only if
-// its connection has stood still while another server has answered.
+// its connection has stood still while another server has answered, or the same one on a new connection.
 func WithFailover(c credentials.TransportCredentials) credentials.TransportCredentials {
 	return failover{c}
 }

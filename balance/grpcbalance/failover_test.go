@@ -57,3 +57,31 @@ func TestFailover_endsCallsOnASilentServerButNotOnALoneOrBusyOne(t *testing.T) {
 		})
 	}
 }
+
+func TestFailover_leavesADeadConnectionToALoneServerThatAnswersOnANewOne(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		server := serveInMemory(t, grpc.UnknownServiceHandler(func(_ any, s grpc.ServerStream) error {
+			if method, _ := grpc.MethodFromServerStream(s); method == "/a/B" {
+				<-s.Context().Done()
+			}
+			return status.Error(codes.Unimplemented, "no such method")
+		}))
+		var firstCut, dialed atomic.Bool
+		conn := grpctest.Dial(t, grpctest.Resolver("lone"), config(leastLoaded, `{"ping": {}}`),
+			grpc.WithTransportCredentials(WithFailover(insecure.NewCredentials())),
+			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+				c, err := server.DialContext(ctx)
+				if !dialed.Swap(true) {
+					c = lossyConn{c, &firstCut}
+				}
+				return c, err
+			}))
+		ctx, cancel := context.WithTimeout(t.Context(), 22*time.Second)
+		defer cancel()
+		s, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, "/a/B")
+		require.NoError(t, err)
+		synctest.Wait()
+		firstCut.Store(true)
+		require.Equal(t, codes.Unavailable, status.Code(s.RecvMsg(&message{})))
+	})
+}

@@ -3,11 +3,13 @@ package grpcbalance
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/balancer"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
@@ -50,13 +52,41 @@ func (e *entry) ping(timeout time.Duration) balance.Outcome {
 	switch {
 	case !l.ready.Load(), timedOut && late:
 		return balance.Ignored
-	case timedOut && s != nil && (s.heardSince(began) || s.sent()-sent >= uploadBytes || !e.othersHeardSince(began)):
-		return balance.Ignored // The server is busy, or there is no better one.
+	case timedOut && s != nil && (s.heardSince(began) || s.sent()-sent >= uploadBytes):
+		return balance.Ignored // The server is busy.
+	// A server that was paused answers on both connections.
+	case timedOut && s != nil && !e.othersHeardSince(began) && (!e.answersAnew(timeout) || s.heardSince(began)):
+		return balance.Ignored // There is nothing better.
 	case timedOut:
 		e.abandon(l, fmt.Errorf("%s did not answer a ping within %v", keyOf(e.endpoint), timeout))
 		return balance.Failure
 	}
 	return balance.Success
+}
+
+// answersAnew reports whether the server answers a ping on a new connection. After a restart of its machine, TCP can take as
+// long as the outage has lasted to find out that the old one is dead.
+func (e *entry) answersAnew(timeout time.Duration) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	settled, settle := context.WithCancel(ctx)
+	defer settle()
+	//lint:ignore SA1019 See renew.
+	sc, err := e.lb.cc.NewSubConn(e.endpoint.Addresses, balancer.NewSubConnOptions{StateListener: func(s balancer.SubConnState) {
+		if s.ConnectivityState != connectivity.Connecting {
+			settle()
+		}
+	}})
+	if err != nil {
+		return false
+	}
+	defer sc.Shutdown()
+	sc.Connect()
+	<-settled.Done()
+	conn, release := sc.GetOrBuildProducer(direct{})
+	defer release()
+	err = conn.(grpc.ClientConnInterface).Invoke(ctx, healthpb.Health_Check_FullMethodName, &healthpb.HealthCheckRequest{}, &healthpb.HealthCheckResponse{})
+	return !slices.Contains([]codes.Code{codes.Unavailable, codes.DeadlineExceeded, codes.Canceled}, status.Code(err))
 }
 
 // abandon replaces a silent connection, because the fault may be in the
