@@ -56,8 +56,8 @@ given = $(if $(filter command line,$(origin $(1))),$(2) '$($(1))')
 
 .PHONY: simulate
 simulate: ## Search for faults in whole clusters in virtual time: make simulate TIME=1h, or SEED=7 for one run and its timeline
-	@$(SIMULATE) $(call given,SEED,-seed) $(call given,FAULTS,-faults) $(call given,REPEAT,-repeat) $(if $(filter-out 0,$(LOGS)),-logs) \
-		$(call given,FROM,-from) $(call given,TIME,-time) $(call given,HOURS,-hours)
+	@$(SIMULATE) $(call given,SEED,-seed) $(call given,FAULTS,-faults) $(call given,REPEAT,-repeat) $(if $(filter-out 0 false no,$(LOGS)),-logs) \
+		$(call given,FROM,-from) $(call given,TIME,-time) $(if $(HOURS),-hours '$(HOURS)')
 
 .PHONY: new-seeds
 new-seeds: ## Ten simulated hours on seeds that have not run before: make new-seeds HOURS=100

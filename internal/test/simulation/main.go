@@ -15,6 +15,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -88,6 +89,8 @@ func (o options) check(args []string) error {
 		return fmt.Errorf("unexpected argument %q; see -h", args[0])
 	case o.seed == 0 && (o.faults.chosen || o.logs || o.repeat > 0 || o.profiles != ""):
 		return errors.New("-faults, -logs, -profiles and -repeat need -seed")
+	case o.seed != 0 && (o.budget != budget{} || isSet("from")):
+		return errors.New("-seed runs one seed, so it does not go with -from, -seeds, -hours or -time")
 	case o.jobs < 1 || o.from == 0:
 		return errors.New("-jobs and -from must be at least 1")
 	case o.budget.hours < 0 || o.budget.seeds < 0 || o.repeat < 0:
@@ -96,6 +99,11 @@ func (o options) check(args []string) error {
 		return fmt.Errorf("seed %d has only the faults 0 to %d", o.seed, planned-1)
 	}
 	return nil
+}
+
+func isSet(name string) (set bool) {
+	flag.Visit(func(f *flag.Flag) { set = set || f.Name == name })
+	return set
 }
 
 func (o options) do(ctx context.Context, args []string) error {
@@ -139,6 +147,9 @@ func (o options) runSeed(ctx context.Context, p program) error {
 		return err
 	}
 	fmt.Print(r.timeline(o.logs))
+	for _, kind := range slices.Sorted(maps.Keys(r.Stalls)) {
+		fmt.Printf("the longest wait of a client after a single fault of the kind %q: %.1f s\n", kind, r.Stalls[kind].Seconds())
+	}
 	fmt.Println(r)
 	if r.Broken != "" {
 		return errFound

@@ -24,7 +24,7 @@ type Cluster struct {
 	Buckets       int
 	// Ring places partitions on the hash ring instead of at their masters.
 	Ring bool
-	// Small has little memory for rows and a short log, so that flushes, snapshots and copies happen within a run.
+	// Small has little memory for rows and a short log, so that flushes, reads of tables, snapshots and copies happen within a run.
 	Small bool
 	// Latency and SyncTime are the least times of a packet and of a sync.
 	Latency, SyncTime time.Duration

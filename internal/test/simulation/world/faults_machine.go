@@ -63,7 +63,7 @@ func (f *fault) slowDisk() injection { return f.delaySyncs(f.Delay) }
 func (f *fault) stallDisk() injection { return f.delaySyncs(time.Hour) }
 
 func (f *fault) delaySyncs(by time.Duration) injection {
-	if slices.ContainsFunc(f.victims, func(n *node) bool { return n.diskFault.full || n.diskFault.failing || n.replacing }) {
+	if slices.ContainsFunc(f.victims, func(n *node) bool { return n.diskBroken() || n.replacing }) {
 		return injection{}
 	}
 	add := func(by time.Duration) {

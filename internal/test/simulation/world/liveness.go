@@ -148,7 +148,7 @@ func (w *world) allowedWait() time.Duration {
 // works reports whether the node can be one of a majority.
 func (n *node) works() bool {
 	d := n.diskFault
-	return n.server != nil && !n.server.stopping && n.paused == 0 && !n.incomplete && !d.full && !d.failing && d.slow <= slowestDisk && !n.lags()
+	return n.server != nil && !n.server.stopping && n.paused == 0 && !n.incomplete && !n.diskBroken() && d.slow <= slowestDisk && !n.lags()
 }
 
 // lags reports whether the node lacks more than it can receive in a moment. That takes a limit on the bandwidth.

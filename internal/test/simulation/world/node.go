@@ -114,6 +114,7 @@ func (n *node) config() server.Config {
 	}
 	if cluster.Small {
 		c.Storage.MemtableBytes = 1 << 20
+		c.Storage.BlockCacheBytes = 1 << 20
 		c.Storage.SnapshotLogBytes = 1 << 20
 	}
 	return c
@@ -139,6 +140,8 @@ func hasVote(s engine.Status) bool {
 	return !s.Voteless && !s.Incomplete && slices.ContainsFunc(s.Members, func(m engine.Member) bool { return m.ID == s.Member && m.Voter })
 }
 
+func (n *node) diskBroken() bool { return n.diskFault.full || n.diskFault.failing }
+
 func (n *node) start() {
 	ctx, stop := context.WithCancel(context.Background())
 	s := &incarnation{stop: stop, mayFail: n.diskFault.full || n.damaged, dials: n.host.Dials()}
@@ -148,19 +151,28 @@ func (n *node) start() {
 	n.server = s
 	n.starts++
 	n.host.PowerOn()
-	n.w.disturbed(n.name + " starts")
+	// The starts and ends of a node that cannot work excuse nobody, or a crash loop would hide every stall.
+	doomed := n.diskBroken()
+	report := func(what string) {
+		if doomed && n.diskBroken() {
+			n.w.say("%s", what)
+		} else {
+			n.w.disturbed(what)
+		}
+	}
+	report(n.name + " starts")
 	if n.paused > 0 {
 		s.process.Pause()
 	}
 	s.process.Go(func() {
 		label(fmt.Sprint(n.name, "-", n.starts))
 		err := n.serve(ctx, s)
-		if err != nil && !s.mayFail && !s.stopping {
+		if !s.stopping && (err == nil || !s.mayFail) {
 			n.w.fail(verdict.Exit, "%s has ended: %v", n.name, err)
 		}
 		n.kill()
 		n.notBefore = process.Now() + restartDelay
-		n.w.disturbed(fmt.Sprintf("%s has ended: %v", n.name, err))
+		report(fmt.Sprintf("%s has ended: %v", n.name, err))
 	})
 	if n.w.liveness.probing {
 		s.probe = n.w.startProbe(n)
