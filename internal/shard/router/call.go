@@ -164,6 +164,11 @@ func (r *Router) learn(b shard.BucketID, s *replicaSet, m *member, err error) er
 			s.hint(m, e.Master)
 		case shard.WrongBucket:
 			r.moved(b, s, e.Destination)
+		case shard.StoreFailed, shard.StoreClosed:
+			// That is one member's trouble. Another takes over, perhaps with this write in its log.
+			if len(*s.members.Load()) > 1 {
+				return s.unknown(b, m, err)
+			}
 		}
 	}
 	return err

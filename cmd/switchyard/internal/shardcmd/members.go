@@ -39,9 +39,10 @@ func newShardRemoveMemberCommand(a *cli.App) *cobra.Command {
 		Use:   "remove-member SET NODE",
 		Short: "Remove a node from its replica set",
 		Long: `Remove a node from its replica set, because it is lost or will be retired. If it
-is the master, another member takes over. The last member with a vote cannot be
-removed. The data directory is not deleted; start the node with an empty one if
-you want to add it again.`,
+is the master, another member takes over. The command waits until a majority of
+the others is up to date, and fails if they do not answer or cannot call each
+other. The last member with a vote cannot be removed. The data directory is not
+deleted; start the node with an empty one if you want to add it again.`,
 		Example: `  switchyard shard remove-member store-1 node-7`,
 		Args:    cli.ExactArgs("SET", "NODE"),
 		RunE: func(c *cobra.Command, args []string) error {

@@ -1,6 +1,7 @@
 package raftengine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -137,7 +138,8 @@ func (e *Engine) successor(ctx context.Context, m *mastership, id string) (*raft
 		case <-m.lost:
 			return nil, nil
 		case <-timeout.C:
-			return nil, &shard.Error{Code: shard.UnreachableReplica, Reason: "no eligible successor is responding"}
+			why := cmp.Or(id, "each other voter") + " either does not answer, or cannot be called by a majority"
+			return nil, &shard.Error{Code: shard.UnreachableReplica, Reason: why}
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		case <-e.stop:
