@@ -183,7 +183,7 @@ func (p *Peers) Owner(id routing.Partition) (v1.MatchingServiceServer, bool, err
 		return nil, false, notReady(id, "this node, which owns it, is starting")
 	}
 	if s.cutOff.lasts(name, time.Now) {
-		return nil, false, routing.CutOff(id, name)
+		return nil, false, queues.CutOff(id, name)
 	}
 	if l, ok := s.links[name]; ok {
 		return l.client, false, nil

@@ -60,7 +60,7 @@ func (q *Queues) callOwner(ctx context.Context, id routing.Partition, fn func(v1
 			default:
 				return err
 			}
-		} else if routing.IsCutOff(err) {
+		} else if isCutOff(err) {
 			return err
 		}
 		// No owner can do anything for a partition whose rows cannot be reached.
