@@ -13,7 +13,7 @@ import (
 // longer log goes on, or else the one with the lesser identity.
 //
 // In a group of more than three, two can stand without each other. So a member keeps its first pre-vote of a term for that
-// candidate alone, until the request for the vote itself should have come.
+// candidate alone, until the request for the vote itself should have come, or the candidate shows that it finds no majority.
 //
 // Every refusal ends with time, so a member whose own requests are lost cannot keep another from being elected.
 type Voter struct {
@@ -30,10 +30,14 @@ type Voter struct {
 	stood time.Time
 	// deferred is when this member began to refuse candidates that others outdo, after the contact at deferredAfter.
 	deferred, deferredAfter time.Time
-	// promised is the first request that this member granted in the latest term, and promisedAt is when.
+	// promised is the first request that this member granted in the latest term, and promisedAt is when. That is zero once the
+	// promise is void.
 	promised   Request
 	promisedAt time.Time
 }
+
+// longestPromise bounds a promise, in timeouts. The last sync says little of the next if the disk was stalled.
+const longestPromise = 4
 
 // Position is the end of a log.
 type Position struct{ Term, Index uint64 }
@@ -136,16 +140,25 @@ func (v *Voter) Answer(r Request, s State, now time.Time) Verdict {
 		return Promised
 	}
 	v.asked = time.Time{}
-	if r.Term > v.promised.Term {
+	v.promise(r, now)
+	return Granted
+}
+
+// promise notes a request that was granted.
+func (v *Voter) promise(r Request, now time.Time) {
+	switch {
+	case r.Term > v.promised.Term:
 		v.promised = r
 		v.promisedAt = now
+	// Members that have each promised another would otherwise wait for each other.
+	case r.Candidate == v.promised.Candidate && now.Sub(v.promisedAt) >= v.Timeout:
+		v.promisedAt = time.Time{}
 	}
-	return Granted
 }
 
 // awaitsAnother reports whether another candidate may be storing the term in which it stands. Disks are taken to be alike.
 func (v *Voter) awaitsAnother(r Request, s State, now time.Time) bool {
-	storing := Tick + (SyncsPerWrite+1)*s.SyncTime
+	storing := min(Tick+(SyncsPerWrite+1)*s.SyncTime, longestPromise*v.Timeout)
 	return s.Survey.voters() > 3 && r.Term == v.promised.Term && r.Candidate != v.promised.Candidate && now.Sub(v.promisedAt) < storing
 }
 

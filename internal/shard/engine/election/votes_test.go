@@ -16,6 +16,7 @@ type votes struct {
 	contact Contact
 	last    Position
 	busy    bool
+	sync    time.Duration
 }
 
 func number(t *testing.T, text string) uint64 {
@@ -41,6 +42,8 @@ func (g *group) vote(t *testing.T, command string, args []string) {
 		g.say("%s: the master is %s", m.ID, [...]string{Alive: "alive", Late: "late", Lost: "lost"}[m.contact.Judge(epoch, g.now, timeout)])
 	case "log":
 		m.last = Position{Term: number(t, args[1]), Index: number(t, args[2])}
+	case "sync":
+		m.sync = duration(t, args[1])
 	case "term":
 		m.contact.Term = number(t, args[1])
 		if m.pace.Observe(m.contact.Term, len(args) > 2) {
@@ -67,7 +70,7 @@ func (g *group) vote(t *testing.T, command string, args []string) {
 
 func (g *group) preVote(candidate, m *member) {
 	lost := m.contact.Judge(epoch, g.now, timeout) == Lost || (m.contact.Master != "" && g.member(m.contact.Master).down)
-	state := State{Contact: m.contact, MasterLost: lost, Busy: m.busy, Last: m.last, Survey: g.survey(m)}
+	state := State{Contact: m.contact, MasterLost: lost, Busy: m.busy, Last: m.last, Survey: g.survey(m), SyncTime: m.sync}
 	verdict := m.voter.Answer(Request{Candidate: candidate.ID, Term: candidate.contact.Term + 1, Last: candidate.last}, state, g.now)
 	if verdict != Granted {
 		candidate.voter.Refused()
