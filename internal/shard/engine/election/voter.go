@@ -34,6 +34,9 @@ type Voter struct {
 	// promise is void.
 	promised   Request
 	promisedAt time.Time
+	// slowest is the longest sync that the latest answers have reported, and slowestAt is when.
+	slowest   time.Duration
+	slowestAt time.Time
 }
 
 // longestPromise bounds a promise, in timeouts. The last sync says little of the next if the disk was stalled.
@@ -70,6 +73,17 @@ func (v *Voter) Ask(now time.Time) {
 
 // Refused notes a refusal. The round goes on, since other voters may be slow to answer, but it keeps nobody from standing.
 func (v *Voter) Refused() { v.refused = true }
+
+// Heard notes how long the last sync of a voter that has answered took.
+func (v *Voter) Heard(sync time.Duration, now time.Time) {
+	if sync >= v.slowest || now.Sub(v.slowestAt) >= v.Timeout {
+		v.slowest = sync
+		v.slowestAt = now
+	}
+}
+
+// Overdue reports whether a round that began at asked has waited so long that it goes before no other.
+func (v *Voter) Overdue(asked, now time.Time) bool { return now.Sub(asked) >= v.Timeout/2 }
 
 // AskAgain reports whether the round is still open, so that those who have refused may be asked again.
 func (v *Voter) AskAgain() bool {
@@ -134,7 +148,7 @@ func (v *Voter) Answer(r Request, s State, now time.Time) Verdict {
 	case r.Term <= v.term && now.Sub(v.stood) < v.Timeout:
 		return Stands
 	// A round without answers lasts at least a whole timeout, so the other member gets the rest of it.
-	case !preferred && !v.asked.IsZero() && !v.refused && now.Sub(v.asked) < v.Timeout/2:
+	case !preferred && !v.asked.IsZero() && !v.refused && !v.Overdue(v.asked, now):
 		return GoesFirst
 	case v.awaitsAnother(r, s, now):
 		return Promised
@@ -168,5 +182,10 @@ func (v *Voter) defers(c Contact, now time.Time) bool {
 		v.deferred = now
 		v.deferredAfter = c.At
 	}
-	return now.Sub(v.deferred) < v.Timeout
+	return now.Sub(v.deferred) < v.Timeout || v.awaitsSlowVoters(c, now)
+}
+
+// awaitsSlowVoters reports whether the votes for this member may still be on their way to the disks.
+func (v *Voter) awaitsSlowVoters(c Contact, now time.Time) bool {
+	return c.Term == v.term && now.Sub(v.stood) < min(syncsPerElection*v.slowest, v.Timeout<<maxDoublings)
 }

@@ -72,6 +72,7 @@ func (g *group) preVote(candidate, m *member) {
 	lost := m.contact.Judge(epoch, g.now, timeout) == Lost || (m.contact.Master != "" && g.member(m.contact.Master).down)
 	state := State{Contact: m.contact, MasterLost: lost, Busy: m.busy, Last: m.last, Survey: g.survey(m), SyncTime: m.sync}
 	verdict := m.voter.Answer(Request{Candidate: candidate.ID, Term: candidate.contact.Term + 1, Last: candidate.last}, state, g.now)
+	candidate.voter.Heard(m.sync, g.now)
 	if verdict != Granted {
 		candidate.voter.Refused()
 	}

@@ -126,6 +126,7 @@ func (e *Engine) winsPreVote(ctx context.Context, term uint64) bool {
 			})
 		}
 	}
+	asked := time.Now()
 	ask(others)
 	missing := (len(others) + 1) / 2
 	var again []raft.Server
@@ -147,8 +148,14 @@ func (e *Engine) winsPreVote(ctx context.Context, term uint64) bool {
 				return true
 			}
 		case <-tick.C:
-			var open bool
-			e.voting.with(func(v *election.Voter) { open = v.AskAgain() })
+			var open, overdue bool
+			e.voting.with(func(v *election.Voter) {
+				open = v.AskAgain()
+				overdue = v.Overdue(asked, time.Now())
+			})
+			if !open && overdue {
+				e.awaitAnswers(answers, pending)
+			}
 			if !open || !e.mayCampaign(term) {
 				return false
 			}
@@ -163,10 +170,26 @@ func (e *Engine) winsPreVote(ctx context.Context, term uint64) bool {
 	return false
 }
 
+// awaitAnswers lets the requests of a void round end by themselves. Only a timeout replaces a connection that has died silently,
+// and meanwhile this member keeps nobody from standing.
+func (e *Engine) awaitAnswers(answers <-chan preVote, pending int) {
+	for range pending {
+		select {
+		case <-answers:
+		case <-e.stop:
+			return
+		}
+	}
+}
+
 // countPreVote takes note of an answer, and reports whether it is in favour.
 func (e *Engine) countPreVote(a preVote, term uint64) bool {
-	if a.err != nil || a.Granted {
-		return a.err == nil
+	if a.err != nil {
+		return false
+	}
+	e.voting.with(func(v *election.Voter) { v.Heard(a.SyncTime, time.Now()) })
+	if a.Granted {
+		return true
 	}
 	e.voting.with((*election.Voter).Refused)
 	if a.Term > term {

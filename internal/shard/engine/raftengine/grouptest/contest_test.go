@@ -134,6 +134,29 @@ func TestElection_waitsForAVoterThatHasReportedASlowDisk(t *testing.T) {
 	})
 }
 
+func TestElection_leavesADeadConnectionAlthoughEachRoundYieldsToAnother(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newVirtualSet(t, 3, func(s *virtualSet) {
+			// c keeps asking, and never wins.
+			s.intercept = func(from, _ string, req, reply any, call func() error) error {
+				err := call()
+				if vote, ok := req.(*v1.RequestVoteRequest); ok && vote.PreVote && from == "c" {
+					reply.(*v1.RequestVoteResponse).Granted = false
+				}
+				return err
+			}
+		})
+		// As a master, b connects to c.
+		for _, name := range []string{"b", "a"} {
+			require.NoError(t, s.members[s.master()].engine.HandOver(t.Context(), name))
+			s.awaitMaster(name)
+		}
+		s.net.loseConnections(func(l link) bool { return l == link{"b", "c"} })
+		s.kill("a")
+		s.awaitMaster("b")
+	})
+}
+
 func TestElection_withoutPreVotesLeavesAConnectionThatHasDiedSilently(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		s := newVirtualSet(t, 3)

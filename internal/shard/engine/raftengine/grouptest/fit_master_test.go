@@ -38,10 +38,14 @@ func (s *virtualSet) setLinksOf(name string, state linkState) {
 
 // loseConnectionsOf leaves the present connections of a member silent for good, as when its machine loses power.
 func (n *virtualNet) loseConnectionsOf(name string) {
+	n.loseConnections(func(l link) bool { return l.from == name || l.to == name })
+}
+
+func (n *virtualNet) loseConnections(of func(link) bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for c := range n.conns {
-		c.lost = c.lost || c.link.from == name || c.link.to == name
+		c.lost = c.lost || of(c.link)
 	}
 }
 
