@@ -66,7 +66,7 @@ tidy: ## Tidy go.mod
 .PHONY: proto
 proto: ## Generate api/ from proto/
 	$(TOOL) buf generate
-	$(GO) generate ./internal/matching/peers
+	$(GO) generate ./internal/matching/routing/peers
 
 # Every package with a directory testdata/baseline has tests that record into it.
 BASELINE_PACKAGES = $(sort $(patsubst %/testdata/baseline/,./%,$(dir $(shell git ls-files -co --exclude-standard '*/testdata/baseline/*'))))

@@ -21,10 +21,10 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/frontend/method"
-	"github.com/switchyard-dev/switchyard/internal/matching/explain"
-	"github.com/switchyard-dev/switchyard/internal/matching/peers"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/observe/explain"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/fanout"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/peers"
 )
 
 // Node is a matching node.
@@ -67,7 +67,7 @@ type Conn struct {
 }
 
 type backend struct {
-	*queues.Queues
+	*fanout.Queues
 	*explain.Explainer
 	frontend.Services
 }
@@ -91,7 +91,7 @@ func New(o Options) (*Conn, error) {
 		return nil, fmt.Errorf("direct: %w", err)
 	}
 	c.follower.start(c.nodes)
-	queues, err := queues.New(queues.Options{Peers: c.nodes, Logger: o.Logger})
+	queues, err := fanout.New(fanout.Options{Peers: c.nodes, Logger: o.Logger})
 	if err == nil {
 		c.front, err = frontend.New(frontend.Options{Backend: backend{Queues: queues, Explainer: explain.New(queues.Inspector())}, Limits: o.Limits, Logger: o.Logger, Registerer: o.Registerer})
 	}

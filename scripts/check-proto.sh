@@ -31,9 +31,9 @@ while read -r file; do
 		stale=1
 	}
 done < <(generated "$fresh")
-go run ./internal/matching/peers/gen "$fresh"
+go run ./internal/matching/routing/peers/gen "$fresh"
 for file in client_methods.go relay_methods.go; do
-	diff "$fresh/$file" "internal/matching/peers/$file" >&2 || stale=1
+	diff "$fresh/$file" "internal/matching/routing/peers/$file" >&2 || stale=1
 done
 if [ "$stale" = 1 ]; then
 	echo "generated code does not match proto/ (run: make proto)" >&2

@@ -16,9 +16,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/peers"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/fanout"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/peers"
 	"github.com/switchyard-dev/switchyard/internal/net/sockets"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
@@ -92,7 +92,7 @@ func TestRing_servesAllClientsWithoutANodeThatOthersCannotCall(t *testing.T) {
 	})
 	require.NoError(t, err)
 	defer wholeRing.Close()
-	direct, err := queues.New(queues.Options{Peers: wholeRing})
+	direct, err := fanout.New(fanout.Options{Peers: wholeRing})
 	require.NoError(t, err)
 	for _, name := range names {
 		added, err := direct.AddTasks(t.Context(), &v1.AddTasksRequest{Namespace: "default", Queue: name, Tasks: []*v1.TaskSpec{{Id: uuid.NewString(), Kind: "k"}}})

@@ -16,8 +16,8 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
-	"github.com/switchyard-dev/switchyard/internal/matching/schedules"
-	"github.com/switchyard-dev/switchyard/internal/matching/schedules/cron"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/schedules"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/schedules/cron"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/peers"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/peers"
 	"github.com/switchyard-dev/switchyard/internal/net/budget"
 )
 

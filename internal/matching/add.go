@@ -13,18 +13,18 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
-	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
-	"github.com/switchyard-dev/switchyard/internal/matching/convert"
-	"github.com/switchyard-dev/switchyard/internal/matching/dependents"
-	"github.com/switchyard-dev/switchyard/internal/matching/homes"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
-	"github.com/switchyard-dev/switchyard/internal/matching/journal"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/autoscale"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/dependencies"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/queuelength"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/steps/journal"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/apierr"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/convert"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/fanout"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/homes"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
-	"github.com/switchyard-dev/switchyard/internal/matching/runner"
-	"github.com/switchyard-dev/switchyard/internal/matching/scaler"
-	"github.com/switchyard-dev/switchyard/internal/matching/trim"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
@@ -37,11 +37,11 @@ var errTooLate = reason.New(codes.FailedPrecondition, reason.TaskExpired, nil, "
 
 func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTasksRequest) (*v1.PartitionAddTasksResponse, error) {
 	req := preq.GetRequest()
-	id, err := job.PartitionOf(preq.GetHeader(), req.GetNamespace(), req.GetQueue())
+	id, err := background.PartitionOf(preq.GetHeader(), req.GetNamespace(), req.GetQueue())
 	if err != nil {
 		return nil, err
 	}
-	if err := job.CheckOrigin(preq.GetHeader(), id); err != nil {
+	if err := background.CheckOrigin(preq.GetHeader(), id); err != nil {
 		return nil, err
 	}
 	a := adds.Get().(*partition.Add)
@@ -70,7 +70,7 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 	if err := e.encodeItems(a, id.Queue, req.GetTasks(), now, ttl); err != nil {
 		return nil, err
 	}
-	if err := dependents.ReadNeeds(a, req); err != nil {
+	if err := dependencies.ReadNeeds(a, req); err != nil {
 		return nil, err
 	}
 	op := opWrite
@@ -98,8 +98,8 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 			return e.finishAdd(ctx, req, a, passed, err)
 		}
 		// A write that was in flight when the store lost its master is repeated. The task's ID shows whether it arrived.
-		if ctx.Err() != nil || !job.MasterLost(err) {
-			return nil, job.AfterTries(err, unsure != nil || a.Stored || passed != nil)
+		if ctx.Err() != nil || !background.MasterLost(err) {
+			return nil, background.AfterTries(err, unsure != nil || a.Stored || passed != nil)
 		}
 		if errors.Is(err, shard.OutcomeUnknown) {
 			unsure = err
@@ -127,14 +127,14 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 		// A try that is repeated finds what an earlier one has added. Nobody had added it before this call.
 		res.AlreadyAdded = a.Items[i].Result == partition.AlreadyAdded && !a.Items[i].Tried
 		if a.Items[i].Result == partition.DependencyRefused {
-			res.Error = reason.Item(queues.DependencyError(a.Items[i].Dependencies.Registration.Refusal))
+			res.Error = reason.Item(fanout.DependencyError(a.Items[i].Dependencies.Registration.Refusal))
 		}
 		if a.Items[i].Result == partition.TooLate {
 			res.Error = reason.Item(errTooLate)
 		}
 		if a.Items[i].Result == partition.Full {
-			res.Error = trim.QueueFull(r, a)
-			e.Activity.Refused(job.QueueOf(id))
+			res.Error = queuelength.QueueFull(r, a)
+			e.Activity.Refused(background.QueueOf(id))
 		}
 		if a.Items[i].Result == partition.Elsewhere {
 			res = passed[i]
@@ -316,7 +316,7 @@ func (e *Engine) addTo(ctx context.Context, r *runner.Runner, a *partition.Add) 
 			continue
 		}
 		if !undecided {
-			scaler.CountAdds(r, here)
+			autoscale.CountAdds(r, here)
 			if a.Overflowed {
 				e.DropOverflow(ctx, r)
 			}

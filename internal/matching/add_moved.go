@@ -7,19 +7,19 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
-	"github.com/switchyard-dev/switchyard/internal/matching/outbox"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/failurehandlers"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/messaging"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/queuelength"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
-	"github.com/switchyard-dev/switchyard/internal/matching/runner"
-	"github.com/switchyard-dev/switchyard/internal/matching/trim"
-	"github.com/switchyard-dev/switchyard/internal/matching/withdrawal"
 )
 
 // receiveTasks adds the tasks that belong in this partition. It passes none on, because the source has to know where
 // to ask for their receipts.
-func (e *Engine) receiveTasks(ctx context.Context, to job.Partition, placement int64, all []outbox.Incoming) (refusals []*outbox.Refusal, err error) {
+func (e *Engine) receiveTasks(ctx context.Context, to background.Partition, placement int64, all []messaging.Incoming) (refusals []*messaging.Refusal, err error) {
 	p := to.(*runner.Runner)
 	if e.Router.NoRoom(e.BucketOf(p.ID())) {
 		return nil, apierr.ErrNoRoom(p.ID().Queue)
@@ -31,7 +31,7 @@ func (e *Engine) receiveTasks(ctx context.Context, to job.Partition, placement i
 	var specs []*v1.TaskSpec
 	var arrivals []*partition.Arrival
 	for _, m := range all {
-		spec, err := outbox.SpecOf(&m.Message)
+		spec, err := messaging.SpecOf(&m.Message)
 		if err != nil {
 			return nil, err
 		}
@@ -40,7 +40,7 @@ func (e *Engine) receiveTasks(ctx context.Context, to job.Partition, placement i
 			spec.TimeToLive = durationpb.New(quiet + ttl)
 		}
 		if late := neverStarted([]*v1.TaskSpec{spec}, now, ttl); late != nil {
-			refusals = append(refusals, &outbox.Refusal{Number: m.Number, Error: late[0].GetError()})
+			refusals = append(refusals, &messaging.Refusal{Number: m.Number, Error: late[0].GetError()})
 			continue
 		}
 		specs, arrivals = append(specs, spec), append(arrivals, arrivalOf(m, spec, now))
@@ -57,28 +57,28 @@ func (e *Engine) receiveTasks(ctx context.Context, to job.Partition, placement i
 		return nil, err
 	}
 	if slices.ContainsFunc(arrivals, func(a *partition.Arrival) bool { return a.Cause.Handler != nil && !a.DeadLetter }) {
-		withdrawal.Await(ctx, p)
+		failurehandlers.Await(ctx, p)
 	}
 	// A refusal that names a partition tells the source where to send the task instead.
 	for home, indices := range away {
 		for _, i := range indices {
-			refusals = append(refusals, &outbox.Refusal{Number: arrivals[i].Receipt.Number, Partition: &home})
+			refusals = append(refusals, &messaging.Refusal{Number: arrivals[i].Receipt.Number, Partition: &home})
 		}
 	}
 	// A task that is TooEarly needs no refusal: it has no receipt, so the source sends it again.
 	for i := range a.Items {
 		if a.Items[i].Result == partition.Full {
-			refusals = append(refusals, &outbox.Refusal{Number: arrivals[i].Receipt.Number, Error: trim.QueueFull(p, a)})
+			refusals = append(refusals, &messaging.Refusal{Number: arrivals[i].Receipt.Number, Error: queuelength.QueueFull(p, a)})
 		}
 		if a.Items[i].Result == partition.AlreadyAdded {
-			refusals = append(refusals, &outbox.Refusal{Number: arrivals[i].Receipt.Number, IdTaken: true})
+			refusals = append(refusals, &messaging.Refusal{Number: arrivals[i].Receipt.Number, IdTaken: true})
 		}
 	}
 	return refusals, nil
 }
 
 // arrivalOf says how the task of a message is added.
-func arrivalOf(m outbox.Incoming, spec *v1.TaskSpec, now int64) *partition.Arrival {
+func arrivalOf(m messaging.Incoming, spec *v1.TaskSpec, now int64) *partition.Arrival {
 	death, letter := rows.DecodeDeath(func(name string) string { return spec.GetHeaders()[name] }, m.Cause)
 	a := &partition.Arrival{Receipt: m.Receipt, Moved: m.Kind != rows.MessageAdd, Handler: m.Kind == rows.MessageHandler, DeadLetter: letter, Cause: m.Cause}
 	if a.Caller, _ = m.Child(); a.Caller != nil {

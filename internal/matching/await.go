@@ -8,17 +8,17 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
-	"github.com/switchyard-dev/switchyard/internal/matching/convert"
-	"github.com/switchyard-dev/switchyard/internal/matching/dependents"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
-	"github.com/switchyard-dev/switchyard/internal/matching/journal"
-	"github.com/switchyard-dev/switchyard/internal/matching/owner"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/dependencies"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/steps/journal"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/owner"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/apierr"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/fanout"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
-	"github.com/switchyard-dev/switchyard/internal/matching/runner"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
@@ -48,7 +48,7 @@ func (e *Engine) watch(ctx context.Context, id routing.Partition, wait time.Dura
 				select {
 				case <-runner.Answered(a):
 					if err = a.Err; a.Closed {
-						return job.ErrUnloaded
+						return background.ErrUnloaded
 					} else if err == nil {
 						over, err = w.look(ctx, r, false)
 					}
@@ -85,7 +85,7 @@ func (e *Engine) lookAfter(ctx context.Context, r *runner.Runner, a *partition.A
 
 func (e *Engine) PartitionAwaitTasks(ctx context.Context, preq *v1.PartitionAwaitTasksRequest) (*v1.PartitionAwaitTasksResponse, error) {
 	req := preq.GetRequest()
-	at, err := job.PartitionOf(preq.GetHeader(), req.GetNamespace(), req.GetQueue())
+	at, err := background.PartitionOf(preq.GetHeader(), req.GetNamespace(), req.GetQueue())
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +117,7 @@ type taskWatcher struct {
 	// ids are those of the tasks that stand for the ones in the request, as far as that is known.
 	ids     []routing.TaskID
 	results []*v1.AwaitTasksResponse_Result
-	room    queues.AwaitRoom
+	room    fanout.AwaitRoom
 }
 
 // inTurn reports whether it is enough to wait for one task at a time. Each is then read about twice, however many there are.
@@ -126,7 +126,7 @@ func (w *taskWatcher) inTurn() bool { return w.req.GetAll() && !w.req.GetWithPro
 // open returns the places of the tasks that have not ended.
 func (w *taskWatcher) open() (places []int) {
 	for i, r := range w.results {
-		if !queues.AwaitOver(r) {
+		if !fanout.AwaitOver(r) {
 			places = append(places, i)
 		}
 	}
@@ -159,14 +159,14 @@ func (w *taskWatcher) look(ctx context.Context, r *runner.Runner, last bool) (bo
 			v = rows.ReadAhead(v, len(open), func(v rows.View, k int) { _, _, _ = rows.FindTask(v, r.UID(), w.ids[open[k]]) })
 		}
 		for _, i := range open {
-			if queues.AwaitOver(w.results[i]) {
+			if fanout.AwaitOver(w.results[i]) {
 				continue // The view is being repeated.
 			}
 			f, err := w.read(v, r, i)
 			if err != nil {
 				return err
 			}
-			if queues.AwaitOver(w.results[i]) {
+			if fanout.AwaitOver(w.results[i]) {
 				continue
 			}
 			if found, tasks = append(found, f), append(tasks, w.results[i].Task); stopEarly {
@@ -179,11 +179,11 @@ func (w *taskWatcher) look(ctx context.Context, r *runner.Runner, last bool) (bo
 		return false, w.e.StoreError(err)
 	}
 	addProgress(ctx, r, found, tasks)
-	return queues.AwaitSatisfied(w.req, w.results), nil
+	return fanout.AwaitSatisfied(w.req, w.results), nil
 }
 
 // read sets the result at a place.
-func (w *taskWatcher) read(v rows.View, p job.Partition, i int) (*rows.Found, error) {
+func (w *taskWatcher) read(v rows.View, p background.Partition, i int) (*rows.Found, error) {
 	f, ok, err := rows.FindOutcome(v, p.UID(), w.ids[i])
 	for hops := 0; ok && err == nil && f.Ended == rows.EndingSuperseded && hops < rows.MaxHeirs; hops++ {
 		heir, known, err := rows.FindTask(v, p.UID(), f.Heir)
@@ -204,19 +204,19 @@ func (w *taskWatcher) read(v rows.View, p job.Partition, i int) (*rows.Found, er
 		return nil, err
 	}
 	f.Body.Payload = nil
-	task := job.TaskProto(&f, p, w.e.Now())
+	task := background.TaskProto(&f, p, w.e.Now())
 	task.PayloadFormat, task.JsonBytes, task.Headers = nil, nil, nil
 	if task.State == v1.TaskState_TASK_STATE_DEAD {
 		task.DeadLetterQueue = p.Settings().DeadLetterQueue
 	}
 	if f.State == rows.StoredHeld {
 		_, task.Progress, err = journal.Describe(w.e.Site(v, p), &f)
-		if err = cmp.Or(err, dependents.DescribeProgress(v, p.UID(), &f, task)); err != nil {
+		if err = cmp.Or(err, dependencies.DescribeProgress(v, p.UID(), &f, task)); err != nil {
 			return nil, err
 		}
 	}
 	result := &v1.AwaitTasksResponse_Result{Task: task}
-	if result.Done = queues.AwaitOver(result); f.Kept.HasResult() && !w.room.Full() {
+	if result.Done = fanout.AwaitOver(result); f.Kept.HasResult() && !w.room.Full() {
 		err = readValues(v, p.UID(), &f, task)
 	}
 	if err == nil && result.Done && !w.room.Full() {
@@ -234,7 +234,7 @@ func (w *taskWatcher) notFound(i int) *v1.AwaitTasksResponse_Result {
 
 func (e *Engine) PartitionWatchLeases(ctx context.Context, preq *v1.PartitionWatchLeasesRequest) (*v1.PartitionWatchLeasesResponse, error) {
 	req := preq.GetRequest()
-	at, err := job.PartitionOf(preq.GetHeader(), req.GetNamespace(), req.GetQueue())
+	at, err := background.PartitionOf(preq.GetHeader(), req.GetNamespace(), req.GetQueue())
 	if err != nil {
 		return nil, err
 	}

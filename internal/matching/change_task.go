@@ -9,15 +9,15 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
-	"github.com/switchyard-dev/switchyard/internal/matching/convert"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
-	"github.com/switchyard-dev/switchyard/internal/matching/owner"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/failurehandlers"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/owner"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/apierr"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
-	"github.com/switchyard-dev/switchyard/internal/matching/runner"
-	"github.com/switchyard-dev/switchyard/internal/matching/withdrawal"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
@@ -68,7 +68,7 @@ func checkStart(f *rows.Found, at int64) error {
 type taskChange func(f rows.Found, look uint64) (partition.AnyRequest, *rows.StoredTask, error)
 
 // changeTask repeats a change until it meets the task as it was found, and returns the state that the task had then.
-func (e *Engine) changeTask(ctx context.Context, h *v1.PartitionHeader, req job.NamedTask, change taskChange) (was v1.TaskState, err error) {
+func (e *Engine) changeTask(ctx context.Context, h *v1.PartitionHeader, req background.NamedTask, change taskChange) (was v1.TaskState, err error) {
 	at, id, err := e.Locate(ctx, h, req)
 	if err != nil {
 		return was, err
@@ -77,7 +77,7 @@ func (e *Engine) changeTask(ctx context.Context, h *v1.PartitionHeader, req job.
 		for {
 			var task *rows.StoredTask
 			var refusal error
-			f, err := job.Lookup(ctx, r, func(v *storage.View) (rows.Found, error) {
+			f, err := background.Lookup(ctx, r, func(v *storage.View) (rows.Found, error) {
 				f, ok, err := rows.FindOutcome(v, r.UID(), id)
 				switch {
 				case err != nil:
@@ -102,7 +102,7 @@ func (e *Engine) changeTask(ctx context.Context, h *v1.PartitionHeader, req job.
 				return err
 			}
 			if !task.Changed {
-				was = job.TaskProto(&f, r, e.Now()).GetState()
+				was = background.TaskProto(&f, r, e.Now()).GetState()
 				return nil
 			}
 		}
@@ -118,7 +118,7 @@ func (e *Engine) PartitionRedriveFromStep(ctx context.Context, preq *v1.Partitio
 	}
 	root := routing.Root(preq.GetRequest().GetNamespace(), preq.GetRequest().GetQueue())
 	if r := e.Present(root.Sibling(preq.GetHeader().GetPartition())); r != nil {
-		withdrawal.Await(ctx, r)
+		failurehandlers.Await(ctx, r)
 	}
 	return resp, nil
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 )
 
@@ -16,10 +16,10 @@ func TestPurge_writes_its_first_removals_before_it_has_read_many_tasks(t *testin
 	var writes atomic.Uint64
 	write := f.Write
 	f.Write = func(b shard.BucketID, args []byte, done func([]byte, error)) { writes.Add(1); write(b, args, done) }
-	f.add("q", someTasks(7*job.FirstChunk, true)...)
+	f.add("q", someTasks(7*background.FirstChunk, true)...)
 	before := writes.Load()
 	resp, err := f.PurgeQueue(f.ctx, &v1.PurgeQueueRequest{Namespace: "default", Queue: "q"})
 	require.NoError(t, err)
-	require.EqualValues(t, 7*job.FirstChunk, resp.GetPurged())
+	require.EqualValues(t, 7*background.FirstChunk, resp.GetPurged())
 	require.GreaterOrEqual(t, writes.Load()-before, uint64(3), "chunks of one, two and four times the first")
 }

@@ -5,15 +5,15 @@ import (
 	"errors"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
-	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
-	"github.com/switchyard-dev/switchyard/internal/matching/runner"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows/queuerow"
 )
 
 // ConfigurePartition has a partition in memory follow its queue's row, and with a root its sticky queues.
 func (e *Engine) ConfigurePartition(ctx context.Context, req *v1.ConfigurePartitionRequest) (*v1.ConfigurePartitionResponse, error) {
-	id, err := job.Addressed(req)
+	id, err := background.Addressed(req)
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +44,7 @@ func (e *Engine) ConfigurePartition(ctx context.Context, req *v1.ConfigurePartit
 }
 
 func (e *Engine) PublishCounts(_ context.Context, req *v1.PublishCountsRequest) (*v1.PublishCountsResponse, error) {
-	id, err := job.Addressed(req)
+	id, err := background.Addressed(req)
 	if err != nil {
 		return nil, err
 	}

@@ -9,8 +9,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/fanout"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
@@ -23,7 +23,7 @@ type distantPeer struct {
 
 func (p *distantPeer) Owner(id routing.Partition) (v1.MatchingServiceServer, bool, error) {
 	if p.broken.Load() {
-		return nil, false, queues.CutOff(id, "b")
+		return nil, false, fanout.CutOff(id, "b")
 	}
 	return p, false, nil
 }

@@ -10,11 +10,11 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
-	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
-	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
-	"github.com/switchyard-dev/switchyard/internal/matching/views"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows/queuerow"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 

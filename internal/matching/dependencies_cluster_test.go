@@ -12,9 +12,9 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/keyhome"
-	"github.com/switchyard-dev/switchyard/internal/matching/outbox"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/messaging"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/keyhome"
 	"github.com/switchyard-dev/switchyard/internal/test/tier"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
@@ -135,7 +135,7 @@ func TestOutbox_learnsFromASlowPartitionThatATaskBelongsElsewhere(t *testing.T) 
 		require.NotZero(r, keyhome.Home(stray.GetKey(), 16))
 		r.expect("", "q", stray)
 		r.setPartitionCount("q", 16)
-		p.delayAll(outbox.DeliveryTime * 2 / 3)
+		p.delayAll(messaging.DeliveryTime * 2 / 3)
 		require.NoError(r, r.putSchedule("q", "s", 0))
 		r.afterPeriods(3)
 		require.Greater(r, r.describe("q").GetCounts().GetReady(), int64(1))

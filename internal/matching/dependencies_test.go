@@ -9,12 +9,12 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
-	"github.com/switchyard-dev/switchyard/internal/matching/depend"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/dependencies/dependrules"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
-	"github.com/switchyard-dev/switchyard/internal/matching/views"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
@@ -206,11 +206,11 @@ func TestAfter_deadTasksStayOutOfTheDeadLetterQueueWhileTheyAreLinked(t *testing
 	watchForNobody := func() {
 		id, err := apierr.ParseUUID(parent.GetId())
 		require.NoError(t, err)
-		replies, err := r.ApplyNotes(r.ctx, "default", []depend.Note{
-			{Verb: depend.Watch, To: rows.Address{Queue: "p", ID: id}, From: rows.Address{Queue: "q", ID: routing.TaskID{1}}, Token: 1},
+		replies, err := r.ApplyNotes(r.ctx, "default", []dependrules.Note{
+			{Verb: dependrules.Watch, To: rows.Address{Queue: "p", ID: id}, From: rows.Address{Queue: "q", ID: routing.TaskID{1}}, Token: 1},
 		})
 		require.NoError(t, err)
-		require.Equal(t, depend.Accepted, replies[0].Verdict)
+		require.Equal(t, dependrules.Accepted, replies[0].Verdict)
 	}
 	parent = spec("")
 	r.expect("", "p", parent)
@@ -286,9 +286,9 @@ func TestAfter_aWatchThatAnEarlierReleaseLeftDoesNotKeepADeadTask(t *testing.T) 
 	r.awaitDead(child)
 	id, err := apierr.ParseUUID(left.GetId())
 	require.NoError(t, err)
-	require.NoError(t, r.With(r.ctx, routing.Root("default", "p"), func(p job.Partition) error {
-		return r.Plan(r.ctx, p, func(s depend.Site) (depend.Plan, error) {
-			plan, _, err := depend.Receive(s, []depend.Note{{Verb: depend.Watch, To: rows.Address{Queue: "p", ID: id}, From: rows.Address{Queue: "q", ID: routing.TaskID{1}}}})
+	require.NoError(t, r.With(r.ctx, routing.Root("default", "p"), func(p background.Partition) error {
+		return r.Plan(r.ctx, p, func(s dependrules.Site) (dependrules.Plan, error) {
+			plan, _, err := dependrules.Receive(s, []dependrules.Note{{Verb: dependrules.Watch, To: rows.Address{Queue: "p", ID: id}, From: rows.Address{Queue: "q", ID: routing.TaskID{1}}}})
 			plan[0].Notes = nil // so that nothing finds out
 			return plan, err
 		})

@@ -13,10 +13,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/depth"
-	"github.com/switchyard-dev/switchyard/internal/matching/fence"
+	"github.com/switchyard-dev/switchyard/internal/matching/observe/depth"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows/fence"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )

@@ -11,21 +11,21 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/convert"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
-	"github.com/switchyard-dev/switchyard/internal/matching/owner"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/autoscale"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/owner"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
-	"github.com/switchyard-dev/switchyard/internal/matching/runner"
-	"github.com/switchyard-dev/switchyard/internal/matching/scaler"
-	"github.com/switchyard-dev/switchyard/internal/matching/views"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
 func (e *Engine) DescribePartition(ctx context.Context, req *v1.DescribePartitionRequest) (*v1.DescribePartitionResponse, error) {
-	id, err := job.Addressed(req)
+	id, err := background.Addressed(req)
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +51,7 @@ func (e *Engine) DescribePartition(ctx context.Context, req *v1.DescribePartitio
 		if to == nil {
 			return e.describeStored(ctx, id)
 		}
-		if err := describe(to, false); err == job.ErrUnloaded || reason.Of(err) == reason.Overloaded {
+		if err := describe(to, false); err == background.ErrUnloaded || reason.Of(err) == reason.Overloaded {
 			return e.describeStored(ctx, id)
 		} else if err != nil {
 			return nil, err
@@ -82,7 +82,7 @@ func (e *Engine) DescribePartition(ctx context.Context, req *v1.DescribePartitio
 			return rows.CountMoving(v, uid, api.CountedOutgoing)
 		})
 	}
-	resp.Scaling = scaler.Status(r)
+	resp.Scaling = autoscale.Status(r)
 	return resp, nil
 }
 

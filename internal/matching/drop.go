@@ -5,21 +5,21 @@ import (
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/fence"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
-	"github.com/switchyard-dev/switchyard/internal/matching/outbox"
-	"github.com/switchyard-dev/switchyard/internal/matching/owner"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/messaging"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/owner"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
-	"github.com/switchyard-dev/switchyard/internal/matching/runner"
-	"github.com/switchyard-dev/switchyard/internal/matching/views"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows/fence"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows/queuerow"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
 func (e *Engine) DropPartition(ctx context.Context, req *v1.DropPartitionRequest) (*v1.DropPartitionResponse, error) {
-	id, err := job.Addressed(req)
+	id, err := background.Addressed(req)
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +45,7 @@ const lastMessagesTime = 2 * time.Second
 // drop closes a partition and deletes its rows. kept is above 0 if it cannot do that yet.
 func (e *Engine) drop(ctx context.Context, r *runner.Runner, req *v1.DropPartitionRequest) (kept int64, err error) {
 	if !req.GetLeaveIds() {
-		_ = outbox.Await(ctx, r, "", lastMessagesTime)
+		_ = messaging.Await(ctx, r, "", lastMessagesTime)
 	}
 	d := &partition.Drop{Force: req.GetForce(), Retire: req.GetLeaveIds()}
 	if err := r.Do(ctx, d); err != nil {
@@ -57,14 +57,14 @@ func (e *Engine) drop(ctx context.Context, r *runner.Runner, req *v1.DropPartiti
 	}
 	if d.Tasks > 0 {
 		// The partition does not know how many tasks its outbox has. The number is only for the user, who is refused in any case.
-		left, _ := job.View(ctx, r, func(v *storage.View) (int64, error) {
+		left, _ := background.View(ctx, r, func(v *storage.View) (int64, error) {
 			n, _, err := rows.TasksInOutbox(v, r.UID())
 			return n, err
 		})
 		return max(d.Tasks, left), nil
 	}
 	err = e.WhileDeleting(ctx, r, func() (err error) {
-		e.Activity.Deleted(job.QueueOf(r.ID()))
+		e.Activity.Deleted(background.QueueOf(r.ID()))
 		kept, err = e.dropRows(ctx, r.ID(), r.UID(), r.RangeID(), d.Young, req)
 		return err
 	})

@@ -10,9 +10,9 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/queuelength"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
-	"github.com/switchyard-dev/switchyard/internal/matching/runner"
-	"github.com/switchyard-dev/switchyard/internal/matching/trim"
 )
 
 // withEnds runs a test in virtual time, with the queue "q". Its rows must be sound afterwards.
@@ -57,13 +57,13 @@ func TestMaxLength_refusesByTheWholeQueue(t *testing.T) {
 			for _, r := range f.add("q", tasks[:9]...) {
 				require.Nil(f, r.GetError())
 			}
-			time.Sleep(trim.CensusLife)
+			time.Sleep(queuelength.CensusLife)
 			for i, r := range f.add("q", tasks...) {
 				require.Equal(f, i < 9, r.GetAlreadyAdded())
 				require.Equal(f, i >= 9, r.GetError().GetReason() == reason.QueueFull)
 			}
 			f.poll("q", 1, time.Minute, 0)
-			time.Sleep(trim.CensusLife)
+			time.Sleep(queuelength.CensusLife)
 			require.Nil(f, f.add("q", tasks[9])[0].GetError())
 		})
 	})

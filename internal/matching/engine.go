@@ -14,25 +14,25 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/base/testclock"
-	"github.com/switchyard-dev/switchyard/internal/matching/calls"
-	"github.com/switchyard-dev/switchyard/internal/matching/dependents"
-	"github.com/switchyard-dev/switchyard/internal/matching/depth"
-	"github.com/switchyard-dev/switchyard/internal/matching/explain"
-	"github.com/switchyard-dev/switchyard/internal/matching/homes"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
-	"github.com/switchyard-dev/switchyard/internal/matching/limits"
-	"github.com/switchyard-dev/switchyard/internal/matching/operation"
-	"github.com/switchyard-dev/switchyard/internal/matching/outbox"
-	"github.com/switchyard-dev/switchyard/internal/matching/owner"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/autoscale"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/bulk"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/calls"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/dependencies"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/failurehandlers"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/messaging"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/queuelength"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/steps"
+	"github.com/switchyard-dev/switchyard/internal/matching/observe/depth"
+	"github.com/switchyard-dev/switchyard/internal/matching/observe/explain"
+	"github.com/switchyard-dev/switchyard/internal/matching/observe/trend"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/owner"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
-	"github.com/switchyard-dev/switchyard/internal/matching/runner"
-	"github.com/switchyard-dev/switchyard/internal/matching/runs"
-	"github.com/switchyard-dev/switchyard/internal/matching/scaler"
-	"github.com/switchyard-dev/switchyard/internal/matching/trend"
-	"github.com/switchyard-dev/switchyard/internal/matching/trim"
-	"github.com/switchyard-dev/switchyard/internal/matching/withdrawal"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/fanout"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/homes"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 )
 
@@ -59,14 +59,14 @@ type Options struct {
 	// create it.
 	AutoCreateQueues bool
 	// Quota limits queues and their partitions; nil for no limit.
-	Quota queues.Quota
+	Quota fanout.Quota
 	// AdmitTasks charges a namespace for the tasks of schedules, and returns how many of the first ones its quotas
 	// allow; nil allows all.
 	AdmitTasks func(ctx context.Context, namespace string, sizes []int64) int
 	// Partitions is the default partition count of a queue. Default 4.
 	Partitions int
 	// Peers finds the owners of partitions; nil when all are in this process.
-	Peers queues.Peers
+	Peers fanout.Peers
 	// Owns says whether a partition belongs to this node; nil when all do. It must
 	// be quick. When its answers change, call OwnershipChanged.
 	Owns func(routing.Partition) bool
@@ -81,7 +81,7 @@ type Options struct {
 	// Forwarding bounds what partitions send to each other.
 	Forwarding partition.Forwarding
 	// Scaling sets the pace of managed partition counts.
-	Scaling scaler.Scaling
+	Scaling autoscale.Scaling
 	// RefreshTime is how often partitions read their queue's row again: whoever changed
 	// it may not have reached everybody.
 	// Default 1 minute.
@@ -99,7 +99,7 @@ type Options struct {
 	// Clock is one that a test advances, who then calls CatchUp; nil for the machine's.
 	Clock *testclock.Clock
 	// setClocks lets a test replace the clocks, which must not change once the engine runs.
-	setClocks func(*job.Node)
+	setClocks func(*background.Node)
 }
 
 func (o Options) withDefaults() Options {
@@ -118,14 +118,14 @@ func (o Options) withDefaults() Options {
 // These names let Engine embed the features, which serve their own calls of MatchingService.
 type (
 	callService      = calls.Service
-	dependentService = dependents.Service
+	dependentService = dependencies.Service
 	homeService      = homes.Service
 	limitService     = limits.Service
-	operationService = operation.Service
-	outboxService    = outbox.Service
-	runService       = runs.Service
-	trimService      = trim.Service
-	withdrawService  = withdrawal.Service
+	operationService = bulk.Service
+	outboxService    = messaging.Service
+	runService       = steps.Service
+	trimService      = queuelength.Service
+	withdrawService  = failurehandlers.Service
 
 	// The extra level keeps these methods from competing with the real ones.
 	unimplemented struct {
@@ -136,7 +136,7 @@ type (
 // Engine serves MatchingService, the calls aimed at one partition. Through its Queues it also serves TaskService,
 // CallService and QueueService, for requests that have been checked. All methods may be called from any goroutine.
 type Engine struct {
-	*job.Node
+	*background.Node
 	*owner.Table
 	*explain.Explainer
 	*callService
@@ -152,7 +152,7 @@ type Engine struct {
 
 	options   Options
 	polls     pollTable
-	scaler    *scaler.Service
+	scaler    *autoscale.Service
 	depths    *depth.Monitor
 	trends    *trend.Recorder
 	fireDelay prometheus.Histogram
@@ -165,7 +165,7 @@ func New(o Options) (*Engine, error) {
 		return nil, errors.New("matching: Options.Router is missing")
 	}
 	o = o.withDefaults()
-	e := &Engine{Node: job.NewNode(o.Router, o.Logger), options: o}
+	e := &Engine{Node: background.NewNode(o.Router, o.Logger), options: o}
 	e.Level = o.Level
 	e.Now, e.Monotonic = o.Clock.Shift(e.Now), o.Clock.Shift(e.Monotonic)
 	if o.setClocks != nil {
@@ -175,7 +175,7 @@ func New(o Options) (*Engine, error) {
 		e.Peers = localPeers{e}
 	}
 	var err error
-	e.Queues, err = queues.New(queues.Options{
+	e.Queues, err = fanout.New(fanout.Options{
 		Router: o.Router, Peers: e.Peers, Logger: o.Logger, AutoCreateQueues: o.AutoCreateQueues, Partitions: o.Partitions,
 		Now: func() int64 { return e.Now() }, Quota: o.Quota, Restored: func() { e.DoubtAll() },
 		KeepCompleted: o.Limits.KeepCompleted,
@@ -220,24 +220,24 @@ func (e *Engine) wire() {
 	})
 	n.Owner = e.Table
 
-	e.runService = runs.New(n, runs.Engine{CheckChildren: e.checkChildren, WhyLost: e.whyLost})
-	e.outboxService = outbox.New(n, outbox.Receivers{
+	e.runService = steps.New(n, steps.Engine{CheckChildren: e.checkChildren, WhyLost: e.whyLost})
+	e.outboxService = messaging.New(n, messaging.Receivers{
 		Reports: e.ReceiveReports,
 		Tasks:   e.receiveTasks,
-		Notes: func(ctx context.Context, p job.Partition, all []outbox.Incoming) error {
+		Notes: func(ctx context.Context, p background.Partition, all []messaging.Incoming) error {
 			return e.ReceiveNotes(ctx, p, all)
 		},
 	})
-	e.dependentService = dependents.New(n, e.outboxService)
-	e.withdrawService = withdrawal.New(n)
-	e.operationService = operation.New(n, e.dependentService, e.withdrawService, func(ctx context.Context, root routing.Partition) error {
+	e.dependentService = dependencies.New(n, e.outboxService)
+	e.withdrawService = failurehandlers.New(n)
+	e.operationService = bulk.New(n, e.dependentService, e.withdrawService, func(ctx context.Context, root routing.Partition) error {
 		_, err := e.QueueToLoad(ctx, root, owner.ToCreate)
 		return err
 	})
-	e.trimService = trim.New(n)
+	e.trimService = queuelength.New(n)
 	e.homeService = homes.New(e.Table, e.addTo)
 	e.limitService = limits.New(e.Table)
-	e.scaler = scaler.New(n, scaler.Options{Scaling: o.Scaling, Partitions: o.Partitions, DropStored: e.dropStored})
+	e.scaler = autoscale.New(n, autoscale.Options{Scaling: o.Scaling, Partitions: o.Partitions, DropStored: e.dropStored})
 }
 
 // OwnershipChanged reports that Options.Owns may answer differently now, or that the store has been restored.

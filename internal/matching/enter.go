@@ -5,12 +5,12 @@ import (
 	"sync/atomic"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
-	"github.com/switchyard-dev/switchyard/internal/matching/owner"
-	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/owner"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
-	"github.com/switchyard-dev/switchyard/internal/matching/runner"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/fanout"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows/queuerow"
 )
 
 // enter loads the partition for a client's call, and checks the client's partition counts. It returns the current counts
@@ -97,9 +97,9 @@ func (e *Engine) lookUpCounts(ctx context.Context, r *runner.Runner, client *v1.
 	if v := client.GetVersion(); !queuerow.Plausible(client) || v < mine.GetVersion() || v == mine.GetVersion() && v > 0 {
 		return false // those without a version come from the row alone: either may be the newer
 	}
-	at := job.State[countsReadAt](r)
+	at := background.State[countsReadAt](r)
 	now, last := e.Monotonic(), at.Load()
-	if now-last < int64(queues.CountsPause) || !at.CompareAndSwap(last, now) {
+	if now-last < int64(fanout.CountsPause) || !at.CompareAndSwap(last, now) {
 		return false // Clients must not be able to force reads.
 	}
 	_, err := r.Reload(ctx)

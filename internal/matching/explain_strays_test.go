@@ -10,7 +10,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/finding"
-	"github.com/switchyard-dev/switchyard/internal/matching/keyhome"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/keyhome"
 )
 
 func (f *fixture) keysNotMoved() int {

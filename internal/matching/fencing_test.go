@@ -11,9 +11,9 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/fence"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/fanout"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows/fence"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
@@ -145,7 +145,7 @@ func TestFencing_two_owners_of_everything_lose_and_repeat_nothing(t *testing.T) 
 }
 
 func TestStoreError_aFunctionOnAnotherNodeKeepsItsReason(t *testing.T) {
-	err := new(queues.Queues).StoreError(storage.DecodeError(storage.EncodeError(fence.ErrMoved)))
+	err := new(fanout.Queues).StoreError(storage.DecodeError(storage.EncodeError(fence.ErrMoved)))
 	if reason.Of(err) != reason.PartitionMoved {
 		t.Errorf("%v has the reason %q", err, reason.Of(err))
 	}

@@ -15,9 +15,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
-	"github.com/switchyard-dev/switchyard/internal/matching/views"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/fanout"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
@@ -76,7 +76,7 @@ type fixture struct {
 	testing.TB
 	*Engine
 	// Queues is the client in front of the engine. Unlike the engine's own, it can be replaced while that runs.
-	*queues.Queues
+	*fanout.Queues
 	ctx context.Context
 }
 
@@ -101,18 +101,18 @@ func newFixture(t testing.TB, r *router.Router, change func(*Options)) *fixture 
 }
 
 // wallAhead and bothAhead shift the wall clock of an engine, or both of its clocks, by some nanoseconds.
-func wallAhead(by *atomic.Int64) func(*job.Node) {
-	return func(n *job.Node) { n.Now = func() int64 { return time.Now().UnixNano() + by.Load() } }
+func wallAhead(by *atomic.Int64) func(*background.Node) {
+	return func(n *background.Node) { n.Now = func() int64 { return time.Now().UnixNano() + by.Load() } }
 }
 
-func bothAhead(by *atomic.Int64) func(*job.Node) {
-	return func(n *job.Node) { wallAhead(by)(n); n.Monotonic = n.Now }
+func bothAhead(by *atomic.Int64) func(*background.Node) {
+	return func(n *background.Node) { wallAhead(by)(n); n.Monotonic = n.Now }
 }
 
 // newClient replaces the client in front of the engine by one that knows no queue yet.
 func (f *fixture) newClient() {
 	f.Helper()
-	q, err := queues.New(queues.Options{Router: f.Router, Peers: f.Peers, Logger: f.Node.Log, AutoCreateQueues: true})
+	q, err := fanout.New(fanout.Options{Router: f.Router, Peers: f.Peers, Logger: f.Node.Log, AutoCreateQueues: true})
 	require.NoError(f, err)
 	f.Queues = q
 }

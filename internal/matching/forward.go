@@ -7,13 +7,13 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
-	"github.com/switchyard-dev/switchyard/internal/matching/owner"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/owner"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/fanout"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
-	"github.com/switchyard-dev/switchyard/internal/matching/runner"
 )
 
 const (
@@ -58,7 +58,7 @@ func returned(b partition.PollReturned, resp *v1.PartitionPollTasksResponse) par
 	if b.Tasks = len(resp.GetResponse().GetTasks()); b.Tasks > 0 {
 		caller.elsewhere = resp.GetResponse()
 	}
-	caller.mayHaveLost = caller.id != "" && (resp.GetResponse().GetAbandon() || queues.MayHaveLeased(b.Err))
+	caller.mayHaveLost = caller.id != "" && (resp.GetResponse().GetAbandon() || fanout.MayHaveLeased(b.Err))
 	b.Stale = resp.GetStale() || caller.mayHaveLost
 	return b
 }
@@ -154,11 +154,11 @@ const maxOfferHold = 10 * time.Minute
 // that is not in memory has no pollers, and it tells its partitions when it is
 // loaded.
 func (e *Engine) OfferTasks(ctx context.Context, req *v1.OfferTasksRequest) (*v1.OfferTasksResponse, error) {
-	id, err := job.Addressed(req)
+	id, err := background.Addressed(req)
 	if err != nil {
 		return nil, err
 	}
-	if err := job.CheckChild(id.Number, req.GetSource()); err != nil {
+	if err := background.CheckChild(id.Number, req.GetSource()); err != nil {
 		return nil, err
 	}
 	c := &partition.Offer{Source: req.GetSource(), Oldest: e.Now() - int64(max(req.GetAge().AsDuration(), 0)), Priority: uint8(min(max(req.GetPriority(), 0), rows.MaxPriority))}
@@ -170,7 +170,7 @@ func (e *Engine) OfferTasks(ctx context.Context, req *v1.OfferTasksRequest) (*v1
 	}
 	if id.IsRoot() {
 		if to := e.Present(id); to == nil || submit(to) != nil {
-			return nil, job.ErrRootNotLoaded
+			return nil, background.ErrRootNotLoaded
 		}
 	} else if err := e.WithRunner(ctx, id, owner.ToUse, submit); err != nil {
 		return nil, err

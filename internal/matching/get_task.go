@@ -5,11 +5,11 @@ import (
 	"context"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
-	"github.com/switchyard-dev/switchyard/internal/matching/convert"
-	"github.com/switchyard-dev/switchyard/internal/matching/dependents"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
-	"github.com/switchyard-dev/switchyard/internal/matching/journal"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/dependencies"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/steps/journal"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/apierr"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
@@ -21,9 +21,9 @@ func (e *Engine) PartitionGetTask(ctx context.Context, preq *v1.PartitionGetTask
 		return nil, err
 	}
 	var f rows.Found
-	var from job.Partition
+	var from background.Partition
 	resp := &v1.GetTaskResponse{}
-	task, err := job.Durable(ctx, e.Node, at, func(v *storage.View, p job.Partition) (*v1.Task, error) {
+	task, err := background.Durable(ctx, e.Node, at, func(v *storage.View, p background.Partition) (*v1.Task, error) {
 		found, ok, err := rows.FindOutcome(v, p.UID(), id)
 		if f, from = found, p; err == nil {
 			err = cmp.Or(f.ReadKeptBody(v, p.UID()), f.ReadKeptError(v, p.UID()), f.ReadErrorType(v, p.UID()), f.ReadSteps(v, p.UID(), 1))
@@ -34,7 +34,7 @@ func (e *Engine) PartitionGetTask(ctx context.Context, preq *v1.PartitionGetTask
 		if !ok {
 			return nil, apierr.TaskNotFound(req.GetQueue(), req.GetId())
 		}
-		task := job.TaskProto(&f, p, e.Now())
+		task := background.TaskProto(&f, p, e.Now())
 		convert.DescribeOwnSettings(&f.Body, task)
 		if task.Attempts, err = convert.AttemptsProto(v, p.UID(), &f, p.Clock(e.Now())); err != nil {
 			return nil, err
@@ -49,12 +49,12 @@ func (e *Engine) PartitionGetTask(ctx context.Context, preq *v1.PartitionGetTask
 			return nil, err
 		}
 		if req.GetWithRelatives() {
-			if resp.Relatives, err = dependents.Relatives(v, p.UID(), &f); err != nil {
+			if resp.Relatives, err = dependencies.Relatives(v, p.UID(), &f); err != nil {
 				return nil, err
 			}
 		}
 		task.Run, task.Progress, err = journal.Describe(e.Site(v, p), &f)
-		return task, cmp.Or(err, dependents.DescribeWait(v, p.UID(), &f, task), dependents.DescribeProgress(v, p.UID(), &f, task))
+		return task, cmp.Or(err, dependencies.DescribeWait(v, p.UID(), &f, task), dependencies.DescribeProgress(v, p.UID(), &f, task))
 	})
 	if err != nil {
 		return nil, err

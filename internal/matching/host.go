@@ -4,10 +4,10 @@ import (
 	"context"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/forget"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/history"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/runner"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
 )
 
 // host connects one runner with the features: it starts the calls and jobs that the partition asks for.
@@ -18,7 +18,7 @@ type host struct {
 	sample loadSample
 }
 
-func (h *host) Job(j partition.Job) (next job.Round, ended func()) {
+func (h *host) Job(j partition.Job) (next background.Round, ended func()) {
 	e, r := h.e, h.Runner
 	switch j.Kind {
 	case partition.SendMessages:
@@ -34,7 +34,7 @@ func (h *host) Job(j partition.Job) (next job.Round, ended func()) {
 	case partition.VerifyWatches:
 		next = e.VerifyWatches(r)
 	case partition.ForgetKept:
-		next = forget.Job(e.dependentService, r)
+		next = history.Job(e.dependentService, r)
 	case partition.Withdraw:
 		next = e.Withdraw(r)
 	case partition.FireJournalTimers:

@@ -15,9 +15,9 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/search"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
-	"github.com/switchyard-dev/switchyard/internal/matching/search"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/fanout"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
@@ -250,7 +250,7 @@ func TestListTasks_saysHowFarItLookedAndGoesOn(t *testing.T) {
 	require.EqualValues(t, len(specs), scanned)
 	require.False(t, last.GetStoppedEarly())
 
-	step, err := f.ScanPartition(f.ctx, routing.Root("default", "q"), queues.Scan{Filter: req.Filter, Tasks: 10, Bytes: api.PageBytes})
+	step, err := f.ScanPartition(f.ctx, routing.Root("default", "q"), fanout.Scan{Filter: req.Filter, Tasks: 10, Bytes: api.PageBytes})
 	require.NoError(t, err)
 	require.False(t, step.Done, "one step in the store is short")
 
@@ -295,7 +295,7 @@ func TestScanPartition_takesAnyBytesAsACursor(t *testing.T) {
 	fillWithAllStates(f, r, 60)
 	root := routing.Root("default", "q")
 	count := func(from []byte, reverse bool) int {
-		page, err := f.ScanPartition(f.ctx, root, queues.Scan{Filter: inStates(everyState...), From: from, Reverse: reverse, Tasks: 1000, Bytes: api.PageBytes})
+		page, err := f.ScanPartition(f.ctx, root, fanout.Scan{Filter: inStates(everyState...), From: from, Reverse: reverse, Tasks: 1000, Bytes: api.PageBytes})
 		require.NoError(t, err)
 		return len(page.Tasks)
 	}
@@ -318,7 +318,7 @@ func TestListTasks_loadsNoPartitionAndLeavesOutWhatHasExpiredThere(t *testing.T)
 	require.NoError(t, f.Stop(f.ctx))
 
 	f = newFixture(t, store, nil)
-	later, err := queues.New(queues.Options{Router: store, Peers: f.Peers, Now: func() int64 { return time.Now().Add(2 * time.Hour).UnixNano() }})
+	later, err := fanout.New(fanout.Options{Router: store, Peers: f.Peers, Now: func() int64 { return time.Now().Add(2 * time.Hour).UnixNano() }})
 	require.NoError(t, err)
 	require.Len(t, f.listPage(&v1.ListTasksRequest{PageSize: 10}, "").GetTasks(), 2)
 	f.Queues = later

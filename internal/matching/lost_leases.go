@@ -10,8 +10,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
-	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -22,9 +22,9 @@ import (
 const lostPerView = 256
 
 // whyLost explains for each lease token why it is no longer valid.
-func (e *Engine) whyLost(ctx context.Context, r job.Partition, tokens []routing.Token) (all []error, _ error) {
+func (e *Engine) whyLost(ctx context.Context, r background.Partition, tokens []routing.Token) (all []error, _ error) {
 	for some := range slices.Chunk(tokens, lostPerView) {
-		whys, err := job.View(ctx, r, func(v *storage.View) (whys []error, _ error) {
+		whys, err := background.View(ctx, r, func(v *storage.View) (whys []error, _ error) {
 			for _, t := range some {
 				why, err := e.explainLoss(v, r, t)
 				if err != nil {
@@ -42,7 +42,7 @@ func (e *Engine) whyLost(ctx context.Context, r job.Partition, tokens []routing.
 	return all, nil
 }
 
-func (e *Engine) explainLoss(v rows.View, r job.Partition, t routing.Token) (why, err error) {
+func (e *Engine) explainLoss(v rows.View, r background.Partition, t routing.Token) (why, err error) {
 	f, ok, err := rows.FindTask(v, r.UID(), t.ID)
 	if err != nil {
 		return nil, err
@@ -74,7 +74,7 @@ func (e *Engine) explainLoss(v rows.View, r job.Partition, t routing.Token) (why
 }
 
 // passedTimeout returns the timeout of a task if its last attempt has run beyond it, and otherwise 0.
-func (e *Engine) passedTimeout(v rows.View, r job.Partition, t routing.Token, f *rows.Found) (time.Duration, error) {
+func (e *Engine) passedTimeout(v rows.View, r background.Partition, t routing.Token, f *rows.Found) (time.Duration, error) {
 	timeout := cmp.Or(time.Duration(f.Body.Extensions.Options().Timeout), r.Settings().Timeout)
 	if timeout <= 0 || f.Gone {
 		return 0, nil

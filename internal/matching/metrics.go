@@ -4,12 +4,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/activity"
-	"github.com/switchyard-dev/switchyard/internal/matching/depth"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/observe/activity"
+	"github.com/switchyard-dev/switchyard/internal/matching/observe/depth"
+	"github.com/switchyard-dev/switchyard/internal/matching/observe/trend"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/runner"
-	"github.com/switchyard-dev/switchyard/internal/matching/trend"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
 )
 
 // counted is a partition that no queue has. Its owner counts the tasks of all queues for the metrics, so that exactly one
@@ -37,15 +37,15 @@ var statNames = [partition.NumStats]string{
 // observe creates the metrics that belong to no feature, and returns what counts the tasks of all queues.
 func (e *Engine) observe() *depth.Monitor {
 	n := e.Node
-	n.Activity = job.Metric(n, activity.New(activity.Options{Queues: e.options.MetricQueues, Events: statNames, Now: n.Monotonic, Hidden: e.scaler.Hide}))
-	job.Metric(n, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "switchyard_matching_loaded_bytes",
+	n.Activity = background.Metric(n, activity.New(activity.Options{Queues: e.options.MetricQueues, Events: statNames, Now: n.Monotonic, Hidden: e.scaler.Hide}))
+	background.Metric(n, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "switchyard_matching_loaded_bytes",
 		Help: "Estimated memory of the partitions in memory."}, func() float64 { return float64(n.Activity.Bytes()) }))
-	e.trends = job.Metric(n, e.newRecorder())
-	e.fireDelay = job.Metric(n, prometheus.NewHistogram(prometheus.HistogramOpts{Name: "switchyard_matching_schedule_delay_seconds",
+	e.trends = background.Metric(n, e.newRecorder())
+	e.fireDelay = background.Metric(n, prometheus.NewHistogram(prometheus.HistogramOpts{Name: "switchyard_matching_schedule_delay_seconds",
 		Help: "How late schedules fire, beyond their jitter.", Buckets: prometheus.ExponentialBuckets(0.01, 4, 9)}))
-	e.noRoom = job.Metric(n, prometheus.NewCounter(prometheus.CounterOpts{Name: "switchyard_matching_adds_without_room_total",
+	e.noRoom = background.Metric(n, prometheus.NewCounter(prometheus.CounterOpts{Name: "switchyard_matching_adds_without_room_total",
 		Help: "Requests to add tasks that were rejected because the disks of the store are nearly full."}))
-	return job.Metric(n, depth.New(depth.Options{
+	return background.Metric(n, depth.New(depth.Options{
 		Router: e.Router, Logger: e.Log, Queues: e.options.MetricBacklogs, Chosen: func() bool { return e.Owns(counted) },
 		Load: e.LoadPartitions, Reclaim: e.ReclaimPartitions, Counted: e.tasksCounted,
 	}))

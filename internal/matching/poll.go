@@ -11,22 +11,22 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/testclock"
-	"github.com/switchyard-dev/switchyard/internal/matching/convert"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
-	"github.com/switchyard-dev/switchyard/internal/matching/runner"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows/queuerow"
 )
 
 func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollTasksRequest) (*v1.PartitionPollTasksResponse, error) {
 	req, h := preq.GetRequest(), preq.GetHeader()
-	id, err := job.PartitionOf(h, req.GetNamespace(), req.GetQueue())
+	id, err := background.PartitionOf(h, req.GetNamespace(), req.GetQueue())
 	if err != nil {
 		return nil, err
 	}
-	if err := job.CheckOrigin(h, id); err != nil {
+	if err := background.CheckOrigin(h, id); err != nil {
 		return nil, err
 	}
 	call := newPoll(partition.Poll{Max: int(req.GetMaxTasks()), Identity: req.GetIdentity(), LeaseTime: req.GetLeaseTime().AsDuration()})
@@ -139,7 +139,7 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 	}, nil
 }
 
-// originOf converts the direction of a poll. job.CheckOrigin has rejected unknown ones.
+// originOf converts the direction of a poll. background.CheckOrigin has rejected unknown ones.
 func originOf(h v1.Forward) partition.Origin {
 	switch h {
 	case v1.Forward_FORWARD_TO_PARENT:

@@ -5,16 +5,16 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/fanout"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
-	"github.com/switchyard-dev/switchyard/internal/matching/runner"
 )
 
 func (e *Engine) PartitionAbandonPolls(ctx context.Context, preq *v1.PartitionAbandonPollsRequest) (*v1.PartitionAbandonPollsResponse, error) {
 	req := preq.GetRequest()
-	id, err := job.PartitionOf(preq.GetHeader(), req.GetNamespace(), req.GetQueue())
+	id, err := background.PartitionOf(preq.GetHeader(), req.GetNamespace(), req.GetQueue())
 	if err != nil {
 		return nil, err
 	}
@@ -47,7 +47,7 @@ func (e *Engine) pollRef(req *v1.PollTasksRequest) rows.PollRef {
 // undelivered ends a poll whose tasks cannot be sent because of err. One with an ID does not get an error that says that nothing was
 // done, since its caller would repeat it.
 func (e *Engine) undelivered(req *v1.PollTasksRequest, completions *pollCompletions, err error) (*v1.PartitionPollTasksResponse, error) {
-	if req.GetPollId() == "" || queues.MayHaveLeased(err) {
+	if req.GetPollId() == "" || fanout.MayHaveLeased(err) {
 		return nil, err
 	}
 	return e.askToAbandon(completions), nil
@@ -55,7 +55,7 @@ func (e *Engine) undelivered(req *v1.PollTasksRequest, completions *pollCompleti
 
 // askToAbandon returns the answer to a poll whose tasks may have been lost.
 func (e *Engine) askToAbandon(completions *pollCompletions) *v1.PartitionPollTasksResponse {
-	resp := queues.AskToAbandon(e.Now())
+	resp := fanout.AskToAbandon(e.Now())
 	resp.Completed = completions.done
 	resp.CompletedUnsure = completions.unsure
 	return resp

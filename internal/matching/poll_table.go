@@ -10,10 +10,10 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
-	"github.com/switchyard-dev/switchyard/internal/matching/runner"
 )
 
 // pollTable indexes waiting polls by ID, so that they can be cancelled.
@@ -174,7 +174,7 @@ func workerKey(id routing.Partition, identity string) string {
 }
 
 func (e *Engine) CancelWorkerPolls(ctx context.Context, req *v1.CancelWorkerPollsRequest) (*v1.CancelWorkerPollsResponse, error) {
-	id, err := job.Addressed(req)
+	id, err := background.Addressed(req)
 	if err != nil {
 		return nil, err
 	}

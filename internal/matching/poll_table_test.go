@@ -7,10 +7,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
-	"github.com/switchyard-dev/switchyard/internal/matching/runner"
 )
 
 func TestCancelPoll_endsAPollThatItOvertakes(t *testing.T) {
@@ -29,12 +29,12 @@ func TestCancelPoll_endsAPollThatItOvertakes(t *testing.T) {
 				_, err := f.Engine.CancelPoll(f.ctx, &v1.CancelPollRequest{PollId: "p"})
 				require.NoError(t, err)
 				if refused {
-					return job.ErrUnloaded
+					return background.ErrUnloaded
 				}
 				return submit()
 			})
 			if refused {
-				require.ErrorIs(t, err, job.ErrUnloaded)
+				require.ErrorIs(t, err, background.ErrUnloaded)
 				err = f.polls.enter("p", r, p, submit)
 			}
 			require.NoError(t, err)

@@ -13,8 +13,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/fanout"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
@@ -84,7 +84,7 @@ func (mute) Owner(routing.Partition) (v1.MatchingServiceServer, bool, error) {
 func TestSettings_a_lone_node_hears_of_a_change_that_nobody_told_it(t *testing.T) {
 	f := newFixture(t, newStore(t, ""), func(o *Options) { o.RefreshTime, o.IdleTime = 10*time.Millisecond, 500*time.Millisecond })
 	f.add("q", spec("x"))
-	other, err := queues.New(queues.Options{Router: f.Router, Peers: mute{}, Logger: f.Node.Log})
+	other, err := fanout.New(fanout.Options{Router: f.Router, Peers: mute{}, Logger: f.Node.Log})
 	require.NoError(t, err)
 	_, err = other.PauseQueue(f.ctx, &v1.PauseQueueRequest{Namespace: "default", Queue: "q"})
 	require.NoError(t, err)

@@ -4,7 +4,7 @@ import (
 	"sync"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/runner"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
 )
 
 // The most frequent requests are used again as a whole. They have fields for every feature, which plain tasks should

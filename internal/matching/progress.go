@@ -9,9 +9,9 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/convert"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
@@ -42,7 +42,7 @@ func (e *Engine) PartitionReportProgress(ctx context.Context, preq *v1.Partition
 
 // addProgress gives each of the tasks the progress of the one that was found in its place. There is none if the partition
 // has left memory meanwhile.
-func addProgress(ctx context.Context, p job.Partition, found []*rows.Found, tasks []*v1.Task) {
+func addProgress(ctx context.Context, p background.Partition, found []*rows.Found, tasks []*v1.Task) {
 	ask := &partition.DescribeProgress{Tasks: found}
 	if slices.ContainsFunc(found, func(f *rows.Found) bool { return f.State == rows.StoredLeased }) && p.Do(ctx, ask) == nil {
 		for i, progress := range ask.Progress {
@@ -52,7 +52,7 @@ func addProgress(ctx context.Context, p job.Partition, found []*rows.Found, task
 }
 
 // addCheckpoints gives the tasks of a poll their checkpoints. Their leases are durable, so no earlier attempt can change these.
-func (e *Engine) addCheckpoints(ctx context.Context, p job.Partition, poll *partition.Poll, tasks []*v1.LeasedTask) error {
+func (e *Engine) addCheckpoints(ctx context.Context, p background.Partition, poll *partition.Poll, tasks []*v1.LeasedTask) error {
 	var with []int
 	for i := range poll.Granted {
 		if poll.Granted[i].HasCheckpoint {
@@ -65,7 +65,7 @@ func (e *Engine) addCheckpoints(ctx context.Context, p job.Partition, poll *part
 	return e.readCheckpoints(ctx, p, poll, tasks, with)
 }
 
-func (e *Engine) readCheckpoints(ctx context.Context, p job.Partition, poll *partition.Poll, tasks []*v1.LeasedTask, with []int) error {
+func (e *Engine) readCheckpoints(ctx context.Context, p background.Partition, poll *partition.Poll, tasks []*v1.LeasedTask, with []int) error {
 	return e.StoreError(p.View(ctx, func(stored *storage.View) error {
 		v := rows.ReadAhead(stored, len(with), func(v rows.View, k int) { _, _ = rows.GetCheckpoint(v, p.UID(), poll.Granted[with[k]].Seq) })
 		for _, i := range with {

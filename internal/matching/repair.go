@@ -4,19 +4,19 @@ import (
 	"context"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
-	"github.com/switchyard-dev/switchyard/internal/matching/repair"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows/repair"
 )
 
 // RepairPartition checks or fixes the rows of a partition. It runs on the owner, because only that knows of panics and can
 // keep the partition from being loaded.
 func (e *Engine) RepairPartition(ctx context.Context, req *v1.RepairPartitionRequest) (*v1.RepairPartitionResponse, error) {
-	id, err := job.PartitionOf(&v1.PartitionHeader{Partition: req.GetPartition(), StickyWorker: req.GetStickyWorker()}, req.GetNamespace(), req.GetQueue())
+	id, err := background.PartitionOf(&v1.PartitionHeader{Partition: req.GetPartition(), StickyWorker: req.GetStickyWorker()}, req.GetNamespace(), req.GetQueue())
 	if err != nil {
 		return nil, err
 	}
 	if !e.Owns(id) {
-		return nil, job.ErrNotOwned
+		return nil, background.ErrNotOwned
 	}
 	work := repair.InStore(ctx, e.Router, id, e.Now(), e.Log)
 	work.Report.Failure, work.Report.OutOfService = e.Panics.Of(id, e.Monotonic())

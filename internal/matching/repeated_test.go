@@ -10,7 +10,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
@@ -188,7 +188,7 @@ func (l *lossy) RedrivePartition(ctx context.Context, req *v1.RedrivePartitionRe
 func (l *lossy) PurgePartition(ctx context.Context, req *v1.PurgePartitionRequest) (*v1.PurgePartitionResponse, error) {
 	if req.GetPartition() == 1 {
 		<-l.purged
-		return nil, job.ErrStopping
+		return nil, background.ErrStopping
 	}
 	defer close(l.purged)
 	return l.Engine.PurgePartition(ctx, req)

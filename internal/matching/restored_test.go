@@ -11,11 +11,11 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/autoscale/scaling"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/fanout"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
-	"github.com/switchyard-dev/switchyard/internal/matching/scaling"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
@@ -69,10 +69,10 @@ func (f *fixture) restoreRow(queue string, backup *v1.StoredQueue) {
 	f.Helper()
 	row, err := proto.MarshalOptions{}.MarshalAppend([]byte{rows.FormatV1}, backup)
 	require.NoError(f, err)
-	args := queues.QueueArgs(shard.MPCRC32String("default"), []byte("default\x00"+queue), row)
-	_, err = f.Router.Call(f.ctx, f.NamespaceBucket("default"), router.CallRW, queues.FnQueueDelete, args)
+	args := fanout.QueueArgs(shard.MPCRC32String("default"), []byte("default\x00"+queue), row)
+	_, err = f.Router.Call(f.ctx, f.NamespaceBucket("default"), router.CallRW, fanout.FnQueueDelete, args)
 	if err == nil && backup != nil {
-		_, err = f.Router.Call(f.ctx, f.NamespaceBucket("default"), router.CallRW, queues.FnQueueCreate, args)
+		_, err = f.Router.Call(f.ctx, f.NamespaceBucket("default"), router.CallRW, fanout.FnQueueCreate, args)
 	}
 	require.NoError(f, err)
 }

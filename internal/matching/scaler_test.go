@@ -15,14 +15,14 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/autoscale"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
-	"github.com/switchyard-dev/switchyard/internal/matching/scaler"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func quickScaling(o *Options) {
-	o.Scaling = scaler.Scaling{Interval: 50 * time.Millisecond, DrainBuffer: 20 * time.Millisecond, Cooldown: 10 * time.Millisecond}
+	o.Scaling = autoscale.Scaling{Interval: 50 * time.Millisecond, DrainBuffer: 20 * time.Millisecond, Cooldown: 10 * time.Millisecond}
 }
 
 // setScaling changes a queue's settings of scaling.
@@ -186,7 +186,7 @@ func TestScaling_draining_partition_stays_until_it_is_empty(t *testing.T) {
 
 // asked is when the root was last seen to look.
 func (f *fixture) asked(queue string) int64 {
-	return scaler.Rounds(f.Present(routing.Partition{Namespace: "default", Queue: queue}))
+	return autoscale.Rounds(f.Present(routing.Partition{Namespace: "default", Queue: queue}))
 }
 
 // A draining partition that is not in memory, and one whose owner cannot be reached,

@@ -15,15 +15,15 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/quota"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
-	"github.com/switchyard-dev/switchyard/internal/matching/activity"
-	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
-	"github.com/switchyard-dev/switchyard/internal/matching/owner"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/schedules"
+	"github.com/switchyard-dev/switchyard/internal/matching/observe/activity"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/owner"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
-	"github.com/switchyard-dev/switchyard/internal/matching/runner"
-	"github.com/switchyard-dev/switchyard/internal/matching/schedules"
 )
 
 // This file connects the rules in package schedules with the root that stores them; see partition/schedules.go.
@@ -105,7 +105,7 @@ func (e *Engine) fireSchedules(r *runner.Runner, due partition.FireSchedules) pa
 	defer cancel()
 	fires := make([]partition.ScheduleFire, len(due.Due))
 	var g errgroup.Group
-	g.SetLimit(job.FanOut)
+	g.SetLimit(background.FanOut)
 	for i, old := range due.Due {
 		s := schedules.Open(old)
 		if s.Err != nil {
@@ -163,7 +163,7 @@ func (e *Engine) withinQuotas(r *runner.Runner, fires []partition.ScheduleFire) 
 func (e *Engine) countFires(id routing.Partition, r partition.FireSchedules, fires []partition.ScheduleFire) {
 	count := func(event activity.ScheduleEvent, happened bool) {
 		if happened {
-			e.Activity.Scheduled(job.QueueOf(id), event, 1)
+			e.Activity.Scheduled(background.QueueOf(id), event, 1)
 		}
 	}
 	for _, f := range fires {
@@ -175,5 +175,5 @@ func (e *Engine) countFires(id routing.Partition, r partition.FireSchedules, fir
 			e.fireDelay.Observe(time.Duration(r.Now - f.Old.Due).Seconds())
 		}
 	}
-	e.Activity.Scheduled(job.QueueOf(id), activity.Postponed, len(r.Due)-len(fires))
+	e.Activity.Scheduled(background.QueueOf(id), activity.Postponed, len(r.Due)-len(fires))
 }

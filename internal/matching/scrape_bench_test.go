@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/activity"
+	"github.com/switchyard-dev/switchyard/internal/matching/observe/activity"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 

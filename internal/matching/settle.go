@@ -6,20 +6,20 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
-	"github.com/switchyard-dev/switchyard/internal/matching/convert"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
-	"github.com/switchyard-dev/switchyard/internal/matching/owner"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/owner"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/apierr"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
-	"github.com/switchyard-dev/switchyard/internal/matching/runner"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
 // end runs a Settle and explains each item that failed.
 func (e *Engine) end(ctx context.Context, h *v1.PartitionHeader, namespace, queue string, c *partition.Settle, tokens func(i int) []byte) ([]*v1.ItemError, error) {
-	id, err := job.PartitionOf(h, namespace, queue)
+	id, err := background.PartitionOf(h, namespace, queue)
 	if err != nil {
 		return nil, err
 	}
@@ -61,7 +61,7 @@ func (e *Engine) end(ctx context.Context, h *v1.PartitionHeader, namespace, queu
 			case it.Invalid:
 				fail(i, apierr.ErrInvalidToken)
 			case it.Waits:
-				fail(i, job.ErrMustWait)
+				fail(i, background.ErrMustWait)
 			case it.Lost:
 				lostItems = append(lostItems, i)
 				lostTokens = append(lostTokens, parsed[i])
@@ -91,7 +91,7 @@ func (e *Engine) completeLate(ctx context.Context, r *runner.Runner, c *partitio
 	full := e.Router.NoRoom(e.BucketOf(r.ID()))
 	for len(open) > 0 {
 		remove := &partition.Remove{}
-		found, err := job.Lookup(ctx, r, func(v *storage.View) (found []int, _ error) {
+		found, err := background.Lookup(ctx, r, func(v *storage.View) (found []int, _ error) {
 			remove.Tasks, remove.Complete = nil, nil
 			for _, i := range open {
 				it := &c.Items[i]
@@ -127,7 +127,7 @@ func (e *Engine) completeLate(ctx context.Context, r *runner.Runner, c *partitio
 }
 
 // timeOf reads the clock of a partition.
-func (e *Engine) timeOf(r job.Partition) int64 {
+func (e *Engine) timeOf(r background.Partition) int64 {
 	c := r.Clock(e.Now())
 	return c.Now - c.Drift
 }

@@ -10,20 +10,20 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
-	"github.com/switchyard-dev/switchyard/internal/matching/convert"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
-	"github.com/switchyard-dev/switchyard/internal/matching/journal"
-	"github.com/switchyard-dev/switchyard/internal/matching/owner"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/search"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/steps"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/steps/journal"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/owner"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
-	"github.com/switchyard-dev/switchyard/internal/matching/runner"
-	"github.com/switchyard-dev/switchyard/internal/matching/runs"
-	"github.com/switchyard-dev/switchyard/internal/matching/search"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
-// The parts of steps and logs that need the Engine. Package runs has the others.
+// The parts of steps and logs that need the Engine. Package steps has the others.
 
 // takesOnlyOldJournals is false while there are no others, because nodes of the previous level must agree on what a poll takes.
 func (e *Engine) takesOnlyOldJournals(req *v1.PollTasksRequest) bool {
@@ -73,15 +73,15 @@ func (w *logWatcher) next() *partition.Await {
 }
 
 func (w *logWatcher) look(ctx context.Context, r *runner.Runner, _ bool) (over bool, err error) {
-	w.resp, err = job.View(shard.LowPriority(ctx), r, func(v *storage.View) (*v1.PartitionReadLogResponse, error) {
-		f, err := runs.Find(v, r, w.id)
+	w.resp, err = background.View(shard.LowPriority(ctx), r, func(v *storage.View) (*v1.PartitionReadLogResponse, error) {
+		f, err := steps.Find(v, r, w.id)
 		if err != nil {
 			return nil, err
 		}
 		page, err := journal.ReadLog(w.e.Site(v, r), f, w.cursor)
 		w.id = f.ID
 		page.State = v1.TaskState(search.StateOf(f, r.Clock(w.e.Now())))
-		return &v1.PartitionReadLogResponse{Response: page, Ended: runs.Ended(f, r.ID())}, err
+		return &v1.PartitionReadLogResponse{Response: page, Ended: steps.Ended(f, r.ID())}, err
 	})
 	page := w.resp.GetResponse()
 	if err == nil {

@@ -7,10 +7,10 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
-	"github.com/switchyard-dev/switchyard/internal/matching/owner"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/owner"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
-	"github.com/switchyard-dev/switchyard/internal/matching/runner"
 )
 
 // A sticky queue belongs to one worker of a queue, and holds tasks that only this
@@ -37,7 +37,7 @@ func (e *Engine) addSticky(ctx context.Context, id routing.Partition, fn func(*r
 	if err != nil {
 		return err
 	}
-	if err = fn(r); err == job.ErrUnloaded {
+	if err = fn(r); err == background.ErrUnloaded {
 		return errStickyUnavailable(id)
 	}
 	return err
@@ -65,7 +65,7 @@ func (e *Engine) runnerForAdd(ctx context.Context, id routing.Partition) (*runne
 		return e.Runner(ctx, id, owner.ToCreate)
 	}
 	if !e.Owns(id) {
-		return nil, job.ErrNotOwned
+		return nil, background.ErrNotOwned
 	}
 	r := e.Present(id)
 	if r == nil || r.Status.Waiting.Load() == 0 && e.Monotonic()-r.Status.PolledAt.Load() > int64(owner.StickyAbsence) {

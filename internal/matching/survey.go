@@ -5,14 +5,14 @@ import (
 	"encoding/json"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
-	"github.com/switchyard-dev/switchyard/internal/matching/explain"
-	"github.com/switchyard-dev/switchyard/internal/matching/forecast"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/observe/explain"
+	"github.com/switchyard-dev/switchyard/internal/matching/observe/forecast"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
-	"github.com/switchyard-dev/switchyard/internal/matching/views"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
@@ -24,12 +24,12 @@ const (
 )
 
 func (e *Engine) SurveyPartition(ctx context.Context, req *v1.SurveyPartitionRequest) (*v1.SurveyPartitionResponse, error) {
-	id, err := job.Addressed(req)
+	id, err := background.Addressed(req)
 	if err != nil {
 		return nil, err
 	}
 	if !e.Owns(id) {
-		return nil, job.ErrNotOwned
+		return nil, background.ErrNotOwned
 	}
 	src := forecast.Source{Rows: int(min(max(req.GetRows(), 0), explain.SurveyRows))}
 	if src.Rows > 0 {
@@ -82,7 +82,7 @@ func (e *Engine) surveyOwner(ctx context.Context, id routing.Partition, kind str
 	switch err := r.Call(ctx, s, false); err {
 	case nil:
 		src.Activity, src.Drift = s.Activity, s.Drift
-	case job.ErrUnloaded:
+	case background.ErrUnloaded:
 	default:
 		return err
 	}

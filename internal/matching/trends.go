@@ -10,9 +10,9 @@ import (
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/depth"
+	"github.com/switchyard-dev/switchyard/internal/matching/observe/depth"
+	"github.com/switchyard-dev/switchyard/internal/matching/observe/trend"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
-	"github.com/switchyard-dev/switchyard/internal/matching/trend"
 )
 
 // What the partitions of a node contribute to the history of their queues; see package trend.

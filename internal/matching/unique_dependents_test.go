@@ -9,11 +9,11 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/apierr"
-	"github.com/switchyard-dev/switchyard/internal/matching/depend"
-	"github.com/switchyard-dev/switchyard/internal/matching/keyhome"
-	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/dependencies/dependrules"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/apierr"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/keyhome"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows/queuerow"
 )
 
 // groupRig has the ordered queue q for the versions of one unique value, and the queue p for their dependents.
@@ -58,13 +58,13 @@ func (f *fixture) leaveWatches(n uint64, parent *v1.TaskSpec, queue string, depe
 		require.NoError(f, err)
 		return rows.Address{Queue: queue, ID: id}
 	}
-	var notes []depend.Note
+	var notes []dependrules.Note
 	for i := range n {
-		notes = append(notes, depend.Note{Verb: depend.Watch, To: address("q", parent), From: address(queue, dependent), Token: i + 1})
+		notes = append(notes, dependrules.Note{Verb: dependrules.Watch, To: address("q", parent), From: address(queue, dependent), Token: i + 1})
 	}
 	replies, err := f.ApplyNotes(f.ctx, "default", notes)
 	require.NoError(f, err)
-	require.Equal(f, depend.Accepted, replies[0].Verdict)
+	require.Equal(f, dependrules.Accepted, replies[0].Verdict)
 }
 
 // requireRunsAfter checks that a dependent in p waits for exactly this attempt in q.

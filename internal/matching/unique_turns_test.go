@@ -12,7 +12,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
 )
 
 // inEachMode runs a test for the modes in which the newest content wins.
@@ -200,7 +200,7 @@ func TestUnique_aRetryIsSuperseded_andPassesOnItsDependents(t *testing.T) {
 		old, newer := version("old"), version("new")
 		f.add("q", old)
 		l := f.only("old")
-		dependents := make([]*v1.TaskSpec, job.PageRows+10)
+		dependents := make([]*v1.TaskSpec, background.PageRows+10)
 		for i := range dependents {
 			dependents[i] = after(spec("dependent"), old)
 		}

@@ -12,9 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/autoscale"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
-	"github.com/switchyard-dev/switchyard/internal/matching/scaler"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
@@ -43,7 +43,7 @@ func (b backlogOnTwo) drain(tb testing.TB, limit int) (took, ideal time.Duration
 	peers := &farPeers{}
 	f := newFixture(tb, newStore(tb, ""), func(o *Options) {
 		o.Peers = peers
-		o.Scaling = scaler.Scaling{BacklogInterval: 500 * time.Millisecond}
+		o.Scaling = autoscale.Scaling{BacklogInterval: 500 * time.Millisecond}
 		// The backlog is old, as one is that needs to be drained: a test does not wait for
 		// 5 s until it is.
 		o.Forwarding.BacklogAge = 100 * time.Millisecond
@@ -150,7 +150,7 @@ func BenchmarkWeighted(b *testing.B) {
 // before its wait is over.
 func TestWeighted_a_waiting_poll_finds_a_backlog_that_its_client_did_not_know(t *testing.T) {
 	f := newFixture(t, newStore(t, ""), func(o *Options) {
-		o.Scaling = scaler.Scaling{BacklogInterval: 20 * time.Millisecond}
+		o.Scaling = autoscale.Scaling{BacklogInterval: 20 * time.Millisecond}
 		o.Forwarding.Off = true
 	})
 	_, err := f.CreateQueue(f.ctx, &v1.CreateQueueRequest{Namespace: "default", Queue: "q", Config: &v1.QueueConfig{

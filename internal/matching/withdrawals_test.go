@@ -14,10 +14,10 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
-	"github.com/switchyard-dev/switchyard/internal/matching/convert"
-	"github.com/switchyard-dev/switchyard/internal/matching/handling"
-	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/failurehandlers/handlerrules"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -458,12 +458,12 @@ func TestRepair_releasesATaskWhoseWithdrawalIsLost(t *testing.T) {
 		s := f.died(handled("x"))
 		f.nextIn("failures")
 		f.redriveTasks(s)
-		require.NoError(f, f.With(f.ctx, routing.Root("default", "q"), func(p job.Partition) error {
-			_, err := job.Lookup(f.ctx, p, func(v *storage.View) (lost *rows.Withdrawal, err error) {
+		require.NoError(f, f.With(f.ctx, routing.Root("default", "q"), func(p background.Partition) error {
+			_, err := background.Lookup(f.ctx, p, func(v *storage.View) (lost *rows.Withdrawal, err error) {
 				err = rows.EachWithdrawal(v, p.UID(), &rows.Withdrawal{}, func(w *rows.Withdrawal) bool { lost = w; return false })
 				return lost, err
 			}, func(lost *rows.Withdrawal, look uint64) partition.AnyRequest {
-				return &partition.EndWithdrawals{Look: look, Ended: []handling.Ended{{Withdrawal: lost}}}
+				return &partition.EndWithdrawals{Look: look, Ended: []handlerrules.Ended{{Withdrawal: lost}}}
 			})
 			return err
 		}))

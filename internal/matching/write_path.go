@@ -9,7 +9,7 @@ package matching
 //	stage          combines                          into               where, below internal
 //	1 client       the calls of one process          a request          client/coalesce
 //	2 frontend     single adds for one partition     a request          frontend/batcher.go
-//	3 runner       the requests for one partition    a turn             matching/runner/loop.go
+//	3 runner       the requests for one partition    a turn             matching/partition/runner/loop.go
 //	4 partition    the changes of one or more turns  a command          matching/partition/step.go
 //	5 log          the commands of all partitions    a sync or a round  shard/engine/raftengine/queue.go, gather.go
 //	6 apply        committed commands                a Pebble batch     shard/engine/raftengine/fsm.go
@@ -18,7 +18,7 @@ package matching
 //
 // 2. Separate clients cannot do that, so the frontend does it for their single adds. Once the node has eight of them in flight,
 // an add waits for the request in progress for its partition, but not for one that has taken 25 ms. Adds that could delay or fail
-// others skip this stage, as do all other calls. Package queues then takes the request to the partition's owner.
+// others skip this stage, as do all other calls. Package fanout then takes the request to the partition's owner.
 //
 // 3. The request enters the runner's mailbox. If the runner is idle, the caller's goroutine takes a turn itself. Otherwise the next
 // turn takes everything that has arrived. There is one turn at a time, so the state machine needs no lock.

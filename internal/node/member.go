@@ -25,9 +25,9 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/frontend/namespaces"
 	"github.com/switchyard-dev/switchyard/internal/gateway"
 	"github.com/switchyard-dev/switchyard/internal/matching"
-	"github.com/switchyard-dev/switchyard/internal/matching/explain"
-	"github.com/switchyard-dev/switchyard/internal/matching/peers"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/observe/explain"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/fanout"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/peers"
 	"github.com/switchyard-dev/switchyard/internal/net/port"
 	"github.com/switchyard-dev/switchyard/internal/net/sockets"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
@@ -48,7 +48,7 @@ const leaveTime = time.Second
 
 // Member is the core of a node in a cluster: the parts for its roles, and the port for other nodes.
 type Member struct {
-	*queues.Queues
+	*fanout.Queues
 	*explain.Explainer
 	frontend.Services
 	config Options
@@ -354,7 +354,7 @@ func (n *Member) openQueues(security transport, reg prometheus.Registerer) (err 
 	o := n.config.Matching
 	o.Router, o.Peers, o.Owns, o.Level = n.Router, n.peers, n.peers.Owns, &n.level
 	if !n.config.Roles.Has(membership.Matching) {
-		q, err := queues.New(queues.Options{
+		q, err := fanout.New(fanout.Options{
 			Router: o.Router, Peers: o.Peers, Logger: o.Logger, AutoCreateQueues: o.AutoCreateQueues, Partitions: o.Partitions, Quota: o.Quota,
 			KeepCompleted: o.Limits.KeepCompleted, Level: o.Level,
 		})

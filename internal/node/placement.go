@@ -6,7 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/switchyard-dev/switchyard/internal/matching/placement"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/placement"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 )
 

@@ -2,10 +2,10 @@ package backup
 
 import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/fanout"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/record"
 )
@@ -19,7 +19,7 @@ type Census struct {
 	Tasks map[string]int64
 	// Frozen counts the queues that are.
 	Frozen int
-	// SequenceCeiling is the highest queues.SequenceCeiling.
+	// SequenceCeiling is the highest fanout.SequenceCeiling.
 	SequenceCeiling uint64
 
 	bucket uint32
@@ -43,14 +43,14 @@ func (c *Census) Add(records []byte) error {
 		case rows.SpaceQueues:
 			if q, err := queuerow.Decode(value); err == nil {
 				c.count(routing.Root(q.GetNamespace(), q.GetName()).Key(), 0)
-				c.SequenceCeiling = max(c.SequenceCeiling, queues.SequenceCeiling(q))
+				c.SequenceCeiling = max(c.SequenceCeiling, fanout.SequenceCeiling(q))
 				if q.GetFrozenAt() != 0 {
 					c.Frozen++
 				}
 			}
 		case stateSpace:
 			if origin := new(v1.StoredOrigin); string(key) == string(keyOrigin) && decode(value, origin) == nil {
-				c.SequenceCeiling = max(c.SequenceCeiling, queues.SequenceCeiling(&v1.StoredQueue{SequenceBase: origin.GetSequenceBase()}))
+				c.SequenceCeiling = max(c.SequenceCeiling, fanout.SequenceCeiling(&v1.StoredQueue{SequenceBase: origin.GetSequenceBase()}))
 			}
 		case rows.SpaceMeta:
 			id, _ := routing.ParseKey(string(key))

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/fanout"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
@@ -17,7 +17,7 @@ import (
 // traces are the spaces in which queues without tasks, results or schedules have rows. A worker leaves some by merely polling.
 var traces = []shard.Space{
 	rows.SpaceQueues, rows.SpaceMeta, rows.SpaceClock, rows.SpaceAlarms, rows.SpaceIDs, rows.SpaceEnded, rows.SpacePasses, rows.SpaceExpiry,
-	rows.SpaceClaims, rows.SpaceClaimExpiries, rows.SpaceReceipts, rows.SpaceOperations, rows.SpaceHistory, queues.SpaceSticky,
+	rows.SpaceClaims, rows.SpaceClaimExpiries, rows.SpaceReceipts, rows.SpaceOperations, rows.SpaceHistory, fanout.SpaceSticky,
 }
 
 // maxEmptyQueues limits the queues of a target, which stay in memory during a restore.

@@ -10,11 +10,11 @@ import (
 	"strings"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/convert"
-	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/fanout"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/record"
 )
@@ -70,7 +70,7 @@ func (x *Extract) Add(r record.Record) (err error) {
 	key, _, value := r.Row()
 	switch space := shard.Space(r.Space()); space {
 	case rows.SpaceQueues:
-		if _, wanted := queues.RowOf(x.root); bytes.Equal(key, wanted) {
+		if _, wanted := fanout.RowOf(x.root); bytes.Equal(key, wanted) {
 			x.Queue, err = queuerow.Decode(value)
 		}
 	case rows.SpaceMeta:

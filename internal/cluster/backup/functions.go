@@ -10,7 +10,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
-	"github.com/switchyard-dev/switchyard/internal/matching/fence"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows/fence"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/record"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"

@@ -21,10 +21,10 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
-	"github.com/switchyard-dev/switchyard/internal/matching/repair"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/fanout"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows/repair"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/record"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -58,7 +58,7 @@ type loader struct {
 	// shared is used only if bucket_count changes.
 	shared sharedRows
 
-	change queues.Restore
+	change fanout.Restore
 	// own are the empty queues of the target, by the keys of their rows. Those that the backup does not have are kept.
 	own map[string]*v1.StoredQueue
 	// origin is that of the backup's store.
@@ -67,7 +67,7 @@ type loader struct {
 
 func (s *Service) newLoader(ctx context.Context, attempt uint64, begin *v1.RestoreBackupRequest_Begin, own []*v1.StoredQueue) *loader {
 	l := &loader{s: s, attempt: attempt, begin: begin, own: map[string]*v1.StoredQueue{}}
-	l.change = queues.Restore{Backup: begin.GetSource().GetTime().AsTime(), Now: time.Now(), Frozen: begin.GetFrozen(),
+	l.change = fanout.Restore{Backup: begin.GetSource().GetTime().AsTime(), Now: time.Now(), Frozen: begin.GetFrozen(),
 		Floor: begin.GetSequenceFloor(), Jump: s.o.Level.Level() >= feature.Fourth}
 	if begin.GetFrozen() {
 		l.change.PausedBy = frozenBy
@@ -75,7 +75,7 @@ func (s *Service) newLoader(ctx context.Context, attempt uint64, begin *v1.Resto
 		l.change.PausedBy = pausedBy
 	}
 	for _, q := range own {
-		_, key := queues.RowOf(routing.Root(q.GetNamespace(), q.GetName()))
+		_, key := fanout.RowOf(routing.Root(q.GetNamespace(), q.GetName()))
 		l.own[string(key)] = q
 	}
 	l.ctx, l.cancel = context.WithCancel(ctx)
@@ -218,7 +218,7 @@ func (l *loader) writeOwn() error {
 	for _, key := range slices.Sorted(maps.Keys(l.own)) {
 		q := l.own[key]
 		q.SequenceBase = max(q.GetSequenceBase(), l.origin.GetSequenceBase())
-		hash, _ := queues.RowOf(routing.Root(q.GetNamespace(), q.GetName()))
+		hash, _ := fanout.RowOf(routing.Root(q.GetNamespace(), q.GetName()))
 		row, err := l.change.Encode(q)
 		if err == nil {
 			err = l.write(newRecord(buckets, rows.SpaceQueues, hash, []byte(key), row))

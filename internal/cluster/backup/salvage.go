@@ -12,10 +12,10 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
-	"github.com/switchyard-dev/switchyard/internal/matching/queuerow"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/fanout"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/record"
 )
@@ -224,7 +224,7 @@ func (s *Salvage) identify() map[routing.Partition][]uint64 {
 }
 
 func (s *Salvage) planQueue(root routing.Partition, uids []uint64, now time.Time) (*QueueLoss, error) {
-	hash, key := queues.RowOf(root)
+	hash, key := fanout.RowOf(root)
 	count, hasRow := s.queues[root]
 	q := &QueueLoss{Namespace: root.Namespace, Queue: root.Queue, Settings: !hasRow && s.touches(rows.SpaceQueues, hash, key),
 		Schedules: s.touches(rows.SpaceSchedules, root.Hash(), nil)}
@@ -256,7 +256,7 @@ func (s *Salvage) planQueue(root routing.Partition, uids []uint64, now time.Time
 	if !q.Settings {
 		return q, nil
 	}
-	row, err := queues.LostRow(standIn, count, now)
+	row, err := fanout.LostRow(standIn, count, now)
 	s.added = append(s.added, newRecord(s.buckets, rows.SpaceQueues, hash, key, row))
 	return q, err
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/cluster/admin"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/fanout"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/retry/pace"
@@ -35,7 +35,7 @@ const (
 // Options of New. All are required.
 type Options struct {
 	Router *router.Router
-	Queues *queues.Queues
+	Queues *fanout.Queues
 	// Cluster names the store; see v1.BackupSource.
 	Cluster string
 	Level   *feature.Gate

@@ -8,7 +8,7 @@ import (
 const (
 	// fanOutBytes covers a queue's row with all its fairness keys, and the goroutines that call its partitions.
 	fanOutBytes = 256 << 10
-	// kindStatsBytes and fairnessCountBytes cover what the limits in package queues allow statistics, and a count of fairness keys.
+	// kindStatsBytes and fairnessCountBytes cover what the limits in package fanout allow statistics, and a count of fairness keys.
 	kindStatsBytes     = 16 << 20
 	fairnessCountBytes = 1 << 20
 	// pollerBytes is the memory of a described poller without its identity.

@@ -16,7 +16,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/quota"
 	"github.com/switchyard-dev/switchyard/internal/base/cadence"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/fanout"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/retry/pace"
@@ -40,7 +40,7 @@ type Service struct {
 
 	logger *slog.Logger
 	router *router.Router
-	queues *queues.Queues
+	queues *fanout.Queues
 	began  time.Time
 
 	reading  sync.Mutex
@@ -72,7 +72,7 @@ func (s *Service) Register(r *storage.Registry) {
 }
 
 // Start begins to follow the quotas in the store. It must be called before the node serves requests.
-func (s *Service) Start(r *router.Router, q *queues.Queues) {
+func (s *Service) Start(r *router.Router, q *fanout.Queues) {
 	s.mu.Lock()
 	s.router, s.queues, s.ledgers = r, q, map[string]*ledger{}
 	s.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 // the answer was lost. It gives each poll an ID, which is stored with the poll's leases, and abandons those that have failed.
 //
 // This rests on one invariant: an answer has all leases of its poll's ID, or it has none and the worker abandons the poll. So a poll
-// that may have been given tasks is never sent on or repeated; see queues.MayHaveLeased.
+// that may have been given tasks is never sent on or repeated; see fanout.MayHaveLeased.
 
 // maxAbandoned is the size of a generation of abandonedPolls.
 const maxAbandoned = 5000

@@ -1,9 +1,9 @@
 package partition
 
 import (
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/unique"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
-	"github.com/switchyard-dev/switchyard/internal/matching/unique"
 )
 
 // Add adds tasks. Items whose Result is NeedsLookup afterwards were not added: the caller looks up their ids in the
@@ -104,7 +104,7 @@ const (
 	Full
 	// Merged means that another task with the same unique value stands for this one.
 	Merged
-	// DependencyRefused means that the task was refused because of one that it names; see depend.Registration.Refusal.
+	// DependencyRefused means that the task was refused because of one that it names; see dependrules.Registration.Refusal.
 	DependencyRefused
 	// TooEarly means that a moved task has to be sent again, behind one of its key that needs another id.
 	TooEarly

@@ -6,7 +6,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-// A partition stores when it next has something to do, and package alarm has it loaded by then. The stored time may be
+// A partition stores when it next has something to do, and package wakeup has it loaded by then. The stored time may be
 // too early, which costs a needless load, but never too late: an earlier one is written in the batch of its cause.
 
 const (

@@ -1,11 +1,11 @@
 package partition
 
 import (
-	"github.com/switchyard-dev/switchyard/internal/matching/depend"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/dependencies/dependrules"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-// Dependencies and batches; package depend has the rules. Memory only knows which tasks are watched, so that the end of
+// Dependencies and batches; package dependrules has the rules. Memory only knows which tasks are watched, so that the end of
 // any other task writes nothing more.
 
 type watches struct {
@@ -54,11 +54,11 @@ func (c *Partition) dependenciesDueAt() int64 {
 
 // Dependencies belongs to an item that names other tasks, or begins a batch.
 type Dependencies struct {
-	Needs depend.Needs
+	Needs dependrules.Needs
 	// Wanted is set by the partition once the id has turned out to be new. The caller then makes a Registration, and sends the
 	// Add again. So a repeated add succeeds even if its parents have been forgotten, or its batch is full.
 	Wanted       bool
-	Registration *depend.Registration
+	Registration *dependrules.Registration
 	Stored       bool // result: the task was added with this registration
 }
 
@@ -86,7 +86,7 @@ func (c *Partition) admitDependent(it *AddItem) bool {
 	l := it.Dependencies.Registration
 	// A member stores a watch in its own partition, where no note has checked the limit.
 	if l.Refusal == nil && l.Batch != nil && c.crowded() {
-		l.Refusal = &depend.Reply{Verdict: depend.Crowded, Task: l.Self.Address}
+		l.Refusal = &dependrules.Reply{Verdict: dependrules.Crowded, Task: l.Self.Address}
 	}
 	// An earlier try may have found the parents in other states.
 	if it.Hold &^= rows.HeldByDependency; l.Held() || l.Failure != nil {
@@ -143,7 +143,7 @@ func (c *Partition) putOutcome(b *Batch, o *rows.OutcomeRow) {
 // DescribeWatches asks whether the partition has reached Limits.Watches. It is answered at once.
 type DescribeWatches struct {
 	Request
-	Crowded, Revives bool // results; see depend.Site
+	Crowded, Revives bool // results; see dependrules.Site
 }
 
 func (r *DescribeWatches) step(c *Partition) {
@@ -155,7 +155,7 @@ func (r *DescribeWatches) step(c *Partition) {
 type ApplyPlan struct {
 	Request
 	Look uint64 // BeginLookup.Number
-	Plan depend.Plan
+	Plan dependrules.Plan
 }
 
 func (r *ApplyPlan) step(c *Partition) { c.applyPlan(r) }
@@ -193,7 +193,7 @@ func (c *Partition) applyPlan(l *ApplyPlan) {
 }
 
 // applyEffect changes the state of an effect's task.
-func (c *Partition) applyEffect(b *Batch, e *depend.Effect) {
+func (c *Partition) applyEffect(b *Batch, e *dependrules.Effect) {
 	t := &e.Task
 	if e.Verified {
 		c.endVerification(b, e)
@@ -238,7 +238,7 @@ func (c *Partition) unblock(b *Batch, t *rows.StoredTask, body []byte) {
 // PostNotes puts notes into the outbox.
 type PostNotes struct {
 	Request
-	Notes    []depend.Note
+	Notes    []dependrules.Note
 	From, To uint64 // result: the range of their numbers, without To
 }
 
@@ -253,6 +253,6 @@ func (c *Partition) postNotes(p *PostNotes) {
 	c.answerOnceDurable(p)
 }
 
-func (c *Partition) postNote(b *Batch, n *depend.Note) {
+func (c *Partition) postNote(b *Batch, n *dependrules.Note) {
 	c.post(b, rows.NoteStream(n.To.Queue, n.To.Partition), &rows.Message{Kind: rows.MessageNote, Body: rows.Encode(n)})
 }

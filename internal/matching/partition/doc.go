@@ -33,7 +33,7 @@
 //	Remove, Redrive           change the tasks found; those that have changed since are marked, to be looked up again
 //	Move, Reschedule, Trim    the same: to another queue, to another time, or out of a queue that is over its bounds
 //	UpdateTasks               the same, for a page of an operation; PutOperation starts, stops or ends one in a root
-//	ApplyPlan                 the same, for what package depend has decided; DescribeWatches asks for room first
+//	ApplyPlan                 the same, for what package dependrules has decided; DescribeWatches asks for room first
 //	ListUnverified            which outdated tasks are held until their dependents are known to exist
 //	ApplyEdits                the same, for what package journal has decided; ReviewJournalTimers begins a round of its job
 //	WithdrawHandlers          the same, for failure handlers; EndWithdrawals releases the tasks that wait for that

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
-	"github.com/switchyard-dev/switchyard/internal/matching/allowance"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/allowance"
 	"github.com/switchyard-dev/switchyard/retry"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-// A task with a failure handler leaves a message in the outbox, in the write of its death or its expiry. Package outbox makes the
+// A task with a failure handler leaves a message in the outbox, in the write of its death or its expiry. Package messaging makes the
 // handler's task of it.
 
 // die makes a task dead that has just left its state.

@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/switchyard-dev/switchyard/internal/matching/keygate"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/keys/keygate"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 

@@ -1,7 +1,7 @@
 package partition
 
 import (
-	"github.com/switchyard-dev/switchyard/internal/matching/depend"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/dependencies/dependrules"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -63,7 +63,7 @@ func (c *Partition) onDied(b *Batch, t taskRef, row *rows.DeadRow) {
 }
 
 // onRedriven runs when a dead task has been scheduled or held again.
-func (c *Partition) onRedriven(b *Batch, t taskRef, addedAt int64, r *depend.Revival) {
+func (c *Partition) onRedriven(b *Batch, t taskRef, addedAt int64, r *dependrules.Revival) {
 	c.stats.count(c.now, StatRedriven, 1)
 	c.reviveClaim(b, t, addedAt, r)
 	c.joinGroup(b, t)

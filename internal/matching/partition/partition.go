@@ -4,11 +4,11 @@ import (
 	"math/rand/v2"
 
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
-	"github.com/switchyard-dev/switchyard/internal/matching/keygate"
-	"github.com/switchyard-dev/switchyard/internal/matching/meter"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/keys/keygate"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/slots"
+	"github.com/switchyard-dev/switchyard/internal/matching/observe/meter"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
-	"github.com/switchyard-dev/switchyard/internal/matching/slots"
 )
 
 // Partition is the state machine of one partition. It belongs to one goroutine. The package comment has its events, and

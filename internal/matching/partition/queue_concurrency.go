@@ -4,7 +4,7 @@ import (
 	"errors"
 	"math"
 
-	"github.com/switchyard-dev/switchyard/internal/matching/slots"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/slots"
 )
 
 // The concurrency limit of the whole queue. Package slots has the protocol. The root's ledger is outside its partition,

@@ -3,7 +3,7 @@ package partition
 import (
 	"math"
 
-	"github.com/switchyard-dev/switchyard/internal/matching/allowance"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/allowance"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 

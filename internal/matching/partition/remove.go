@@ -1,7 +1,7 @@
 package partition
 
 import (
-	"github.com/switchyard-dev/switchyard/internal/matching/depend"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/dependencies/dependrules"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -206,7 +206,7 @@ func (c *Partition) redrive(r *Redrive) {
 
 // revive redrives a dead task that has not changed since a lookup found it. It returns its timer, unless it is held. A task that
 // comes back with its parent has a Revival, and keeps its times. Any other one counts as started, and has none.
-func (c *Partition) revive(b *Batch, t *rows.StoredTask, r *depend.Revival) (u *upcomingTask) {
+func (c *Partition) revive(b *Batch, t *rows.StoredTask, r *dependrules.Revival) (u *upcomingTask) {
 	c.leaveState(b, t)
 	c.archiveAttempts(b, t.Seq, t.EndedAttempts(), &rows.Redrive{At: c.wall, Attempts: t.Attempt})
 	c.forgetFailures(b, t)

@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/switchyard-dev/switchyard/internal/matching/depend"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/dependencies/dependrules"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/partitiontest"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -17,13 +17,13 @@ import (
 //	follow-up [rows=N]                                          one round, and the delivery of its notes
 //	damage waits                                                and has them repaired
 
-func (s *script) plan(r *partitiontest.Runner, fn func(depend.Site) (depend.Plan, error)) (plan depend.Plan) {
+func (s *script) plan(r *partitiontest.Runner, fn func(dependrules.Site) (dependrules.Plan, error)) (plan dependrules.Plan) {
 	r.Find(func(v rows.View, look uint64) partition.AnyRequest {
 		var m rows.Meta
 		row, _, _ := v.Get(rows.SpaceMeta, []byte(r.ID.Key()))
 		require.NoError(s.t, m.Decode(row))
 		var err error
-		plan, err = fn(depend.Site{View: v, ID: r.ID, UID: r.UID, NextSeq: m.NextSeq})
+		plan, err = fn(dependrules.Site{View: v, ID: r.ID, UID: r.UID, NextSeq: m.NextSeq})
 		require.NoError(s.t, err)
 		return &partition.ApplyPlan{Look: look, Plan: plan}
 	}, nil)
@@ -31,21 +31,21 @@ func (s *script) plan(r *partitiontest.Runner, fn func(depend.Site) (depend.Plan
 	return plan
 }
 
-func (s *script) receive(r *partitiontest.Runner, notes []depend.Note) (answers []depend.Answer) {
-	s.plan(r, func(site depend.Site) (plan depend.Plan, err error) {
-		plan, answers, err = depend.Receive(site, notes)
+func (s *script) receive(r *partitiontest.Runner, notes []dependrules.Note) (answers []dependrules.Answer) {
+	s.plan(r, func(site dependrules.Site) (plan dependrules.Plan, err error) {
+		plan, answers, err = dependrules.Receive(site, notes)
 		return plan, err
 	})
 	return answers
 }
 
 func (s *script) depend(r *partitiontest.Runner, name string, a arguments) {
-	ref := func(name string) depend.Ref {
-		return depend.Ref{Address: rows.Address{Queue: r.ID.Queue, ID: s.ids[name]}}
+	ref := func(name string) dependrules.Ref {
+		return dependrules.Ref{Address: rows.Address{Queue: r.ID.Queue, ID: s.ids[name]}}
 	}
 	id := s.NewID()
 	s.ids[name], s.names[id.String()] = id, name
-	l := &depend.Registration{Self: ref(name), Token: uint64(len(s.ids)), Now: r.Wall()}
+	l := &dependrules.Registration{Self: ref(name), Token: uint64(len(s.ids)), Now: r.Wall()}
 	l.Size = int64(a.number("members", 0))
 	for _, parent := range strings.Fields(strings.ReplaceAll(a.value["after"], ",", " ")) {
 		l.After = append(l.After, ref(parent))
@@ -53,7 +53,7 @@ func (s *script) depend(r *partitiontest.Runner, name string, a arguments) {
 	if final := a.value["member-of"]; final != "" {
 		l.Batch = new(ref(final))
 	}
-	for _, step := range []func() []depend.Note{l.Watches, l.Joins} {
+	for _, step := range []func() []dependrules.Note{l.Watches, l.Joins} {
 		notes := step()
 		for i, answer := range s.receive(r, notes) {
 			l.Learn(notes[i].Verb, answer.Reply)
@@ -72,9 +72,9 @@ func (s *script) depend(r *partitiontest.Runner, name string, a arguments) {
 }
 
 func (s *script) followUp(r *partitiontest.Runner, a arguments) {
-	var notes []depend.Note
-	for _, e := range s.plan(r, func(site depend.Site) (depend.Plan, error) {
-		plan, _, err := depend.FollowUp(site, 0, int(a.number("rows", 100)))
+	var notes []dependrules.Note
+	for _, e := range s.plan(r, func(site dependrules.Site) (dependrules.Plan, error) {
+		plan, _, err := dependrules.FollowUp(site, 0, int(a.number("rows", 100)))
 		return plan, err
 	}) {
 		notes = append(notes, e.Notes...)

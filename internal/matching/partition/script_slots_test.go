@@ -3,9 +3,9 @@ package partition_test
 import (
 	"slices"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/slots"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/partitiontest"
-	"github.com/switchyard-dev/switchyard/internal/matching/slots"
 )
 
 // slots plays the root's side of the queue's concurrency limit:

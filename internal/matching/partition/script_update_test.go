@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/switchyard-dev/switchyard/internal/matching/bulk"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/bulk/bulkrules"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/partitiontest"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -13,12 +13,12 @@ import (
 
 // operation is what a root knows of an operation in one partition.
 type operation struct {
-	bulk.Plan
+	bulkrules.Plan
 	number uint64
 }
 
-func newOperation(r *partitiontest.Runner, number uint64, plan bulk.Plan) (*operation, error) {
-	plan.Order = &bulk.Order{}
+func newOperation(r *partitiontest.Runner, number uint64, plan bulkrules.Plan) (*operation, error) {
+	plan.Order = &bulkrules.Order{}
 	m, err := r.Queue.Store.Meta(r.ID)
 	plan.Before = m.NextSeq
 	return &operation{plan, number}, err
@@ -43,8 +43,8 @@ type operations struct {
 }
 
 func (s *script) startOperation(r *partitiontest.Runner, action string, a arguments) {
-	plan := bulk.Plan{
-		Action:   bulk.Action(slices.Index([]string{"", "cancel", "redrive", "run-now", "delay", "priority", "move", "drop"}, action)),
+	plan := bulkrules.Plan{
+		Action:   bulkrules.Action(slices.Index([]string{"", "cancel", "redrive", "run-now", "delay", "priority", "move", "drop"}, action)),
 		Priority: uint8(a.number("to", 0)), DryRun: slices.Contains(a.words, "dry-run"), Ordered: s.Settings.Ordered,
 		Paused: true, // Workers in a script stand for a resume between a lookup and its write.
 	}
@@ -97,9 +97,9 @@ func (s *sim) operate() {
 	r := s.some()
 	o := s.operations[r]
 	if o == nil {
-		plan := bulk.Plan{Action: []bulk.Action{bulk.SetPriority, bulk.SetPriority, bulk.SetPriority, bulk.Redrive, bulk.RunNow, bulk.Delay, bulk.Cancel}[s.rng.IntN(7)]}
+		plan := bulkrules.Plan{Action: []bulkrules.Action{bulkrules.SetPriority, bulkrules.SetPriority, bulkrules.SetPriority, bulkrules.Redrive, bulkrules.RunNow, bulkrules.Delay, bulkrules.Cancel}[s.rng.IntN(7)]}
 		plan.Priority = uint8(1 + s.rng.IntN(rows.MaxPriority))
-		if plan.Action == bulk.Delay {
+		if plan.Action == bulkrules.Delay {
 			plan.At = s.Now() + s.rng.Int64N(60e9)
 		}
 		op, err := newOperation(r, s.rng.Uint64(), plan)
@@ -114,8 +114,8 @@ func (s *sim) operate() {
 		require.NoError(s.t, err)
 		for i := range u.Tasks {
 			task := s.tasks[u.Tasks[i].ID]
-			task.mayBeGone = task.mayBeGone || o.Action == bulk.Cancel
-			if o.Action == bulk.Redrive {
+			task.mayBeGone = task.mayBeGone || o.Action == bulkrules.Cancel
+			if o.Action == bulkrules.Redrive {
 				task.redrives++
 			}
 		}

@@ -3,7 +3,7 @@ package partition
 import (
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/matching/keygate"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/keys/keygate"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/matching/meter"
+	"github.com/switchyard-dev/switchyard/internal/matching/observe/meter"
 )
 
 // A lease says when a task may be given to another worker, and can be an hour long. Whether its worker is still at work

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/switchyard-dev/switchyard/internal/matching/handling"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/failurehandlers/handlerrules"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/partitiontest"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -66,16 +66,16 @@ func (s *sim) checkHandler(st *simTask, f *rows.Found, messages int) {
 func (s *sim) withdraw(r *partitiontest.Runner, j partition.Job) {
 	owner := r.Partition
 	end := &partition.EndWithdrawals{}
-	var states []handling.State
+	var states []handlerrules.State
 	r.Find(func(v rows.View, look uint64) partition.AnyRequest {
 		var all []*rows.Withdrawal
 		require.NoError(s.t, rows.EachWithdrawal(v, r.UID, &rows.Withdrawal{}, func(w *rows.Withdrawal) bool {
 			s.reached["a redriven task waits for its handler"] = true
 			all = append(all, w)
-			states = append(states, []handling.State{handling.Running, handling.Finished}[s.rng.IntN(2)])
+			states = append(states, []handlerrules.State{handlerrules.Running, handlerrules.Finished}[s.rng.IntN(2)])
 			return true
 		}))
-		ended, err := handling.End(v, r.UID, all, states)
+		ended, err := handlerrules.End(v, r.UID, all, states)
 		require.NoError(s.t, err)
 		end.Look = look
 		end.Ended = ended

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/journal"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/steps/journal"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/partitiontest"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -29,7 +29,7 @@ func (s *sim) site(r *partitiontest.Runner) journal.Site {
 	return journal.Site{View: s.Store, ID: r.ID, UID: r.UID, Wall: r.Wall(), Time: r.OwnTime(r.Now()), MaxAttempts: s.Settings.MaxAttempts}
 }
 
-// finish returns the edit of a journal, which stays locked until unlock, as in package runs.
+// finish returns the edit of a journal, which stays locked until unlock, as in package steps.
 func (s *sim) finish(run *journal.Run) *rows.JournalEdit {
 	edit, err := run.Finish()
 	require.NoError(s.t, err)

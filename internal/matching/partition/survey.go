@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/diagnose/lag"
-	"github.com/switchyard-dev/switchyard/internal/matching/meter"
+	"github.com/switchyard-dev/switchyard/internal/matching/observe/meter"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 

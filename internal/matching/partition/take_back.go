@@ -1,8 +1,8 @@
 package partition
 
 import (
-	"github.com/switchyard-dev/switchyard/internal/matching/bulk"
-	"github.com/switchyard-dev/switchyard/internal/matching/keygate"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/bulk/bulkrules"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/keys/keygate"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
@@ -18,7 +18,9 @@ type takenBack struct {
 }
 
 // full reports whether whole groups have made the page as large as one write should be.
-func (t *takenBack) full() bool { return len(t.ids) >= bulk.PageTasks || t.bytes >= bulk.PageBytes }
+func (t *takenBack) full() bool {
+	return len(t.ids) >= bulkrules.PageTasks || t.bytes >= bulkrules.PageBytes
+}
 
 // runOf returns the group of a lease if that has further leases, and otherwise nil.
 func (c *Partition) runOf(l *heldLease) *keygate.Key {

@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/matching/allowance"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/allowance"
 )
 
 // tokenBucket limits a rate. rate tokens flow in per second, up to what flows in during one second, but at least one. A

@@ -4,9 +4,9 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/switchyard-dev/switchyard/internal/matching/depend"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/dependencies/dependrules"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/unique"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
-	"github.com/switchyard-dev/switchyard/internal/matching/unique"
 )
 
 // What adds with a unique value do, and how the index follows their tasks. unique_reads.go provides what they need to
@@ -215,7 +215,7 @@ func (c *Partition) deleteDeadClaim(b *Batch, t taskRef) {
 }
 
 // reviveClaim makes the claim of a task live again. A task that has taken the value in between keeps its own.
-func (c *Partition) reviveClaim(b *Batch, t taskRef, addedAt int64, r *depend.Revival) {
+func (c *Partition) reviveClaim(b *Batch, t taskRef, addedAt int64, r *dependrules.Revival) {
 	if t.constraints.GetUnique() == "" {
 		return
 	}

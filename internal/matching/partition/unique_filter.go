@@ -3,8 +3,8 @@ package partition
 import (
 	"slices"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/unique"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
-	"github.com/switchyard-dev/switchyard/internal/matching/unique"
 )
 
 // Most unique values are new, and proving that in the store takes a seek in each of its levels. So a partition that gets many

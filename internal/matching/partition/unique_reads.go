@@ -6,8 +6,8 @@ import (
 	"math"
 	"slices"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/unique"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
-	"github.com/switchyard-dev/switchyard/internal/matching/unique"
 )
 
 // The index of unique values is only in the store, so adds with such values are decided in rounds, one at a time:

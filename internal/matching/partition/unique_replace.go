@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"maps"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/unique"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
-	"github.com/switchyard-dev/switchyard/internal/matching/unique"
 )
 
 // replacedBody is the new body of a task, with the number of the batch that writes it.

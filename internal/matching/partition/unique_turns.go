@@ -1,9 +1,9 @@
 package partition
 
 import (
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/unique"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
-	"github.com/switchyard-dev/switchyard/internal/matching/unique"
 )
 
 // A value can have several live tasks: after an add while one is running, and after a redrive. All but one are held, and a

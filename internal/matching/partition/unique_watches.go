@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/matching/depend"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/dependencies/dependrules"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -33,7 +33,7 @@ func (c *Partition) holdToVerify(b *Batch, t *rows.StoredTask) {
 }
 
 // endVerification has a task's turn decided with what the job has found. If watches remain in doubt, that begins the next one.
-func (c *Partition) endVerification(b *Batch, e *depend.Effect) {
+func (c *Partition) endVerification(b *Batch, e *dependrules.Effect) {
 	t, ok := c.watches.unverified[e.Task.Seq]
 	if !ok {
 		return

@@ -1,11 +1,11 @@
 package partition
 
 import (
-	"github.com/switchyard-dev/switchyard/internal/matching/bulk"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/bulk/bulkrules"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-// Operations change many tasks, a page at a time; package bulk has the protocol. Their rows are not kept in memory.
+// Operations change many tasks, a page at a time; package bulkrules has the protocol. Their rows are not kept in memory.
 // Like tasks, they are found by a lookup and changed only if nobody else has been first, so they have entries among the
 // touched tasks, under numbers that no task can have.
 
@@ -57,9 +57,9 @@ func (c *Partition) putOperation(r *PutOperation) {
 type UpdateTasks struct {
 	Request
 	Look uint64 // BeginLookup.Number
-	Plan *bulk.Plan
+	Plan *bulkrules.Plan
 	// Page is what the lookup has found. Its Part is also the result.
-	bulk.Page
+	bulkrules.Page
 	// Queue is the destination of a move, and Specs has the body of the message for each task.
 	Queue string
 	Specs [][]byte
@@ -89,7 +89,7 @@ func (c *Partition) updateTasks(u *UpdateTasks) {
 		}
 	}
 	c.endLookup()
-	if u.Plan.Action == bulk.Redrive && c.successorComing() {
+	if u.Plan.Action == bulkrules.Redrive && c.successorComing() {
 		c.answerReturned(u, []*upcomingTask{nil})
 		return
 	}
@@ -103,15 +103,15 @@ func (c *Partition) applyPage(b *Batch, u *UpdateTasks) {
 	for i := range u.Tasks {
 		t := &u.Tasks[i]
 		// The lookup has found no dependent of a task to move, but one may have been added since.
-		linked := u.Plan.Action == bulk.Move && c.watches.bySeq[t.Seq] > 0
-		changed := c.changedSince(u.Look, t.Seq) && (u.Plan.Action != bulk.Move || !c.followAdmission(u.Look, &t.StoredTask))
+		linked := u.Plan.Action == bulkrules.Move && c.watches.bySeq[t.Seq] > 0
+		changed := c.changedSince(u.Look, t.Seq) && (u.Plan.Action != bulkrules.Move || !c.followAdmission(u.Look, &t.StoredTask))
 		// Ending the page at a task that has changed would be simpler, but with busy workers it would make no progress.
 		if key := t.Constraints.GetKey(); changed || linked || behind[key] || taken.full() {
 			// The later tasks of its key must not arrive in another queue before it. But they wait only for a task that may
 			// still be moved: a fast worker takes the first task of a key during every lookup.
-			if u.Plan.Action == bulk.Move && key != "" && !behind[key] {
+			if u.Plan.Action == bulkrules.Move && key != "" && !behind[key] {
 				if c.leases.bySeq[t.Seq] != nil {
-					u.Skip(bulk.SkipLeased) // If it were pending, its lease could end before the next step, and it would follow them.
+					u.Skip(bulkrules.SkipLeased) // If it were pending, its lease could end before the next step, and it would follow them.
 					continue
 				}
 				behind[key] = !c.erased[t.Seq]
@@ -126,17 +126,17 @@ func (c *Partition) applyPage(b *Batch, u *UpdateTasks) {
 		}
 		tasks := int64(1)
 		switch u.Plan.Action {
-		case bulk.Cancel, bulk.Drop:
+		case bulkrules.Cancel, bulkrules.Drop:
 			c.endStoredIn(b, &t.StoredTask, rows.EndingSelected)
-		case bulk.Release:
+		case bulkrules.Release:
 			tasks = c.takeBack(b, c.leases.bySeq[t.Seq], &taken)
-		case bulk.Redrive:
+		case bulkrules.Redrive:
 			c.stepper().redrive(b, t, u.Plan.FromStep)
-		case bulk.RunNow, bulk.Delay:
+		case bulkrules.RunNow, bulkrules.Delay:
 			c.startFoundAt(b, t, u.Plan.At)
-		case bulk.SetPriority:
+		case bulkrules.SetPriority:
 			c.setPriority(b, t, u.Plan.Priority)
-		case bulk.Move:
+		case bulkrules.Move:
 			c.moveOut(b, &t.StoredTask, u.Queue, u.Specs[i])
 		}
 		u.Part.Examined++

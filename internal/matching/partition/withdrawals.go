@@ -4,12 +4,12 @@ import (
 	"encoding/binary"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/matching/handling"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/failurehandlers/handlerrules"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
 // A task that comes back from a death is held until the failure handler of that death is withdrawn or has finished. This file
-// has the writes of both sides; package handling has the rules.
+// has the writes of both sides; package handlerrules has the rules.
 
 // postponement is how long a handler is kept from starting while its withdrawal is on the way, in nanoseconds.
 const postponement = int64(2 * time.Minute)
@@ -82,7 +82,7 @@ func (r *DescribeWithdrawals) step(c *Partition) {
 type EndWithdrawals struct {
 	Request
 	Look  uint64 // BeginLookup.Number
-	Ended []handling.Ended
+	Ended []handlerrules.Ended
 	Stale bool // result: some were left, because their tasks have changed
 }
 

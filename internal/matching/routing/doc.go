@@ -1,5 +1,5 @@
 // Package routing names partitions and decides which node owns each (owner.go). Placement.Home (placement.go)
-// decides which partition gets a task; clients and owners both apply it, and queuerow/placement.go stores it.
+// decides which partition gets a task; clients and owners both apply it, and rows/queuerow/placement.go stores it.
 // choose.go and weights.go have the arithmetic for spreading tasks and polls. Rings, counts, backlogs, time
 // and randomness are parameters, and nothing here waits or makes calls.
 //

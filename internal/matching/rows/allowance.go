@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"math"
 
-	"github.com/switchyard-dev/switchyard/internal/matching/allowance"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/allowance"
 )
 
 // Allowances are the rows that rate limits need; package allowance explains the first three. They are in the space

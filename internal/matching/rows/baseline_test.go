@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/switchyard-dev/switchyard/internal/matching/allowance"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/allowance"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/test/baseline"
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 )
 
-// The rows of dependencies and batches. Package depend says how they work together.
+// The rows of dependencies and batches. Package dependrules says how they work together.
 
 // FlagWaits marks a task that has a Wait.
 const FlagWaits TaskFlags = 1 << 8
@@ -32,7 +32,7 @@ type Wait struct {
 	Seq uint64
 	// Token distinguishes this task from others with its id, and from failed adds of it.
 	Token          uint64
-	Rank           int64 // prevents cycles; see package depend
+	Rank           int64 // prevents cycles; see package dependrules
 	IgnoreFailures bool
 	Open           int64 // parents that have not ended, apart from members
 	// Size is negative while a batch is open. Joined counts its members, and Done those of them that have ended.

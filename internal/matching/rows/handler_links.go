@@ -8,7 +8,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 )
 
-// What ties a task to the failure handler of its death. All of it needs feature.HandledFailures, and package handling has the
+// What ties a task to the failure handler of its death. All of it needs feature.HandledFailures, and package handlerrules has the
 // rules. The rows are in the space journals:
 //
 //	uid 8 seq handler   Withdrawal

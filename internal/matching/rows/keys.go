@@ -5,8 +5,8 @@ import (
 	"cmp"
 	"encoding/binary"
 
-	"github.com/switchyard-dev/switchyard/internal/matching/keyhome"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/keyhome"
 )
 
 // KeyRow is a row of the space keys. It exists as long as the key has tasks in the partition.

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"math"
 
-	"github.com/switchyard-dev/switchyard/internal/matching/allowance"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/allowance"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 )

@@ -39,7 +39,7 @@ func (o *Operation) Key(uid uint64) (keyspace.Space, []byte) {
 // OperationPart is the progress of an operation in one partition. It is written with the changes that it counts.
 type OperationPart struct {
 	Number uint64 // of the operation
-	// Phase and Cursor say where the scan continues; package bulk defines them.
+	// Phase and Cursor say where the scan continues; package bulkrules defines them.
 	Phase  uint8
 	Cursor string
 	// End is the key at which the scan ends, if it has one.
@@ -84,7 +84,7 @@ func (p *OperationPart) Flagged() int64 {
 	return n
 }
 
-// Skip counts a skipped task. Package bulk defines the reasons.
+// Skip counts a skipped task. Package bulkrules defines the reasons.
 func (p *OperationPart) Skip(reason uint8) {
 	counts := p.Skips()
 	counts = append(counts, make([]int64, max(int(reason)+1-len(counts), 0))...)

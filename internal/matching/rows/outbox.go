@@ -70,7 +70,7 @@ type MessageKind uint8
 
 // The kinds of messages. Their numbers are on disk.
 const (
-	// MessageNote carries a depend.Note. It is dropped if its partition is gone.
+	// MessageNote carries a dependrules.Note. It is dropped if its partition is gone.
 	MessageNote MessageKind = iota + 1
 	// MessageAdd adds a task. The body of this and the following kinds is a v1.TaskSpec.
 	MessageAdd

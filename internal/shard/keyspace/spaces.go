@@ -31,7 +31,7 @@ const (
 	Expiry        Space = 0x1c // matching/rows
 	Held          Space = 0x1d // matching/rows
 	Keys          Space = 0x1e // matching/rows
-	Sticky        Space = 0x1f // matching/queues
+	Sticky        Space = 0x1f // matching/routing/fanout
 	APIKeys       Space = 0x20 // access/keys
 	History       Space = 0x21 // matching/rows
 	Namespaces    Space = 0x28 // frontend/namespaces

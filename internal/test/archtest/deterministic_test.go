@@ -19,7 +19,7 @@ var ambient = regexp.MustCompile(`^(time\.(Now|Since|Until|Sleep|After|Tick|NewT
 // Imports cannot show this: a pure package needs time.Duration and rand.Rand.
 func TestPartition_hasNoClockRandomnessOrConcurrencyOfItsOwn(t *testing.T) {
 	fset := token.NewFileSet()
-	for _, dir := range []string{"partition", "rows", "allowance"} {
+	for _, dir := range []string{"partition", "rows", "feature/limits/allowance"} {
 		paths, _ := filepath.Glob(filepath.Join("..", "..", "matching", dir, "*.go"))
 		require.NotEmpty(t, paths, dir)
 		for _, path := range paths {

@@ -1,5 +1,11 @@
 package archtest
 
+import (
+	"path"
+	"slices"
+	"strings"
+)
+
 // Module is the import path that the rules speak about.
 const Module = "github.com/switchyard-dev/switchyard"
 
@@ -33,18 +39,17 @@ var Switchyard = Rules{
 		"api",
 		"internal/base",
 	}},
-	Within:  []Order{queues, store},
+	Within:  []Order{matching, diagnose, store},
 	Support: map[string][]string{"internal/test": nil, "internal/measure": {"cmd"}},
-	Pure: []string{
-		"balance", "retry", "internal/access", "internal/access/quota", "internal/base/envelope", "internal/base/feature", "internal/base/input",
-		"internal/base/text", "internal/cluster/doctor", "internal/diagnose/errorgroup", "internal/diagnose/finding",
-		"internal/matching/forecast", "internal/diagnose/lag", "internal/matching/allowance", "internal/matching/bound",
-		"internal/matching/bulk", "internal/matching/delivery", "internal/matching/depend", "internal/matching/handling", "internal/matching/keygate",
-		"internal/matching/keyhome", "internal/matching/kindstats", "internal/matching/meter", "internal/matching/partition", "internal/matching/routing",
-		"internal/matching/rows", "internal/matching/scaling", "internal/matching/search", "internal/matching/slots",
-		"internal/matching/unique", "internal/shard", "internal/shard/engine/election", "internal/shard/keyspace", "internal/shard/membership/ring",
-		"internal/shard/membership/reach", "internal/shard/rebalancer/spread", "internal/shard/record",
-	},
+	Pure: slices.Concat(
+		[]string{"balance", "retry"},
+		below("internal", `access access/quota base/envelope base/feature base/input base/text cluster/doctor
+			diagnose/errorgroup diagnose/finding diagnose/lag`),
+		below("internal/matching", "partition rows routing routing/keyhome observe/forecast observe/meter"),
+		below("internal/matching/feature", `autoscale/scaling bulk/bulkrules dependencies/dependrules failurehandlers/handlerrules
+			history/kindstats keys/keygate limits/allowance limits/slots messaging/delivery queuelength/lengthrules search unique`),
+		below("internal/shard", ". engine/election keyspace membership/reach membership/ring rebalancer/spread record"),
+	),
 	Impure: []string{
 		"os", "io/fs", "net", "syscall", "math/rand", "crypto/rand", "log", "database/sql",
 		"golang.org/x/sys", "google.golang.org/grpc", "google.golang.org/protobuf",
@@ -56,30 +61,41 @@ var Switchyard = Rules{
 	},
 }
 
-// Background jobs lie below the runner and the table of partitions, so they cannot import them.
-var queues = Order{In: "internal", Layers: []string{
-	"matching/peers",
-	"matching",
-	"matching/homes matching/limits",
-	"matching/owner",
-	"matching/runner",
-	"matching/operation matching/forget",
-	"matching/dependents matching/withdrawal",
-	"matching/runs matching/outbox matching/trim matching/scaler matching/calls matching/repair",
-	"matching/job matching/explain",
-	"matching/activity matching/trend",
-	"matching/fence matching/depth matching/forecast",
-	"matching/queues matching/journal",
-	"matching/queuerow matching/views",
-	"matching/partition/partitiontest matching/convert",
-	"matching/partition",
-	"matching/bulk matching/apierr",
-	"matching/depend matching/handling matching/keygate matching/unique matching/search matching/kindstats matching/schedules matching/meter matching/alarm",
-	"matching/rows",
-	"matching/routing matching/placement matching/allowance matching/slots matching/keyhome matching/bound matching/delivery matching/scaling matching/schedules/cron",
-	"diagnose/lag",
-	"diagnose/finding diagnose/errorgroup",
+// below returns the paths of some directories in another.
+func below(parent, dirs string) (paths []string) {
+	for dir := range strings.FieldsSeq(dirs) {
+		paths = append(paths, path.Join(parent, dir))
+	}
+	return paths
+}
+
+// Background jobs lie below the runner and the table of partitions, so they cannot import them. The rules of a feature lie
+// below the state machine, and its I/O above.
+var matching = Order{In: "internal/matching", Layers: []string{
+	"routing/peers",
+	".",
+	"routing/homes feature/limits",
+	"partition/owner",
+	"partition/runner",
+	"feature/bulk feature/history",
+	"feature/dependencies feature/failurehandlers",
+	"feature/steps feature/messaging feature/queuelength feature/autoscale feature/calls rows/repair",
+	"partition/background observe/explain",
+	"observe/activity observe/trend",
+	"rows/fence observe/depth observe/forecast",
+	"routing/fanout feature/steps/journal",
+	"rows/queuerow rows/views",
+	"partition/partitiontest protocol/convert",
+	"partition",
+	"feature/bulk/bulkrules protocol/apierr",
+	`feature/dependencies/dependrules feature/failurehandlers/handlerrules feature/history/kindstats feature/keys/keygate
+		feature/schedules feature/search feature/unique observe/meter partition/wakeup`,
+	"rows",
+	`routing routing/keyhome routing/placement feature/autoscale/scaling feature/limits/allowance feature/limits/slots
+		feature/messaging/delivery feature/queuelength/lengthrules feature/schedules/cron`,
 }}
+
+var diagnose = Order{In: "internal/diagnose", Layers: []string{"lag", "finding errorgroup"}}
 
 var store = Order{In: "internal", Layers: []string{
 	"shard/rebalancer shard/storage/transferrpc",

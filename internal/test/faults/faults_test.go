@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/matching/placement"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/placement"
 	"github.com/switchyard-dev/switchyard/internal/test/harness"
 	"github.com/switchyard-dev/switchyard/internal/test/mutant"
 	"github.com/switchyard-dev/switchyard/internal/test/tier"

@@ -12,7 +12,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/internal/base/text"
-	"github.com/switchyard-dev/switchyard/internal/matching/convert"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/convert"
 )
 
 // Hints that lead from a queue to its dead letters, and from those to the command that sends them back. If a lookup fails,

@@ -15,7 +15,7 @@ import (
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/taskcmd"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/base/text"
-	"github.com/switchyard-dev/switchyard/internal/matching/convert"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/convert"
 )
 
 func newQueueDeadCommand(a *cli.App) *cobra.Command {

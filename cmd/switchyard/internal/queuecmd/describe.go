@@ -16,7 +16,7 @@ import (
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/hints"
 	"github.com/switchyard-dev/switchyard/internal/base/text"
-	"github.com/switchyard-dev/switchyard/internal/matching/meter"
+	"github.com/switchyard-dev/switchyard/internal/matching/observe/meter"
 )
 
 func newQueueDescribeCommand(a *cli.App) *cobra.Command {

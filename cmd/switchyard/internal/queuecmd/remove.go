@@ -10,7 +10,7 @@ import (
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/hints"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/taskcmd"
 	"github.com/switchyard-dev/switchyard/internal/base/text"
-	"github.com/switchyard-dev/switchyard/internal/matching/convert"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/convert"
 )
 
 func newQueuePurgeCommand(a *cli.App) *cobra.Command {

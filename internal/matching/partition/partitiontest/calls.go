@@ -3,10 +3,10 @@ package partitiontest
 import (
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/unique"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
-	"github.com/switchyard-dev/switchyard/internal/matching/unique"
 )
 
 // What callers do, in the way in which a node does it for them.

@@ -7,7 +7,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/matching/scaling"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/autoscale/scaling"
 )
 
 // Day is a queue whose load changes, with managed partition counts.

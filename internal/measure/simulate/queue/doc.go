@@ -3,6 +3,6 @@
 // shows how a backlog is drained. Day shows how the number of partitions follows the load of a day.
 //
 // The decisions are made by the code that also runs in a node: the hash ring, matching/routing,
-// matching/scaling, and the state machine of a partition, which partitiontest drives. Only time, the
+// matching/feature/autoscale/scaling, and the state machine of a partition, which partitiontest drives. Only time, the
 // store and the network are simulated. The same seed always gives the same result.
 package queue

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/autoscale/scaling"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
-	"github.com/switchyard-dev/switchyard/internal/matching/scaling"
 )
 
 // Policy is a way to choose the partitions of polls.

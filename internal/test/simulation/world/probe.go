@@ -10,8 +10,8 @@ import (
 	"github.com/switchyard-dev/switchyard"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/client/transport"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/fanout"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/test/simulation/network"
 	"github.com/switchyard-dev/switchyard/internal/test/simulation/plan"
@@ -70,7 +70,7 @@ func (w *world) startProbe(n *node) *probe {
 }
 
 // buckets returns those that the probe's queue needs: one for its settings, and one for each partition.
-func (p *probe) buckets(q *queues.Queues) []shard.BucketID {
+func (p *probe) buckets(q *fanout.Queues) []shard.BucketID {
 	all := []shard.BucketID{q.NamespaceBucket(switchyard.DefaultNamespace)}
 	for n := range p.partitions {
 		all = append(all, q.BucketOf(routing.Root(switchyard.DefaultNamespace, p.queue).Sibling(n)))

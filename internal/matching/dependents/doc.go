@@ -1,4 +1,0 @@
-// Package dependents does the reads, calls and background work for tasks that wait for others. Package depend makes the
-// decisions: add.go registers a new task with its parents, dependents.go applies their notes, follow.go acts on
-// the outcomes of tasks, and losses.go keeps a redrive from overtaking them.
-package dependents

@@ -1,0 +1,5 @@
+// Package messaging carries messages between partitions, each with its effect exactly once: tasks that are moved, tasks
+// that schedules and steps add, notes about dependencies, and the reports of children.
+// Package delivery has the protocol; send.go is the source's side of it,
+// and receive.go the destination's.
+package messaging

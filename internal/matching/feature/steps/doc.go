@@ -1,0 +1,7 @@
+// Package steps serves the calls about steps, signals, children and logs for the partitions of a node. It reads the store, lets package
+// journal decide, and hands the result to the partition.
+//
+// Whoever edits a journal holds its lock until the write is durable, so a read always finds the journal as it is. The task itself can
+// still change meanwhile. For a worker's edit it is enough that the lease lasts, which saves the wait for earlier writes. All others use
+// a lookup.
+package steps

@@ -1,7 +1,0 @@
-// Package forget removes results and completed tasks whose time is over. rules.go decides and does no I/O; forget.go is the
-// background job.
-//
-// A result stays for as long as a dependent of its task has not ended. Package depend leaves a rows.ResultReader for each
-// dependent, and the job looks these up when the result is due, and again from time to time. So the end of a dependent costs
-// nothing, and no message can be lost.
-package forget

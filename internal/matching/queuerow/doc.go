@@ -1,3 +1,0 @@
-// Package queuerow encodes a queue's row and interprets it: its partition counts, the placement of its IDs and keys, and its revision.
-// It does no I/O. Package queues reads and writes the row.
-package queuerow
