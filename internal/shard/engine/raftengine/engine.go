@@ -3,7 +3,6 @@ package raftengine
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -98,6 +97,7 @@ type Engine struct {
 	elections   election.Pace
 	// tablesWritten runs since Pebble last wrote to a file.
 	tablesWritten timer
+	manifestBusy  atomic.Int32
 	// barrier confirms that this member is the master, and renewal renews readLease.
 	roundsMu         sync.Mutex
 	barrier, renewal roundQueue
@@ -203,29 +203,43 @@ func (e *Engine) view(ctx context.Context, brief bool, fn func(engine.Reader) er
 	if rows == nil {
 		return errClosed()
 	}
-	defer rows.views.Leave()
 	snap := rows.db.NewSnapshot()
+	defer e.endUse(rows, snap)
 	// The machine may still judge by the rows of before, and would take a bucket that is not in the new
 	// ones for an empty one. Looked at after the snapshot was taken, so that none of new rows slips through.
 	if e.installing.Load() {
-		return errors.Join(&shard.Error{Code: shard.OutOfSync, Reason: "this member is installing a snapshot"}, snap.Close())
+		return &shard.Error{Code: shard.OutOfSync, Reason: "this member is installing a snapshot"}
 	}
 	r := pebblerows.NewReader(snap, brief)
 	err := fn(r)
 	// An error of the engine comes first: fn may have ignored a read that failed, and its result
 	// would be wrong.
-	if endErr := e.endRead(r, snap); endErr != nil {
+	if endErr := e.endRead(r); endErr != nil {
 		return endErr
 	}
 	return err
 }
 
-// endRead releases a snapshot of the rows. If a read has failed, the engine fails too: this
+// endUse ends a use of the rows. It does not wait for the disk, which may have stalled.
+func (e *Engine) endUse(rows *rows, snap *pebble.Snapshot) {
+	if e.manifestBusy.Load() > 0 {
+		go rows.closeSnapshot(snap)
+		return
+	}
+	rows.closeSnapshot(snap)
+}
+
+func (r *rows) closeSnapshot(snap *pebble.Snapshot) {
+	defer r.views.Leave()
+	_ = snap.Close() // It never fails.
+}
+
+// endRead releases a reader of the rows. If a read has failed, the engine fails too: this
 // member's disk is at fault, and another member can probably serve the same read.
-func (e *Engine) endRead(r *pebblerows.Reader, snap *pebble.Snapshot) error {
-	failed, err := r.Close(), snap.Close()
+func (e *Engine) endRead(r *pebblerows.Reader) error {
+	failed := r.Close()
 	if failed == nil {
-		return err
+		return nil
 	}
 	e.fail(fmt.Errorf("rows: %w", failed))
 	return e.failure()

@@ -13,7 +13,7 @@ import (
 
 func (e *Engine) pebbleOptions(fsys vfs.FS, r *rows) *pebble.Options {
 	o := pebblerows.Options(e.opts.CacheBytes, e.opts.MemTableBytes)
-	fsys = progressFS{fsys, &e.tablesWritten}
+	fsys = progressFS{manifestFS{fsys, &e.manifestBusy}, &e.tablesWritten}
 	o.FS = pebblerows.BufferTables(fsys)
 	o.Logger = pebbleLog{e}
 	o.MaxOpenFiles = e.opts.MaxOpenFiles

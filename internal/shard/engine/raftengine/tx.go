@@ -65,7 +65,7 @@ func (t *tx) Freeze() (engine.Reader, func() error, error) {
 	snap := rows.db.NewSnapshot()
 	r := pebblerows.NewReader(snap, false)
 	return r, func() error {
-		defer rows.views.Leave()
-		return errors.Join(t.f.e.endRead(r, snap), t.f.e.checkDirectory(rows))
+		defer t.f.e.endUse(rows, snap)
+		return errors.Join(t.f.e.endRead(r), t.f.e.checkDirectory(rows))
 	}, nil
 }
