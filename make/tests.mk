@@ -18,7 +18,7 @@ $(HURRIED): export CGO_ENABLED ?= 0
 JOBS ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
 
 # The packages that take longest start first, so that they do not end up running alone.
-PACKAGES ?= ./internal/matching ./server ./...
+PACKAGES ?= ./server ./...
 
 # make test leaves these to make ci, and so does not even build their tests.
 # Simulators and models:

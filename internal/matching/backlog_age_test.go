@@ -1,4 +1,4 @@
-package matching
+package matching_test
 
 import (
 	"math/rand/v2"
@@ -15,23 +15,24 @@ import (
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/matchingtest"
 )
 
 func TestPolls_even_out_a_backlog_from_before_the_queue_had_more_partitions(t *testing.T) {
-	toExplain(t, &v1.QueueConfig{Partitions: 1}, func(f *fixture) {
+	matchingtest.ToExplain(t, &v1.QueueConfig{Partitions: 1}, func(f *matchingtest.Fixture) {
 		add := func() {
 			tasks := make([]*v1.TaskSpec, 20)
 			for i := range tasks {
-				tasks[i] = spec("x")
+				tasks[i] = matchingtest.Spec("x")
 			}
-			f.add("q", tasks...)
+			f.Add("q", tasks...)
 		}
 		// The backlog is the work of 50 s, and stays that.
 		for range 50 {
 			add()
 			time.Sleep(time.Second)
 		}
-		_, err := f.UpdateQueue(f.ctx, &v1.UpdateQueueRequest{Namespace: "default", Queue: "q", Config: &v1.QueueConfig{Partitions: 4},
+		_, err := f.UpdateQueue(f.Ctx, &v1.UpdateQueueRequest{Namespace: "default", Queue: "q", Config: &v1.QueueConfig{Partitions: 4},
 			UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{"partitions"}}})
 		require.NoError(t, err)
 		// Until the other partitions have a backlog too, they would pass their polls on.
@@ -43,8 +44,8 @@ func TestPolls_even_out_a_backlog_from_before_the_queue_had_more_partitions(t *t
 		for second := range 200 {
 			add()
 			for range 4 {
-				tasks := f.poll("q", 5, time.Second, time.Minute)
-				f.complete("q", tasks...)
+				tasks := f.Poll("q", 5, time.Second, time.Minute)
+				f.Complete("q", tasks...)
 				if second >= 180 {
 					longest = max(longest, time.Since(tasks[0].GetAddedAt().AsTime()))
 				}
@@ -62,7 +63,7 @@ func TestPolls_keep_the_partitions_equally_old_while_one_fairness_key_falls_behi
 	for name, crew := range map[string][]int{"equal workers": {8, 8, 8, 8}, "different workers": {1, 3, 8, 20}} {
 		t.Run(name, func(t *testing.T) {
 			config := &v1.QueueConfig{Partitions: 4, MaxAttempts: 3, Retry: &v1.RetryPolicy{InitialBackoff: durationpb.New(5 * time.Second)}}
-			toExplain(t, config, func(f *fixture) {
+			matchingtest.ToExplain(t, config, func(f *matchingtest.Fixture) {
 				var over atomic.Bool
 				var workers sync.WaitGroup
 				defer workers.Wait()
@@ -70,7 +71,7 @@ func TestPolls_keep_the_partitions_equally_old_while_one_fairness_key_falls_behi
 				for i, places := range crew {
 					workers.Go(func() {
 						for r := rand.New(rand.NewPCG(1, uint64(i))); !over.Load(); {
-							tasks := f.poll("q", places, time.Second, time.Minute)
+							tasks := f.Poll("q", places, time.Second, time.Minute)
 							time.Sleep(time.Duration(2200+r.IntN(1600)) * time.Millisecond)
 							var good []*v1.LeasedTask
 							failures := &v1.FailTasksRequest{Namespace: "default", Queue: "q"}
@@ -82,10 +83,10 @@ func TestPolls_keep_the_partitions_equally_old_while_one_fairness_key_falls_behi
 								}
 							}
 							if len(good) > 0 {
-								f.complete("q", good...)
+								f.Complete("q", good...)
 							}
 							if len(good) < len(tasks) {
-								_, err := f.FailTasks(f.ctx, failures)
+								_, err := f.FailTasks(f.Ctx, failures)
 								assert.NoError(t, err)
 							}
 						}
@@ -96,14 +97,14 @@ func TestPolls_keep_the_partitions_equally_old_while_one_fairness_key_falls_behi
 				for second := range 600 {
 					tasks := make([]*v1.TaskSpec, 9)
 					for i := range tasks {
-						tasks[i] = spec("x")
+						tasks[i] = matchingtest.Spec("x")
 						tasks[i].FairnessKey = []string{"failing", "failing", "a", "b", "c"}[r.IntN(5)]
 					}
-					f.add("q", tasks...)
+					f.Add("q", tasks...)
 					if time.Sleep(time.Second); second >= 400 && second%10 == 0 {
 						var ages []float64
 						for n := range int32(4) {
-							d, err := f.DescribePartition(f.ctx, &v1.DescribePartitionRequest{Namespace: "default", Queue: "q", Partition: n})
+							d, err := f.DescribePartition(f.Ctx, &v1.DescribePartitionRequest{Namespace: "default", Queue: "q", Partition: n})
 							require.NoError(t, err)
 							ages = append(ages, d.GetStats().GetBacklogAge().AsDuration().Seconds())
 						}
@@ -123,16 +124,16 @@ func TestPolls_reach_the_old_backlog_of_one_key_without_pauses(t *testing.T) {
 	for name, config := range map[string]*v1.QueueConfig{"plain": {}, "ordered": {Ordered: true}, "limited": {Concurrency: new(int32(2))}} {
 		t.Run(name, func(t *testing.T) {
 			config.Partitions = 4
-			toExplain(t, config, func(f *fixture) {
+			matchingtest.ToExplain(t, config, func(f *matchingtest.Fixture) {
 				const tasks = 40
 				for _, key := range []string{"0", "1", "2"} {
 					for range tasks {
-						f.add("q", &v1.TaskSpec{Id: uuid.Must(uuid.NewV7()).String(), Kind: "k", Key: key})
+						f.Add("q", &v1.TaskSpec{Id: uuid.Must(uuid.NewV7()).String(), Kind: "k", Key: key})
 					}
 					time.Sleep(10 * time.Second)
 					began := time.Now()
 					for range tasks {
-						f.complete("q", f.poll("q", 1, 20*time.Second, time.Minute)...)
+						f.Complete("q", f.Poll("q", 1, 20*time.Second, time.Minute)...)
 					}
 					require.Less(t, time.Since(began), 500*time.Millisecond, "key %s", key)
 				}

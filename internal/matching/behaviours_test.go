@@ -1,4 +1,4 @@
-package matching
+package matching_test
 
 import (
 	"context"
@@ -17,6 +17,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching"
+	"github.com/switchyard-dev/switchyard/internal/matching/matchingtest"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/shard"
@@ -102,13 +104,13 @@ func TestParent_equals_the_vectors(t *testing.T) {
 }
 
 func TestIdle_descriptions_do_not_keep_a_partition_in_memory_but_a_poll_does(t *testing.T) {
-	f := newFixture(t, newStore(t, ""), func(o *Options) { o.IdleTime = 100 * time.Millisecond })
-	ctx, endPoll := context.WithCancel(f.ctx)
+	f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), func(o *matching.Options) { o.IdleTime = 100 * time.Millisecond })
+	ctx, endPoll := context.WithCancel(f.Ctx)
 	defer endPoll()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_, _ = f.PollTasks(ctx, pollRequest("q", 1, 10*time.Minute)) // it is cancelled
+		_, _ = f.PollTasks(ctx, matchingtest.PollRequest("q", 1, 10*time.Minute)) // it is cancelled
 	}()
 	await.True(t, "the poll waits", func() bool {
 		o := f.Present(routing.Root("default", "q"))
@@ -117,24 +119,24 @@ func TestIdle_descriptions_do_not_keep_a_partition_in_memory_but_a_poll_does(t *
 	o := f.Present(routing.Root("default", "q"))
 	// Another queue that goes idle shows that enough time has passed, however busy the machine is.
 	for range 3 {
-		f.add("idle", spec("x"))
-		await.True(t, "the other queue is unloaded", func() bool { return !f.isLoaded("idle", 0) })
+		f.Add("idle", matchingtest.Spec("x"))
+		await.True(t, "the other queue is unloaded", func() bool { return !f.IsLoaded("idle", 0) })
 	}
 	require.True(t, o == f.Present(routing.Root("default", "q")), "it stays in memory while the poll waits")
 	endPoll()
 	<-done
 	await.True(t, "it is unloaded", func() bool {
-		_, err := f.DescribePartition(f.ctx, &v1.DescribePartitionRequest{Namespace: "default", Queue: "q", OnlyIfLoaded: true})
+		_, err := f.DescribePartition(f.Ctx, &v1.DescribePartitionRequest{Namespace: "default", Queue: "q", OnlyIfLoaded: true})
 		require.NoError(t, err)
-		return !f.isLoaded("q", 0)
+		return !f.IsLoaded("q", 0)
 	})
 }
 
 func TestOverload_what_is_beyond_a_partitions_limits_is_refused_at_once(t *testing.T) {
-	f := newFixture(t, newStore(t, ""), func(o *Options) {
+	f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), func(o *matching.Options) {
 		o.Limits = partition.Limits{WaitingPolls: 2, PendingCalls: 5, PendingBytes: 1, BatchBytes: 1, WritesInFlight: 1}
 	})
-	f.makeQueue("q", 1)
+	f.MakeQueue("q", 1)
 	write := f.Write
 	var gate sync.RWMutex // of writes
 	f.Write = func(b shard.BucketID, args []byte, done func([]byte, error)) {
@@ -144,11 +146,11 @@ func TestOverload_what_is_beyond_a_partitions_limits_is_refused_at_once(t *testi
 			write(b, args, done)
 		}()
 	}
-	ctx, stop := context.WithCancel(f.ctx)
+	ctx, stop := context.WithCancel(f.Ctx)
 	polls := make(chan error, 3)
 	for range 3 {
 		go func() {
-			_, err := f.PollTasks(ctx, pollRequest("q", 1, 10*time.Minute))
+			_, err := f.PollTasks(ctx, matchingtest.PollRequest("q", 1, 10*time.Minute))
 			polls <- err
 		}()
 	}
@@ -162,7 +164,7 @@ func TestOverload_what_is_beyond_a_partitions_limits_is_refused_at_once(t *testi
 	n := 0
 	for refused := false; !refused; n++ {
 		go func() {
-			_, err := f.AddTasks(f.ctx, &v1.AddTasksRequest{Namespace: "default", Queue: "q", Tasks: []*v1.TaskSpec{spec("x")}})
+			_, err := f.AddTasks(f.Ctx, &v1.AddTasksRequest{Namespace: "default", Queue: "q", Tasks: []*v1.TaskSpec{matchingtest.Spec("x")}})
 			adds <- err
 		}()
 		select {
@@ -183,5 +185,5 @@ func TestOverload_what_is_beyond_a_partitions_limits_is_refused_at_once(t *testi
 		}
 	}
 	require.GreaterOrEqual(t, taken, 5, "those that waited")
-	require.EqualValues(t, taken, f.describe("q").GetCounts().GetReady())
+	require.EqualValues(t, taken, f.Describe("q").GetCounts().GetReady())
 }

@@ -70,7 +70,7 @@ func (e *Engine) maintain(root *runner.Runner) {
 		if err := errors.Join(e.EndPastPlacements(ctx, id), e.SettleKeys(ctx, id)); err != nil {
 			e.Log.Debug("not all partitions have confirmed the placement of their queue", "queue", id.String(), "err", err)
 		}
-		e.dropLeft(ctx, id, e.Early())
+		e.DropLeft(ctx, id, e.Early())
 	})
 	if counts := root.Counts(); counts.GetRead() > counts.GetWrite() && counts.GetVersion() == 0 {
 		e.Background(func(ctx context.Context) { e.Shrink(ctx, id) })

@@ -1,4 +1,4 @@
-package matching
+package matching_test
 
 import (
 	"sync/atomic"
@@ -9,6 +9,9 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching"
+	"github.com/switchyard-dev/switchyard/internal/matching/matchingtest"
+	"github.com/switchyard-dev/switchyard/internal/matching/observe/trend"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing/fanout"
 	"github.com/switchyard-dev/switchyard/internal/shard"
@@ -29,33 +32,33 @@ func (p *distantPeer) Owner(id routing.Partition) (v1.MatchingServiceServer, boo
 }
 
 func TestAdd_isSentToAnotherNodeAtOnceIfThisOneCannotCallTheOwner(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	matchingtest.InBubble(t, func(t *testing.T) {
 		peer := &distantPeer{}
-		f := timelessFixture(t, Options{Router: newStore(t, ""), Peers: peer})
+		f := matchingtest.TimelessFixture(t, matching.Options{Router: matchingtest.NewStore(t, ""), Peers: peer})
 		peer.MatchingServiceServer = f.Engine
-		f.makeQueue("q", 1)
+		f.MakeQueue("q", 1)
 		peer.broken.Store(true)
 		began := time.Now()
-		_, err := f.AddTasks(f.ctx, &v1.AddTasksRequest{Namespace: "default", Queue: "q", Tasks: []*v1.TaskSpec{spec("x")}})
+		_, err := f.AddTasks(f.Ctx, &v1.AddTasksRequest{Namespace: "default", Queue: "q", Tasks: []*v1.TaskSpec{matchingtest.Spec("x")}})
 		require.True(t, reason.OtherAddress.Has(reason.Of(err)), err)
 		require.Zero(t, time.Since(began))
 	})
 }
 
 func TestAdd_stopsWaitingForALoadOnceItsPartitionHasMoved(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	matchingtest.InBubble(t, func(t *testing.T) {
 		functions := storage.NewRegistry()
-		RegisterFunctions(functions)
-		store, r := openStorage(t, "", functions, testBuckets)
+		matching.RegisterFunctions(functions)
+		store, r := matchingtest.OpenStorage(t, "", functions, matchingtest.Buckets)
 		var moved atomic.Bool
-		f := timelessFixture(t, Options{Router: r, Owns: func(id routing.Partition) bool { return id != counted && !moved.Load() }})
-		f.makeQueue("q", 1)
-		f.unloadAll("q", 1)
-		require.NoError(t, store.SetBucketState(f.ctx, f.BucketOf(routing.Root("default", "q")), shard.Sending, "elsewhere"))
+		f := matchingtest.TimelessFixture(t, matching.Options{Router: r, Owns: func(id routing.Partition) bool { return id != trend.Home && !moved.Load() }})
+		f.MakeQueue("q", 1)
+		f.UnloadAll("q", 1)
+		require.NoError(t, store.SetBucketState(f.Ctx, f.BucketOf(routing.Root("default", "q")), shard.Sending, "elsewhere"))
 		answer := make(chan error, 1)
 		go func() {
-			_, err := f.PartitionAddTasks(f.ctx, &v1.PartitionAddTasksRequest{
-				Header: &v1.PartitionHeader{}, Request: &v1.AddTasksRequest{Namespace: "default", Queue: "q", Tasks: []*v1.TaskSpec{spec("x")}},
+			_, err := f.PartitionAddTasks(f.Ctx, &v1.PartitionAddTasksRequest{
+				Header: &v1.PartitionHeader{}, Request: &v1.AddTasksRequest{Namespace: "default", Queue: "q", Tasks: []*v1.TaskSpec{matchingtest.Spec("x")}},
 			})
 			answer <- err
 		}()

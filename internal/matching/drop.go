@@ -85,7 +85,7 @@ func (e *Engine) dropRows(ctx context.Context, id routing.Partition, uid, rangeI
 		}
 		owed, err := e.OwesReceipts(ctx, id, nil)
 		if err != nil || req.GetLeaveIds() && (young || owed) {
-			return 0, err // see dropLeft
+			return 0, err // see DropLeft
 		}
 		if owed {
 			// Another queue must not keep this one from being deleted. Its tasks then count as never having arrived.
@@ -103,8 +103,8 @@ func (e *Engine) dropRows(ctx context.Context, id routing.Partition, uid, rangeI
 	return 0, e.StoreError(fence.Drop(ctx, e.Router, id, uid, rangeID))
 }
 
-// dropStored drops a partition if there is no task, without its owner, who is fenced by it.
-func (e *Engine) dropStored(ctx context.Context, id routing.Partition) (empty bool, err error) {
+// DropStored drops a partition if there is no task, without its owner, who is fenced by it.
+func (e *Engine) DropStored(ctx context.Context, id routing.Partition) (empty bool, err error) {
 	m, err := fence.Take(ctx, e.Router, id)
 	if err != nil {
 		return false, e.StoreError(err)
@@ -130,8 +130,8 @@ func (e *Engine) holdsAnyKey(ctx context.Context, id routing.Partition) (bool, e
 
 // A retired partition keeps its task IDs for a while, because a repeated add that reaches another partition is looked up there.
 
-// dropLeft deletes the remaining rows of retired partitions once they are no longer needed.
-func (e *Engine) dropLeft(ctx context.Context, home routing.Partition, now int64) {
+// DropLeft deletes the remaining rows of retired partitions once they are no longer needed.
+func (e *Engine) DropLeft(ctx context.Context, home routing.Partition, now int64) {
 	row, err := e.GetRow(ctx, home.Namespace, home.Queue)
 	if err != nil || row.GetLeftPartitions() == 0 {
 		return

@@ -98,8 +98,8 @@ type Options struct {
 	Limits partition.Limits
 	// Clock is one that a test advances, who then calls CatchUp; nil for the machine's.
 	Clock *testclock.Clock
-	// setClocks lets a test replace the clocks, which must not change once the engine runs.
-	setClocks func(*background.Node)
+	// SetClocks lets a test replace the clocks, which must not change once the engine runs.
+	SetClocks func(*background.Node)
 }
 
 func (o Options) withDefaults() Options {
@@ -168,8 +168,8 @@ func New(o Options) (*Engine, error) {
 	e := &Engine{Node: background.NewNode(o.Router, o.Logger), options: o}
 	e.Level = o.Level
 	e.Now, e.Monotonic = o.Clock.Shift(e.Now), o.Clock.Shift(e.Monotonic)
-	if o.setClocks != nil {
-		o.setClocks(e.Node)
+	if o.SetClocks != nil {
+		o.SetClocks(e.Node)
 	}
 	if e.Peers = o.Peers; e.Peers == nil {
 		e.Peers = localPeers{e}
@@ -237,7 +237,7 @@ func (e *Engine) wire() {
 	e.trimService = queuelength.New(n)
 	e.homeService = homes.New(e.Table, e.addTo)
 	e.limitService = limits.New(e.Table)
-	e.scaler = autoscale.New(n, autoscale.Options{Scaling: o.Scaling, Partitions: o.Partitions, DropStored: e.dropStored})
+	e.scaler = autoscale.New(n, autoscale.Options{Scaling: o.Scaling, Partitions: o.Partitions, DropStored: e.DropStored})
 }
 
 // OwnershipChanged reports that Options.Owns may answer differently now, or that the store has been restored.

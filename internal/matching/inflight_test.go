@@ -1,4 +1,4 @@
-package matching
+package matching_test
 
 import (
 	"context"
@@ -10,6 +10,9 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching"
+	"github.com/switchyard-dev/switchyard/internal/matching/matchingtest"
+	"github.com/switchyard-dev/switchyard/internal/matching/observe/trend"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/shard"
@@ -23,7 +26,7 @@ type stalledWrite struct {
 }
 
 // stallWrites holds the next n writes of partitions back. Call it before there are any.
-func (f *fixture) stallWrites(n int32) <-chan stalledWrite {
+func stallWrites(f *matchingtest.Fixture, n int32) <-chan stalledWrite {
 	stalled := make(chan stalledWrite, n)
 	write := f.Write
 	var left atomic.Int32
@@ -43,7 +46,7 @@ func (f *fixture) stallWrites(n int32) <-chan stalledWrite {
 
 // afterNext runs do, which calls a partition on another goroutine, and returns when the
 // partition has taken that call.
-func (f *fixture) afterNext(queue string, do func()) {
+func afterNext(f *matchingtest.Fixture, queue string, do func()) {
 	f.Helper()
 	o := f.Present(routing.Root("default", queue))
 	used := func() int64 {
@@ -52,7 +55,7 @@ func (f *fixture) afterNext(queue string, do func()) {
 	before := used()
 	do()
 	await.True(f, "the call has come", func() bool { return used() > before })
-	_, err := f.CancelWorkerPolls(f.ctx, &v1.CancelWorkerPollsRequest{Namespace: "default", Queue: queue, Identity: "nobody"}) // is taken after it
+	_, err := f.CancelWorkerPolls(f.Ctx, &v1.CancelWorkerPollsRequest{Namespace: "default", Queue: queue, Identity: "nobody"}) // is taken after it
 	require.NoError(f, err)
 }
 
@@ -66,12 +69,12 @@ func TestAdd_repeatedWhileItsFirstTryIsUnderWay_isNotConfirmedByAWriteThatFails(
 		"unknown outcome, and it arrives later": func(w stalledWrite) { w.tell(unknown); w.send(func() {}) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newFixture(t, newStore(t, ""), nil)
-			stalled := f.stallWrites(1)
-			f.makeQueue("q", 1)
-			f.describe("q")
-			task := spec("x")
-			ctx, leave := context.WithCancel(f.ctx)
+			f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), nil)
+			stalled := stallWrites(f, 1)
+			f.MakeQueue("q", 1)
+			f.Describe("q")
+			task := matchingtest.Spec("x")
+			ctx, leave := context.WithCancel(f.Ctx)
 			left := make(chan error)
 			go func() {
 				_, err := f.AddTasks(ctx, &v1.AddTasksRequest{Namespace: "default", Queue: "q", Tasks: []*v1.TaskSpec{task}})
@@ -81,48 +84,48 @@ func TestAdd_repeatedWhileItsFirstTryIsUnderWay_isNotConfirmedByAWriteThatFails(
 			leave()
 			require.ErrorIs(t, <-left, context.Canceled)
 			answer := make(chan *v1.AddTasksResponse_Result, 1)
-			f.afterNext("q", func() { go func() { answer <- f.add("q", task)[0] }() })
+			afterNext(f, "q", func() { go func() { answer <- f.Add("q", task)[0] }() })
 			require.Empty(t, answer, "nobody hears of what is not durable")
 			end(first)
 			<-answer
-			got := f.poll("q", 10, 10*time.Second, 0)
+			got := f.Poll("q", 10, 10*time.Second, 0)
 			require.Len(t, got, 1, "it was acknowledged, and added once")
-			require.Empty(t, f.poll("q", 10, 0, 0))
+			require.Empty(t, f.Poll("q", 10, 0, 0))
 		})
 	}
 }
 
 // A cancellation that is repeated because its first try got no answer finds its own work.
 func TestCancel_whoseFirstTryGotNoAnswer_isDone(t *testing.T) {
-	f := newFixture(t, newStore(t, ""), nil)
-	f.makeQueue("q", 1)
-	task := spec("x")
-	f.add("q", task)
-	_, err := f.ForceUnloadPartition(f.ctx, &v1.ForceUnloadPartitionRequest{Namespace: "default", Queue: "q"})
+	f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), nil)
+	f.MakeQueue("q", 1)
+	task := matchingtest.Spec("x")
+	f.Add("q", task)
+	_, err := f.ForceUnloadPartition(f.Ctx, &v1.ForceUnloadPartitionRequest{Namespace: "default", Queue: "q"})
 	require.NoError(t, err)
-	stalled := f.stallWrites(1)
+	stalled := stallWrites(f, 1)
 	answer := make(chan error)
 	go func() {
-		_, err := f.CancelTask(f.ctx, &v1.CancelTaskRequest{Namespace: "default", Queue: "q", Id: task.GetId()})
+		_, err := f.CancelTask(f.Ctx, &v1.CancelTaskRequest{Namespace: "default", Queue: "q", Id: task.GetId()})
 		answer <- err
 	}()
 	w := <-stalled
 	w.send(func() { w.tell(&shard.Error{Code: shard.OutcomeUnknown}) })
 	require.NoError(t, <-answer)
-	require.Equal(t, v1.TaskState_TASK_STATE_CANCELLED, f.get("q", task.GetId()).GetState())
+	require.Equal(t, v1.TaskState_TASK_STATE_CANCELLED, f.Get("q", task.GetId()).GetState())
 }
 
 func TestAdd_thatMayHaveArrived_isNotRefusedByANodeThatHasLostThePartition(t *testing.T) {
 	var lost atomic.Bool
-	f := newFixture(t, newStore(t, ""), func(o *Options) {
-		o.Owns = func(id routing.Partition) bool { return id != counted && !lost.Load() }
+	f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), func(o *matching.Options) {
+		o.Owns = func(id routing.Partition) bool { return id != trend.Home && !lost.Load() }
 	})
-	stalled := f.stallWrites(1)
-	f.makeQueue("q", 1)
+	stalled := stallWrites(f, 1)
+	f.MakeQueue("q", 1)
 	answer := make(chan error)
 	go func() {
-		_, err := f.PartitionAddTasks(f.ctx, &v1.PartitionAddTasksRequest{
-			Header: &v1.PartitionHeader{}, Request: &v1.AddTasksRequest{Namespace: "default", Queue: "q", Tasks: []*v1.TaskSpec{spec("x")}},
+		_, err := f.PartitionAddTasks(f.Ctx, &v1.PartitionAddTasksRequest{
+			Header: &v1.PartitionHeader{}, Request: &v1.AddTasksRequest{Namespace: "default", Queue: "q", Tasks: []*v1.TaskSpec{matchingtest.Spec("x")}},
 		})
 		answer <- err
 	}()
@@ -141,17 +144,17 @@ func TestStickyAdd_thatMayHaveArrived_isNotRefused(t *testing.T) {
 		"it has arrived": func(w stalledWrite) { w.send(func() { w.tell(unknown) }) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newFixture(t, newStore(t, ""), nil)
-			stalled := f.stallWrites(1)
-			f.makeQueue("q", 1)
-			_, err := f.PollTasks(f.ctx, stickyPoll("q", "w", 0))
+			f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), nil)
+			stalled := stallWrites(f, 1)
+			f.MakeQueue("q", 1)
+			_, err := f.PollTasks(f.Ctx, matchingtest.StickyPoll("q", "w", 0))
 			require.NoError(t, err)
 			answer := make(chan error, 1)
-			go func() { answer <- f.addSticky("q", "w", spec("x")) }()
+			go func() { answer <- f.AddSticky("q", "w", matchingtest.Spec("x")) }()
 			end(<-stalled)
 			got := 0
 			poll := func(wait time.Duration) {
-				resp, err := f.PollTasks(f.ctx, stickyPoll("q", "w", wait))
+				resp, err := f.PollTasks(f.Ctx, matchingtest.StickyPoll("q", "w", wait))
 				require.NoError(t, err)
 				got += len(resp.GetTasks())
 			}
@@ -167,14 +170,14 @@ func TestStickyAdd_thatMayHaveArrived_isNotRefused(t *testing.T) {
 
 // The poll of a worker that leaves is at the root, and gets a task at the last moment.
 func TestStop_afterACallerHasLeft_leavesNothingLeased(t *testing.T) {
-	store := newStore(t, "")
-	f := newFixture(t, store, nil)
-	stalled := f.stallWrites(1)
-	f.makeQueue("q", 2)
-	ctx, leave := context.WithCancel(f.ctx)
+	store := matchingtest.NewStore(t, "")
+	f := matchingtest.NewFixture(t, store, nil)
+	stalled := stallWrites(f, 1)
+	f.MakeQueue("q", 2)
+	ctx, leave := context.WithCancel(f.Ctx)
 	left := make(chan error)
 	go func() {
-		_, err := f.PartitionPollTasks(ctx, &v1.PartitionPollTasksRequest{Header: &v1.PartitionHeader{Partition: 1}, Request: pollRequest("q", 1, 50*time.Second)})
+		_, err := f.PartitionPollTasks(ctx, &v1.PartitionPollTasksRequest{Header: &v1.PartitionHeader{Partition: 1}, Request: matchingtest.PollRequest("q", 1, 50*time.Second)})
 		left <- err
 	}()
 	await.True(t, "it waits at the root", func() bool {
@@ -184,34 +187,34 @@ func TestStop_afterACallerHasLeft_leavesNothingLeased(t *testing.T) {
 	added := make(chan struct{})
 	go func() {
 		defer close(added)
-		f.addTo("q", 0, spec("x"))
+		f.AddTo("q", 0, matchingtest.Spec("x"))
 	}()
 	write := <-stalled // of the task and its lease
 	leave()
 	write.send(func() { write.tell(nil) })
 	<-added
 	require.ErrorIs(t, <-left, context.Canceled)
-	require.NoError(t, f.Stop(f.ctx))
-	require.Len(t, newFixture(t, store, nil).poll("q", 1, 10*time.Second, 0), 1)
+	require.NoError(t, f.Stop(f.Ctx))
+	require.Len(t, matchingtest.NewFixture(t, store, nil).Poll("q", 1, 10*time.Second, 0), 1)
 }
 
 // A purge takes what was there when it began, however often it has to try.
 func TestPurge_whoseFirstTryGotNoAnswer_leavesWhatWasAddedSince(t *testing.T) {
-	f := newFixture(t, newStore(t, ""), nil)
-	f.makeQueue("q", 1)
-	f.add("q", spec("old"))
-	_, err := f.ForceUnloadPartition(f.ctx, &v1.ForceUnloadPartitionRequest{Namespace: "default", Queue: "q"})
+	f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), nil)
+	f.MakeQueue("q", 1)
+	f.Add("q", matchingtest.Spec("old"))
+	_, err := f.ForceUnloadPartition(f.Ctx, &v1.ForceUnloadPartitionRequest{Namespace: "default", Queue: "q"})
 	require.NoError(t, err)
-	stalled := f.stallWrites(1)
+	stalled := stallWrites(f, 1)
 	purged := make(chan error)
 	go func() {
-		_, err := f.PurgeQueue(f.ctx, &v1.PurgeQueueRequest{Namespace: "default", Queue: "q"})
+		_, err := f.PurgeQueue(f.Ctx, &v1.PurgeQueueRequest{Namespace: "default", Queue: "q"})
 		purged <- err
 	}()
 	(<-stalled).tell(&shard.Error{Code: shard.OutcomeUnknown})
-	f.add("q", spec("new"))
+	f.Add("q", matchingtest.Spec("new"))
 	require.NoError(t, <-purged)
-	got := f.poll("q", 10, 0, 0)
+	got := f.Poll("q", 10, 0, 0)
 	require.Len(t, got, 1)
 	require.Equal(t, "new", string(got[0].GetPayload()))
 }
@@ -219,17 +222,19 @@ func TestPurge_whoseFirstTryGotNoAnswer_leavesWhatWasAddedSince(t *testing.T) {
 // Calls are left waiting while too much waits to be written. When the write fails that holds everything
 // up, they have to be taken, or the partition never goes.
 func TestFailedWrite_whileTooMuchWaits_isOvercome(t *testing.T) {
-	f := newFixture(t, newStore(t, ""), func(o *Options) { o.Limits = partition.Limits{WritesInFlight: 1, BatchBytes: 1, PendingBytes: 1} })
-	stalled := f.stallWrites(1)
-	f.makeQueue("q", 1)
-	f.describe("q")
+	f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), func(o *matching.Options) {
+		o.Limits = partition.Limits{WritesInFlight: 1, BatchBytes: 1, PendingBytes: 1}
+	})
+	stalled := stallWrites(f, 1)
+	f.MakeQueue("q", 1)
+	f.Describe("q")
 	o := f.Present(routing.Root("default", "q"))
 	added := make(chan error)
 	adds := 0
 	await.True(t, "calls are left waiting", func() bool {
 		adds++
 		go func() {
-			_, err := f.AddTasks(f.ctx, &v1.AddTasksRequest{Namespace: "default", Queue: "q", Tasks: []*v1.TaskSpec{spec("x")}})
+			_, err := f.AddTasks(f.Ctx, &v1.AddTasksRequest{Namespace: "default", Queue: "q", Tasks: []*v1.TaskSpec{matchingtest.Spec("x")}})
 			added <- err
 		}()
 		return o.Pending() >= 10

@@ -1,4 +1,4 @@
-package matching
+package matching_test
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/matchingtest"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/owner"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
@@ -27,19 +28,19 @@ func (c *countedViews) View(ctx context.Context, fn func(*storage.View) error) e
 }
 
 func TestRepeatedCompletions_areExplainedInFewViews(t *testing.T) {
-	withEnds(t, &v1.QueueConfig{Partitions: 1}, func(f *fixture) {
-		f.add("q", plainSpecs(600)...)
-		tasks := f.poll("q", 600, time.Second, time.Hour)
-		f.complete("q", tasks[100:]...)
+	matchingtest.WithEnds(t, &v1.QueueConfig{Partitions: 1}, func(f *matchingtest.Fixture) {
+		f.Add("q", matchingtest.PlainSpecs(600)...)
+		tasks := f.Poll("q", 600, time.Second, time.Hour)
+		f.Complete("q", tasks[100:]...)
 		var tokens []routing.Token
-		for i, why := range f.complete("q", tasks...) {
+		for i, why := range f.Complete("q", tasks...) {
 			require.Equal(f, i >= 100, why == reason.TaskAlreadyCompleted)
 			token, _ := routing.ParseToken(tasks[i].LeaseToken)
 			tokens = append(tokens, token)
 		}
-		require.NoError(f, f.WithRunner(f.ctx, routing.Root("default", "q"), owner.ToUse, func(r *runner.Runner) error {
+		require.NoError(f, f.WithRunner(f.Ctx, routing.Root("default", "q"), owner.ToUse, func(r *runner.Runner) error {
 			counted := &countedViews{Partition: r}
-			whys, err := f.whyLost(f.ctx, counted, tokens)
+			whys, err := f.WhyLost(f.Ctx, counted, tokens)
 			require.Len(f, whys, 600)
 			require.Equal(f, 3, counted.views)
 			return err

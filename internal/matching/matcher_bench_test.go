@@ -1,4 +1,4 @@
-package matching
+package matching_test
 
 import (
 	"bytes"
@@ -8,13 +8,13 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/matchingtest"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
 	"github.com/switchyard-dev/switchyard/internal/matching/protocol/apierr"
@@ -78,7 +78,7 @@ func (s *benchStore) Scan(space storage.Space, from, to []byte, _ bool, fn func(
 // benchQueue is a queue of an engine over such stores. The engine is called as matching
 // clients call it, partition by partition.
 type benchQueue struct {
-	*fixture
+	*matchingtest.Fixture
 	partitions int
 	placement  routing.Placement
 	counts     *v1.PartitionCounts
@@ -87,7 +87,7 @@ type benchQueue struct {
 }
 
 func newBenchQueue(b testing.TB, n int, keep bool) *benchQueue {
-	f := newFixture(b, newStore(b, ""), nil)
+	f := matchingtest.NewFixture(b, matchingtest.NewStore(b, ""), nil)
 	stores := map[shard.BucketID]*benchStore{}
 	for i := range n {
 		stores[f.BucketOf(routing.Root("default", "q").Sibling(int32(i)))] = &benchStore{keep: keep}
@@ -99,13 +99,13 @@ func newBenchQueue(b testing.TB, n int, keep bool) *benchQueue {
 	f.Read = func(_ context.Context, o *runner.Runner, request partition.Read) (partition.Event, error) {
 		return request.Run(stores[f.BucketOf(o.ID())], o.UID())
 	}
-	f.makeQueue("q", n)
+	f.MakeQueue("q", n)
 	for i := range n { // loads the partition
-		_, err := f.PartitionPollTasks(f.ctx, &v1.PartitionPollTasksRequest{Header: &v1.PartitionHeader{Partition: int32(i)}, Request: pollRequest("q", 1, 0)})
+		_, err := f.PartitionPollTasks(f.Ctx, &v1.PartitionPollTasksRequest{Header: &v1.PartitionHeader{Partition: int32(i)}, Request: matchingtest.PollRequest("q", 1, 0)})
 		require.NoError(b, err)
 	}
 	root := f.Present(routing.Root("default", "q"))
-	return &benchQueue{fixture: f, partitions: n, counts: root.Counts(), placement: routing.NewPlacement(int32(n), nil, 0)}
+	return &benchQueue{Fixture: f, partitions: n, counts: root.Counts(), placement: routing.NewPlacement(int32(n), nil, 0)}
 }
 
 // add adds tasks to a partition and waits for the answer.
@@ -143,7 +143,7 @@ func (q *benchQueue) newID(now time.Time, partition int) string {
 func (q *benchQueue) work(ctx context.Context, partition, n int, got func(*v1.LeasedTask) (more bool)) {
 	ctx, stop := context.WithCancel(ctx) // of its own, as every caller's
 	defer stop()
-	req := &v1.PartitionPollTasksRequest{Header: q.header(partition), Request: pollRequest("q", n, 30*time.Second)}
+	req := &v1.PartitionPollTasksRequest{Header: q.header(partition), Request: matchingtest.PollRequest("q", n, 30*time.Second)}
 	for more := true; more; {
 		resp, err := q.PartitionPollTasks(ctx, req)
 		if ctx.Err() != nil {
@@ -160,7 +160,7 @@ func (q *benchQueue) work(ctx context.Context, partition, n int, got func(*v1.Le
 		for _, t := range tasks {
 			end.LeaseTokens = append(end.LeaseTokens, t.GetLeaseToken())
 		}
-		if _, err := q.PartitionCompleteTasks(q.ctx, &v1.PartitionCompleteTasksRequest{Header: q.header(partition), Request: end}); err != nil {
+		if _, err := q.PartitionCompleteTasks(q.Ctx, &v1.PartitionCompleteTasksRequest{Header: q.header(partition), Request: end}); err != nil {
 			panic(err)
 		}
 		for _, t := range tasks {
@@ -179,17 +179,17 @@ func BenchmarkMatcher(b *testing.B) {
 	b.Run("add", func(b *testing.B) {
 		q := newBenchQueue(b, 1, false)
 		b.ResetTimer()
-		defer reportCPU(b)()
+		defer matchingtest.ReportCPU(b)()
 		q.addAll(b.N, 64)
 		b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "adds/s")
 	})
 	b.Run("drain", func(b *testing.B) {
 		q := newBenchQueue(b, 1, true)
 		for n := b.N; n > 0; n -= 1000 {
-			q.add(q.ctx, 0, min(n, 1000))
+			q.add(q.Ctx, 0, min(n, 1000))
 		}
 		b.ResetTimer()
-		defer reportCPU(b)()
+		defer matchingtest.ReportCPU(b)()
 		q.workAll(b.N, 64)
 		b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "tasks/s")
 	})
@@ -203,7 +203,7 @@ func (q *benchQueue) addAll(n, producers int) {
 	var wg sync.WaitGroup
 	for i := range producers {
 		wg.Go(func() {
-			ctx, stop := context.WithCancel(q.ctx) // of its own, as every caller's
+			ctx, stop := context.WithCancel(q.Ctx) // of its own, as every caller's
 			defer stop()
 			for left.Add(-1) >= 0 {
 				if q.ahead != nil {
@@ -220,7 +220,7 @@ func (q *benchQueue) addAll(n, producers int) {
 func (q *benchQueue) workAll(n, pollers int) {
 	var left atomic.Int64
 	left.Store(int64(n))
-	ctx, stop := context.WithCancel(q.ctx)
+	ctx, stop := context.WithCancel(q.Ctx)
 	var wg sync.WaitGroup
 	for i := range pollers {
 		wg.Go(func() {
@@ -243,7 +243,7 @@ func benchSync(b *testing.B, partitions int) {
 	q := newBenchQueue(b, partitions, false)
 	q.ahead = make(chan struct{}, 48) // so that polls wait for tasks
 	b.ResetTimer()
-	defer reportCPU(b)()
+	defer matchingtest.ReportCPU(b)()
 	var wg sync.WaitGroup
 	wg.Go(func() { q.workAll(b.N, 64) })
 	q.addAll(b.N, 64)
@@ -255,7 +255,7 @@ func benchLatency(b *testing.B, rate int) {
 	q := newBenchQueue(b, 1, false)
 	took := make([]time.Duration, 0, b.N)
 	var mu sync.Mutex
-	ctx, stop := context.WithCancel(q.ctx)
+	ctx, stop := context.WithCancel(q.Ctx)
 	var wg sync.WaitGroup
 	for range 64 {
 		wg.Go(func() {
@@ -276,7 +276,7 @@ func benchLatency(b *testing.B, rate int) {
 	for i := 0; i < b.N; {
 		// A tick of the runtime may bring several.
 		for due := int(time.Since(begun).Seconds() * float64(rate)); i <= due && i < b.N; i++ {
-			go q.add(q.ctx, 0, 1)
+			go q.add(q.Ctx, 0, 1)
 		}
 		time.Sleep(50 * time.Microsecond)
 	}
@@ -286,20 +286,4 @@ func benchLatency(b *testing.B, rate int) {
 	slices.Sort(took)
 	b.ReportMetric(float64(took[len(took)/2].Nanoseconds())/1e3, "p50-us")
 	b.ReportMetric(float64(took[len(took)*99/100].Nanoseconds())/1e3, "p99-us")
-}
-
-// reportCPU reports the processor time of an operation, all goroutines together, from now
-// on: it depends less on what else the machine does.
-func reportCPU(b *testing.B) func() {
-	from := cpuTime(b)
-	return func() { b.ReportMetric(float64((cpuTime(b)-from).Nanoseconds())/float64(b.N), "cpu-ns/op") }
-}
-
-// cpuTime returns the processor time that the process has used.
-func cpuTime(b testing.TB) time.Duration {
-	var u syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
-		b.Fatal(err)
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }

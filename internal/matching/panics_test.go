@@ -1,4 +1,4 @@
-package matching
+package matching_test
 
 import (
 	"context"
@@ -10,6 +10,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching"
+	"github.com/switchyard-dev/switchyard/internal/matching/matchingtest"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
 	"github.com/switchyard-dev/switchyard/internal/matching/protocol/convert"
@@ -20,36 +22,36 @@ import (
 var bomb = partition.Visit(func(*partition.Partition) { panic("bomb") })
 
 // blowUp has a partition panic.
-func (f *fixture) blowUp(queue string) {
+func blowUp(f *matchingtest.Fixture, queue string) {
 	f.Helper()
 	o := f.Present(routing.Root("default", queue))
 	require.NotNil(f, o)
 	o.Post(bomb)
-	require.NoError(f, f.AwaitExit(f.ctx, o))
+	require.NoError(f, f.AwaitExit(f.Ctx, o))
 }
 
 func TestPanic_ofAPartition_isToldToAllWhoWaitAndToNobodyElse(t *testing.T) {
-	f := newFixture(t, newStore(t, ""), nil)
-	stalled := f.stallWrites(1)
-	f.makeQueue("q", 1)
-	f.makeQueue("other", 1)
-	f.describe("q")
+	f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), nil)
+	stalled := stallWrites(f, 1)
+	f.MakeQueue("q", 1)
+	f.MakeQueue("other", 1)
+	f.Describe("q")
 	type polled struct {
 		tasks int
 		err   error
 	}
 	polls := make(chan polled, 3)
 	for range 3 {
-		f.afterNext("q", func() {
+		afterNext(f, "q", func() {
 			go func() {
-				resp, err := f.PollTasks(f.ctx, pollRequest("q", 1, time.Minute))
+				resp, err := f.PollTasks(f.Ctx, matchingtest.PollRequest("q", 1, time.Minute))
 				polls <- polled{len(resp.GetTasks()), err}
 			}()
 		})
 	}
 	added := make(chan error, 1)
 	go func() {
-		_, err := f.AddTasks(f.ctx, &v1.AddTasksRequest{Namespace: "default", Queue: "q", Tasks: []*v1.TaskSpec{spec("x")}})
+		_, err := f.AddTasks(f.Ctx, &v1.AddTasksRequest{Namespace: "default", Queue: "q", Tasks: []*v1.TaskSpec{matchingtest.Spec("x")}})
 		added <- err
 	}()
 	write := <-stalled // of the task, and of its lease for the first poll
@@ -61,33 +63,33 @@ func TestPanic_ofAPartition_isToldToAllWhoWaitAndToNobodyElse(t *testing.T) {
 	write.send(func() { write.tell(nil) })
 	require.NoError(t, <-added)
 	require.Equal(t, polled{1, nil}, <-polls)
-	f.add("q", spec("y"))
-	require.Len(t, f.poll("q", 5, 10*time.Second, 0), 1, "the partition is loaded anew")
-	require.Contains(t, f.describe("q").GetPartitions()[0].GetFailure(), "bomb")
-	require.Empty(t, f.describe("other").GetPartitions()[0].GetFailure())
+	f.Add("q", matchingtest.Spec("y"))
+	require.Len(t, f.Poll("q", 5, 10*time.Second, 0), 1, "the partition is loaded anew")
+	require.Contains(t, f.Describe("q").GetPartitions()[0].GetFailure(), "bomb")
+	require.Empty(t, f.Describe("other").GetPartitions()[0].GetFailure())
 }
 
 func TestPanic_forTheThirdTime_keepsAPartitionAwayUntilSomebodyActs(t *testing.T) {
-	f := newFixture(t, newStore(t, ""), nil)
-	f.makeQueue("q", 1)
-	f.add("q", spec("x"))
+	f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), nil)
+	f.MakeQueue("q", 1)
+	f.Add("q", matchingtest.Spec("x"))
 	for range 3 {
-		f.describe("q") // loads it
-		f.blowUp("q")
+		f.Describe("q") // loads it
+		blowUp(f, "q")
 	}
-	_, err := f.AddTasks(f.ctx, &v1.AddTasksRequest{Namespace: "default", Queue: "q", Tasks: []*v1.TaskSpec{spec("y")}})
+	_, err := f.AddTasks(f.Ctx, &v1.AddTasksRequest{Namespace: "default", Queue: "q", Tasks: []*v1.TaskSpec{matchingtest.Spec("y")}})
 	require.Equal(t, reason.PartitionFailed, reason.Of(err))
-	d := f.describe("q")
+	d := f.Describe("q")
 	require.Contains(t, d.GetPartitions()[0].GetFailure(), "stays unloaded")
 	require.EqualValues(t, 1, d.GetCounts().GetReady(), "what it has is in the store")
-	_, err = f.ResumeQueue(f.ctx, &v1.ResumeQueueRequest{Namespace: "default", Queue: "q"})
+	_, err = f.ResumeQueue(f.Ctx, &v1.ResumeQueueRequest{Namespace: "default", Queue: "q"})
 	require.NoError(t, err)
-	require.Len(t, f.poll("q", 5, 10*time.Second, 0), 1)
+	require.Len(t, f.Poll("q", 5, 10*time.Second, 0), 1)
 }
 
 func TestPanic_ofARead_dropsThePartitionToo(t *testing.T) {
 	var ahead atomic.Int64
-	f := newFixture(t, newStore(t, ""), func(o *Options) { o.setClocks = bothAhead(&ahead) })
+	f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), func(o *matching.Options) { o.SetClocks = bothAhead(&ahead) })
 	read := f.Read
 	var panics atomic.Int32
 	f.Read = func(ctx context.Context, o *runner.Runner, request partition.Read) (partition.Event, error) {
@@ -97,13 +99,13 @@ func TestPanic_ofARead_dropsThePartitionToo(t *testing.T) {
 		return read(ctx, o, request)
 	}
 	// Only the body of a task that was delayed has to be fetched.
-	f.makeQueue("q", 1)
-	s := spec("x")
+	f.MakeQueue("q", 1)
+	s := matchingtest.Spec("x")
 	s.RunAt = convert.Timestamp(time.Now().Add(time.Minute).UnixNano())
-	f.add("q", s)
+	f.Add("q", s)
 	ahead.Store(int64(time.Minute))
 	await.True(t, "it panics, and is delivered", func() bool {
-		resp, err := f.PollTasks(f.ctx, pollRequest("q", 1, time.Second))
+		resp, err := f.PollTasks(f.Ctx, matchingtest.PollRequest("q", 1, time.Second))
 		return err == nil && len(resp.GetTasks()) == 1
 	})
 	require.EqualValues(t, 2, panics.Load())

@@ -1,4 +1,4 @@
-package matching
+package matching_test
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/matchingtest"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
@@ -28,18 +29,18 @@ func BenchmarkPartitions(b *testing.B) {
 }
 
 func benchPartitions(b *testing.B, nodes, rate, polls int) {
-	_, fs := newCluster(b, nodes, func(id routing.Partition) int { return int(id.Number) % nodes }, nil)
+	_, fs := matchingtest.NewCluster(b, nodes, func(id routing.Partition) int { return int(id.Number) % nodes }, nil)
 	f := fs[0]
 	partitions := []int{1, 4, 16}
 	took := make([][]time.Duration, len(partitions))
-	ctx, stop := context.WithCancel(f.ctx)
+	ctx, stop := context.WithCancel(f.Ctx)
 	var workers, arrive sync.WaitGroup
 	var mu sync.Mutex
 	for i, n := range partitions {
-		f.makeQueue(fmt.Sprint(n), n)
+		f.MakeQueue(fmt.Sprint(n), n)
 		for range polls {
 			workers.Go(func() {
-				f.work(ctx, fmt.Sprint(n), 10, 20*time.Second, func(t *v1.LeasedTask) {
+				f.Work(ctx, fmt.Sprint(n), 10, 20*time.Second, func(t *v1.LeasedTask) {
 					mu.Lock()
 					took[i] = append(took[i], time.Since(t.GetAddedAt().AsTime()))
 					mu.Unlock()
@@ -54,7 +55,7 @@ func benchPartitions(b *testing.B, nodes, rate, polls int) {
 		for _, i := range rand.Perm(len(partitions)) {
 			adds.Go(func() {
 				time.Sleep(time.Duration(rand.Int64N(2 * int64(time.Second) / int64(rate))))
-				f.add(fmt.Sprint(partitions[i]), spec(""))
+				f.Add(fmt.Sprint(partitions[i]), matchingtest.Spec(""))
 			})
 		}
 		time.Sleep(time.Second / time.Duration(rate))

@@ -1,4 +1,4 @@
-package matching
+package matching_test
 
 import (
 	"context"
@@ -13,6 +13,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching"
+	"github.com/switchyard-dev/switchyard/internal/matching/matchingtest"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows/queuerow"
@@ -22,11 +24,11 @@ import (
 // ---- loading ----------------------------------------------------------------
 
 func TestCounts_a_client_that_is_too_far_off_is_refused_with_the_right_ones(t *testing.T) {
-	f := newFixture(t, newStore(t, ""), nil)
-	f.makeQueue("q", 8)
+	f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), nil)
+	f.MakeQueue("q", 8)
 	add := func(n int32, counts *v1.PartitionCounts) (*v1.PartitionAddTasksResponse, error) {
-		return f.PartitionAddTasks(f.ctx, &v1.PartitionAddTasksRequest{Header: &v1.PartitionHeader{Partition: n, Counts: counts},
-			Request: &v1.AddTasksRequest{Namespace: "default", Queue: "q", Tasks: []*v1.TaskSpec{spec("x")}}})
+		return f.PartitionAddTasks(f.Ctx, &v1.PartitionAddTasksRequest{Header: &v1.PartitionHeader{Partition: n, Counts: counts},
+			Request: &v1.AddTasksRequest{Namespace: "default", Queue: "q", Tasks: []*v1.TaskSpec{matchingtest.Spec("x")}}})
 	}
 	for _, c := range []struct {
 		write int32
@@ -47,7 +49,7 @@ func TestCounts_a_client_that_is_too_far_off_is_refused_with_the_right_ones(t *t
 	}
 	_, err := add(8, nil)
 	require.Equal(t, reason.StalePartitionCounts, reason.Of(err), "a partition that the queue does not have")
-	require.False(t, f.isLoaded("q", 8))
+	require.False(t, f.IsLoaded("q", 8))
 	for _, n := range []int32{-1, routing.MaxPartitions, 2_000_000_000} {
 		_, err = add(n, nil)
 		require.Equal(t, reason.InvalidPartition, reason.Of(err))
@@ -55,75 +57,75 @@ func TestCounts_a_client_that_is_too_far_off_is_refused_with_the_right_ones(t *t
 }
 
 func TestCounts_a_client_with_old_ones_tries_once_more_by_itself(t *testing.T) {
-	store := newStore(t, "")
-	f := newFixture(t, store, nil)
-	f.makeQueue("q", 16)
-	f.add("q", spec("x"))
+	store := matchingtest.NewStore(t, "")
+	f := matchingtest.NewFixture(t, store, nil)
+	f.MakeQueue("q", 16)
+	f.Add("q", matchingtest.Spec("x"))
 	operator := f.Queues
-	f.newClient()
+	newClient(f)
 	added := 1
 	for _, partitions := range []int32{64, 2, 16, 1, 64} {
-		f.add("q", spec("x")) // so that the client knows the counts of before
-		_, err := operator.UpdateQueue(f.ctx, &v1.UpdateQueueRequest{Namespace: "default", Queue: "q", Config: &v1.QueueConfig{Partitions: partitions},
+		f.Add("q", matchingtest.Spec("x")) // so that the client knows the counts of before
+		_, err := operator.UpdateQueue(f.Ctx, &v1.UpdateQueueRequest{Namespace: "default", Queue: "q", Config: &v1.QueueConfig{Partitions: partitions},
 			UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{"partitions"}}})
 		require.NoError(t, err)
 		for range 4 {
-			f.add("q", spec("x"))
+			f.Add("q", matchingtest.Spec("x"))
 		}
 		added += 5
 	}
 	got := 0
 	for got < added {
-		got += len(f.poll("q", 100, 10*time.Second, 0))
+		got += len(f.Poll("q", 100, 10*time.Second, 0))
 	}
 }
 
 func TestCounts_fewer_partitions_are_added_to_at_once_and_polled_until_they_are_empty(t *testing.T) {
-	f := newFixture(t, newStore(t, ""), func(o *Options) { o.IdleTime = 100 * time.Millisecond })
-	f.makeQueue("q", 6)
+	f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), func(o *matching.Options) { o.IdleTime = 100 * time.Millisecond })
+	f.MakeQueue("q", 6)
 	for n := range int32(6) {
-		f.addTo("q", n, spec(fmt.Sprint(n)))
+		f.AddTo("q", n, matchingtest.Spec(fmt.Sprint(n)))
 	}
-	resp, err := f.UpdateQueue(f.ctx, &v1.UpdateQueueRequest{Namespace: "default", Queue: "q", Config: &v1.QueueConfig{Partitions: 2},
+	resp, err := f.UpdateQueue(f.Ctx, &v1.UpdateQueueRequest{Namespace: "default", Queue: "q", Config: &v1.QueueConfig{Partitions: 2},
 		UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{"partitions"}}})
 	require.NoError(t, err)
 	require.EqualValues(t, 2, resp.GetQueue().GetWritePartitions())
 	require.EqualValues(t, 6, resp.GetQueue().GetReadPartitions())
-	_, err = f.PartitionAddTasks(f.ctx, &v1.PartitionAddTasksRequest{Header: &v1.PartitionHeader{Partition: 5},
-		Request: &v1.AddTasksRequest{Namespace: "default", Queue: "q", Tasks: []*v1.TaskSpec{spec("x")}}})
+	_, err = f.PartitionAddTasks(f.Ctx, &v1.PartitionAddTasksRequest{Header: &v1.PartitionHeader{Partition: 5},
+		Request: &v1.AddTasksRequest{Namespace: "default", Queue: "q", Tasks: []*v1.TaskSpec{matchingtest.Spec("x")}}})
 	require.Equal(t, reason.StalePartitionCounts, reason.Of(err))
 
 	got := map[string]bool{}
 	for len(got) < 6 {
-		for _, task := range f.poll("q", 1, 10*time.Second, 0) {
+		for _, task := range f.Poll("q", 1, 10*time.Second, 0) {
 			got[string(task.GetPayload())] = true
-			f.complete("q", task)
+			f.Complete("q", task)
 		}
 	}
 	await.True(t, "the empty partitions go", func() bool {
-		f.poll("q", 1, 0, 0) // the queue is in use
-		return f.describe("q").GetQueue().GetReadPartitions() == 2
+		f.Poll("q", 1, 0, 0) // the queue is in use
+		return f.Describe("q").GetQueue().GetReadPartitions() == 2
 	})
-	require.Len(t, f.describe("q").GetPartitions(), 2)
+	require.Len(t, f.Describe("q").GetPartitions(), 2)
 }
 
 func TestCounts_of_a_queue_are_within_the_limits(t *testing.T) {
-	f := newFixture(t, newStore(t, ""), nil)
+	f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), nil)
 	for _, n := range []int32{-1, routing.MaxPartitions + 1} {
-		_, err := f.CreateQueue(f.ctx, &v1.CreateQueueRequest{Namespace: "default", Queue: "q", Config: &v1.QueueConfig{Partitions: n}})
+		_, err := f.CreateQueue(f.Ctx, &v1.CreateQueueRequest{Namespace: "default", Queue: "q", Config: &v1.QueueConfig{Partitions: n}})
 		require.Equal(t, reason.InvalidPartition, reason.Of(err))
 	}
-	f.makeQueue("q", routing.MaxPartitions)
-	s := spec("x")
-	f.add("q", s)
-	require.Equal(t, s.GetId(), f.get("q", s.GetId()).GetId())
+	f.MakeQueue("q", routing.MaxPartitions)
+	s := matchingtest.Spec("x")
+	f.Add("q", s)
+	require.Equal(t, s.GetId(), f.Get("q", s.GetId()).GetId())
 }
 
 // ---- forwarded calls --------------------------------------------------------
 
 func TestForwarded_calls_that_are_not_from_a_neighbour_are_refused(t *testing.T) {
-	f := newFixture(t, newStore(t, ""), nil)
-	f.makeQueue("q", 45)
+	f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), nil)
+	f.MakeQueue("q", 45)
 	for _, c := range []struct {
 		name           string
 		target, source int32
@@ -140,29 +142,29 @@ func TestForwarded_calls_that_are_not_from_a_neighbour_are_refused(t *testing.T)
 		{"a direction that is none", 0, 1, v1.Forward(77)},
 	} {
 		h := &v1.PartitionHeader{Partition: c.target, Forward: c.direction, Source: c.source}
-		_, err := f.PartitionPollTasks(f.ctx, &v1.PartitionPollTasksRequest{Header: h, Request: pollRequest("q", 1, time.Second)})
+		_, err := f.PartitionPollTasks(f.Ctx, &v1.PartitionPollTasksRequest{Header: h, Request: matchingtest.PollRequest("q", 1, time.Second)})
 		require.Equal(t, reason.InvalidForward, reason.Of(err), c.name)
-		_, err = f.PartitionCall(f.ctx, &v1.PartitionCallRequest{Header: h, Request: callRequest("q", "x", time.Second)})
+		_, err = f.PartitionCall(f.Ctx, &v1.PartitionCallRequest{Header: h, Request: matchingtest.CallRequest("q", "x", time.Second)})
 		require.Equal(t, reason.InvalidForward, reason.Of(err), c.name)
 	}
 	for _, source := range []int32{0, 21, -1, 1 << 30} {
-		_, err := f.OfferTasks(f.ctx, &v1.OfferTasksRequest{Namespace: "default", Queue: "q", Partition: 0, Source: source, Hold: durationpb.New(time.Second)})
+		_, err := f.OfferTasks(f.Ctx, &v1.OfferTasksRequest{Namespace: "default", Queue: "q", Partition: 0, Source: source, Hold: durationpb.New(time.Second)})
 		require.Equal(t, reason.InvalidForward, reason.Of(err), "offer of %d", source)
 	}
 }
 
 func TestForwarded_tasks_reach_a_poll_at_any_partition_of_a_deep_tree(t *testing.T) {
 	for _, far := range []bool{false, true} {
-		r, fs := newCluster(t, 2, func(id routing.Partition) int { return int(id.Number) % 2 }, nil)
-		r.far = far
+		r, fs := matchingtest.NewCluster(t, 2, func(id routing.Partition) int { return int(id.Number) % 2 }, nil)
+		r.Far = far
 		f := fs[0]
-		f.makeQueue("q", 64)
+		f.MakeQueue("q", 64)
 		for i := range int32(6) {
 			from, to := i*10+3, 63-i*10
-			ctx, cancel := context.WithCancel(f.ctx)
+			ctx, cancel := context.WithCancel(f.Ctx)
 			got := make(chan string, 1)
 			go func() {
-				resp, err := fs[to%2].PartitionPollTasks(ctx, &v1.PartitionPollTasksRequest{Header: &v1.PartitionHeader{Partition: to}, Request: pollRequest("q", 1, 30*time.Second)})
+				resp, err := fs[to%2].PartitionPollTasks(ctx, &v1.PartitionPollTasksRequest{Header: &v1.PartitionHeader{Partition: to}, Request: matchingtest.PollRequest("q", 1, 30*time.Second)})
 				if err != nil || len(resp.GetResponse().GetTasks()) != 1 {
 					t.Errorf("poll at %d: %v, %v", to, resp, err)
 					got <- ""
@@ -170,8 +172,8 @@ func TestForwarded_tasks_reach_a_poll_at_any_partition_of_a_deep_tree(t *testing
 				}
 				got <- resp.GetResponse().GetTasks()[0].GetId()
 			}()
-			s := spec("x")
-			fs[from%2].addTo("q", from, s)
+			s := matchingtest.Spec("x")
+			fs[from%2].AddTo("q", from, s)
 			require.Equal(t, s.GetId(), <-got, "from partition %d to a poll at %d", from, to)
 			cancel()
 		}
@@ -181,22 +183,22 @@ func TestForwarded_tasks_reach_a_poll_at_any_partition_of_a_deep_tree(t *testing
 // ---- polls ------------------------------------------------------------------
 
 func TestPoll_that_does_not_wait_finds_a_task_in_any_partition(t *testing.T) {
-	f := newFixture(t, newStore(t, ""), func(o *Options) { o.NoForceLoad = true })
-	f.makeQueue("q", 16)
+	f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), func(o *matching.Options) { o.NoForceLoad = true })
+	f.MakeQueue("q", 16)
 	for n := range int32(16) {
-		f.addTo("q", n, spec("x"))
-		require.Len(t, f.poll("q", 1, 0, 0), 1)
+		f.AddTo("q", n, matchingtest.Spec("x"))
+		require.Len(t, f.Poll("q", 1, 0, 0), 1)
 	}
-	require.Empty(t, f.poll("q", 1, 0, 0))
+	require.Empty(t, f.Poll("q", 1, 0, 0))
 }
 
 func TestPoll_is_cancelled_by_its_id_also_when_it_was_forwarded(t *testing.T) {
-	f := newFixture(t, newStore(t, ""), nil)
-	f.makeQueue("q", 22)
+	f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), nil)
+	f.MakeQueue("q", 22)
 	for _, n := range []int32{0, 3, 21} {
 		ended := make(chan *v1.PartitionPollTasksResponse, 1)
 		go func() {
-			resp, err := f.PartitionPollTasks(f.ctx, &v1.PartitionPollTasksRequest{Header: &v1.PartitionHeader{Partition: n}, PollId: "mine", Request: pollRequest("q", 1, 50*time.Second)})
+			resp, err := f.PartitionPollTasks(f.Ctx, &v1.PartitionPollTasksRequest{Header: &v1.PartitionHeader{Partition: n}, PollId: "mine", Request: matchingtest.PollRequest("q", 1, 50*time.Second)})
 			if err != nil {
 				t.Error(err)
 			}
@@ -206,7 +208,7 @@ func TestPoll_is_cancelled_by_its_id_also_when_it_was_forwarded(t *testing.T) {
 			o := f.Present(routing.Root("default", "q"))
 			return o != nil && o.Status.Waiting.Load() == 1
 		})
-		resp, err := f.CancelPoll(f.ctx, &v1.CancelPollRequest{Namespace: "default", Queue: "q", Partition: n, PollId: "mine"})
+		resp, err := f.CancelPoll(f.Ctx, &v1.CancelPollRequest{Namespace: "default", Queue: "q", Partition: n, PollId: "mine"})
 		require.NoError(t, err)
 		require.True(t, resp.GetFound())
 		require.Empty(t, (<-ended).GetResponse().GetTasks())
@@ -215,23 +217,23 @@ func TestPoll_is_cancelled_by_its_id_also_when_it_was_forwarded(t *testing.T) {
 }
 
 func TestPoll_whose_cancellation_came_first_ends_at_once(t *testing.T) {
-	f := newFixture(t, newStore(t, ""), nil)
-	f.makeQueue("q", 1)
-	resp, err := f.CancelPoll(f.ctx, &v1.CancelPollRequest{PollId: "early"})
+	f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), nil)
+	f.MakeQueue("q", 1)
+	resp, err := f.CancelPoll(f.Ctx, &v1.CancelPollRequest{PollId: "early"})
 	require.NoError(t, err, "an id that nobody knows is no error")
 	require.False(t, resp.GetFound())
-	polled, err := f.PartitionPollTasks(f.ctx, &v1.PartitionPollTasksRequest{PollId: "early", Request: pollRequest("q", 1, 50*time.Second)})
+	polled, err := f.PartitionPollTasks(f.Ctx, &v1.PartitionPollTasksRequest{PollId: "early", Request: matchingtest.PollRequest("q", 1, 50*time.Second)})
 	require.NoError(t, err)
 	require.Empty(t, polled.GetResponse().GetTasks())
 }
 
 func TestPoll_of_a_worker_is_cancelled_in_all_partitions_and_refused_for_a_while(t *testing.T) {
-	f := newFixture(t, newStore(t, ""), nil)
-	f.makeQueue("q", 4)
+	f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), nil)
+	f.MakeQueue("q", 4)
 	var wg sync.WaitGroup
 	for range 8 {
 		wg.Go(func() {
-			resp, err := f.PollTasks(f.ctx, pollRequest("q", 1, 50*time.Second))
+			resp, err := f.PollTasks(f.Ctx, matchingtest.PollRequest("q", 1, 50*time.Second))
 			if err != nil || len(resp.GetTasks()) > 0 {
 				t.Errorf("poll: %v, %v", resp, err)
 			}
@@ -239,9 +241,9 @@ func TestPoll_of_a_worker_is_cancelled_in_all_partitions_and_refused_for_a_while
 	}
 	other := make(chan []*v1.LeasedTask, 1)
 	go func() {
-		req := pollRequest("q", 1, 50*time.Second)
+		req := matchingtest.PollRequest("q", 1, 50*time.Second)
 		req.Identity = "other"
-		resp, err := f.PollTasks(f.ctx, req)
+		resp, err := f.PollTasks(f.Ctx, req)
 		if err != nil {
 			t.Error(err)
 		}
@@ -249,21 +251,21 @@ func TestPoll_of_a_worker_is_cancelled_in_all_partitions_and_refused_for_a_while
 	}()
 	await.True(t, "all wait", func() bool {
 		n := int32(0)
-		for _, p := range f.describe("q").GetPollers() {
+		for _, p := range f.Describe("q").GetPollers() {
 			n += p.GetWaiting()
 		}
 		return n == 9
 	})
 	for range 2 {
 		wg.Go(func() {
-			resp, err := f.PollCalls(f.ctx, &v1.PollCallsRequest{Namespace: "default", Queue: "q", Identity: "test", Wait: durationpb.New(50 * time.Second)})
+			resp, err := f.PollCalls(f.Ctx, &v1.PollCallsRequest{Namespace: "default", Queue: "q", Identity: "test", Wait: durationpb.New(50 * time.Second)})
 			if err != nil || len(resp.GetCalls()) > 0 {
 				t.Errorf("poll for calls: %v, %v", resp, err)
 			}
 		})
 	}
 	wg.Go(func() {
-		resp, err := f.PollTasks(f.ctx, stickyPoll("q", "mine", 50*time.Second))
+		resp, err := f.PollTasks(f.Ctx, matchingtest.StickyPoll("q", "mine", 50*time.Second))
 		if err != nil || len(resp.GetTasks()) > 0 {
 			t.Errorf("sticky poll: %v, %v", resp, err)
 		}
@@ -272,32 +274,32 @@ func TestPoll_of_a_worker_is_cancelled_in_all_partitions_and_refused_for_a_while
 		o := f.Present(routing.Partition{Namespace: "default", Queue: "q", Sticky: "mine"})
 		return o != nil && o.Status.Waiting.Load() == 1 && f.Stats().Polls == 2
 	})
-	resp, err := f.EndWorkerPolls(f.ctx, &v1.EndWorkerPollsRequest{Namespace: "default", Queue: "q", Identity: "test"})
+	resp, err := f.EndWorkerPolls(f.Ctx, &v1.EndWorkerPollsRequest{Namespace: "default", Queue: "q", Identity: "test"})
 	require.NoError(t, err)
 	require.EqualValues(t, 11, resp.GetEnded())
 	wg.Wait()
-	_, err = f.PollTasks(f.ctx, pollRequest("q", 1, time.Second))
+	_, err = f.PollTasks(f.Ctx, matchingtest.PollRequest("q", 1, time.Second))
 	require.Equal(t, reason.WorkerCancelled, reason.Of(err))
-	f.add("q", spec("x"))
+	f.Add("q", matchingtest.Spec("x"))
 	require.Len(t, <-other, 1, "the polls of others go on")
 }
 
 func TestPoll_counts_once_in_the_history_wherever_it_was_forwarded_to(t *testing.T) {
-	f := newFixture(t, newStore(t, ""), nil)
-	f.makeQueue("q", 4)
-	ctx, cancel := context.WithCancel(f.ctx)
+	f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), nil)
+	f.MakeQueue("q", 4)
+	ctx, cancel := context.WithCancel(f.Ctx)
 	var wg sync.WaitGroup
 	for range 4 {
-		wg.Go(func() { _, _ = f.PollTasks(ctx, pollRequest("q", 1, 50*time.Second)) })
+		wg.Go(func() { _, _ = f.PollTasks(ctx, matchingtest.PollRequest("q", 1, 50*time.Second)) })
 	}
 	await.True(t, "one poller with four polls", func() bool {
-		p := f.describe("q").GetPollers()
+		p := f.Describe("q").GetPollers()
 		return len(p) == 1 && p[0].GetWaiting() == 4
 	})
 	cancel()
 	wg.Wait()
 	await.True(t, "it is remembered without polls", func() bool {
-		p := f.describe("q").GetPollers()
+		p := f.Describe("q").GetPollers()
 		return len(p) == 1 && p[0].GetWaiting() == 0 && p[0].GetIdentity() == "test"
 	})
 }
@@ -305,39 +307,39 @@ func TestPoll_counts_once_in_the_history_wherever_it_was_forwarded_to(t *testing
 // ---- the whole queue --------------------------------------------------------
 
 func TestQueue_calls_reach_all_its_partitions(t *testing.T) {
-	_, fs := newCluster(t, 3, func(id routing.Partition) int { return int(id.Number) % 3 }, nil)
+	_, fs := matchingtest.NewCluster(t, 3, func(id routing.Partition) int { return int(id.Number) % 3 }, nil)
 	f := fs[1]
-	f.makeQueue("q", 5)
+	f.MakeQueue("q", 5)
 	var ids []string
 	for n := range int32(5) {
 		for i := range 4 {
-			s := spec(fmt.Sprint(i))
+			s := matchingtest.Spec(fmt.Sprint(i))
 			s.MaxAttempts = 1
-			fs[n%3].addTo("q", n, s)
+			fs[n%3].AddTo("q", n, s)
 			ids = append(ids, s.GetId())
 		}
 	}
-	require.Equal(t, partition.StateCounts{Ready: 20}, countsOf(f.describe("q").GetCounts()))
-	require.Equal(t, "2", string(f.get("q", ids[18]).GetPayload()), "a task by its id, wherever it is")
-	_, err := f.GetTask(f.ctx, &v1.GetTaskRequest{Namespace: "default", Queue: "q", Id: spec("").GetId()})
+	require.Equal(t, partition.StateCounts{Ready: 20}, countsOf(f.Describe("q").GetCounts()))
+	require.Equal(t, "2", string(f.Get("q", ids[18]).GetPayload()), "a task by its id, wherever it is")
+	_, err := f.GetTask(f.Ctx, &v1.GetTaskRequest{Namespace: "default", Queue: "q", Id: matchingtest.Spec("").GetId()})
 	require.Equal(t, reason.TaskNotFound, reason.Of(err))
-	cancelled, err := f.CancelTask(f.ctx, &v1.CancelTaskRequest{Namespace: "default", Queue: "q", Id: ids[11]})
+	cancelled, err := f.CancelTask(f.Ctx, &v1.CancelTaskRequest{Namespace: "default", Queue: "q", Id: ids[11]})
 	require.NoError(t, err)
 	require.Equal(t, v1.TaskState_TASK_STATE_READY, cancelled.GetState())
 
-	_, err = f.PauseQueue(f.ctx, &v1.PauseQueueRequest{Namespace: "default", Queue: "q"})
+	_, err = f.PauseQueue(f.Ctx, &v1.PauseQueueRequest{Namespace: "default", Queue: "q"})
 	require.NoError(t, err)
-	require.Empty(t, f.poll("q", 100, 0, 0))
-	_, err = f.ResumeQueue(f.ctx, &v1.ResumeQueueRequest{Namespace: "default", Queue: "q"})
+	require.Empty(t, f.Poll("q", 100, 0, 0))
+	_, err = f.ResumeQueue(f.Ctx, &v1.ResumeQueueRequest{Namespace: "default", Queue: "q"})
 	require.NoError(t, err)
 
 	var failures []*v1.FailTasksRequest_Failure
 	for len(failures) < 19 {
-		for _, task := range f.poll("q", 100, 10*time.Second, time.Minute) {
+		for _, task := range f.Poll("q", 100, 10*time.Second, time.Minute) {
 			failures = append(failures, &v1.FailTasksRequest_Failure{LeaseToken: task.GetLeaseToken(), Error: "no"})
 		}
 	}
-	failed, err := f.FailTasks(f.ctx, &v1.FailTasksRequest{Namespace: "default", Queue: "q", Failures: failures})
+	failed, err := f.FailTasks(f.Ctx, &v1.FailTasksRequest{Namespace: "default", Queue: "q", Failures: failures})
 	require.NoError(t, err)
 	for _, r := range failed.GetResults() {
 		require.Equal(t, v1.TaskState_TASK_STATE_DEAD, r.GetState())
@@ -345,7 +347,7 @@ func TestQueue_calls_reach_all_its_partitions(t *testing.T) {
 
 	dead := map[string]bool{}
 	for token := ""; ; {
-		resp, err := f.ListDeadTasks(f.ctx, &v1.ListDeadTasksRequest{Namespace: "default", Queue: "q", PageSize: 3, PageToken: token})
+		resp, err := f.ListDeadTasks(f.Ctx, &v1.ListDeadTasksRequest{Namespace: "default", Queue: "q", PageSize: 3, PageToken: token})
 		require.NoError(t, err)
 		require.LessOrEqual(t, len(resp.GetTasks()), 3)
 		for _, task := range resp.GetTasks() {
@@ -357,33 +359,33 @@ func TestQueue_calls_reach_all_its_partitions(t *testing.T) {
 		}
 	}
 	require.Len(t, dead, 19)
-	redriven, err := f.RedriveDeadTasks(f.ctx, &v1.RedriveDeadTasksRequest{Namespace: "default", Queue: "q", Ids: []string{ids[0], ids[19]}})
+	redriven, err := f.RedriveDeadTasks(f.Ctx, &v1.RedriveDeadTasksRequest{Namespace: "default", Queue: "q", Ids: []string{ids[0], ids[19]}})
 	require.NoError(t, err)
 	require.EqualValues(t, 2, redriven.GetRedriven())
-	redriven, err = f.RedriveDeadTasks(f.ctx, &v1.RedriveDeadTasksRequest{Namespace: "default", Queue: "q", All: true, Limit: 10})
+	redriven, err = f.RedriveDeadTasks(f.Ctx, &v1.RedriveDeadTasksRequest{Namespace: "default", Queue: "q", All: true, Limit: 10})
 	require.NoError(t, err)
 	require.EqualValues(t, 10, redriven.GetRedriven())
-	purged, err := f.PurgeQueue(f.ctx, &v1.PurgeQueueRequest{Namespace: "default", Queue: "q"})
+	purged, err := f.PurgeQueue(f.Ctx, &v1.PurgeQueueRequest{Namespace: "default", Queue: "q"})
 	require.NoError(t, err)
 	require.EqualValues(t, 12, purged.GetPurged())
 
-	_, err = f.DeleteQueue(f.ctx, &v1.DeleteQueueRequest{Namespace: "default", Queue: "q"})
+	_, err = f.DeleteQueue(f.Ctx, &v1.DeleteQueueRequest{Namespace: "default", Queue: "q"})
 	require.Equal(t, reason.QueueNotEmpty, reason.Of(err))
-	_, err = f.DeleteQueue(f.ctx, &v1.DeleteQueueRequest{Namespace: "default", Queue: "q", Force: true})
+	_, err = f.DeleteQueue(f.Ctx, &v1.DeleteQueueRequest{Namespace: "default", Queue: "q", Force: true})
 	require.NoError(t, err)
-	f.makeQueue("q", 5)
-	require.Equal(t, partition.StateCounts{}, countsOf(f.describe("q").GetCounts()), "nothing is left in any partition")
+	f.MakeQueue("q", 5)
+	require.Equal(t, partition.StateCounts{}, countsOf(f.Describe("q").GetCounts()), "nothing is left in any partition")
 }
 
 func TestAdd_of_a_batch_keeps_the_order_of_its_results_and_recognises_what_is_there(t *testing.T) {
-	f := newFixture(t, newStore(t, ""), nil)
-	f.makeQueue("q", 8)
+	f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), nil)
+	f.MakeQueue("q", 8)
 	var tasks []*v1.TaskSpec
 	for range 50 {
-		tasks = append(tasks, spec("x"))
+		tasks = append(tasks, matchingtest.Spec("x"))
 	}
-	f.add("q", tasks[10:20]...)
-	for i, r := range f.add("q", tasks...) {
+	f.Add("q", tasks[10:20]...)
+	for i, r := range f.Add("q", tasks...) {
 		require.Equal(t, tasks[i].GetId(), r.GetId())
 		require.Equal(t, i >= 10 && i < 20, r.GetAlreadyAdded())
 	}

@@ -1,4 +1,4 @@
-package matching
+package matching_test
 
 import (
 	"context"
@@ -12,12 +12,14 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching"
+	"github.com/switchyard-dev/switchyard/internal/matching/matchingtest"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
 // namedPoll promises to be abandoned within a minute, and asks for leases of a second.
 func namedPoll(id string, tasks int, wait time.Duration) *v1.PollTasksRequest {
-	req := pollRequest("q", tasks, wait)
+	req := matchingtest.PollRequest("q", tasks, wait)
 	req.PollId = id
 	req.AbandonSeconds = 60
 	req.WorkerVersion = "v1"
@@ -26,81 +28,81 @@ func namedPoll(id string, tasks int, wait time.Duration) *v1.PollTasksRequest {
 	return req
 }
 
-func (f *fixture) pollWithID(id string, tasks int) []*v1.LeasedTask {
+func pollWithID(f *matchingtest.Fixture, id string, tasks int) []*v1.LeasedTask {
 	f.Helper()
-	resp, err := f.PollTasks(f.ctx, namedPoll(id, tasks, time.Minute))
+	resp, err := f.PollTasks(f.Ctx, namedPoll(id, tasks, time.Minute))
 	require.NoError(f, err)
 	require.Len(f, resp.Tasks, tasks)
 	return resp.Tasks
 }
 
-func (f *fixture) abandon(ids ...string) (released int) {
+func abandon(f *matchingtest.Fixture, ids ...string) (released int) {
 	f.Helper()
-	resp, err := f.AbandonPolls(f.ctx, &v1.AbandonPollsRequest{Namespace: "default", Queue: "q", PollIds: ids})
+	resp, err := f.AbandonPolls(f.Ctx, &v1.AbandonPollsRequest{Namespace: "default", Queue: "q", PollIds: ids})
 	require.NoError(f, err)
 	return int(resp.Released)
 }
 
 func TestAbandon_returnsOnlyThatPollsTasksUnspentAlsoUnderANewOwner(t *testing.T) {
-	withEnds(t, &v1.QueueConfig{Partitions: 4, MaxAttempts: 1, Timeout: durationpb.New(time.Hour)}, func(f *fixture) {
-		f.add("q", spec("a"), spec("b"))
-		lost := f.pollWithID("lost", 1)[0]
-		seen := f.pollWithID("seen", 1)[0]
-		f.unloadAll("q", 4)
-		require.Equal(t, 1, f.abandon("lost", "never sent"))
+	matchingtest.WithEnds(t, &v1.QueueConfig{Partitions: 4, MaxAttempts: 1, Timeout: durationpb.New(time.Hour)}, func(f *matchingtest.Fixture) {
+		f.Add("q", matchingtest.Spec("a"), matchingtest.Spec("b"))
+		lost := pollWithID(f, "lost", 1)[0]
+		seen := pollWithID(f, "seen", 1)[0]
+		f.UnloadAll("q", 4)
+		require.Equal(t, 1, abandon(f, "lost", "never sent"))
 
-		again := f.pollWithID("next", 1)[0]
+		again := pollWithID(f, "next", 1)[0]
 		require.Equal(t, lost.Id, again.Id)
 		require.EqualValues(t, 1, again.Attempt)
-		require.Zero(t, f.abandon("lost"))
-		require.Equal(t, []string{reason.LeaseLost}, f.complete("q", lost))
-		require.Equal(t, []string{"", ""}, f.complete("q", seen, again))
+		require.Zero(t, abandon(f, "lost"))
+		require.Equal(t, []string{reason.LeaseLost}, f.Complete("q", lost))
+		require.Equal(t, []string{"", ""}, f.Complete("q", seen, again))
 	})
 }
 
 func TestAbandon_keepsTheOrderOfAGroup(t *testing.T) {
-	withEnds(t, &v1.QueueConfig{Ordered: true, MaxAttempts: 1}, func(f *fixture) {
+	matchingtest.WithEnds(t, &v1.QueueConfig{Ordered: true, MaxAttempts: 1}, func(f *matchingtest.Fixture) {
 		for _, payload := range []string{"a", "b", "c", "d"} {
-			task := spec(payload)
+			task := matchingtest.Spec(payload)
 			task.Key = "account"
-			f.add("q", task)
+			f.Add("q", task)
 		}
-		f.pollWithID("lost", 3)
-		require.Equal(t, 3, f.abandon("lost"))
+		pollWithID(f, "lost", 3)
+		require.Equal(t, 3, abandon(f, "lost"))
 		for _, payload := range []string{"a", "b", "c", "d"} {
-			task := f.next()
+			task := f.Next()
 			require.Equal(t, payload, string(task.Payload))
-			f.complete("q", task)
+			f.Complete("q", task)
 		}
 	})
 }
 
 func TestAbandon_leavesATaskThatHasReachedItsWorker(t *testing.T) {
-	withEnds(t, &v1.QueueConfig{Partitions: 1}, func(f *fixture) {
-		f.add("q", spec("extended"), spec("watched"), spec("neither"))
-		tasks := f.pollWithID("poll", 3)
-		f.beginSuspect(tasks[0])
-		_, err := f.WatchLeases(f.ctx, &v1.WatchLeasesRequest{Namespace: "default", Queue: "q", LeaseTokens: [][]byte{tasks[1].LeaseToken}})
+	matchingtest.WithEnds(t, &v1.QueueConfig{Partitions: 1}, func(f *matchingtest.Fixture) {
+		f.Add("q", matchingtest.Spec("extended"), matchingtest.Spec("watched"), matchingtest.Spec("neither"))
+		tasks := pollWithID(f, "poll", 3)
+		beginSuspect(f, tasks[0])
+		_, err := f.WatchLeases(f.Ctx, &v1.WatchLeasesRequest{Namespace: "default", Queue: "q", LeaseTokens: [][]byte{tasks[1].LeaseToken}})
 		require.NoError(t, err)
-		require.Equal(t, 1, f.abandon("poll"))
-		require.Equal(t, []string{"", "", reason.LeaseLost}, f.complete("q", tasks...))
+		require.Equal(t, 1, abandon(f, "poll"))
+		require.Equal(t, []string{"", "", reason.LeaseLost}, f.Complete("q", tasks...))
 	})
 }
 
 func TestAbandon_endsAWaitingPollAndRefusesOneThatComesLater(t *testing.T) {
-	withEnds(t, &v1.QueueConfig{Partitions: 4}, func(f *fixture) {
+	matchingtest.WithEnds(t, &v1.QueueConfig{Partitions: 4}, func(f *matchingtest.Fixture) {
 		answered := make(chan *v1.PollTasksResponse, 1)
 		go func() {
-			resp, _ := f.PollTasks(f.ctx, namedPoll("waiting", 1, time.Hour))
+			resp, _ := f.PollTasks(f.Ctx, namedPoll("waiting", 1, time.Hour))
 			answered <- resp
 		}()
 		time.Sleep(time.Second)
-		f.abandon("waiting", "delayed")
-		id := f.add("q", spec("x"))[0].Id
+		abandon(f, "waiting", "delayed")
+		id := f.Add("q", matchingtest.Spec("x"))[0].Id
 		require.Empty(t, (<-answered).GetTasks())
-		_, err := f.PollTasks(f.ctx, namedPoll("delayed", 1, 0))
+		_, err := f.PollTasks(f.Ctx, namedPoll("delayed", 1, 0))
 		require.Equal(t, reason.InvalidRequest, reason.Of(err))
-		require.Equal(t, v1.TaskState_TASK_STATE_READY, f.get("q", id).State)
+		require.Equal(t, v1.TaskState_TASK_STATE_READY, f.Get("q", id).State)
 	})
 }
 
@@ -117,33 +119,33 @@ func TestLease_outlastsThePromiseOfItsPollOnlyWhereThatSavesATask(t *testing.T) 
 		"a task that has arrived":     {attempts: 1, newOwner: true, extended: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withEnds(t, &v1.QueueConfig{Partitions: 1, MaxAttempts: c.attempts, Timeout: durationpb.New(c.timeout)}, func(f *fixture) {
-				f.add("q", spec("x"))
-				task := f.pollWithID("poll", 1)[0]
+			matchingtest.WithEnds(t, &v1.QueueConfig{Partitions: 1, MaxAttempts: c.attempts, Timeout: durationpb.New(c.timeout)}, func(f *matchingtest.Fixture) {
+				f.Add("q", matchingtest.Spec("x"))
+				task := pollWithID(f, "poll", 1)[0]
 				if c.extended {
-					f.beginSuspect(task)
+					beginSuspect(f, task)
 				}
 				if c.newOwner {
-					f.unloadAll("q", 1)
-					f.get("q", task.Id)
+					f.UnloadAll("q", 1)
+					f.Get("q", task.Id)
 				}
 				time.Sleep(55 * time.Second)
-				require.Equal(t, c.leased, f.get("q", task.Id).State == v1.TaskState_TASK_STATE_LEASED)
+				require.Equal(t, c.leased, f.Get("q", task.Id).State == v1.TaskState_TASK_STATE_LEASED)
 				time.Sleep(10 * time.Second)
-				require.NotEqual(t, v1.TaskState_TASK_STATE_LEASED, f.get("q", task.Id).State)
+				require.NotEqual(t, v1.TaskState_TASK_STATE_LEASED, f.Get("q", task.Id).State)
 			})
 		})
 	}
 }
 
 func TestAbandon_isNotAnsweredByAFormerOwner(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		store := newStore(t, "")
-		former := timelessFixture(t, Options{Router: store})
-		former.makeQueue("q", 1)
-		former.add("q", spec("x"))
-		timelessFixture(t, Options{Router: store}).pollWithID("lost", 1)
-		require.Equal(t, 1, former.abandon("lost"))
+	matchingtest.InBubble(t, func(t *testing.T) {
+		store := matchingtest.NewStore(t, "")
+		former := matchingtest.TimelessFixture(t, matching.Options{Router: store})
+		former.MakeQueue("q", 1)
+		former.Add("q", matchingtest.Spec("x"))
+		pollWithID(matchingtest.TimelessFixture(t, matching.Options{Router: store}), "lost", 1)
+		require.Equal(t, 1, abandon(former, "lost"))
 	})
 }
 
@@ -173,24 +175,24 @@ func TestPoll_asksToBeAbandonedWhenTasksAreLostBetweenNodes(t *testing.T) {
 		v1.Forward_FORWARD_TO_CHILD:    {tasks: 1, poll: 0},
 	} {
 		t.Run(direction.String(), func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
+			matchingtest.InBubble(t, func(t *testing.T) {
 				peer := &lossyPeer{direction: direction}
-				f := timelessFixture(t, Options{Router: newStore(t, ""), Peers: peer})
+				f := matchingtest.TimelessFixture(t, matching.Options{Router: matchingtest.NewStore(t, ""), Peers: peer})
 				peer.MatchingServiceServer = f.Engine
-				f.makeQueue("q", 2)
-				f.addTo("q", at.tasks, spec("lost"), spec("must not hide that"))
+				f.MakeQueue("q", 2)
+				f.AddTo("q", at.tasks, matchingtest.Spec("lost"), matchingtest.Spec("must not hide that"))
 
 				req := namedPoll("poll", 1, time.Minute)
 				var resp *v1.PollTasksResponse
 				if direction == v1.Forward_FORWARD_UNSPECIFIED {
-					resp, _ = f.PollTasks(f.ctx, req)
+					resp, _ = f.PollTasks(f.Ctx, req)
 				} else {
-					answer, _ := f.PartitionPollTasks(f.ctx, &v1.PartitionPollTasksRequest{Header: &v1.PartitionHeader{Partition: at.poll}, Request: req})
+					answer, _ := f.PartitionPollTasks(f.Ctx, &v1.PartitionPollTasksRequest{Header: &v1.PartitionHeader{Partition: at.poll}, Request: req})
 					resp = answer.GetResponse()
 				}
 				require.True(t, resp.GetAbandon())
 				require.Empty(t, resp.Tasks)
-				require.Equal(t, 1, f.abandon("poll"))
+				require.Equal(t, 1, abandon(f, "poll"))
 			})
 		})
 	}
@@ -214,27 +216,27 @@ func (p *slowForward) PartitionPollTasks(ctx context.Context, req *v1.PartitionP
 }
 
 func TestAbandon_returnsWhatAForwardedPollGetsFromAnOwnerThatHasNotHeardOfIt(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	matchingtest.InBubble(t, func(t *testing.T) {
 		peer := &slowForward{arrive: make(chan struct{})}
-		f := timelessFixture(t, Options{Router: newStore(t, ""), Peers: peer})
+		f := matchingtest.TimelessFixture(t, matching.Options{Router: matchingtest.NewStore(t, ""), Peers: peer})
 		peer.MatchingServiceServer = f.Engine
-		f.makeQueue("q", 2)
-		task := spec("x")
-		f.addTo("q", 0, task)
+		f.MakeQueue("q", 2)
+		task := matchingtest.Spec("x")
+		f.AddTo("q", 0, task)
 		answered := make(chan *v1.PartitionPollTasksResponse)
 		go func() {
 			req := namedPoll("poll", 1, time.Minute)
 			req.LeaseTime = durationpb.New(time.Hour)
-			answer, _ := f.PartitionPollTasks(f.ctx, &v1.PartitionPollTasksRequest{Header: &v1.PartitionHeader{Partition: 1}, Request: req})
+			answer, _ := f.PartitionPollTasks(f.Ctx, &v1.PartitionPollTasksRequest{Header: &v1.PartitionHeader{Partition: 1}, Request: req})
 			answered <- answer
 		}()
 		time.Sleep(time.Second)
-		f.abandon("poll")
-		f.unloadAll("q", 1)
+		abandon(f, "poll")
+		f.UnloadAll("q", 1)
 		close(peer.arrive)
 
 		require.Empty(t, (<-answered).GetResponse().GetTasks())
 		time.Sleep(time.Second)
-		require.Equal(t, v1.TaskState_TASK_STATE_READY, f.get("q", task.Id).State)
+		require.Equal(t, v1.TaskState_TASK_STATE_READY, f.Get("q", task.Id).State)
 	})
 }

@@ -1,4 +1,4 @@
-package matching
+package matching_test
 
 import (
 	"math"
@@ -7,6 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching"
+	"github.com/switchyard-dev/switchyard/internal/matching/matchingtest"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
@@ -16,17 +18,17 @@ import (
 func TestCancelPoll_endsAPollThatItOvertakes(t *testing.T) {
 	for name, refused := range map[string]bool{"on its way to the partition": false, "that has to be submitted again": true} {
 		t.Run(name, func(t *testing.T) {
-			f := newFixture(t, newStore(t, ""), nil)
-			f.makeQueue("q", 1)
-			_, err := f.PollTasks(f.ctx, pollRequest("q", 1, 0))
+			f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), nil)
+			f.MakeQueue("q", 1)
+			_, err := f.PollTasks(f.Ctx, matchingtest.PollRequest("q", 1, 0))
 			require.NoError(t, err)
 			r := f.Present(routing.Root("default", "q"))
-			p := &newPoll(partition.Poll{Max: 1}).Poll
+			p := &matching.NewPoll(partition.Poll{Max: 1}).Poll
 			p.Until = math.MaxInt64
 			submit := func() error { return r.Submit(p, true) }
 
-			err = f.polls.enter("p", r, p, func() error {
-				_, err := f.Engine.CancelPoll(f.ctx, &v1.CancelPollRequest{PollId: "p"})
+			err = f.EnterPoll("p", r, p, func() error {
+				_, err := f.Engine.CancelPoll(f.Ctx, &v1.CancelPollRequest{PollId: "p"})
 				require.NoError(t, err)
 				if refused {
 					return background.ErrUnloaded
@@ -35,10 +37,10 @@ func TestCancelPoll_endsAPollThatItOvertakes(t *testing.T) {
 			})
 			if refused {
 				require.ErrorIs(t, err, background.ErrUnloaded)
-				err = f.polls.enter("p", r, p, submit)
+				err = f.EnterPoll("p", r, p, submit)
 			}
 			require.NoError(t, err)
-			require.NoError(t, runner.Wait(f.ctx, p))
+			require.NoError(t, runner.Wait(f.Ctx, p))
 		})
 	}
 }

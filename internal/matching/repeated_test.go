@@ -1,4 +1,4 @@
-package matching
+package matching_test
 
 import (
 	"context"
@@ -10,13 +10,15 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching"
+	"github.com/switchyard-dev/switchyard/internal/matching/matchingtest"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
 // forgetful is a way to an owner on which the first answer about each kind of end is lost.
 type forgetful struct {
-	*Engine
+	*matching.Engine
 	lost map[string]bool
 }
 
@@ -61,21 +63,21 @@ func (f forgetful) Owner(routing.Partition) (v1.MatchingServiceServer, bool, err
 // does not mean that nothing was done.
 func TestQueues_anEndThatGotThroughUnheardIsNoRefusal(t *testing.T) {
 	way := &forgetful{lost: map[string]bool{}}
-	f := newFixture(t, newStore(t, ""), func(o *Options) { o.Peers = way })
+	f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), func(o *matching.Options) { o.Peers = way })
 	way.Engine = f.Engine
-	f.makeQueue("q", 1)
-	f.addTo("q", 0, spec("1"), spec("2"), spec("3"), spec("4"))
-	resp, err := f.PollTasks(f.ctx, pollRequest("q", 4, 10*time.Second))
+	f.MakeQueue("q", 1)
+	f.AddTo("q", 0, matchingtest.Spec("1"), matchingtest.Spec("2"), matchingtest.Spec("3"), matchingtest.Spec("4"))
+	resp, err := f.PollTasks(f.Ctx, matchingtest.PollRequest("q", 4, 10*time.Second))
 	require.NoError(t, err)
 	tasks := resp.GetTasks()
 	require.Len(t, tasks, 4)
-	completed, err := f.CompleteTasks(f.ctx, &v1.CompleteTasksRequest{Namespace: "default", Queue: "q", LeaseTokens: [][]byte{tasks[0].GetLeaseToken()}})
+	completed, err := f.CompleteTasks(f.Ctx, &v1.CompleteTasksRequest{Namespace: "default", Queue: "q", LeaseTokens: [][]byte{tasks[0].GetLeaseToken()}})
 	require.NoError(t, err)
 	require.Equal(t, reason.OutcomeUnknown, completed.GetResults()[0].GetError().GetReason(), "another lease may have completed it")
-	require.Equal(t, []string{reason.TaskAlreadyCompleted}, f.complete("q", tasks[0]), "when nothing is repeated, a refusal is one")
+	require.Equal(t, []string{reason.TaskAlreadyCompleted}, f.Complete("q", tasks[0]), "when nothing is repeated, a refusal is one")
 
 	release := func() string {
-		released, err := f.ReleaseTasks(f.ctx, &v1.ReleaseTasksRequest{Namespace: "default", Queue: "q", LeaseTokens: [][]byte{tasks[1].GetLeaseToken()}})
+		released, err := f.ReleaseTasks(f.Ctx, &v1.ReleaseTasksRequest{Namespace: "default", Queue: "q", LeaseTokens: [][]byte{tasks[1].GetLeaseToken()}})
 		require.NoError(t, err)
 		return released.GetResults()[0].GetError().GetReason()
 	}
@@ -83,7 +85,7 @@ func TestQueues_anEndThatGotThroughUnheardIsNoRefusal(t *testing.T) {
 	// When nothing is repeated, a refusal is one.
 	require.Equal(t, reason.LeaseLost, release())
 
-	failed, err := f.FailTasks(f.ctx, &v1.FailTasksRequest{Namespace: "default", Queue: "q", Failures: []*v1.FailTasksRequest_Failure{
+	failed, err := f.FailTasks(f.Ctx, &v1.FailTasksRequest{Namespace: "default", Queue: "q", Failures: []*v1.FailTasksRequest_Failure{
 		{LeaseToken: tasks[2].GetLeaseToken(), Error: "e"}, {LeaseToken: tasks[3].GetLeaseToken(), Error: "e", NotRetryable: true},
 	}})
 	require.NoError(t, err)
@@ -94,7 +96,7 @@ func TestQueues_anEndThatGotThroughUnheardIsNoRefusal(t *testing.T) {
 
 // gone is a way to an owner that takes an add, is lost before it answers, and has no successor.
 type gone struct {
-	*Engine
+	*matching.Engine
 	calls int
 }
 
@@ -116,16 +118,16 @@ func (g *gone) Owner(routing.Partition) (v1.MatchingServiceServer, bool, error) 
 // under another id.
 func TestQueues_anAddThatMayHaveArrivedIsNotSaidToHaveDoneNothing(t *testing.T) {
 	way := &gone{}
-	f := newFixture(t, newStore(t, ""), func(o *Options) { o.Peers = way })
+	f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), func(o *matching.Options) { o.Peers = way })
 	way.Engine = f.Engine
-	f.makeQueue("q", 1)
-	_, err := f.AddTasks(f.ctx, &v1.AddTasksRequest{Namespace: "default", Queue: "q", Tasks: []*v1.TaskSpec{spec("x")}})
+	f.MakeQueue("q", 1)
+	_, err := f.AddTasks(f.Ctx, &v1.AddTasksRequest{Namespace: "default", Queue: "q", Tasks: []*v1.TaskSpec{matchingtest.Spec("x")}})
 	require.Equal(t, reason.OutcomeUnknown, reason.Of(err), "%v", err)
 }
 
 // moving is a way to an owner that leaves before each first answer about an add.
 type moving struct {
-	*Engine
+	*matching.Engine
 	calls int
 }
 
@@ -142,23 +144,23 @@ func (m *moving) Owner(routing.Partition) (v1.MatchingServiceServer, bool, error
 
 func TestAdd_that_is_repeated_says_which_of_two_tasks_with_one_id_is_new(t *testing.T) {
 	way := &moving{}
-	f := newFixture(t, newStore(t, ""), func(o *Options) { o.Peers = way })
+	f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), func(o *matching.Options) { o.Peers = way })
 	way.Engine = f.Engine
-	s := spec("x")
-	r := f.add("q", s, spec("y"), s)
+	s := matchingtest.Spec("x")
+	r := f.Add("q", s, matchingtest.Spec("y"), s)
 	require.Equal(t, []bool{false, false, true}, []bool{r[0].GetAlreadyAdded(), r[1].GetAlreadyAdded(), r[2].GetAlreadyAdded()})
 }
 
 // lossy is a way to an owner that loses an answer on request, and whose partition 1 refuses purges.
 type lossy struct {
-	*Engine
+	*matching.Engine
 	loseNext bool
 	purged   chan struct{}
 }
 
-func newLossy(t *testing.T) (*fixture, *lossy) {
+func newLossy(t *testing.T) (*matchingtest.Fixture, *lossy) {
 	way := &lossy{purged: make(chan struct{})}
-	f := newFixture(t, newStore(t, ""), func(o *Options) { o.Peers = way })
+	f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), func(o *matching.Options) { o.Peers = way })
 	way.Engine = f.Engine
 	return f, way
 }
@@ -196,27 +198,27 @@ func (l *lossy) PurgePartition(ctx context.Context, req *v1.PurgePartitionReques
 
 func TestAdd_whose_answer_was_lost_tells_old_tasks_from_its_own(t *testing.T) {
 	f, way := newLossy(t)
-	old, own := spec("old"), spec("own")
-	f.add("q", old)
+	old, own := matchingtest.Spec("old"), matchingtest.Spec("own")
+	f.Add("q", old)
 	way.loseNext = true
-	r := f.add("q", old, own, own)
+	r := f.Add("q", old, own, own)
 	require.Equal(t, []bool{true, false, true}, []bool{r[0].GetAlreadyAdded(), r[1].GetAlreadyAdded(), r[2].GetAlreadyAdded()})
 }
 
 func TestRedrive_whose_answer_was_lost_keeps_its_limit(t *testing.T) {
 	f, way := newLossy(t)
-	f.kill("q", 5)
+	f.Kill("q", 5)
 	way.loseNext = true
-	_, err := f.redrive(&v1.RedriveDeadTasksRequest{All: true, Limit: 2})
+	_, err := f.Redrive(&v1.RedriveDeadTasksRequest{All: true, Limit: 2})
 	require.Equal(t, reason.OutcomeUnknown, reason.Of(err))
-	require.EqualValues(t, 3, f.describe("q").GetCounts().GetDead())
+	require.EqualValues(t, 3, f.Describe("q").GetCounts().GetDead())
 }
 
 func TestPurge_that_fails_partway_says_so(t *testing.T) {
 	f, _ := newLossy(t)
-	f.makeQueue("q", 2)
-	f.addTo("q", 0, spec("x"), spec("y"))
-	_, err := f.PurgeQueue(f.ctx, &v1.PurgeQueueRequest{Namespace: "default", Queue: "q"})
+	f.MakeQueue("q", 2)
+	f.AddTo("q", 0, matchingtest.Spec("x"), matchingtest.Spec("y"))
+	_, err := f.PurgeQueue(f.Ctx, &v1.PurgeQueueRequest{Namespace: "default", Queue: "q"})
 	require.Equal(t, reason.OutcomeUnknown, reason.Of(err))
 	require.ErrorContains(t, err, "after 2 or more tasks")
 }

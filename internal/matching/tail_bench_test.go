@@ -1,4 +1,4 @@
-package matching
+package matching_test
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/matchingtest"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
@@ -19,16 +20,16 @@ import (
 func BenchmarkTail(b *testing.B) {
 	for _, most := range []int{1, 10} {
 		b.Run(fmt.Sprintf("most=%d", most), func(b *testing.B) {
-			_, fs := newCluster(b, 3, func(id routing.Partition) int { return int(id.Number) % 3 }, nil)
+			_, fs := matchingtest.NewCluster(b, 3, func(id routing.Partition) int { return int(id.Number) % 3 }, nil)
 			f := fs[0]
-			f.makeQueue("q", 16)
+			f.MakeQueue("q", 16)
 			var last, all time.Duration
 			for range b.N {
 				var adds sync.WaitGroup
 				for range 16 {
 					adds.Go(func() {
 						for range 100 {
-							f.add("q", spec(""))
+							f.Add("q", matchingtest.Spec(""))
 						}
 					})
 				}
@@ -36,10 +37,10 @@ func BenchmarkTail(b *testing.B) {
 				begin := time.Now()
 				for n := 0; n < 1600; {
 					resp, err := fs[5%3].PartitionPollTasks(context.Background(), &v1.PartitionPollTasksRequest{
-						Header: &v1.PartitionHeader{Partition: 5}, Request: pollRequest("q", most, 20*time.Second)})
+						Header: &v1.PartitionHeader{Partition: 5}, Request: matchingtest.PollRequest("q", most, 20*time.Second)})
 					require.NoError(b, err)
 					tasks := resp.GetResponse().GetTasks()
-					f.complete("q", tasks...)
+					f.Complete("q", tasks...)
 					n += len(tasks)
 				}
 				last = time.Since(begin)

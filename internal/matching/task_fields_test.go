@@ -1,4 +1,4 @@
-package matching
+package matching_test
 
 import (
 	"testing"
@@ -11,6 +11,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching"
+	"github.com/switchyard-dev/switchyard/internal/matching/matchingtest"
 )
 
 // fill sets every field of a message to a value that is not its default.
@@ -39,7 +41,7 @@ func fill(m protoreflect.Message) {
 func fullSpec(without ...protoreflect.Name) *v1.TaskSpec {
 	s := &v1.TaskSpec{}
 	fill(s.ProtoReflect())
-	s.Id, s.RunAt, s.TimeToLive = spec("").GetId(), timestamppb.New(time.Now().Add(3*time.Hour)), durationpb.New(24*time.Hour)
+	s.Id, s.RunAt, s.TimeToLive = matchingtest.Spec("").GetId(), timestamppb.New(time.Now().Add(3*time.Hour)), durationpb.New(24*time.Hour)
 	s.PayloadFormat = nil // json_bytes stands in its place
 	s.Retry.NoBackoff, s.Unique = false, &v1.Unique{Value: "unique"}
 	for _, name := range without {
@@ -76,51 +78,51 @@ func requireFields(t testing.TB, s *v1.TaskSpec, task *v1.Task) {
 var dependencyFields = []protoreflect.Name{"after", "batch", "batch_size", "ignore_failed_dependencies"}
 
 func TestTaskSpec_everyFieldOutlastsARestart(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		store := newStore(t, "")
-		f := timelessFixture(t, Options{Router: store, Partitions: 1})
-		plain, member := fullSpec(dependencyFields...), spec("")
+	matchingtest.InBubble(t, func(t *testing.T) {
+		store := matchingtest.NewStore(t, "")
+		f := matchingtest.TimelessFixture(t, matching.Options{Router: store, Partitions: 1})
+		plain, member := fullSpec(dependencyFields...), matchingtest.Spec("")
 		final := fullSpec("run_at", "delay", "unique", "batch")
 		final.BatchSize, final.After = 1, []*v1.TaskRef{{Id: plain.GetId(), Key: plain.GetKey()}}
 		member.Batch = &v1.TaskRef{Id: final.GetId(), Key: final.GetKey()}
 		for _, s := range []*v1.TaskSpec{plain, final, member} {
-			require.Nil(t, f.add("q", s)[0].GetError())
+			require.Nil(t, f.Add("q", s)[0].GetError())
 		}
-		require.NoError(t, f.Stop(f.ctx))
+		require.NoError(t, f.Stop(f.Ctx))
 
-		f = timelessFixture(t, Options{Router: store, Partitions: 1})
-		requireFields(t, plain, f.get("q", plain.GetId()))
+		f = matchingtest.TimelessFixture(t, matching.Options{Router: store, Partitions: 1})
+		requireFields(t, plain, f.Get("q", plain.GetId()))
 		final.IgnoreFailedDependencies = false // It shows only below, as does the member's batch.
-		requireFields(t, final, f.get("q", final.GetId()))
+		requireFields(t, final, f.Get("q", final.GetId()))
 		for _, s := range []*v1.TaskSpec{plain, member} {
-			_, err := f.CancelTask(f.ctx, &v1.CancelTaskRequest{Namespace: "default", Queue: "q", Id: s.GetId(), Key: s.GetKey()})
+			_, err := f.CancelTask(f.Ctx, &v1.CancelTaskRequest{Namespace: "default", Queue: "q", Id: s.GetId(), Key: s.GetKey()})
 			require.NoError(t, err)
 		}
-		require.Equal(t, final.GetId(), f.poll("q", 1, time.Minute, time.Minute)[0].GetId())
+		require.Equal(t, final.GetId(), f.Poll("q", 1, time.Minute, time.Minute)[0].GetId())
 	})
 }
 
 func TestTaskSpec_everyFieldFollowsAMove(t *testing.T) {
-	toExplain(t, nil, func(f *fixture) {
+	matchingtest.ToExplain(t, nil, func(f *matchingtest.Fixture) {
 		s := fullSpec(dependencyFields...)
-		f.createWith("to", &v1.QueueConfig{})
-		require.Nil(f, f.add("q", s)[0].GetError())
-		require.EqualValues(f, 1, f.endOf(f.startUpdate(&taskUpdate{Action: doMove, ToQueue: "to", All: true})).GetChanged())
+		f.CreateWith("to", &v1.QueueConfig{})
+		require.Nil(f, f.Add("q", s)[0].GetError())
+		require.EqualValues(f, 1, f.EndOf(f.StartUpdate(&matchingtest.TaskUpdate{Action: matchingtest.DoMove, ToQueue: "to", All: true})).GetChanged())
 		s.Unique = nil // It had a meaning only in the queue that the task has left.
-		requireFields(f, s, f.get("to", s.GetId()))
+		requireFields(f, s, f.Get("to", s.GetId()))
 	})
 }
 
 func TestTaskSpec_everyFieldFollowsASchedule(t *testing.T) {
-	toExplain(t, nil, func(f *fixture) {
+	matchingtest.ToExplain(t, nil, func(f *matchingtest.Fixture) {
 		s := fullSpec(append([]protoreflect.Name{"id", "run_at", "delay"}, dependencyFields...)...)
-		_, err := f.PutSchedule(f.ctx, &v1.PutScheduleRequest{Namespace: "default", Queue: "q", Name: "s", Spec: &v1.ScheduleSpec{
-			Every: durationpb.New(schedulePeriod), Task: s,
+		_, err := f.PutSchedule(f.Ctx, &v1.PutScheduleRequest{Namespace: "default", Queue: "q", Name: "s", Spec: &v1.ScheduleSpec{
+			Every: durationpb.New(matchingtest.SchedulePeriod), Task: s,
 		}})
 		require.NoError(f, err)
-		time.Sleep(schedulePeriod / 2)
-		schedule := f.afterPeriods(1)
+		time.Sleep(matchingtest.SchedulePeriod / 2)
+		schedule := f.AfterPeriods(1)
 		require.True(f, proto.Equal(s, schedule.GetSpec().GetTask()))
-		requireFields(f, s, f.get("q", schedule.GetLastTaskId()))
+		requireFields(f, s, f.Get("q", schedule.GetLastTaskId()))
 	})
 }

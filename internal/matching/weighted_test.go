@@ -1,4 +1,4 @@
-package matching
+package matching_test
 
 import (
 	"context"
@@ -12,7 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/autoscale"
+	"github.com/switchyard-dev/switchyard/internal/matching/matchingtest"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
@@ -28,7 +30,9 @@ type backlogOnTwo struct {
 }
 
 // farPeers makes all partitions of an engine seem to be on other nodes. Within a process, offers alone would spread the polls.
-type farPeers struct{ atomic.Pointer[Engine] }
+type farPeers struct {
+	atomic.Pointer[matching.Engine]
+}
 
 func (p *farPeers) Owner(routing.Partition) (v1.MatchingServiceServer, bool, error) {
 	if e := p.Load(); e != nil {
@@ -41,7 +45,7 @@ func (p *farPeers) Owner(routing.Partition) (v1.MatchingServiceServer, bool, err
 func (b backlogOnTwo) drain(tb testing.TB, limit int) (took, ideal time.Duration, done int) {
 	const partitions, pollers = 32, 64
 	peers := &farPeers{}
-	f := newFixture(tb, newStore(tb, ""), func(o *Options) {
+	f := matchingtest.NewFixture(tb, matchingtest.NewStore(tb, ""), func(o *matching.Options) {
 		o.Peers = peers
 		o.Scaling = autoscale.Scaling{BacklogInterval: 500 * time.Millisecond}
 		// The backlog is old, as one is that needs to be drained: a test does not wait for
@@ -49,7 +53,7 @@ func (b backlogOnTwo) drain(tb testing.TB, limit int) (took, ideal time.Duration
 		o.Forwarding.BacklogAge = 100 * time.Millisecond
 	})
 	peers.Store(f.Engine)
-	_, err := f.CreateQueue(f.ctx, &v1.CreateQueueRequest{Namespace: "default", Queue: "q", Config: &v1.QueueConfig{
+	_, err := f.CreateQueue(f.Ctx, &v1.CreateQueueRequest{Namespace: "default", Queue: "q", Config: &v1.QueueConfig{
 		Partitions: partitions,
 		Scaling:    &v1.QueueScaling{Mode: v1.QueueScaling_MODE_ON, FixedPartitions: partitions, BacklogCap: b.cap},
 	}})
@@ -57,33 +61,33 @@ func (b backlogOnTwo) drain(tb testing.TB, limit int) (took, ideal time.Duration
 	for n := range b.tasks / 20 {
 		var tasks []*v1.TaskSpec
 		for range 20 {
-			tasks = append(tasks, spec("x"))
+			tasks = append(tasks, matchingtest.Spec("x"))
 		}
-		f.addTo("q", int32(11+9*(n%2)), tasks...)
+		f.AddTo("q", int32(11+9*(n%2)), tasks...)
 	}
 	id := routing.Root("default", "q")
-	f.add("q", spec("x")) // so that the counts are known
-	_, err = f.DescribeQueue(f.ctx, &v1.DescribeQueueRequest{Namespace: "default", Queue: "q"})
+	f.Add("q", matchingtest.Spec("x")) // so that the counts are known
+	_, err = f.DescribeQueue(f.Ctx, &v1.DescribeQueueRequest{Namespace: "default", Queue: "q"})
 	require.NoError(tb, err)
 	if b.cap > 0 {
 		await.True(tb, "the backlogs are known", func() bool {
 			c := f.Present(id).Counts()
 			return len(c.GetBacklog()) == partitions && c.GetBacklog()[11] > 0 && c.GetBacklog()[20] > 0
 		})
-		f.newClient()
+		newClient(f)
 	}
 	await.True(tb, "the backlog is old", func() bool {
-		return f.describe("q").GetStats().GetBacklogAge().AsDuration() > 150*time.Millisecond
+		return f.Describe("q").GetStats().GetBacklogAge().AsDuration() > 150*time.Millisecond
 	})
 	ideal = time.Duration(b.tasks+1) * b.work / pollers
-	ctx, stop := context.WithTimeout(f.ctx, time.Duration(limit)*ideal)
+	ctx, stop := context.WithTimeout(f.Ctx, time.Duration(limit)*ideal)
 	defer stop()
 	var n atomic.Int64
 	var wg sync.WaitGroup
 	began := time.Now()
 	for i := range pollers {
 		wg.Go(func() {
-			req := pollRequest("q", 1, 20*time.Second)
+			req := matchingtest.PollRequest("q", 1, 20*time.Second)
 			req.Identity = fmt.Sprint(i)
 			for ctx.Err() == nil {
 				resp, err := f.PollTasks(ctx, req)
@@ -97,7 +101,7 @@ func (b backlogOnTwo) drain(tb testing.TB, limit int) (took, ideal time.Duration
 					continue
 				}
 				time.Sleep(b.work)
-				f.complete("q", resp.GetTasks()...)
+				f.Complete("q", resp.GetTasks()...)
 				if n.Add(1) == int64(b.tasks+1) {
 					took = time.Since(began)
 					stop()
@@ -149,23 +153,23 @@ func BenchmarkWeighted(b *testing.B) {
 // A poll that waits where nothing is hears of a backlog elsewhere and goes there, well
 // before its wait is over.
 func TestWeighted_a_waiting_poll_finds_a_backlog_that_its_client_did_not_know(t *testing.T) {
-	f := newFixture(t, newStore(t, ""), func(o *Options) {
+	f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), func(o *matching.Options) {
 		o.Scaling = autoscale.Scaling{BacklogInterval: 20 * time.Millisecond}
 		o.Forwarding.Off = true
 	})
-	_, err := f.CreateQueue(f.ctx, &v1.CreateQueueRequest{Namespace: "default", Queue: "q", Config: &v1.QueueConfig{
+	_, err := f.CreateQueue(f.Ctx, &v1.CreateQueueRequest{Namespace: "default", Queue: "q", Config: &v1.QueueConfig{
 		Partitions: 8, Scaling: &v1.QueueScaling{Mode: v1.QueueScaling_MODE_ON, FixedPartitions: 8, BacklogCap: 1000},
 	}})
 	require.NoError(t, err)
-	f.describe("q") // loads the root
-	await.True(t, "the counts are managed", func() bool { return f.hasPartitions("q", 8, true) })
-	f.poll("q", 1, 0, 0)
+	f.Describe("q") // loads the root
+	await.True(t, "the counts are managed", func() bool { return f.HasPartitions("q", 8, true) })
+	f.Poll("q", 1, 0, 0)
 	for range 5 {
 		var tasks []*v1.TaskSpec
 		for range 20 {
-			tasks = append(tasks, spec("x"))
+			tasks = append(tasks, matchingtest.Spec("x"))
 		}
-		f.addTo("q", 6, tasks...)
+		f.AddTo("q", 6, tasks...)
 	}
 	for n := range int32(8) {
 		await.True(t, "the root has told of the backlog", func() bool {
@@ -176,7 +180,7 @@ func TestWeighted_a_waiting_poll_finds_a_backlog_that_its_client_did_not_know(t 
 	// Fewer than 32 that are left cannot be told from none.
 	got := 0
 	for got < 50 {
-		n := len(f.poll("q", 1, 30*time.Second, 0))
+		n := len(f.Poll("q", 1, 30*time.Second, 0))
 		require.Equal(t, 1, n)
 		got += n
 	}

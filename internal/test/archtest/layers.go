@@ -72,6 +72,7 @@ func below(parent, dirs string) (paths []string) {
 // Background jobs lie below the runner and the table of partitions, so they cannot import them. The rules of a feature lie
 // below the state machine, and its I/O above.
 var matching = Order{In: "internal/matching", Layers: []string{
+	"matchingtest",
 	"routing/peers",
 	".",
 	"routing/homes feature/limits",

@@ -24,6 +24,7 @@ var ownPauses = []string{
 	"retry", "balance",
 	// Neither the SDK nor a node.
 	".git", "bench", "bin", "cmd", "examples", "internal/test", "internal/measure", "internal/shard/engine/enginetest",
+	"internal/matching/matchingtest",
 	// The rates of regular work, which does not follow a failure.
 	"internal/access/quota/ledger.go", "internal/shard/storage/move_pace.go",
 }
