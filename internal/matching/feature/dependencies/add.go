@@ -61,7 +61,8 @@ func (svc *Service) AddDependents(ctx context.Context, p background.Partition, a
 				made = append(made, l)
 			}
 		}
-		if err := svc.register(ctx, p.ID().Namespace, made[first:]); err != nil {
+		register := func(ctx context.Context) error { return svc.register(ctx, p.ID().Namespace, made[first:]) }
+		if err := background.WhileLoaded(ctx, p, register); err != nil {
 			// Other items may be stored, and a member may have its place in a batch. Only repeating the add settles that.
 			return reason.Uncertain(err)
 		}

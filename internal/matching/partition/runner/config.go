@@ -7,6 +7,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
 	"github.com/switchyard-dev/switchyard/internal/matching/protocol/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows/queuerow"
 )
@@ -32,7 +33,11 @@ func (r *Runner) Configured() int64 {
 
 // Reload reads the queue's row and follows it.
 func (r *Runner) Reload(ctx context.Context) (*v1.StoredQueue, error) {
-	q, err := r.env.GetRow(ctx, r.id.Namespace, r.id.Queue)
+	var q *v1.StoredQueue
+	err := background.WhileLoaded(ctx, r, func(ctx context.Context) (err error) {
+		q, err = r.env.GetRow(ctx, r.id.Namespace, r.id.Queue)
+		return err
+	})
 	if err != nil {
 		r.env.Log.Debug("cannot reload queue settings", "queue", r.id.Queue, "err", err)
 		return nil, err

@@ -92,6 +92,10 @@ func (r *Runner) read(ctx context.Context, read partition.Read) (partition.Event
 }
 
 func (r *Runner) View(ctx context.Context, fn func(*storage.View) error) error {
+	return background.WhileLoaded(ctx, r, func(ctx context.Context) error { return r.view(ctx, fn) })
+}
+
+func (r *Runner) view(ctx context.Context, fn func(*storage.View) error) error {
 	written := r.written.Load()
 	_, err := views.Rows(ctx, r.env.Router, r.bucket, router.CallMR, func(v *storage.View) (none struct{}, _ error) {
 		err := r.checkView(v, written)
