@@ -31,6 +31,7 @@ python-lint: $(VENV)/installed
 	@$(VENV)/bin/ruff check -q --config sdk/python/pyproject.toml $$(git ls-files '*.py')
 	@$(VENV)/bin/ruff format -q --check --config sdk/python/pyproject.toml $$(git ls-files '*.py')
 	@$(IN_SDK) mypy
+	@$(IN_SDK) lint-imports --no-cache
 	@cd examples/shop/django && $(VENV)/bin/mypy --strict --cache-dir $(abspath sdk/python/.mypy_cache) shop manage.py gunicorn.conf.py
 
 # make ci runs these instead of make test: Celery, seeded programs, the manual's examples, and workers that crash or hang.

@@ -7,9 +7,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from switchyard_sdk._adds import Adds
+from switchyard_sdk._adds._senders import Adds
 from switchyard_sdk._config import Settings
-from switchyard_sdk._http import Transport
+from switchyard_sdk._transport._http import Transport
 from switchyard_sdk.errors import ServerError
 
 LIMIT = 60

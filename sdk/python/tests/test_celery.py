@@ -24,7 +24,8 @@ from celery import chain, chord, group
 from kombu.exceptions import OperationalError
 from test_connection import secure  # noqa: F401
 
-from switchyard_sdk import App, InvalidArguments, ServerError, ServerTooOld, SwitchyardError, Unavailable, _http
+from switchyard_sdk import App, InvalidArguments, ServerError, ServerTooOld, SwitchyardError, Unavailable
+from switchyard_sdk._transport import _http
 from switchyard_sdk.celery.config import Options
 from switchyard_sdk.celery.order import Order
 from switchyard_sdk.testing import server_program

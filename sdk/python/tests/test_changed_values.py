@@ -13,7 +13,8 @@ import pytest
 from test_arguments import echo_of
 from test_values import Patch, Plan, carried, sub
 
-from switchyard_sdk import App, _strict, _values, current_job
+from switchyard_sdk import App, _strict, current_job
+from switchyard_sdk._json import _values
 
 ID = UUID(int=1)
 PATCH = Patch(name="a", email="b")

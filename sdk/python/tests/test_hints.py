@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from switchyard_sdk import App
-from switchyard_sdk._http import Transport
-from switchyard_sdk._routes import MAX_QUEUES, Routes, partition_of
+from switchyard_sdk._transport._http import Transport
+from switchyard_sdk._transport._routes import MAX_QUEUES, Routes, partition_of
 from switchyard_sdk.testing import server_program
 
 VECTORS = json.loads((Path(__file__).parents[3] / "internal/test/conformance/testdata/partitions.json").read_text())
@@ -100,7 +100,7 @@ def test_adds_find_the_owner_and_its_successor(cluster, eventually, monkeypatch)
         return set(adds[-5:]) == {(adds[-1][0], False)} and adds[-1][0]
 
     monkeypatch.setattr(Transport, "_exchange", record)
-    monkeypatch.setattr("switchyard_sdk._http.Routes", lambda addresses, _: Routes(addresses, 0))
+    monkeypatch.setattr("switchyard_sdk._transport._http.Routes", lambda addresses, _: Routes(addresses, 0))
     lone = [App(address=address, request_timeout=100) for address in cluster]
     addresses = [app.settings.address for app in sorted(lone, key=lambda app: bool(owner(app)))]  # The owner is last.
     deaf, app = (App(address=addresses, request_timeout=100, follow_hints=follow) for follow in (False, True))

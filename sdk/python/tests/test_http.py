@@ -7,7 +7,7 @@ import socket
 import pytest
 
 from switchyard_sdk._config import Address
-from switchyard_sdk._connection import Connection
+from switchyard_sdk._transport._connection import Connection
 
 OK = b"HTTP/1.1 200 OK\r\n"
 SIZED = OK + b"content-LENGTH: 5\r\n\r\nhello"

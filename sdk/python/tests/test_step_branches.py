@@ -10,7 +10,7 @@ import pytest
 from test_steps import failure, point, start, verdicts
 
 from switchyard_sdk import StepFailed, current_job
-from switchyard_sdk._http import Transport
+from switchyard_sdk._transport._http import Transport
 from switchyard_sdk.steps import _pace, _pools, _wakeups
 
 

@@ -12,7 +12,7 @@ import pytest
 from test_steps import Point, failure, point, start, verdicts
 
 from switchyard_sdk import App, NotRetryable, RetryAfter, ServerError, StepFailed, _wire, current_job
-from switchyard_sdk._http import Transport
+from switchyard_sdk._transport._http import Transport
 from switchyard_sdk.steps import _digests, _failures
 
 

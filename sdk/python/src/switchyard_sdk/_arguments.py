@@ -7,9 +7,10 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from . import _envelope, _strict, _wire
+from . import _strict, _wire
 from ._batch_signature import BatchSignature
 from ._codec import Mismatch
+from ._encoded import _envelope
 from .errors import InvalidArguments, NotRetryable, Snooze
 
 if TYPE_CHECKING:

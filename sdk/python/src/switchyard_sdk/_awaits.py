@@ -16,7 +16,7 @@ from .errors import ServerError, _Forgotten
 if TYPE_CHECKING:
     import asyncio
 
-    from ._http import Transport
+    from ._transport._http import Transport
 
 _LONG_WAIT = 20
 # From so many polls on, they are short, and take the newcomers along when they start again.
@@ -174,7 +174,7 @@ class Awaits:
 
     def _passing(self, error: Exception) -> bool:
         """A wait outlasts restarts and failovers, but not an outage."""
-        from ._http import retryable
+        from ._transport._http import retryable
 
         away = time.monotonic() - self._transport.reached_at
         return (

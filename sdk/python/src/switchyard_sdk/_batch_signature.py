@@ -11,8 +11,8 @@ from typing import Any, Union, get_args, get_origin
 
 import msgspec
 
-from . import _annotations
 from ._codec import Codec, Mismatch, Signature
+from ._json import _annotations
 from .batching import BatchItem
 
 

@@ -11,7 +11,7 @@ import warnings
 from collections.abc import Callable
 
 from . import _features, _wire
-from ._adds import Adds, Records
+from ._adds._senders import Adds, Records
 from ._awaits import Awaits
 from ._config import Settings
 
@@ -26,7 +26,7 @@ class Client:
     """It belongs to one process: after a fork its connections are shared, and its locks may be held for ever."""
 
     def __init__(self, settings: Settings, token: Callable[[], str] | None) -> None:
-        from ._http import Transport  # A program that only declares tasks need not import it.
+        from ._transport._http import Transport  # A program that only declares tasks need not import it.
 
         self.pid = os.getpid()
         self.override = override

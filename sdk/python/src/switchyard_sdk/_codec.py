@@ -12,7 +12,8 @@ from typing import Any, NotRequired
 
 import msgspec
 
-from . import _annotations, _changes, _strict, _values
+from . import _strict
+from ._json import _annotations, _changes, _values
 
 # Outside strict mode, so many values of a codec are searched for something to warn of.
 _SEARCHED = 100

@@ -8,8 +8,9 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
 from . import _wire
+from ._running import current
 from .errors import NotRetryable, Suspended
-from .job import Job, current
+from .job import Job
 
 if TYPE_CHECKING:
     from .app import App

@@ -18,6 +18,9 @@ from typing import TYPE_CHECKING, Any
 
 from . import _features, _origin, _strict, _task_log, _wire
 from ._arguments import other_owner
+from ._execution.execute import execute, execute_async
+from ._execution.execute_batch import execute_batch, execute_batch_async
+from ._execution.report import Outcome, Verdict
 from .app import App, apps
 from .errors import CancelReason, ServerError, Suspended
 from .job import Job, send_checkpoint
@@ -28,9 +31,7 @@ from .task import Task
 from .worker import hooks, reports
 from .worker.context import snapshot
 from .worker.demand import subscriptions_of
-from .worker.execute import execute, execute_async
-from .worker.execute_batch import execute_batch, execute_batch_async
-from .worker.messages import Kind, Outcome, Verdict
+from .worker.messages import Kind
 
 if TYPE_CHECKING:
     from .testing import Yard

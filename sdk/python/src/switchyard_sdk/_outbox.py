@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec import Raw
 
-from . import _sql, _strict, _wire
-from ._adds import fitting
+from . import _strict, _wire
+from ._adds._sizes import fitting
+from ._database import _sql
 from .errors import InvalidArguments
 
 if TYPE_CHECKING:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from . import _sql, _threads
+from . import _threads
+from ._database import _sql
 from .task import Prepared
 
 _TAKE = """WITH taken AS (

@@ -9,10 +9,13 @@ import os
 from collections import deque
 from collections.abc import Sequence
 from datetime import UTC, datetime
+from typing import TYPE_CHECKING
 
 from . import _wire
-from .job import Job, current
-from .steps._step import inside
+from ._running import current, inside
+
+if TYPE_CHECKING:
+    from .job import Job
 
 MAX_BYTES = 256 << 10
 _MAX_LINE = 8 << 10

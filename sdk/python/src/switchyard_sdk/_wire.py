@@ -10,7 +10,7 @@ from typing import Any
 import msgspec
 from msgspec import Raw
 
-from ._values import as_base
+from ._json._values import as_base
 
 NOTHING = Raw()
 

@@ -26,6 +26,8 @@ from .queues import Queues
 from .task import Pool, Prepared, Task
 
 if TYPE_CHECKING:
+    from ._execution.local_run import LocalRun
+    from .steps import Steps
     from .values._chain import Chain, ValueCodec
 
 P = ParamSpec("P")
@@ -238,6 +240,16 @@ class App:
             return self._register(Task(self, fn, kind or fn.__name__, pool, options, batch), shared=bool(kind))
 
         return decorate if fn is None else decorate(fn)
+
+    def _new_steps(self, job: Job) -> Steps:
+        from .steps import Steps  # A program that only adds tasks need not import it.
+
+        return Steps(job)
+
+    def _new_local_run(self, job: Job) -> LocalRun:
+        from ._execution.local_run import LocalRun
+
+        return LocalRun(job)
 
     def _register(self, task: Task[..., Any], shared: bool) -> Task[..., Any]:
         if other := self.tasks.get(task.kind):

@@ -13,9 +13,13 @@ from urllib.parse import quote
 
 import msgspec
 
-from . import _changes, _envelope, _outbox, _threads, _values, _views, _wire, history
+from . import _outbox, _rules, _threads, _wire, history
 from ._awaits import Awaited
 from ._codec import Codec, Mismatch, dump
+from ._encoded import _envelope, _views
+from ._ids import new_id
+from ._json import _changes, _values
+from ._running import current
 from .errors import InvalidArguments, ResultUnavailable, ServerError, TaskFailed
 
 if TYPE_CHECKING:
@@ -135,9 +139,7 @@ class Handle(Generic[R]):
 
     def reschedule(self, *, delay: float | timedelta | None = None, run_at: datetime | None = None) -> None:
         """Change when the task starts, or when its sleep or wait ends; by default to now."""
-        from .options import TASK_RULES, render
-
-        self._post(":reschedule", **render({"delay": delay, "run_at": run_at}, TASK_RULES))
+        self._post(":reschedule", **_rules.render({"delay": delay, "run_at": run_at}, _rules.START))
 
     def signal(self, name: str, value: object = None) -> None:
         """Send the task a value, which is kept until it asks for it. Each name holds one; repeating it is harmless."""
@@ -210,8 +212,6 @@ class Handle(Generic[R]):
 
     def rerun(self, *, from_step: str = "") -> Handle[R]:
         """Add a copy of a completed task that `keep_completed` has kept, with the steps before `from_step`."""
-        from .task import new_id
-
         step = {"fromStep": from_step} if from_step else {}
         return Handle(self._app, self.queue, self._post(":rerun", newId=new_id(), **step)["id"], self.key, self._codec)
 
@@ -282,8 +282,6 @@ def _encode(what: str, name: str, value: object, redact: bool) -> _wire.Value:
 
 def waiting(handles: Sequence[Handle[Any]]) -> contextlib.AbstractContextManager[None]:
     """Tell the worker if one of its handlers waits, since it may have to run these tasks."""
-    from .job import current
-
     if (job := current.get(None)) and not all(handle._has_ended for handle in handles):
         return job._host.waiting(job, handles)
     return contextlib.nullcontext()

@@ -9,14 +9,16 @@ import time
 import warnings
 from collections.abc import Sequence
 from contextlib import AbstractContextManager
-from contextvars import ContextVar
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar, overload
 
 import msgspec
 
-from . import _changes, _envelope, _job_values, _parents, _threads, _wire
+from . import _parents, _task_log, _threads, _wire
 from ._codec import Codec, Mismatch, dump
+from ._encoded import _envelope, _job_values
+from ._json import _changes
+from ._running import current, step_timed_out
 from .errors import Cancelled, CancelReason, InvalidArguments, NotRetryable, ServerError
 from .failed import FailedTask, failed_task
 from .handle import Handle
@@ -28,9 +30,6 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-current: ContextVar[Job] = ContextVar("switchyard.job")
-# Set inside the function of a step that has a timeout.
-step_timed_out: ContextVar[threading.Event | None] = ContextVar("switchyard.step_timed_out", default=None)
 _making_steps = threading.Lock()
 
 
@@ -166,22 +165,18 @@ class Job:
     def steps(self) -> Steps:
         """Durable steps, waits and children."""
         if self._steps is None:
-            from .steps import Steps
-
             task = self._app.tasks.get(self.kind)
             if task and task._batching:
                 raise NotRetryable(f"{self.kind} has a batch handler, which cannot have steps", type="InvalidStep")
             with _making_steps:
-                self._steps = self._steps or Steps(self)
+                self._steps = self._steps or self._app._new_steps(self)
         return self._steps
 
     def log(self, text: object, *, level: int = logging.INFO) -> None:
         """Write to the task's log, if the worker keeps logs, and to the logger `switchyard.task`."""
-        from ._task_log import write
-
         if not isinstance(level, int):
             raise InvalidArguments(f"the level must be one of `logging`, such as logging.WARNING, not {level!r}")
-        write(self, str(text), level)
+        _task_log.write(self, str(text), level)
 
     @property
     def cancelled(self) -> CancelReason | None:
@@ -244,7 +239,7 @@ class Job:
 
 
 def send_checkpoint(job: Job, value: _wire.Value) -> None:
-    from ._http import retryable_soon
+    from ._transport._http import retryable_soon
 
     transport = job._app.client.transport
     [answer] = transport.batch(

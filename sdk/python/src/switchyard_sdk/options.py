@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-import math
 import re
 import uuid
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Literal, TypedDict
 
-from . import _sql, _wire
-from .errors import InvalidArguments
+from . import _wire
+from ._database import _sql
+from ._rules import START, Rule, choice, duration, exactly, flag, integer, number, positive, render, text
 from .handle import Handle
 
 if TYPE_CHECKING:
@@ -86,39 +86,6 @@ class Options(TypedDict, total=False):
     a session or connection of SQLAlchemy, or True or an alias for Django."""
 
 
-Rule = Callable[[Any], Any]
-
-
-def exactly(*kinds: type) -> Rule:
-    def check(value: object) -> object:
-        if not isinstance(value, kinds) or (isinstance(value, bool) and bool not in kinds):
-            raise TypeError(f"expected {' or '.join(k.__name__ for k in kinds)}, got {type(value).__name__}")
-        if isinstance(value, float) and not math.isfinite(value):
-            raise ValueError(f"expected a finite number, got {value}")
-        if isinstance(value, str):
-            value.encode()  # Refuses lone surrogates.
-        return value
-
-    return check
-
-
-text = exactly(str)
-integer = exactly(int)
-number = exactly(int, float)
-flag = exactly(bool)
-
-
-def duration(value: object) -> str:
-    return _wire.duration(exactly(int, float, timedelta)(value))
-
-
-def positive(value: object) -> str:
-    written = duration(value)
-    if float(written[:-1]) <= 0:
-        raise ValueError("it must be above 0; leave it out for the default")
-    return written
-
-
 def attempts(value: object) -> object:
     if integer(value) < 1 and value != -1:
         raise ValueError("it counts the first attempt too, so 1 means no retries; -1 is no limit")
@@ -144,27 +111,6 @@ def _id(value: object) -> str:
         raise ValueError(f"{value!r} is not a UUID; make one with uuid.uuid5, or use `unique`") from None
 
 
-def delay(value: object) -> str:
-    written = duration(value)
-    return "0s" if written.startswith("-") else written
-
-
-def moment(value: object) -> datetime:
-    checked: datetime = exactly(datetime)(value)
-    if checked.utcoffset() is None:
-        raise ValueError("the time has no zone; use datetime.now(UTC) or .astimezone()")
-    return checked.astimezone(UTC)
-
-
-def choice(prefix: str, *names: str) -> Rule:
-    def check(value: object) -> str:
-        if value not in names:
-            raise ValueError(f"expected one of {', '.join(names)}, got {value!r}")
-        return prefix + str(value).upper()
-
-    return check
-
-
 def retry(value: object) -> dict[str, Any]:
     policy: Retry = exactly(Retry)(value)
     if policy.initial in (0, timedelta(0)):
@@ -187,8 +133,7 @@ def _ref(value: object) -> _wire.Ref:
 TASK_RULES: dict[str, Rule] = {
     "queue": queue_name,
     "id": _id,
-    "delay": delay,
-    "run_at": moment,
+    **START,
     "time_to_live": positive,
     "max_attempts": attempts,
     "retry": retry,
@@ -213,26 +158,3 @@ TASK_RULES: dict[str, Rule] = {
     "on_commit": lambda target: target,
     "transaction": lambda target: None if target is False else _sql.checked(target),
 }
-
-# What people who come from Celery type.
-_OTHER_NAMES = {"countdown": "delay", "eta": "run_at", "expires": "time_to_live", "max_retries": "max_attempts"}
-_OTHER_NAMES |= {"time_limit": "timeout", "soft_time_limit": "timeout", "task_id": "id", "name": "kind"}
-_OTHER_NAMES |= {"bind": "current_job()", "retry_backoff": "retry", "autoretry_for": "max_attempts"}
-_OTHER_NAMES |= {"link_error": "on_failure", "rate_limit": "app.queues.create(queue, rate_limit=...)"}
-
-
-def render(options: Mapping[str, Any], rules: Mapping[str, Rule]) -> dict[str, Any]:
-    """Check options, and return those that are not None as the server takes them."""
-    fields = {}
-    for name, value in options.items():
-        if name not in rules:
-            import difflib
-
-            similar = _OTHER_NAMES.get(name) or next(iter(difflib.get_close_matches(name, rules, cutoff=0.75)), None)
-            raise InvalidArguments(f"there is no option `{name}`" + (f"; use `{similar}`" if similar else ""))
-        if value is not None:
-            try:
-                fields[name] = rules[name](value)
-            except (TypeError, ValueError) as error:
-                raise InvalidArguments(f"option `{name}`: {error}") from None
-    return fields

@@ -10,11 +10,12 @@ from urllib.parse import quote, urlencode
 
 import msgspec
 
-from . import _strict, _views, _wire, options
+from . import _rules, _strict, _wire, options
+from ._encoded import _views
+from ._ids import new_id
 from .errors import ServerError
 from .handle import Handle
 from .options import Duration, Retry
-from .task import new_id
 
 if TYPE_CHECKING:
     from .app import App
@@ -57,15 +58,15 @@ class QueueSettings(TypedDict, total=False):
     scaling: Mapping[str, Any] | None
 
 
-_RULES: dict[str, options.Rule] = {
+_RULES: dict[str, _rules.Rule] = {
     name: rule
     for rule, names in (
-        (options.duration, "lease_time timeout time_to_live keep_result keep_completed dead_max_age"),
-        (options.integer, "max_attempts keep_completed_bytes partitions concurrency key_concurrency"),
-        (options.integer, "dead_max_count max_length max_dependents rate_burst"),
-        (options.number, "rate_limit key_rate_limit fairness_rate_limit"),
-        (options.flag, "ordered skip_dead drop_oldest limit_dead_runs"),
-        (options.text, "dead_letter_queue"),
+        (_rules.duration, "lease_time timeout time_to_live keep_result keep_completed dead_max_age"),
+        (_rules.integer, "max_attempts keep_completed_bytes partitions concurrency key_concurrency"),
+        (_rules.integer, "dead_max_count max_length max_dependents rate_burst"),
+        (_rules.number, "rate_limit key_rate_limit fairness_rate_limit"),
+        (_rules.flag, "ordered skip_dead drop_oldest limit_dead_runs"),
+        (_rules.text, "dead_letter_queue"),
         (options.retry, "retry"),
         (list, "fairness_keys key_overrides"),
         (dict, "scaling"),
@@ -76,7 +77,7 @@ _RULES: dict[str, options.Rule] = {
 
 def _config(settings: QueueSettings) -> dict[str, Any]:
     """Return the settings as the server takes them, with None for the defaults."""
-    config = dict.fromkeys(settings) | options.render(settings, _RULES)
+    config = dict.fromkeys(settings) | _rules.render(settings, _RULES)
     if config.get("key_rate_limit") is not None:
         _strict.warn("key_rate_limit limits each `fairness_key`, not each `key`; call it fairness_rate_limit")
     if "fairness_rate_limit" in config:

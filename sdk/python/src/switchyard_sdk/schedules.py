@@ -10,12 +10,12 @@ from urllib.parse import quote
 
 import msgspec
 
-from . import _wire, options
+from . import _rules, _wire
 from .errors import InvalidArguments
 from .options import Duration
 
 if TYPE_CHECKING:
-    from ._http import Transport
+    from ._transport._http import Transport
     from .task import Prepared
 
 _log = logging.getLogger("switchyard")
@@ -36,17 +36,17 @@ class Times(TypedDict, total=False):
     overlap: Literal["allow", "skip", "replace"]
 
 
-_RULES: dict[str, options.Rule] = {
-    "cron": options.text,
-    "time_zone": options.text,
-    "every": options.duration,
-    "start_at": options.moment,
-    "end_at": options.moment,
-    "jitter": options.duration,
-    "missed": options.choice("MISSED_", "one", "skip", "all"),
-    "max_missed": options.integer,
-    "grace": options.duration,
-    "overlap": options.choice("OVERLAP_", "allow", "skip", "replace"),
+_RULES: dict[str, _rules.Rule] = {
+    "cron": _rules.text,
+    "time_zone": _rules.text,
+    "every": _rules.duration,
+    "start_at": _rules.moment,
+    "end_at": _rules.moment,
+    "jitter": _rules.duration,
+    "missed": _rules.choice("MISSED_", "one", "skip", "all"),
+    "max_missed": _rules.integer,
+    "grace": _rules.duration,
+    "overlap": _rules.choice("OVERLAP_", "allow", "skip", "replace"),
 }
 
 
@@ -70,7 +70,7 @@ class Schedule(msgspec.Struct, frozen=True):
 
 
 def declare(name: str, task: Prepared[Any], times: Times) -> Schedule:
-    spec = options.render(times, _RULES)
+    spec = _rules.render(times, _RULES)
     if ("cron" in spec) == ("every" in spec):
         raise InvalidArguments(f"schedule {name!r} needs either `cron` or `every`")
     return Schedule(task.task.queue, name, _wire.encode({**spec, "task": task._spec()}).decode())

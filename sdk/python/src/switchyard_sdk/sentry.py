@@ -10,11 +10,11 @@ import sentry_sdk
 from sentry_sdk.integrations import logging as sentry_logging
 from sentry_sdk.scope import use_isolation_scope
 
+from ._execution.execute import log
 from .app import App
 from .errors import RetryAfter
 from .job import Job
 from .outcome import AttemptOutcome
-from .worker.execute import log
 
 
 def instrument(app: App) -> None:

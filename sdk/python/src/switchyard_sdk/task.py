@@ -6,19 +6,21 @@ import contextlib
 import functools
 import inspect
 import logging
-import os
-import time
 from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Generic, Literal, ParamSpec, TypeVar, Unpack, cast
 
 import msgspec
 
-from . import _add_order, _commit, _direct, _find, _origin, _outbox, _parents, _sql, _threads, _wire, batching
+from . import _direct, _find, _origin, _outbox, _parents, _threads, _wire, batching
+from ._adds import _add_order
 from ._batch_signature import BatchSignature
 from ._codec import Mismatch, Signature
+from ._database import _commit, _sql
+from ._ids import new_id
+from ._rules import render
 from .errors import InvalidArguments, Unavailable
 from .handle import Handle
-from .options import TASK_RULES, Options, render
+from .options import TASK_RULES, Options
 
 if TYPE_CHECKING:
     from uuid import UUID
@@ -32,13 +34,6 @@ Pool = Literal["async", "thread", "process"]
 
 # Test fixtures learn of adds here.
 observers: list[Callable[[Prepared[Any]], None]] = []
-
-
-def new_id() -> str:
-    """Return a UUID of version 7, which the server stores faster than a random one."""
-    t = f"{time.time_ns() // 1_000_000:012x}"
-    r = os.urandom(10).hex()
-    return f"{t[:8]}-{t[8:]}-7{r[:3]}-{'89ab'[int(r[3], 16) & 3]}{r[4:7]}-{r[7:19]}"
 
 
 @functools.lru_cache(maxsize=1000)

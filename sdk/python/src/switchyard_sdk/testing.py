@@ -14,7 +14,7 @@ import time
 from pathlib import Path
 from typing import Any, Self, TypeVar
 
-from . import _client, _origin, _strict, options
+from . import _client, _origin, _rules, _strict, options
 from ._config import Settings
 from ._drain import Attempt as Attempt
 from ._drain import Drain
@@ -82,7 +82,7 @@ class Yard:
 
     def advance(self, by: options.Duration) -> None:
         """Move the server's clock, and wait until it has done what is due."""
-        self._own.client.transport.json("POST", "/v1/clock:advance", {"by": options.duration(by)})
+        self._own.client.transport.json("POST", "/v1/clock:advance", {"by": _rules.duration(by)})
 
     def drain(
         self,

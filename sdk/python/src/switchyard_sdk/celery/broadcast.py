@@ -17,10 +17,10 @@ from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple
 
 from .. import _strict, _wire
-from .._http import retryable
+from .._ids import new_id
+from .._transport._http import retryable
 from ..app import App
 from ..errors import ServerError
-from ..task import new_id
 from . import messages, names
 
 log = logging.getLogger("switchyard.celery")

@@ -15,11 +15,11 @@ from kombu.transport import virtual
 from kombu.transport.base import to_rabbitmq_queue_arguments
 
 from .. import _strict, _wire
-from .._http import retryable
+from .._execution.report import Outcome
+from .._ids import new_id
+from .._transport._http import retryable
 from ..app import App
 from ..errors import ServerError, SwitchyardError, Unavailable
-from ..task import new_id
-from ..worker.messages import Outcome
 from . import config, hooks, messages, names
 from .broadcast import Binding, Post, reply_address
 from .inbox import RELEASED, Inbox

@@ -14,9 +14,9 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from .. import _wire
-from .._http import Interrupt, Transport, backoff, retryable
+from .._execution.report import Outcome
+from .._transport._http import Interrupt, Transport, backoff, retryable
 from ..errors import ServerError
-from ..worker.messages import Outcome
 from ..worker.poll_sender import FLUSH_SECONDS, PollSender
 from ..worker.renewer import Renewer
 from . import config, hooks, messages

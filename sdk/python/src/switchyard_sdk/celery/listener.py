@@ -11,9 +11,9 @@ from collections import deque
 from collections.abc import Callable
 
 from .. import _wire
-from .._http import Interrupt, backoff, retryable
+from .._execution.report import Outcome
+from .._transport._http import Interrupt, backoff, retryable
 from ..errors import ServerError
-from ..worker.messages import Outcome
 from . import messages
 from .broadcast import LIFETIME, Binding, Broadcast
 from .outbox import Outbox

@@ -8,10 +8,10 @@ import time
 from functools import partial
 
 from .. import _threads, _wire
-from .._http import Transport
+from .._execution.report import Outcome
+from .._transport._http import Transport
 from .._wire import partition_of
 from ..errors import ServerError
-from ..worker.messages import Outcome
 from ..worker.reports import Report, action_of, body, harmless, try_timeout, worth_resending
 
 log = logging.getLogger("switchyard.celery")

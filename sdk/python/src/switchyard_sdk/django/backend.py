@@ -13,7 +13,9 @@ from django.core.exceptions import ImproperlyConfigured
 from django.utils import timezone
 from django.utils.module_loading import autodiscover_modules
 
-from .. import _commit, _outbox, _strict, _views, _wire
+from .. import _outbox, _strict, _wire
+from .._database import _commit
+from .._encoded import _views
 from ..app import App
 from ..errors import InvalidArguments, ResultUnavailable, ServerError
 from ..handle import Handle

@@ -9,11 +9,11 @@ from typing import Any, TypeVar
 from asgiref.sync import async_to_sync
 
 from .. import _direct, batching
+from .._ids import new_id
 from ..app import App
 from ..batching import Batching, BatchItem
 from ..errors import InvalidArguments
 from ..options import Duration
-from ..task import new_id
 
 T = TypeVar("T")
 

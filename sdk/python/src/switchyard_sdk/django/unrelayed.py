@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import msgspec
 
-from .. import _sql, _wire
+from .. import _wire
+from .._database import _sql
 
 # A query that fails would abort the caller's transaction.
 _READABLE = """SELECT count(*) = 2 FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace

@@ -18,7 +18,7 @@ Decisions, without I/O or a clock:
     _digests    which entry belongs to which child
 
 Carrying them out:
-    _run        one run of a handler; _local is the same without a server
+    _run        one run of a handler; _execution.local_run is the same without a server
     _fast_path  the fast path for a step with nothing beside it
     _requests   requests
     _records    the encoding of their values

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Literal, NoReturn, ParamSpec, TypeVar, overload
 
-from .. import _features, options
+from .. import _features, _rules, options
 from ..errors import InvalidArguments, NotRetryable, StepFailed
 from ..handle import Handle
 from ..job import Job
@@ -20,7 +20,7 @@ from ._step import Step, block
 from ._waits import Message, NextMessage, Receive, ReceiveAny, Sleep, Wait, time_until
 
 if TYPE_CHECKING:
-    from ._local import LocalRun
+    from .._execution.local_run import LocalRun
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -82,7 +82,7 @@ class Functions:
         the class that was raised. With a timeout, a plain function runs in another thread.
         """
         try:
-            new = options.render({"max_attempts": max_attempts, "timeout": timeout, "retry": retry}, options.TASK_RULES)
+            new = _rules.render({"max_attempts": max_attempts, "timeout": timeout, "retry": retry}, options.TASK_RULES)
         except InvalidArguments as error:
             raise NotRetryable(f"steps.using: {error}", type="InvalidStep") from None
         return Functions(self._run, self._fields | new)
@@ -127,12 +127,8 @@ class Steps(Functions):
     waits: Waits
 
     def __init__(self, job: Job) -> None:
-        if isinstance(job._host, StepHost):
-            super().__init__(Run(job, job._host), {})
-        else:
-            from ._local import LocalRun
-
-            super().__init__(LocalRun(job), {})
+        run = Run(job, job._host) if isinstance(job._host, StepHost) else job._app._new_local_run(job)
+        super().__init__(run, {})
         self.waits = Waits(job)
 
     def sleep(self, name: str, duration: Duration) -> None:

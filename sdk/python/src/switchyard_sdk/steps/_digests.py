@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from .. import _envelope
+from .._encoded import _envelope
 
 if TYPE_CHECKING:
     from ..task import Prepared

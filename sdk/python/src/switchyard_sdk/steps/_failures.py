@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Any, Self
 import msgspec
 
 from .. import _wire
+from .._describe import class_name
 from ..errors import Snooze, StepFailed
-from ..worker.describe import class_name
 
 if TYPE_CHECKING:
     from ..app import App

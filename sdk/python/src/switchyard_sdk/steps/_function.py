@@ -15,12 +15,13 @@ import msgspec
 
 from .. import _features, _wire, options
 from .._codec import Codec, Mismatch
+from .._describe import error_parts
+from .._running import current, inside, step_timed_out
 from ..errors import InvalidEnvelope, NotRetryable, RetryAfter, Snooze, StepFailed, ValueUnavailable
-from ..job import Job, current, step_timed_out
-from ..worker.describe import error_parts
+from ..job import Job
 from . import _failures, _types
 from ._journal import RUN, Journal, misuse
-from ._step import Step, inside
+from ._step import Step
 
 # Their values skip inspect.isawaitable, which is slow to say no.
 _PLAIN = {type(None), bool, int, float, str, list, dict}

@@ -11,8 +11,9 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from .. import _envelope, _features, _job_values, _reasons, _threads, _wire
-from .._adds import Records
+from .. import _features, _reasons, _threads, _wire
+from .._adds._senders import Records
+from .._encoded import _envelope, _job_values
 from ..errors import Cancelled, NotRetryable, ServerError
 from . import _records
 from ._journal import RUN, misuse
@@ -268,7 +269,7 @@ class Server:
 
     def _final(self, name: str, error: ServerError) -> BaseException | None:
         """Return what the call raises, or None to try again."""
-        from .._http import retryable
+        from .._transport._http import retryable
 
         self.raise_if_cancelled()
         if error.reason in _reasons.LEASE_OVER:

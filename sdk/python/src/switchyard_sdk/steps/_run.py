@@ -11,8 +11,9 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from .. import _threads, _wire
+from .._running import step_timed_out
 from ..errors import Cancelled, StepFailed, Suspended
-from ..job import Job, step_timed_out
+from ..job import Job
 from . import _wakeups
 from ._branches import Branches
 from ._fast_path import FastPath

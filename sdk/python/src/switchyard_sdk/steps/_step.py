@@ -6,10 +6,10 @@ import abc
 import sys
 import threading
 from collections.abc import Callable, Coroutine, Sequence
-from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, Generic, TypeAlias, TypeVar
 
 from .. import _threads, _wire
+from .._running import inside
 from ..errors import StepFailed
 from ._journal import FAILED, Journal, misuse
 
@@ -20,9 +20,6 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 R = TypeVar("R", covariant=True)
-
-# The step whose function is running.
-inside: ContextVar[Step[Any] | None] = ContextVar("switchyard.step", default=None)
 
 Turn: TypeAlias = "list[Step[Any]] | Step[Any] | BaseException"
 """What a call does next: perform these steps, return the outcome of that one, or raise."""

@@ -8,9 +8,9 @@ from collections.abc import Iterator
 from types import FrameType
 from typing import TYPE_CHECKING, Any, Literal, TypeAlias
 
-from ..job import Job, current
+from .._running import current, inside
+from ..job import Job
 from . import _timers
-from ._step import inside
 
 if TYPE_CHECKING:
     import asyncio

@@ -10,8 +10,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from ..job import current
-from ._step import inside
+from .._running import current, inside
 
 if TYPE_CHECKING:
     from ._tasks import Task

@@ -11,8 +11,9 @@ import typing
 from collections.abc import Awaitable, Coroutine
 from typing import Any
 
-from .. import _envelope, _strict, _wire
+from .. import _strict, _wire
 from .._codec import Codec, Mismatch
+from .._encoded import _envelope
 from ._journal import NEXT_MESSAGE, misfit, misuse
 
 if typing.TYPE_CHECKING:

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime
 from typing import Any, Generic, NamedTuple, TypeVar
 
-from .. import _wire, options
+from .. import _rules, _wire
 from ..job import Job
 from . import _types
 from ._journal import NEXT_MESSAGE, RECEIVE, SLEEP, Journal
@@ -35,7 +35,7 @@ class Wait(Generic[R]):
 class Sleep(Step[None]):
     type = SLEEP
 
-    def __init__(self, job: Job, name: str, length: object, rule: options.Rule = options.delay) -> None:
+    def __init__(self, job: Job, name: str, length: object, rule: _rules.Rule = _rules.delay) -> None:
         super().__init__(job, name)
         self._length = length
         self._rule = rule
@@ -86,14 +86,14 @@ class NextMessage(ReceiveAny):
 
 
 def time_until(moment: object) -> str:
-    return options.delay(options.moment(moment) - datetime.now(UTC))
+    return _rules.delay(_rules.moment(moment) - datetime.now(UTC))
 
 
 def optional_delay(timeout: object) -> str | None:
-    return None if timeout is None else options.delay(timeout)
+    return None if timeout is None else _rules.delay(timeout)
 
 
 def _names(given: Iterable[str]) -> list[str]:
-    if isinstance(given, str) or not (names := [options.text(name) for name in given]):
+    if isinstance(given, str) or not (names := [_rules.text(name) for name in given]):
         raise ValueError("expected a list with the name of at least one signal or message")
     return names

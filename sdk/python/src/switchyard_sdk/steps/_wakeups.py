@@ -16,8 +16,8 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from .. import _threads
-from ..job import Job, current
-from ._step import inside
+from .._running import current, inside
+from ..job import Job
 
 if TYPE_CHECKING:
     import asyncio

@@ -11,7 +11,8 @@ from typing import Protocol
 
 from msgspec import Raw
 
-from .. import _envelope, _threads, _wire
+from .. import _threads, _wire
+from .._encoded import _envelope
 from ..errors import InvalidArguments, InvalidEnvelope, ValueUnavailable, _ValueTooLarge
 from ._encryption import MAX_OVERHEAD, Encryption
 from ._offload import Offload

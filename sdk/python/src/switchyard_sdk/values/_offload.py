@@ -14,8 +14,8 @@ from concurrent import futures
 from typing import Self
 
 from .. import _threads
-from .._envelope import GUIDE
-from .._job_values import read_deadline
+from .._encoded._envelope import GUIDE
+from .._encoded._job_values import read_deadline
 from ..errors import InvalidArguments, InvalidEnvelope, ValueUnavailable, _ValueTooLarge
 from ._directory import Directory
 

@@ -19,12 +19,10 @@ In the supervisor:
 
 In a child:
     child, runners       its main program, and the three pools
-    execute              one call of a handler; execute_batch for a batch handler
-    describe             from an exception to an error
     context              the variables that handlers start with
     listener, hooks      pass notices to the app
 
-Both use `messages` and `logs`. `renewer` renews the leases of a Celery worker.
+Both use `messages` and `logs`, and `.._execution` calls the handlers. `renewer` renews the leases of a Celery worker.
 """
 
 from .options import WorkerOptions

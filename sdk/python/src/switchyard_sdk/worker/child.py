@@ -22,6 +22,7 @@ from typing import Any
 import msgspec
 
 from .. import _wire
+from .._execution.report import Outcome
 from .._task_log import Capture, LogHost
 from ..app import App
 from ..errors import CancelReason, InvalidArguments, ServerError
@@ -30,7 +31,7 @@ from ..job import Job, send_checkpoint
 from ..steps._requests import FULL_DISK_PAUSE, StepHost
 from . import context, logs, messages
 from .listener import Listener
-from .messages import ENDED, ORDERS, RUNNING, Outcome, Scoreboard
+from .messages import ENDED, ORDERS, RUNNING, Scoreboard
 from .runners import CANCEL_SIGNAL, STACK_SIGNAL, Alone, Coroutines, Threads
 
 log = logging.getLogger("switchyard.worker")

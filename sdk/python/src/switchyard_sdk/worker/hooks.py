@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import logging
 
-from .. import _job_values, _reasons, _wire
+from .. import _reasons, _wire
+from .._encoded import _job_values
+from .._execution.report import Outcome
+from .._running import current
 from ..errors import InvalidEnvelope, ServerError, ValueUnavailable
-from ..job import Job, current
+from ..job import Job
 from ..outcome import AttemptOutcome, State
-from .messages import Outcome
 
 log = logging.getLogger("switchyard.worker")
 

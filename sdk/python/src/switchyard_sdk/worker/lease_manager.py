@@ -11,14 +11,15 @@ from typing import Any
 import msgspec
 
 from .. import _reasons, _threads, _wire
-from .._http import Interrupt, Transport, retryable
+from .._execution.execute import log_outcome
+from .._execution.report import Outcome
+from .._transport._http import Interrupt, Transport, retryable
 from .._wire import partition_of
 from ..errors import CancelReason, ServerError
 from ..task import Pool
 from . import leases
-from .execute import log_outcome
 from .leases import Lease, Timing
-from .messages import WAITING, Hello, Outcome
+from .messages import WAITING, Hello
 from .options import WorkerOptions
 from .process import Process
 from .reports import Reports, Spawn

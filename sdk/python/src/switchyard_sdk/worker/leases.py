@@ -11,9 +11,10 @@ from typing import TYPE_CHECKING, Literal
 import msgspec
 
 from .. import _wire
+from .._execution.report import Outcome
 from ..errors import CancelReason
 from .demand import Subscription
-from .messages import ENDED, WAITING, Outcome
+from .messages import ENDED, WAITING
 
 if TYPE_CHECKING:
     from .process import Process

@@ -11,8 +11,8 @@ from functools import partial
 from typing import Any
 
 from .. import _reasons, _threads, _wire
-from .._http import Transport, retryable
 from .._task_log import LogBuffer, body
+from .._transport._http import Transport, retryable
 from ..errors import ServerError
 
 log = logging.getLogger("switchyard.worker")

@@ -8,7 +8,7 @@ import sys
 from collections.abc import Iterator
 from datetime import UTC, datetime
 
-from ..job import current
+from .._running import current
 from .messages import Log
 from .options import WorkerOptions
 

@@ -3,30 +3,18 @@
 from __future__ import annotations
 
 import mmap
-from typing import Any, Final, Literal
+from typing import Any, Final
 
 import msgspec
 
 from .. import _wire
 from .._config import Settings
+from .._execution.report import Outcome
 from ..errors import CancelReason
 from ..outcome import State
 from ..schedules import Schedule
 from ..task import Pool
 from .options import WorkerOptions
-
-Verdict = Literal["completed", "failed", "dead", "released", "stopped"]
-"""A task that is "stopped" was interrupted after its start."""
-
-
-class Outcome(msgspec.Struct, array_like=True, gc=False):
-    slot: int
-    verdict: Verdict
-    result: _wire.Value | None = None
-    error: _wire.ErrorParts | None = None
-    delay: float | None = None
-    hold: Literal["queue", "key"] | None = None
-    out_of_memory: bool = False
 
 
 class Kind(msgspec.Struct, frozen=True):

@@ -10,7 +10,8 @@ import time
 from collections import defaultdict, deque
 from dataclasses import dataclass
 
-from . import execute, logs
+from .._execution import execute
+from . import logs
 from .children import Children
 from .messages import Log, Stored
 from .process import Process

@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from functools import partial
 
 from .. import _threads, _wire
-from .._http import Interrupt, Transport, backoff, retryable
+from .._transport._http import Interrupt, Transport, backoff, retryable
 from ..errors import ServerError
 from .reports import try_timeout
 

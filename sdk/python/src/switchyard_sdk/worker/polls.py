@@ -12,7 +12,7 @@ from collections.abc import Callable
 from msgspec import Raw
 
 from .. import _features, _reasons, _threads, _wire
-from .._http import Interrupt, Transport, backoff, retryable
+from .._transport._http import Interrupt, Transport, backoff, retryable
 from ..errors import ServerError
 from .demand import Poll, Subscription
 from .leases import HEARTBEAT

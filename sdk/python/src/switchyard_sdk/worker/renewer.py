@@ -16,8 +16,8 @@ import msgspec
 
 from .. import _wire
 from .._config import Settings
-from .._http import Transport
 from .._reasons import LEASE_OVER
+from .._transport._http import Transport
 from ..errors import ServerError
 
 log = logging.getLogger("switchyard.worker")

@@ -12,11 +12,11 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from .. import _reasons, _threads, _wire
-from .._http import Transport, item_error, retryable, retryable_soon
+from .._execution.report import Outcome
+from .._transport._http import Transport, item_error, retryable, retryable_soon
 from .._wire import partition_of
 from ..errors import ServerError
 from .log_sender import LogSender
-from .messages import Outcome
 
 log = logging.getLogger("switchyard.worker")
 

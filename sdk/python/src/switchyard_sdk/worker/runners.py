@@ -12,12 +12,13 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Protocol
 
+from .._execution.execute import execute, execute_async, raised
+from .._execution.execute_batch import execute_batch, execute_batch_async
+from .._execution.report import Outcome
 from ..app import App
 from ..errors import Cancelled
 from ..job import Job
-from .execute import execute, execute_async, raised
-from .execute_batch import execute_batch, execute_batch_async
-from .messages import RUNNING, Outcome, Scoreboard
+from .messages import RUNNING, Scoreboard
 
 if TYPE_CHECKING:
     import asyncio

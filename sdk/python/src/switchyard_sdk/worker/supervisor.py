@@ -12,7 +12,8 @@ from functools import partial
 from typing import Any, get_args
 
 from .. import _features, _threads, _wire, batching, schedules
-from .._http import Transport, retryable
+from .._execution.report import Outcome
+from .._transport._http import Transport, retryable
 from ..errors import ServerError, SwitchyardError
 from ..task import Pool
 from . import hooks, leases, messages, poll_sender
@@ -21,7 +22,6 @@ from .demand import MAX_PREFETCH, Demand, Poll, Subscription, subscriptions_of
 from .lease_manager import TICK, LeaseManager
 from .leases import Lease
 from .limit import HardLimit
-from .messages import Outcome
 from .notices import MAX_PENDING, Notices
 from .options import WorkerOptions
 from .polls import Polls

@@ -9,14 +9,15 @@ from collections import Counter
 from collections.abc import Callable
 
 from .. import _wire
+from .._execution.execute import log_outcome
+from .._execution.report import Outcome
 from ..task import Pool
 from . import leases
 from .children import Children
-from .execute import log_outcome
 from .lease_manager import LeaseManager
 from .leases import Lease
 from .limit import HardLimit
-from .messages import WAITING, Outcome
+from .messages import WAITING
 from .process import Process
 from .reports import Spawn
 from .slow_start import SlowStart

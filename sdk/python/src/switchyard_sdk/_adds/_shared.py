@@ -13,8 +13,8 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import TypeAlias
 
-from . import _threads, _wire
-from .errors import ServerError
+from .. import _threads, _wire
+from ..errors import ServerError
 
 _MAX_APART = 16
 _GRACE_SECONDS = 0.05

@@ -13,9 +13,12 @@ from typing import Any
 
 import msgspec
 
-from .. import _envelope, _job_values, _threads, _wire
+from .. import _threads, _wire
 from .._arguments import arguments
 from .._codec import Mismatch
+from .._describe import error_parts as error_parts
+from .._encoded import _envelope, _job_values
+from .._running import current
 from ..errors import (
     Cancelled,
     HoldFairnessKey,
@@ -28,12 +31,11 @@ from ..errors import (
     ValueUnavailable,
     _ValueTooLarge,
 )
-from ..job import Job, current
+from ..job import Job
 from ..steps import _tasks
 from ..steps._step import block
 from ..task import Task
-from .describe import error_parts as error_parts
-from .messages import Outcome, Verdict
+from .report import Outcome, Verdict
 
 log = logging.getLogger("switchyard.worker.attempts")
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import sys
 from typing import TYPE_CHECKING, Any
 
-from .errors import InvalidArguments
+from ..errors import InvalidArguments
 
 if TYPE_CHECKING:
-    from .task import Prepared
+    from ..task import Prepared
 
 
 def is_django(target: object) -> bool:

@@ -9,13 +9,13 @@ from collections.abc import Iterator
 
 import msgspec
 
-from .. import _wire
-from .._codec import dump
-from ..errors import NotRetryable, RetryAfter, StepFailed
+from . import _wire
+from ._codec import dump
+from .errors import NotRetryable, RetryAfter, StepFailed
 
 _TEXT_LIMIT = 16 << 10
 _MAX_INNER = 16
-_PLUMBING = [os.path.join(os.path.dirname(os.path.dirname(__file__)), name) for name in ("worker", "steps")]
+_PLUMBING = [os.path.join(os.path.dirname(__file__), name) for name in ("worker", "_execution", "steps")]
 # Where the standard library, database drivers and HTTP clients keep what their messages may leave out.
 _CODES = "code", "errno", "returncode", "sqlstate", "pgcode", "sqlite_errorname", "status", "status_code"
 

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from . import _wire
+from .. import _wire
 
 MAX_QUEUES = 1024
 _MAX_OWNERS = 64

@@ -15,7 +15,7 @@ from typing import Annotated, Any, NotRequired, Union
 
 import msgspec
 
-from ._strict import warn
+from .._strict import warn
 
 
 def hints(fn: Callable[..., Any]) -> dict[str, Any]:

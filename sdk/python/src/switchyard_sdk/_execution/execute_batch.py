@@ -8,16 +8,18 @@ from collections.abc import Callable, Generator, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from .. import _job_values, batching
+from .. import batching
 from .._arguments import arguments
+from .._encoded import _job_values
+from .._running import current
 from ..batching import BatchItem
 from ..errors import Cancelled
-from ..job import Job, current
+from ..job import Job
 from ..steps._step import block
 from ..task import Task
 from . import execute
 from .batch_values import BatchValues, Report
-from .messages import Outcome
+from .report import Outcome
 
 NewContext = Callable[[], contextvars.Context]
 Items = tuple[BatchItem[Any], ...]

@@ -7,12 +7,13 @@ from collections.abc import Callable
 from concurrent import futures
 from typing import TYPE_CHECKING
 
-from .. import _job_values, _threads
+from .. import _threads
+from .._encoded import _job_values
 from ..errors import ValueUnavailable
 from ..job import Job
 from ..steps._step import block
 from . import execute
-from .messages import Outcome
+from .report import Outcome
 
 if TYPE_CHECKING:
     from ..values._chain import Chain

@@ -8,8 +8,8 @@ from typing import Annotated, Literal
 
 import msgspec
 
-from . import _strict, _wire
-from .errors import InvalidEnvelope, ValueUnavailable
+from .. import _strict, _wire
+from ..errors import InvalidEnvelope, ValueUnavailable
 
 MAX_CODECS = 8
 GUIDE = "docs/guides/values.md"

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from . import _wire
+from .. import _wire
 
 if TYPE_CHECKING:
-    from .values._chain import Chain
+    from ..values._chain import Chain
 
 
 def task(codecs: Chain | None, info: _wire.TaskInfo) -> _wire.TaskInfo:

@@ -7,10 +7,10 @@ from collections.abc import Callable, Sequence
 
 import msgspec
 
-from . import _reasons, _wire
-from ._adds import Answer, fitting
-from ._http import MAYBE_ONE_ITEM, Transport, backoff, retryable
-from .errors import ServerError
+from .. import _reasons, _wire
+from .._transport._http import MAYBE_ONE_ITEM, Transport, backoff, retryable
+from ..errors import ServerError
+from ._sizes import Answer, fitting
 
 
 class _Links(msgspec.Struct):

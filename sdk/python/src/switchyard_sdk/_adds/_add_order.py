@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING
 
 from msgspec import Raw
 
-from . import _threads, _wire
+from .. import _threads, _wire
 
 if TYPE_CHECKING:
     import asyncio
 
-    from ._adds import Adds
-    from .values._chain import Chain
+    from ..values._chain import Chain
+    from ._senders import Adds
 
 # The future of the newest add of each event loop and group. It is done only when those of all earlier adds are.
 _newest: dict[Hashable, asyncio.Future[None]] = {}

@@ -14,14 +14,14 @@ import msgspec
 from .. import _direct, _wire
 from ..errors import StepFailed, Suspended
 from ..job import Job
+from ..steps._children import Add, Continue, Gather
+from ..steps._journal import CHILD, COMPLETED, FAILED, RUN, Journal, misuse
+from ..steps._step import Step, nesting
+from ..steps._waits import optional_delay
 from ..task import Prepared
-from ..worker.execute import execute, execute_async
-from ..worker.execute_batch import execute_batch, execute_batch_async
-from ..worker.messages import Outcome
-from ._children import Add, Continue, Gather
-from ._journal import CHILD, COMPLETED, FAILED, RUN, Journal, misuse
-from ._step import Step, nesting
-from ._waits import optional_delay
+from .execute import execute, execute_async
+from .execute_batch import execute_batch, execute_batch_async
+from .report import Outcome
 
 _MAX_ATTEMPTS = 100
 

@@ -10,8 +10,8 @@ import sys
 from collections.abc import Iterator
 from typing import Any
 
+from ..errors import InvalidArguments
 from ._commit import is_django
-from .errors import InvalidArguments
 
 _NO_SCHEMA = "3F000"
 _ASYNC_ALCHEMY = "sqlalchemy.ext.asyncio", "AsyncSession", "AsyncConnection", "async_scoped_session"

@@ -9,11 +9,11 @@ from sqlalchemy import event
 from sqlalchemy.orm import Session, SessionTransaction
 from sqlalchemy.util import await_only
 
-from . import _threads
-from .errors import InvalidArguments
+from .. import _threads
+from ..errors import InvalidArguments
 
 if TYPE_CHECKING:
-    from .task import Prepared
+    from ..task import Prepared
 
 
 class _Pending:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 if TYPE_CHECKING:
     import ssl
 
-    from ._config import Address
+    from .._config import Address
 
 _MAX_LINE = 16 << 10
 _MAX_HEADERS = 200

@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from . import _wire
-from .errors import InvalidEnvelope, ValueUnavailable
+from .. import _wire
+from ..errors import InvalidEnvelope, ValueUnavailable
 
 if TYPE_CHECKING:
-    from .job import Job
-    from .values._chain import Chain
+    from ..job import Job
+    from ..values._chain import Chain
 
 # It comes before the end of the attempt, so that a store that hangs is not reported as the handler's timeout.
 read_deadline: ContextVar[float] = ContextVar("read_deadline", default=math.inf)

@@ -17,11 +17,11 @@ from urllib.parse import quote
 
 import msgspec
 
-from . import _features, _reasons, _threads, _wire
-from ._config import Address, Settings, addresses
+from .. import _features, _reasons, _threads, _wire
+from .._config import Address, Settings, addresses
+from ..errors import InvalidArguments, ServerError, ServerTooOld, SwitchyardError, Unavailable, _seconds
 from ._connection import Connection, Response
 from ._routes import Routes
-from .errors import InvalidArguments, ServerError, ServerTooOld, SwitchyardError, Unavailable, _seconds
 
 if TYPE_CHECKING:
     import ssl

@@ -5,26 +5,23 @@ from __future__ import annotations
 import threading
 import time
 from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
-from . import _threads, _wire
+from .. import _threads, _wire
+from ..errors import ServerError
 from ._shared import Caller, Outcome, Shared
-from .errors import ServerError
+from ._sizes import MAX_BYTES, MAX_TASKS, Answer, fitting
 
 if TYPE_CHECKING:
     import asyncio
 
-    from ._http import Transport
+    from .._transport._http import Transport
 
 _MAX_REQUESTS = 2
-_MAX_TASKS = 1000
-_MAX_BYTES = 2 << 20
 _SLOW_SECONDS = 0.5
 """A request that takes longer is slow: it may be waiting for a partition that others do not need."""
-
-Answer = _wire.Item | ServerError
 
 
 class _Request:
@@ -40,7 +37,7 @@ class _Request:
 
     def weigh(self) -> None:
         specs = self.shared.unanswered() if self.shared else self.specs
-        self.fullness = min(max(len(specs) / _MAX_TASKS, sum(map(len, specs)) / _MAX_BYTES), 1)
+        self.fullness = min(max(len(specs) / MAX_TASKS, sum(map(len, specs)) / MAX_BYTES), 1)
 
 
 class Adds:
@@ -91,7 +88,7 @@ class Adds:
         return waiter
 
     def add_many(self, specs: Sequence[bytes]) -> list[Answer]:
-        from ._batch_add import BatchAdd
+        from ._batch import BatchAdd
 
         return BatchAdd(self._transport, self._path, self._body, specs).run()
 
@@ -171,7 +168,7 @@ class Adds:
         return self._transport.batch(self._path, specs, self._body)
 
     def _send_once(self, spec: bytes, timeout: float) -> Outcome:
-        from ._http import Interrupt, _decode_items, item_error
+        from .._transport._http import Interrupt, _decode_items, item_error
 
         try:
             deadline = time.monotonic() + timeout
@@ -196,7 +193,7 @@ class Records(Adds):
 
     def send(self, specs: Sequence[bytes]) -> list[Answer]:
         """Send the records of one task in their order."""
-        from ._http import retryable
+        from .._transport._http import retryable
 
         if len(specs) == 1:
             try:
@@ -211,17 +208,6 @@ class Records(Adds):
         return answers
 
     def _send(self, specs: Sequence[bytes]) -> list[Answer]:
-        from ._http import retryable_soon
+        from .._transport._http import retryable_soon
 
         return self._transport.batch(self._path, specs, self._body, repeats=retryable_soon)
-
-
-def fitting(specs: Iterator[bytes]) -> int:
-    """Return how many of the first tasks go into one request."""
-    count = size = 0
-    for spec in specs:
-        size += len(spec)
-        if count == _MAX_TASKS or (count and size > _MAX_BYTES):
-            break
-        count += 1
-    return count

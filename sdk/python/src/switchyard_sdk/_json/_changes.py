@@ -12,7 +12,8 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Set
 from datetime import datetime, timedelta
 from typing import Any
 
-from . import _strict, _values
+from .. import _strict
+from . import _values
 
 Dump = Callable[[Any], bytes]
 Pairs = Iterator[tuple[Any, Any]]

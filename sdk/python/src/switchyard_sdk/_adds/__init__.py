@@ -1,0 +1,1 @@
+"""How adds share requests and keep their order."""

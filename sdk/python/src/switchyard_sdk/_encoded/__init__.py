@@ -1,0 +1,1 @@
+"""Values as the server stores them after an app's codecs."""

@@ -1,0 +1,1 @@
+"""Calls handlers and judges their outcome, for workers, tests and direct calls."""

@@ -1,0 +1,22 @@
+"""How an attempt has ended, as its runner reports it."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+import msgspec
+
+from .. import _wire
+
+Verdict = Literal["completed", "failed", "dead", "released", "stopped"]
+"""A task that is "stopped" was interrupted after its start."""
+
+
+class Outcome(msgspec.Struct, array_like=True, gc=False):
+    slot: int
+    verdict: Verdict
+    result: _wire.Value | None = None
+    error: _wire.ErrorParts | None = None
+    delay: float | None = None
+    hold: Literal["queue", "key"] | None = None
+    out_of_memory: bool = False

@@ -1,0 +1,1 @@
+"""What JSON makes of values and annotations."""
