@@ -35,15 +35,6 @@ func (a *Attempt) Fields() []any {
 	return []any{&a.Number, &a.StartedAt, &a.EndedAt, &a.Expired, &a.Worker, &a.Error, &a.Extensions}
 }
 
-// The tags of an attempt. A lease has the first one too.
-const (
-	tagWorkerVersion Tag = iota + 10
-	tagErrorType
-	tagErrorMessage
-	tagErrorStack
-	tagErrorDetails // the format, and the value
-)
-
 func (e Extensions) text(tag Tag) string {
 	value, _ := e.Get(tag)
 	return string(value)

@@ -158,23 +158,6 @@ func (r *Reader) end(what string) error {
 // ignore its meaning. So a tag is written only from the feature level on that introduced it.
 type Extensions string
 
-// Tag names an extension. Each kind of row numbers its own from 1, and a number is never used again.
-type Tag uint64
-
-// The tags of a body, a lease, a dead row and a message. Values pass from one of these to another, so they share one list.
-// The tags of an attempt, one of which a lease has too, begin at 10.
-const (
-	tagCause     Tag = iota + 1 // in a dead row, in the message that moves its task, and in the body of a dead letter
-	tagOptions                  // in a body and its lease
-	tagAfter                    // in a body
-	tagHandler                  // in a body
-	tagMembers                  // in a body that has tagAfter too
-	tagIsolation                // in a lease
-	tagWait                     // in a lease
-	tagJournal                  // in the row of a kept task
-	tagPoll                     // in a lease
-)
-
 // Get returns the value of a tag, and whether there is one. The value must not be changed: it is not a copy, because
 // every lease of a worker with a version is asked for its timeout.
 func (e Extensions) Get(tag Tag) (value []byte, ok bool) {

@@ -38,9 +38,6 @@ const HeldByStartedHandler HoldReasons = 1 << 7
 // CauseCancelled occurs only in a Failure.
 const CauseCancelled CauseKind = 16
 
-// tagHandlerLink goes with tagCause.
-const tagHandlerLink Tag = 30
-
 // The tags of two fields of v1.FailureHandler: their numbers and wire types. This package does without protobuf.
 const (
 	wireBytes       = 2

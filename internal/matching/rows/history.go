@@ -10,13 +10,6 @@ const (
 	historyMoved                   // id, seq; see predecessors.go
 )
 
-// More tags of a kept task and of a lease. They need feature.History.
-const (
-	tagRetention Tag = iota + 31
-	tagName
-	tagKind
-)
-
 func appendHistoryKey(b []byte, uid uint64, kind byte) []byte {
 	return append(binary.BigEndian.AppendUint64(b, uid), kind)
 }

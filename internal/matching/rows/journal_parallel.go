@@ -16,20 +16,6 @@ const (
 	FlagInherit
 )
 
-// tagRestart is in a lease.
-const tagRestart Tag = 20
-
-const (
-	journalTagRun Tag = iota + 1
-	journalTagWaits
-	journalTagUnread
-)
-
-const (
-	stepTagReplay Tag = 1
-	logTagOrigins Tag = 1
-)
-
 // recordPointer is a pointer to a T that is a Record.
 type recordPointer[T any] interface {
 	*T

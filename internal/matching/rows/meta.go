@@ -198,24 +198,6 @@ const (
 	metaFixed = 1 + 3*8
 )
 
-// The tags of the meta row.
-const (
-	metaTagBytes Tag = iota + 1
-	metaTagHeld
-	metaTagTimers
-	metaTagSpared
-	metaTagLetters
-	metaTagBlocked
-	metaTagLastEnded
-	metaTagKept
-	metaTagCheckpoints
-	metaTagSuspects
-	metaTagExpiringHandled
-	metaTagFirstJournalTimer
-	metaTagLastArchived
-	metaTagStatsHour
-)
-
 // version returns the version in which m is stored.
 func (m *Meta) version() byte {
 	switch {

@@ -51,15 +51,6 @@ type OperationPart struct {
 	Extensions                 Extensions
 }
 
-// partTagSkips is the tag of the counts that Skips returns, as varints.
-const partTagSkips Tag = 1
-
-// partTagFlagged is the tag of the count that Flagged returns. It needs feature.HandledFailures.
-const partTagFlagged Tag = 2
-
-// partTagUnreadable is the tag of the count that Unreadable returns. It needs feature.UnreadablePayloads.
-const partTagUnreadable Tag = 3
-
 // AddUnreadable counts tasks that were not selected because their payloads are encrypted or offloaded.
 func (p *OperationPart) AddUnreadable(n int64) {
 	p.Extensions = p.Extensions.With(partTagUnreadable, binary.AppendVarint(nil, p.Unreadable()+n))

@@ -42,9 +42,6 @@ type ScheduleState struct {
 	Extensions  Extensions
 }
 
-// tagOwed has the times of ScheduleState.Owed, in 8 bytes each.
-const tagOwed Tag = 1
-
 // Owed returns the fire times that had come, but not fired, when an edit changed the times. They fire before Next.
 func (s *ScheduleState) Owed() (times []int64) {
 	for b, _ := s.Extensions.Get(tagOwed); len(b) >= 8; b = b[8:] {
@@ -61,9 +58,6 @@ func (s *ScheduleState) SetOwed(times []int64) {
 	}
 	s.Extensions = s.Extensions.With(tagOwed, b)
 }
-
-// tagOwner has the time of ScheduleState.Owner in 8 bytes, followed by its name.
-const tagOwner Tag = 2
 
 // Owner returns the program that declares the schedule, and since when that has left it out, or 0.
 func (s *ScheduleState) Owner() (name string, omittedAt int64) {
