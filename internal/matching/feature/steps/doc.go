@@ -4,4 +4,7 @@
 // Whoever edits a journal holds its lock until the write is durable, so a read always finds the journal as it is. The task itself can
 // still change meanwhile. For a worker's edit it is enough that the lease lasts, which saves the wait for earlier writes. All others use
 // a lookup.
+//
+// The rules are in package journal: signals.go, messages.go, children.go, timers.go, and redrive.go for reruns.
+// partition/journal*.go carries out an edit, and rows/journal*.go stores it.
 package steps
