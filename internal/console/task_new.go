@@ -132,7 +132,12 @@ func askNewTask(r *request) (*entry, error) {
 		if !whole(like) {
 			return nil, invalid("the task has ended and is not kept, so it cannot be copied")
 		}
-		e.Text, e.Back = "This is a copy with an ID of its own, and without the dependencies, the unique value, the retry settings, the lease time and the expiry of the original.", r.TaskURL(queue, id)
+		e.Back = r.TaskURL(queue, id)
+		e.Text = "This is a copy with an ID of its own, and without the start time, the dependencies, the unique value, the retry settings, " +
+			"the lease time, the failure handler and the expiry of the original."
+		if like.GetChildrenInherit() {
+			e.Text += " Its children inherit nothing from it."
+		}
 	}
 	var headers []string
 	for _, name := range slices.Sorted(maps.Keys(like.GetHeaders())) {

@@ -157,7 +157,10 @@ type losses map[string]int
 func (l losses) count(t *v1.Task) bool {
 	ended := !whole(t)
 	markedAgain := t.GetPayloadFormat() == v1.PayloadFormat_PAYLOAD_FORMAT_JSON && isJSON(t.GetPayload())
+	handler := cmp.Or(t.GetOnFailure(), &v1.FailureHandler{})
+	limited := handler.MaxAttempts != 0 || handler.Retry != nil || handler.Timeout != nil || handler.LeaseTime != nil
 	for what, lost := range map[string]bool{
+		"written without the limits of their failure handler":          limited,
 		"left out because they have ended":                             ended,
 		"written without what they wait for":                           t.GetWaitingFor() != 0,
 		"written without the mode of their unique value":               t.GetUnique() != "" && !t.GetUniqueReplaces(),
