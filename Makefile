@@ -15,9 +15,17 @@ STAMP = -ldflags '-X github.com/switchyard-dev/switchyard/internal/base/version.
 
 .DEFAULT_GOAL := help
 
-.PHONY: help
+USUAL := demo cluster build install quick test ci verify simulate model shop cost docs format proto
+
+.PHONY: help help-all
 help:
-	@awk -F ':.*## ' '/^##@ / {print "\n" substr($$0, 5)} /^[a-z0-9-]+:.*## / {printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@for target in $(USUAL); do \
+		awk -F ':.*## ' -v target=$$target '$$1 == target {printf "  make %-9s %s\n", $$1, $$2}' $(MAKEFILE_LIST); \
+	done
+	@echo '  make help-all  All targets, with the stages of test, ci and verify'
+
+help-all:
+	@awk -F ':.*## ' '/^##@ / {print "\n" substr($$0, 5)} /^[a-z0-9-]+:.*## / {printf "  make %-17s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 ##@ Build and run
 
