@@ -21,6 +21,8 @@ const (
 	slowestDisk = 2 * time.Second
 	// maxLag is how many log entries a member may lack and still count as working: about two seconds of heavy writes.
 	maxLag = 100
+	// entriesPerSync is how many log entries Raft sends at once.
+	entriesPerSync = 256
 	// calmTime is how long nothing must have happened before a fault for it to count as a single one.
 	calmTime = 5 * time.Second
 )
@@ -41,6 +43,9 @@ func (w *world) disturbed(what string) {
 	w.say("%s", what)
 	w.liveness.changed = process.Now()
 	w.liveness.single = ""
+	for _, n := range w.nodes {
+		n.lacked = max(w.committed[n.set], n.logged) - n.logged
+	}
 }
 
 func (w *world) faultBegins(f *fault, what string) {
@@ -139,10 +144,11 @@ func (w *world) allowedWait() time.Duration {
 	var slowest time.Duration
 	for _, n := range w.nodes {
 		if n.works() {
-			slowest = max(slowest, n.diskFault.slow)
+			syncs := plan.SyncsPerRecovery + n.lacked/entriesPerSync
+			slowest = max(slowest, time.Duration(syncs)*n.diskFault.slow)
 		}
 	}
-	return progressLimit + plan.SyncsPerRecovery*slowest
+	return progressLimit + slowest
 }
 
 // works reports whether the node can be one of a majority.

@@ -1,6 +1,7 @@
 package world
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -55,6 +56,8 @@ type node struct {
 	damaged bool
 	// replacing says that an operator is at work on its membership.
 	replacing bool
+	// logged is the end of its log when it last served, and lacked how far that was behind when the faults last changed.
+	logged, lacked uint64
 }
 
 type diskFault struct {
@@ -234,6 +237,7 @@ func (n *node) look() {
 		s.process.Go(func() {
 			store := s.member.Storage
 			s.status = store.Status()
+			n.logged = cmp.Or(s.status.Logged, n.logged)
 			n.w.committed[n.set] = max(n.w.committed[n.set], s.status.Committed)
 			s.homeOf = slices.DeleteFunc(n.w.probes(), func(p *probe) bool {
 				return slices.ContainsFunc(p.buckets(s.member.Queues), func(b shard.BucketID) bool {
