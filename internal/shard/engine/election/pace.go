@@ -21,7 +21,16 @@ type Pace struct {
 	doublings uint64
 	// voters is the longest sync of those whose pre-votes have made this member stand, until there is a master.
 	voters time.Duration
+	// refusals counts the voters that have not voted for this member in term, and lost says that the rest are too few.
+	term     uint64
+	refusals int
+	lost     bool
+	// asked is the last term in which the voters were asked for their syncs.
+	asked uint64
 }
+
+// LongestTimeout is the most that a Pace makes of an election timeout.
+func LongestTimeout(base time.Duration) time.Duration { return base << maxDoublings }
 
 // NewPace returns the pace of a member that starts in a term.
 func NewPace(term uint64) Pace { return Pace{settled: term} }
@@ -33,6 +42,7 @@ func (p *Pace) Observe(term uint64, hasMaster bool) (keepsFailing bool) {
 		p.settled = term
 		p.voters = 0
 	}
+	p.lost = p.lost && term == p.term && !hasMaster
 	before := p.doublings
 	// One split vote is normal, and is repeated as fast as ever.
 	p.doublings = min(max(term-p.settled, 1)-1, maxDoublings)
@@ -40,10 +50,42 @@ func (p *Pace) Observe(term uint64, hasMaster bool) (keepsFailing bool) {
 }
 
 // Expect notes the longest sync of the voters that the next election needs.
-func (p *Pace) Expect(sync time.Duration) { p.voters = sync }
+func (p *Pace) Expect(sync time.Duration) {
+	p.voters = sync
+	p.lost = false
+}
 
-// Timeout returns how long an election may take on a disk whose last sync took that long.
+// Refused notes that one of the other voters has refused its vote in a term, or that the request has failed.
+func (p *Pace) Refused(term uint64, others int) {
+	if term < p.term {
+		return
+	}
+	if term > p.term {
+		p.term = term
+		p.refusals = 0
+	}
+	p.refusals++
+	p.lost = others-p.refusals < (others+1)/2
+}
+
+// ShouldAsk reports, once in a term, that the voters should be asked how long their syncs take. The candidate of a hand-over
+// has had no pre-votes to tell it, and would give up on a slow voter whose vote is on its way.
+func (p *Pace) ShouldAsk(term uint64, waited, base time.Duration) bool {
+	if p.voters > 0 || p.lost || p.asked >= term || waited < base/2 {
+		return false
+	}
+	p.asked = term
+	return true
+}
+
+// Reported notes the answer of one voter to that question.
+func (p *Pace) Reported(sync time.Duration) { p.voters = max(p.voters, sync) }
+
+// Timeout returns how long an election may take on a disk whose last sync took that long. One that is lost gets no more time.
 func (p *Pace) Timeout(base, sync time.Duration) time.Duration {
+	if p.lost {
+		return base
+	}
 	doublings := p.doublings
 	for doublings < maxDoublings && base<<doublings < syncsPerElection*max(sync, p.voters) {
 		doublings++

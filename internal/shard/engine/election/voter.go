@@ -107,6 +107,9 @@ func (v *Voter) Stand(term uint64, now time.Time) {
 	v.stood = now
 }
 
+// Stood returns the last term in which this member stood, and when.
+func (v *Voter) Stood() (term uint64, at time.Time) { return v.term, v.stood }
+
 // Withdraw notes that Raft has not begun the election after all.
 func (v *Voter) Withdraw() { v.Stand(0, time.Time{}) }
 
@@ -187,5 +190,5 @@ func (v *Voter) defers(c Contact, now time.Time) bool {
 
 // awaitsSlowVoters reports whether the votes for this member may still be on their way to the disks.
 func (v *Voter) awaitsSlowVoters(c Contact, now time.Time) bool {
-	return c.Term == v.term && now.Sub(v.stood) < min(syncsPerElection*v.slowest, v.Timeout<<maxDoublings)
+	return c.Term == v.term && now.Sub(v.stood) < min(syncsPerElection*v.slowest, LongestTimeout(v.Timeout))
 }

@@ -51,6 +51,12 @@ func (g *group) vote(t *testing.T, command string, args []string) {
 		}
 	case "timeout":
 		g.say("%s in term %d: %v", m.ID, m.contact.Term, m.pace.Timeout(timeout, duration(t, args[1])))
+	case "refused":
+		m.pace.Refused(m.contact.Term, len(g.members)-1)
+	case "expect":
+		m.pace.Expect(duration(t, args[1]))
+	case "waited":
+		g.say("%s asks for syncs: %v", m.ID, m.pace.ShouldAsk(m.contact.Term, duration(t, args[1]), timeout))
 	case "ask":
 		m.voter.Ask(g.now)
 	case "again":

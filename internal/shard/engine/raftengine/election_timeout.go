@@ -1,6 +1,7 @@
 package raftengine
 
 import (
+	"context"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -37,12 +38,41 @@ func (e *Engine) paceElections() {
 // SyncTime implements raftrpc.Host.
 func (e *Engine) SyncTime() time.Duration { return time.Duration(e.metrics.lastSync.Load()) }
 
-// expectVoters gives the coming election time for voters whose syncs take that long.
-func (e *Engine) expectVoters(sync time.Duration) {
+// changePace applies a change to the pace of elections.
+func (e *Engine) changePace(change func(*election.Pace)) {
 	e.electionsMu.Lock()
-	e.elections.Expect(sync)
+	change(&e.elections)
 	e.electionsMu.Unlock()
 	e.paceElections()
+}
+
+// askForSyncs gives an election that is taking long the time that its voters need. Every answer to a pre-vote tells that.
+func (e *Engine) askForSyncs(ctx context.Context) {
+	var term uint64
+	var stood time.Time
+	e.voting.with(func(v *election.Voter) { term, stood = v.Stood() })
+	if e.raft.State() != raft.Candidate || term != e.raft.CurrentTerm() || e.canStand(term+1) {
+		return
+	}
+	e.electionsMu.Lock()
+	ask := e.elections.ShouldAsk(term, time.Since(stood), e.opts.ElectionTimeout)
+	e.electionsMu.Unlock()
+	if !ask {
+		return
+	}
+	for _, voter := range e.otherVoters() {
+		e.background.Go(func() {
+			// A request for term 0 is refused, so it promises nothing.
+			if answer, err := e.opts.Transport.PreVote(ctx, voter, &raft.RequestPreVoteRequest{}); err == nil {
+				e.changePace(func(p *election.Pace) { p.Reported(answer.SyncTime) })
+			}
+		})
+	}
+}
+
+// expectVoters gives the coming election time for voters whose syncs take that long.
+func (e *Engine) expectVoters(sync time.Duration) {
+	e.changePace(func(p *election.Pace) { p.Expect(sync) })
 }
 
 // timeVoteWrite times a write of Raft's term or vote.
@@ -58,9 +88,6 @@ func (e *Engine) timeVoteWrite(write func() error) error {
 }
 
 func (e *Engine) setElectionTimeout(timeout time.Duration) error {
-	if t := e.opts.Transport; t != nil {
-		t.AwaitVotesFor(2 * timeout) // Raft draws each election's length from up to twice the timeout.
-	}
 	rc := e.raft.ReloadableConfig()
 	rc.HeartbeatTimeout = e.opts.HeartbeatTimeout
 	rc.ElectionTimeout = timeout

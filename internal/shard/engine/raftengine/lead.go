@@ -243,6 +243,7 @@ func (e *Engine) followLeadership() {
 			e.checkSyncs(&slow)
 			e.checkLinks(links)
 			e.paceElections()
+			e.askForSyncs(links.ctx)
 			continue
 		case <-look.C:
 			e.lookForSilent(silent)

@@ -182,6 +182,16 @@ func TestLibrary_asksForPreVotesOncePerTimeout(t *testing.T) {
 	})
 }
 
+func TestLibrary_waitsOutAnElectionThatIsLost(t *testing.T) {
+	onBareRaft(t, func(t *testing.T, b *bareRaft) {
+		b.timeoutNow()
+		time.Sleep(bareTimeout - tickEvery)
+		require.Len(t, b.calls().votes, 1)
+		require.Zero(t, b.calls().preVotes)
+		require.Equal(t, raft.Candidate, b.raft.State())
+	})
+}
+
 func TestLibrary_leavesTheLoserOfAContestACandidateWithAMaster(t *testing.T) {
 	onBareRaft(t, func(t *testing.T, b *bareRaft) {
 		b.timeoutNow()

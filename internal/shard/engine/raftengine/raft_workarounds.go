@@ -82,7 +82,9 @@ func (t preVoteHolder) RequestPreVote(_ raft.ServerID, _ raft.ServerAddress, req
 	held := &t.e.voting.held
 	held.term.Store(req.Term)
 	// By then Raft has given up on this request, and made another.
-	timeout := time.NewTimer(2 * r.ReloadableConfig().ElectionTimeout)
+	began := time.Now()
+	left := func() time.Duration { return 2*r.ReloadableConfig().ElectionTimeout - time.Since(began) }
+	timeout := time.NewTimer(left())
 	defer timeout.Stop()
 	// Raft's shutdown waits for this call, and tells nobody that it has begun.
 	tick := time.NewTicker(2 * tickEvery)
@@ -95,11 +97,26 @@ func (t preVoteHolder) RequestPreVote(_ raft.ServerID, _ raft.ServerAddress, req
 			}
 			return nil
 		case <-timeout.C:
-			return nil
+			// The election timeout may have grown.
+			if left() <= 0 {
+				return nil
+			}
+			timeout.Reset(left())
 		case <-tick.C:
 		}
 	}
 	return nil
+}
+
+// RequestVote counts refusals. Raft waits out an election that it cannot win any more, and that may have been given a long time.
+// See TestLibrary_waitsOutAnElectionThatIsLost.
+func (t preVoteHolder) RequestVote(id raft.ServerID, address raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	err := t.Transport.RequestVote(id, address, req, resp)
+	if (err != nil || !resp.Granted) && t.e.raftUp.Load() != nil && !t.e.closing.Load() {
+		others := len(t.e.otherVoters())
+		t.e.changePace(func(p *election.Pace) { p.Refused(req.Term, others) })
+	}
+	return err
 }
 
 // watchesMaster reports whether a member in that state may have a master to lose. A candidate may: Raft leaves the loser of a

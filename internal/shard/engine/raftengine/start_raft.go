@@ -78,7 +78,8 @@ func (e *Engine) startRaft(at position) error {
 	if t := e.opts.Transport; t != nil {
 		// A fifth is the longest of Raft's own random pauses. The limit is there because its shutdown waits for a heartbeat.
 		t.PaceHeartbeats(min(e.opts.HeartbeatTimeout/5, tickEvery))
-		t.AwaitVotesFor(2 * e.opts.ElectionTimeout)
+		// An election can get more time after it has begun, and Raft draws its length from up to twice the timeout.
+		t.AwaitVotesFor(2 * election.LongestTimeout(e.opts.ElectionTimeout))
 	}
 
 	r, err := raft.NewRaft(conf, e.fsm, &stubLog{timedLog: e.log}, fatalStable{voteStore{e.stable, e}, e}, e.snaps, transport)

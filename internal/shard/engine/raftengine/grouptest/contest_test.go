@@ -134,6 +134,60 @@ func TestElection_waitsForAVoterThatHasReportedASlowDisk(t *testing.T) {
 	})
 }
 
+func TestElection_thatIsLostIsRepeatedSoonAlthoughItWasGivenTimeForSlowDisks(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		var refused atomic.Bool
+		s := newVirtualSet(t, 3, func(s *virtualSet) {
+			s.intercept = func(from, to string, req, reply any, call func() error) error {
+				vote, ok := req.(*v1.RequestVoteRequest)
+				switch {
+				case !ok:
+					return call()
+				case from == "c":
+					return status.Error(codes.Unavailable, "only b may stand")
+				case !vote.PreVote && to == "c" && !refused.Swap(true):
+					return nil
+				}
+				err := call()
+				reply.(*v1.RequestVoteResponse).SyncNanos = int64(time.Second)
+				return err
+			}
+		})
+		s.kill("a")
+		time.Sleep(3 * time.Second)
+		s.awaitMaster("b")
+		require.True(t, refused.Load())
+	})
+}
+
+func TestHandOver_waitsForTheVoteOfASlowDisk(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		const sync = time.Second
+		s := newVirtualSet(t, 3, func(s *virtualSet) {
+			s.intercept = func(from, _ string, req, reply any, call func() error) error {
+				vote, ok := req.(*v1.RequestVoteRequest)
+				switch {
+				case !ok:
+					return call()
+				case from != "b":
+					return status.Error(codes.Unavailable, "only b may stand")
+				case !vote.PreVote:
+					time.Sleep(6 * sync)
+					return call()
+				}
+				err := call()
+				reply.(*v1.RequestVoteResponse).SyncNanos = int64(sync)
+				return err
+			}
+		})
+		term := s.term()
+		_ = s.members["a"].engine.HandOver(t.Context(), "b") // It may give up before the election ends.
+		time.Sleep(6 * sync)
+		s.awaitMaster("b")
+		require.Equal(t, term+1, s.term())
+	})
+}
+
 func TestElection_leavesADeadConnectionAlthoughEachRoundYieldsToAnother(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		s := newVirtualSet(t, 3, func(s *virtualSet) {
