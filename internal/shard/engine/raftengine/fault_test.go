@@ -87,6 +87,27 @@ func (f faultyFile) Sync() error {
 	return f.File.Sync()
 }
 
+// termFaults cannot replace the file with Raft's term.
+type termFaults struct{ wal.FS }
+
+func (f termFaults) Rename(from, to string) error {
+	if filepath.Base(to) == "stable" {
+		return syscall.EIO
+	}
+	return f.FS.Rename(from, to)
+}
+
+func TestOpen_failsWithTheErrorOfADiskThatCannotStoreTheTerm(t *testing.T) {
+	o := Options{Dir: t.TempDir(), Machine: &book{}, Logger: testLogger(t)}
+	mustClose(t, mustOpen(t, o))
+	_, err := Open(testContext(t), o.WithLogFS(termFaults{wal.OS}))
+	wantCode(t, err, shard.StoreFailed)
+	if !errors.Is(err, syscall.EIO) {
+		t.Errorf("got %v, want the error of the disk", err)
+	}
+	mustCall(t, mustOpen(t, o), "add", "a")
+}
+
 func TestLog_failureEndsTheEngineAndLosesNothing(t *testing.T) {
 	for name, strike := range map[string]func(*logFaults){
 		"a failed sync": func(l *logFaults) { err := error(syscall.EIO); l.sync.Store(&err) },

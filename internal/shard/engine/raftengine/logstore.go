@@ -283,10 +283,10 @@ func (f fatalStable) SetUint64(key []byte, v uint64) error {
 }
 
 // failNow is fail for callers after which Raft panics. It gives OnFatal some time to end the
-// process in a better way.
+// process in a better way. A panic at the start becomes an error; see newRaft.
 func (e *Engine) failNow(err error) {
 	e.fail(err)
-	if !e.closing.Load() {
+	if !e.closing.Load() && e.raftUp.Load() != nil {
 		time.Sleep(fatalGrace)
 	}
 }

@@ -192,6 +192,20 @@ func TestLibrary_waitsOutAnElectionThatIsLost(t *testing.T) {
 	})
 }
 
+type unwritableStore struct{ raft.StableStore }
+
+func (unwritableStore) SetUint64([]byte, uint64) error { return io.ErrShortWrite }
+
+func TestLibrary_panicsAtItsStartIfItCannotStoreItsTerm(t *testing.T) {
+	store := raft.NewInmemStore()
+	_, transport := raft.NewInmemTransport("a")
+	conf := raft.DefaultConfig()
+	conf.LocalID = "a"
+	require.Panics(t, func() {
+		_, _ = raft.NewRaft(conf, &raft.MockFSM{}, store, unwritableStore{store}, raft.NewInmemSnapshotStore(), transport)
+	})
+}
+
 func TestLibrary_leavesTheLoserOfAContestACandidateWithAMaster(t *testing.T) {
 	onBareRaft(t, func(t *testing.T, b *bareRaft) {
 		b.timeoutNow()

@@ -131,6 +131,17 @@ func (e *Engine) Amend(req *raft.AppendEntriesRequest) {
 	req.LeaderCommitIndex = min(req.LeaderCommitIndex, req.PrevLogEntry+uint64(len(req.Entries)))
 }
 
+// newRaft starts Raft. That stores its term again before anything runs, and panics if the disk fails then. See
+// TestLibrary_panicsAtItsStartIfItCannotStoreItsTerm.
+func (e *Engine) newRaft(conf *raft.Config, transport raft.Transport) (r *raft.Raft, err error) {
+	defer func() {
+		if failure := e.failed.Load(); failure != nil && recover() != nil {
+			err = failure.Err
+		}
+	}()
+	return raft.NewRaft(conf, e.fsm, &stubLog{timedLog: e.log}, fatalStable{voteStore{e.stable, e}, e}, e.snaps, transport)
+}
+
 // keyTerm is where Raft keeps its term.
 var keyTerm = []byte("CurrentTerm")
 

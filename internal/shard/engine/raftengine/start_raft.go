@@ -82,7 +82,7 @@ func (e *Engine) startRaft(at position) error {
 		t.AwaitVotesFor(2 * election.LongestTimeout(e.opts.ElectionTimeout))
 	}
 
-	r, err := raft.NewRaft(conf, e.fsm, &stubLog{timedLog: e.log}, fatalStable{voteStore{e.stable, e}, e}, e.snaps, transport)
+	r, err := e.newRaft(conf, transport)
 	e.snaps.setLive(nil)
 	if err != nil {
 		return err
