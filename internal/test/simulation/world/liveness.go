@@ -229,7 +229,8 @@ func (w *world) inMajority(set int) (found []*node) {
 
 func (w *world) allTalk(nodes []*node) bool {
 	for i, a := range nodes {
-		if !a.works() || slices.ContainsFunc(nodes[:i], func(b *node) bool { return !w.canTalk(a, b) }) {
+		// A node that is still opening its store answers nobody. The rule of recovery limits that time.
+		if !a.works() || a.server.member == nil || slices.ContainsFunc(nodes[:i], func(b *node) bool { return !w.canTalk(a, b) }) {
 			return false
 		}
 	}
