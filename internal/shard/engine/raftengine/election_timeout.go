@@ -64,6 +64,7 @@ func (e *Engine) askForSyncs(ctx context.Context) {
 		e.background.Go(func() {
 			// A request for term 0 is refused, so it promises nothing.
 			if answer, err := e.opts.Transport.PreVote(ctx, voter, &raft.RequestPreVoteRequest{}); err == nil {
+				e.voting.with(func(v *election.Voter) { v.Heard(answer.SyncTime, time.Now()) })
 				e.changePace(func(p *election.Pace) { p.Reported(answer.SyncTime) })
 			}
 		})

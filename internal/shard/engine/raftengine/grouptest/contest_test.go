@@ -188,6 +188,41 @@ func TestHandOver_waitsForTheVoteOfASlowDisk(t *testing.T) {
 	})
 }
 
+func TestHandOver_isNotUndoneByAMasterThatNobodyCanCallWhileASlowDiskVotes(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		const sync = time.Second
+		var stood atomic.Value
+		s := newVirtualSet(t, 3, func(s *virtualSet) {
+			s.intercept = func(from, to string, req, reply any, call func() error) error {
+				vote, ok := req.(*v1.RequestVoteRequest)
+				switch {
+				case !ok || to == "a":
+					return call()
+				case vote.PreVote && vote.Term > 0 && from != "a":
+					return status.Error(codes.Unavailable, "only a may stand without a hand-over")
+				case from == "a":
+					err := call()
+					// Whoever does not stand is the member with the slow disk, and is busy.
+					reply.(*v1.RequestVoteResponse).Granted = reply.(*v1.RequestVoteResponse).Granted && stood.Load() == to
+					return err
+				case !vote.PreVote:
+					stood.Store(from)
+					time.Sleep(6 * sync)
+					return call()
+				}
+				err := call()
+				reply.(*v1.RequestVoteResponse).SyncNanos = int64(sync)
+				return err
+			}
+		})
+		term := s.term()
+		s.setCallsTo("a", linkRefused)
+		time.Sleep(6 * sync)
+		s.awaitMaster("b", "c")
+		require.Equal(t, term+1, s.term())
+	})
+}
+
 func TestElection_leavesADeadConnectionAlthoughEachRoundYieldsToAnother(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		s := newVirtualSet(t, 3, func(s *virtualSet) {
