@@ -327,7 +327,7 @@ func TestBacklog_larger_than_the_window_is_drained_in_order_after_a_restart(t *t
 	const n = 5000
 	e, err := matching.New(matching.Options{Router: r, AutoCreateQueues: true, Partitions: 1, Limits: partition.Limits{WindowTasks: 64}})
 	require.NoError(t, err)
-	f := &matchingtest.Fixture{t, e, e.Queues, context.Background()}
+	f := &matchingtest.Fixture{TB: t, Engine: e, Queues: e.Queues, Ctx: context.Background()}
 	for i := 0; i < n; i += 500 {
 		var tasks []*v1.TaskSpec
 		for j := range 500 {

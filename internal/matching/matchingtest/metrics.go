@@ -79,12 +79,12 @@ func (r *GaugeRig) Gauges() map[string]float64 {
 // ReportCPU reports the processor time of an operation, all goroutines together, from now
 // on: it depends less on what else the machine does.
 func ReportCPU(b *testing.B) func() {
-	from := CpuTime(b)
-	return func() { b.ReportMetric(float64((CpuTime(b)-from).Nanoseconds())/float64(b.N), "cpu-ns/op") }
+	from := CPUTime(b)
+	return func() { b.ReportMetric(float64((CPUTime(b)-from).Nanoseconds())/float64(b.N), "cpu-ns/op") }
 }
 
-// CpuTime returns the processor time that the process has used.
-func CpuTime(b testing.TB) time.Duration {
+// CPUTime returns the processor time that the process has used.
+func CPUTime(b testing.TB) time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		b.Fatal(err)

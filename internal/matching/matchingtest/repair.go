@@ -26,7 +26,7 @@ func (f *Fixture) Repair(queue string, fix bool) (last *v1.RepairReport) {
 // RepairFixture is a partition with five tasks, whose rows a test damages.
 type RepairFixture struct {
 	*Fixture
-	Id      routing.Partition
+	ID      routing.Partition
 	Meta    rows.Meta
 	Rows    map[storage.Space][]rows.Change
 	changes []rows.Change
@@ -34,15 +34,15 @@ type RepairFixture struct {
 
 // Hold reads the rows and calls fn, while not even background work can load the partition.
 func (p *RepairFixture) Hold(fn func()) {
-	require.NoError(p, p.WhileUnloaded(p.Ctx, p.Id, func() error { p.readAll(); fn(); return nil }))
+	require.NoError(p, p.WhileUnloaded(p.Ctx, p.ID, func() error { p.readAll(); fn(); return nil }))
 }
 
 func (p *RepairFixture) readAll() {
 	var err error
-	p.Meta, _, err = p.StoredMeta(p.Ctx, p.Id)
+	p.Meta, _, err = p.StoredMeta(p.Ctx, p.ID)
 	require.NoError(p, err)
 	for _, space := range rows.PartitionSpaces {
-		p.Rows[space], err = views.Rows(p.Ctx, p.Router, p.BucketOf(p.Id), router.CallMR, func(v *storage.View) (all []rows.Change, err error) {
+		p.Rows[space], err = views.Rows(p.Ctx, p.Router, p.BucketOf(p.ID), router.CallMR, func(v *storage.View) (all []rows.Change, err error) {
 			err = v.Scan(space, p.Key(""), rows.UIDEnd(p.Meta.UID), false, func(key, value []byte) bool {
 				all = append(all, rows.Change{Space: space, Key: bytes.Clone(key), Value: bytes.Clone(value)})
 				return true
@@ -62,12 +62,12 @@ func (p *RepairFixture) Put(space storage.Space, key, value []byte) {
 // Damage writes the changes and the meta row.
 func (p *RepairFixture) Damage() {
 	var b rows.Batch
-	b.Begin(p.Id.Hash(), p.Meta.UID, p.Meta.RangeID, p.Id.Key())
+	b.Begin(p.ID.Hash(), p.Meta.UID, p.Meta.RangeID, p.ID.Key())
 	for _, c := range p.changes {
 		b.Change(c)
 	}
 	p.Meta.Batch++
 	b.Seal(&p.Meta)
-	_, err := p.Router.Call(p.Ctx, p.BucketOf(p.Id), router.CallRW, fence.Write, b.Args)
+	_, err := p.Router.Call(p.Ctx, p.BucketOf(p.ID), router.CallRW, fence.Write, b.Args)
 	require.NoError(p, err)
 }

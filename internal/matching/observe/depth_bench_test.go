@@ -33,7 +33,7 @@ func BenchmarkDepth(b *testing.B) {
 			e, err := matching.New(matching.Options{Router: matchingtest.OpenStore(b, "", reg, 3000)})
 			require.NoError(b, err)
 			b.Cleanup(func() { require.NoError(b, e.Stop(context.Background())) })
-			f := &matchingtest.Fixture{b, e, e.Queues, context.Background()} // a test would have a minute
+			f := &matchingtest.Fixture{TB: b, Engine: e, Queues: e.Queues, Ctx: context.Background()} // a test would have a minute
 			var g errgroup.Group
 			g.SetLimit(64)
 			for i := range 100_000 {

@@ -32,7 +32,7 @@ func BenchmarkScrape(b *testing.B) {
 	e, err := matching.New(matching.Options{Router: matchingtest.OpenStore(b, "", functions, 3000), Registerer: reg})
 	require.NoError(b, err)
 	b.Cleanup(func() { require.NoError(b, e.Stop(context.Background())) })
-	f := &matchingtest.Fixture{b, e, e.Queues, context.Background()}
+	f := &matchingtest.Fixture{TB: b, Engine: e, Queues: e.Queues, Ctx: context.Background()}
 	name := func(i int) string { return fmt.Sprintf("customer-%06d", i) }
 	var g errgroup.Group
 	g.SetLimit(64)

@@ -27,7 +27,7 @@ func withDistance(t *testing.T, partitions int, test func(matchingtest.Dependenc
 		p.Engine = f.Engine
 		f.MakeQueue("p", partitions)
 		f.MakeQueue("q", partitions)
-		test(matchingtest.DependencyRig{&matchingtest.MailRig{Fixture: f}}, p)
+		test(matchingtest.DependencyRig{MailRig: &matchingtest.MailRig{Fixture: f}}, p)
 	})
 }
 

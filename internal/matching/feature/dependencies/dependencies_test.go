@@ -22,7 +22,7 @@ import (
 )
 
 func newDependencyRig(t *testing.T) matchingtest.DependencyRig {
-	r := matchingtest.DependencyRig{matchingtest.NewMailRig(t)}
+	r := matchingtest.DependencyRig{MailRig: matchingtest.NewMailRig(t)}
 	r.Set("p", &v1.QueueConfig{Partitions: 2})
 	r.Set("q", &v1.QueueConfig{Partitions: 2, Ordered: true})
 	return r
@@ -302,7 +302,7 @@ func TestAfter_dependentsThatGoOrNeverCameLeaveNoRows(t *testing.T) {
 }
 
 func TestAfter_isLimitedPerPartition(t *testing.T) {
-	r := matchingtest.DependencyRig{&matchingtest.MailRig{Fixture: matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), func(o *matching.Options) { o.Limits.Watches = 1 })}}
+	r := matchingtest.DependencyRig{MailRig: &matchingtest.MailRig{Fixture: matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), func(o *matching.Options) { o.Limits.Watches = 1 })}}
 	final := matchingtest.FinalSpec(1)
 	r.Expect("", "q", final, matchingtest.SpecAfter("", final))
 	r.Expect(reason.TooManyDependents, "q", matchingtest.SpecAfter("", final), matchingtest.MemberOf(final, matchingtest.Spec("")))

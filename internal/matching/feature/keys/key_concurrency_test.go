@@ -88,7 +88,7 @@ func TestRepair_getsADamagedKeyGoingAgain(t *testing.T) {
 			f.CreateWith(queue, &v1.QueueConfig{Ordered: ordered, SkipDead: ordered, KeyConcurrency: proto.Int32(1)})
 			f.Add(queue, matchingtest.TasksOfKeys("a", "a", "a")...)
 			require.Empty(t, f.Repair(queue, false).Findings)
-			p := &matchingtest.RepairFixture{Fixture: f, Id: routing.Root("default", queue), Rows: map[storage.Space][]rows.Change{}}
+			p := &matchingtest.RepairFixture{Fixture: f, ID: routing.Root("default", queue), Rows: map[storage.Space][]rows.Change{}}
 			p.Hold(func() {
 				p.Put(space, p.Rows[space][0].Key, []byte("junk"))
 				p.Damage()
@@ -128,9 +128,9 @@ func TestKeys_underLoad(t *testing.T) {
 			defer cancel()
 			l.Fixture = matchingtest.NewFixture(t, matchingtest.NewStore(t, dir), nil)
 			l.Ctx = ctx
-			before := matchingtest.CpuTime(t)
+			before := matchingtest.CPUTime(t)
 			l.run(tasks)
-			t.Logf("%v of processor time a task", (matchingtest.CpuTime(t)-before)/time.Duration(tasks))
+			t.Logf("%v of processor time a task", (matchingtest.CPUTime(t)-before)/time.Duration(tasks))
 		})
 	}
 }

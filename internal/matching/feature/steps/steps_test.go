@@ -291,7 +291,7 @@ func TestRepair_letsARunGoOnWhicheverRowOfItsJournalIsDamaged(t *testing.T) {
 			f.Record(l, &matchingtest.StepRecord{Name: "first"})
 			f.WriteLog(l, "", 0, "line")
 			f.SuspendForAnHour(l, matchingtest.SleepStep())
-			p := &matchingtest.RepairFixture{Fixture: f, Id: routing.Root("default", "q"), Rows: map[storage.Space][]rows.Change{}}
+			p := &matchingtest.RepairFixture{Fixture: f, ID: routing.Root("default", "q"), Rows: map[storage.Space][]rows.Change{}}
 			p.Hold(func() {
 				all = len(p.Rows[rows.SpaceJournals])
 				p.Put(rows.SpaceJournals, p.Rows[rows.SpaceJournals][i].Key, []byte("junk"))

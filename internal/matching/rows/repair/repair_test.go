@@ -26,21 +26,21 @@ var repairSeeds = flag.Uint64("repair-seeds", 10, "how many partitions to damage
 
 // newRepairFixture stores a dead and a retrying task, whose bodies are deferred, and a leased and two fresh ones.
 func newRepairFixture(f *matchingtest.Fixture, t *testing.T, queue string) *matchingtest.RepairFixture {
-	f = &matchingtest.Fixture{t, f.Engine, f.Queues, t.Context()}
+	f = &matchingtest.Fixture{TB: t, Engine: f.Engine, Queues: f.Queues, Ctx: t.Context()}
 	f.Add(queue, matchingtest.Spec("dead"), matchingtest.Spec("retrying"), matchingtest.Spec("leased"))
 	held := f.Poll(queue, 3, await.Limit, time.Hour)
 	f.FailTask(queue, &v1.FailTasksRequest_Failure{LeaseToken: held[0].LeaseToken, Error: "no", NotRetryable: true})
 	f.FailTask(queue, &v1.FailTasksRequest_Failure{LeaseToken: held[1].LeaseToken, Error: "later", RetryDelay: durationpb.New(time.Hour)})
 	f.Add(queue, matchingtest.Spec("first"), matchingtest.Spec("second"))
-	return &matchingtest.RepairFixture{Fixture: f, Id: routing.Root("default", queue), Rows: map[storage.Space][]rows.Change{}}
+	return &matchingtest.RepairFixture{Fixture: f, ID: routing.Root("default", queue), Rows: map[storage.Space][]rows.Change{}}
 }
 
 // requireHealthy uses every task that is not leased, and returns the dead ones and the number of all.
 func requireHealthy(p *matchingtest.RepairFixture) (dead []*v1.Task, tasks int64) {
-	queue := p.Id.Queue
+	queue := p.ID.Queue
 	report := p.Repair(queue, false)
 	require.Empty(p, report.Findings)
-	m, _, err := p.StoredMeta(p.Ctx, p.Id)
+	m, _, err := p.StoredMeta(p.Ctx, p.ID)
 	require.NoError(p, err)
 	list, err := p.ListDeadTasks(p.Ctx, &v1.ListDeadTasksRequest{Namespace: "default", Queue: queue, PageSize: 100})
 	require.NoError(p, err)
@@ -125,7 +125,7 @@ func TestRepair_findsAndFixesEachKindOfDamage(t *testing.T) {
 		{"next sequence number", func(p *matchingtest.RepairFixture) { p.Meta.NextSeq = 3 }, "next sequence number", 5, ""},
 		{"low mark", func(p *matchingtest.RepairFixture) { p.Meta.Priorities[rows.DefaultPriority].Low = 1 << 40 }, "hides tasks", 5, ""},
 		{"unreadable meta", func(p *matchingtest.RepairFixture) {
-			p.Put(rows.SpaceMeta, []byte(p.Id.Key()), p.Meta.Append(nil)[:27])
+			p.Put(rows.SpaceMeta, []byte(p.ID.Key()), p.Meta.Append(nil)[:27])
 		}, "row cannot be read", 5, ""},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -133,7 +133,7 @@ func TestRepair_findsAndFixesEachKindOfDamage(t *testing.T) {
 			p.Hold(func() {
 				test.damage(p)
 				p.Damage()
-				check, fix := repair.InStore(p.Ctx, p.Router, p.Id, p.Now(), p.Engine.Log), repair.InStore(p.Ctx, p.Router, p.Id, p.Now(), p.Engine.Log)
+				check, fix := repair.InStore(p.Ctx, p.Router, p.ID, p.Now(), p.Engine.Log), repair.InStore(p.Ctx, p.Router, p.ID, p.Now(), p.Engine.Log)
 				check.Write = nil // a check must not write
 				require.NoError(t, check.Check())
 				require.NotEmpty(t, check.Report.Findings)
@@ -172,18 +172,18 @@ func TestRepair_canBeRepeatedAfterAnotherOwnerInterruptedIt(t *testing.T) {
 				}
 			}
 			p.Damage()
-			job := repair.InStore(p.Ctx, p.Router, p.Id, p.Now(), p.Engine.Log)
+			job := repair.InStore(p.Ctx, p.Router, p.ID, p.Now(), p.Engine.Log)
 			write, left := job.Write, rng.IntN(6)
 			job.PageRows, job.Write = 1+rng.IntN(5), func(args []byte) error {
 				if left--; left < 0 {
-					_, err := fence.Take(p.Ctx, p.Router, p.Id)
+					_, err := fence.Take(p.Ctx, p.Router, p.ID)
 					require.NoError(t, err)
 				}
 				return write(args)
 			}
 			err := job.Fix()
 			require.Equal(t, left < 0, reason.Of(err) == reason.PartitionMoved, "seed %d: %v", seed, err)
-			require.NoError(t, repair.InStore(p.Ctx, p.Router, p.Id, p.Now(), p.Engine.Log).Fix())
+			require.NoError(t, repair.InStore(p.Ctx, p.Router, p.ID, p.Now(), p.Engine.Log).Fix())
 		})
 		_, tasks := requireHealthy(p)
 		require.GreaterOrEqual(t, tasks, int64(5), "seed %d", seed)
@@ -200,7 +200,7 @@ func TestRepair_putsAPartitionBackInServiceOnItsOwner(t *testing.T) {
 	await.True(t, "it is out of service", func() bool {
 		_, err := other.PollTasks(p.Ctx, matchingtest.PollRequest("q", 1, 0))
 		require.ErrorContains(t, err, "switchyard queue repair q")
-		return p.Suspended(p.Id) != nil
+		return p.Suspended(p.ID) != nil
 	})
 	report := other.Repair("q", false)
 	require.True(t, report.OutOfService)
@@ -212,7 +212,7 @@ func TestRepair_putsAPartitionBackInServiceOnItsOwner(t *testing.T) {
 func TestRepair_saysWhenAPartitionIsBeyondRepair(t *testing.T) {
 	p := newRepairFixture(matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), matchingtest.WithoutLog), t, "q")
 	p.Hold(func() {
-		p.Put(rows.SpaceMeta, []byte(p.Id.Key()), []byte{rows.MetaVersion})
+		p.Put(rows.SpaceMeta, []byte(p.ID.Key()), []byte{rows.MetaVersion})
 		p.Damage()
 	})
 	_, err := p.PollTasks(p.Ctx, matchingtest.PollRequest("q", 1, 0))
