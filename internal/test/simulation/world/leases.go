@@ -49,6 +49,8 @@ func (w *world) abandonLeases() {
 		// No lease runs out while a result could be waiting for space.
 		case slices.ContainsFunc(w.nodes, func(n *node) bool { return n.diskFault.full }):
 			polled = 0
+		// Nor can an owner end one while its disk is stalled, although it answers polls.
+		case slices.ContainsFunc(w.nodes, func(n *node) bool { return n.diskFault.slow > slowestDisk && n.isMaster() }):
 		case w.allServe(nil):
 			polled += min(process.Now()-began, pollWait)
 		}
