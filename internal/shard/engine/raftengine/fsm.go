@@ -71,6 +71,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	}
 	f.matched = f.e.queue.match(logs, f.matched[:0])
 	f.e.metrics.applyBatch(len(logs))
+	f.noteMembers(logs)
 	for i, l := range logs {
 		p := f.matched[i]
 		f.matched[i] = nil
@@ -99,6 +100,22 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	return f.responses[:len(logs)]
 }
 
+// noteMembers records the changes of members among some entries, before the rows get them.
+func (f *fsm) noteMembers(logs []*raft.Log) {
+	var changes []configEntry
+	for _, l := range logs {
+		if l.Type == raft.LogConfiguration && l.Index > f.at.index {
+			changes = append(changes, configEntry{l.Index, raft.DecodeConfiguration(l.Data).Servers})
+		}
+	}
+	if len(changes) == 0 || f.e.failure() != nil {
+		return
+	}
+	if err := f.e.agreed(changes...); err != nil {
+		f.e.fail(err)
+	}
+}
+
 // dirty reports whether the batch has entries that are not committed yet.
 func (f *fsm) dirty() bool { return f.at.index != f.applied.Load() }
 
@@ -125,9 +142,6 @@ func (f *fsm) apply(l *raft.Log, p *proposal) error {
 		k, v := f.tx.Put(len(configKey), len(value))
 		copy(k, configKey)
 		copy(v, value)
-		if err := f.e.agreed(l.Index, raft.DecodeConfiguration(l.Data).Servers); err != nil {
-			return err
-		}
 	case raft.LogCommand:
 		// An entry that this version cannot read must not be skipped: other members may have
 		// applied it.

@@ -93,7 +93,7 @@ func (e *Engine) installSnapshot(m raft.SnapshotMeta) error {
 	e.log.setFloor(position{index: m.Index, term: m.Term})
 	e.logged.Store(0)
 	e.log.several.Store(len(members.Servers) > 1)
-	if err := e.agreed(from, members.Servers); err != nil {
+	if err := e.agreed(configEntry{from, members.Servers}); err != nil {
 		e.fail(err)
 		return err
 	}

@@ -312,23 +312,34 @@ func (e *Engine) refilled() bool {
 	return false
 }
 
-// agreed records in meta.json what follows from the members that were committed in the log entry at
-// index.
-func (e *Engine) agreed(index uint64, members []raft.Server) error {
+// configEntry is the list of members that the log entry at index has committed.
+type configEntry struct {
+	index   uint64
+	members []raft.Server
+}
+
+// agreed records in meta.json what follows from some changes of members. It writes only their outcome, so replaying a group's
+// first entries costs no syncs, and never marks this member as the only one again.
+func (e *Engine) agreed(changes ...configEntry) error {
 	// Recover has declared the members from before it lost. They cannot rebuild this one.
-	if e.opts.Transport == nil || index < e.meta.Load().Recovered {
+	changes = slices.DeleteFunc(changes, func(c configEntry) bool { return c.index < e.meta.Load().Recovered })
+	if e.opts.Transport == nil || len(changes) == 0 {
 		return nil
 	}
-	votes := slices.ContainsFunc(members, func(m raft.Server) bool { return string(m.ID) == e.Identity() && m.Suffrage == raft.Voter })
+	votes := func(c configEntry) bool {
+		return slices.ContainsFunc(c.members, func(m raft.Server) bool { return string(m.ID) == e.Identity() && m.Suffrage == raft.Voter })
+	}
 	err := e.updateMeta(func(m *meta) {
-		m.Several = !votes || len(members) > 1
-		m.Others = othersOf(members, e.id())
-		m.Quarantined = m.Quarantined && !votes
-		if m.Several {
-			m.Former = ""
+		for _, c := range changes {
+			m.Several = !votes(c) || len(c.members) > 1
+			m.Others = othersOf(c.members, e.id())
+			m.Quarantined = m.Quarantined && !votes(c)
+			if m.Several {
+				m.Former = ""
+			}
 		}
 	})
-	if err == nil && votes {
+	if err == nil && slices.ContainsFunc(changes, votes) {
 		e.background.Go(e.dropQuarantined)
 	}
 	return err

@@ -34,7 +34,7 @@ func (e *Engine) startRaft(at position) error {
 		// If a crash came after this member got its vote back and before the quarantined data was
 		// removed, it is removed now. Otherwise a later quarantine would find it and keep it
 		// instead of the newer data.
-		if err := e.agreed(from, members.Servers); err != nil {
+		if err := e.agreed(configEntry{from, members.Servers}); err != nil {
 			return err
 		}
 		// Raft resumes from its newest snapshot. The rows are as good as one and further on, so it
