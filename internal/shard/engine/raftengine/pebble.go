@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"syscall"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -28,7 +29,9 @@ func (e *Engine) pebbleEvents(r *rows) *pebble.EventListener {
 	return &pebble.EventListener{
 		BackgroundError: func(err error) {
 			switch {
-			case r.retired.Load() || errors.Is(err, pebble.ErrCancelledCompaction) || errors.Is(err, vfs.ErrUnsupported):
+			case errors.Is(err, pebble.ErrCancelledCompaction) || errors.Is(err, vfs.ErrUnsupported):
+				return
+			case r.retired.Load():
 			// flushAtClose waits for the first error, because Pebble would repeat the flush
 			// forever.
 			case e.closing.Load():
@@ -42,6 +45,11 @@ func (e *Engine) pebbleEvents(r *rows) *pebble.EventListener {
 				e.opts.Logger.Debug("cannot write a row table; retrying", "error", err)
 			default:
 				e.fail(fmt.Errorf("rows: %w", err))
+			}
+			// Pebble repeats failed work at once, until it is closed. The pause holds its lock, but these rows serve nobody any
+			// more. On a full disk they do, and the file system pauses instead.
+			if !errors.Is(err, syscall.ENOSPC) {
+				time.Sleep(tickEvery)
 			}
 		},
 		DataCorruption: func(info pebble.DataCorruptionInfo) {
