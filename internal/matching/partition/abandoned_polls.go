@@ -3,6 +3,7 @@ package partition
 import (
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/timers"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -37,7 +38,7 @@ func (a *AbandonPolls) step(c *Partition) {
 			lost = append(lost, l)
 		}
 	}
-	back := make([]*upcomingTask, len(lost))
+	back := make([]*timers.Timer, len(lost))
 	for i, l := range lost {
 		b := c.open()
 		c.endLease(b, l)

@@ -3,6 +3,7 @@ package partition
 import (
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/timers"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -46,10 +47,10 @@ func (c *Partition) dueAt() int64 {
 }
 
 func (c *Partition) delaysDueAt() int64 {
-	switch at, ok := c.delays.first(); {
+	switch at, ok := c.timers.First(timers.Delays); {
 	case ok && at > c.wall:
 		return at
-	case !ok && !c.delays.whole:
+	case !ok && !c.timers.Whole(timers.Delays):
 		return c.alarm.at // until the timer index has been read
 	}
 	// If tasks are due and still here, the window is full of ready ones, and only polls can change anything.

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/allowance"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/turn"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -40,6 +41,11 @@ func (c *Partition) open() *Batch {
 	b := c.newBatch()
 	c.pending = append(c.pending, b)
 	return b
+}
+
+// turn returns what the parts of the partition know of it.
+func (c *Partition) turn() turn.State {
+	return turn.State{Now: c.now, Newest: c.batches, Durable: c.durable, Idle: c.inFlight+len(c.pending) == 0, Closing: c.closing}
 }
 
 func (c *Partition) newBatch() *Batch {
@@ -172,14 +178,6 @@ func (c *Partition) lowOf(priority uint8) uint64 {
 	return low
 }
 
-// hideScheduled makes reads of the timer index ignore a row that batch b deletes.
-func (c *Partition) hideScheduled(at int64, seq uint64, b *Batch) {
-	if c.removedScheduled == nil {
-		c.removedScheduled = map[timerKey]uint64{}
-	}
-	c.removedScheduled[timerKey{at, seq}] = b.number
-}
-
 // hideFresh makes reads of the backlog ignore a task that batch b takes out of it.
 func (c *Partition) hideFresh(seq uint64, b *Batch) {
 	if c.removedFresh == nil {
@@ -204,9 +202,7 @@ func (c *Partition) leftBacklog(seq uint64, loc rows.Location) bool {
 // that is under way.
 func (c *Partition) trimHidden() {
 	c.trimReplaced()
-	if len(c.removedScheduled) > 0 && !c.delays.reading && !c.pauses.reading {
-		maps.DeleteFunc(c.removedScheduled, func(_ timerKey, number uint64) bool { return number <= c.durable })
-	}
+	c.timers.TrimDeleted(c.durable)
 	if len(c.removedFresh) > 0 && !c.win.reading {
 		maps.DeleteFunc(c.removedFresh, func(_ uint64, r removal) bool { return r.batch <= c.durable })
 	}
@@ -220,8 +216,7 @@ func (c *Partition) written(b *Batch) {
 	c.durable = max(c.durable, b.number)
 	c.limit.durable(b)
 	// A read that begins from now on sees the rows of this batch, so nothing has to be corrected for it.
-	c.delays.durable(b.number)
-	c.pauses.durable(b.number)
+	c.timers.Durable(b.number)
 	c.trimOverlay()
 	c.trimHidden()
 	c.recycle(b)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/timers"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -44,7 +45,7 @@ type Describe struct {
 	Priorities [rows.MaxPriority + 1]PriorityInfo
 	Pollers    []PollerInfo // in no order
 
-	asked [len(rows.Clocks)]int64 // when it arrived; see timerTimes
+	asked timers.Times // when it arrived; see timerTimes
 }
 
 func (d *Describe) step(c *Partition) {
@@ -92,8 +93,8 @@ func (c *Partition) describeWaiting() {
 
 func (c *Partition) describe(d *Describe) {
 	// Right after loading, or when many tasks have come due, it is not known how many are ready.
-	due, known := c.dueTasks(d.asked)
-	if !known || c.delays.unread() || c.pauses.unread() {
+	due, known := c.timers.Due(c.timerTimes(), d.asked, c.ready.eachDue)
+	if !known || c.timers.Unread() {
 		c.describes = append(c.describes, d)
 		return
 	}

@@ -118,6 +118,15 @@
 // Tasks never move. Whichever partition has the task leases it in its own log, so an offered task is as durable as any
 // other. forward.go says why there are no loops.
 //
+// # Parts
+//
+// Some state is private to a package of its own. Such a part follows the same rules as the partition, learns of it only through
+// its arguments, and never calls it:
+//
+//	timers                           scheduled tasks, and how many of them are due
+//	feature/keys/keygate             the slots and lines of task keys
+//	feature/limits/slots             the partition's share of the queue's concurrency limit
+//
 // # Files
 //
 //	step.go, events.go, tick.go      the entry points, and what happens as time passes
@@ -133,7 +142,7 @@
 //	holds.go                         a queue or fairness key that workers hold back for a time
 //	kinds*.go                        polls that take only some kinds
 //	batches.go, reads.go             what goes to the store
-//	timers*.go                       scheduled tasks: delays and retry pauses, and how many of them are due
+//	timers.go                        scheduled tasks: delays and retry pauses
 //	schedules.go                     schedules, which add tasks by a cron expression or an interval
 //	fairness_*.go                    fairness keys: their turns, weights and rate limits
 //	keys.go, key_*.go                task keys: concurrency per key and ordered groups

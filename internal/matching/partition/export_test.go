@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/timers"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -12,7 +13,7 @@ import (
 // InMemory is how many tasks are held in memory: ready ones, and of those that wait for the wall clock or for a
 // length of time the times.
 func (c *Partition) InMemory() (ready, delays, pauses int) {
-	return c.ready.len(), c.delays.live, c.pauses.live
+	return c.ready.len(), c.timers.Len(timers.Delays), c.timers.Len(timers.Pauses)
 }
 
 // OwnTime is what the partition's clock shows when the monotonic one shows now.
@@ -139,13 +140,13 @@ func (c *Partition) OfferWasServed() { c.fwd.offerServed = true }
 
 // AtRest says whether nothing is on its way to the store or from it.
 func (c *Partition) AtRest() bool {
-	return len(c.pending)+c.inFlight+c.fetches == 0 && !c.win.reading && !c.delays.reading && !c.pauses.reading && !c.idSweep.due && c.searching.filter == nil
+	return len(c.pending)+c.inFlight == 0 && !c.timers.Fetching() && !c.win.reading && !c.timers.Reading() && !c.idSweep.due && c.searching.filter == nil
 }
 
 // TimersRead says whether the result of a read is one of the timer index that has a task.
 func TimersRead(result Event, seq uint64) bool {
 	r, ok := result.(timerRows)
-	return ok && slices.ContainsFunc(r.rows, func(u *upcomingTask) bool { return u.seq == seq })
+	return ok && r.Has(seq)
 }
 
 // LeasedKind returns the kind of the leased task seq, as its lease has it.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/allowance"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/heaps"
 	"github.com/switchyard-dev/switchyard/retry"
 )
 
@@ -62,9 +63,9 @@ func (l *loan) usable(now int64) bool { return l.left > 0 && now < l.until }
 
 // borrower has the loans of a partition that is not the root.
 type borrower struct {
-	waiting heapOf[waitingKey, byTurn] // keys that are set aside for want of a loan
-	open    []*loan                    // not repaid yet
-	skipped bool                       // some keys have left waiting because they were not in demand
+	waiting heaps.Of[waitingKey, byTurn] // keys that are set aside for want of a loan
+	open    []*loan                      // not repaid yet
+	skipped bool                         // some keys have left waiting because they were not in demand
 	// Of the last question:
 	asking bool
 	asked  []*loan
@@ -84,13 +85,13 @@ type waitingKey struct {
 
 type byTurn struct{}
 
-func (byTurn) before(a, b waitingKey) bool {
+func (byTurn) Before(a, b waitingKey) bool {
 	if a.queue.priority != b.queue.priority {
 		return a.queue.priority < b.queue.priority
 	}
 	return a.pass < b.pass || a.pass == b.pass && a.seq < b.seq
 }
-func (byTurn) moved(waitingKey, int) {}
+func (byTurn) Moved(waitingKey, int) {}
 
 // shareKeyLimits makes the limits of keys those of the whole queue, from the level on at which every root can lend.
 func (c *Partition) shareKeyLimits(level feature.Level) {

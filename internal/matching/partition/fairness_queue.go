@@ -4,6 +4,7 @@ import (
 	"container/heap"
 	"sort"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/heaps"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -152,14 +153,14 @@ func (k *keyQueue) lastOf() *task {
 
 // dueHeap has the tasks that came due, by how long they have been ready. A removed task stays in it and is marked as
 // gone, so tasks do not have to know their positions.
-type dueHeap = heapOf[*task, byReady]
+type dueHeap = heaps.Of[*task, byReady]
 
 type byReady struct{}
 
-func (byReady) before(a, b *task) bool {
+func (byReady) Before(a, b *task) bool {
 	if a.readyAt != b.readyAt {
 		return a.readyAt < b.readyAt
 	}
 	return a.seq < b.seq
 }
-func (byReady) moved(*task, int) {}
+func (byReady) Moved(*task, int) {}

@@ -3,6 +3,7 @@ package partition
 import (
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/timers"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -61,7 +62,7 @@ func (c stepper) suspend(b *Batch, l *heldLease) {
 }
 
 // goOn makes a task ready whose worker has released it after a step. That is like a wait that is over at once.
-func (c stepper) goOn(b *Batch, l *heldLease) *upcomingTask {
+func (c stepper) goOn(b *Batch, l *heldLease) *timers.Timer {
 	c.countRun(b, l)
 	c.stats.count(c.now, StatResumed, 1)
 	if l.continued { // In its old place, it could keep all others waiting for ever.

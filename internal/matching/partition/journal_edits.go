@@ -140,10 +140,10 @@ func (c stepper) resume(b *Batch, t *rows.StoredTask, body []byte) {
 		return
 	}
 	c.spareUnblocked(t)
-	overtakes := c.pauses.mayBeDue(h.At) || !c.roomForDue() || c.frozen()
+	overtakes := c.timers.MayBeDue(h.At) || !c.roomForDue() || c.frozen()
 	u := c.schedule(b, t.Seq, h.At, rows.Scheduled{Attempt: h.Attempt, LastError: h.LastError})
 	// With the body at hand, a waiting poll can get the task in this very write.
-	if !overtakes && !c.pauses.beyond(u.at, u.seq) && c.pauses.remove(u.at, u.seq) != nil {
+	if !overtakes && c.timers.Take(u) {
 		c.cameDue(u, body, nil)
 	}
 }

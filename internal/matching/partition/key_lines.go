@@ -210,8 +210,8 @@ func (c *Partition) admit(k *keygate.Key, t *rows.InLine) bool {
 	c.keys.Reached(k, h.Place)
 	// The backlog cannot record attempts, and its reads would ignore a task that has only just left it.
 	if _, hidden := c.removedFresh[t.Seq]; hidden || t.Started() || h.Attempt > 0 {
-		u := c.schedule(b, t.Seq, c.timerNow(c.timersOf(h.At)), rows.Scheduled{Admitted: true, Attempt: h.Attempt, LastError: h.LastError})
-		u.size = int32(t.Size)
+		u := c.schedule(b, t.Seq, c.timerTimes().On(h.At), rows.Scheduled{Admitted: true, Attempt: h.Attempt, LastError: h.LastError})
+		u.Size = int32(t.Size)
 		return true
 	}
 	// Unlike the timer index, the backlog keeps priority and fairness among any number of ready tasks.

@@ -312,7 +312,7 @@ func (f *kindFilter) firstFresh(k *keyQueue) *task {
 // firstDue searches a heap from element i down for a task that the filter takes and that has been ready for longer than
 // best, which may be nil. It returns the one that goes first.
 func (f *kindFilter) firstDue(due dueHeap, i int, best *task) *task {
-	if i >= len(due) || best != nil && !(byReady{}).before(due[i], best) {
+	if i >= len(due) || best != nil && !(byReady{}).Before(due[i], best) {
 		return best
 	}
 	if f.takes(due[i]) {

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/timers"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -297,7 +298,7 @@ func (c *Partition) planAhead() {
 		}
 	}
 	// The batch may have stayed empty, and then it never becomes durable.
-	if a := &c.searching; a.filter != nil && !a.reading && (a.after <= c.durable || c.inFlight+len(c.pending) == 0) {
+	if a := &c.searching; a.filter != nil && !a.reading && c.turn().Readable(a.after) {
 		a.reading = true
 		c.reads = append(c.reads, a.read)
 	}
@@ -352,7 +353,7 @@ func (c *Partition) takeAhead(f *kindFilter, found *aheadTask, look uint64) bool
 	case timer:
 		at := timerAt(found.at)
 		c.unschedule(at, seq)
-		c.cameDue(&upcomingTask{at: at, seq: seq, Scheduled: found.timer}, found.body, f)
+		c.cameDue(&timers.Timer{At: at, Seq: seq, Scheduled: found.timer}, found.body, f)
 	default:
 		loc := rows.Location{Priority: found.at.Priority, Pass: found.at.Pass}
 		c.ready.pushAhead(&task{seq: seq, loc: loc, readyAt: rows.BodyAddedAt(found.body), body: found.body}, f)

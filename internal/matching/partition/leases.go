@@ -5,6 +5,7 @@ import (
 	"unique"
 	"unsafe"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/heaps"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -89,9 +90,9 @@ func (t *leaseTable) first() (int64, bool) {
 }
 
 // leaseHeap has the leases by when they end.
-type leaseHeap = heapOf[*heldLease, byEnd]
+type leaseHeap = heaps.Of[*heldLease, byEnd]
 
 type byEnd struct{}
 
-func (byEnd) before(a, b *heldLease) bool { return a.ends < b.ends }
-func (byEnd) moved(l *heldLease, pos int) { l.pos = int32(pos) }
+func (byEnd) Before(a, b *heldLease) bool { return a.ends < b.ends }
+func (byEnd) Moved(l *heldLease, pos int) { l.pos = int32(pos) }

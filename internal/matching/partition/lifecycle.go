@@ -2,6 +2,7 @@ package partition
 
 import (
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/dependencies/dependrules"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/timers"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -102,9 +103,7 @@ func (c *Partition) leaveState(b *Batch, t *rows.StoredTask) {
 		c.lowAfter--
 	case rows.StoredScheduled:
 		c.unschedule(t.At, t.Seq)
-		c.hideScheduled(t.At, t.Seq, b)
-		b.DeleteTimer(c.m.UID, t.At, t.Seq)
-		c.countTimer(t.At, t.Seq, t.Attempt, -1)
+		c.timers.Delete(&b.Batch, b.number, t.At, t.Seq, t.Attempt)
 	case rows.StoredLeased:
 		// All leases are in memory. If this one is not, memory and store disagree, and only loading the partition
 		// again can help.
@@ -138,12 +137,10 @@ func (c *Partition) deferBody(b *Batch, t *rows.StoredTask) {
 }
 
 // schedule lets a task without a state wait until at; see rows.OwnTime. Its body must be deferred.
-func (c *Partition) schedule(b *Batch, seq uint64, at int64, row rows.Scheduled) *upcomingTask {
+func (c *Partition) schedule(b *Batch, seq uint64, at int64, row rows.Scheduled) *timers.Timer {
 	row.Loc = rows.Location{Deferred: true}
-	u := &upcomingTask{at: at, seq: seq, batch: b.number, Scheduled: row}
-	b.PutTimer(c.m.UID, at, seq, &u.Scheduled)
-	c.countTimer(at, seq, row.Attempt, 1)
-	c.timersOf(at).add(u)
+	u := &timers.Timer{At: at, Seq: seq, Scheduled: row}
+	c.timers.Add(&b.Batch, b.number, u)
 	c.missedAt(timerPosition(at, seq))
 	return u
 }
@@ -178,7 +175,7 @@ func (c *Partition) unhold(b *Batch, t *rows.StoredTask, reason rows.HoldReasons
 	}
 	c.spareUnblocked(t)
 	// The time for which it was held does not count towards the age of the backlog.
-	at := max(h.At, c.timerNow(c.timersOf(h.At)))
+	at := max(h.At, c.timerTimes().On(h.At))
 	// Even a task that is due goes through the timer index, which reads its body and takes it to its key.
 	c.schedule(b, t.Seq, at, rows.Scheduled{Attempt: h.Attempt, LastError: h.LastError})
 }

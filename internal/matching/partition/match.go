@@ -107,7 +107,7 @@ func (c *Partition) answerServed(p *Poll) {
 // memory while others, of a higher priority, are still being read.
 func (c *Partition) begun() bool {
 	if !c.knowsTasks {
-		c.knowsTasks = c.closing || c.win.readTo != (rows.Position{}) && !c.delays.unread() && !c.pauses.unread() && c.fetches == 0
+		c.knowsTasks = c.closing || c.win.readTo != (rows.Position{}) && !c.timers.Unread() && !c.timers.Fetching()
 	}
 	return c.knowsTasks
 }
@@ -233,12 +233,8 @@ func (c *Partition) unready(b *Batch, t *task) {
 	c.touch(t.seq)
 	if t.dueAt != 0 {
 		// The row stays in the timer index until now, so that the task is not lost if the partition fails before it is
-		// leased. A read behind the horizon may still return it.
-		if c.timersOf(t.dueAt).beyond(t.dueAt, t.seq) {
-			c.hideScheduled(t.dueAt, t.seq, b)
-		}
-		b.DeleteTimer(c.m.UID, t.dueAt, t.seq)
-		c.countTimer(t.dueAt, t.seq, t.attempt, -1)
+		// leased.
+		c.timers.DeleteDue(&b.Batch, b.number, t.dueAt, t.seq, t.attempt)
 		return
 	}
 	// A fresh task has no row that would have to go. The lease beside its body shows that it is no longer ready.

@@ -1,5 +1,7 @@
 package partition
 
+import "github.com/switchyard-dev/switchyard/internal/matching/partition/timers"
+
 // These are estimates of what takes memory, in bytes.
 const (
 	// EmptyBytes is a partition without tasks, with all that its node keeps for it.
@@ -15,7 +17,7 @@ const (
 func (c *Partition) bytes() int64 {
 	n := EmptyBytes + c.ready.bytes + c.ready.aheadBytes + c.ready.dueBytes + c.schedules.bytes
 	n += idBytes*(len(c.ids.cur)+len(c.ids.prev)) + keyBytes*(c.keys.Len()+c.ready.keys+len(c.kindStats.byKind))
-	n += leaseBytes*c.leases.len() + timerBytes*(c.delays.live+c.pauses.live)
+	n += leaseBytes*c.leases.len() + timerBytes*(c.timers.Len(timers.Delays)+c.timers.Len(timers.Pauses))
 	n += c.unique.filters.current.Bytes() + c.unique.filters.next.Bytes()
 	for _, b := range c.free {
 		n += cap(b.Args)

@@ -7,6 +7,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/keys/keygate"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/slots"
 	"github.com/switchyard-dev/switchyard/internal/matching/observe/meter"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/timers"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -15,9 +16,8 @@ import (
 // says how its answers relate to what is durable.
 //
 // Invariants, besides those that the fields state:
-//   - A task is in exactly one of ready, leases, the two timer indexes and fetching, or it is only in the store.
+//   - A task is in exactly one of ready, leases and timers, or it is only in the store.
 //   - A fresh task whose position is before win.readTo is in memory, unless it is behind a gap of its key.
-//   - A scheduled task whose key is not behind the horizon of its index is in memory.
 //   - The meta row of a closed batch describes exactly the changes up to that batch. So a change opens its batch first
 //     and alters memory afterwards; see open.
 type Partition struct {
@@ -54,19 +54,10 @@ type Partition struct {
 	// lowAfter is how many more fresh tasks may leave the backlog before the low marks are computed anew.
 	lowAfter int
 	durable  uint64 // the highest number of a batch that is known to be durable, and with it all earlier ones
-	// A read of the store may return rows that a batch under way deletes. removedScheduled are such rows of the
-	// schedule, and removedFresh such tasks of the backlog by sequence number, each with the number of that batch.
-	removedScheduled map[timerKey]uint64
-	removedFresh     map[uint64]removal
+	// removedFresh has, by sequence number, the tasks that a read of the backlog may return although a batch under way deletes them.
+	removedFresh map[uint64]removal
 
-	// delays are the scheduled tasks that wait for a time of the wall clock, and pauses those that wait for a duration,
-	// which the partition's own clock measures. fetching are those that came due and whose bodies are being read.
-	delays, pauses timerIndex
-	fetching       map[uint64]*upcomingTask
-	fetches        int             // reads of bodies under way
-	fetchBytes     int             // what they will bring, as far as that is known
-	unfetched      []*upcomingTask // those of fetching that wait for room, and some that are gone
-	due            dueCount
+	timers timers.Table
 
 	grantedBytes int // of the bodies whose leases are not durable yet; see leaseWeight
 
@@ -146,8 +137,7 @@ type Partition struct {
 func New(now, wall int64, id routing.Partition, q Settings, limits Limits, f Forwarding, rng *rand.Rand, from rows.Loaded) *Partition {
 	c := &Partition{
 		id: id, key: id.Key(), hash: id.Hash(), limits: limits.WithDefaults(), rng: rng, queue: q, m: from.Meta,
-		fetching: map[uint64]*upcomingTask{},
-		now:      now, wall: wall, nextSweep: now + sweepEvery,
+		now: now, wall: wall, nextSweep: now + sweepEvery,
 		ahead: from.Time.At(wall, now) - now, noted: from.Time,
 	}
 	c.drift = Drift(c.wall, c.time())
@@ -179,11 +169,7 @@ func New(now, wall int64, id routing.Partition, q Settings, limits Limits, f For
 	c.loadStopping(from.Stopping, postponed)
 	// The runner sends the actual share with the first events.
 	c.configure(q, 1)
-	c.delays.init(0, c.limits.TimerWindow, from.NoTimers)
-	c.pauses.init(rows.OwnTime, c.limits.TimerWindow, from.NoTimers)
-	if from.Upgraded {
-		c.due.unstored = c.m.Counts.Scheduled
-	}
+	c.timers.Load(&c.m, c.limits.TimerWindow, &from)
 	c.ids.init(c.limits.RecentIDs, from.LastID)
 	c.schedules.load(from.Schedules)
 	c.leases.init()

@@ -22,7 +22,7 @@ func (r readExpired) Run(v rows.View, uid uint64) (Event, error) {
 
 func (r readFresh) Run(v rows.View, uid uint64) (Event, error) {
 	out := freshTasks{from: r.from, to: rows.EndPosition, epoch: r.epoch}
-	var mem arena
+	var mem rows.Arena
 	bytes := 0
 	err := rows.ScanBacklog(v, uid, r.from, &r.lows, func(p rows.Position, body []byte) bool {
 		// At least one task is returned, however large it is. Otherwise the next read would end at the same place.
@@ -31,7 +31,7 @@ func (r readFresh) Run(v rows.View, uid uint64) (Event, error) {
 			return false
 		}
 		bytes += len(body) + taskOverhead
-		out.tasks = append(out.tasks, &task{seq: p.Seq, loc: rows.Location{Priority: p.Priority, Pass: p.Pass}, body: mem.copy(body)})
+		out.tasks = append(out.tasks, &task{seq: p.Seq, loc: rows.Location{Priority: p.Priority, Pass: p.Pass}, body: mem.Copy(body)})
 		return true
 	})
 	return out, err
@@ -39,7 +39,7 @@ func (r readFresh) Run(v rows.View, uid uint64) (Event, error) {
 
 func (r readGaps) Run(v rows.View, uid uint64) (Event, error) {
 	out := freshTasks{from: r.from, to: rows.EndPosition, epoch: r.epoch, keys: r.keys, next: map[string]rows.Position{}}
-	var mem arena
+	var mem rows.Arena
 	bytes, looked, open := 0, 0, len(r.keys)
 	found := make(map[string]int, len(r.keys))
 	var lows [rows.MaxPriority + 1]uint64 // r.from is behind the low mark already
@@ -69,66 +69,10 @@ func (r readGaps) Run(v rows.View, uid uint64) (Event, error) {
 		}
 		found[string(key)]++
 		bytes += len(body) + taskOverhead
-		out.tasks = append(out.tasks, &task{seq: p.Seq, loc: rows.Location{Priority: p.Priority, Pass: p.Pass}, body: mem.copy(body)})
+		out.tasks = append(out.tasks, &task{seq: p.Seq, loc: rows.Location{Priority: p.Priority, Pass: p.Pass}, body: mem.Copy(body)})
 		return true
 	})
 	return out, err
-}
-
-func (r readTimers) Run(v rows.View, uid uint64) (Event, error) {
-	// With another byte, the first key is the one behind the last row that was read.
-	from := append(rows.AppendTimerKey(nil, uid, r.afterAt, r.afterSeq), 0)
-	// The times of the wall clock end where those of the partition's clock begin.
-	to := rows.UIDEnd(uid)
-	if r.afterAt >= 0 {
-		to = rows.AppendTimerKey(nil, uid, rows.OwnTime, 0)
-	}
-	out := timerRows{after: r.afterAt, whole: true}
-	var bad error
-	err := v.Scan(rows.SpaceTimers, from, to, false, func(key, value []byte) bool {
-		// Only a row beyond the limit shows that there are more.
-		if len(out.rows) >= r.limit {
-			out.whole = false
-			return false
-		}
-		u := &upcomingTask{at: int64(binary.BigEndian.Uint64(key[8:])), seq: rows.LastSeq(key)}
-		if bad = u.Decode(value); bad != nil {
-			return false
-		}
-		out.rows = append(out.rows, u)
-		return true
-	})
-	if err == nil {
-		err = bad
-	}
-	return out, err
-}
-
-func (r FetchBodies) Run(v rows.View, uid uint64) (Event, error) {
-	out := fetchedBodies{tasks: r.tasks, bodies: make([][]byte, len(r.tasks))}
-	var mem arena
-	var key []byte
-	for i, u := range r.tasks {
-		key = u.Loc.AppendBodyKey(key[:0], uid, u.seq)
-		value, ok, err := v.Get(u.Loc.Space(), key)
-		if err != nil {
-			return out, err
-		}
-		// A task may have been removed since the request. Only gotBodies can tell that from a body that is lost.
-		if !ok {
-			continue
-		}
-		// The partition reads fields of the body without further checks.
-		if _, err := rows.BodyID(value); err != nil {
-			return out, err
-		}
-		out.bodies[i] = mem.copy(value)
-		if r.bytes -= len(value); r.bytes <= 0 {
-			out.bodies = out.bodies[:i+1]
-			break
-		}
-	}
-	return out, nil
 }
 
 func (r sweepIDs) Run(v rows.View, uid uint64) (_ Event, err error) {
@@ -184,20 +128,4 @@ func (r sweepIDs) Run(v rows.View, uid uint64) (_ Event, err error) {
 		}
 	}
 	return out, nil
-}
-
-// arena copies bodies into large pieces of memory, which saves an allocation for each. A piece stays in memory as long
-// as one of its bodies does. That is acceptable, because tasks that are read together are handed out at about the same
-// time.
-type arena struct{ free []byte }
-
-func (a *arena) copy(b []byte) []byte {
-	if len(b) > len(a.free) {
-		a.free = make([]byte, max(64<<10, len(b)))
-	}
-	// The capacity is limited, so that appending to one copy cannot overwrite the next.
-	c := a.free[:len(b):len(b)]
-	copy(c, b)
-	a.free = a.free[len(b):]
-	return c
 }

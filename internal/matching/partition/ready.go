@@ -5,6 +5,7 @@ import (
 	"math/bits"
 	"slices"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/heaps"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -99,6 +100,21 @@ func (q *readyQueue) init(now int64) {
 func (q *readyQueue) len() int { return q.fresh + q.ahead + len(q.due) }
 
 func (q *readyQueue) dueCount() int { return len(q.due) }
+
+// hasDue reports whether a task is here that came due at a time.
+func (q *readyQueue) hasDue(at int64, seq uint64) bool {
+	t := q.due[seq]
+	return t != nil && t.dueAt == at
+}
+
+// eachDue yields the time and the attempts of each task that came due.
+func (q *readyQueue) eachDue(yield func(at int64, attempt int32) bool) {
+	for _, t := range q.due {
+		if !yield(t.dueAt, t.attempt) {
+			return
+		}
+	}
+}
 
 // queueOf returns the queue of a key, which it makes if there is none. key may alias a body.
 func (q *readyQueue) queueOf(priority uint8, key []byte) *keyQueue {
@@ -526,22 +542,22 @@ func (l *lane) waitingSince() (at int64) {
 }
 
 // laneHeap has the keys of a priority, by the pass of their next tasks.
-type laneHeap = heapOf[*keyQueue, byPass]
+type laneHeap = heaps.Of[*keyQueue, byPass]
 
 type byPass struct{}
 
-func (byPass) before(a, b *keyQueue) bool {
+func (byPass) Before(a, b *keyQueue) bool {
 	if a.next != b.next {
 		return a.next < b.next
 	}
 	return a.nextSeq < b.nextSeq
 }
-func (byPass) moved(k *keyQueue, pos int) { k.pos = pos }
+func (byPass) Moved(k *keyQueue, pos int) { k.pos = pos }
 
 // blockedHeap has the keys that have used up their rates, by when they have a token again.
-type blockedHeap = heapOf[*keyQueue, byToken]
+type blockedHeap = heaps.Of[*keyQueue, byToken]
 
 type byToken struct{}
 
-func (byToken) before(a, b *keyQueue) bool { return a.until < b.until }
-func (byToken) moved(k *keyQueue, pos int) { k.bpos = pos }
+func (byToken) Before(a, b *keyQueue) bool { return a.until < b.until }
+func (byToken) Moved(k *keyQueue, pos int) { k.bpos = pos }

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/dependencies/dependrules"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/timers"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -167,19 +168,6 @@ func (c *Partition) endStoredIn(b *Batch, t *rows.StoredTask, how rows.Ending) {
 	c.erase(b, t, last, how)
 }
 
-// unschedule removes a scheduled task from memory, if it is there.
-func (c *Partition) unschedule(at int64, seq uint64) {
-	// gotBodies ignores the body of a task that is not in fetching any more.
-	if u, ok := c.fetching[seq]; ok {
-		u.gone = true
-		delete(c.fetching, seq)
-		return
-	}
-	if c.ready.removeDue(seq) == nil {
-		c.timersOf(at).remove(at, seq)
-	}
-}
-
 // Redrive makes dead tasks ready again, with all their attempts.
 type Redrive struct {
 	Request
@@ -191,7 +179,7 @@ type Redrive struct {
 func (r *Redrive) step(c *Partition) { c.redrive(r) }
 
 func (c *Partition) redrive(r *Redrive) {
-	var back []*upcomingTask
+	var back []*timers.Timer
 	for i := range r.Tasks {
 		t := &r.Tasks[i]
 		if t.Changed = c.changedSince(r.Look, t.Seq); t.Changed || t.State != rows.StoredDead {
@@ -206,7 +194,7 @@ func (c *Partition) redrive(r *Redrive) {
 
 // revive redrives a dead task that has not changed since a lookup found it. It returns its timer, unless it is held. A task that
 // comes back with its parent has a Revival, and keeps its times. Any other one counts as started, and has none.
-func (c *Partition) revive(b *Batch, t *rows.StoredTask, r *dependrules.Revival) (u *upcomingTask) {
+func (c *Partition) revive(b *Batch, t *rows.StoredTask, r *dependrules.Revival) (u *timers.Timer) {
 	c.leaveState(b, t)
 	c.archiveAttempts(b, t.Seq, t.EndedAttempts(), &rows.Redrive{At: c.wall, Attempts: t.Attempt})
 	c.forgetFailures(b, t)

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/timers"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -20,7 +21,7 @@ func (c *Partition) changeStart(r *Reschedule) {
 	c.endLookup()
 	// The key is the last gate, so the time of a task that waits for it has come.
 	due := t.State == rows.StoredFresh || t.Held.Reasons == rows.HeldByKey ||
-		t.State == rows.StoredScheduled && t.At <= c.timerNow(c.timersOf(t.At))
+		t.State == rows.StoredScheduled && t.At <= c.timerTimes().On(t.At)
 	// Asking for a task to run now must not cost it its place.
 	if !t.Changed && (!due || r.At > c.wall) {
 		c.startFoundAt(c.open(), &r.Task, r.At)
@@ -30,13 +31,13 @@ func (c *Partition) changeStart(r *Reschedule) {
 
 // startFoundAt lets a waiting task start at a time of the wall clock, or now if that has passed.
 func (c *Partition) startFoundAt(b *Batch, f *rows.Found, at int64) {
-	if at <= c.wall && f.State == rows.StoredScheduled && f.At > c.timerNow(c.timersOf(f.At)) {
+	if at <= c.wall && f.State == rows.StoredScheduled && f.At > c.timerTimes().On(f.At) {
 		c.stats.count(c.now, StatBroughtForward, 1)
 	}
 	at = max(at, c.wall)
 	// The clock of a task also says whether its time to live still applies.
 	if f.Started() {
-		at += c.timerNow(&c.pauses) - c.wall
+		at += c.timerTimes()[timers.Pauses] - c.wall
 	}
 	c.startAt(b, &f.StoredTask, at, rows.Scheduled{Attempt: f.Attempt, LastError: f.LastError})
 }

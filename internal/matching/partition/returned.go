@@ -2,6 +2,8 @@ package partition
 
 import (
 	"slices"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/timers"
 )
 
 // A task that goes back to the ready ones passes through the timer index, since its body is only in the store. A request
@@ -11,12 +13,12 @@ import (
 // returned is a request that has returned tasks.
 type returned struct {
 	request AnyRequest
-	tasks   []*upcomingTask // that may not be ready yet; nil for one that is held
+	tasks   []*timers.Timer // that may not be ready yet; nil for one that is held
 	round   uint64          // of unique values, after which the held ones know whether they may run
 }
 
 // answerReturned answers a request when the tasks that it has returned are ready, and everything is durable.
-func (c *Partition) answerReturned(r AnyRequest, tasks []*upcomingTask) {
+func (c *Partition) answerReturned(r AnyRequest, tasks []*timers.Timer) {
 	if len(tasks) == 0 {
 		c.answerOnceDurable(r)
 		return
@@ -38,7 +40,7 @@ func (c *Partition) noteReturned() {
 }
 
 // isBack reports whether a returned task is ready, or will not be soon.
-func (c *Partition) isBack(u *upcomingTask) bool {
+func (c *Partition) isBack(u *timers.Timer) bool {
 	// Without room in memory, tasks wait until others have been handed out, and the request must not.
-	return u.gone || u.ready || c.closing || u.at > c.timerNow(&c.pauses) || !c.roomForDue() || c.pauses.beyond(u.at, u.seq)
+	return !u.Waiting() || c.closing || u.At > c.timerTimes()[timers.Pauses] || !c.roomForDue() || c.timers.Beyond(timers.Pauses, u)
 }

@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/heaps"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -82,13 +83,13 @@ func (e *scheduleEntry) turn() int64 {
 
 type schedulesByDue struct{}
 
-func (schedulesByDue) before(a, b *scheduleEntry) bool { return a.turn() < b.turn() }
-func (schedulesByDue) moved(e *scheduleEntry, pos int) { e.pos = pos }
+func (schedulesByDue) Before(a, b *scheduleEntry) bool { return a.turn() < b.turn() }
+func (schedulesByDue) Moved(e *scheduleEntry, pos int) { e.pos = pos }
 
 // scheduleTable has all schedules in memory.
 type scheduleTable struct {
 	byName  map[string]*scheduleEntry
-	byDue   heapOf[*scheduleEntry, schedulesByDue]
+	byDue   heaps.Of[*scheduleEntry, schedulesByDue]
 	bytes   int
 	planned int64 // the latest PlannedAt
 	round   int   // schedules in the round that is under way

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/timers"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -80,7 +81,7 @@ const maxErrorText = 4096
 
 func (c *Partition) settle(e *Settle) {
 	var completed, failed int
-	var back []*upcomingTask
+	var back []*timers.Timer
 	waitingGroups := map[string]bool{}
 	for i := range e.Items {
 		it := &e.Items[i]
@@ -188,7 +189,7 @@ func (c *Partition) complete(l *heldLease, result *rows.Value) {
 }
 
 // failAttempt ends a lease with a failure. It returns nil if the task is dead or held.
-func (c *Partition) failAttempt(b *Batch, l *heldLease, it *settleItem) *upcomingTask {
+func (c *Partition) failAttempt(b *Batch, l *heldLease, it *settleItem) *timers.Timer {
 	if c.disk.isFull() {
 		it.shortenError()
 	}
@@ -228,7 +229,7 @@ func (c *Partition) markDead(b *Batch, l *heldLease, text string, parts rows.Err
 
 // reschedule lets a task whose lease has just ended wait until at, on the partition's clock. attempts is how many
 // count. It returns nil if the task is held instead.
-func (c *Partition) reschedule(b *Batch, l *heldLease, attempts int32, at int64, text string) *upcomingTask {
+func (c *Partition) reschedule(b *Batch, l *heldLease, attempts int32, at int64, text string) *timers.Timer {
 	c.moveBody(b, l)
 	c.countBytes(len(text) - len(l.LastError))
 	// Newer content has waited for this attempt. Unless that is gone by now, the next round ends the task.
@@ -246,12 +247,12 @@ func (c *Partition) reschedule(b *Batch, l *heldLease, attempts int32, at int64,
 	// This goes through the timer index even if the time has come already. So there is one way back to the ready tasks,
 	// and it starts from what is stored.
 	u := c.schedule(b, l.seq, at+rows.OwnTime, rows.Scheduled{Admitted: admitted, Attempt: attempts, LastError: text})
-	u.size = l.Size
+	u.Size = l.Size
 	return u
 }
 
 // release puts a task back into its old place, snoozes it, or suspends it. The attempt does not count.
-func (c *Partition) release(l *heldLease, snooze time.Duration) *upcomingTask {
+func (c *Partition) release(l *heldLease, snooze time.Duration) *timers.Timer {
 	b := c.open()
 	c.endAttempt(b, l)
 	if l.WaitsUntil() != 0 {
@@ -273,7 +274,7 @@ func (c *Partition) release(l *heldLease, snooze time.Duration) *upcomingTask {
 }
 
 // putBack returns a task whose lease has just ended to its old place.
-func (c *Partition) putBack(b *Batch, l *heldLease) *upcomingTask {
+func (c *Partition) putBack(b *Batch, l *heldLease) *timers.Timer {
 	// The old place is a time on the wall clock. If that has jumped since, converting it can lead far away: below 1 it
 	// would be outside the range of the partition's times, and beyond the present it would delay the task.
 	at := max(l.ReadyAt-c.drift, 1)

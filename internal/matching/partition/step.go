@@ -1,5 +1,7 @@
 package partition
 
+import "github.com/switchyard-dev/switchyard/internal/matching/rows"
+
 // Step takes one event: a request, or the end of something that the partition has asked for. It only changes memory and
 // collects rows. Tasks meet polls in Ready, once for all events of a turn, so that they share a batch and its sync.
 func (c *Partition) Step(ev Event) {
@@ -60,18 +62,21 @@ func (c *Partition) Ready(w *Work) {
 // plan asks for the reads that keep the ready tasks and the timer index in memory filled.
 func (c *Partition) plan() {
 	c.planFresh()
-	c.planUnfetched()
+	if f, ok := c.timers.Refetch(c.drift, c.dueRoom()); ok {
+		c.reads = append(c.reads, FetchBodies{f})
+	}
 	c.planValues()
 	c.planFilter()
 	c.planLines()
 	c.planExpiry()
 	c.planSweep()
-	c.planCount()
+	if count, ok := c.timers.PlanCount(c.key, c.timerTimes(), c.turn(), len(c.describes) > 0); ok {
+		c.reads = append(c.reads, countDue{count})
+	}
 	c.planAhead()
-	for _, s := range [...]*timerIndex{&c.delays, &c.pauses} {
-		if s.wantsRead(c.inFlight+len(c.pending) == 0) {
-			s.reading, s.readFrom = true, c.durable
-			c.reads = append(c.reads, readTimers{afterAt: s.horizonAt, afterSeq: s.horizonSeq, limit: c.limits.TimerWindow / 2})
+	for clock := range rows.Clocks {
+		if read, ok := c.timers.PlanRead(clock, c.turn()); ok {
+			c.reads = append(c.reads, readTimers{read})
 		}
 	}
 }
@@ -79,6 +84,6 @@ func (c *Partition) plan() {
 // loading reports whether the store may have ready tasks that are about to be read into memory, or tasks are held
 // back for a moment. Until that is over, it is not certain that there is no task for a poll.
 func (c *Partition) loading() bool {
-	return c.freshComing() || c.linesMoving() || c.fetches > 0 || c.awaitsAllowance() || c.awaitsLoan() || c.awaitsSlots() || c.congested() || c.successorComing() ||
-		c.roomForUnfetched() || ((c.delays.mayBeDue(c.timerNow(&c.delays)) || c.pauses.mayBeDue(c.timerNow(&c.pauses))) && c.roomForDue())
+	return c.freshComing() || c.linesMoving() || c.awaitsAllowance() || c.awaitsLoan() || c.awaitsSlots() || c.congested() || c.successorComing() ||
+		c.dueComing()
 }

@@ -60,5 +60,5 @@ func (c *Partition) inGaps() int64 {
 // knownDue returns how many scheduled tasks are known to be ready without looking.
 func (c *Partition) knownDue() int64 {
 	marks := &c.m.Timers.Marks
-	return max(int64(c.ready.dueCount()+len(c.fetching)), marks[0].Tasks+marks[1].Tasks)
+	return max(int64(c.ready.dueCount()+c.timers.WithoutBody()), marks[0].Tasks+marks[1].Tasks)
 }

@@ -34,8 +34,7 @@ var timedFeatures = [...]timedFeature{
 	{(*Partition).startExpiry, (*Partition).expiryWake},
 	{ageing((*Partition).expireLeases), (*Partition).leaseWake},
 	{ageing((*Partition).expireStopping), (*Partition).stoppingWake},
-	{(*Partition).promote, (*Partition).timerWake},
-	{(*Partition).storeMarks, (*Partition).countWake},
+	{(*Partition).tickTimers, (*Partition).timerWake},
 	{(*Partition).noteReturned, nil},
 	{ageing((*Partition).startForgetting), nil}, // woken by the alarm
 	{ageing(startJournalTimers), journalTimerWake},

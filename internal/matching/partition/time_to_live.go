@@ -71,8 +71,7 @@ func (e expiredTasks) step(c *Partition) { c.gotExpired(e.Expired) }
 // planExpiry asks for the read of a sweep.
 func (c *Partition) planExpiry() {
 	e := &c.expiry
-	// The batch may never be written because it stayed empty. Then nothing is under way at some point.
-	if !e.busy || e.reading || e.after > c.durable && c.inFlight+len(c.pending) > 0 {
+	if !e.busy || e.reading || !c.turn().Readable(e.after) {
 		return
 	}
 	e.reading, e.swept = true, max(e.swept, c.early())

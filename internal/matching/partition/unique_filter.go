@@ -66,7 +66,7 @@ func (c *Partition) planFilter() {
 		capacity := min(max(filterGrowth*expected, c.limits.RecentIDs/2), maxFilterValues)
 		*f = valueFilters{current: f.current, next: unique.NewFilter(capacity), after: c.batches}
 	}
-	if f.after <= c.durable || c.inFlight+len(c.pending) == 0 {
+	if c.turn().Readable(f.after) {
 		f.reading = true
 		c.reads = append(c.reads, scanValues{from: f.from, limit: 1 + c.limits.RecentIDs/16})
 	}

@@ -174,7 +174,7 @@ func (c *Partition) planValues() {
 		}
 	}
 	// The batch may never be written because it stayed empty. Then nothing is under way at some point.
-	if r := u.round; r.reads == 0 && (r.after <= c.durable || c.inFlight+len(c.pending) == 0) {
+	if r := u.round; r.reads == 0 && c.turn().Readable(r.after) {
 		c.readForRound(r)
 	}
 }

@@ -99,7 +99,8 @@ func (c *Partition) storeBody(b *Batch, t *rows.StoredTask, body []byte) {
 	// The task stays wherever it is, in memory or on its way there. If it had to be read again instead, a steady stream
 	// of adds could keep it from ever being handed out. Only bodies that outgrow the memory have to leave.
 	if due := c.ready.due[t.Seq]; due != nil && len(body) > len(due.body) && c.ready.dueBytes-due.size() > c.limits.WindowBytes/2 {
-		c.unfetch(due)
+		c.ready.removeDue(due.seq)
+		c.timers.Unfetch(due.timer())
 	}
 	c.ready.replaceBody(t, body)
 	// It may have another kind now.
@@ -156,7 +157,7 @@ func (c *Partition) trimReplaced() {
 			seen = c.lines.from
 		}
 		maps.DeleteFunc(c.unique.replaced, func(seq uint64, r replacedBody) bool {
-			return r.batch <= seen && (c.fetches == 0 || c.fetching[seq] == nil)
+			return r.batch <= seen && !c.timers.MayBring(seq)
 		})
 	}
 }

@@ -3,6 +3,7 @@ package partition
 import (
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/timers"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -28,6 +29,6 @@ func (c *Partition) unstart(l *heldLease, delay time.Duration) {
 		c.expires(b, l.expiresAt, l.ID, l.seq)
 	}
 	c.stats.count(c.now, StatSnoozed, 1)
-	u := c.schedule(b, l.seq, c.timerNow(&c.delays)+int64(delay), rows.Scheduled{LastError: l.LastError})
-	u.size = l.Size
+	u := c.schedule(b, l.seq, c.timerTimes()[timers.Delays]+int64(delay), rows.Scheduled{LastError: l.LastError})
+	u.Size = l.Size
 }

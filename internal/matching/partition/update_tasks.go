@@ -2,6 +2,7 @@ package partition
 
 import (
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/bulk/bulkrules"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/timers"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -90,7 +91,7 @@ func (c *Partition) updateTasks(u *UpdateTasks) {
 	}
 	c.endLookup()
 	if u.Plan.Action == bulkrules.Redrive && c.successorComing() {
-		c.answerReturned(u, []*upcomingTask{nil})
+		c.answerReturned(u, []*timers.Timer{nil})
 		return
 	}
 	c.answerOnceDurable(u)

@@ -185,9 +185,7 @@ func (e freshTasks) step(c *Partition) { c.gotFresh(e) }
 // planFresh asks for a read of fresh tasks if there is room for them.
 func (c *Partition) planFresh() {
 	w := &c.win
-	// readAfter may be a batch that was never written because it stayed empty, so it also counts as durable when
-	// nothing is under way.
-	if w.reading || w.readAfter > c.durable && c.inFlight+len(c.pending) > 0 {
+	if w.reading || !c.turn().Readable(w.readAfter) {
 		return
 	}
 	forward := w.readTo != rows.EndPosition && c.roomToRead()
