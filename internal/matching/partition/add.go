@@ -264,14 +264,14 @@ func (c *Partition) addOne(it *AddItem) {
 	if expiresAt != 0 {
 		c.expires(b, expiresAt, it.ID, seq)
 	}
-	c.onAdded(b, taskRef{seq, it.ID, it.Constraints}, it)
+	c.onAdded(b, it.ref(seq), it)
 	c.received(b, it.receipt())
 	if it.Arrival != nil && it.Arrival.DeadLetter {
 		c.m.NoteLetter(seq)
 	}
 	if it.arrivesDead() {
 		c.countBytes(len(it.Arrival.Dead.LastError))
-		t := (taskRef{seq, it.ID, it.Constraints})
+		t := it.ref(seq)
 		if it.Arrival.Cause != (rows.Cause{}) {
 			c.putDead(b, t, it.Arrival.Dead) // It was dead before.
 		} else {
@@ -280,7 +280,7 @@ func (c *Partition) addOne(it *AddItem) {
 		return
 	}
 	if it.Dependencies != nil && it.Dependencies.Registration.Failure != nil {
-		c.failDependent(b, taskRef{seq, it.ID, it.Constraints}, it.Dependencies.Registration.Failure, false)
+		c.failDependent(b, it.ref(seq), it.Dependencies.Registration.Failure, false)
 		return
 	}
 	if hold != 0 {
@@ -288,7 +288,7 @@ func (c *Partition) addOne(it *AddItem) {
 		return
 	}
 	if blocked {
-		c.holdForKey(b, &task{seq: seq, body: it.Body, outside: true}, taskRef{seq, it.ID, it.Constraints})
+		c.holdForKey(b, &task{seq: seq, body: it.Body, outside: true}, it.ref(seq))
 		return
 	}
 	if delayed {

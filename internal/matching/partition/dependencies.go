@@ -13,7 +13,7 @@ type watches struct {
 	total int
 	// unverified has the tasks that wait for the job VerifyWatches. confirmed has those for which it has found a dependent, and
 	// that have lost no watch since.
-	unverified map[uint64]taskRef
+	unverified map[uint64]rows.TaskRef
 	confirmed  map[uint64]bool
 }
 
@@ -100,22 +100,22 @@ func (it *AddItem) blocked() bool { return it.Hold&rows.HeldByDependency != 0 }
 
 func (c *Partition) crowded() bool { return c.watches.total >= c.limits.Watches }
 
-func (c *Partition) storeDependencies(b *Batch, t taskRef, it *AddItem) {
+func (c *Partition) storeDependencies(b *Batch, t rows.TaskRef, it *AddItem) {
 	if it.Dependencies == nil {
 		return
 	}
 	it.Dependencies.Stored = true
-	for _, r := range it.Dependencies.Registration.Rows(t.seq) {
+	for _, r := range it.Dependencies.Registration.Rows(t.Seq) {
 		b.Change(rows.Put(c.m.UID, r))
 	}
 	if it.Dependencies.Needs.Batch != nil {
-		c.watches.add(t.seq, 1)
+		c.watches.add(t.Seq, 1)
 	}
 }
 
 // failDependent makes a task without a state dead because of a parent. If it was dead already, only the cause changes, and
 // neither its failure handler nor its dependents hear of it again.
-func (c *Partition) failDependent(b *Batch, t taskRef, death *rows.Death, wasDead bool) {
+func (c *Partition) failDependent(b *Batch, t rows.TaskRef, death *rows.Death, wasDead bool) {
 	c.countBytes(len(death.Error))
 	row := &rows.DeadRow{Loc: rows.Location{Deferred: true}, DeadAt: c.wall, LastError: death.Error, Cause: death.Cause}
 	if wasDead {
@@ -127,9 +127,9 @@ func (c *Partition) failDependent(b *Batch, t taskRef, death *rows.Death, wasDea
 }
 
 // noteOutcome writes one row, however many dependents there are. A background job does the rest.
-func (c *Partition) noteOutcome(b *Batch, t taskRef, outcome rows.Outcome) {
-	if c.watches.total > 0 && c.watches.bySeq[t.seq] > 0 || t.constraints.Has(rows.FlagWaits) {
-		c.putOutcome(b, &rows.OutcomeRow{Seq: t.seq, ID: t.id, Outcome: outcome, Operation: c.operation})
+func (c *Partition) noteOutcome(b *Batch, t rows.TaskRef, outcome rows.Outcome) {
+	if c.watches.total > 0 && c.watches.bySeq[t.Seq] > 0 || t.Constraints.Has(rows.FlagWaits) {
+		c.putOutcome(b, &rows.OutcomeRow{Seq: t.Seq, ID: t.ID, Outcome: outcome, Operation: c.operation})
 	}
 }
 
@@ -199,7 +199,7 @@ func (c *Partition) applyEffect(b *Batch, e *dependrules.Effect) {
 		c.endVerification(b, e)
 	}
 	if e.Reconsider {
-		c.reconsider(b, refOf(t))
+		c.unique.Reconsider(&b.Batch, t.Ref(), c.time())
 	}
 	switch {
 	case e.Release:
@@ -214,7 +214,7 @@ func (c *Partition) applyEffect(b *Batch, e *dependrules.Effect) {
 		c.countBytes(-t.ErrorSize)
 		death := *e.Failure
 		death.Cause.Handler = t.Cause.Handler
-		c.failDependent(b, refOf(t), &death, t.State == rows.StoredDead)
+		c.failDependent(b, t.Ref(), &death, t.State == rows.StoredDead)
 	case e.Revival != nil:
 		c.revive(b, t, e.Revival)
 	case t.State == rows.StoredDead:
@@ -229,7 +229,7 @@ func (c *Partition) unblock(b *Batch, t *rows.StoredTask, body []byte) {
 		c.startTimeToLive(b, t, body)
 	}
 	if t.Held.Reasons&rows.HeldByValue != 0 {
-		c.reconsider(b, refOf(t))
+		c.unique.Reconsider(&b.Batch, t.Ref(), c.time())
 	}
 	c.unhold(b, t, rows.HeldByDependency|rows.HeldRevived)
 	c.stats.count(c.now, StatDependenciesMet, 1)

@@ -11,9 +11,9 @@ import (
 // handler's task of it.
 
 // die makes a task dead that has just left its state.
-func (c *Partition) die(b *Batch, t taskRef, row *rows.DeadRow, parts rows.ErrorParts) {
+func (c *Partition) die(b *Batch, t rows.TaskRef, row *rows.DeadRow, parts rows.ErrorParts) {
 	parts.Message = cmp.Or(parts.Message, row.LastError)
-	if t.constraints.Has(rows.FlagHandled) && c.withdrawals.enabled {
+	if t.Constraints.Has(rows.FlagHandled) && c.withdrawals.enabled {
 		row.Cause.Handler = c.newHandlerLink()
 	}
 	c.postFailure(b, t, row.Loc, rows.Failure{Cause: row.Cause, Attempts: row.Attempt, Error: parts})
@@ -25,11 +25,11 @@ func (c *Partition) die(b *Batch, t taskRef, row *rows.DeadRow, parts rows.Error
 const attachedBytes = 64 << 10
 
 // postFailure tells the task's failure handler, if it has one. Its body must still be at loc.
-func (c *Partition) postFailure(b *Batch, t taskRef, loc rows.Location, f rows.Failure) {
-	if !t.constraints.Has(rows.FlagHandled) {
+func (c *Partition) postFailure(b *Batch, t rows.TaskRef, loc rows.Location, f rows.Failure) {
+	if !t.Constraints.Has(rows.FlagHandled) {
 		return
 	}
-	b.PutFailure(c.m.UID, rows.TaskStream(c.id.Queue), c.m.NextSeq, loc, t.seq, f)
+	b.PutFailure(c.m.UID, rows.TaskStream(c.id.Queue), c.m.NextSeq, loc, t.Seq, f)
 	c.sendFailure(b)
 }
 

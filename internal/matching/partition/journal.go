@@ -13,37 +13,37 @@ type stepper struct{ *Partition }
 
 func (c *Partition) stepper() stepper { return stepper{c} }
 
-func (c stepper) added(b *Batch, t taskRef, journal []rows.Step) {
+func (c stepper) added(b *Batch, t rows.TaskRef, journal []rows.Step) {
 	if len(journal) > 0 {
-		c.countBytes(int(b.PutJournal(c.m.UID, t.seq, journal)))
+		c.countBytes(int(b.PutJournal(c.m.UID, t.Seq, journal)))
 	}
-	if t.constraints.Has(rows.FlagGathered) {
-		b.Change(rows.Put(c.m.UID, &rows.Gathered{Seq: t.seq, ID: t.id, Caller: *t.constraints.GetCaller()}))
+	if t.Constraints.Has(rows.FlagGathered) {
+		b.Change(rows.Put(c.m.UID, &rows.Gathered{Seq: t.Seq, ID: t.ID, Caller: *t.Constraints.GetCaller()}))
 	}
 }
 
 // report tells the caller of a gathered task that it has died or ended.
-func (c stepper) report(b *Batch, t taskRef, outcome rows.Outcome, result *rows.Value, failure rows.ErrorParts) {
-	if !t.constraints.Has(rows.FlagGathered) {
+func (c stepper) report(b *Batch, t rows.TaskRef, outcome rows.Outcome, result *rows.Value, failure rows.ErrorParts) {
+	if !t.Constraints.Has(rows.FlagGathered) {
 		return
 	}
-	if caller := t.constraints.GetCaller(); caller != nil {
-		r := rows.Report{Caller: *caller, Child: t.id, Outcome: outcome, Value: result.Pack(), Error: failure}
+	if caller := t.Constraints.GetCaller(); caller != nil {
+		r := rows.Report{Caller: *caller, Child: t.ID, Outcome: outcome, Value: result.Pack(), Error: failure}
 		c.post(b, caller.Stream(), new(r.Message()))
 	}
 	if outcome.Gone() {
-		b.Change(rows.Delete(c.m.UID, &rows.Gathered{Seq: t.seq}))
+		b.Change(rows.Delete(c.m.UID, &rows.Gathered{Seq: t.Seq}))
 	}
 }
 
-func (c stepper) ended(b *Batch, t taskRef, how rows.Ending) {
-	if !t.constraints.Has(rows.FlagSteps | rows.FlagLogged) {
+func (c stepper) ended(b *Batch, t rows.TaskRef, how rows.Ending) {
+	if !t.Constraints.Has(rows.FlagSteps | rows.FlagLogged) {
 		return
 	}
-	if how != rows.EndingNone && t.constraints.Has(rows.FlagSteps) {
-		c.putJournalTimer(b, &rows.JournalTimer{At: c.time(), Seq: t.seq, Kind: rows.TimerCancel})
+	if how != rows.EndingNone && t.Constraints.Has(rows.FlagSteps) {
+		c.putJournalTimer(b, &rows.JournalTimer{At: c.time(), Seq: t.Seq, Kind: rows.TimerCancel})
 	}
-	c.removeAfter(b, t.seq, rows.OutcomeWindow)
+	c.removeAfter(b, t.Seq, rows.OutcomeWindow)
 }
 
 // removeAfter has a journal removed after a time in nanoseconds, together with the others of that second.

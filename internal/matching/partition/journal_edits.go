@@ -83,9 +83,7 @@ func (c stepper) changeLease(b *Batch, l *heldLease, e *rows.JournalEdit) {
 	was := l.Lease
 	if e.Body != nil {
 		b.ReplaceBody(l.Loc, c.m.UID, l.seq, e.Body)
-		if _, ok := c.unique.replaced[l.seq]; ok {
-			c.unique.replaced[l.seq] = replacedBody{e.Body, b.number}
-		}
+		c.replaced.update(l.seq, e.Body, b)
 		c.countBytes(len(e.Body) - int(l.Size))
 		l.Constraints = l.Constraints.With(e.Flags)
 		l.Size = int32(len(e.Body))

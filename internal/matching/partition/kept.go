@@ -145,8 +145,8 @@ func (c *Partition) keep(b *Batch, t *rows.StoredTask, done *Completion) {
 	c.countBytes(-t.Size - t.ErrorSize)
 	c.disk.grow(rowOverhead)
 	c.changeKept(b, nil, k)
-	c.stepper().report(b, refOf(t), rows.OutcomeCompleted, done.Result, rows.ErrorParts{})
-	c.onEnded(b, refOf(t), rows.EndingNone)
+	c.stepper().report(b, t.Ref(), rows.OutcomeCompleted, done.Result, rows.ErrorParts{})
+	c.onEnded(b, t.Ref(), rows.EndingNone)
 	c.noteErased(t.Seq)
 }
 

@@ -184,7 +184,7 @@ func (c *Partition) advanceLine(k *keygate.Key, line []rows.InLine, take func(*r
 			return false
 		}
 		if t.Body != nil {
-			t.Body = c.currentBody(t.Seq, t.Body)
+			t.Body = c.replaced.current(t.Seq, t.Body)
 		}
 		if t.Dead && c.queue.SkipDead {
 			// Otherwise every later read would have to pass it again. A redrive restores its place.

@@ -75,7 +75,7 @@ func (c *Partition) joinKey(b *Batch, it *AddItem, priority uint8, couldStart bo
 	// The caller has encoded the body, outside the partition's turn, before the number was known.
 	rows.NumberBody(it.Body, it.Constraints)
 	// Even a task that cannot start yet takes its place now, or later ones would overtake it.
-	c.joinGroup(b, taskRef{it.Seq, it.ID, it.Constraints})
+	c.joinGroup(b, it.ref(it.Seq))
 	if couldStart && c.keys.MayPass(k, it.Constraints.Lane) {
 		c.takeKeySlot(it.Constraints)
 		return false
@@ -85,14 +85,14 @@ func (c *Partition) joinKey(b *Batch, it *AddItem, priority uint8, couldStart bo
 }
 
 // joinGroup gives a task its place in its group. A redriven task returns to the place that it had.
-func (c *Partition) joinGroup(b *Batch, t taskRef) {
-	if k := c.keyOf(t.constraints); k != nil && k.Ordered() {
-		c.putInLine(b, k, t, rows.GroupPlace(t.seq), false)
+func (c *Partition) joinGroup(b *Batch, t rows.TaskRef) {
+	if k := c.keyOf(t.Constraints); k != nil && k.Ordered() {
+		c.putInLine(b, k, t, rows.GroupPlace(t.Seq), false)
 	}
 }
 
-func (c *Partition) putInLine(b *Batch, k *keygate.Key, t taskRef, place rows.Location, untried bool) {
-	b.PutInLine(c.m.UID, k.Name, place.Position(t.seq), t.id, untried)
+func (c *Partition) putInLine(b *Batch, k *keygate.Key, t rows.TaskRef, place rows.Location, untried bool) {
+	b.PutInLine(c.m.UID, k.Name, place.Position(t.Seq), t.ID, untried)
 	c.keys.Joined(k, place)
 }
 
@@ -103,11 +103,11 @@ func (c *Partition) leaveGroup(b *Batch, k *keygate.Key, seq uint64) {
 }
 
 // leaveKey takes a task that has ended out of the accounts.
-func (c *Partition) leaveKey(b *Batch, t taskRef) {
-	if k := c.keyOf(t.constraints); k != nil {
+func (c *Partition) leaveKey(b *Batch, t rows.TaskRef) {
+	if k := c.keyOf(t.Constraints); k != nil {
 		// Outside of groups, a task is in line only while it is held, and leaveKeyState has taken it out.
 		if c.keys.Change(k).Tasks--; k.Ordered() {
-			c.leaveGroup(b, k, t.seq)
+			c.leaveGroup(b, k, t.Seq)
 		}
 	}
 }
@@ -176,8 +176,8 @@ func (c *Partition) leaveKeyState(b *Batch, t *rows.StoredTask) {
 }
 
 // holdForKey lets a task without a state wait for a slot. Its body must be deferred.
-func (c *Partition) holdForKey(b *Batch, t *task, ref taskRef) {
-	k, lane := c.keyOf(ref.constraints), ref.constraints.Lane
+func (c *Partition) holdForKey(b *Batch, t *task, ref rows.TaskRef) {
+	k, lane := c.keyOf(ref.Constraints), ref.Constraints.Lane
 	place := rows.GroupPlace(t.seq)
 	if !k.Ordered() {
 		// A task that had a slot goes to the front.
@@ -201,14 +201,14 @@ func (c *Partition) passesKey(t *task) bool {
 		return true
 	}
 	b, ref := c.open(), t.ref()
-	if !c.keys.MayPass(c.keyOf(ref.constraints), ref.constraints.Lane) {
+	if !c.keys.MayPass(c.keyOf(ref.Constraints), ref.Constraints.Lane) {
 		c.leaveReady(b, t)
 		c.holdForKey(b, t, ref)
 		return false
 	}
 	// A lookup that has read the old row would remove the task without freeing its slot.
 	c.touch(t.seq)
-	c.takeKeySlot(ref.constraints)
+	c.takeKeySlot(ref.Constraints)
 	t.outside = false
 	// The key's row now counts this slot. Without the mark, the next owner would make the task take a second one.
 	b.PutTimer(c.m.UID, t.dueAt, t.seq, &rows.Scheduled{Admitted: true, Attempt: t.attempt, Loc: t.loc, LastError: t.lastError})

@@ -3,7 +3,6 @@ package partition
 import (
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/dependencies/dependrules"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/timers"
-	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -13,34 +12,33 @@ import (
 //
 // Before it is ready, a task passes these gates in order: the tasks that it waits for, its time, and its key.
 
-// taskRef identifies a task to the hooks.
-type taskRef struct {
-	seq         uint64
-	id          routing.TaskID
-	constraints *rows.Constraints // nil for a plain task
+func (it *AddItem) ref(seq uint64) rows.TaskRef {
+	return rows.TaskRef{Seq: seq, ID: it.ID, Constraints: it.Constraints}
 }
 
-func refOf(t *rows.StoredTask) taskRef { return taskRef{t.Seq, t.ID, t.Constraints} }
+func (l *heldLease) ref() rows.TaskRef {
+	return rows.TaskRef{Seq: l.seq, ID: l.ID, Constraints: l.Constraints}
+}
 
-func (l *heldLease) ref() taskRef { return taskRef{l.seq, l.ID, l.Constraints} }
-
-func (t *task) ref() taskRef {
+func (t *task) ref() rows.TaskRef {
 	id, _ := rows.BodyID(t.body) // checked when the body was read or written
-	return taskRef{t.seq, id, rows.BodyConstraints(t.body)}
+	return rows.TaskRef{Seq: t.seq, ID: id, Constraints: rows.BodyConstraints(t.body)}
 }
 
 // onAdded runs when a task has got its body and its id, just before it gets its first state.
-func (c *Partition) onAdded(b *Batch, t taskRef, it *AddItem) {
+func (c *Partition) onAdded(b *Batch, t rows.TaskRef, it *AddItem) {
 	c.claimValue(b, t, it)
 	c.storeDependencies(b, t, it)
 	c.spareMoved(it)
 	c.stepper().added(b, t, it.Journal)
-	c.watchExpiry(t.constraints, it.Body)
+	c.watchExpiry(t.Constraints, it.Body)
 }
 
 // onLeased runs when a lease has been granted. It does not run for the leases that a new owner loads.
 func (c *Partition) onLeased(b *Batch, l *heldLease) {
-	c.startClaim(b, l)
+	if l.Attempt == 1 {
+		c.unique.Started(&b.Batch, l.ref(), l.AddedAt)
+	}
 	c.countLease(l.Constraints)
 	c.supersedeLate(b, l)
 	l.spared = c.m.Spared.Leave(l.seq)
@@ -53,18 +51,18 @@ func (c *Partition) onLeaseEnded(b *Batch, l *heldLease) {
 }
 
 // onDied runs when a task has become dead.
-func (c *Partition) onDied(b *Batch, t taskRef, row *rows.DeadRow) {
+func (c *Partition) onDied(b *Batch, t rows.TaskRef, row *rows.DeadRow) {
 	c.noteDeath(row.DeadAt)
-	c.acquit(b, t.seq)
-	c.buryClaim(b, t)
+	c.acquit(b, t.Seq)
+	c.unique.Died(&b.Batch, t, c.time())
 	// With SkipDead, this may be what unblocks the group.
-	c.wakeKey(b, t.constraints)
-	c.deadLetter(t.seq)
-	c.wakeAwaits(t.id, ForEnd)
+	c.wakeKey(b, t.Constraints)
+	c.deadLetter(t.Seq)
+	c.wakeAwaits(t.ID, ForEnd)
 }
 
 // onRedriven runs when a dead task has been scheduled or held again.
-func (c *Partition) onRedriven(b *Batch, t taskRef, addedAt int64, r *dependrules.Revival) {
+func (c *Partition) onRedriven(b *Batch, t rows.TaskRef, addedAt int64, r *dependrules.Revival) {
 	c.stats.count(c.now, StatRedriven, 1)
 	c.reviveClaim(b, t, addedAt, r)
 	c.joinGroup(b, t)
@@ -73,16 +71,18 @@ func (c *Partition) onRedriven(b *Batch, t taskRef, addedAt int64, r *dependrule
 }
 
 // onEnded runs when a task is gone for good, which includes the removal of a dead one. rows.EndingNone means completed.
-func (c *Partition) onEnded(b *Batch, t taskRef, how rows.Ending) {
-	c.dropCheckpoint(b, t.seq)
+func (c *Partition) onEnded(b *Batch, t rows.TaskRef, how rows.Ending) {
+	c.dropCheckpoint(b, t.Seq)
 	c.stepper().ended(b, t, how)
-	c.acquit(b, t.seq)
-	c.wakeAwaits(t.id, ForEnd)
+	c.acquit(b, t.Seq)
+	c.wakeAwaits(t.ID, ForEnd)
 	c.leaveKey(b, t)
-	c.releaseValue(b, t, how == rows.EndingNone)
 	if how == rows.EndingNone {
-		c.outliveDead(b, t)
-	} else if how == rows.EndingSuperseded {
+		c.unique.Completed(&b.Batch, t, c.time())
+	} else {
+		c.unique.Release(&b.Batch, t, c.time())
+	}
+	if how == rows.EndingSuperseded {
 		how = rows.EndingNone // It still has dependents only if its heir is completed.
 	}
 	c.noteOutcome(b, t, how.Outcome())
@@ -122,7 +122,7 @@ func (c *Partition) leaveState(b *Batch, t *rows.StoredTask) {
 		}
 	case rows.StoredDead:
 		b.DeleteRow(rows.SpaceDead, c.m.UID, t.Seq)
-		c.deleteDeadClaim(b, refOf(t))
+		c.unique.DeleteDead(&b.Batch, t.Ref())
 		c.m.Counts.Dead--
 	}
 }
@@ -154,10 +154,8 @@ func (c *Partition) hold(b *Batch, seq uint64, row *rows.Held) {
 	if c.m.Counts.Held++; row.Aside() {
 		c.m.Blocked++
 	}
-	// The mark is stored so that later owners, too, look for held tasks when one of their value ends.
-	if u := &c.unique; row.Reasons&rows.HeldByValue != 0 && !u.claimExpiries.RunAgain {
-		u.claimExpiries.RunAgain = true
-		c.putClaimExpiry(b, rows.RunAgainMark)
+	if row.Reasons&rows.HeldByValue != 0 {
+		c.unique.Held(&b.Batch)
 	}
 }
 

@@ -250,8 +250,8 @@ func (c *Partition) expire(t *task) {
 		c.hideFresh(t.seq, b) // The window has yet to read its position.
 	}
 	ref := t.ref()
-	stored := rows.StoredTask{Seq: t.seq, ID: ref.id, AddedAt: rows.BodyAddedAt(t.body), Loc: t.loc, Size: len(t.body), ErrorSize: len(t.lastError),
-		Constraints: ref.constraints, KeepCompleted: rows.BodyOptions(t.body).KeepCompleted}
+	stored := rows.StoredTask{Seq: t.seq, ID: ref.ID, AddedAt: rows.BodyAddedAt(t.body), Loc: t.loc, Size: len(t.body), ErrorSize: len(t.lastError),
+		Constraints: ref.Constraints, KeepCompleted: rows.BodyOptions(t.body).KeepCompleted}
 	c.erase(b, &stored, rows.Attempt{}, rows.EndingExpired)
 	c.stats.countExpired(c.now)
 }
@@ -261,7 +261,7 @@ func (c *Partition) countBytes(n int) { c.m.Bytes = max(c.m.Bytes+int64(n), 0) }
 
 // erase ends a task that has left its state, unless it is completed and keeps is true. last is the attempt that was running, if any.
 func (c *Partition) erase(b *Batch, t *rows.StoredTask, last rows.Attempt, how rows.Ending) {
-	ref := refOf(t)
+	ref := t.Ref()
 	if how == rows.EndingExpired {
 		c.postFailure(b, ref, t.Loc, rows.Failure{})
 	}

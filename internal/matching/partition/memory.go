@@ -18,7 +18,7 @@ func (c *Partition) bytes() int64 {
 	n := EmptyBytes + c.ready.bytes + c.ready.aheadBytes + c.ready.dueBytes + c.schedules.bytes
 	n += idBytes*(len(c.ids.cur)+len(c.ids.prev)) + keyBytes*(c.keys.Len()+c.ready.keys+len(c.kindStats.byKind))
 	n += leaseBytes*c.leases.len() + timerBytes*(c.timers.Len(timers.Delays)+c.timers.Len(timers.Pauses))
-	n += c.unique.filters.current.Bytes() + c.unique.filters.next.Bytes()
+	n += c.unique.Bytes()
 	for _, b := range c.free {
 		n += cap(b.Args)
 	}

@@ -56,6 +56,7 @@ type Partition struct {
 	durable  uint64 // the highest number of a batch that is known to be durable, and with it all earlier ones
 	// removedFresh has, by sequence number, the tasks that a read of the backlog may return although a batch under way deletes them.
 	removedFresh map[uint64]removal
+	replaced     replacedBodies
 
 	timers timers.Table
 
@@ -174,7 +175,7 @@ func New(now, wall int64, id routing.Partition, q Settings, limits Limits, f For
 	c.schedules.load(from.Schedules)
 	c.leases.init()
 	c.expiry.at = from.FirstExpiry
-	c.unique.claimExpiries = from.ClaimExpiries
+	c.unique.Load(&c.m, from.ClaimExpiries)
 	c.stats.init(now)
 	c.kindStats.load(from.Stats)
 	c.history.init(c.limits.Pollers)

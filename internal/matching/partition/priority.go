@@ -18,9 +18,7 @@ func (c *Partition) setPriority(b *Batch, f *rows.Found, priority uint8) {
 	body := next.Append(make([]byte, 0, t.Size+8))
 	c.countBytes(len(body) - t.Size)
 	// Reads prefer the body of a recent replacement to the stored one.
-	if _, ok := c.unique.replaced[t.Seq]; ok {
-		c.unique.replaced[t.Seq] = replacedBody{body, b.number}
-	}
+	c.replaced.update(t.Seq, body, b)
 	if t.State == rows.StoredFresh {
 		c.leaveState(b, t)
 		c.requeue(b, t, next.Constraints, body)
@@ -37,7 +35,7 @@ func (c *Partition) setPriority(b *Batch, f *rows.Found, priority uint8) {
 		c.schedule(b, t.Seq, t.At, rows.Scheduled{Admitted: t.Admitted, Attempt: f.Attempt, LastError: f.LastError})
 	case t.State == rows.StoredHeld && t.Held.Reasons == rows.HeldByKey && otherLane:
 		c.leaveState(b, t)
-		c.holdForKey(b, &task{seq: t.Seq, body: body, outside: true, dueAt: t.Held.At, attempt: f.Attempt, lastError: f.LastError}, taskRef{t.Seq, t.ID, next.Constraints})
+		c.holdForKey(b, &task{seq: t.Seq, body: body, outside: true, dueAt: t.Held.At, attempt: f.Attempt, lastError: f.LastError}, rows.TaskRef{Seq: t.Seq, ID: t.ID, Constraints: next.Constraints})
 	default:
 		// Its state does not depend on its priority, but a lookup or a read of its line may have the old body.
 		c.touch(t.Seq)

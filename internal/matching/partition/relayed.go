@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/unique"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/unique/claims"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -54,7 +55,7 @@ func (c *Partition) tooLate(it *AddItem) bool {
 }
 
 // outdatedBy reports whether a waiting task would have replaced the item's content, had the item arrived in time.
-func (it *AddItem) outdatedBy(t *waitingTask) bool {
+func (it *AddItem) outdatedBy(t *claims.Task) bool {
 	contentAt := cmp.Or(t.Constraints.ContentAt, t.Constraints.Origin, t.AddedAt)
 	return it.Relayed.ContentAge != 0 && t.Constraints.Has(rows.FlagLatest) && it.AddedAt-it.Relayed.ContentAge < contentAt
 }
@@ -65,9 +66,9 @@ func (c *Partition) backdateWindow(b *Batch, window *rows.Claim) {
 	closes := window.Until - window.Age
 	window.Until = max(closes, c.time()) + minGrace
 	window.Grace = window.Until - closes
-	for _, earlier := range slices.Clone(c.unique.round.values[window.Name].claims) {
+	for _, earlier := range slices.Clone(c.unique.Value(window.Name).Claims) {
 		if earlier.Kind == rows.ClaimWindow && earlier.ClosesAt() <= c.time()-window.Age {
-			c.deleteClaim(b, earlier)
+			c.unique.Delete(&b.Batch, earlier)
 		}
 	}
 }
@@ -99,7 +100,7 @@ func (c *Partition) startOf(constraints *rows.Constraints, at, expiresAt int64) 
 
 // extendGrace doubles the grace of a window if the outbox may still have rows from its time, and reports whether it has.
 func (c *Partition) extendGrace(b *Batch, l rows.ClaimExpiry) bool {
-	claims := c.unique.round.values[l.Name].claims
+	claims := c.unique.Value(l.Name).Claims
 	i := slices.IndexFunc(claims, func(claim rows.Claim) bool { return claim.ClaimRef == l.ClaimRef })
 	if i < 0 {
 		return false
@@ -112,8 +113,7 @@ func (c *Partition) extendGrace(b *Batch, l rows.ClaimExpiry) bool {
 	}
 	window.Until = c.time() + min(max(kept, minGrace), maxGrace-kept)
 	window.Grace = window.Until - closed
-	c.putClaim(b, window)
-	c.putClaimExpiry(b, window.WindowExpiry())
+	c.unique.PutWindow(&b.Batch, window)
 	return true
 }
 

@@ -100,6 +100,12 @@ func (r *Barrier) step(c *Partition) {
 	c.answerOnceDurable(r)
 }
 
+// lookAnew returns a number for changedSince that covers only the changes from now on. A lookup must be under way.
+func (c *Partition) lookAnew() uint64 {
+	c.looks++
+	return c.looks
+}
+
 // Remove ends tasks in any state. They count as cancelled, unless Complete is set.
 type Remove struct {
 	Request
@@ -160,7 +166,7 @@ func (c *Partition) endStoredIn(b *Batch, t *rows.StoredTask, how rows.Ending) {
 		}
 		c.keepSlot(b, t.Seq, c.handlesEnding(t, how))
 	} else if c.handlesEnding(t, how) {
-		c.postFailure(b, refOf(t), t.Loc, cancellation(t.Attempt))
+		c.postFailure(b, t.Ref(), t.Loc, cancellation(t.Attempt))
 	}
 	c.unspare(t)
 	c.leaveState(b, t)
@@ -226,7 +232,7 @@ func (c *Partition) revive(b *Batch, t *rows.StoredTask, r *dependrules.Revival)
 	if !h.Aside() || !c.m.Tagged {
 		c.spareReturned(t.Seq)
 	}
-	c.onRedriven(b, refOf(t), t.AddedAt, r)
+	c.onRedriven(b, t.Ref(), t.AddedAt, r)
 	return u
 }
 
@@ -247,7 +253,7 @@ func (c *Partition) drop(d *Drop) {
 	// Deciding and closing in one step leaves no moment at which a task could be added to a partition that goes away.
 	if t := c.m.Counts.Tasks(); t > 0 && !d.Force {
 		d.Tasks = t
-	} else if (d.Retire && (c.mayHaveWindows() || c.stopping.len() > 0 || c.m.Kept.Tasks > 0 || c.m.FirstJournalTimer != 0 || c.withdrawals.nextAt != 0)) || (!d.Force && (c.sending("") || c.owesHandlers() || len(c.schedules.byName) > 0)) {
+	} else if (d.Retire && (c.unique.MayHaveWindows() || c.stopping.len() > 0 || c.m.Kept.Tasks > 0 || c.m.FirstJournalTimer != 0 || c.withdrawals.nextAt != 0)) || (!d.Force && (c.sending("") || c.owesHandlers() || len(c.schedules.byName) > 0)) {
 		d.Tasks = 1 // Windows, slots, results, messages and schedules are not counted.
 	} else {
 		c.close()

@@ -235,7 +235,7 @@ func (c *Partition) reschedule(b *Batch, l *heldLease, attempts int32, at int64,
 	// Newer content has waited for this attempt. Unless that is gone by now, the next round ends the task.
 	if l.Constraints.Has(rows.FlagOutdated) {
 		c.hold(b, l.seq, &rows.Held{Reasons: rows.HeldByValue, At: at + rows.OwnTime, Attempt: attempts, LastError: text})
-		c.reconsider(b, l.ref())
+		c.unique.Reconsider(&b.Batch, l.ref(), c.time())
 		return nil
 	}
 	if l.spared {

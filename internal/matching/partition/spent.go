@@ -37,18 +37,18 @@ func (c *Partition) markUnleasedDead(t *task) {
 	c.die(b, t.ref(), &rows.DeadRow{Attempt: t.attempt, Loc: t.loc, DeadAt: c.wall, LastError: t.lastError, Cause: rows.Cause{Kind: rows.CauseFailed}}, rows.ErrorParts{})
 }
 
-func (c *Partition) putDead(b *Batch, t taskRef, row *rows.DeadRow) {
+func (c *Partition) putDead(b *Batch, t rows.TaskRef, row *rows.DeadRow) {
 	c.stats.count(c.now, StatDead, 1)
 	c.keepDead(b, t, row)
 	c.noteOutcome(b, t, rows.OutcomeDead)
 }
 
 // keepDead is putDead without counting the death or telling dependents.
-func (c *Partition) keepDead(b *Batch, t taskRef, row *rows.DeadRow) {
+func (c *Partition) keepDead(b *Batch, t rows.TaskRef, row *rows.DeadRow) {
 	if !c.m.Tagged {
 		row.Cause = rows.Cause{} // Older nodes could not read the row.
 	}
-	b.PutRow(rows.SpaceDead, c.m.UID, t.seq, row)
+	b.PutRow(rows.SpaceDead, c.m.UID, t.Seq, row)
 	c.m.Counts.Dead++
 	c.onDied(b, t, row)
 }

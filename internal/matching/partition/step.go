@@ -19,7 +19,7 @@ func (c *Partition) Step(ev Event) {
 		// Memory may contain changes that the store will never have. A decision based on them could lose a task or
 		// hand it out twice.
 		c.answerNow(r, c.failure)
-	case !c.waitsForValues(r) && !c.waitsForLines(r) && !c.waitsForExpiry(r):
+	case !c.unique.park(r) && !c.waitsForLines(r) && !c.waitsForExpiry(r):
 		r.step(c)
 	}
 }
@@ -66,7 +66,6 @@ func (c *Partition) plan() {
 		c.reads = append(c.reads, FetchBodies{f})
 	}
 	c.planValues()
-	c.planFilter()
 	c.planLines()
 	c.planExpiry()
 	c.planSweep()

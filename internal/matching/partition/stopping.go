@@ -112,7 +112,7 @@ func (c *Partition) stopped(l *heldLease) {
 		if c.stopping.values[name]--; c.stopping.values[name] == 0 {
 			delete(c.stopping.values, name)
 		}
-		c.reconsider(b, l.ref())
+		c.unique.Reconsider(&b.Batch, l.ref(), c.time())
 	}
 }
 

@@ -41,7 +41,7 @@ func (c *Partition) startTimeToLive(b *Batch, t *rows.StoredTask, body []byte) {
 	at := max(c.wall, c.now, t.Held.At) + int64(c.queue.TimeToLive)
 	c.storeBody(b, t, rows.BodyWithExpiry(body, at))
 	c.expires(b, at, t.ID, t.Seq)
-	c.claimWaiting(b, refOf(t), t.AddedAt, at)
+	c.unique.Waits(&b.Batch, t.Ref(), t.AddedAt, at)
 }
 
 // startExpiry begins a sweep if a time to live is over.

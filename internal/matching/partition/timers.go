@@ -39,7 +39,7 @@ func (r FetchBodies) Run(v rows.View, uid uint64) (Event, error) {
 
 func (e fetchedBodies) step(c *Partition) {
 	if c.ended() {
-		c.timers.Fetched(e.Bodies, func(u *timers.Timer, body []byte) { c.cameDue(u, c.currentBody(u.Seq, body), nil) })
+		c.timers.Fetched(e.Bodies, func(u *timers.Timer, body []byte) { c.cameDue(u, c.replaced.current(u.Seq, body), nil) })
 	}
 }
 

@@ -6,10 +6,11 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/dependencies/dependrules"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/unique"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/unique/claims"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-// What adds with a unique value do, and how the index follows their tasks. unique_reads.go provides what they need to
+// What adds with a unique value do. unique_rounds.go provides what they need to
 // know from the store, unique_replace.go changes a task that waits, and unique_turns.go orders the tasks of one value.
 
 func (it *AddItem) rule() unique.Rule {
@@ -26,15 +27,15 @@ func (c *Partition) uniqueNow() unique.Now {
 // merge merges an item into the task that stands for its value, if there is one. Unless sure is set, that is
 // left to another round.
 func (c *Partition) merge(it *AddItem) (decided, sure bool) {
-	v, rule := c.unique.round.values[it.Constraints.UniqueName()], it.rule()
-	claim := rule.Original(v.claims, c.uniqueNow(), c.waitOf(it))
+	v, rule := c.unique.Value(it.Constraints.UniqueName()), it.rule()
+	claim := rule.Original(v.Claims, c.uniqueNow(), c.waitOf(it))
 	// A task that comes from another queue is not merged: like a redriven one, it has old content.
 	if claim == nil || it.Constraints.Origin != 0 {
-		return false, !v.outdated()
+		return false, !v.Outdated()
 	}
 	replaces := rule.Mode != unique.KeepFirst
 	if replaces && it.Relayed.ContentAge != 0 {
-		t := c.waitingTask(claim)
+		t := c.unique.Current(claim, c.changedSince)
 		if t == nil {
 			return false, false
 		}
@@ -42,12 +43,12 @@ func (c *Partition) merge(it *AddItem) (decided, sure bool) {
 	}
 	// The parents of a task never change, so an add that has its own becomes a task, and supersedes the other one.
 	if replaces && it.blocked() {
-		return false, !v.outdated()
+		return false, !v.Outdated()
 	}
 	into, b := claim.Task, c.open()
 	it.DeadlineIgnored = false // An item is decided anew if its write fails.
 	if replaces {
-		t := c.waitingTask(claim)
+		t := c.unique.Current(claim, c.changedSince)
 		if t == nil {
 			// The task has changed since it was read, so its body may no longer be where the round would write it.
 			return false, false
@@ -58,14 +59,14 @@ func (c *Partition) merge(it *AddItem) (decided, sure bool) {
 			return false, true
 		}
 		c.replace(b, t, it)
-		c.takeTurns(b, refOf(&t.StoredTask), false)
+		c.takeTurns(b, t.Ref(), false)
 	}
 	// A merge is the effect of its message too. Without a receipt, the source would send it again.
 	c.received(b, it.receipt())
 	it.Result, it.Into, it.Tried = Merged, &into, true
 	c.rememberMerged(b, it)
 	// This comes second, because the id of a merged add leads on to an older row as to a task.
-	if slices.Contains(v.forgotten, claim.Seq) {
+	if v.Forgotten(claim.Seq) {
 		c.recallID(b, claim)
 	}
 	c.stats.count(c.now, StatMerged, 1)
@@ -102,7 +103,7 @@ func (c *Partition) takesPlace(it *AddItem) bool {
 	if !it.Constraints.Has(rows.FlagLatest) || it.Constraints.Origin != 0 || !c.m.Tagged {
 		return false
 	}
-	return slices.ContainsFunc(c.unique.round.values[it.Constraints.UniqueName()].claims.Live(c.uniqueNow()), func(claim rows.Claim) bool {
+	return slices.ContainsFunc(c.unique.Value(it.Constraints.UniqueName()).Claims.Live(c.uniqueNow()), func(claim rows.Claim) bool {
 		return c.leases.bySeq[claim.Seq] == nil
 	})
 }
@@ -117,7 +118,7 @@ func (c *Partition) addUnique(it *AddItem) {
 		it.RunAt = max(it.RunAt, rule.Start(created, created))
 	}
 	name := it.Constraints.UniqueName()
-	others := len(u.round.values[name].claims.Live(c.uniqueNow())) > 0
+	others := len(u.Value(name).Claims.Live(c.uniqueNow())) > 0
 	// By the time its parents have ended, a redrive may have brought back another task of the value.
 	exclusive := rule.Flags() != 0 || it.Constraints.Origin != 0
 	if exclusive && (others || c.stopping.values[name] > 0 || it.blocked() && c.m.Tagged) {
@@ -125,135 +126,42 @@ func (c *Partition) addUnique(it *AddItem) {
 	}
 	from := len(b.Args)
 	c.addHeld(it)
-	u.filters.added++
-	// The next item may have the same value, and then needs to know which state the task has got.
-	u.round.waiting[it.Seq] = &waitingTask{look: c.lookAnew(), added: b.Args[from:], whole: true}
+	u.Added(it.Seq, c.lookAnew(), b.Args[from:])
 	if others && exclusive {
-		c.takeTurns(b, taskRef{it.Seq, it.ID, it.Constraints}, false)
+		c.takeTurns(b, it.ref(it.Seq), false)
 	}
-}
-
-func claimOf(t taskRef, kind rows.ClaimKind) rows.Claim {
-	return rows.Claim{
-		ClaimRef: rows.ClaimRef{Name: t.constraints.UniqueName(), Kind: kind, Seq: t.seq},
-		Task:     rows.Original{ID: t.id, Sequence: t.constraints.Sequence},
-		Age:      t.constraints.Age,
-	}
-}
-
-func (c *Partition) putClaim(b *Batch, claim rows.Claim) {
-	b.PutClaim(c.m.UID, &claim)
-	c.unique.filters.add(claim.Name)
-	c.unique.round.note(claimChange{claim, false})
-}
-
-func (c *Partition) deleteClaim(b *Batch, claim rows.Claim) {
-	b.DeleteClaim(c.m.UID, claim.ClaimRef)
-	c.unique.round.note(claimChange{claim, true})
-}
-
-func (c *Partition) putClaimExpiry(b *Batch, l rows.ClaimExpiry) {
-	b.PutClaimExpiry(c.m.UID, l)
-	c.unique.claimExpiries.Next = min(c.unique.claimExpiries.Next, l.At)
 }
 
 // claimValue enters a new task into the index.
-func (c *Partition) claimValue(b *Batch, t taskRef, it *AddItem) {
-	if t.constraints.GetUnique() == "" {
+func (c *Partition) claimValue(b *Batch, t rows.TaskRef, it *AddItem) {
+	if t.Constraints.GetUnique() == "" {
 		return
 	}
-	claim := claimOf(t, rows.ClaimLive)
-	// With these times in the claim, keep-first adds are decided without reading the task.
-	claim.AddedAt, claim.Until = it.AddedAt, rows.BodyExpiresAt(it.Body)
-	c.putClaim(b, claim)
+	c.unique.Waits(&b.Batch, t, it.AddedAt, rows.BodyExpiresAt(it.Body))
 	if window := it.rule().Window; window > 0 {
 		// The window outlasts the task, so it has a row of its own. Like a lease, it is a duration, and runs on the
 		// partition's clock.
-		claim.Kind, claim.Until = rows.ClaimWindow, c.time()+int64(window)
+		claim := claims.Of(t, rows.ClaimWindow)
+		claim.AddedAt = it.AddedAt
+		claim.Until = c.time() + int64(window)
 		if claim.Age != 0 {
 			c.backdateWindow(b, &claim)
 		}
-		c.putClaim(b, claim)
-		c.putClaimExpiry(b, claim.WindowExpiry())
+		c.unique.PutWindow(&b.Batch, claim)
 		c.countBytes(claim.Name.WindowBytes())
 	}
 }
 
-// startClaim records that a worker has had a task. From then on its payload stays, through all retries.
-func (c *Partition) startClaim(b *Batch, l *heldLease) {
-	if l.Constraints.GetUnique() != "" && l.Attempt == 1 {
-		claim := claimOf(l.ref(), rows.ClaimLive)
-		claim.Started, claim.AddedAt = true, l.AddedAt
-		c.putClaim(b, claim)
-	}
-}
-
-// claimWaiting writes the claim of a task that has not started, with the end of its time to live.
-func (c *Partition) claimWaiting(b *Batch, t taskRef, addedAt, expiresAt int64) {
-	if t.constraints.GetUnique() != "" {
-		claim := claimOf(t, rows.ClaimLive)
-		claim.AddedAt, claim.Until = addedAt, expiresAt
-		c.putClaim(b, claim)
-	}
-}
-
-// buryClaim makes the claim of a task dead.
-func (c *Partition) buryClaim(b *Batch, t taskRef) {
-	if t.constraints.GetUnique() != "" {
-		c.releaseValue(b, t, false)
-		claim := claimOf(t, rows.ClaimDead)
-		claim.Started = true
-		c.putClaim(b, claim)
-	}
-}
-
-// deleteDeadClaim undoes buryClaim, for a task that is about to be revived or removed.
-func (c *Partition) deleteDeadClaim(b *Batch, t taskRef) {
-	if t.constraints.GetUnique() != "" {
-		c.deleteClaim(b, claimOf(t, rows.ClaimDead))
-	}
-}
-
 // reviveClaim makes the claim of a task live again. A task that has taken the value in between keeps its own.
-func (c *Partition) reviveClaim(b *Batch, t taskRef, addedAt int64, r *dependrules.Revival) {
-	if t.constraints.GetUnique() == "" {
-		return
-	}
-	c.releaseValue(b, t, false) // Its claim expiry decides which of them goes first.
+func (c *Partition) reviveClaim(b *Batch, t rows.TaskRef, addedAt int64, r *dependrules.Revival) {
+	c.unique.Release(&b.Batch, t, c.time()) // Its claim expiry decides which of them goes first.
 	if r != nil {
-		c.claimWaiting(b, t, addedAt, r.ExpiresAt)
+		c.unique.Waits(&b.Batch, t, addedAt, r.ExpiresAt)
 		return
 	}
 	// It counts as started even if it never ran, so that no add replaces the payload that someone chose to redrive.
-	claim := claimOf(t, rows.ClaimLive)
-	claim.Started, claim.AddedAt = true, addedAt
-	c.putClaim(b, claim)
+	c.unique.Started(&b.Batch, t, addedAt)
 }
-
-// releaseValue takes a task out of the index. Only a task that was completed leaves its window open.
-func (c *Partition) releaseValue(b *Batch, t taskRef, completed bool) {
-	if t.constraints.GetUnique() == "" {
-		return
-	}
-	// Deleting a row that does not exist is cheaper than finding out which ones do.
-	c.deleteClaim(b, claimOf(t, rows.ClaimLive))
-	// The work was not done, so the next add must not be dropped as a duplicate of it.
-	if !completed {
-		c.deleteClaim(b, claimOf(t, rows.ClaimWindow))
-	}
-	c.reconsider(b, t)
-}
-
-// reconsider has the tasks with the value of t take their turns anew. That takes a read, and the claim expiry makes sure that it
-// happens, even after a crash.
-func (c *Partition) reconsider(b *Batch, t taskRef) {
-	if t.constraints.GetUnique() != "" && c.mayRunAgain() {
-		c.putClaimExpiry(b, rows.ClaimExpiry{At: c.time(), ClaimRef: claimOf(t, rows.ClaimLive).ClaimRef})
-	}
-}
-
-// mayRunAgain reports whether some task may be held for its value.
-func (c *Partition) mayRunAgain() bool { return c.unique.claimExpiries.RunAgain && c.m.Counts.Held > 0 }
 
 // finishClaimExpiries deletes the windows that have closed, and looks after the values whose tasks have changed.
 func (c *Partition) finishClaimExpiries(claimExpiries []rows.ClaimExpiry) {
@@ -282,7 +190,7 @@ func (c *Partition) finishClaimExpiries(claimExpiries []rows.ClaimExpiry) {
 			for _, l := range same {
 				b.DeleteClaimExpiry(c.m.UID, l)
 			}
-			c.takeTurns(b, taskRef{seq: l.Seq, constraints: &rows.Constraints{Key: l.Name.Key, Unique: l.Name.Value}}, true)
+			c.takeTurns(b, rows.TaskRef{Seq: l.Seq, Constraints: &rows.Constraints{Key: l.Name.Key, Unique: l.Name.Value}}, true)
 		}
 	}
 }

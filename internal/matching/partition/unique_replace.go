@@ -2,20 +2,14 @@ package partition
 
 import (
 	"cmp"
-	"maps"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/unique"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/unique/claims"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-// replacedBody is the new body of a task, with the number of the batch that writes it.
-type replacedBody struct {
-	body  []byte
-	batch uint64
-}
-
 // replace gives a task that has not started what an item asks for.
-func (c *Partition) replace(b *Batch, t *waitingTask, it *AddItem) {
+func (c *Partition) replace(b *Batch, t *claims.Task, it *AddItem) {
 	var newer rows.Body
 	if err := newer.Decode(it.Body); err != nil {
 		// This process has just encoded it, so the cause is a bug and not the user's input.
@@ -49,7 +43,7 @@ func (c *Partition) replace(b *Batch, t *waitingTask, it *AddItem) {
 		}
 	}
 	if newer.ExpiresAt != t.Body.ExpiresAt {
-		c.claimWaiting(b, refOf(&t.StoredTask), t.AddedAt, newer.ExpiresAt)
+		c.unique.Waits(&b.Batch, t.Ref(), t.AddedAt, newer.ExpiresAt)
 		if newer.ExpiresAt != 0 {
 			c.expires(b, newer.ExpiresAt, t.ID, t.Seq)
 		}
@@ -62,7 +56,7 @@ func (c *Partition) replace(b *Batch, t *waitingTask, it *AddItem) {
 		c.startAt(b, &t.StoredTask, at, rows.Scheduled{})
 	}
 	// t describes the task as it is now, so further adds of this round can build on it.
-	t.look = c.lookAnew()
+	t.Look = c.lookAnew()
 	// The more urgent priority serves both adds. Further ones have to read the task again.
 	if p := cmp.Or(newer.Priority, rows.DefaultPriority); p < cmp.Or(t.Body.Priority, rows.DefaultPriority) {
 		c.setPriority(b, &t.Found, p)
@@ -70,7 +64,7 @@ func (c *Partition) replace(b *Batch, t *waitingTask, it *AddItem) {
 }
 
 // takeContent writes the content, the deadline and the retry settings of a newer body into a task.
-func (c *Partition) takeContent(b *Batch, t *waitingTask, newer *rows.Body) {
+func (c *Partition) takeContent(b *Batch, t *claims.Task, newer *rows.Body) {
 	old := &t.Body
 	// The kind goes with the payload, which another handler might not understand.
 	old.Kind, old.Payload, old.Format, old.Headers, old.ExpiresAt = newer.Kind, newer.Payload, newer.Format, newer.Headers, newer.ExpiresAt
@@ -85,7 +79,7 @@ func (c *Partition) takeContent(b *Batch, t *waitingTask, newer *rows.Body) {
 	old.Constraints = &constraints
 	old.SetHandler(newer.Handler()) // It goes with the payload too.
 	t.Constraints = old.Constraints
-	t.whole = true
+	t.Whole = true
 	c.storeBody(b, &t.StoredTask, old.Append(make([]byte, 0, len(newer.Payload)+128)))
 }
 
@@ -110,10 +104,7 @@ func (c *Partition) storeBody(b *Batch, t *rows.StoredTask, body []byte) {
 		c.missedAt(timerPosition(t.At, t.Seq))
 	}
 	c.trimWindow()
-	if c.unique.replaced == nil {
-		c.unique.replaced = map[uint64]replacedBody{}
-	}
-	c.unique.replaced[t.Seq] = replacedBody{body, b.number}
+	c.replaced.set(t.Seq, body, b)
 	// A lookup that has seen the old body would subtract the wrong size, or move the old payload to another queue.
 	c.touchLookups(t.Seq)
 }
@@ -137,27 +128,4 @@ func (q *readyQueue) replaceBody(stored *rows.StoredTask, body []byte) {
 	// The old bytes are not overwritten, because a batch may still refer to them.
 	t.body = body
 	q.tellFilters(t)
-}
-
-// currentBody returns the body of a task for which a read has returned read.
-func (c *Partition) currentBody(seq uint64, read []byte) []byte {
-	if r, ok := c.unique.replaced[seq]; ok {
-		return r.body
-	}
-	return read
-}
-
-// trimReplaced forgets the bodies that are durable, unless a read that began earlier may still bring their tasks.
-func (c *Partition) trimReplaced() {
-	// Bodies come from three kinds of reads: of the backlog, of lines, and of due tasks. Only the last kind names its
-	// tasks in advance.
-	if len(c.unique.replaced) > 0 && !c.win.reading {
-		seen := c.durable
-		if c.lines.reading > 0 {
-			seen = c.lines.from
-		}
-		maps.DeleteFunc(c.unique.replaced, func(seq uint64, r replacedBody) bool {
-			return r.batch <= seen && !c.timers.MayBring(seq)
-		})
-	}
 }

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/unique"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/unique/claims"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -11,9 +12,9 @@ import (
 
 // takeTurns brings the tasks with the value of ref in line with the rules. A round must be deciding, and have read them.
 // lapsed says that a claim expiry has asked for it, and not an add.
-func (c *Partition) takeTurns(b *Batch, ref taskRef, lapsed bool) {
-	name := ref.constraints.UniqueName()
-	claims := c.unique.round.values[name].claims.Live(c.uniqueNow())
+func (c *Partition) takeTurns(b *Batch, ref rows.TaskRef, lapsed bool) {
+	name := ref.Constraints.UniqueName()
+	claims := c.unique.Value(name).Claims.Live(c.uniqueNow())
 	v := unique.Value{Stopping: c.stopping.values[name] > 0, Grouped: c.queue.Ordered && name.Key != ""}
 	if len(claims) < 2 && !lapsed && !v.Stopping {
 		return
@@ -25,11 +26,11 @@ func (c *Partition) takeTurns(b *Batch, ref taskRef, lapsed bool) {
 		t := rows.StoredTask{Seq: seq, State: rows.StoredLeased}
 		if l := c.leases.bySeq[seq]; l != nil {
 			t.Constraints, t.AddedAt = l.Constraints, l.AddedAt
-		} else if found := c.waitingTask(&claims[i]); found != nil {
+		} else if found := c.unique.Current(&claims[i], c.changedSince); found != nil {
 			t = found.StoredTask
 		} else {
 			// The task has changed since the read, so the next round tries again.
-			c.putClaimExpiry(b, rows.ClaimExpiry{At: c.time(), ClaimRef: claims[i].ClaimRef})
+			c.unique.PutExpiry(&b.Batch, rows.ClaimExpiry{At: c.time(), ClaimRef: claims[i].ClaimRef})
 			return
 		}
 		ids[seq], stored[seq], all = claims[i].Task.ID, &t, append(all, t)
@@ -58,21 +59,16 @@ func (c *Partition) takeTurns(b *Batch, ref taskRef, lapsed bool) {
 		case unique.Hold:
 			c.holdForValue(b, t)
 		case unique.Release:
-			c.giveTurn(b, c.unique.round.waiting[step.Seq])
+			c.giveTurn(b, c.unique.Task(step.Seq))
 		}
 	}
 }
 
-// needsTimeToLive reports whether a task gets its queue's time to live, if there is one, when it is released.
-func (t *waitingTask) needsTimeToLive() bool {
-	return t.Held.Reasons == rows.HeldByValue && !t.Started() && t.Body.ExpiresAt == 0
-}
-
 // giveTurn releases a task that is held for its value.
-func (c *Partition) giveTurn(b *Batch, t *waitingTask) {
-	if c.queue.TimeToLive > 0 && t.needsTimeToLive() {
-		if !t.whole {
-			c.reconsider(b, refOf(&t.StoredTask))
+func (c *Partition) giveTurn(b *Batch, t *claims.Task) {
+	if c.queue.TimeToLive > 0 && t.NeedsTimeToLive() {
+		if !t.Whole {
+			c.unique.Reconsider(&b.Batch, t.Ref(), c.time())
 			return
 		}
 		c.startTimeToLive(b, &t.StoredTask, t.Body.Append(nil))
@@ -80,26 +76,20 @@ func (c *Partition) giveTurn(b *Batch, t *waitingTask) {
 	c.unhold(b, &t.StoredTask, rows.HeldByValue)
 }
 
-// outliveDead has the dead tasks superseded whose content is older than that of a completed task. Nothing is remembered of
-// that task later, so a redrive would let them win.
-func (c *Partition) outliveDead(b *Batch, t taskRef) {
-	if t.constraints.Has(rows.FlagLatest) && c.m.Counts.Dead > 0 && c.m.Tagged {
-		c.putClaimExpiry(b, rows.ClaimExpiry{At: c.time(), ClaimRef: claimOf(t, rows.ClaimCompleted).ClaimRef, Heir: t.id, Age: unique.Age(t.seq, t.constraints)})
-	}
-}
-
-// supersedeDead carries out such a claim expiry. It stays until a read finds nothing left to do.
+// supersedeDead carries out the claim expiry of a completed task. It stays until a read finds nothing left to do.
 func (c *Partition) supersedeDead(l rows.ClaimExpiry) {
-	r, again := c.unique.round, false
-	for _, t := range r.dead[l.Name] {
+	dead, look := c.unique.Dead(l.Name)
+	again := false
+	for _, t := range dead {
 		if unique.Age(t.Seq, t.Constraints) < l.Age {
-			if again = true; !c.changedSince(r.look, t.Seq) {
+			again = true
+			if !c.changedSince(look, t.Seq) {
 				c.supersede(c.open(), &t, l.Heir)
 			}
 		}
 	}
 	if again {
-		c.unique.claimExpiries.Next = min(c.unique.claimExpiries.Next, l.At)
+		c.unique.KeepExpiry(l)
 	} else {
 		c.open().DeleteClaimExpiry(c.m.UID, l)
 	}
@@ -128,7 +118,7 @@ func (c *Partition) holdForValue(b *Batch, t *rows.StoredTask) {
 		return
 	}
 	h := rows.Held{Reasons: t.Held.Reasons&^rows.HeldByKey | rows.HeldByValue, At: t.At, Attempt: t.Attempt}
-	if h.LastError = c.unique.round.waiting[t.Seq].LastError; t.State == rows.StoredHeld {
+	if h.LastError = c.unique.Task(t.Seq).LastError; t.State == rows.StoredHeld {
 		h.At = t.Held.At
 	}
 	c.unspare(t)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/dependencies/dependrules"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/unique/claims"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -23,12 +24,12 @@ func (c *Partition) holdToVerify(b *Batch, t *rows.StoredTask) {
 	c.holdForValue(b, t)
 	// With a rounded time, all rounds until then write the same row.
 	at := (c.time()/verifyAgain + 1) * verifyAgain
-	c.putClaimExpiry(b, rows.ClaimExpiry{At: at, ClaimRef: claimOf(refOf(t), rows.ClaimLive).ClaimRef})
+	c.unique.PutExpiry(&b.Batch, rows.ClaimExpiry{At: at, ClaimRef: claims.Of(t.Ref(), rows.ClaimLive).ClaimRef})
 	if c.watches.unverified == nil {
-		c.watches.unverified = map[uint64]taskRef{}
+		c.watches.unverified = map[uint64]rows.TaskRef{}
 		c.watches.confirmed = map[uint64]bool{}
 	}
-	c.watches.unverified[t.Seq] = refOf(t)
+	c.watches.unverified[t.Seq] = t.Ref()
 	c.needJob(Job{Kind: VerifyWatches}, t.Seq)
 }
 
@@ -38,11 +39,11 @@ func (c *Partition) endVerification(b *Batch, e *dependrules.Effect) {
 	if !ok {
 		return
 	}
-	delete(c.watches.unverified, t.seq)
+	delete(c.watches.unverified, t.Seq)
 	if e.Confirmed {
-		c.watches.confirmed[t.seq] = true
+		c.watches.confirmed[t.Seq] = true
 	}
-	c.reconsider(b, t)
+	c.unique.Reconsider(&b.Batch, t, c.time())
 }
 
 // ListUnverified begins a round of the job VerifyWatches. When it is answered, a read sees the watches of the listed tasks.

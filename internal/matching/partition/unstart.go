@@ -23,7 +23,7 @@ func (c *Partition) unstart(l *heldLease, delay time.Duration) {
 	if l.spared {
 		c.spareReturned(l.seq)
 	}
-	c.claimWaiting(b, l.ref(), l.AddedAt, l.expiresAt)
+	c.unique.Waits(&b.Batch, l.ref(), l.AddedAt, l.expiresAt)
 	if l.expiresAt != 0 {
 		// A sweep may have passed it during the lease.
 		c.expires(b, l.expiresAt, l.ID, l.seq)

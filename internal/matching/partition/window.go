@@ -315,7 +315,7 @@ func (c *Partition) takeRead(r freshTasks, within func(p rows.Position, key stri
 		if r.keys != nil && !within(t.position(), string(key)) {
 			continue
 		}
-		t.readyAt, t.body = rows.BodyAddedAt(t.body), c.currentBody(t.seq, t.body)
+		t.readyAt, t.body = rows.BodyAddedAt(t.body), c.replaced.current(t.seq, t.body)
 		c.passes.note(c.base(t.loc.Priority), t.loc, key)
 		c.keepFresh(t, key, weight)
 	}
@@ -338,6 +338,6 @@ func (c *Partition) takeRead(r freshTasks, within func(p rows.Position, key stri
 			continue
 		}
 		_, key, weight := rows.BodyShare(t.body)
-		c.keepFresh(&task{seq: t.seq, loc: t.loc, batch: t.batch, readyAt: t.readyAt, body: c.currentBody(t.seq, t.body)}, key, weight)
+		c.keepFresh(&task{seq: t.seq, loc: t.loc, batch: t.batch, readyAt: t.readyAt, body: c.replaced.current(t.seq, t.body)}, key, weight)
 	}
 }
