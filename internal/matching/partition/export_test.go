@@ -2,7 +2,6 @@ package partition
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/timers"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -110,8 +109,7 @@ func (c *Partition) CheckWindow(v rows.View) error {
 			return false
 		}
 		for f := range c.ready.eachFilter {
-			covers := func(s span) bool { return !p.Before(s.from) && !s.to.Before(p) }
-			if !inMemory && !ahead[p.Seq] && hasKind(f.kinds, body) && !slices.ContainsFunc(f.lanes[p.Priority].missing, covers) {
+			if !inMemory && !ahead[p.Seq] && hasKind(f.kinds, body) && !f.ahead.WillRead(p) {
 				bad = fmt.Errorf("the filter of %q would never read the fresh task at %+v", f.kinds, p)
 				return false
 			}

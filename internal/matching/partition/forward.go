@@ -281,7 +281,7 @@ func (c *Partition) forward() {
 
 // hasTaskFor reports whether a poll would get a task here, or be sent to a child.
 func (c *Partition) hasTaskFor(p *Poll) bool {
-	return c.servable() && c.nextFor(p) != nil || slices.ContainsFunc(c.fwd.offers, func(o *Offer) bool { return o.suits(p) })
+	return c.servable() && c.ready.nextFor(p) != nil || slices.ContainsFunc(c.fwd.offers, func(o *Offer) bool { return o.suits(p) })
 }
 
 // mayForward reports whether a poll may be waiting here for which no other one stands at the parent.

@@ -45,7 +45,7 @@ func (c *Partition) headFor(p *Poll) head {
 	if p.filter == nil {
 		return c.ready.head()
 	}
-	if t := c.nextFor(p); t != nil {
+	if t := c.ready.nextFor(p); t != nil {
 		return head{t.queue.priority, t.readyAt}
 	}
 	return head{}

@@ -4,6 +4,7 @@ import (
 	"math/bits"
 	"slices"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/readahead"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -43,9 +44,7 @@ type kindFilter struct {
 	found uint8
 	// skipTo has for each priority a position before which it takes none of the tasks without a fairness key.
 	skipTo [rows.MaxPriority + 1]rows.Position
-	lanes  [aheadLanes]aheadLane
-	// caughtUp counts its reads that have left nothing to read.
-	caughtUp uint32
+	ahead  readahead.Reader
 }
 
 // hasKind reports whether the kind of a task's body is in a list.
@@ -131,8 +130,8 @@ func (q *readyQueue) filterByHash(hash uint64) *kindFilter {
 }
 
 // nextFor returns the next task that a poll may get, or nil. It ignores the limit of the whole queue.
-func (c *Partition) nextFor(p *Poll) *task {
-	t := c.ready.next()
+func (q *readyQueue) nextFor(p *Poll) *task {
+	t := q.next()
 	if t == nil || p.takesAll() {
 		return t
 	}
@@ -140,16 +139,15 @@ func (c *Partition) nextFor(p *Poll) *task {
 		if p.takes(t.body) {
 			return t
 		}
-		p.filter = c.filterOf(p)
-		p.readAheadLimit = p.filter.caughtUp + 2*aheadLanes
+		p.filter = q.filterOf(p)
+		p.readAheadLimit = p.filter.ahead.CaughtUp() + 2*readahead.Lanes
 	}
-	p.filter.usedAt = c.now
-	return c.ready.search(p.filter)
+	p.filter.usedAt = q.now
+	return q.search(p.filter)
 }
 
 // filterOf returns the filter for a poll's kinds, which it makes if there is none.
-func (c *Partition) filterOf(p *Poll) *kindFilter {
-	q := &c.ready
+func (q *readyQueue) filterOf(p *Poll) *kindFilter {
 	if f := q.filterByHash(p.kindsHash()); f != nil {
 		return f
 	}
@@ -160,32 +158,29 @@ func (c *Partition) filterOf(p *Poll) *kindFilter {
 				oldest = f
 			}
 		}
-		c.dropFilter(oldest)
+		q.dropFilter(oldest)
 	}
 	slot := slices.Index(q.filters, nil)
 	if slot < 0 {
 		slot, q.filters = len(q.filters), append(q.filters, nil)
 	}
 	f := &kindFilter{selector: selector{p.OnlyKinds, slices.Clone(p.Kinds), p.OldJournals}, hash: p.kindsHash(), slot: uint8(slot)}
-	for lane := uint8(1); lane < aheadLanes; lane++ {
-		f.lanes[lane].missing = spans{wholeLane(lane)}
-	}
+	f.ahead = readahead.NewReader()
 	q.filters[slot] = f
 	return f
 }
 
 // sweepFilters drops the filters of workers that are gone.
-func (c *Partition) sweepFilters() {
-	for _, f := range slices.Clone(c.ready.filters) {
-		if f != nil && c.now-f.usedAt > filterTTL {
-			c.dropFilter(f)
+func (q *readyQueue) sweepFilters() {
+	for _, f := range slices.Clone(q.filters) {
+		if f != nil && q.now-f.usedAt > filterTTL {
+			q.dropFilter(f)
 		}
 	}
 }
 
 // dropFilter removes a filter and its marks, and leaves the fresh tasks that it has read ahead to the store again.
-func (c *Partition) dropFilter(f *kindFilter) {
-	q := &c.ready
+func (q *readyQueue) dropFilter(f *kindFilter) {
 	var own []*task
 	for i := range q.lanes {
 		q.lanes[i].each(func(k *keyQueue) {
@@ -213,7 +208,7 @@ func (c *Partition) dropFilter(f *kindFilter) {
 		q.filters = q.filters[:n-1]
 	}
 	for _, t := range own {
-		c.missedFresh(t)
+		q.missedFresh(t)
 	}
 }
 

@@ -37,30 +37,29 @@ func (c *Partition) noteDemand() {
 	}
 	c.ready.demandRound++
 	for p := c.pollers.first; p != nil; p = p.next {
-		c.demand(p)
+		c.ready.demand(p)
 	}
 	for _, p := range c.fwd.forwarded {
-		c.demand(p)
+		c.ready.demand(p)
 	}
 }
 
-func (c *Partition) demand(p *Poll) {
-	q := &c.ready
+func (q *readyQueue) demand(p *Poll) {
 	if p.takesAll() {
-		q.allDemandedUntil = c.now + demandFor
+		q.allDemandedUntil = q.now + demandFor
 		return
 	}
 	// If the list has refused nothing, its filter does not count as used, and goes with the next sweep.
-	f := c.filterOf(p)
+	f := q.filterOf(p)
 	// One search is enough for all polls with the list.
 	if f.demandRound != q.demandRound {
-		q.newDemand = q.newDemand || c.now >= f.demandedUntil
-		f.demandRound, f.demandedUntil = q.demandRound, c.now+demandFor
+		q.newDemand = q.newDemand || q.now >= f.demandedUntil
+		f.demandRound, f.demandedUntil = q.demandRound, q.now+demandFor
 		q.next()
 		q.search(f)
 	}
 	if f.empty {
-		c.nextFor(p) // for findsNothing
+		q.nextFor(p) // for findsNothing
 	}
 }
 

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/dependencies/dependrules"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/readahead"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/timers"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -141,7 +142,7 @@ func (c *Partition) schedule(b *Batch, seq uint64, at int64, row rows.Scheduled)
 	row.Loc = rows.Location{Deferred: true}
 	u := &timers.Timer{At: at, Seq: seq, Scheduled: row}
 	c.timers.Add(&b.Batch, b.number, u)
-	c.missedAt(timerPosition(at, seq))
+	c.ready.missedAt(readahead.TimerPosition(at, seq))
 	return u
 }
 

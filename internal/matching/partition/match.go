@@ -125,7 +125,7 @@ func (c *Partition) markWaiting() {
 func (c *Partition) serve(p *Poll) {
 	bytes := 0
 	for p.room() > 0 && c.mayLease() && !c.ready.atLimit() {
-		t := c.nextFor(p)
+		t := c.ready.nextFor(p)
 		if t == nil {
 			return
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/keys/keygate"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/slots"
 	"github.com/switchyard-dev/switchyard/internal/matching/observe/meter"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/readahead"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/timers"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -47,8 +48,7 @@ type Partition struct {
 	lines lineReads
 
 	win       window
-	searching aheadRound
-	aheadTurn int // the filter and the lane that had the last one
+	searching aheadRounds
 	passes    passBook
 	schedules scheduleTable
 	// lowAfter is how many more fresh tasks may leave the backlog before the low marks are computed anew.
@@ -150,7 +150,7 @@ func New(now, wall int64, id routing.Partition, q Settings, limits Limits, f For
 	c.suspects.bySeq = from.Suspects
 	c.loadPendingWork(from.PendingWork)
 	c.loadDependencies(from.Dependencies)
-	c.ready.init(now)
+	c.ready.init(now, readahead.Size{Tasks: c.limits.WindowTasks, Bytes: c.limits.WindowBytes})
 	c.ready.usedUp = usedUpKeys{from.Limit.Keys, c.ahead}
 	for i := range c.m.Priorities {
 		c.ready.lanes[i].base = c.m.Priorities[i].Base

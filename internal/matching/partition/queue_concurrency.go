@@ -78,13 +78,13 @@ func (c *Partition) slotLoad() slots.Load {
 	l.Ready = max(min(c.ready.len(), c.limits.Leases-l.Leased, c.slots.Limit()), 0)
 	// A poll that is at the parent is called back as soon as there is a slot.
 	for _, p := range c.fwd.forwarded {
-		if c.nextFor(p) != nil {
+		if c.ready.nextFor(p) != nil {
 			l.Polled += p.Max
 		}
 	}
 	// This runs in every turn, so it stops early rather than count thousands of idle polls.
 	for p := c.pollers.first; p != nil && l.Polled < l.Ready; p = p.next {
-		if c.nextFor(p) != nil {
+		if c.ready.nextFor(p) != nil {
 			l.Polled += p.Max
 		}
 	}

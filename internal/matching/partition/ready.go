@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/heaps"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/readahead"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -61,6 +62,7 @@ type readyQueue struct {
 	gaps, wantsRefill map[*keyQueue]struct{}
 	// filters is indexed by their slots, and has nil for a free one; see kinds.go.
 	filters []*kindFilter
+	window  readahead.Size // of which the filters get their shares
 	// ahead and aheadBytes are for the fresh tasks that filters have read. They do not count in fresh and bytes.
 	ahead, aheadBytes int
 	// allDemandedUntil is for polls that take all kinds, and newDemand says that a list has come into demand; see
@@ -90,7 +92,8 @@ type lane struct {
 	due   int      // number of tasks that came due
 }
 
-func (q *readyQueue) init(now int64) {
+func (q *readyQueue) init(now int64, window readahead.Size) {
+	q.window = window
 	q.now, q.since = now, now
 	q.due = map[uint64]*task{}
 	q.pruneAt = 1024

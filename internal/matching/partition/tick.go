@@ -93,7 +93,7 @@ func (c *Partition) sweep() {
 		c.noteBusyWorkers()
 		c.history.prune(c.now, goneTTL)
 		c.history.pruneKinds()
-		c.sweepFilters()
+		c.ready.sweepFilters()
 		c.forgetExpired()
 		c.abandonedPolls.forgetOld(c.now)
 	}

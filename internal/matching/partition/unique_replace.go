@@ -5,6 +5,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/unique"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/unique/claims"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/readahead"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -99,9 +100,9 @@ func (c *Partition) storeBody(b *Batch, t *rows.StoredTask, body []byte) {
 	c.ready.replaceBody(t, body)
 	// It may have another kind now.
 	if t.State == rows.StoredFresh {
-		c.missedAt(t.Loc.Position(t.Seq))
+		c.ready.missedAt(t.Loc.Position(t.Seq))
 	} else if t.State == rows.StoredScheduled {
-		c.missedAt(timerPosition(t.At, t.Seq))
+		c.ready.missedAt(readahead.TimerPosition(t.At, t.Seq))
 	}
 	c.trimWindow()
 	c.replaced.set(t.Seq, body, b)

@@ -101,7 +101,7 @@ func (c *Partition) leaveToStore(t *task) {
 	if t.batch > c.durable {
 		c.win.overlay = append(c.win.overlay, overlayTask{t.loc, t.seq, t.batch, t.readyAt, t.body})
 	}
-	c.missedFresh(t)
+	c.ready.missedFresh(t)
 }
 
 // evict makes room by leaving the last tasks to the store.
