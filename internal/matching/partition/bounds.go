@@ -182,7 +182,7 @@ func (c *Partition) trim(r *Trim) {
 		if t.State == rows.StoredDead {
 			left, seen, what = c.m.Counts.Dead, &c.bounds.seen.dead, StatDeadRemoved
 		}
-		if t.Changed = c.changedSince(r.Look, t.Seq); left <= r.Keep || t.Changed && r.InOrder {
+		if t.Changed = c.lookups.ChangedSince(r.Look, t.Seq); left <= r.Keep || t.Changed && r.InOrder {
 			break
 		}
 		if !t.Changed {
@@ -195,6 +195,6 @@ func (c *Partition) trim(r *Trim) {
 			*seen-- // This must not hide a task that arrives in the same turn.
 		}
 	}
-	c.endLookup()
+	c.lookups.End()
 	c.answerOnceDurable(r)
 }

@@ -161,7 +161,7 @@ type ApplyPlan struct {
 func (r *ApplyPlan) step(c *Partition) { c.applyPlan(r) }
 
 func (c *Partition) applyPlan(l *ApplyPlan) {
-	defer c.endLookup()
+	defer c.lookups.End()
 	// The rows are about to be read for the last time, so a new watch might never be reported.
 	if c.dropped {
 		c.answerNow(l, ErrDropped)
@@ -170,7 +170,7 @@ func (c *Partition) applyPlan(l *ApplyPlan) {
 	for _, e := range l.Plan {
 		t := &e.Task
 		// The receipts are skipped with the effect, so its notes are sent again.
-		if t.Changed = e.Later || c.changedSince(l.Look, t.Seq) || e.Heir != 0 && c.changedSince(l.Look, e.Heir); t.Changed {
+		if t.Changed = e.Later || c.lookups.ChangedSince(l.Look, t.Seq) || e.Heir != 0 && c.lookups.ChangedSince(l.Look, e.Heir); t.Changed {
 			continue
 		}
 		// A plan may span batches, but each effect must be durable together with its notes and receipts.

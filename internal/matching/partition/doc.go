@@ -124,6 +124,7 @@
 // its arguments, and never calls it:
 //
 //	timers                           scheduled tasks, and how many of them are due
+//	lookups                          which tasks have changed while someone read the store
 //	readahead                        where tasks of some kinds are in the store, when others fill the memory
 //	feature/unique/claims            the index of unique values
 //	feature/keys/keygate             the slots and lines of task keys

@@ -20,7 +20,7 @@ func (r *ApplyEdits) step(c *Partition) {
 	for _, e := range r.Edits {
 		t := &e.Task
 		if r.Look != 0 {
-			t.Changed = c.changedSince(r.Look, t.Seq)
+			t.Changed = c.lookups.ChangedSince(r.Look, t.Seq)
 		} else {
 			l := c.leases.bySeq[t.Seq]
 			t.Changed = l == nil || l.Nonce != e.Nonce
@@ -31,7 +31,7 @@ func (r *ApplyEdits) step(c *Partition) {
 		}
 	}
 	if r.Look != 0 {
-		c.endLookup()
+		c.lookups.End()
 	}
 	if r.NextJournalTimer != nil && !stale {
 		b := c.open()

@@ -147,7 +147,7 @@ func (c *Partition) keep(b *Batch, t *rows.StoredTask, done *Completion) {
 	c.changeKept(b, nil, k)
 	c.stepper().report(b, t.Ref(), rows.OutcomeCompleted, done.Result, rows.ErrorParts{})
 	c.onEnded(b, t.Ref(), rows.EndingNone)
-	c.noteErased(t.Seq)
+	c.lookups.Erase(t.Seq)
 }
 
 // changeKept is Batch.ChangeKept with the counts.

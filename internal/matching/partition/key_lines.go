@@ -204,7 +204,7 @@ func (c *Partition) admit(k *keygate.Key, t *rows.InLine) bool {
 	if c.keys.Room(k, t.Constraints.Lane) == 0 {
 		return false
 	}
-	b, h, before := c.open(), &t.Held, c.touched[t.Seq]
+	b, h, before := c.open(), &t.Held, c.lookups.LastChange(t.Seq)
 	c.takeKeySlot(t.Constraints)
 	c.leaveState(b, &t.StoredTask)
 	c.keys.Reached(k, h.Place)
@@ -221,7 +221,7 @@ func (c *Partition) admit(k *keygate.Key, t *rows.InLine) bool {
 	// A body in the backlog can be found only by its position, which the id row has to follow.
 	b.PutID(c.m.UID, t.ID, &rows.IDRow{Seq: t.Seq, AddedAt: t.AddedAt, Loc: loc, Sequence: t.Constraints.Sequence, AdmittedAt: c.wall})
 	c.m.Count(priority, 1)
-	c.noteAdmitted(t.Seq, before, loc, fairKey)
+	c.lookups.Admit(t.Seq, before, loc, fairKey)
 	c.keepFresh(&task{seq: t.Seq, loc: loc, readyAt: t.AddedAt, body: t.Body, batch: b.number}, fairKey, weight)
 	return true
 }

@@ -46,7 +46,7 @@ func (e aheadTasks) step(c *Partition) {
 		f.ahead.Got(e.Found, func(t *readahead.Task) bool { return c.takeAhead(f, t, a.look) })
 	}
 	*a = aheadRounds{turn: a.turn}
-	c.endLookup()
+	c.lookups.End()
 }
 
 // filterShare returns how much each filter may keep in a lane.
@@ -140,7 +140,7 @@ func (c *Partition) beginAhead(f *kindFilter, lane uint8) {
 		q.Lows[i] = c.m.Priorities[i].Low
 	}
 	read := f.ahead.Begin(lane, c.ready.filterShare(), q)
-	c.searching = aheadRounds{turn: c.searching.turn, filter: f, read: read, look: c.newLookup(), after: c.batches}
+	c.searching = aheadRounds{turn: c.searching.turn, filter: f, read: read, look: c.lookups.Begin(), after: c.batches}
 }
 
 // takeAhead makes a task ready that a filter has read, unless it is already. It reports whether the read was current.
@@ -149,7 +149,7 @@ func (c *Partition) takeAhead(f *kindFilter, found *readahead.Task, look uint64)
 	_, key, _ := rows.BodyShare(found.Body)
 	switch {
 	case timer && c.ready.due[seq] != nil, !timer && c.ready.findFresh(found.At, string(key)) != nil, c.leases.bySeq[seq] != nil:
-	case c.changedSince(look, seq):
+	case c.lookups.ChangedSince(look, seq):
 		return false
 	case timer:
 		at := readahead.TimerAt(found.At)

@@ -277,7 +277,7 @@ func (c *Partition) erase(b *Batch, t *rows.StoredTask, last rows.Attempt, how r
 	c.countBytes(-t.Size - t.ErrorSize)
 	c.stepper().report(b, ref, how.Outcome(), nil, rows.ErrorParts{})
 	c.onEnded(b, ref, how)
-	c.noteErased(t.Seq)
+	c.lookups.Erase(t.Seq)
 	// The sweep finds the id in this list later and deletes it.
 	b.ended = append(b.ended, t.ID[:]...)
 	b.ended = binary.BigEndian.AppendUint64(b.ended, t.Seq)

@@ -20,7 +20,7 @@ func (c *Partition) move(m *Move) {
 	for i := range m.Tasks {
 		t := &m.Tasks[i]
 		// The lookup has found no dependent, but one may have been added since.
-		if t.Changed = c.changedSince(m.Look, t.Seq) || c.watches.bySeq[t.Seq] > 0; t.Changed {
+		if t.Changed = c.lookups.ChangedSince(m.Look, t.Seq) || c.watches.bySeq[t.Seq] > 0; t.Changed {
 			break // The others must not overtake it.
 		}
 		b := c.open()
@@ -30,7 +30,7 @@ func (c *Partition) move(m *Move) {
 		}
 		m.Moved++
 	}
-	c.endLookup()
+	c.lookups.End()
 	c.answerOnceDurable(m)
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/keys/keygate"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/slots"
 	"github.com/switchyard-dev/switchyard/internal/matching/observe/meter"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/lookups"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/readahead"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/timers"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -89,14 +90,7 @@ type Partition struct {
 	idSweep            idSweep
 	nextSweep          int64 // monotonic clock
 
-	// lookups is the number of lookups for Remove and Redrive that are under way, and looks the number that have ever
-	// begun. touched has each task that changed during a lookup, with the value of looks at that time. See remove.go.
-	lookups int
-	looks   uint64
-	touched map[uint64]uint64
-	erased  map[uint64]bool // those of them that have ended; nil until there is one
-	// admitted has those whose last change was to get a slot of their key; nil until there is one.
-	admitted map[uint64]admission
+	lookups lookups.Table
 
 	// The clocks, all in unix nanoseconds. now is monotonic; wall may jump. The partition's own time is now + ahead,
 	// and drift is how far the wall clock is ahead of that. See time.go.

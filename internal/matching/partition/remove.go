@@ -20,62 +20,15 @@ type BeginLookup struct {
 	Number uint64 // result: for the field Look of the event that follows
 }
 
-func (r *BeginLookup) step(c *Partition) { c.beginLookup(r) }
-
-func (c *Partition) beginLookup(l *BeginLookup) {
-	l.Number = c.newLookup()
-	c.answerOnceDurable(l)
+func (r *BeginLookup) step(c *Partition) {
+	r.Number = c.lookups.Begin()
+	c.answerOnceDurable(r)
 }
 
-// newLookup records changes until endLookup is called.
-func (c *Partition) newLookup() uint64 {
-	// Changes are recorded only during lookups, so that they cost nothing at other times.
-	if c.lookups == 0 {
-		c.touched = map[uint64]uint64{}
-	}
-	c.lookups++
-	c.looks++
-	return c.looks
-}
-
-// touch records that a task has changed, if a lookup may have missed that.
+// touch records that a task has changed, if a lookup or the read of a line may have missed that.
 func (c *Partition) touch(seq uint64) {
 	c.touchLine(seq)
-	c.touchLookups(seq)
-}
-
-// touchLookups is touch for a change after which the task may still leave the line of its key.
-func (c *Partition) touchLookups(seq uint64) {
-	if c.lookups > 0 {
-		c.touched[seq] = c.looks
-		delete(c.admitted, seq)
-	}
-}
-
-// noteErased records that a task has ended, if a lookup may have missed that.
-func (c *Partition) noteErased(seq uint64) {
-	if c.lookups == 0 {
-		return
-	}
-	if c.erased == nil {
-		c.erased = map[uint64]bool{}
-	}
-	c.erased[seq] = true
-}
-
-// changedSince reports whether a task has changed since a lookup began.
-func (c *Partition) changedSince(look, seq uint64) bool {
-	// Only changes since this very lookup count. With another long lookup under way, the map also has older ones, and a
-	// caller who is sent back for each of these might never finish.
-	n, touched := c.touched[seq]
-	return touched && n >= look
-}
-
-func (c *Partition) endLookup() {
-	c.lookups--
-	if c.lookups == 0 {
-		c.touched, c.erased, c.admitted = nil, nil, nil
-	}
+	c.lookups.Touch(seq)
 }
 
 // EndLookup ends a lookup after which there is nothing to change.
@@ -83,7 +36,7 @@ type EndLookup struct{}
 
 func (EndLookup) step(c *Partition) {
 	if c.failure == nil {
-		c.endLookup()
+		c.lookups.End()
 	}
 }
 
@@ -98,12 +51,6 @@ func (r *Barrier) step(c *Partition) {
 	// Barriers can overtake each other, and a placement that was confirmed must stay confirmed.
 	c.placement = max(c.placement, r.Placement)
 	c.answerOnceDurable(r)
-}
-
-// lookAnew returns a number for changedSince that covers only the changes from now on. A lookup must be under way.
-func (c *Partition) lookAnew() uint64 {
-	c.looks++
-	return c.looks
 }
 
 // Remove ends tasks in any state. They count as cancelled, unless Complete is set.
@@ -121,7 +68,7 @@ func (r *Remove) step(c *Partition) { c.remove(r) }
 func (c *Partition) remove(r *Remove) {
 	for i := range r.Tasks {
 		t := &r.Tasks[i]
-		if t.Changed = c.changedSince(r.Look, t.Seq); t.Changed {
+		if t.Changed = c.lookups.ChangedSince(r.Look, t.Seq); t.Changed {
 			continue
 		}
 		// A completion after the lease has expired comes this way, because the task may be in any state by then.
@@ -135,7 +82,7 @@ func (c *Partition) remove(r *Remove) {
 		}
 		r.Removed++
 	}
-	c.endLookup()
+	c.lookups.End()
 	c.answerOnceDurable(r)
 }
 
@@ -188,13 +135,13 @@ func (c *Partition) redrive(r *Redrive) {
 	var back []*timers.Timer
 	for i := range r.Tasks {
 		t := &r.Tasks[i]
-		if t.Changed = c.changedSince(r.Look, t.Seq); t.Changed || t.State != rows.StoredDead {
+		if t.Changed = c.lookups.ChangedSince(r.Look, t.Seq); t.Changed || t.State != rows.StoredDead {
 			continue
 		}
 		back = append(back, c.revive(c.open(), t, nil))
 		r.Redriven++
 	}
-	c.endLookup()
+	c.lookups.End()
 	c.answerReturned(r, back)
 }
 

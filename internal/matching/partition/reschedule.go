@@ -17,8 +17,8 @@ func (r *Reschedule) step(c *Partition) { c.changeStart(r) }
 
 func (c *Partition) changeStart(r *Reschedule) {
 	t := &r.Task.StoredTask
-	t.Changed = c.changedSince(r.Look, t.Seq)
-	c.endLookup()
+	t.Changed = c.lookups.ChangedSince(r.Look, t.Seq)
+	c.lookups.End()
 	// The key is the last gate, so the time of a task that waits for it has come.
 	due := t.State == rows.StoredFresh || t.Held.Reasons == rows.HeldByKey ||
 		t.State == rows.StoredScheduled && t.At <= c.timerTimes().On(t.At)

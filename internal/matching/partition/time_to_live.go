@@ -51,7 +51,7 @@ func (c *Partition) startExpiry() {
 		return
 	}
 	e.busy, e.reading = true, false
-	e.look = c.newLookup()
+	e.look = c.lookups.Begin()
 	// The read has to see everything that was added up to now. Later tasks set the time anew.
 	e.after, e.at = c.batches, math.MaxInt64
 	e.waiting, e.held = append(e.waiting, e.held...), nil
@@ -85,7 +85,7 @@ func (c *Partition) gotExpired(r rows.Expired) {
 	e := &c.expiry
 	for i := range r.Tasks {
 		switch t := &r.Tasks[i]; {
-		case c.changedSince(e.look, t.Seq):
+		case c.lookups.ChangedSince(e.look, t.Seq):
 			// It may only have moved from one kind of waiting to another, so the next sweep looks at it again.
 			c.expires(c.open(), e.swept, t.ID, t.Seq)
 		case max(t.At, t.Held.At) > c.wall && c.awaitsDuplicates(t.Constraints, t.ExpiresAt):
@@ -98,7 +98,7 @@ func (c *Partition) gotExpired(r rows.Expired) {
 	if r.End != nil {
 		c.open().DeleteExpiries(c.m.UID, r.End)
 	}
-	c.endLookup()
+	c.lookups.End()
 	e.busy, e.at = false, min(e.at, r.Next)
 	// There are more that were over when the sweep began.
 	if r.Next <= e.swept {

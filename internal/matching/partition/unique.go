@@ -35,7 +35,7 @@ func (c *Partition) merge(it *AddItem) (decided, sure bool) {
 	}
 	replaces := rule.Mode != unique.KeepFirst
 	if replaces && it.Relayed.ContentAge != 0 {
-		t := c.unique.Current(claim, c.changedSince)
+		t := c.unique.Current(claim, c.lookups.ChangedSince)
 		if t == nil {
 			return false, false
 		}
@@ -48,7 +48,7 @@ func (c *Partition) merge(it *AddItem) (decided, sure bool) {
 	into, b := claim.Task, c.open()
 	it.DeadlineIgnored = false // An item is decided anew if its write fails.
 	if replaces {
-		t := c.unique.Current(claim, c.changedSince)
+		t := c.unique.Current(claim, c.lookups.ChangedSince)
 		if t == nil {
 			// The task has changed since it was read, so its body may no longer be where the round would write it.
 			return false, false
@@ -126,7 +126,7 @@ func (c *Partition) addUnique(it *AddItem) {
 	}
 	from := len(b.Args)
 	c.addHeld(it)
-	u.Added(it.Seq, c.lookAnew(), b.Args[from:])
+	u.Added(it.Seq, c.lookups.Renew(), b.Args[from:])
 	if others && exclusive {
 		c.takeTurns(b, it.ref(it.Seq), false)
 	}

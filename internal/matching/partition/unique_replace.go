@@ -57,7 +57,7 @@ func (c *Partition) replace(b *Batch, t *claims.Task, it *AddItem) {
 		c.startAt(b, &t.StoredTask, at, rows.Scheduled{})
 	}
 	// t describes the task as it is now, so further adds of this round can build on it.
-	t.Look = c.lookAnew()
+	t.Look = c.lookups.Renew()
 	// The more urgent priority serves both adds. Further ones have to read the task again.
 	if p := cmp.Or(newer.Priority, rows.DefaultPriority); p < cmp.Or(t.Body.Priority, rows.DefaultPriority) {
 		c.setPriority(b, &t.Found, p)
@@ -107,7 +107,7 @@ func (c *Partition) storeBody(b *Batch, t *rows.StoredTask, body []byte) {
 	c.trimWindow()
 	c.replaced.set(t.Seq, body, b)
 	// A lookup that has seen the old body would subtract the wrong size, or move the old payload to another queue.
-	c.touchLookups(t.Seq)
+	c.lookups.Touch(t.Seq)
 }
 
 // replaceBody changes the body of a task, if it is here.

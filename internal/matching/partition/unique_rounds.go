@@ -136,7 +136,7 @@ func (c *Partition) successorComing() bool {
 func (c *Partition) planValues() {
 	u := &c.unique
 	if !u.InRound() && (len(u.parked) > 0 || c.claimExpiriesDue()) {
-		u.Begin(c.newLookup(), c.turn())
+		u.Begin(c.lookups.Begin(), c.turn())
 		if c.claimExpiriesDue() {
 			u.TakeExpiries()
 		}
@@ -167,7 +167,7 @@ func (c *Partition) addNewValues() {
 		requests = len(u.parked)
 	}
 	if requests > 0 {
-		u.Begin(c.newLookup(), c.turn())
+		u.Begin(c.lookups.Begin(), c.turn())
 		u.take(requests)
 		c.decideRound()
 	}
@@ -193,5 +193,5 @@ func (c *Partition) decideRound() {
 	// Claim expiries come last, because a task that they release has changed, and adds would have to look for it again.
 	c.finishClaimExpiries(u.Expiries())
 	u.End()
-	c.endLookup()
+	c.lookups.End()
 }

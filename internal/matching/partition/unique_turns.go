@@ -26,7 +26,7 @@ func (c *Partition) takeTurns(b *Batch, ref rows.TaskRef, lapsed bool) {
 		t := rows.StoredTask{Seq: seq, State: rows.StoredLeased}
 		if l := c.leases.bySeq[seq]; l != nil {
 			t.Constraints, t.AddedAt = l.Constraints, l.AddedAt
-		} else if found := c.unique.Current(&claims[i], c.changedSince); found != nil {
+		} else if found := c.unique.Current(&claims[i], c.lookups.ChangedSince); found != nil {
 			t = found.StoredTask
 		} else {
 			// The task has changed since the read, so the next round tries again.
@@ -83,7 +83,7 @@ func (c *Partition) supersedeDead(l rows.ClaimExpiry) {
 	for _, t := range dead {
 		if unique.Age(t.Seq, t.Constraints) < l.Age {
 			again = true
-			if !c.changedSince(look, t.Seq) {
+			if !c.lookups.ChangedSince(look, t.Seq) {
 				c.supersede(c.open(), &t, l.Heir)
 			}
 		}

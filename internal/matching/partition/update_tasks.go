@@ -35,10 +35,10 @@ func (c *Partition) putOperation(r *PutOperation) {
 	if r.New {
 		mark = operationsMark
 	}
-	r.Stale = c.changedSince(r.Look, mark)
+	r.Stale = c.lookups.ChangedSince(r.Look, mark)
 	if !r.Stale {
 		b := c.open()
-		c.touchLookups(mark)
+		c.lookups.Touch(mark)
 		for _, old := range r.Forget {
 			b.Change(rows.Delete(c.m.UID, old))
 		}
@@ -50,7 +50,7 @@ func (c *Partition) putOperation(r *PutOperation) {
 		}
 		b.Change(rows.Put(c.m.UID, o))
 	}
-	c.endLookup()
+	c.lookups.End()
 	c.answerOnceDurable(r)
 }
 
@@ -72,7 +72,7 @@ type UpdateTasks struct {
 func (r *UpdateTasks) step(c *Partition) { c.updateTasks(r) }
 
 func (c *Partition) updateTasks(u *UpdateTasks) {
-	if u.Stale = c.changedSince(u.Look, partMark(u.Part.Number)); !u.Stale {
+	if u.Stale = c.lookups.ChangedSince(u.Look, partMark(u.Part.Number)); !u.Stale {
 		// The whole page goes into one batch, however large that gets. If a crash could separate a change from the cursor,
 		// the next owner would repeat it.
 		b := c.open()
@@ -83,13 +83,13 @@ func (c *Partition) updateTasks(u *UpdateTasks) {
 			u.Part.Extensions = "" // Older nodes could not read the row.
 		}
 		b.Change(rows.Put(c.m.UID, &u.Part))
-		c.touchLookups(partMark(u.Part.Number))
+		c.lookups.Touch(partMark(u.Part.Number))
 		for _, old := range u.Forget {
 			b.Change(rows.Delete(c.m.UID, old))
-			c.touchLookups(partMark(old.Number))
+			c.lookups.Touch(partMark(old.Number))
 		}
 	}
-	c.endLookup()
+	c.lookups.End()
 	if u.Plan.Action == bulkrules.Redrive && c.successorComing() {
 		c.answerReturned(u, []*timers.Timer{nil})
 		return
@@ -105,7 +105,7 @@ func (c *Partition) applyPage(b *Batch, u *UpdateTasks) {
 		t := &u.Tasks[i]
 		// The lookup has found no dependent of a task to move, but one may have been added since.
 		linked := u.Plan.Action == bulkrules.Move && c.watches.bySeq[t.Seq] > 0
-		changed := c.changedSince(u.Look, t.Seq) && (u.Plan.Action != bulkrules.Move || !c.followAdmission(u.Look, &t.StoredTask))
+		changed := c.lookups.ChangedSince(u.Look, t.Seq) && (u.Plan.Action != bulkrules.Move || !c.lookups.FollowAdmission(u.Look, &t.StoredTask))
 		// Ending the page at a task that has changed would be simpler, but with busy workers it would make no progress.
 		if key := t.Constraints.GetKey(); changed || linked || behind[key] || taken.full() {
 			// The later tasks of its key must not arrive in another queue before it. But they wait only for a task that may
@@ -115,7 +115,7 @@ func (c *Partition) applyPage(b *Batch, u *UpdateTasks) {
 					u.Skip(bulkrules.SkipLeased) // If it were pending, its lease could end before the next step, and it would follow them.
 					continue
 				}
-				behind[key] = !c.erased[t.Seq]
+				behind[key] = !c.lookups.Erased(t.Seq)
 			}
 			again = append(again, t.ID[:]...)
 			continue
@@ -149,34 +149,4 @@ func (c *Partition) applyPage(b *Batch, u *UpdateTasks) {
 	// They were found before the tasks that are still pending.
 	u.Part.Pending = string(again) + u.Part.Pending
 	u.Passed(taken.ids)
-}
-
-// admission says where a held task has gone when it got a slot of its key.
-type admission struct {
-	before  uint64 // the task's entry in touched until then, or 0
-	loc     rows.Location
-	fairKey string
-}
-
-// noteAdmitted records that a held task has joined the backlog, if a lookup may have missed that.
-func (c *Partition) noteAdmitted(seq, before uint64, loc rows.Location, fairKey []byte) {
-	if c.lookups == 0 {
-		return
-	}
-	if c.admitted == nil {
-		c.admitted = map[uint64]admission{}
-	}
-	c.admitted[seq] = admission{before, loc, string(fairKey)}
-}
-
-// followAdmission brings a found task up to date if its admission is its only change since a lookup began, and reports
-// whether that is so. Beside a fast worker, every lookup misses one for each key, and a move that looked again would
-// never get past it.
-func (c *Partition) followAdmission(look uint64, t *rows.StoredTask) bool {
-	a, ok := c.admitted[t.Seq]
-	if !ok || a.before >= look {
-		return false
-	}
-	t.State, t.Loc, t.Key, t.Held = rows.StoredFresh, a.loc, a.fairKey, rows.Held{}
-	return true
 }

@@ -89,7 +89,7 @@ type EndWithdrawals struct {
 func (r *EndWithdrawals) step(c *Partition) {
 	for i := range r.Ended {
 		e := &r.Ended[i]
-		if e.Seq != 0 && c.changedSince(r.Look, e.Seq) {
+		if e.Seq != 0 && c.lookups.ChangedSince(r.Look, e.Seq) {
 			r.Stale = true
 			continue
 		}
@@ -103,7 +103,7 @@ func (r *EndWithdrawals) step(c *Partition) {
 			c.unhold(b, e.Release, rows.HeldByHandler|rows.HeldByStartedHandler)
 		}
 	}
-	c.endLookup()
+	c.lookups.End()
 	c.answerOnceDurable(r)
 }
 
@@ -131,7 +131,7 @@ type WithdrawHandlers struct {
 func (r *WithdrawHandlers) step(c *Partition) {
 	for i := range r.Unstarted {
 		f := &r.Unstarted[i]
-		f.Changed = c.changedSince(r.Look, f.Seq)
+		f.Changed = c.lookups.ChangedSince(r.Look, f.Seq)
 		switch {
 		case f.Changed:
 		case !r.Postpone:
@@ -150,7 +150,7 @@ func (r *WithdrawHandlers) step(c *Partition) {
 	for i := range r.Unsent {
 		c.beginWithdrawal(c.open(), 0, &r.Unsent[i])
 	}
-	c.endLookup()
+	c.lookups.End()
 	c.answerOnceDurable(r)
 }
 

@@ -45,7 +45,8 @@ var Switchyard = Rules{
 		[]string{"balance", "retry"},
 		below("internal", `access access/quota base/envelope base/feature base/input base/text cluster/doctor
 			diagnose/errorgroup diagnose/finding diagnose/lag`),
-		below("internal/matching", "partition partition/heaps partition/readahead partition/timers partition/turn rows routing routing/keyhome observe/forecast observe/meter"),
+		below("internal/matching", "partition partition/heaps partition/lookups partition/readahead partition/timers partition/turn
+			rows routing routing/keyhome observe/forecast observe/meter"),
 		below("internal/matching/feature", `autoscale/scaling bulk/bulkrules dependencies/dependrules failurehandlers/handlerrules
 			history/kindstats keys/keygate limits/allowance limits/slots messaging/delivery queuelength/lengthrules search unique
 			unique/claims`),
@@ -89,7 +90,7 @@ var matching = Order{In: "internal/matching", Layers: []string{
 	"rows/queuerow rows/views",
 	"partition/partitiontest protocol/convert",
 	"partition",
-	"feature/bulk/bulkrules protocol/apierr partition/readahead partition/timers feature/unique/claims",
+	"feature/bulk/bulkrules protocol/apierr partition/lookups partition/readahead partition/timers feature/unique/claims",
 	`feature/dependencies/dependrules feature/failurehandlers/handlerrules feature/history/kindstats feature/keys/keygate
 		feature/schedules feature/search feature/unique observe/meter partition/wakeup`,
 	"rows",
