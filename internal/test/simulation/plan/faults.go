@@ -119,10 +119,18 @@ func drawFaults(r source, c Cluster, l Load) (faults []Fault) {
 		lasting = drawLasting(r, c)
 		faults = append(faults, lasting)
 	}
+	// Slow disks matter most in an election, but few episodes leave a majority without its master for long enough.
+	electionDue := lasting.Kind == SlowDisk && lasting.Target == All
 	for start := time.Second; start < Length; {
 		isLong := r.chance(long)
+		episode := drawEpisode(r, c, kinds, isLong)
+		if electionDue && start >= lasting.At {
+			electionDue = false
+			isLong = true
+			episode = []Fault{drawLossOfMaster(r, c, lasting.Set)}
+		}
 		end := start
-		for _, f := range drawEpisode(r, c, kinds, isLong) {
+		for _, f := range episode {
 			f.At += start
 			if isLong && lasting.At <= f.At && f.At < lasting.At+lasting.For {
 				f.For += SyncsPerRecovery * lasting.Delay
@@ -164,6 +172,14 @@ func drawLasting(r source, c Cluster) Fault {
 	if f.Target != All {
 		f.Target = oneOf(r, Master, Replica, Replica)
 	}
+	return f
+}
+
+// drawLossOfMaster returns a long fault that takes a replica set's master away.
+func drawLossOfMaster(r source, c Cluster, set int) Fault {
+	f := drawFault(r, c, oneOf(r, Kill, Pause, Isolate), true)
+	f.Set = set
+	f.Target = Master
 	return f
 }
 
