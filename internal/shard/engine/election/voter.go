@@ -39,8 +39,13 @@ type Voter struct {
 	slowestAt time.Time
 }
 
-// longestPromise bounds a promise, in timeouts. The last sync says little of the next if the disk was stalled.
-const longestPromise = 4
+const (
+	// syncsPerPromise covers the three writes of a candidate, and one sync to spare. Raft stores the candidate's own vote before
+	// it asks the members that follow in the configuration.
+	syncsPerPromise = 3*SyncsPerWrite + 1
+	// longestPromise bounds a promise, in timeouts. The last sync says little of the next if the disk was stalled.
+	longestPromise = 5
+)
 
 // Position is the end of a log.
 type Position struct{ Term, Index uint64 }
@@ -173,9 +178,9 @@ func (v *Voter) promise(r Request, now time.Time) {
 	}
 }
 
-// awaitsAnother reports whether another candidate may be storing the term in which it stands. Disks are taken to be alike.
+// awaitsAnother reports whether another candidate may still be storing its term and its own vote. Disks are taken to be alike.
 func (v *Voter) awaitsAnother(r Request, s State, now time.Time) bool {
-	storing := min(Tick+(SyncsPerWrite+1)*s.SyncTime, longestPromise*v.Timeout)
+	storing := min(Tick+syncsPerPromise*s.SyncTime, longestPromise*v.Timeout)
 	return s.Survey.voters() > 3 && r.Term == v.promised.Term && r.Candidate != v.promised.Candidate && now.Sub(v.promisedAt) < storing
 }
 

@@ -144,7 +144,7 @@ func (e *Engine) leaveOffice(ctx context.Context) {
 	}
 	_ = done
 	if m := e.lead.master.Load(); m != nil {
-		if err := e.handOver(ctx, m, ""); err != nil {
+		if err := e.handOver(ctx, m, "", false); err != nil {
 			e.opts.Logger.Warn("could not hand over mastership before stopping; the other members will elect a master", "error", err)
 		}
 	}

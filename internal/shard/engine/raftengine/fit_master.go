@@ -137,7 +137,8 @@ func (e *Engine) giveWay(m *mastership, name string) {
 	go func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 2*settleTimeout)
 		defer cancel()
-		if err := e.HandOver(ctx, name); err != nil && !isClosed(m.lost) {
+		err := e.asMaster(ctx, func(m *mastership) error { return e.handOver(ctx, m, name, true) })
+		if err != nil && !isClosed(m.lost) {
 			e.opts.Logger.Warn("mastership could not be handed over", "error", err)
 		}
 	}()

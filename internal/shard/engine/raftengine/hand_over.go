@@ -16,10 +16,12 @@ import (
 )
 
 func (e *Engine) HandOver(ctx context.Context, id string) error {
-	return e.asMaster(ctx, func(m *mastership) error { return e.handOver(ctx, m, id) })
+	return e.asMaster(ctx, func(m *mastership) error { return e.handOver(ctx, m, id, false) })
 }
 
-func (e *Engine) handOver(ctx context.Context, m *mastership, id string) error {
+// handOver first waits for the commands in flight. With evenIfStuck, it goes on without them if none is committed meanwhile: a
+// master may keep its place by heartbeats while too few members take its entries. Their outcome is then unknown, as after a crash.
+func (e *Engine) handOver(ctx context.Context, m *mastership, id string, evenIfStuck bool) error {
 	if id == e.id() {
 		return nil
 	}
@@ -37,6 +39,7 @@ func (e *Engine) handOver(ctx context.Context, m *mastership, id string) error {
 		e.awaitAccepting(m)
 		e.queue.resume()
 	}()
+	committed := e.raft.CommitIndex()
 	wait, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
 	select {
@@ -45,7 +48,9 @@ func (e *Engine) handOver(ctx context.Context, m *mastership, id string) error {
 	case <-m.lost:
 		return nil
 	case <-wait.Done():
-		return &shard.Error{Code: shard.OutOfSync, Reason: "timed out waiting for in-flight commands to replicate", Err: wait.Err()}
+		if !evenIfStuck || ctx.Err() != nil || e.raft.CommitIndex() > committed {
+			return &shard.Error{Code: shard.OutOfSync, Reason: "timed out waiting for in-flight commands to replicate", Err: wait.Err()}
+		}
 	}
 	for range handOverTries {
 		if err = e.transfer(ctx, m.term, *target); err == nil {

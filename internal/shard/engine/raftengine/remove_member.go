@@ -42,7 +42,7 @@ func (e *Engine) RemoveMember(ctx context.Context, id string) error {
 			// alone would know that it is removed. It would not stand for election, and would
 			// refuse its vote to the others because their logs are shorter. So it is the next
 			// master that removes it.
-			if err := e.handOver(ctx, m, ""); err != nil && e.lead.master.Load() == m {
+			if err := e.handOver(ctx, m, "", false); err != nil && e.lead.master.Load() == m {
 				return err
 			}
 			return e.notMaster()

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard"
@@ -82,6 +84,32 @@ func TestMaster_withOneBrokenLinkHandsOverToTheThirdMember(t *testing.T) {
 			})
 		}
 	}
+}
+
+// The master's lease rests on d and e, but e takes no entries, as with a stalled disk. So the add can never be committed.
+func TestMaster_thatCannotCommitHandsOverWithoutWaitingForItsCommands(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		var stalled atomic.Bool
+		s := newVirtualSet(t, 5, func(s *virtualSet) {
+			s.interceptStream = func(_ context.Context, _, to string) error {
+				if to == "e" && stalled.Load() {
+					return status.Error(codes.Unavailable, "the disk is stalled")
+				}
+				return nil
+			}
+		})
+		stalled.Store(true)
+		s.net.set("a", "e", linkRefused) // ends the stream
+		s.net.set("a", "e", linkWorks)
+		time.Sleep(detection)
+		s.net.set("a", "b", linkRefused)
+		s.net.set("a", "c", linkRefused)
+		require.Error(t, s.add("a"))
+
+		time.Sleep(4 * time.Second)
+		require.Equal(t, "a", s.master(), "it first waits for the add")
+		s.awaitMaster("d")
+	})
 }
 
 func TestMaster_staysIfNoMemberIsBetter(t *testing.T) {
