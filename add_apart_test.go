@@ -44,9 +44,9 @@ func TestAdd_dependsOnlyOnItsOwnPartition(t *testing.T) {
 		t.Run(why, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				client := dialPartlyDown(t, why, delay)
-				a, err := client.adder("q")
-				assert.NoError(t, err)
-				a.share.Limits.Gather = false // it spins until time has passed
+				limits := client.opts.sharing.limits()
+				limits.Gather = false // it spins until time has passed
+				client.adders.Init(&client.rpc, limits)
 				var callers sync.WaitGroup
 				for i := range 100 {
 					callers.Go(func() {

@@ -12,7 +12,9 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/client/adds"
 	"github.com/switchyard-dev/switchyard/internal/client/errclass"
+	"github.com/switchyard-dev/switchyard/internal/client/rpc"
 	"github.com/switchyard-dev/switchyard/internal/client/taskid"
 )
 
@@ -39,7 +41,7 @@ func (c *Client) AddMany(ctx context.Context, queue string, tasks []Task) ([]Add
 }
 
 func (c *Client) addMany(ctx context.Context, queue string, tasks []Task) ([]AddResult, error) {
-	a, err := c.adder(queue)
+	a, err := c.adders.For(queue)
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +54,7 @@ func (c *Client) addMany(ctx context.Context, queue string, tasks []Task) ([]Add
 	if err != nil {
 		return nil, err
 	}
-	m := manyAdds{adder: a, queue: queue, tasks: tasks, results: make([]AddResult, len(tasks))}
+	m := manyAdds{client: &c.rpc, adder: a, queue: queue, tasks: tasks, results: make([]AddResult, len(tasks))}
 	fillIDs(tasks, m.results)
 	// What a quota has refused is in the results, whether that was single tasks or whole requests.
 	if err := m.run(ctx); err != nil && !errclass.OverQuota(err) {
@@ -89,7 +91,8 @@ func fillIDs(tasks []Task, results []AddResult) {
 
 // manyAdds is one AddMany.
 type manyAdds struct {
-	adder   *adder
+	client  *rpc.Client
+	adder   *adds.Adder
 	queue   string
 	tasks   []Task
 	results []AddResult
@@ -101,17 +104,17 @@ type manyAdds struct {
 
 // run sends all tasks, in requests of the allowed size, a few at once.
 func (m *manyAdds) run(ctx context.Context) error {
-	limits := m.adder.share.Limits
+	limits := m.adder.Limits()
 	m.known = make([]bool, len(m.tasks))
 	// Twice what is on its way, so that the next is encoded meanwhile.
 	window := make(chan struct{}, 2*limits.Requests)
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	var first error
-	ctx, cancel := m.adder.client.bounded(ctx)
+	ctx, cancel := m.client.Bounded(ctx)
 	defer cancel()
 
-	send := func(call *addCall, items []int, answered func()) {
+	send := func(call *adds.Call, items []int, answered func()) {
 		if err := m.send(ctx, call, items, answered); err != nil {
 			mu.Lock()
 			if first == nil || errclass.OverQuota(first) {
@@ -130,11 +133,11 @@ func (m *manyAdds) run(ctx context.Context) error {
 			}
 			break
 		}
-		var call *addCall
+		var call *adds.Call
 		var items []int
 		call, items, next = m.cut(next)
 		if len(items) == 0 {
-			call.recycle()
+			call.Recycle()
 			continue
 		}
 		if slices.ContainsFunc(items, func(i int) bool { return m.tasks[i].orderMatters() }) {
@@ -175,11 +178,11 @@ func (m *manyAdds) stopKeys(items []int) {
 
 // cut encodes tasks from next on until a request is full. Tasks that cannot be
 // encoded get their result at once.
-func (m *manyAdds) cut(next int) (call *addCall, items []int, after int) {
-	limits := m.adder.share.Limits
-	call = m.adder.client.newAddCall(0)
-	for ; next < len(m.tasks) && len(items) < limits.Tasks && len(call.encoded) < limits.Bytes; next++ {
-		if len(items) > 0 && call.dependencies+len(m.tasks[next].After) > api.MaxRequestDependencies {
+func (m *manyAdds) cut(next int) (call *adds.Call, items []int, after int) {
+	limits := m.adder.Limits()
+	call = m.adder.NewCall(0)
+	for ; next < len(m.tasks) && len(items) < limits.Tasks && len(call.Encoded) < limits.Bytes; next++ {
+		if len(items) > 0 && call.Dependencies+len(m.tasks[next].After) > api.MaxRequestDependencies {
 			break
 		}
 		if err := m.stopped[m.tasks[next].Key]; err != nil {
@@ -191,35 +194,35 @@ func (m *manyAdds) cut(next int) (call *addCall, items []int, after int) {
 	return call, items, next
 }
 
-func (m *manyAdds) encode(call *addCall, i int) bool {
-	encoded, err := appendTask(call.encoded, &m.tasks[i], m.results[i].ID)
+func (m *manyAdds) encode(call *adds.Call, i int) bool {
+	encoded, err := appendTask(call.Encoded, &m.tasks[i], m.results[i].ID)
 	if err != nil {
 		m.results[i].Err, m.known[i] = err, true
 		return false
 	}
-	call.encoded = encoded
-	call.dependencies += len(m.tasks[i].After)
-	call.outcomes = append(call.outcomes, addOutcome{})
+	call.Encoded = encoded
+	call.Dependencies += len(m.tasks[i].After)
+	call.Outcomes = append(call.Outcomes, adds.Outcome{})
 	return true
 }
 
 // send sends the items of call, and again those that failed for a moment. It calls answered once some partitions have
 // answered and others are unavailable.
-func (m *manyAdds) send(ctx context.Context, call *addCall, items []int, answered func()) error {
+func (m *manyAdds) send(ctx context.Context, call *adds.Call, items []int, answered func()) error {
 	var err error
-	tries := m.adder.client.attempts(opAdd)
-	defer func() { tries.end(err) }()
+	tries := m.client.Attempts(opAdd)
+	defer func() { tries.End(err) }()
 	var past errclass.PastTries
 	for try := 1; ; try++ {
-		call, err = m.adder.add(ctx, call)
-		past.Unsure = past.Unsure || call.repeated
-		if errors.Is(err, errAbandoned) {
+		call, err = m.adder.Add(ctx, call)
+		past.Unsure = past.Unsure || call.Repeated
+		if errors.Is(err, adds.ErrAbandoned) {
 			err = ctx.Err()
 			return past.Explain(err)
 		}
 		if err != nil {
-			if !m.adder.client.repeats(err, try) || !call.again(ctx, &tries, err) {
-				call.recycle()
+			if !m.client.Repeats(err, try) || !call.Again(ctx, &tries, err) {
+				call.Recycle()
 				if !past.Unsure {
 					m.refuse(err, items...)
 				}
@@ -230,17 +233,17 @@ func (m *manyAdds) send(ctx context.Context, call *addCall, items []int, answere
 		}
 		again := items[:0:0]
 		for i, item := range items {
-			outcome := &call.outcomes[i]
+			outcome := &call.Outcomes[i]
 			result := &m.results[item]
-			*result = outcome.result(m.queue, &m.tasks[item], result.ID, try > 1 || call.repeated)
-			m.adder.logWarning(result)
-			if errclass.OverQuota(outcome.err) {
-				result.Err = past.Explain(outcome.err)
+			*result = addResultOf(outcome, m.queue, &m.tasks[item], result.ID, try > 1 || call.Repeated)
+			m.adder.Warn(m.queue, result.ID, result.Warning)
+			if errclass.OverQuota(outcome.Err) {
+				result.Err = past.Explain(outcome.Err)
 			}
 			m.known[item] = true
-			if m.adder.client.repeats(outcome.err, try) {
-				again, err = append(again, item), outcome.err
-			} else if outcome.err != nil && len(again) > 0 && m.tasks[item].refers() {
+			if m.client.Repeats(outcome.Err, try) {
+				again, err = append(again, item), outcome.Err
+			} else if outcome.Err != nil && len(again) > 0 && m.tasks[item].refers() {
 				// What it waits for may be among those that have to be sent again.
 				again = append(again, item)
 			}
@@ -249,12 +252,12 @@ func (m *manyAdds) send(ctx context.Context, call *addCall, items []int, answere
 		if outage != nil {
 			answered()
 		}
-		if len(again) == 0 || !call.again(ctx, &tries, err) {
-			call.recycle()
+		if len(again) == 0 || !call.Again(ctx, &tries, err) {
+			call.Recycle()
 			return outage
 		}
 		items = again
-		call.reset(0)
+		call.Reset(0)
 		for _, item := range items {
 			past.Note(m.results[item].Err)
 			if errclass.RefusedForNow(m.results[item].Err) {

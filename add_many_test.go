@@ -74,7 +74,7 @@ func TestAddMany_keepsTheResultsOfThePartitionsThatAreUp(t *testing.T) {
 		"perhaps added at first": {[]error{reason.Uncertain(down), nil, down}, ""},
 	} {
 		client := dialFake(t, refusing(t, c.answers...))
-		client.opts.failOnOutage = true
+		client.rpc.FailOnOutage = true
 		results, err := client.AddMany(t.Context(), "q", []Task{{Kind: "down"}, {Kind: "up"}})
 		require.Error(t, err, name)
 		require.Empty(t, results[0].ID, name)

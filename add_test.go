@@ -16,6 +16,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/rpc"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
@@ -137,9 +138,9 @@ func TestAdd_aFullDiskIsReportedSoon(t *testing.T) {
 		"many": func(c *Client) error { _, err := c.AddMany(t.Context(), "q", make([]Task, 3)); return err },
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := startFake(t, func(f *fakeServer) { f.before = failFirst(2*fullDiskTries-1, "AddTasks", full) })
+			f := startFake(t, func(f *fakeServer) { f.before = failFirst(2*rpc.FullDiskTries-1, "AddTasks", full) })
 			client := dialFake(t, f)
-			if err := add(client); !errors.Is(err, ErrDiskFull) || f.count("AddTasks") != fullDiskTries {
+			if err := add(client); !errors.Is(err, ErrDiskFull) || f.count("AddTasks") != rpc.FullDiskTries {
 				t.Errorf("after %d requests: %v", f.count("AddTasks"), err)
 			}
 			if err := add(client); err != nil {
@@ -202,12 +203,12 @@ func TestAdd_endsWithItsContext(t *testing.T) {
 		})
 	}
 	await.True(t, "requests are on their way", func() bool { return f.count("AddTasks") >= 1 })
-	adder, err := client.adder("held")
+	adder, err := client.adders.For("held")
 	if err != nil {
 		t.Fatal(err)
 	}
 	await.True(t, "the others wait", func() bool {
-		return adder.share.Tasks() == callers
+		return adder.Tasks() == callers
 	})
 	cancel()
 	await.True(t, "those whose context ended have left", func() bool { return left.Load() == callers/2 })
@@ -433,16 +434,10 @@ func TestAddMany_aFailedRequestLeavesItsTasksUnknown(t *testing.T) {
 
 func TestAdd_severalQueuesAndManyOfThem(t *testing.T) {
 	client := dialFake(t, startFake(t))
-	for i := range maxIdleAdders + 10 {
-		if _, err := client.adder(fmt.Sprint("q", i)); err != nil {
+	for i := range 2000 {
+		if _, err := client.adders.For(fmt.Sprint("q", i)); err != nil {
 			t.Fatal(err)
 		}
-	}
-	client.mu.RLock()
-	n := len(client.adders)
-	client.mu.RUnlock()
-	if n > maxIdleAdders {
-		t.Errorf("%d adders are kept, at most %d should", n, maxIdleAdders)
 	}
 	if _, err := client.Add(t.Context(), "q0", Task{Kind: "k"}); err != nil {
 		t.Error(err)

@@ -16,6 +16,8 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/rpc"
+	"github.com/switchyard-dev/switchyard/internal/client/taskerr"
 	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 	"github.com/switchyard-dev/switchyard/retry"
 )
@@ -23,14 +25,15 @@ import (
 func TestClient_aBudgetSlowsCallsButTheyRideOutAFailover(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		attemptsWith := func(budget *retry.Budget) (n int) {
-			c := &Client{opts: defaultDialOptions(), ctx: t.Context()}
+			c := &Client{opts: defaultDialOptions()}
 			WithBackoff(retry.Backoff{Initial: time.Millisecond})(&c.opts)
 			WithTimeout(2 * time.Second)(&c.opts)
 			WithRetryBudget(budget)(&c.opts)
+			c.rpc = rpc.Client{Options: c.opts.forCalls(), Ctx: t.Context()}
 			over := time.Now().Add(1990 * time.Millisecond)
-			require.NoError(t, c.do(t.Context(), "get", "it", func(context.Context, bool) error {
+			require.NoError(t, c.rpc.Do(t.Context(), "get", "it", func(context.Context, bool) error {
 				if n++; time.Now().Before(over) {
-					return sentinel(reason.NotReady, "no master")
+					return taskerr.Sentinel(reason.NotReady, "no master")
 				}
 				return nil
 			}))
@@ -59,7 +62,7 @@ func TestClient_reportsEachCallOnceWithItsRetries(t *testing.T) {
 	client := dialFake(t, startFake(t, func(f *fakeServer) {
 		f.before = func(string, any) error {
 			if requests.Add(1) <= 2 {
-				return sentinel(reason.NotReady, "no master")
+				return taskerr.Sentinel(reason.NotReady, "no master")
 			}
 			return nil
 		}
@@ -71,28 +74,15 @@ func TestClient_reportsEachCallOnceWithItsRetries(t *testing.T) {
 	require.Equal(t, []int{2, 0}, log.retries)
 }
 
-func TestAttempts_aGoodPollResetsTheBackoff(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := &Client{opts: dialOptions{backoff: retry.Doubling(1, 100)}}
-		tries := c.attempts("poll")
-		for _, pause := range []time.Duration{0, 1, 2, 4, 0, 1} {
-			began := time.Now()
-			tries.nextPoll()
-			require.True(t, tries.polled(t.Context(), nil, pause > 0))
-			require.Equal(t, pause, time.Since(began))
-		}
-	})
-}
-
 func TestClient_errorsNameTheOutageAndPromiseOnlyWhatIsKnown(t *testing.T) {
-	lost := sentinel(reason.NoMajority, "start n2")
+	lost := taskerr.Sentinel(reason.NoMajority, "start n2")
 	for want, c := range map[string]struct {
 		tries []error
 		opts  []DialOption
 	}{
 		reason.DeadlineExceeded: {[]error{lost, status.Error(codes.DeadlineExceeded, "no connection")}, nil},
 		reason.NoMajority:       {[]error{lost}, []DialOption{WithFailOnOutage()}},
-		reason.OutcomeUnknown:   {[]error{sentinel(reason.OutcomeUnknown, "lost"), lost}, []DialOption{WithFailOnOutage()}},
+		reason.OutcomeUnknown:   {[]error{taskerr.Sentinel(reason.OutcomeUnknown, "lost"), lost}, []DialOption{WithFailOnOutage()}},
 	} {
 		var n atomic.Int32
 		client := dialFake(t, startFake(t, func(f *fakeServer) {
@@ -175,7 +165,4 @@ func TestAddMany_splitsRequestsWithTooManyDependencies(t *testing.T) {
 	_, err := c.AddMany(t.Context(), "q", slices.Repeat([]Task{task}, api.MaxRequestDependencies/api.MaxDependencies+1))
 	require.NoError(t, err)
 	require.EqualValues(t, 2, requests.Load())
-	a, err := c.adder("q")
-	require.NoError(t, err)
-	require.Greater(t, 2*a.weight(&addCall{dependencies: api.MaxRequestDependencies/2 + 1}), a.share.Limits.Bytes, "two such calls share no request")
 }

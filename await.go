@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-
-	"google.golang.org/grpc/codes"
+	"slices"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/client/awaits"
+	"github.com/switchyard-dev/switchyard/internal/client/rpc"
+	"github.com/switchyard-dev/switchyard/internal/client/worker"
 )
 
 // Errors of awaiting a task that is completed, for comparisons with errors.Is.
@@ -149,46 +151,48 @@ func (c *Client) AwaitEach(ctx context.Context, tasks []TaskRef, opts ...AwaitOp
 		opt(&o)
 	}
 	return func(yield func(int, Outcome) bool) {
-		news := make(chan *waiter, len(tasks))
-		waiters := make([]waiter, len(tasks))
+		news := make(chan *awaits.Waiter, len(tasks))
+		waiters := make([]awaits.Waiter, len(tasks))
 		for i, ref := range tasks {
-			waiters[i] = waiter{ref: ref, index: i, news: news}
+			waiters[i] = awaits.Waiter{Ref: awaits.Ref(ref), Index: i, News: news}
 		}
 		var err error
-		if len(tasks) > 0 && !c.facts(ctx).has(featureResults) {
-			err = c.require(ctx, featureResults, "results")
+		if len(tasks) > 0 && !c.rpc.Facts(ctx).MayHave(rpc.FeatureResults) {
+			err = c.rpc.Require(ctx, rpc.FeatureResults, "results")
 		}
 		if err == nil {
-			c.awaits.join(waiters, o.progress != nil)
-			defer c.awaits.leave(waiters)
-			defer noteAwait(ctx, tasks)()
+			c.awaits.Join(waiters, o.progress != nil)
+			defer c.awaits.Leave(waiters)
+			defer worker.NoteAwait(ctx, func(queue string) bool {
+				return slices.ContainsFunc(tasks, func(t TaskRef) bool { return t.Queue == queue })
+			})()
 		}
 		yielded := make([]bool, len(tasks))
 		for left := len(tasks); left > 0 && err == nil; {
 			select {
 			case <-ctx.Done():
 				err = ctx.Err()
-			case <-c.ctx.Done():
+			case <-c.rpc.Ctx.Done():
 				err = ErrClientClosed
 			case w := <-news:
-				outcome, progress := c.awaits.read(w)
-				if outcome == nil {
-					o.progress(w.ref, *progress)
+				status := c.awaits.Read(w)
+				if !status.Ended {
+					o.progress(TaskRef(w.Ref), *progressOf(status.Progress))
 					continue
 				}
 				left--
-				yielded[w.index] = true
-				if !yield(w.index, c.decodeOutcome(ctx, *outcome)) {
+				yielded[w.Index] = true
+				if !yield(w.Index, c.decodeOutcome(ctx, outcomeOf(TaskRef(w.Ref), status, nil))) {
 					return
 				}
 			}
 		}
 		if err != nil && err == ctx.Err() {
 			// This lets the error say what state each task is in.
-			c.awaits.lastLook(ctx, waiters)
+			c.awaits.LastLook(ctx, waiters)
 		}
 		for i := range waiters {
-			if !yielded[i] && !yield(i, c.decodeOutcome(ctx, c.awaits.giveUp(&waiters[i], err))) {
+			if !yielded[i] && !yield(i, c.decodeOutcome(ctx, outcomeOf(TaskRef(waiters[i].Ref), c.awaits.Peek(&waiters[i]), err))) {
 				return
 			}
 		}
@@ -198,7 +202,7 @@ func (c *Client) AwaitEach(ctx context.Context, tasks []TaskRef, opts ...AwaitOp
 // AddAndAwait adds a task and awaits it. If it was added, the TaskInfo has at
 // least its ID and its queue, even after an error. The task goes on when ctx ends.
 func (c *Client) AddAndAwait(ctx context.Context, queue string, task Task, opts ...AwaitOption) (*TaskInfo, error) {
-	if err := c.require(ctx, featureResults, "results"); err != nil {
+	if err := c.rpc.Require(ctx, rpc.FeatureResults, "results"); err != nil {
 		return nil, err
 	}
 	// Two calls take no longer than the server's single one, since the second is under way while the task runs. They
@@ -211,8 +215,18 @@ func (c *Client) AddAndAwait(ctx context.Context, queue string, task Task, opts 
 	return cmp.Or(info, &TaskInfo{ID: added.ID, Namespace: c.opts.namespace, Queue: queue, Key: added.key}), err
 }
 
-func awaitError(ref TaskRef, err error) error {
-	return fmt.Errorf("await task %s of queue %q: %w", ref.ID, ref.Queue, err)
+// outcomeOf returns the outcome of a wait that has ended, or whose caller stops because of err.
+func outcomeOf(ref TaskRef, s awaits.Status, err error) Outcome {
+	switch {
+	case s.Err != nil:
+		err = s.Err
+	case s.Ended:
+		info := taskInfoOf(s.Task)
+		return Outcome{info, endError(info)}
+	case s.Last != nil:
+		err = &TaskPending{taskInfoOf(s.Last), err}
+	case s.Trouble != nil:
+		err = fmt.Errorf("%w; the last try: %v", err, reason.From(s.Trouble))
+	}
+	return Outcome{Err: fmt.Errorf("await task %s of queue %q: %w", ref.ID, ref.Queue, err)}
 }
-
-var errNoQueue = reason.New(codes.InvalidArgument, reason.InvalidQueueName, nil, "the queue name is empty")

@@ -75,8 +75,8 @@ func (b *Batch) Close(ctx context.Context) error {
 // queue. The error is ErrBatchClosed if the batch already has more members, or
 // a smaller size.
 func (c *Client) CloseBatch(ctx context.Context, final TaskRef, size int) error {
-	return c.do(ctx, "close batch", final.ID+" of queue "+quote(final.Queue), func(ctx context.Context, _ bool) error {
-		_, err := c.tasks.CloseBatch(ctx, &v1.CloseBatchRequest{
+	return c.rpc.Do(ctx, "close batch", final.ID+" of queue "+quote(final.Queue), func(ctx context.Context, _ bool) error {
+		_, err := c.rpc.Tasks.CloseBatch(ctx, &v1.CloseBatchRequest{
 			Namespace: c.opts.namespace, Queue: final.Queue, Id: final.ID, Key: final.Key, Size: int64(size),
 		})
 		return err

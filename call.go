@@ -14,6 +14,8 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/client/errclass"
 	"github.com/switchyard-dev/switchyard/internal/client/polling"
+	"github.com/switchyard-dev/switchyard/internal/client/rpc"
+	"github.com/switchyard-dev/switchyard/internal/client/taskerr"
 )
 
 // Call is a request that waits for the answer of a worker. See Client.Call.
@@ -39,10 +41,10 @@ type CallError struct {
 func (e *CallError) Error() string { return e.Text }
 
 // ErrNoPoller means that no worker took the call in time.
-var ErrNoPoller = sentinel(reason.NoPoller, "no worker took the call")
+var ErrNoPoller = taskerr.Sentinel(reason.NoPoller, "no worker took the call")
 
 // ErrCallTimedOut means that a worker took the call but did not answer in time.
-var ErrCallTimedOut = sentinel(reason.CallTimedOut, "the worker did not answer in time")
+var ErrCallTimedOut = taskerr.Sentinel(reason.CallTimedOut, "the worker did not answer in time")
 
 // Call sends a request to a worker of a queue, a CallWorker, and returns its
 // answer.
@@ -60,8 +62,8 @@ func (c *Client) Call(ctx context.Context, queue string, call Call) (_ []byte, e
 	}
 	callCtx, cancel := context.WithTimeout(ctx, max(timeout, 0)+polling.Grace)
 	defer cancel()
-	tries := c.attempts("call queue")
-	defer func() { tries.end(err) }()
+	tries := c.rpc.Attempts("call queue")
+	defer func() { tries.End(err) }()
 	for {
 		response, err := c.calls.Call(callCtx, request)
 		switch {
@@ -69,11 +71,11 @@ func (c *Client) Call(ctx context.Context, queue string, call Call) (_ []byte, e
 			return nil, &CallError{Text: response.GetError(), Identity: response.GetIdentity()}
 		case err == nil:
 			return response.GetPayload(), nil
-		case c.ctx.Err() != nil:
+		case c.rpc.Ctx.Err() != nil:
 			return nil, ErrClientClosed
 		// Only what certainly never reached a worker is tried again.
-		case !errclass.RefusedForNow(err) || !tries.again(callCtx, err):
-			return nil, callError(ctx, "call queue", quote(queue), err)
+		case !errclass.RefusedForNow(err) || !tries.Again(callCtx, err):
+			return nil, rpc.CallError(ctx, "call queue", quote(queue), err)
 		}
 	}
 }
@@ -116,8 +118,8 @@ func (c *Client) addSticky(ctx context.Context, queue, worker string, tasks []Ta
 	}
 	var response *v1.AddTasksResponse
 	var unsure error // of an earlier try, which may have got through
-	err = c.do(ctx, opAdd, quote(queue), func(ctx context.Context, _ bool) (err error) {
-		response, err = c.tasks.AddTasks(ctx, request)
+	err = c.rpc.Do(ctx, opAdd, quote(queue), func(ctx context.Context, _ bool) (err error) {
+		response, err = c.rpc.Tasks.AddTasks(ctx, request)
 		switch why := reason.Of(err); {
 		case err == nil:
 		case why == reason.StickyWorkerUnavailable:
@@ -150,7 +152,7 @@ func (c *Client) addSticky(ctx context.Context, queue, worker string, tasks []Ta
 
 // ErrStickyWorkerUnavailable means that the worker is not polling its sticky
 // queue.
-var ErrStickyWorkerUnavailable = sentinel(reason.StickyWorkerUnavailable, "the worker is not polling its sticky queue")
+var ErrStickyWorkerUnavailable = taskerr.Sentinel(reason.StickyWorkerUnavailable, "the worker is not polling its sticky queue")
 
 // spec is the task as the generated code has it.
 func (t *Task) spec(id string) (*v1.TaskSpec, error) {

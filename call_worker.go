@@ -15,7 +15,9 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/client/errclass"
+	"github.com/switchyard-dev/switchyard/internal/client/eventlog"
 	"github.com/switchyard-dev/switchyard/internal/client/polling"
+	"github.com/switchyard-dev/switchyard/internal/client/rpc"
 )
 
 // IncomingCall is a call that a worker is handling.
@@ -58,8 +60,8 @@ type CallWorker struct {
 	queue   string
 	handler CallHandler
 	opts    CallWorkerOptions
-	log     eventLog
-	seen    queueSeen
+	log     eventlog.Log
+	seen    polling.QueueSeen
 }
 
 // NewCallWorker returns a CallWorker for a queue. It does nothing until Run is
@@ -72,7 +74,7 @@ func NewCallWorker(client *Client, queue string, handler CallHandler, opts CallW
 	if opts.Logger == nil {
 		opts.Logger = client.opts.logger
 	}
-	return &CallWorker{client: client, queue: queue, handler: handler, opts: opts, log: eventLog{log: opts.Logger.With("queue", queue)}}
+	return &CallWorker{client: client, queue: queue, handler: handler, opts: opts, log: eventlog.Log{Logger: opts.Logger.With("queue", queue)}}
 }
 
 // Run answers calls until ctx ends. It then stops polling and waits until all
@@ -94,14 +96,14 @@ func (w *CallWorker) Run(ctx context.Context) error {
 
 	watching, stopWatching := context.WithCancel(ctx)
 	var watcher sync.WaitGroup
-	watcher.Go(func() { w.log.watch(watching, w.client.conn) })
+	watcher.Go(func() { w.log.Watch(watching, w.client.rpc.Conn) })
 	defer watcher.Wait()
 	defer stopWatching()
 
 	slots := make(chan struct{}, w.opts.Concurrency)
 	var handlers sync.WaitGroup
 	defer handlers.Wait()
-	tries := w.client.attempts("poll for calls of queue")
+	tries := w.client.rpc.Attempts("poll for calls of queue")
 	waits := polling.Wait{Wanted: w.opts.PollWait}
 	for {
 		n := takeSlots(ctx, slots)
@@ -109,7 +111,7 @@ func (w *CallWorker) Run(ctx context.Context) error {
 			return nil
 		}
 		start := time.Now()
-		tries.nextPoll()
+		tries.NextPoll()
 		wait := waits.Next(start)
 		calls, err := w.poll(ctx, n, wait)
 		waits.Polled(start, time.Now(), err)
@@ -125,16 +127,16 @@ func (w *CallWorker) Run(ctx context.Context) error {
 		switch {
 		case ctx.Err() != nil:
 			return nil
-		case err != nil && (final(err) || w.client.ctx.Err() != nil):
-			tries.end(err)
-			if w.client.ctx.Err() != nil {
+		case err != nil && (polling.Final(err) || w.client.rpc.Ctx.Err() != nil):
+			tries.End(err)
+			if w.client.rpc.Ctx.Err() != nil {
 				return ErrClientClosed
 			}
-			return callError(ctx, "poll for calls of queue", quote(w.queue), err)
+			return rpc.CallError(ctx, "poll for calls of queue", quote(w.queue), err)
 		case err != nil:
-			w.log.write(slog.LevelWarn, "poll", "cannot poll for calls; retrying", "error", err)
+			w.log.Write(slog.LevelWarn, "poll", "cannot poll for calls; retrying", "error", err)
 		}
-		if !tries.polled(ctx, err, len(calls) == 0 && time.Since(start) < wait/2) {
+		if !tries.Polled(ctx, err, len(calls) == 0 && time.Since(start) < wait/2) {
 			return nil
 		}
 	}
@@ -166,7 +168,7 @@ func (w *CallWorker) poll(ctx context.Context, n int, wait time.Duration) ([]*ca
 		Namespace: w.client.opts.namespace, Queue: w.queue, Identity: w.opts.Identity, MaxCalls: int32(n), Wait: durationpb.New(wait),
 		QueueMustExist: w.seen.Load(),
 	})
-	w.seen.polled(err)
+	w.seen.Polled(err)
 	if err != nil {
 		return nil, err
 	}
@@ -199,20 +201,20 @@ func (w *CallWorker) serve(ctx context.Context, c *callWithDeadline) {
 	// The answer may still go out when the handler was cancelled because of a stop.
 	sendCtx, stop := context.WithDeadline(context.WithoutCancel(ctx), c.deadline)
 	defer stop()
-	tries := w.client.attempts("answer call")
+	tries := w.client.rpc.Attempts("answer call")
 	for {
 		response, err := w.client.calls.AnswerCalls(sendCtx, &v1.AnswerCallsRequest{
 			Namespace: w.client.opts.namespace, Queue: w.queue, Identity: w.opts.Identity, Answers: []*v1.AnswerCallsRequest_Answer{answer},
 		})
 		if err == nil {
 			if err = reason.FromItem(response.GetResults()[0].GetError()); err == nil {
-				tries.end(nil)
+				tries.End(nil)
 				return
 			}
 		}
-		if !errclass.Transient(err) || !tries.again(sendCtx, err) {
-			tries.end(err)
-			w.log.write(slog.LevelWarn, "answer", "cannot deliver the answer to a call", "kind", c.GetKind(), "error", err)
+		if !errclass.Transient(err) || !tries.Again(sendCtx, err) {
+			tries.End(err)
+			w.log.Write(slog.LevelWarn, "answer", "cannot deliver the answer to a call", "kind", c.GetKind(), "error", err)
 			return
 		}
 	}
@@ -221,7 +223,7 @@ func (w *CallWorker) serve(ctx context.Context, c *callWithDeadline) {
 func (w *CallWorker) run(ctx context.Context, call *IncomingCall) (payload []byte, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			w.log.write(slog.LevelError, "panic "+call.Kind, "a call handler panicked", "kind", call.Kind, "panic", p, "stack", string(debug.Stack()))
+			w.log.Write(slog.LevelError, "panic "+call.Kind, "a call handler panicked", "kind", call.Kind, "panic", p, "stack", string(debug.Stack()))
 			payload, err = nil, errors.New("the handler panicked")
 		}
 	}()

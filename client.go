@@ -8,8 +8,6 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -21,9 +19,11 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/balance/grpcbalance"
 	"github.com/switchyard-dev/switchyard/internal/base/certs"
-	"github.com/switchyard-dev/switchyard/internal/client/coalesce"
-	"github.com/switchyard-dev/switchyard/internal/client/errclass"
+	"github.com/switchyard-dev/switchyard/internal/client/adds"
+	"github.com/switchyard-dev/switchyard/internal/client/awaits"
+	"github.com/switchyard-dev/switchyard/internal/client/rpc"
 	"github.com/switchyard-dev/switchyard/internal/client/transport"
+	"github.com/switchyard-dev/switchyard/internal/client/wire"
 )
 
 // Client is a connection to a Switchyard server. It is safe for concurrent use,
@@ -35,29 +35,13 @@ import (
 // time set by WithTimeout.
 type Client struct {
 	opts   dialOptions
-	conn   *grpc.ClientConn
-	hot    grpc.ClientConnInterface // for the calls that are made all the time
-	link   io.Closer                // nil unless hot uses package link
-	nodes  *transport.Nodes         // nil unless it does so with several addresses
-	tasks  v1.TaskServiceClient
-	queues v1.QueueServiceClient
+	rpc    rpc.Client
+	link   io.Closer // nil unless the hot calls use package link
 	calls  v1.CallServiceClient
 	steps  v1.StepServiceClient
-
-	// ctx ends with Close; shared requests run under it.
-	ctx     context.Context
-	cancel  context.CancelFunc
-	flights coalesce.Group
-	// outageLogged is when an outage was last logged, in unix nanoseconds.
-	outageLogged atomic.Int64
-	retriers     sync.Map // operation → *retry.Retrier
-	addCalls     sync.Pool
-	server       factsCache
-	awaits       awaits
-
-	mu     sync.RWMutex
-	closed bool
-	adders map[string]*adder // by queue
+	cancel context.CancelFunc // ends rpc.Ctx
+	adders adds.Adders
+	awaits awaits.Table
 }
 
 // Dial returns a client for the server at target. The target is "host:port", a
@@ -101,7 +85,7 @@ func Dial(target string, opts ...DialOption) (*Client, error) {
 		// Calls are retried above the transport, which is not always gRPC; see attempts.
 		grpc.WithDisableRetry(),
 		grpc.WithDefaultCallOptions(
-			grpc.ForceCodecV2(newCodec()),
+			grpc.ForceCodecV2(wire.NewCodec()),
 			grpc.WaitForReady(true),
 			grpc.MaxCallRecvMsgSize(o.maxMessage),
 			grpc.MaxCallSendMsgSize(o.maxMessage),
@@ -127,7 +111,7 @@ func Dial(target string, opts ...DialOption) (*Client, error) {
 		grpcOpts = append(grpcOpts, grpc.WithDefaultServiceConfig(balanced))
 	}
 	// Ours come last, so that they see only what the transport returns.
-	grpcOpts = append(append(grpcOpts, o.grpc...), grpc.WithChainUnaryInterceptor(transport.UnmarkedAsUnavailable(newCodec())))
+	grpcOpts = append(append(grpcOpts, o.grpc...), grpc.WithChainUnaryInterceptor(transport.UnmarkedAsUnavailable(wire.NewCodec())))
 	if o.renewal != nil {
 		grpcOpts = append(grpcOpts, grpc.WithChainUnaryInterceptor(o.renewal.Intercept))
 	}
@@ -136,22 +120,19 @@ func Dial(target string, opts ...DialOption) (*Client, error) {
 		return nil, fmt.Errorf("switchyard: invalid target %q: %w", target, err)
 	}
 	c := &Client{
-		opts:   o,
-		conn:   conn,
-		tasks:  v1.NewTaskServiceClient(conn),
-		queues: v1.NewQueueServiceClient(conn),
-		calls:  v1.NewCallServiceClient(conn),
-		steps:  v1.NewStepServiceClient(conn),
-		adders: make(map[string]*adder),
+		opts:  o,
+		rpc:   rpc.Client{Options: o.forCalls(), Conn: conn, Hot: conn, Tasks: v1.NewTaskServiceClient(conn), Queues: v1.NewQueueServiceClient(conn)},
+		calls: v1.NewCallServiceClient(conn),
+		steps: v1.NewStepServiceClient(conn),
 	}
-	c.ctx, c.cancel = context.WithCancel(context.Background())
-	c.awaits.client, c.awaits.pools = c, map[awaitKey]*awaitPool{}
-	c.hot = conn
+	c.adders.Init(&c.rpc, o.sharing.limits())
+	c.rpc.Ctx, c.cancel = context.WithCancel(context.Background())
+	c.awaits.Init(&c.rpc)
 	if o.direct != nil {
-		c.hot = directConn{o.direct}
-		c.tasks = v1.NewTaskServiceClient(c.hot)
-		c.steps = v1.NewStepServiceClient(c.hot)
-		c.calls = v1.NewCallServiceClient(c.hot)
+		c.rpc.Hot = wire.DirectConn{ClientConnInterface: o.direct}
+		c.rpc.Tasks = v1.NewTaskServiceClient(c.rpc.Hot)
+		c.steps = v1.NewStepServiceClient(c.rpc.Hot)
+		c.calls = v1.NewCallServiceClient(c.rpc.Hot)
 	} else if err := c.useLink(target); err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
@@ -170,19 +151,15 @@ var urlSchemes = []string{"http", "https", "grpc", "grpcs", "tcp", "tls", "switc
 // Canceled error. Stop the workers of the client first, because they cannot
 // release their tasks afterwards.
 func (c *Client) Close() error {
-	c.mu.Lock()
-	if c.closed {
-		c.mu.Unlock()
+	if !c.adders.Close() {
 		return nil
 	}
-	c.closed = true
-	c.mu.Unlock()
 	c.cancel()
-	err := c.conn.Close()
+	err := c.rpc.Conn.Close()
 	if c.link != nil {
 		err = errors.Join(err, c.link.Close())
 	}
-	c.flights.Wait()
+	c.rpc.Flights.Wait()
 	return err
 }
 
@@ -190,46 +167,15 @@ func (c *Client) Close() error {
 func (c *Client) Namespace() string { return c.opts.namespace }
 
 // Conn returns the gRPC connection, for calls that this package does not offer.
-func (c *Client) Conn() *grpc.ClientConn { return c.conn }
+func (c *Client) Conn() *grpc.ClientConn { return c.rpc.Conn }
 
 // TaskService returns the generated client of the task service, which gives
 // full control over individual calls. These calls are neither combined nor
 // retried.
-func (c *Client) TaskService() v1.TaskServiceClient { return c.tasks }
+func (c *Client) TaskService() v1.TaskServiceClient { return c.rpc.Tasks }
 
 // QueueService returns the generated client of the queue service.
-func (c *Client) QueueService() v1.QueueServiceClient { return c.queues }
+func (c *Client) QueueService() v1.QueueServiceClient { return c.rpc.Queues }
 
 // CallService returns the generated client of the call service.
 func (c *Client) CallService() v1.CallServiceClient { return c.calls }
-
-// bounded returns ctx with the client's timeout if it has no deadline.
-func (c *Client) bounded(ctx context.Context) (context.Context, context.CancelFunc) {
-	if _, ok := ctx.Deadline(); ok {
-		return ctx, func() {}
-	}
-	return context.WithTimeout(ctx, c.opts.timeout)
-}
-
-// do makes a call and repeats it after transient errors. repeated is true from
-// the second try on: the first one may have taken effect.
-func (c *Client) do(ctx context.Context, op, what string, call func(ctx context.Context, repeated bool) error) (err error) {
-	ctx, cancel := c.bounded(ctx)
-	defer cancel()
-	tries := c.attempts(op)
-	defer func() { tries.end(err) }()
-	var past errclass.PastTries
-	for try := 1; ; try++ {
-		err := call(ctx, try > 1)
-		if err == nil {
-			return nil
-		}
-		if c.ctx.Err() != nil {
-			return ErrClientClosed
-		}
-		if !c.repeats(err, try) || !tries.again(ctx, err) {
-			return callError(ctx, op, what, past.Explain(err))
-		}
-		past.Note(err)
-	}
-}

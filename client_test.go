@@ -267,7 +267,7 @@ func TestDial_retriesElsewhereWhenAnAddressGoesSilent(t *testing.T) {
 		synctest.Wait()
 		silent.Store(true)
 		for range 20 {
-			err := client.do(t.Context(), "call", "", func(ctx context.Context, _ bool) error {
+			err := client.rpc.Do(t.Context(), "call", "", func(ctx context.Context, _ bool) error {
 				_, err := client.QueueService().ListQueues(ctx, nil)
 				return err
 			})

@@ -109,8 +109,8 @@ func (q Queues) ErrorGroups(ctx context.Context, queue string, opts ErrorGroupOp
 	request := &v1.ListErrorGroupsRequest{Namespace: q.c.opts.namespace, Queue: queue, Filter: opts.Filter.proto(),
 		IncludeHidden: opts.IncludeHidden, MaxGroups: saturate(opts.MaxGroups), MaxTasks: opts.MaxTasks}
 	var response *v1.ListErrorGroupsResponse
-	err := q.c.do(ctx, "list error groups", "of queue "+quote(queue), func(ctx context.Context, _ bool) (err error) {
-		response, err = q.c.queues.ListErrorGroups(ctx, request)
+	err := q.c.rpc.Do(ctx, "list error groups", "of queue "+quote(queue), func(ctx context.Context, _ bool) (err error) {
+		response, err = q.c.rpc.Queues.ListErrorGroups(ctx, request)
 		return err
 	})
 	if err != nil {
@@ -159,8 +159,8 @@ func (q Queues) ReopenErrorGroup(ctx context.Context, queue, id string) error {
 
 func (q Queues) updateErrorGroup(ctx context.Context, op, queue, id string, action v1.UpdateErrorGroupRequest_Action) error {
 	request := &v1.UpdateErrorGroupRequest{Namespace: q.c.opts.namespace, Queue: queue, Id: id, Action: action}
-	return q.c.do(ctx, op, quote(id)+" of queue "+quote(queue), func(ctx context.Context, _ bool) error {
-		_, err := q.c.queues.UpdateErrorGroup(ctx, request)
+	return q.c.rpc.Do(ctx, op, quote(id)+" of queue "+quote(queue), func(ctx context.Context, _ bool) error {
+		_, err := q.c.rpc.Queues.UpdateErrorGroup(ctx, request)
 		return err
 	})
 }

@@ -139,8 +139,8 @@ func (q Queues) Forecast(ctx context.Context, name string, change WhatIf) (*Queu
 		return QueueOutcome{estimateOf(o.GetCaughtUp()), waitCauseOf(o.GetLimitedBy()), int(o.GetWorkers())}
 	}
 	var out *QueueForecast
-	err := q.c.do(ctx, "forecast queue", quote(name), func(ctx context.Context, _ bool) error {
-		r, err := q.c.queues.ExplainQueue(ctx, &v1.ExplainQueueRequest{Namespace: q.c.opts.namespace, Queue: name, WhatIf: change.proto()})
+	err := q.c.rpc.Do(ctx, "forecast queue", quote(name), func(ctx context.Context, _ bool) error {
+		r, err := q.c.rpc.Queues.ExplainQueue(ctx, &v1.ExplainQueueRequest{Namespace: q.c.opts.namespace, Queue: name, WhatIf: change.proto()})
 		if err == nil {
 			out = &QueueForecast{outcome(r.GetForecast().GetPresent()), outcome(r.GetForecast().GetChanged())}
 		}
@@ -151,8 +151,8 @@ func (q Queues) Forecast(ctx context.Context, name string, change WhatIf) (*Queu
 
 func (c *Client) explain(ctx context.Context, request *v1.ExplainTaskRequest) (*TaskExplanation, error) {
 	var r *v1.ExplainTaskResponse
-	err := c.do(ctx, "explain task", request.Id+" of queue "+quote(request.Queue), func(ctx context.Context, _ bool) (err error) {
-		r, err = c.tasks.ExplainTask(ctx, request)
+	err := c.rpc.Do(ctx, "explain task", request.Id+" of queue "+quote(request.Queue), func(ctx context.Context, _ bool) (err error) {
+		r, err = c.rpc.Tasks.ExplainTask(ctx, request)
 		return err
 	})
 	if err != nil {

@@ -10,15 +10,18 @@ import (
 	"time"
 	"unicode"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/taskerr"
 )
 
 // ErrRelease releases the task: another worker can get it immediately, and the
 // attempt does not count. To try again later, return Snooze instead. A task
 // that every worker releases is delivered again and again.
-var ErrRelease = errors.New("switchyard: released by the handler")
+var ErrRelease = taskerr.ErrRelease
 
 // Snooze returns an error that makes the task ready again after d. Unlike with
 // RetryAfter, the attempt does not count, so a task can snooze any number of
@@ -26,14 +29,7 @@ var ErrRelease = errors.New("switchyard: released by the handler")
 //
 // The server refuses a d above its limit, by default a year. The worker reports
 // that to OnError, and the lease expires, which does cost an attempt.
-func Snooze(d time.Duration) error { return snoozeError(max(d, 0)) }
-
-type snoozeError time.Duration
-
-func (e snoozeError) Error() string {
-	return fmt.Sprintf("switchyard: snoozed for %v", time.Duration(e))
-}
-func (snoozeError) Unwrap() error { return ErrRelease }
+func Snooze(d time.Duration) error { return taskerr.Snooze(max(d, 0)) }
 
 // NotRetryable marks an error as permanent. The task becomes dead, even if
 // attempts are left. NotRetryable returns nil if err is nil.
@@ -41,7 +37,7 @@ func NotRetryable(err error) error {
 	if err == nil {
 		return nil
 	}
-	return &handlerError{cause: err, notRetryable: true}
+	return taskerr.NotRetryable(err)
 }
 
 // RetryAfter marks an error so that the next attempt starts after d instead of
@@ -52,20 +48,8 @@ func RetryAfter(d time.Duration, err error) error {
 	if err == nil {
 		return nil
 	}
-	return &handlerError{cause: err, after: max(d, 0), delayed: true}
+	return &taskerr.Marked{Cause: err, After: max(d, 0), Delayed: true}
 }
-
-// handlerError is an error with an order for what to do with the task.
-type handlerError struct {
-	cause        error
-	notRetryable bool
-	delayed      bool
-	after        time.Duration
-	failureType  string
-}
-
-func (e *handlerError) Error() string { return e.cause.Error() }
-func (e *handlerError) Unwrap() error { return e.cause }
 
 // PanicError is the error that represents a panic of a handler.
 type PanicError struct {
@@ -85,11 +69,8 @@ func (e *PanicError) Unwrap() error {
 }
 
 func invalidResult(v any, err error) error {
-	return NotRetryable(typed(FailureInvalidResult, fmt.Errorf("cannot encode the result of type %T: %w", v, err)))
+	return NotRetryable(taskerr.Typed(FailureInvalidResult, fmt.Errorf("cannot encode the result of type %T: %w", v, err)))
 }
-
-// errGoexit is the error of a handler that ended its goroutine.
-var errGoexit = errors.New("the handler called runtime.Goexit")
 
 const (
 	// The server keeps that much of an error text.
@@ -167,8 +148,8 @@ func FailureOf(err error) (out Failure) {
 		case *PanicError:
 			out.Type, out.Message, out.Stack = FailurePanic, fmt.Sprint(e.Value), e.Stack
 			return out
-		case *handlerError:
-			if out.Type = e.failureType; out.Type != "" {
+		case *taskerr.Marked:
+			if out.Type = e.Type; out.Type != "" {
 				return out
 			}
 		}
@@ -201,7 +182,7 @@ func causes(err error) func(yield func(error) bool) {
 func goType(err error) string {
 	for e := range causes(err) {
 		switch e := e.(type) {
-		case *handlerError:
+		case *taskerr.Marked:
 			continue
 		case *reason.Error:
 			return cmp.Or(e.Reason(), "switchyard.Error")
@@ -244,7 +225,20 @@ func failureOf(p *v1.TaskError) *Failure {
 	return &Failure{Type: p.GetType(), Message: p.GetMessage(), Stack: p.GetStack(), Details: valueOf(p.GetDetails())}
 }
 
-// typed gives an error a type, and leaves its text alone.
-func typed(failureType string, err error) error {
-	return &handlerError{cause: err, failureType: failureType}
+// failureReport returns what the server is told about an error.
+func failureReport(err error) *v1.FailTasksRequest_Failure {
+	parts := FailureOf(err)
+	text := err.Error()
+	if parts.Stack != "" && !strings.Contains(text, parts.Stack) {
+		text += "\n\n" + parts.Stack
+	}
+	failure := &v1.FailTasksRequest_Failure{Error: cut(text, maxErrorText), ErrorParts: parts.proto()}
+	var mark *taskerr.Marked
+	for rest := err; errors.As(rest, &mark); rest = mark.Cause {
+		failure.NotRetryable = failure.NotRetryable || mark.NotRetryable
+		if mark.Delayed && failure.RetryDelay == nil {
+			failure.RetryDelay = durationpb.New(mark.After)
+		}
+	}
+	return failure
 }

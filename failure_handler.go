@@ -9,6 +9,9 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/rpc"
+	"github.com/switchyard-dev/switchyard/internal/client/taskerr"
+	"github.com/switchyard-dev/switchyard/internal/client/wire"
 )
 
 // FailureHandler describes the task that the server adds, exactly once, each time
@@ -33,7 +36,7 @@ func (h *FailureHandler) proto() *v1.FailureHandler {
 		return nil
 	}
 	return &v1.FailureHandler{Kind: h.Kind, Queue: h.Queue, MaxAttempts: int32(min(max(h.MaxAttempts, -1<<30), 1<<30)),
-		Retry: h.Retry.proto(), Timeout: durationProto(h.Timeout), LeaseTime: durationProto(h.LeaseTime), OnCancel: unlessZero(h.OnCancel)}
+		Retry: h.Retry.proto(), Timeout: wire.Duration(h.Timeout), LeaseTime: wire.Duration(h.LeaseTime), OnCancel: unlessZero(h.OnCancel)}
 }
 
 func failureHandlerOf(h *v1.FailureHandler) *FailureHandler {
@@ -61,7 +64,7 @@ type FailedTask struct {
 func (j *Job) Failed() (FailedTask, error) {
 	var f v1.FailedTask
 	if (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal([]byte(j.Headers[api.HeaderFailure]), &f) != nil {
-		return FailedTask{}, NotRetryable(typed(FailureInvalidPayload, errors.New("switchyard: the task was not added as a failure handler")))
+		return FailedTask{}, NotRetryable(taskerr.Typed(FailureInvalidPayload, errors.New("switchyard: the task was not added as a failure handler")))
 	}
 	failed := FailedTask{
 		TaskRef: TaskRef{ID: f.Id, Queue: f.Queue, Key: f.Key}, Kind: f.Kind, Attempts: int(f.Attempts), Cause: DeathCause(f.Cause),
@@ -74,12 +77,10 @@ func (j *Job) Failed() (FailedTask, error) {
 	return failed, nil
 }
 
-const featureHandledFailures = "handled_failures"
-
 // requireHandled checks the server before an option is used that an older one would ignore.
 func (c *Client) requireHandled(ctx context.Context, used bool, option string) error {
 	if !used {
 		return nil
 	}
-	return c.require(ctx, featureHandledFailures, option)
+	return c.rpc.Require(ctx, rpc.FeatureHandledFailures, option)
 }

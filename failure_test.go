@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/client/taskerr"
 )
 
 func TestFailureOf_findsTheTypeThatSaysMost(t *testing.T) {
@@ -24,7 +26,7 @@ func TestFailureOf_findsTheTypeThatSaysMost(t *testing.T) {
 		{&Failure{Err: path}, "fs.PathError"},
 		{&fs.PathError{Err: &Failure{Type: "Mine"}}, "Mine"},
 		{fmt.Errorf("add: %w", ErrQueueFull), "QUEUE_FULL"},
-		{timedOut(&Job{}, &Failure{Type: "Mine"}), FailureTimeout},
+		{taskerr.TimedOut(0, &Failure{Type: "Mine"}), FailureTimeout},
 		{newPanicError(path), FailurePanic},
 	} {
 		require.Equal(t, c.want, FailureOf(c.err).Type, c.err)

@@ -8,6 +8,8 @@ import (
 	"runtime/debug"
 	"slices"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/client/taskerr"
 )
 
 // Middleware wraps a Handler.
@@ -39,7 +41,7 @@ func Logging(logger *slog.Logger) Middleware {
 			case errors.Is(cause, ErrTaskCancelled):
 				logger.LogAttrs(ctx, slog.LevelInfo, "task cancelled", attrs...)
 			case errors.Is(cause, ErrAttemptTimedOut):
-				logger.LogAttrs(ctx, slog.LevelWarn, "task failed", append(attrs, slog.Any("error", timedOut(job, err)))...)
+				logger.LogAttrs(ctx, slog.LevelWarn, "task failed", append(attrs, slog.Any("error", taskerr.TimedOut(job.Timeout, err)))...)
 			case err == nil:
 				logger.LogAttrs(ctx, slog.LevelInfo, "task completed", attrs...)
 			case errors.Is(err, ErrRelease):
@@ -82,7 +84,7 @@ func Timeout(limit time.Duration) Middleware {
 			defer cancel()
 			err := next.HandleTask(bounded, job)
 			if err != nil && bounded.Err() == context.DeadlineExceeded && ctx.Err() == nil {
-				return typed(FailureTimeout, fmt.Errorf("took longer than %v: %w", limit, err))
+				return taskerr.Typed(FailureTimeout, fmt.Errorf("took longer than %v: %w", limit, err))
 			}
 			return err
 		})

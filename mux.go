@@ -5,8 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
+	"unicode/utf8"
+
+	"github.com/switchyard-dev/switchyard/api"
 )
 
 // Mux is a Handler that selects another handler by the kind of the task. Tasks
@@ -78,6 +82,14 @@ func (m *Mux) Kinds() []string {
 	return slices.Sorted(maps.Keys(m.plain))
 }
 
+// namedKinds returns what polls say about the worker.
+func (m *Mux) namedKinds() []string {
+	if table := m.ready.Load(); table != nil {
+		return table.named
+	}
+	return nil
+}
+
 // HandleTask runs the handler of the job's kind.
 func (m *Mux) HandleTask(ctx context.Context, job *Job) error {
 	table := m.ready.Load()
@@ -112,4 +124,13 @@ func (m *Mux) change(f func()) {
 		table.named = nameable(slices.Sorted(maps.Keys(m.plain)))
 	}
 	m.ready.Store(table)
+}
+
+// nameable returns the kinds if a poll can name them, and otherwise none.
+func nameable(kinds []string) []string {
+	// A kind that is not UTF-8 would keep the poll from being encoded.
+	if !api.PollKindsFit(kinds) || !utf8.ValidString(strings.Join(kinds, " ")) {
+		return nil
+	}
+	return kinds
 }

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/client/taskerr"
 )
 
 // trace returns middleware that writes its name around the handler's run.
@@ -42,7 +44,7 @@ func TestMux_choosesByKind(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), `no handler for the kind "c"`) {
 		t.Errorf("unknown kind: %v", err)
 	}
-	var order *handlerError
+	var order *taskerr.Marked
 	if errors.As(err, &order) {
 		t.Error("an unknown kind must be retried: another worker may know it")
 	}
@@ -157,8 +159,8 @@ func TestTyped_whatCannotBeEncodedOrDecoded(t *testing.T) {
 	mux := NewMux()
 	Handle(mux, "k", func(context.Context, *Job, greeting) error { t.Error("ran"); return nil })
 	err := mux.HandleTask(t.Context(), &Job{Kind: "k", Payload: []byte("{")})
-	var order *handlerError
-	if !errors.As(err, &order) || !order.notRetryable || !strings.Contains(err.Error(), "greeting") {
+	var order *taskerr.Marked
+	if !errors.As(err, &order) || !order.NotRetryable || !strings.Contains(err.Error(), "greeting") {
 		t.Errorf("decode: %v", err)
 	}
 }

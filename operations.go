@@ -12,15 +12,16 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/taskerr"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // Errors of operations, for comparisons with errors.Is.
 var (
-	ErrOperationNotFound = sentinel(reason.OperationNotFound, "the operation does not exist")
-	ErrOperationExists   = sentinel(reason.OperationExists, "this operation ID was already used for a different request")
-	ErrTooManyOperations = sentinel(reason.TooManyOperations, "the queue has too many operations")
-	ErrQueueNotPaused    = sentinel(reason.QueueNotPaused, "an ordered queue must be paused for a move")
+	ErrOperationNotFound = taskerr.Sentinel(reason.OperationNotFound, "the operation does not exist")
+	ErrOperationExists   = taskerr.Sentinel(reason.OperationExists, "this operation ID was already used for a different request")
+	ErrTooManyOperations = taskerr.Sentinel(reason.TooManyOperations, "the queue has too many operations")
+	ErrQueueNotPaused    = taskerr.Sentinel(reason.QueueNotPaused, "an ordered queue must be paused for a move")
 )
 
 // Action is what an operation does to each selected task. A task to which it
@@ -215,8 +216,8 @@ func (q Queues) UpdateTasks(ctx context.Context, queue string, u TaskUpdate) (Op
 		request.Delay = durationpb.New(u.Delay)
 	}
 	out := Operation{ID: request.OperationId, Queue: queue}
-	err := q.c.do(ctx, "update the tasks of queue", quote(queue), func(ctx context.Context, _ bool) error {
-		response, err := q.c.queues.UpdateTasks(ctx, request)
+	err := q.c.rpc.Do(ctx, "update the tasks of queue", quote(queue), func(ctx context.Context, _ bool) error {
+		response, err := q.c.rpc.Queues.UpdateTasks(ctx, request)
 		if err == nil {
 			out = operationOf(response.GetOperation())
 		}
@@ -229,8 +230,8 @@ func (q Queues) UpdateTasks(ctx context.Context, queue string, u TaskUpdate) (Op
 // error is ErrOperationNotFound.
 func (q Queues) Operation(ctx context.Context, queue, id string) (Operation, error) {
 	var out Operation
-	err := q.c.do(ctx, "get operation", quote(id)+" of queue "+quote(queue), func(ctx context.Context, _ bool) error {
-		response, err := q.c.queues.GetOperation(ctx, &v1.GetOperationRequest{Namespace: q.c.opts.namespace, Queue: queue, Id: id})
+	err := q.c.rpc.Do(ctx, "get operation", quote(id)+" of queue "+quote(queue), func(ctx context.Context, _ bool) error {
+		response, err := q.c.rpc.Queues.GetOperation(ctx, &v1.GetOperationRequest{Namespace: q.c.opts.namespace, Queue: queue, Id: id})
 		out = operationOf(response.GetOperation())
 		return err
 	})
@@ -255,8 +256,8 @@ func (q Queues) WaitOperation(ctx context.Context, queue, id string) (Operation,
 // effect on one that has ended.
 func (q Queues) StopOperation(ctx context.Context, queue, id string) (Operation, error) {
 	var out Operation
-	err := q.c.do(ctx, "stop operation", quote(id)+" of queue "+quote(queue), func(ctx context.Context, _ bool) error {
-		response, err := q.c.queues.StopOperation(ctx, &v1.StopOperationRequest{Namespace: q.c.opts.namespace, Queue: queue, Id: id})
+	err := q.c.rpc.Do(ctx, "stop operation", quote(id)+" of queue "+quote(queue), func(ctx context.Context, _ bool) error {
+		response, err := q.c.rpc.Queues.StopOperation(ctx, &v1.StopOperationRequest{Namespace: q.c.opts.namespace, Queue: queue, Id: id})
 		out = operationOf(response.GetOperation())
 		return err
 	})
@@ -267,8 +268,8 @@ func (q Queues) StopOperation(ctx context.Context, queue, id string) (Operation,
 // those of all queues if queue is empty. It ends after an error.
 func (q Queues) Operations(ctx context.Context, queue string) iter.Seq2[Operation, error] {
 	return pages(func(token string) (page []Operation, next string, err error) {
-		err = q.c.do(ctx, "list the operations of namespace", quote(q.c.opts.namespace), func(ctx context.Context, _ bool) error {
-			response, err := q.c.queues.ListOperations(ctx, &v1.ListOperationsRequest{Namespace: q.c.opts.namespace, Queue: queue, PageToken: token})
+		err = q.c.rpc.Do(ctx, "list the operations of namespace", quote(q.c.opts.namespace), func(ctx context.Context, _ bool) error {
+			response, err := q.c.rpc.Queues.ListOperations(ctx, &v1.ListOperationsRequest{Namespace: q.c.opts.namespace, Queue: queue, PageToken: token})
 			for _, op := range response.GetOperations() {
 				page = append(page, operationOf(op))
 			}

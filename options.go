@@ -10,6 +10,8 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/switchyard-dev/switchyard/internal/client/coalesce"
+	"github.com/switchyard-dev/switchyard/internal/client/rpc"
 	"github.com/switchyard-dev/switchyard/internal/client/transport"
 	"github.com/switchyard-dev/switchyard/internal/client/valuecodec"
 	"github.com/switchyard-dev/switchyard/retry"
@@ -79,6 +81,18 @@ type dialOptions struct {
 	failOnOutage  bool
 	addMiddleware []AddMiddleware
 	codecs        valuecodec.Chain
+}
+
+func (o *dialOptions) forCalls() rpc.Options {
+	return rpc.Options{
+		Namespace: o.namespace, Logger: o.logger, Timeout: o.timeout, MaxMessage: o.maxMessage, Backoff: o.backoff, Budget: o.budget,
+		Observe: o.observe, Codecs: o.codecs, FailOnOutage: o.failOnOutage, NoHints: o.noHints, Intercepted: len(o.grpc) > 0,
+	}
+}
+
+func (b AddBatching) limits() coalesce.Limits {
+	const maxBytes = 1 << 30 // so that weights cannot overflow
+	return coalesce.Limits{Tasks: b.MaxTasks, Bytes: min(b.MaxBytes, maxBytes), Requests: b.MaxRequests, Gather: true}
 }
 
 func defaultDialOptions() dialOptions {
@@ -210,9 +224,6 @@ func WithRetryBudget(budget *retry.Budget) DialOption {
 func WithObserver(observe func(operation string) retry.Observer) DialOption {
 	return func(o *dialOptions) { o.observe = observe }
 }
-
-// countsCalls reports whether calls that succeed have to be recorded.
-func (o *dialOptions) countsCalls() bool { return o.budget != nil || o.observe != nil }
 
 // WithGRPC adds options of grpc-go, such as interceptors, statistics handlers
 // and per-call credentials. They override the options of the client.

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/wire"
 )
 
 // QueueConfig has the settings of a queue, and defaults for its tasks. Zero
@@ -104,10 +105,10 @@ func (c QueueConfig) proto() *v1.QueueConfig {
 		burst = limitProto(&c.RateBurst)
 	}
 	return &v1.QueueConfig{
-		LeaseTime:   durationProto(c.LeaseTime),
+		LeaseTime:   wire.Duration(c.LeaseTime),
 		MaxAttempts: int32(min(max(c.MaxAttempts, -1<<30), 1<<30)),
 		Retry:       c.Retry.proto(),
-		TimeToLive:  durationProto(c.TTL),
+		TimeToLive:  wire.Duration(c.TTL),
 		Partitions:  int32(min(max(c.Partitions, -1), 1<<30)),
 
 		RateLimit:    c.RateLimit,
@@ -122,7 +123,7 @@ func (c QueueConfig) proto() *v1.QueueConfig {
 		Ordered:        c.Ordered,
 		SkipDead:       c.SkipDead,
 
-		DeadMaxAge:      durationProto(c.DeadMaxAge),
+		DeadMaxAge:      wire.Duration(c.DeadMaxAge),
 		DeadMaxCount:    c.DeadMaxCount,
 		LimitDeadRuns:   unlessZero(c.LimitDeadRuns),
 		DeadLetterQueue: c.DeadLetterQueue,
@@ -130,8 +131,8 @@ func (c QueueConfig) proto() *v1.QueueConfig {
 		DropOldest:      c.DropOldest,
 		MaxDependents:   c.MaxDependents,
 
-		Timeout:            durationProto(c.Timeout),
-		KeepResult:         durationProto(c.KeepResult),
+		Timeout:            wire.Duration(c.Timeout),
+		KeepResult:         wire.Duration(c.KeepResult),
 		KeepCompleted:      keepProto(c.KeepCompleted),
 		KeepCompletedBytes: c.KeepCompletedBytes,
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/wire"
 )
 
 // QueueCause is why the tasks of a queue wait. Newer servers may name causes
@@ -116,9 +117,9 @@ type QueueExplainOptions struct {
 // workers it needs. It returns ErrQueueNotFound if there is no such queue.
 func (q Queues) Explain(ctx context.Context, name string, o QueueExplainOptions) (*QueueExplanation, error) {
 	var out *QueueExplanation
-	err := q.c.do(ctx, "explain queue", quote(name), func(ctx context.Context, _ bool) error {
-		response, err := q.c.queues.ExplainQueue(ctx, &v1.ExplainQueueRequest{
-			Namespace: q.c.opts.namespace, Queue: name, LateAfter: durationProto(o.LateAfter), DrainTime: durationProto(o.DrainTime),
+	err := q.c.rpc.Do(ctx, "explain queue", quote(name), func(ctx context.Context, _ bool) error {
+		response, err := q.c.rpc.Queues.ExplainQueue(ctx, &v1.ExplainQueueRequest{
+			Namespace: q.c.opts.namespace, Queue: name, LateAfter: wire.Duration(o.LateAfter), DrainTime: wire.Duration(o.DrainTime),
 		})
 		out = queueExplanationOf(response.GetExplanation())
 		return err
@@ -171,8 +172,8 @@ type QueueMinute struct {
 // was started, are left out. It returns ErrQueueNotFound if there is no such queue.
 func (q Queues) History(ctx context.Context, name string) ([]QueueMinute, error) {
 	var out []QueueMinute
-	err := q.c.do(ctx, "get history of queue", quote(name), func(ctx context.Context, _ bool) error {
-		response, err := q.c.queues.GetQueueHistory(ctx, &v1.GetQueueHistoryRequest{Namespace: q.c.opts.namespace, Queue: name})
+	err := q.c.rpc.Do(ctx, "get history of queue", quote(name), func(ctx context.Context, _ bool) error {
+		response, err := q.c.rpc.Queues.GetQueueHistory(ctx, &v1.GetQueueHistoryRequest{Namespace: q.c.opts.namespace, Queue: name})
 		out = queueMinutesOf(response.GetMinutes())
 		return err
 	})
@@ -211,9 +212,9 @@ type TopOptions struct {
 // Top returns the queues that need attention most: those that are behind, then
 // those that fail, then the busiest. more says that the limit left some out.
 func (q Queues) Top(ctx context.Context, o TopOptions) (queues []QueueTrend, more bool, err error) {
-	err = q.c.do(ctx, "list histories of namespace", quote(q.c.opts.namespace), func(ctx context.Context, _ bool) error {
-		response, err := q.c.queues.ListQueueHistories(ctx, &v1.ListQueueHistoriesRequest{
-			Namespace: q.c.opts.namespace, Prefix: o.Prefix, Limit: int32(min(max(o.Limit, -1), 1<<30)), LateAfter: durationProto(o.LateAfter),
+	err = q.c.rpc.Do(ctx, "list histories of namespace", quote(q.c.opts.namespace), func(ctx context.Context, _ bool) error {
+		response, err := q.c.rpc.Queues.ListQueueHistories(ctx, &v1.ListQueueHistoriesRequest{
+			Namespace: q.c.opts.namespace, Prefix: o.Prefix, Limit: int32(min(max(o.Limit, -1), 1<<30)), LateAfter: wire.Duration(o.LateAfter),
 		})
 		queues, more = nil, response.GetMore()
 		for _, e := range response.GetQueues() {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/rpc"
 )
 
 // Queues manages the queues in the namespace of a client.
@@ -111,15 +112,15 @@ func (q Queues) Create(ctx context.Context, name string, config QueueConfig) (Qu
 		return Queue{}, err
 	}
 	var out Queue
-	err := q.c.do(ctx, "create queue", quote(name), func(ctx context.Context, repeated bool) error {
-		response, err := q.c.queues.CreateQueue(ctx, &v1.CreateQueueRequest{
+	err := q.c.rpc.Do(ctx, "create queue", quote(name), func(ctx context.Context, repeated bool) error {
+		response, err := q.c.rpc.Queues.CreateQueue(ctx, &v1.CreateQueueRequest{
 			Namespace: q.c.opts.namespace, Queue: name, Config: config.proto()})
 		if err == nil {
 			out = queueOf(response.GetQueue())
 			return nil
 		}
 		if repeated && Reason(err) == reason.QueueAlreadyExists { // by the first try
-			described, err := q.c.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: q.c.opts.namespace, Queue: name})
+			described, err := q.c.rpc.Queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: q.c.opts.namespace, Queue: name})
 			out = queueOf(described.GetQueue())
 			return err
 		}
@@ -156,8 +157,8 @@ func (q Queues) SetKeyConcurrency(ctx context.Context, name, key string, limit *
 func (q Queues) update(ctx context.Context, name string, request *v1.UpdateQueueRequest) (Queue, error) {
 	request.Namespace, request.Queue = q.c.opts.namespace, name
 	var out Queue
-	err := q.c.do(ctx, "update queue", quote(name), func(ctx context.Context, _ bool) error {
-		response, err := q.c.queues.UpdateQueue(ctx, request)
+	err := q.c.rpc.Do(ctx, "update queue", quote(name), func(ctx context.Context, _ bool) error {
+		response, err := q.c.rpc.Queues.UpdateQueue(ctx, request)
 		out = queueOf(response.GetQueue())
 		return err
 	})
@@ -167,8 +168,8 @@ func (q Queues) update(ctx context.Context, name string, request *v1.UpdateQueue
 // Delete deletes a queue. If the queue still has tasks, Delete fails with
 // ErrQueueNotEmpty, unless force is set, which deletes the tasks too.
 func (q Queues) Delete(ctx context.Context, name string, force bool) error {
-	return q.c.do(ctx, "delete queue", quote(name), func(ctx context.Context, repeated bool) error {
-		_, err := q.c.queues.DeleteQueue(ctx, &v1.DeleteQueueRequest{Namespace: q.c.opts.namespace, Queue: name, Force: force})
+	return q.c.rpc.Do(ctx, "delete queue", quote(name), func(ctx context.Context, repeated bool) error {
+		_, err := q.c.rpc.Queues.DeleteQueue(ctx, &v1.DeleteQueueRequest{Namespace: q.c.opts.namespace, Queue: name, Force: force})
 		if repeated && Reason(err) == reason.QueueNotFound { // by the first try
 			return nil
 		}
@@ -179,8 +180,8 @@ func (q Queues) Delete(ctx context.Context, name string, force bool) error {
 // List iterates over all queues, ordered by name. It ends after an error.
 func (q Queues) List(ctx context.Context) iter.Seq2[QueueSummary, error] {
 	return pages(func(token string) (page []QueueSummary, next string, err error) {
-		err = q.c.do(ctx, "list", "queues", func(ctx context.Context, _ bool) error {
-			response, err := q.c.queues.ListQueues(ctx, &v1.ListQueuesRequest{Namespace: q.c.opts.namespace, PageToken: token})
+		err = q.c.rpc.Do(ctx, "list", "queues", func(ctx context.Context, _ bool) error {
+			response, err := q.c.rpc.Queues.ListQueues(ctx, &v1.ListQueuesRequest{Namespace: q.c.opts.namespace, PageToken: token})
 			for _, entry := range response.GetQueues() {
 				page = append(page, QueueSummary{queueOf(entry.GetQueue()), countsOf(entry.GetCounts())})
 			}
@@ -194,8 +195,8 @@ func (q Queues) List(ctx context.Context) iter.Seq2[QueueSummary, error] {
 // Describe returns the configuration, counts, rates and pollers of a queue.
 func (q Queues) Describe(ctx context.Context, name string) (*QueueDescription, error) {
 	var out *QueueDescription
-	err := q.c.do(ctx, "describe queue", quote(name), func(ctx context.Context, _ bool) error {
-		response, err := q.c.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: q.c.opts.namespace, Queue: name, IncludeOutgoing: true})
+	err := q.c.rpc.Do(ctx, "describe queue", quote(name), func(ctx context.Context, _ bool) error {
+		response, err := q.c.rpc.Queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: q.c.opts.namespace, Queue: name, IncludeOutgoing: true})
 		if err == nil {
 			out = descriptionOf(response)
 		}
@@ -271,8 +272,8 @@ func pollersOf(pollers []*v1.Poller) []Poller {
 // failed.
 func (q Queues) Pause(ctx context.Context, name string) (Queue, error) {
 	var out Queue
-	err := q.c.do(ctx, "pause queue", quote(name), func(ctx context.Context, _ bool) error {
-		response, err := q.c.queues.PauseQueue(ctx, &v1.PauseQueueRequest{Namespace: q.c.opts.namespace, Queue: name})
+	err := q.c.rpc.Do(ctx, "pause queue", quote(name), func(ctx context.Context, _ bool) error {
+		response, err := q.c.rpc.Queues.PauseQueue(ctx, &v1.PauseQueueRequest{Namespace: q.c.opts.namespace, Queue: name})
 		out = queueOf(response.GetQueue())
 		return err
 	})
@@ -282,8 +283,8 @@ func (q Queues) Pause(ctx context.Context, name string) (Queue, error) {
 // Resume resumes a paused queue.
 func (q Queues) Resume(ctx context.Context, name string) (Queue, error) {
 	var out Queue
-	err := q.c.do(ctx, "resume queue", quote(name), func(ctx context.Context, _ bool) error {
-		response, err := q.c.queues.ResumeQueue(ctx, &v1.ResumeQueueRequest{Namespace: q.c.opts.namespace, Queue: name})
+	err := q.c.rpc.Do(ctx, "resume queue", quote(name), func(ctx context.Context, _ bool) error {
+		response, err := q.c.rpc.Queues.ResumeQueue(ctx, &v1.ResumeQueueRequest{Namespace: q.c.opts.namespace, Queue: name})
 		out = queueOf(response.GetQueue())
 		return err
 	})
@@ -327,8 +328,8 @@ func (q Queues) PurgeWith(ctx context.Context, name string, opts PurgeOptions) (
 		return 0, err
 	}
 	var purged int64
-	err := q.c.do(ctx, "purge queue", quote(name), func(ctx context.Context, _ bool) error {
-		response, err := q.c.queues.PurgeQueue(ctx, &v1.PurgeQueueRequest{
+	err := q.c.rpc.Do(ctx, "purge queue", quote(name), func(ctx context.Context, _ bool) error {
+		response, err := q.c.rpc.Queues.PurgeQueue(ctx, &v1.PurgeQueueRequest{
 			Namespace: q.c.opts.namespace, Queue: name, IncludeDead: opts.IncludeDead, KeepDeadLetters: opts.KeepDeadLetters, KeepStarted: opts.KeepStarted})
 		purged = response.GetPurged()
 		return err
@@ -340,8 +341,8 @@ func (q Queues) PurgeWith(ctx context.Context, name string, opts PurgeOptions) (
 // other, in the order in which they were added. It ends after an error.
 func (q Queues) DeadTasks(ctx context.Context, name string) iter.Seq2[*TaskInfo, error] {
 	return pages(func(token string) (page []*TaskInfo, next string, err error) {
-		err = q.c.do(ctx, "list the dead tasks of queue", quote(name), func(ctx context.Context, _ bool) error {
-			response, err := q.c.queues.ListDeadTasks(ctx, &v1.ListDeadTasksRequest{
+		err = q.c.rpc.Do(ctx, "list the dead tasks of queue", quote(name), func(ctx context.Context, _ bool) error {
+			response, err := q.c.rpc.Queues.ListDeadTasks(ctx, &v1.ListDeadTasksRequest{
 				Namespace: q.c.opts.namespace, Queue: name, PageToken: token})
 			for _, task := range response.GetTasks() {
 				page = append(page, q.c.decodeInfo(ctx, taskInfoOf(task)))
@@ -382,19 +383,19 @@ func (q Queues) RedriveDead(ctx context.Context, name string, which Redrive) (in
 	const op = "redrive the dead tasks of queue"
 	// An older server would take this for all dead tasks, or for none.
 	if len(which.IDs) == 0 && !which.All {
-		return 0, callError(ctx, op, quote(name), reason.New(codes.InvalidArgument, reason.InvalidRequest, map[string]string{"field": "ids"},
+		return 0, rpc.CallError(ctx, op, quote(name), reason.New(codes.InvalidArgument, reason.InvalidRequest, map[string]string{"field": "ids"},
 			"no dead tasks are selected; set Redrive.IDs, or Redrive.All"))
 	}
 	if err := q.c.requireHandled(ctx, which.SkipHandled, "SkipHandled"); err != nil {
 		return 0, err
 	}
 	var final error
-	err := q.c.do(ctx, op, quote(name), func(ctx context.Context, _ bool) error {
-		response, err := q.c.queues.RedriveDeadTasks(ctx, &v1.RedriveDeadTasksRequest{
+	err := q.c.rpc.Do(ctx, op, quote(name), func(ctx context.Context, _ bool) error {
+		response, err := q.c.rpc.Queues.RedriveDeadTasks(ctx, &v1.RedriveDeadTasksRequest{
 			Namespace: q.c.opts.namespace, Queue: name, Ids: which.IDs, All: which.All, Limit: which.Limit, ToQueue: which.ToQueue, SkipHandled: which.SkipHandled})
 		redriven = response.GetRedriven()
 		if which.Limit > 0 {
-			final, err = callError(ctx, op, quote(name), err), nil
+			final, err = rpc.CallError(ctx, op, quote(name), err), nil
 		}
 		return err
 	})
@@ -435,8 +436,8 @@ func pages[T any](fetch func(token string) (page []T, next string, err error)) i
 // its own polls when it stops.
 func (q Queues) EndPolls(ctx context.Context, name, identity string) (int, error) {
 	var ended int
-	err := q.c.do(ctx, "end polls of queue", quote(name), func(ctx context.Context, _ bool) error {
-		response, err := q.c.queues.EndWorkerPolls(ctx, &v1.EndWorkerPollsRequest{Namespace: q.c.opts.namespace, Queue: name, Identity: identity})
+	err := q.c.rpc.Do(ctx, "end polls of queue", quote(name), func(ctx context.Context, _ bool) error {
+		response, err := q.c.rpc.Queues.EndWorkerPolls(ctx, &v1.EndWorkerPollsRequest{Namespace: q.c.opts.namespace, Queue: name, Identity: identity})
 		ended = int(response.GetEnded())
 		return err
 	})

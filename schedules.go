@@ -10,12 +10,14 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/taskerr"
+	"github.com/switchyard-dev/switchyard/internal/client/wire"
 )
 
 // Errors of schedules, for errors.Is.
 var (
-	ErrScheduleNotFound = sentinel(reason.ScheduleNotFound, "the schedule does not exist")
-	ErrScheduleOverlap  = sentinel(reason.ScheduleOverlap, "the schedule's previous task has not finished")
+	ErrScheduleNotFound = taskerr.Sentinel(reason.ScheduleNotFound, "the schedule does not exist")
+	ErrScheduleOverlap  = taskerr.Sentinel(reason.ScheduleOverlap, "the schedule's previous task has not finished")
 )
 
 // Schedule adds a task to its queue at regular times. It needs either Cron or
@@ -123,7 +125,7 @@ type Schedules struct {
 }
 
 // Schedules returns the calls that manage schedules.
-func (c *Client) Schedules() Schedules { return Schedules{c, v1.NewScheduleServiceClient(c.conn)} }
+func (c *Client) Schedules() Schedules { return Schedules{c, v1.NewScheduleServiceClient(c.rpc.Conn)} }
 
 // Put creates a schedule or replaces its settings. The next fire changes only
 // if the times do, and a paused schedule stays paused. So every instance of a
@@ -136,7 +138,7 @@ func (s Schedules) Put(ctx context.Context, queue, name string, schedule Schedul
 // empty owner, it is Put.
 func (s Schedules) PutOwned(ctx context.Context, owner, queue, name string, schedule Schedule) (*ScheduleInfo, error) {
 	if owner != "" {
-		if err := s.c.require(ctx, "schedule_owners", "the owner of a schedule"); err != nil {
+		if err := s.c.rpc.Require(ctx, "schedule_owners", "the owner of a schedule"); err != nil {
 			return nil, err
 		}
 	}
@@ -198,7 +200,7 @@ func (s Schedules) Resume(ctx context.Context, queue, name string) (*ScheduleInf
 func (s Schedules) Run(ctx context.Context, queue, name string) (taskID string, err error) {
 	// With the ID, the server recognises a retry.
 	request := &v1.RunScheduleRequest{Namespace: s.c.opts.namespace, Queue: queue, Name: name, TaskId: NewID()}
-	err = s.c.do(ctx, "run schedule", scheduleName(queue, name), func(ctx context.Context, _ bool) error {
+	err = s.c.rpc.Do(ctx, "run schedule", scheduleName(queue, name), func(ctx context.Context, _ bool) error {
 		response, err := s.service.RunSchedule(ctx, request)
 		taskID = response.GetTaskId()
 		return err
@@ -208,7 +210,7 @@ func (s Schedules) Run(ctx context.Context, queue, name string) (taskID string, 
 
 // Delete deletes a schedule. The tasks of its past fires stay.
 func (s Schedules) Delete(ctx context.Context, queue, name string) error {
-	return s.c.do(ctx, "delete schedule", scheduleName(queue, name), func(ctx context.Context, repeated bool) error {
+	return s.c.rpc.Do(ctx, "delete schedule", scheduleName(queue, name), func(ctx context.Context, repeated bool) error {
 		_, err := s.service.DeleteSchedule(ctx, &v1.DeleteScheduleRequest{Namespace: s.c.opts.namespace, Queue: queue, Name: name})
 		if repeated && Reason(err) == reason.ScheduleNotFound {
 			return nil // The first try got through.
@@ -221,7 +223,7 @@ func (s Schedules) Delete(ctx context.Context, queue, name string) error {
 // ordered by queue and name.
 func (s Schedules) List(ctx context.Context, queue string) iter.Seq2[*ScheduleInfo, error] {
 	return pages(func(token string) (page []*ScheduleInfo, next string, err error) {
-		err = s.c.do(ctx, "list", "schedules", func(ctx context.Context, _ bool) error {
+		err = s.c.rpc.Do(ctx, "list", "schedules", func(ctx context.Context, _ bool) error {
 			response, err := s.service.ListSchedules(ctx, &v1.ListSchedulesRequest{Namespace: s.c.opts.namespace, Queue: queue, PageToken: token})
 			for _, entry := range response.GetSchedules() {
 				page = append(page, s.c.decodeSchedule(ctx, scheduleInfoOf(entry)))
@@ -236,7 +238,7 @@ func (s Schedules) List(ctx context.Context, queue string) iter.Seq2[*ScheduleIn
 type scheduleResponse interface{ GetSchedule() *v1.Schedule }
 
 func (s Schedules) call(ctx context.Context, op, queue, name string, send func(context.Context) (scheduleResponse, error)) (info *ScheduleInfo, err error) {
-	err = s.c.do(ctx, op, scheduleName(queue, name), func(ctx context.Context, _ bool) error {
+	err = s.c.rpc.Do(ctx, op, scheduleName(queue, name), func(ctx context.Context, _ bool) error {
 		response, err := send(ctx)
 		if err == nil {
 			info = s.c.decodeSchedule(ctx, scheduleInfoOf(response.GetSchedule()))
@@ -251,7 +253,7 @@ func scheduleName(queue, name string) string { return quote(name) + " of queue "
 func (s *Schedule) proto() (*v1.ScheduleSpec, error) {
 	task, err := s.Task.spec(s.Task.ID)
 	out := &v1.ScheduleSpec{
-		Cron: s.Cron, TimeZone: s.TimeZone, Every: durationProto(s.Every), Jitter: durationProto(s.Jitter), Grace: durationProto(s.Grace),
+		Cron: s.Cron, TimeZone: s.TimeZone, Every: wire.Duration(s.Every), Jitter: wire.Duration(s.Jitter), Grace: wire.Duration(s.Grace),
 		// The protocol has the same order, after a value for "unspecified".
 		Missed: v1.ScheduleSpec_Missed(s.Missed + 1), Overlap: v1.ScheduleSpec_Overlap(s.Overlap + 1),
 		MaxMissed: int32(min(max(s.MaxMissed, -1), 1<<30)), Task: task,

@@ -32,7 +32,7 @@ func (s Schedules) Declare(ctx context.Context, owner string, schedules ...Decla
 	if owner == "" {
 		return errors.New("switchyard: declared schedules need an owner, such as the name of the program")
 	}
-	if err := s.c.require(ctx, "schedule_owners", "Declare"); err != nil {
+	if err := s.c.rpc.Require(ctx, "schedule_owners", "Declare"); err != nil {
 		return err
 	}
 	schedules = slices.Clone(schedules)
@@ -56,12 +56,12 @@ func (s Schedules) keepDeclared(ctx context.Context, owner string, schedules []D
 		select {
 		case <-ctx.Done():
 			return
-		case <-s.c.ctx.Done():
+		case <-s.c.rpc.Ctx.Done():
 			return
 		case <-tick.C:
 		}
 		round, cancel := context.WithTimeout(ctx, declareEvery)
-		if err := s.prune(round, owner, schedules); err != nil && ctx.Err() == nil && s.c.ctx.Err() == nil {
+		if err := s.prune(round, owner, schedules); err != nil && ctx.Err() == nil && s.c.rpc.Ctx.Err() == nil {
 			s.c.opts.logger.Warn("cannot tell the server which schedules this program declares", "owner", owner, "err", err)
 		}
 		cancel()
@@ -76,7 +76,7 @@ func (s Schedules) prune(ctx context.Context, owner string, schedules []Declared
 		request.Keep = append(request.Keep, &v1.ScheduleRef{Queue: d.Queue, Name: d.Name})
 	}
 	var response *v1.PruneSchedulesResponse
-	err := s.c.do(ctx, "prune the schedules of", quote(owner), func(ctx context.Context, _ bool) (err error) {
+	err := s.c.rpc.Do(ctx, "prune the schedules of", quote(owner), func(ctx context.Context, _ bool) (err error) {
 		response, err = s.service.PruneSchedules(ctx, request)
 		return err
 	})

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/client/taskerr"
 )
 
 func TestStrictJSON_aTypedValueArrivesAsItWasSent(t *testing.T) {
@@ -66,8 +68,8 @@ func TestStrictJSON_namesWhatWouldChange(t *testing.T) {
 func TestStrictJSON_onlyAnUnknownFieldIsRetried(t *testing.T) {
 	for payload, dead := range map[string]bool{`{"Order": 7, "Cents": 500}`: false, `{"Order": "7"}`: true} {
 		_, err := decodePayload[struct{ Order int }](StrictJSON, &Job{Payload: []byte(payload)})
-		verdict, ok := errors.AsType[*handlerError](err)
+		verdict, ok := errors.AsType[*taskerr.Marked](err)
 		require.True(t, ok)
-		require.Equal(t, dead, verdict.notRetryable, payload)
+		require.Equal(t, dead, verdict.NotRetryable, payload)
 	}
 }

@@ -4,11 +4,11 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/wire"
 )
 
 // Task is a task to add. Only Kind is required. Zero values select the settings
@@ -118,8 +118,8 @@ func (p *RetryPolicy) proto() *v1.RetryPolicy {
 		return nil
 	}
 	out := &v1.RetryPolicy{
-		InitialBackoff: durationProto(p.InitialBackoff),
-		MaxBackoff:     durationProto(p.MaxBackoff),
+		InitialBackoff: wire.Duration(p.InitialBackoff),
+		MaxBackoff:     wire.Duration(p.MaxBackoff),
 		Multiplier:     p.Multiplier,
 		NoBackoff:      p.NoBackoff,
 	}
@@ -423,14 +423,6 @@ func timeOf(t *timestamppb.Timestamp) time.Time {
 		return time.Time{}
 	}
 	return t.AsTime()
-}
-
-// durationProto returns nil for 0: not given.
-func durationProto(d time.Duration) *durationpb.Duration {
-	if d == 0 {
-		return nil
-	}
-	return durationpb.New(d)
 }
 
 // unlessZero returns the value of an optional field.

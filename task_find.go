@@ -9,9 +9,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/rpc"
 )
-
-const featureHistory = "history"
 
 // Find returns the task that a unique value stands for, for use with Get, Await,
 // Signal and Cancel. Of several, that is the one that has started and goes on,
@@ -24,13 +23,13 @@ func (c *Client) Find(ctx context.Context, queue, unique string, opts ...FindOpt
 	if queue == "" {
 		return TaskRef{}, fmt.Errorf("switchyard: find task %q: the name of the queue is empty", unique)
 	}
-	if err := c.require(ctx, featureHistory, "Find"); err != nil {
+	if err := c.rpc.Require(ctx, rpc.FeatureHistory, "Find"); err != nil {
 		return TaskRef{}, err
 	}
 	request := &v1.FindTasksRequest{Namespace: c.opts.namespace, Queue: queue, Unique: unique, Key: keyOf(opts)}
 	var found TaskRef
-	err := c.do(ctx, "find task", quote(unique)+" of queue "+quote(queue), func(ctx context.Context, _ bool) error {
-		response, err := c.tasks.FindTasks(ctx, request)
+	err := c.rpc.Do(ctx, "find task", quote(unique)+" of queue "+quote(queue), func(ctx context.Context, _ bool) error {
+		response, err := c.rpc.Tasks.FindTasks(ctx, request)
 		if err != nil {
 			return err
 		}

@@ -7,18 +7,16 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/types/known/timestamppb"
-
-	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/client/attempt"
+	"github.com/switchyard-dev/switchyard/internal/client/worker"
 )
 
 // Log adds a line to the task's log, if WorkerOptions.TaskLogs is set. It never
 // waits or fails, and can be called from any goroutine. While a handler replays
 // its steps, lines below slog.LevelWarn are left out.
 func (j *Job) Log(level slog.Level, text string) {
-	if r := j.recorder(); r.logs(level) {
-		r.writeLine(level, attempt.Step{}, text)
+	if log := j.leased.Log(); log.Keeps(level) {
+		log.Write(level, attempt.Step{}, text)
 	}
 }
 
@@ -26,8 +24,8 @@ func (j *Job) Log(level slog.Level, text string) {
 // to that of the worker. Its calls need no context.
 func (j *Job) Logger() *slog.Logger {
 	next := slog.Default()
-	if s := j.own().source; s != nil {
-		next = s.worker.opts.Logger
+	if j.worker != nil {
+		next = j.worker.opts.Logger
 	}
 	handler := next.With("queue", j.Queue, "kind", j.Kind, "id", j.ID).Handler()
 	if wrapped, ok := handler.(logHandler); ok {
@@ -48,22 +46,21 @@ type logHandler struct {
 	with []func(slog.Handler) slog.Handler
 }
 
-func (h logHandler) recorder(ctx context.Context) *recorder {
+func (h logHandler) log(ctx context.Context) worker.Log {
 	if h.job != nil {
-		return h.job.recorder()
+		return h.job.leased.Log()
 	}
-	r, _ := ctx.Value(attempt.Key{}).(*recorder)
-	return r
+	return worker.LogOf(ctx)
 }
 
 func (h logHandler) Enabled(ctx context.Context, level slog.Level) bool {
-	return h.next.Enabled(ctx, level) || (level >= slog.LevelInfo && h.recorder(ctx).logs(level))
+	return h.next.Enabled(ctx, level) || (level >= slog.LevelInfo && h.log(ctx).Keeps(level))
 }
 
 func (h logHandler) Handle(ctx context.Context, record slog.Record) error {
-	if r := h.recorder(ctx); r.logs(record.Level) {
+	if log := h.log(ctx); log.Keeps(record.Level) {
 		step, _ := ctx.Value(attempt.StepKey{}).(attempt.Step)
-		r.writeLine(record.Level, step, h.text(ctx, record))
+		log.Write(record.Level, step, h.text(ctx, record))
 	}
 	if !h.next.Enabled(ctx, record.Level) {
 		return nil
@@ -96,17 +93,4 @@ func (h logHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
 
 func (h logHandler) WithGroup(name string) slog.Handler {
 	return h.derive(func(next slog.Handler) slog.Handler { return next.WithGroup(name) })
-}
-
-// logs reports whether a line would be kept. r may be nil.
-func (r *recorder) logs(level slog.Level) bool {
-	return r != nil && r.worker.opts.TaskLogs && (level >= slog.LevelWarn || !r.replaying.Load())
-}
-
-func (r *recorder) writeLine(level slog.Level, step attempt.Step, text string) {
-	line := &v1.LogLine{Text: text, Level: strings.ToLower(level.String()), Step: step.Name, Time: timestamppb.Now()}
-	if step.Attempt > 0 {
-		line.StepAttempt = &step.Attempt
-	}
-	r.log.Add(line)
 }

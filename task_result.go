@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/wire"
 )
 
 // ResultState says whether a completed task has a result. It is empty if the
@@ -55,7 +56,7 @@ func keepProto(d time.Duration) *durationpb.Duration {
 	if d == DoNotKeep {
 		return durationpb.New(0)
 	}
-	return durationProto(d)
+	return wire.Duration(d)
 }
 
 func keepOf(d *durationpb.Duration) time.Duration {

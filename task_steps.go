@@ -13,7 +13,9 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 	"github.com/switchyard-dev/switchyard/internal/client/errclass"
+	"github.com/switchyard-dev/switchyard/internal/client/rpc"
 	"github.com/switchyard-dev/switchyard/internal/client/valuecodec"
+	"github.com/switchyard-dev/switchyard/internal/client/wire"
 )
 
 // StepService returns the generated client of the step service, which can also
@@ -24,34 +26,34 @@ func (c *Client) StepService() v1.StepServiceClient { return c.steps }
 // Value. The task keeps it until its handler calls steps.Receive. Each name holds
 // one value: sending that again has no effect, and another one gets ErrSignalExists.
 func (c *Client) Signal(ctx context.Context, task TaskRef, name string, value any) (err error) {
-	encoded, err := c.encodeSent(ctx, featureSteps, "signal", name, value, func(ctx context.Context, v valuecodec.Value) (valuecodec.Value, error) {
+	encoded, err := c.encodeSent(ctx, rpc.FeatureSteps, "signal", name, value, func(ctx context.Context, v valuecodec.Value) (valuecodec.Value, error) {
 		return c.opts.codecs.EncodeSignal(ctx, task.ID, name, v)
 	})
 	if err != nil {
 		return err
 	}
 	request := &v1.SignalTaskRequest{Namespace: c.opts.namespace, Queue: task.Queue, Id: task.ID, Key: task.Key, Name: name, Value: encoded.proto()}
-	return c.do(ctx, "signal task", task.ID, func(ctx context.Context, _ bool) error {
-		return c.hot.Invoke(ctx, v1.StepService_SignalTask_FullMethodName, request, &v1.SignalTaskResponse{})
+	return c.rpc.Do(ctx, "signal task", task.ID, func(ctx context.Context, _ bool) error {
+		return c.rpc.Hot.Invoke(ctx, v1.StepService_SignalTask_FullMethodName, request, &v1.SignalTaskResponse{})
 	})
 }
 
 // encodeSent encodes the value of a signal or a message.
-func (c *Client) encodeSent(ctx context.Context, feature, what, name string, value any, encode encodeFunc) (_ Value, err error) {
+func (c *Client) encodeSent(ctx context.Context, feature, what, name string, value any, encode valuecodec.EncodeFunc) (_ Value, err error) {
 	encoded, ok := value.(Value)
 	if !ok {
 		if encoded, err = JSONValue(value); err != nil {
 			return Value{}, fmt.Errorf("encode %s %q: %w", what, name, err)
 		}
 	}
-	if err := c.require(ctx, feature, what+"s"); err != nil {
+	if err := c.rpc.Require(ctx, feature, what+"s"); err != nil {
 		return Value{}, err
 	}
 	encoded, err = c.encodeValue(ctx, "the "+what, encoded, encode)
 	if err != nil {
 		return Value{}, err
 	}
-	if size := len(encoded.Data); size > c.requestRoom(c.peekFacts()) {
+	if size := len(encoded.Data); size > c.rpc.RequestRoom(c.rpc.PeekFacts()) {
 		return Value{}, reason.New(codes.InvalidArgument, reason.InvalidStep, nil, "%s %q: its value has %d bytes, more than fit into a request; "+envelope.OffloadAdvice, what, name, size)
 	}
 	return encoded, nil
@@ -83,7 +85,7 @@ func (c *Client) Send(ctx context.Context, task TaskRef, name string, value any)
 
 // SendWith is like Send, with options.
 func (c *Client) SendWith(ctx context.Context, task TaskRef, name string, value any, opts SendOptions) (Sent, error) {
-	encoded, err := c.encodeSent(ctx, featureMessages, "message", name, value, c.opts.codecs.Encode)
+	encoded, err := c.encodeSent(ctx, rpc.FeatureMessages, "message", name, value, c.opts.codecs.Encode)
 	if err != nil {
 		return Sent{}, err
 	}
@@ -91,8 +93,8 @@ func (c *Client) SendWith(ctx context.Context, task TaskRef, name string, value 
 		Namespace: c.opts.namespace, Queue: task.Queue, Id: task.ID, Key: task.Key, Name: name, Value: encoded.proto(), MessageId: cmp.Or(opts.ID, NewID()),
 	}
 	response := &v1.SendMessageResponse{}
-	err = c.do(ctx, "send a message to task", task.ID, func(ctx context.Context, _ bool) error {
-		return c.hot.Invoke(ctx, v1.StepService_SendMessage_FullMethodName, request, response)
+	err = c.rpc.Do(ctx, "send a message to task", task.ID, func(ctx context.Context, _ bool) error {
+		return c.rpc.Hot.Invoke(ctx, v1.StepService_SendMessage_FullMethodName, request, response)
 	})
 	if err != nil {
 		return Sent{}, err
@@ -103,15 +105,15 @@ func (c *Client) SendWith(ctx context.Context, task TaskRef, name string, value 
 // RedriveFromStep redrives a dead, retrying or suspended task. The named step and all later ones run
 // again, with new keys.
 func (c *Client) RedriveFromStep(ctx context.Context, task TaskRef, step string) error {
-	if err := c.require(ctx, featureSteps, "RedriveFromStep"); err != nil {
+	if err := c.rpc.Require(ctx, rpc.FeatureSteps, "RedriveFromStep"); err != nil {
 		return err
 	}
 	request := &v1.RedriveFromStepRequest{Namespace: c.opts.namespace, Queue: task.Queue, Id: task.ID, Key: task.Key, Step: step}
 	var unsure error // A second try could discard what the task has done since the first.
-	err := c.do(ctx, "redrive task", task.ID, func(ctx context.Context, _ bool) error {
+	err := c.rpc.Do(ctx, "redrive task", task.ID, func(ctx context.Context, _ bool) error {
 		_, err := c.steps.RedriveFromStep(ctx, request)
 		if errclass.Transient(err) && !errclass.RefusedForNow(err) {
-			unsure = callError(ctx, "redrive task", task.ID, err)
+			unsure = rpc.CallError(ctx, "redrive task", task.ID, err)
 			err = nil
 		}
 		return err
@@ -149,7 +151,7 @@ func (c *Client) FollowLog(ctx context.Context, task TaskRef, cursor int64) iter
 
 func (c *Client) readLog(ctx context.Context, task TaskRef, cursor int64, wait time.Duration) iter.Seq2[LogLine, error] {
 	return func(yield func(LogLine, error) bool) {
-		request := &v1.ReadLogRequest{Namespace: c.opts.namespace, Queue: task.Queue, Id: task.ID, Key: task.Key, Cursor: cursor, Wait: durationProto(wait)}
+		request := &v1.ReadLogRequest{Namespace: c.opts.namespace, Queue: task.Queue, Id: task.ID, Key: task.Key, Cursor: cursor, Wait: wire.Duration(wait)}
 		for {
 			page, err := c.logPage(ctx, request)
 			if err != nil {
@@ -170,12 +172,12 @@ func (c *Client) readLog(ctx context.Context, task TaskRef, cursor int64, wait t
 }
 
 func (c *Client) logPage(ctx context.Context, request *v1.ReadLogRequest) (page *v1.ReadLogResponse, err error) {
-	if err := c.require(ctx, featureSteps, "logs"); err != nil {
+	if err := c.rpc.Require(ctx, rpc.FeatureSteps, "logs"); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, request.Wait.AsDuration()+c.opts.timeout)
 	defer cancel()
-	err = c.do(ctx, "read the log of task", request.Id, func(ctx context.Context, _ bool) (err error) {
+	err = c.rpc.Do(ctx, "read the log of task", request.Id, func(ctx context.Context, _ bool) (err error) {
 		page, err = c.steps.ReadLog(ctx, request)
 		return err
 	})

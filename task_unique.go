@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/wire"
 )
 
 // Unique says what happens when a task is added while the queue has another one
@@ -39,7 +40,7 @@ func Replace(value string) Unique {
 // Debounce is like Replace, but the task starts only when there has been no add
 // for quiet, or maxDelay after the first add. A maxDelay of 0 means no limit.
 func Debounce(value string, quiet, maxDelay time.Duration) Unique {
-	return Unique{&v1.Unique{Value: value, Mode: v1.Unique_MODE_DEBOUNCE, Debounce: durationpb.New(quiet), MaxDelay: durationProto(maxDelay)}}
+	return Unique{&v1.Unique{Value: value, Mode: v1.Unique_MODE_DEBOUNCE, Debounce: durationpb.New(quiet), MaxDelay: wire.Duration(maxDelay)}}
 }
 
 // RunAgain is like Replace, but if a task is running, the next one waits until

@@ -11,6 +11,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/rpc"
+	"github.com/switchyard-dev/switchyard/internal/client/wire"
 )
 
 func quote(s string) string { return fmt.Sprintf("%q", s) }
@@ -20,8 +22,8 @@ func quote(s string) string { return fmt.Sprintf("%q", s) }
 // ErrTaskNotFound.
 func (c *Client) Get(ctx context.Context, queue, id string, opts ...FindOption) (*TaskInfo, error) {
 	var info *TaskInfo
-	err := c.do(ctx, "get task", id+" of queue "+quote(queue), func(ctx context.Context, _ bool) error {
-		response, err := c.tasks.GetTask(ctx, &v1.GetTaskRequest{Namespace: c.opts.namespace, Queue: queue, Id: id, Key: keyOf(opts)})
+	err := c.rpc.Do(ctx, "get task", id+" of queue "+quote(queue), func(ctx context.Context, _ bool) error {
+		response, err := c.rpc.Tasks.GetTask(ctx, &v1.GetTaskRequest{Namespace: c.opts.namespace, Queue: queue, Id: id, Key: keyOf(opts)})
 		if err == nil {
 			info = c.decodeInfo(ctx, taskInfoOf(response.GetTask()))
 		}
@@ -34,8 +36,8 @@ func (c *Client) Get(ctx context.Context, queue, id string, opts ...FindOption) 
 // returns this state. If a handler is running, its context ends within a second.
 func (c *Client) Cancel(ctx context.Context, queue, id string, opts ...FindOption) (TaskState, error) {
 	var state TaskState
-	err := c.do(ctx, "cancel task", id+" of queue "+quote(queue), func(ctx context.Context, repeated bool) error {
-		response, err := c.tasks.CancelTask(ctx, &v1.CancelTaskRequest{Namespace: c.opts.namespace, Queue: queue, Id: id, Key: keyOf(opts)})
+	err := c.rpc.Do(ctx, "cancel task", id+" of queue "+quote(queue), func(ctx context.Context, repeated bool) error {
+		response, err := c.rpc.Tasks.CancelTask(ctx, &v1.CancelTaskRequest{Namespace: c.opts.namespace, Queue: queue, Id: id, Key: keyOf(opts)})
 		if err == nil {
 			state = taskStateOf(response.GetState())
 		} else if repeated && Reason(err) == Reason(ErrTaskCancelled) {
@@ -59,8 +61,8 @@ func (c *Client) Reschedule(ctx context.Context, queue, id string, at time.Time,
 		request.RunAt = timestamppb.New(at)
 	}
 	var state TaskState
-	err := c.do(ctx, "reschedule task", id+" of queue "+quote(queue), func(ctx context.Context, _ bool) error {
-		response, err := c.tasks.RescheduleTask(ctx, request)
+	err := c.rpc.Do(ctx, "reschedule task", id+" of queue "+quote(queue), func(ctx context.Context, _ bool) error {
+		response, err := c.rpc.Tasks.RescheduleTask(ctx, request)
 		state = taskStateOf(response.GetState())
 		return err
 	})
@@ -71,7 +73,7 @@ func (c *Client) Reschedule(ctx context.Context, queue, id string, at time.Time,
 // The copy is ready at once, keeps its parents, and has no unique value. For
 // any other task, the error is ErrTaskNotKept or ErrTaskNotFound.
 func (c *Client) Rerun(ctx context.Context, queue, id string, opts ...FindOption) (AddResult, error) {
-	if err := c.require(ctx, featureKeepCompleted, "Rerun"); err != nil {
+	if err := c.rpc.Require(ctx, rpc.FeatureKeepCompleted, "Rerun"); err != nil {
 		return AddResult{}, err
 	}
 	return c.rerun(ctx, queue, id, keyOf(opts), "")
@@ -82,7 +84,7 @@ func (c *Client) RerunFromStep(ctx context.Context, task TaskRef, step string) (
 	if step == "" {
 		return AddResult{}, errors.New("switchyard: the name of the step is empty")
 	}
-	if err := c.require(ctx, featureStepOperations, "RerunFromStep"); err != nil {
+	if err := c.rpc.Require(ctx, rpc.FeatureStepOperations, "RerunFromStep"); err != nil {
 		return AddResult{}, err
 	}
 	return c.rerun(ctx, task.Queue, task.ID, task.Key, step)
@@ -92,8 +94,8 @@ func (c *Client) rerun(ctx context.Context, queue, id, key, step string) (AddRes
 	// With the ID, the server recognises a retry.
 	request := &v1.RerunTaskRequest{Namespace: c.opts.namespace, Queue: queue, Id: id, Key: key, NewId: NewID(), FromStep: step}
 	var result AddResult
-	err := c.do(ctx, "rerun task", id+" of queue "+quote(queue), func(ctx context.Context, _ bool) error {
-		response, err := c.tasks.RerunTask(ctx, request)
+	err := c.rpc.Do(ctx, "rerun task", id+" of queue "+quote(queue), func(ctx context.Context, _ bool) error {
+		response, err := c.rpc.Tasks.RerunTask(ctx, request)
 		if err == nil {
 			result = AddResult{ID: response.GetId(), queue: queue, key: request.Key}
 		}
@@ -150,7 +152,7 @@ type TaskFilter struct {
 func (f *TaskFilter) proto() *v1.TaskFilter {
 	p := &v1.TaskFilter{Kinds: f.Kinds, Headers: f.Headers, Key: f.Key, FairnessKey: f.FairnessKey,
 		MinAttempts: saturate(f.MinAttempts), ErrorContains: f.ErrorContains, ErrorGroup: f.ErrorGroup,
-		Workers: f.Workers, Silent: f.Silent, SilentFor: durationProto(f.SilentFor), PayloadContains: f.PayloadContains, Step: unlessZero(f.Step)}
+		Workers: f.Workers, Silent: f.Silent, SilentFor: wire.Duration(f.SilentFor), PayloadContains: f.PayloadContains, Step: unlessZero(f.Step)}
 	for _, s := range f.States {
 		p.States = append(p.States, v1.TaskState(saturate(int(s))))
 	}
@@ -170,12 +172,12 @@ func (f *TaskFilter) proto() *v1.TaskFilter {
 // requireForFilter keeps an older server from ignoring a condition, and selecting too many tasks.
 func (c *Client) requireForFilter(ctx context.Context, f *TaskFilter) error {
 	if f.Step != "" {
-		return c.require(ctx, featureStepOperations, "Step")
+		return c.rpc.Require(ctx, rpc.FeatureStepOperations, "Step")
 	}
 	if f.PayloadContains == "" {
 		return nil
 	}
-	return c.require(ctx, featureKeepCompleted, "PayloadContains")
+	return c.rpc.Require(ctx, rpc.FeatureKeepCompleted, "PayloadContains")
 }
 
 // saturate keeps a number that is out of range from turning into a valid one.
@@ -241,8 +243,8 @@ func (c *Client) TaskPage(ctx context.Context, queue string, filter TaskFilter, 
 	request := &v1.ListTasksRequest{Namespace: c.opts.namespace, Queue: queue, Filter: filter.proto(), Reverse: opts.Reverse,
 		IncludePayloads: opts.Payloads, PageSize: saturate(opts.PageSize), ScanLimit: saturate(opts.ScanLimit), PageToken: opts.PageToken}
 	var response *v1.ListTasksResponse
-	err := c.do(ctx, "list the tasks of queue", quote(queue), func(ctx context.Context, _ bool) (err error) {
-		response, err = c.tasks.ListTasks(ctx, request)
+	err := c.rpc.Do(ctx, "list the tasks of queue", quote(queue), func(ctx context.Context, _ bool) (err error) {
+		response, err = c.rpc.Tasks.ListTasks(ctx, request)
 		return err
 	})
 	if err != nil {

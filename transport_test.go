@@ -13,7 +13,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/client/errclass"
+	"github.com/switchyard-dev/switchyard/internal/client/polling"
 	"github.com/switchyard-dev/switchyard/internal/client/transport"
 	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
@@ -72,12 +74,9 @@ func TestAPIKeySource_failuresAreRetried(t *testing.T) {
 	for _, failure := range []error{io.EOF, ErrTaskNotFound} {
 		fail := failFirst(2, "", failure)
 		client := dialFake(t, startFake(t), WithAPIKeySource(func(context.Context) (string, error) { return "key\n", fail("", nil) }))
-		w := NewWorker(client, "q", NewMux(), WorkerOptions{})
-		stop := w.results.start(t.Context())
-		_, err := w.sources[0].fetch(t.Context(), 1, time.Second, nil)
-		stop()
+		err := client.rpc.Invoke(t.Context(), nil, v1.TaskService_PollTasks_FullMethodName, &v1.PollTasksRequest{Queue: "q"}, &v1.PollTasksResponse{})
 		require.ErrorContains(t, err, "cannot get an API key")
-		require.False(t, final(err))
+		require.False(t, polling.Final(err))
 		_, err = client.Add(t.Context(), "q", Task{Kind: "k"})
 		require.NoError(t, err)
 	}
@@ -118,7 +117,7 @@ func TestTokenSource_waitsForANewTokenWhenTheServerFindsTheOldOneExpired(t *test
 			time.Sleep(c.age)
 			for range 2 {
 				err := call(c.refusal)
-				require.Equal(t, c.ends, final(err), name)
+				require.Equal(t, c.ends, polling.Final(err), name)
 				require.Equal(t, !c.ends, errclass.Transient(err), name)
 				time.Sleep(transport.TokenRetry)
 			}

@@ -1,10 +1,14 @@
 package switchyard
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+
+	"github.com/switchyard-dev/switchyard/internal/client/taskerr"
+	"github.com/switchyard-dev/switchyard/internal/client/valuecodec"
 )
 
 // Codec encodes values as payloads and decodes them. It must be safe for
@@ -48,19 +52,31 @@ func DecodePayload[T any](job *Job) (T, error) { return decodePayload[T](JSON, j
 func decodePayload[T any](codec Codec, job *Job) (T, error) {
 	var value T
 	if err := codec.Unmarshal(job.Payload, &value); err != nil {
-		if job.lacksCodecs() {
+		if job.worker != nil && job.worker.client.opts.codecs != nil {
+			err = withoutValues(err)
+		} else if (jobView{job}).Enveloped() {
 			return value, errNoCodecs
 		}
-		if job.hasCodecs() {
-			err = withoutValues(err)
-		}
-		err = typed(FailureInvalidPayload, fmt.Errorf("cannot decode the payload as %T: %w", value, err))
+		err = taskerr.Typed(FailureInvalidPayload, fmt.Errorf("cannot decode the payload as %T: %w", value, err))
 		if errors.Is(err, errUnknownField) {
 			return value, err
 		}
 		return value, NotRetryable(err)
 	}
 	return value, nil
+}
+
+var errNoCodecs = taskerr.Unread{Err: valuecodec.Failure("decode", "the payload", errors.New("it was encoded by value codecs, but this worker has none"))}
+
+// withoutValues describes an error of decoding a payload without quoting from it, since errors are stored readable.
+func withoutValues(err error) error {
+	if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		return fmt.Errorf("%s has a value that is not of the type %v", cmp.Or(mismatch.Field, "it"), mismatch.Type)
+	}
+	if errors.Is(err, errUnknownField) {
+		return errUnknownField
+	}
+	return fmt.Errorf("%T; its text is left out because it may quote the payload", err)
 }
 
 // HandleResult is like Handle, for a handler that returns a result. The result
@@ -85,7 +101,7 @@ func HandleResultWith[In, Out any](mux *Mux, kind string, codec Codec, handler f
 		if isJSON(codec) {
 			result.Format = FormatJSON
 		}
-		job.extras().result = result
+		job.writable().SetResult(result.forCodecs())
 		return nil
 	})
 }

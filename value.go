@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"unicode/utf8"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/valuecodec"
 )
 
 // Format says what the bytes of a payload or a Value are.
@@ -21,15 +21,7 @@ const (
 )
 
 // String returns "bytes", "text" or "json".
-func (f Format) String() string {
-	switch f {
-	case FormatText:
-		return "text"
-	case FormatJSON:
-		return "json"
-	}
-	return "bytes"
-}
+func (f Format) String() string { return valuecodec.FormatName(v1.PayloadFormat(f)) }
 
 // Value is a result, a checkpoint or the details of a Failure. The zero Value
 // stands for none.
@@ -108,6 +100,4 @@ func valueOf(p *v1.Value) Value {
 
 func (v Value) clone() Value { return Value{bytes.Clone(v.Data), v.Format} }
 
-func (v Value) valid() bool {
-	return v.Format == FormatBytes || utf8.Valid(v.Data) && (v.Format == FormatText || v.Format == FormatJSON && json.Valid(v.Data))
-}
+func (v Value) valid() bool { return v.forCodecs().Valid() }

@@ -3,8 +3,6 @@ package switchyard
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/client/valuecodec"
@@ -32,7 +30,7 @@ type ValueCodec interface {
 // The errors of value codecs, for comparisons with errors.Is.
 var (
 	// ErrValueUnavailable means that a codec, a key or a store is missing or has failed.
-	ErrValueUnavailable = errors.New("the value is unavailable")
+	ErrValueUnavailable = valuecodec.ErrUnavailable
 	// ErrInvalidEnvelope means that a value is damaged, forged or refused. It makes a task dead.
 	ErrInvalidEnvelope = valuecodec.ErrInvalid
 )
@@ -60,44 +58,18 @@ func (v Value) forCodecs() valuecodec.Value {
 
 func fromCodecs(v valuecodec.Value) Value { return Value{v.Data, Format(v.Format)} }
 
-// codecError gives an error of the codecs its type.
-func codecError(verb, what string, err error) error {
-	if errors.Is(err, ErrInvalidEnvelope) {
-		return NotRetryable(typed(FailureInvalidEnvelope, fmt.Errorf("cannot %s %s: %w", verb, what, err)))
-	}
-	return typed(FailureValueUnavailable, fmt.Errorf("cannot %s %s: %w: %w", verb, what, ErrValueUnavailable, err))
-}
-
 func (c *Client) decodeValue(ctx context.Context, what string, stored Value) (Value, error) {
-	if c.opts.codecs == nil || stored.IsZero() {
-		return stored, nil
-	}
-	v, err := c.opts.codecs.Decode(ctx, stored.forCodecs())
-	if err != nil {
-		return Value{}, codecError("decode", what, err)
-	}
-	return fromCodecs(v), nil
+	v, err := c.opts.codecs.Read(ctx, what, stored.forCodecs())
+	return fromCodecs(v), err
 }
 
-type encodeFunc func(context.Context, valuecodec.Value) (valuecodec.Value, error)
-
-// encodeValue also checks the value's format, which the server cannot do inside an envelope.
-func (c *Client) encodeValue(ctx context.Context, what string, v Value, encode encodeFunc) (Value, error) {
-	if c.opts.codecs == nil || v.IsZero() {
-		return v, nil
-	}
-	if !v.valid() {
-		return Value{}, NotRetryable(typed(FailureInvalidResult, fmt.Errorf("%s is not valid in the format %v", what, v.Format)))
-	}
-	stored, err := encode(ctx, v.forCodecs())
-	if err != nil {
-		return Value{}, codecError("encode", what, err)
-	}
-	return fromCodecs(stored), nil
+func (c *Client) encodeValue(ctx context.Context, what string, v Value, encode valuecodec.EncodeFunc) (Value, error) {
+	stored, err := c.opts.codecs.Write(ctx, what, v.forCodecs(), encode)
+	return fromCodecs(stored), err
 }
 
 // encodeTask returns a copy of a task with its payload in the stored form.
-func (c *Client) encodeTask(ctx context.Context, task Task, encode encodeFunc) (Task, error) {
+func (c *Client) encodeTask(ctx context.Context, task Task, encode valuecodec.EncodeFunc) (Task, error) {
 	if c.opts.codecs == nil {
 		return task, nil
 	}
@@ -107,7 +79,7 @@ func (c *Client) encodeTask(ctx context.Context, task Task, encode encodeFunc) (
 	}
 	stored, err := encode(ctx, payload.forCodecs())
 	if err != nil {
-		return Task{}, codecError("encode", "the payload", err)
+		return Task{}, valuecodec.Failure("encode", "the payload", err)
 	}
 	task.Payload = stored.Data
 	task.JSON = Format(stored.Format) == FormatJSON
@@ -115,7 +87,7 @@ func (c *Client) encodeTask(ctx context.Context, task Task, encode encodeFunc) (
 }
 
 // encodeTasks is encodeTask for all tasks of a call, before any is sent.
-func (c *Client) encodeTasks(ctx context.Context, tasks []Task, encode encodeFunc) (encoded []Task, err error) {
+func (c *Client) encodeTasks(ctx context.Context, tasks []Task, encode valuecodec.EncodeFunc) (encoded []Task, err error) {
 	if c.opts.codecs == nil {
 		return tasks, nil
 	}

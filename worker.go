@@ -9,15 +9,10 @@ import (
 	"runtime"
 	"runtime/debug"
 	"sync"
-	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
-	"google.golang.org/grpc/status"
-
-	"github.com/switchyard-dev/switchyard/api/reason"
-	"github.com/switchyard-dev/switchyard/internal/client/polling"
-	"github.com/switchyard-dev/switchyard/retry/pace"
+	"github.com/switchyard-dev/switchyard/internal/client/worker"
 )
 
 // WorkerOptions are the settings of a Worker. Zero values select the defaults.
@@ -179,8 +174,8 @@ func (o *WorkerOptions) check() error {
 			return fmt.Errorf("switchyard: WorkerOptions.%s is %d; it must be at least %d", field.name, field.value, field.min)
 		}
 	}
-	if o.TasksPerKey > maxPollTasks {
-		return fmt.Errorf("switchyard: WorkerOptions.TasksPerKey is %d; it must be at most %d", o.TasksPerKey, maxPollTasks)
+	if o.TasksPerKey > worker.MaxPollTasks {
+		return fmt.Errorf("switchyard: WorkerOptions.TasksPerKey is %d; it must be at most %d", o.TasksPerKey, worker.MaxPollTasks)
 	}
 	if len(o.Version) > maxVersion || !utf8.ValidString(o.Version) {
 		return fmt.Errorf("switchyard: WorkerOptions.Version is %q; it must be at most %d bytes of UTF-8", o.Version, maxVersion)
@@ -221,70 +216,26 @@ type WorkerStats struct {
 // Worker polls one queue or several, and runs a handler for each task.
 type Worker struct {
 	client  *Client
-	sources []*source
 	handler Handler
 	opts    WorkerOptions
 	optsErr error
-	log     eventLog
-	started atomic.Bool
-	// resultsDropped logs that the server cannot store results.
-	resultsDropped sync.Once
-
-	jobs     dispatch
-	slots    slots
-	results  results
-	batches  batches
-	suspects suspects
-	limit    *hardLimit // nil without EnforceConcurrency
-	// kept counts the handlers in jobLease.Keep.
-	kept atomic.Int64
-	// ended and stuck are for Alive.
-	ended, stuck atomic.Bool
-	// jobsCtx is the parent of the handlers' contexts.
-	jobsCtx  context.Context
-	stopJobs context.CancelCauseFunc
-	handlers sync.WaitGroup
-	now      chan struct{} // closed by StopNow
-	stopOnce sync.Once
-	stopping chan struct{} // closed when no more tasks start
-	// fatal gets the error that ends Run.
-	fatal chan error
-	pulse polling.Pulse
-	// shorter pokes the lease renewer when leases became shorter.
-	shorter  chan struct{}
-	minLease atomic.Int64
-
-	fetched, panics, leasesLost, cancelled, pollErrors atomic.Int64
+	worker  *worker.Worker
 }
 
 // NewWorker returns a worker for a queue. It does nothing until Run is called.
 // The handler is usually a *Mux.
 func NewWorker(client *Client, queue string, handler Handler, opts WorkerOptions) *Worker {
-	w := newWorker(client, queue, handler, opts)
-	w.addSource(queue, handler)
-	return w
+	return newWorker(client, []WorkerQueue{{Name: queue}}, handler, opts)
 }
 
-// newWorker returns a worker without queues. queues names them in the log.
-func newWorker(client *Client, queues string, handler Handler, opts WorkerOptions) *Worker {
+func newWorker(client *Client, queues []WorkerQueue, handler Handler, opts WorkerOptions) *Worker {
 	opts = opts.withDefaults(client)
-	w := &Worker{
-		client:   client,
-		handler:  wrap(handler, opts.Middleware),
-		opts:     opts,
-		optsErr:  opts.check(),
-		log:      eventLog{log: opts.Logger.With("queue", queues)},
-		now:      make(chan struct{}),
-		stopping: make(chan struct{}),
-		batches:  batches{filling: map[*batchHandler]*taskBatch{}},
-		fatal:    make(chan error, 1),
-		shorter:  make(chan struct{}, 1),
+	w := &Worker{client: client, handler: wrap(handler, opts.Middleware), opts: opts, optsErr: opts.check()}
+	served := make([]worker.Queue, len(queues))
+	for i, q := range queues {
+		served[i] = worker.Queue(q)
 	}
-	if opts.EnforceConcurrency {
-		w.limit = newHardLimit(w)
-	}
-	w.jobs.init(opts)
-	w.results.init(w)
+	w.worker = worker.New(&client.rpc, served, program{w}, opts.forWorker(handler))
 	return w
 }
 
@@ -304,146 +255,21 @@ func (w *Worker) Run(ctx context.Context) error {
 	if w.optsErr != nil {
 		return w.optsErr
 	}
-	if !w.started.CompareAndSwap(false, true) {
-		return errors.New("switchyard: Worker.Run was called twice")
-	}
-	defer w.ended.Store(true)
-	// A stop is in steps, so none of the parts ends with ctx itself.
-	base := context.WithoutCancel(ctx)
-	w.jobsCtx, w.stopJobs = context.WithCancelCause(base)
-	defer w.stopJobs(ErrWorkerStopped)
-	pollCtx, stopPolls := context.WithCancel(base)
-	defer stopPolls()
-	stopResults := w.results.start(base)
-	defer stopResults()
-	stopRenewer := w.startRenewer()
-	defer stopRenewer()
-
-	for range w.opts.Concurrency {
-		w.handlers.Add(1)
-		go w.serve(w.slots.add(), false)
-	}
-	var pollers sync.WaitGroup
-	pollers.Go(func() { w.log.watch(pollCtx, w.client.conn) })
-	if turns := w.jobs.turns; turns != nil {
-		for i, s := range w.sources {
-			pollers.Go(func() { s.poll(pollCtx, turns.Subscriptions[i]) })
-		}
-	} else {
-		for range w.opts.Polls {
-			pollers.Go(func() { w.sources[0].poll(pollCtx, nil) })
-		}
-	}
-
-	var fatal error
-	select {
-	case <-ctx.Done():
-	case <-w.now:
-	case fatal = <-w.fatal:
-	}
-
-	stoppedAt := time.Now()
-	w.jobs.stop()
-	close(w.stopping)
-	stopPolls()
-	pollers.Wait()
-	for _, job := range w.jobs.drain() {
-		w.results.release(job)
-	}
-	left := w.awaitHandlers()
-	return errors.Join(fatal, left, w.flush(stoppedAt))
-}
-
-// minFlushTimeout applies without WorkerOptions.FlushTimeout.
-const minFlushTimeout = 5 * time.Second
-
-// flush waits for the last results and the lost polls of a worker whose stop began at stoppedAt.
-func (w *Worker) flush(stoppedAt time.Time) error {
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	go func() {
-		defer cancel()
-		if !pace.Sleep(ctx, cmp.Or(w.opts.FlushTimeout, minFlushTimeout)) || w.opts.FlushTimeout > 0 {
-			return
-		}
-		select {
-		case <-ctx.Done():
-		case <-w.now:
-		case <-time.After(w.opts.StopTimeout - time.Since(stoppedAt)):
-		}
-	}()
-	err := w.results.flush(ctx)
-	w.flushLostPolls(ctx)
-	return err
+	return w.worker.Run(ctx)
 }
 
 // StopNow makes Run stop without the stop timeout, so the contexts of running
 // handlers are cancelled immediately. It does not wait. It can be called at any
 // time and more than once.
-func (w *Worker) StopNow() { w.stopOnce.Do(func() { close(w.now) }) }
-
-// awaitHandlers waits for running handlers, first patiently and then with their
-// contexts cancelled.
-func (w *Worker) awaitHandlers() error {
-	done := make(chan struct{})
-	go func() {
-		w.handlers.Wait()
-		close(done)
-	}()
-	timer := time.NewTimer(w.opts.StopTimeout)
-	defer timer.Stop()
-	select {
-	case <-done:
-		return nil
-	case <-timer.C:
-	case <-w.now:
-	}
-	w.stopJobs(ErrWorkerStopped)
-	timer.Reset(w.opts.CancelTimeout)
-	select {
-	case <-done:
-		return nil
-	case <-timer.C:
-	}
-	return fmt.Errorf("switchyard: %d handlers are still running %v after their context was cancelled; other workers get their tasks when the leases expire",
-		w.jobs.numbers().running, w.opts.CancelTimeout)
-}
+func (w *Worker) StopNow() { w.worker.StopNow() }
 
 // Stats returns statistics about the worker. It is safe for concurrent use.
-func (w *Worker) Stats() WorkerStats {
-	n := w.jobs.numbers()
-	return WorkerStats{
-		Running:        n.running,
-		Waiting:        n.waiting,
-		Polls:          n.polls,
-		Unacknowledged: w.results.unacknowledged(),
-		Fetched:        w.fetched.Load(),
-		Completed:      w.results.completions.Load(),
-		Failed:         w.results.failures.Load(),
-		Released:       w.results.releases.Load(),
-		Panics:         w.panics.Load(),
-		LeasesLost:     w.leasesLost.Load(),
-		Errors:         w.results.errors.Load(),
-		PollErrors:     w.pollErrors.Load(),
-		Cancelled:      w.cancelled.Load(),
-	}
-}
+func (w *Worker) Stats() WorkerStats { return WorkerStats(w.worker.Stats()) }
 
-// report tells the hook and the log of something that went wrong with a job.
-func (w *Worker) report(op string, job *Job, err error) {
-	if _, raw := err.(interface{ GRPCStatus() *status.Status }); raw {
-		err = reason.From(err)
-	}
-	if w.opts.OnError != nil {
-		w.opts.OnError(TaskError{Op: op, Job: job, Err: err})
-		return
-	}
-	text := "the server rejected the result of a task"
-	if op == "extend" {
-		text = "a task's lease was lost"
-	}
-	w.log.write(slog.LevelWarn, text, text, "op", op, "id", job.ID, "kind", job.Kind, "error", err)
-}
+// Alive returns an error if the worker has stopped, or is so full of stuck handlers
+// that it can start no task. It is for a liveness probe, so it does not depend on
+// the server.
+func (w *Worker) Alive() error { return cmp.Or(w.worker.Alive(), w.optsErr) }
 
 // maxVersion is the length of the longest version that servers accept.
 const maxVersion = 64

@@ -39,7 +39,8 @@ func TestWorker_aGroupRunsInOrderUntilATaskDoesNotSucceed(t *testing.T) {
 					_, err := client.Queues().Pause(ctx, "q")
 					assert.NoError(t, err)
 					time.Sleep(2 * lease) // All leases of the group have to be extended.
-					if ran++; ran == 2 {
+					ran++
+					if ran == 2 {
 						return c.second(stop)
 					}
 					return nil

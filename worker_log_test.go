@@ -4,12 +4,10 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
@@ -92,31 +90,5 @@ func TestWorker_logsThatThereIsNoServer(t *testing.T) {
 	await.True(t, "both workers say it", func() bool { return logged.count("cannot connect to the server") == 2 })
 	if logged.count("connection error") < 2 {
 		t.Error("the log does not name the cause")
-	}
-}
-
-func TestEventLog_writesRepeatedEventsRarely(t *testing.T) {
-	var l eventLog
-	start := time.Now()
-	var at []string
-	for s := range 1000 {
-		if skipped, ok := l.due("a", start.Add(time.Duration(s)*time.Second)); ok {
-			at = append(at, fmt.Sprintf("%d+%d", s, skipped))
-		}
-	}
-	if got, want := strings.Join(at, " "), "0+0 10+9 30+19 70+39 150+79 310+159 610+299 910+299"; got != want {
-		t.Errorf("logged at %s, want %s", got, want)
-	}
-	if _, ok := l.due("a", start.Add(time.Hour)); !ok {
-		t.Error("not logged after a pause")
-	}
-	if _, ok := l.due("a", start.Add(time.Hour+firstLogGap)); !ok {
-		t.Error("the gap is still long after a pause")
-	}
-	for i := range 10 * maxLogKeys {
-		l.due(fmt.Sprint(i), start)
-	}
-	if n := len(l.seen); n > maxLogKeys+1 {
-		t.Errorf("%d events are remembered", n)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/rpc"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 	"github.com/switchyard-dev/switchyard/retry/pace"
@@ -29,7 +30,7 @@ type completingServer struct {
 
 func (s *completingServer) GetServerInfo(context.Context, *v1.GetServerInfoRequest) (*v1.GetServerInfoResponse, error) {
 	limits := &v1.ServerLimits{BatchItems: 1000, RequestBytes: 1 << 20}
-	return &v1.GetServerInfoResponse{Features: []string{featureCompleteAndPoll}, Limits: limits}, nil
+	return &v1.GetServerInfoResponse{Features: []string{rpc.FeatureCompleteAndPoll}, Limits: limits}, nil
 }
 
 func (s *completingServer) PollTasks(ctx context.Context, r *v1.PollTasksRequest) (*v1.PollTasksResponse, error) {
@@ -58,7 +59,7 @@ func (s *completingServer) dial(t *testing.T) *Client {
 	s.address = "passthrough:///fake"
 	dialer := grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) })
 	client := dialFake(t, s.fakeServer, WithGRPCOnly(), WithGRPC(dialer))
-	client.opts.grpc = nil // The client would take the dialer for an interceptor, and combine no calls.
+	client.rpc.Intercepted = false // The client would take the dialer for an interceptor, and combine no calls.
 	return client
 }
 
@@ -72,7 +73,7 @@ func TestWorker_completesAndPollsInOneCallWhilePollsAreQuick(t *testing.T) {
 	}{
 		// The first completion and the 18th go alone, to measure the round trip.
 		"quick polls": {time.Millisecond, tasks - 2},
-		"slow polls":  {2 * piggybackWait, 0},
+		"slow polls":  {100 * time.Millisecond, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {

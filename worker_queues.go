@@ -5,10 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
-
-	"github.com/switchyard-dev/switchyard/internal/client/polling"
-	"github.com/switchyard-dev/switchyard/internal/client/transport"
 )
 
 // WorkerQueue is one of the queues of NewMultiWorker.
@@ -26,20 +22,8 @@ type WorkerQueue struct {
 //
 // It has one poll for each queue, whatever WorkerOptions.Polls is.
 func NewMultiWorker(client *Client, queues []WorkerQueue, handler Handler, opts WorkerOptions) *Worker {
-	names, weights := make([]string, len(queues)), make([]int, len(queues))
-	for i, q := range queues {
-		names[i], weights[i] = q.Name, q.Weight
-	}
-	w := newWorker(client, strings.Join(names, ","), handler, opts)
-	if w.optsErr = cmp.Or(w.optsErr, checkQueues(queues, opts.StrictOrder)); w.optsErr != nil {
-		return w
-	}
-	for _, name := range names {
-		w.addSource(name, handler)
-	}
-	if len(queues) > 1 {
-		w.jobs.turns = polling.NewTurns(weights, opts.StrictOrder)
-	}
+	w := newWorker(client, queues, handler, opts)
+	w.optsErr = cmp.Or(w.optsErr, checkQueues(queues, opts.StrictOrder))
 	return w
 }
 
@@ -60,26 +44,4 @@ func checkQueues(queues []WorkerQueue, strict bool) error {
 		}
 	}
 	return nil
-}
-
-// source is one of a worker's queues.
-type source struct {
-	worker *Worker
-	queue  string
-	// prefix is the encoded start of each request.
-	prefix []byte
-	route  *transport.Route
-	seen   queueSeen
-	kinds  pollKinds
-	// Each queue has its own requests, so that one whose node is down does not hold up the others.
-	complete, fail, releases resultQueue
-	watch                    leaseWatch
-	lostPolls                lostPolls
-}
-
-func (w *Worker) addSource(queue string, handler Handler) {
-	s := &source{worker: w, queue: queue, route: w.client.newRoute(), prefix: appendQueuePrefix(nil, w.client.opts.namespace, queue)}
-	s.kinds.init(handler, &w.opts)
-	w.results.connect(s)
-	w.sources = append(w.sources, s)
 }

@@ -205,21 +205,6 @@ func TestWorker_singleResultsAreRepeatedToo(t *testing.T) {
 	}
 }
 
-func TestWorker_repeatsAResultBeyondItsLease(t *testing.T) {
-	f := startFake(t, func(f *fakeServer) {
-		f.before = failFirst(4, "CompleteTasks", status.Error(codes.Unavailable, "gone"))
-	})
-	client := dialFake(t, f)
-	addTasks(t, client, 1)
-	w := NewWorker(client, "q", NewMux(), WorkerOptions{Logger: quiet(), LeaseTime: time.Hour})
-	defer w.results.start(t.Context())()
-	jobs, err := w.sources[0].fetch(t.Context(), 1, time.Second, nil)
-	require.NoError(t, err)
-	jobs[0].deadline = time.Now().Add(-time.Minute)
-	w.results.completed(&jobs[0])
-	await.True(t, "it is completed", func() bool { return w.Stats().Completed == 1 })
-}
-
 func TestWorker_isAliveUntilItHasStopped(t *testing.T) {
 	w := startWorker(t, dialFake(t, startFake(t)), NewMux(), WorkerOptions{})
 	require.NoError(t, w.Alive())

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/client/worker"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
@@ -258,7 +259,7 @@ func TestWorker_promisesTheHeartbeatThatItKeeps(t *testing.T) {
 	await.True(t, "completed", func() bool { return w.Stats().Completed == 1 })
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if promised := time.Duration(f.heartbeat) * time.Second; promised != untilExtension(24*time.Hour) {
+	if promised := time.Duration(f.heartbeat) * time.Second; promised != worker.LongestSilence {
 		t.Errorf("it promises %v", promised)
 	}
 }

@@ -21,7 +21,7 @@ type round struct {
 	filling [][]member
 }
 
-// gatherKey is the key by which a BatchHandler finds the function that forms its batches; see worker_batch.go in the SDK.
+// gatherKey is the key by which a BatchHandler finds the function that forms its batches; see internal/client/worker/batch.go.
 type gatherKey = struct{ SwitchyardtestGather struct{} }
 
 // member is a turn whose task waits in a batch handler until called is closed.

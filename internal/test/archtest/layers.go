@@ -45,8 +45,8 @@ var Switchyard = Rules{
 		[]string{"balance", "retry"},
 		below("internal", `access access/quota base/envelope base/feature base/input base/text cluster/doctor
 			diagnose/errorgroup diagnose/finding diagnose/lag`),
-		below("internal/matching", "partition partition/heaps partition/lookups partition/readahead partition/timers partition/turn
-			rows routing routing/keyhome observe/forecast observe/meter"),
+		below("internal/matching", `partition partition/heaps partition/lookups partition/readahead partition/timers partition/turn
+			rows routing routing/keyhome observe/forecast observe/meter`),
 		below("internal/matching/feature", `autoscale/scaling bulk/bulkrules dependencies/dependrules failurehandlers/handlerrules
 			history/kindstats keys/keygate limits/allowance limits/slots messaging/delivery queuelength/lengthrules search unique
 			unique/claims`),

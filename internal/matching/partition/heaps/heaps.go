@@ -1,4 +1,3 @@
-// Package heaps lets container/heap work on a slice of any type.
 package heaps
 
 // Of implements heap.Interface for elements in the order O.

@@ -1,4 +1,3 @@
-// Package turn has what a partition tells its parts about the present turn.
 package turn
 
 // State is valid until the partition opens, takes or ends a batch.

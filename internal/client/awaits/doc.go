@@ -1,0 +1,2 @@
+// Package awaits lets any number of callers wait for the ends of tasks, in shared long polls.
+package awaits

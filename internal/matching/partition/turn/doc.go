@@ -1,0 +1,2 @@
+// Package turn has what a partition tells its parts about the present turn.
+package turn
