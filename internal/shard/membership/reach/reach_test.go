@@ -42,6 +42,7 @@ func TestRing_leavesOutTheWorstConnected(t *testing.T) {
 		"a frontend that can call nobody":      {"abcf", "fa fb fc", "abc"},
 		"one that can call no matching node":   {"abfgs", "fa gb", "ab"},
 		"a broken link at every node":          {"abcd", "ab ba cd dc", "ac"},
+		"and two at one that all can call":     {"abcde", "ab ae cd dc", "be"},
 		"a link of a node that is gone":        {"abc", "da", "abc"},
 		"many links in a large cluster":        {"ABCDEFGHIJKLMNOPQRST", "AB AC AD AE AF AG AH AI", "BCDEFGHIJKLMNOPQRST"},
 		"no matching node":                     {"fs", "fs", ""},

@@ -113,11 +113,13 @@ func (g *graph) fit(i int) bool {
 	return !g.isolated[i] && len(g.from[i]) == 0 && !slices.ContainsFunc(g.to[i], func(callee int) bool { return g.nodes[callee].Storage })
 }
 
-// leastUnfit returns the matching nodes with the fewest broken links, as far as they can call each other.
+// leastUnfit returns the matching nodes with the fewest broken links, as far as they can call each other. Links in
+// both directions count, as they do in the choice of a master, which an owner has to call.
 func (g *graph) leastUnfit() (kept []int) {
 	compare := func(a, b int) int {
 		return cmp.Or(
 			cmp.Compare(count(g.isolated[a]), count(g.isolated[b])),
+			cmp.Compare(g.lost(a), g.lost(b)),
 			cmp.Compare(len(g.from[a]), len(g.from[b])),
 			cmp.Compare(len(g.to[a]), len(g.to[b])),
 		)
