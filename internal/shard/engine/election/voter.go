@@ -181,7 +181,9 @@ func (v *Voter) promise(r Request, now time.Time) {
 // awaitsAnother reports whether another candidate may still be storing its term and its own vote. Disks are taken to be alike.
 func (v *Voter) awaitsAnother(r Request, s State, now time.Time) bool {
 	storing := min(Tick+syncsPerPromise*s.SyncTime, longestPromise*v.Timeout)
-	return s.Survey.voters() > 3 && r.Term == v.promised.Term && r.Candidate != v.promised.Candidate && now.Sub(v.promisedAt) < storing
+	// A member that has heard of that term from the candidate itself asks for the next one, and would undo the election.
+	contested := r.Term == v.promised.Term || r.Term > v.promised.Term && s.Contact.Term < v.promised.Term
+	return s.Survey.voters() > 3 && contested && r.Candidate != v.promised.Candidate && now.Sub(v.promisedAt) < storing
 }
 
 // defers reports whether this member still waits for a fitter candidate, which may lack entries, or never stand.
