@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/test/simulation/plan"
 	"github.com/switchyard-dev/switchyard/internal/test/simulation/process"
 	"github.com/switchyard-dev/switchyard/internal/test/simulation/verdict"
@@ -201,6 +202,9 @@ func (w *world) serves(set int, through *node) bool {
 		return false
 	case through == nil:
 		return true
+	// It still votes, but says that it is not ready, and refuses all calls.
+	case through.server != nil && through.server.status.State == engine.Damaged:
+		return false
 	case through.set == set:
 		return slices.Contains(majority, through)
 	}
