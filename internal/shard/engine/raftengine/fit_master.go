@@ -28,8 +28,7 @@ type linkWatch struct {
 	cancel  context.CancelFunc
 	probers map[string]*raftrpc.Prober
 	tenure  election.Tenure
-	// committed is the commit index of the last tick. A member that has that entry has caught up.
-	committed uint64
+	mark    election.Mark
 }
 
 func (e *Engine) patience() election.Patience { return election.Patience(e.opts.HeartbeatTimeout) }
@@ -72,7 +71,7 @@ func (e *Engine) checkLinks(w *linkWatch) {
 	} else {
 		w.tenure.Reset()
 	}
-	w.committed = e.raft.CommitIndex()
+	w.mark.Advance(e.raft.CommitIndex(), e.SyncTime(), time.Now())
 }
 
 func (e *Engine) situation(m *mastership, servers []raft.Server) election.Situation {
@@ -112,7 +111,7 @@ func (e *Engine) probe(w *linkWatch, member raft.Server, survey bool) {
 }
 
 func (e *Engine) checkFitness(w *linkWatch, m *mastership) {
-	s := e.survey(m.term, w.committed)
+	s := e.survey(m.term, w.mark.Index)
 	successor, ok := w.tenure.Observe(s, e.Identity(), time.Now())
 	if !ok {
 		return
