@@ -12,6 +12,8 @@ type Mastership struct {
 	Master string
 	// Serving is set while it answers and is still the master.
 	Serving bool
+	// Successor is another member that the rest say is the master, or "". It has not said so itself yet, or cannot be heard.
+	Successor string
 	// Placement is the rule that it has reported, or nil. It must not be changed.
 	Placement *v1.PlacementRule
 	// Quiet lists the members whose reports have ceased.
@@ -49,6 +51,9 @@ func (s *replicaSet) mastership() Mastership {
 	s.mu.Lock()
 	is := Mastership{ReplicaSet: s.name, Master: s.confirmed, Placement: s.placement}
 	s.mu.Unlock()
+	if m := s.master.Load(); m != nil && m.ID != is.Master {
+		is.Successor = m.ID
+	}
 	for _, m := range *s.members.Load() {
 		if m.quiet() {
 			is.Quiet = append(is.Quiet, m.ID)

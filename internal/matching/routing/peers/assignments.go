@@ -28,6 +28,9 @@ type assignment struct {
 	percent uint32
 }
 
+// A succession is a change of master that the new one has not confirmed.
+type succession struct{ from, to string }
+
 // assignments says which partitions belong to masters. It never changes. The zero value leaves all of them to the ring.
 //
 // Nodes compute it independently, and may disagree for a moment. That is safe, because the store fences all owners but the newest.
@@ -39,6 +42,8 @@ type assignments struct {
 	// vacant has the replica sets whose assignment is kept for a lost master, and deposed the nodes that have lost an assignment, with the
 	// times at which that happened.
 	vacant, deposed map[string]time.Time
+	// successions lists the owners that are said to be masters no longer.
+	successions []succession
 	// silent lists the deposed nodes that do not answer. Calls must not wait for them.
 	silent []string
 	// validFor is how long all this holds without news.
@@ -56,6 +61,16 @@ func (s *assignments) owner(id routing.Partition) string {
 		return at.node
 	}
 	return ""
+}
+
+// successorFor returns the node that is said to have replaced the master that owns a partition.
+func (s *assignments) successorFor(id routing.Partition) (name string, ok bool) {
+	for _, change := range s.successions {
+		if change.from == s.owner(id) {
+			return change.to, true
+		}
+	}
+	return "", false
 }
 
 func (s *assignments) of(b shard.BucketID) assignment {
@@ -90,6 +105,9 @@ func (s *assignments) next(sets []router.Mastership, ofBucket []int32, active []
 		if percent := placement.MasterPercent(set.Placement, now); owns && percent > 0 {
 			n.list[i] = assignment{set.Master, percent}
 			n.bySet[set.ReplicaSet] = n.list[i]
+			if set.Successor != "" {
+				n.successions = append(n.successions, succession{set.Master, set.Successor})
+			}
 		}
 		for _, name := range set.Quiet {
 			if _, ok := n.deposed[name]; ok && name != set.Master {

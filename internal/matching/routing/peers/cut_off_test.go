@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/internal/shard/membership/reach"
+	"github.com/switchyard-dev/switchyard/internal/shard/router"
 )
 
 func TestCutOff_lastsFromTheFirstConfirmationUntilTheLinkHeals(t *testing.T) {
@@ -21,4 +22,21 @@ func TestCutOff_lastsFromTheFirstConfirmationUntilTheLinkHeals(t *testing.T) {
 	require.True(t, c.lasts("b", clock))
 	require.False(t, c.lasts("c", clock), "that link is another node's")
 	require.False(t, c.next([]reach.Node{{Name: "b"}}, "a", now).lasts("b", clock))
+}
+
+func TestOwner_isCutOffWhenItsSuccessorCannotBeCalled(t *testing.T) {
+	for _, self := range []string{"a", "c"} {
+		p := &Peers{self: self}
+		p.here.Store(new(Engine(&counter{})))
+		owner := func(successor string, cut cutOff) error {
+			s := ledByA().then(0, router.Mastership{Master: "a", Successor: successor}, "a", "b", "c")
+			p.now.Store(&snapshot{ready: true, assignments: *s, cutOff: cut, links: map[string]*connection{"a": {}}})
+			_, _, err := p.Owner(somewhere)
+			return err
+		}
+		longAgo := cutOff{"b": time.Unix(0, 0)}
+		require.ErrorContains(t, owner("b", longAgo), `cannot call its owner "b"`)
+		require.NoError(t, owner("b", nil), "b will soon say that it is the master")
+		require.NoError(t, owner("", longAgo), "b is only a replica")
+	}
 }

@@ -176,6 +176,10 @@ func (p *Peers) Owner(id routing.Partition) (v1.MatchingServiceServer, bool, err
 	if err != nil {
 		return nil, false, err
 	}
+	// A master that cannot be called is never heard, so its predecessor would stay the owner here, and refuse every call.
+	if next, ok := s.assignments.successorFor(id); ok && s.cutOff.lasts(next, time.Now) {
+		return nil, false, fanout.CutOff(id, next)
+	}
 	if name == p.self {
 		if e := p.here.Load(); e != nil {
 			return *e, true, nil
