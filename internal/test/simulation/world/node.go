@@ -52,7 +52,7 @@ type node struct {
 	diskFault diskFault
 	// incomplete says that it may have lost its data or its vote, and has not been seen with them since.
 	incomplete bool
-	// damaged says that its disk has failed since it last had its vote. It may then end in order to be rebuilt.
+	// damaged says that its disk has failed since it last had its vote and its rows. It may then end in order to be rebuilt.
 	damaged bool
 	// replacing says that an operator is at work on its membership.
 	replacing bool
@@ -128,19 +128,23 @@ func (n *node) supervise() {
 	if n.server == nil && n.keptDown == 0 && process.Now() >= n.notBefore {
 		n.start()
 	}
-	if !n.incomplete && !n.diskFault.full {
+	if !n.incomplete && !n.damaged && !n.diskFault.full {
 		return
 	}
 	n.look()
-	if s := n.server; n.incomplete && s != nil && !n.diskFault.failing && !n.replacing && hasVote(s.status) {
+	s := n.server
+	if s == nil || n.diskFault.failing || n.replacing || !hasVote(s.status) {
+		return
+	}
+	n.damaged = n.damaged && s.status.State == engine.Damaged
+	if n.incomplete {
 		n.incomplete = false
-		n.damaged = false
 		n.w.disturbed(n.name + " has its vote")
 	}
 }
 
 func hasVote(s engine.Status) bool {
-	return !s.Voteless && !s.Incomplete && slices.ContainsFunc(s.Members, func(m engine.Member) bool { return m.ID == s.Member && m.Voter })
+	return s.State != engine.Failed && !s.Voteless && !s.Incomplete && slices.ContainsFunc(s.Members, func(m engine.Member) bool { return m.ID == s.Member && m.Voter })
 }
 
 func (n *node) diskBroken() bool { return n.diskFault.full || n.diskFault.failing }
