@@ -233,6 +233,7 @@ func failureReport(err error) *v1.FailTasksRequest_Failure {
 		text += "\n\n" + parts.Stack
 	}
 	failure := &v1.FailTasksRequest_Failure{Error: cut(text, maxErrorText), ErrorParts: parts.proto()}
+	failure.FailedStep = new(failedStep(err))
 	var mark *taskerr.Marked
 	for rest := err; errors.As(rest, &mark); rest = mark.Cause {
 		failure.NotRetryable = failure.NotRetryable || mark.NotRetryable
@@ -241,4 +242,14 @@ func failureReport(err error) *v1.FailTasksRequest_Failure {
 		}
 	}
 	return failure
+}
+
+// failedStep returns the name of the first step whose failure is among the causes of an error, or "".
+func failedStep(err error) string {
+	for e := range causes(err) {
+		if mark, ok := e.(*taskerr.Marked); ok && mark.Step != "" {
+			return mark.Step
+		}
+	}
+	return ""
 }

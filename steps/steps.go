@@ -13,6 +13,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/taskerr"
 )
 
 // ErrSuspended ends a run that goes on later, in any worker. It costs no attempt, and wraps switchyard.ErrRelease.
@@ -37,7 +38,9 @@ type Failed struct {
 func (f *Failed) Error() string { return fmt.Sprintf("step %q: %v", f.Step, &f.Cause) }
 
 // Unwrap returns the cause, as a permanent error.
-func (f *Failed) Unwrap() error { return switchyard.NotRetryable(&f.Cause) }
+func (f *Failed) Unwrap() error {
+	return &taskerr.Marked{Cause: &f.Cause, NotRetryable: true, Step: f.Step}
+}
 
 // Run calls fn, unless the step has finished before. It returns when the value is durable. The value passes through JSON, on the first
 // run too. If fn is interrupted, it runs again; see Key.

@@ -21,6 +21,9 @@ func (f *Frontend) fitError(failure *v1.FailTasksRequest_Failure) {
 			failure.ErrorParts = nil
 		}
 	}
+	if name := failure.FailedStep; name != nil && (len(*name) > api.MaxStepNameBytes || f.require(feature.FailedSteps) != nil) {
+		failure.FailedStep = nil
+	}
 	failure.Error = api.CutError(failure.Error, f.limits.Load().ErrorBytes)
 }
 

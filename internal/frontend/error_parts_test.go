@@ -31,6 +31,20 @@ func passedOn(t *testing.T, level feature.Level, text string, parts *v1.TaskErro
 	return b.fails[0].Failures[0]
 }
 
+func TestFailTasks_passesOnAFailedStepOnlyIfItCanBeStored(t *testing.T) {
+	passed := func(level feature.Level, name string) *string {
+		b := &recorder{}
+		failures := []*v1.FailTasksRequest_Failure{{LeaseToken: []byte("t"), FailedStep: &name}}
+		_, err := frontendAt(t, b, level).FailTasks(t.Context(), &v1.FailTasksRequest{Queue: "q", Failures: failures})
+		require.NoError(t, err)
+		return b.fails[0].Failures[0].FailedStep
+	}
+	require.Equal(t, new("ship"), passed(feature.Sixth, "ship"))
+	require.Equal(t, new(""), passed(feature.Sixth, ""))
+	require.Nil(t, passed(feature.Fifth, "ship"))
+	require.Nil(t, passed(feature.Sixth, strings.Repeat("x", api.MaxStepNameBytes+1)))
+}
+
 func TestFailTasks_composesTheTextFromThePartsAtEveryLevel(t *testing.T) {
 	for want, parts := range map[string]*v1.TaskError{
 		"T: m\ns": {Type: "T", Message: "m", Stack: "s"}, "T: m": {Type: "T", Message: "m"}, "T": {Type: "T"}, "m\ns": {Message: "m", Stack: "s"},

@@ -192,6 +192,7 @@ func (e *Engine) PartitionFailTasks(ctx context.Context, preq *v1.PartitionFailT
 		it := &c.Items[i]
 		it.ErrorText, it.NotRetryable = f.GetError(), f.GetNotRetryable()
 		it.ErrorParts = convert.ErrorParts(f.GetErrorParts())
+		it.FailedStep = f.FailedStep
 		it.HasDelay, it.RetryDelay = f.GetRetryDelay() != nil, f.GetRetryDelay().AsDuration()
 	}
 	errs, err := e.end(ctx, preq.GetHeader(), req.GetNamespace(), req.GetQueue(), c, func(i int) []byte { return fs[i].GetLeaseToken() })

@@ -6607,7 +6607,10 @@ type FailTasksRequest_Failure struct {
 	// The task becomes dead, even if attempts are left.
 	NotRetryable bool `protobuf:"varint,4,opt,name=not_retryable,json=notRetryable,proto3" json:"not_retryable,omitempty"`
 	// The error in parts. If error is empty, it becomes "Type: message", followed by the stack.
-	ErrorParts    *TaskError `protobuf:"bytes,5,opt,name=error_parts,json=errorParts,proto3" json:"error_parts,omitempty"`
+	ErrorParts *TaskError `protobuf:"bytes,5,opt,name=error_parts,json=errorParts,proto3" json:"error_parts,omitempty"`
+	// The step whose failure the handler has passed on, or empty if the error has another cause. If it is not set,
+	// Run.standing_failure is guessed from the text of the error. It is ignored without the feature "failed_steps".
+	FailedStep    *string `protobuf:"bytes,6,opt,name=failed_step,json=failedStep,proto3,oneof" json:"failed_step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6675,6 +6678,13 @@ func (x *FailTasksRequest_Failure) GetErrorParts() *TaskError {
 		return x.ErrorParts
 	}
 	return nil
+}
+
+func (x *FailTasksRequest_Failure) GetFailedStep() string {
+	if x != nil && x.FailedStep != nil {
+		return *x.FailedStep
+	}
+	return ""
 }
 
 type FailTasksResponse_Result struct {
@@ -7421,11 +7431,11 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x0eaccept_expired\x18\x04 \x01(\bR\racceptExpired\x12.\n" +
 	"\aresults\x18\x05 \x03(\v2\x14.switchyard.v1.ValueR\aresults\"L\n" +
 	"\x15CompleteTasksResponse\x123\n" +
-	"\aresults\x18\x01 \x03(\v2\x19.switchyard.v1.ItemResultR\aresults\"\xea\x02\n" +
+	"\aresults\x18\x01 \x03(\v2\x19.switchyard.v1.ItemResultR\aresults\"\xa0\x03\n" +
 	"\x10FailTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12C\n" +
-	"\bfailures\x18\x03 \x03(\v2'.switchyard.v1.FailTasksRequest.FailureR\bfailures\x1a\xdc\x01\n" +
+	"\bfailures\x18\x03 \x03(\v2'.switchyard.v1.FailTasksRequest.FailureR\bfailures\x1a\x92\x02\n" +
 	"\aFailure\x12\x1f\n" +
 	"\vlease_token\x18\x01 \x01(\fR\n" +
 	"leaseToken\x12\x14\n" +
@@ -7434,7 +7444,10 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"retryDelay\x12#\n" +
 	"\rnot_retryable\x18\x04 \x01(\bR\fnotRetryable\x129\n" +
 	"\verror_parts\x18\x05 \x01(\v2\x18.switchyard.v1.TaskErrorR\n" +
-	"errorParts\"\xf8\x01\n" +
+	"errorParts\x12$\n" +
+	"\vfailed_step\x18\x06 \x01(\tH\x00R\n" +
+	"failedStep\x88\x01\x01B\x0e\n" +
+	"\f_failed_step\"\xf8\x01\n" +
 	"\x11FailTasksResponse\x12A\n" +
 	"\aresults\x18\x01 \x03(\v2'.switchyard.v1.FailTasksResponse.ResultR\aresults\x1a\x9f\x01\n" +
 	"\x06Result\x12.\n" +
@@ -8219,6 +8232,7 @@ func file_switchyard_v1_task_proto_init() {
 	file_switchyard_v1_task_proto_msgTypes[51].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[55].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[65].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[67].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

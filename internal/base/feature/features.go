@@ -52,6 +52,9 @@ const UnreadablePayloads = "unreadable_payloads"
 // BrokenLinks is the feature that gossips which nodes cannot call each other, and keeps partitions away from them.
 const BrokenLinks = "broken_links"
 
+// FailedSteps is the feature that stores from which step the error of an attempt has come.
+const FailedSteps = "failed_steps"
+
 // The features that build on Steps.
 const (
 	// ParallelWaits is version 2 of journals: waits run together, and steps end in a recorded order.
@@ -167,6 +170,7 @@ var All = []Feature{
 
 	{UnreadablePayloads, Sixth},
 	{BrokenLinks, Sixth},
+	{FailedSteps, Sixth},
 }
 
 // Named returns the feature of a name, if this program has it.

@@ -55,6 +55,8 @@ type Marked struct {
 	Delayed bool
 	After   time.Duration
 	Type    string
+	// Step names the step that has failed with Cause, if any.
+	Step string
 }
 
 func (e *Marked) Error() string { return e.Cause.Error() }

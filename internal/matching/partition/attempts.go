@@ -7,13 +7,16 @@ import (
 
 // noteAttempt adds the attempt of a lease that has ended badly to the history of its task. A task that completes at its
 // first attempt never gets here, and has no history to write or to delete.
-func (c *Partition) noteAttempt(b *Batch, l *heldLease, text string, parts rows.ErrorParts, expired bool) {
+func (c *Partition) noteAttempt(b *Batch, l *heldLease, text string, parts rows.ErrorParts, failedStep *string, expired bool) {
 	// The start is counted back from the end, so the duration is right even if the wall clock was set in between.
 	a := rows.Attempt{Number: l.Attempt, StartedAt: c.wall - c.ranFor(l), EndedAt: c.wall,
 		Expired: expired, Worker: l.Identity, Error: api.CutError(text, rows.MaxAttemptError)}
 	if c.m.Tagged {
 		a.Extensions = a.Extensions.WithWorkerVersion(l.Extensions.WorkerVersion())
 		a.SetParts(parts)
+		if failedStep != nil && l.Constraints.Has(rows.FlagSteps) {
+			a.SetFailedStep(*failedStep)
+		}
 	}
 	c.disk.grow(rowOverhead + len(a.Worker) + len(a.Error) + len(a.Extensions))
 	// The previous error counts as removed, but it stays until a compaction, and so does its copy in the lease.

@@ -52,6 +52,7 @@ type settleItem struct {
 
 	ErrorText    string          // for SettleFail; cut to maxErrorText
 	ErrorParts   rows.ErrorParts // for SettleFail; stored as they are, if the feature level allows it
+	FailedStep   *string         // for SettleFail; nil unless the worker has said, and the feature level allows it
 	RetryDelay   time.Duration   // for SettleFail, if HasDelay: overrides the retry policy; for SettleRelease: a snooze
 	HasDelay     bool
 	NotRetryable bool          // for SettleFail: the task becomes dead, whatever attempts are left
@@ -199,7 +200,7 @@ func (c *Partition) failAttempt(b *Batch, l *heldLease, it *settleItem) *timers.
 	} else {
 		c.endAttempt(b, l)
 	}
-	c.noteAttempt(b, l, text, it.ErrorParts, false)
+	c.noteAttempt(b, l, text, it.ErrorParts, it.FailedStep, false)
 	if it.NotRetryable || lastAttempt(l.Attempt, c.maxAttempts(l)) {
 		c.markDead(b, l, text, it.ErrorParts)
 		it.Dead = true
@@ -350,7 +351,7 @@ func (c *Partition) expireLeases() {
 		} else {
 			b.PutRow(rows.SpaceLate, c.m.UID, l.seq, rows.TimedLate{Late: rows.Late(l.Nonce), Until: at + timeoutGrace})
 		}
-		c.noteAttempt(b, l, text, rows.ErrorParts{}, true)
+		c.noteAttempt(b, l, text, rows.ErrorParts{}, nil, true)
 		c.stats.count(c.now, StatLeaseExpired, 1)
 		c.history.lapsed(l.Identity, c.now)
 		c.measures.failed(l.taskKind())

@@ -82,6 +82,17 @@ func (a *Attempt) Parts() ErrorParts {
 // ErrorType returns the type of the attempt's error, or "".
 func (a *Attempt) ErrorType() string { return a.Extensions.text(tagErrorType) }
 
+// SetFailedStep stores from which step the attempt's error has come. An empty name says that it has another cause.
+func (a *Attempt) SetFailedStep(name string) {
+	a.Extensions = a.Extensions.With(tagFailedStep, append([]byte{}, name...))
+}
+
+// FailedStep returns what SetFailedStep has stored, and whether it was called.
+func (a *Attempt) FailedStep() (name string, told bool) {
+	value, told := a.Extensions.Get(tagFailedStep)
+	return string(value), told
+}
+
 // Brief returns the attempt without the long parts of its error.
 func (a *Attempt) Brief() Attempt {
 	brief := *a

@@ -20,6 +20,7 @@ const (
 	tagErrorMessage  Tag = 12
 	tagErrorStack    Tag = 13
 	tagErrorDetails  Tag = 14 // the format, and the value
+	tagFailedStep    Tag = 15 // in an attempt; needs feature.FailedSteps
 	tagRestart       Tag = 20 // in a lease
 	tagHandlerLink   Tag = 30 // goes with tagCause
 	tagRetention     Tag = 31 // in a kept task or a lease, like the next two; they need feature.History

@@ -14,6 +14,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
@@ -168,6 +169,20 @@ func TestSteps_aRedriveGoesOnWithACompensationThatHasFailed(t *testing.T) {
 		x.redrive()
 		x.returns(`["Declined", 2]`)
 		x.ran("ship", "refund", "refund")
+	})
+}
+
+func TestSteps_aWorkerNamesTheOneWhoseFailureHasEndedTheTask(t *testing.T) {
+	each(t, func(s *scene) {
+		x := s.script(catch(step("ship", 1, permanent)), catch(step("same error", 1, permanent)), step("refund", 2), receive("go"))
+		s.worker(settings{})
+		x.waitsAt("go")
+		x.deploy(step("ship", 1))
+		x.signal("go", true)
+		x.dies(1, "Declined", "ship")
+		found, err := s.client.TaskService().GetTask(s.Context(), &v1.GetTaskRequest{Namespace: s.client.Namespace(), Queue: queue, Id: x.id})
+		require.NoError(s, err)
+		require.Equal(s, "ship", found.GetTask().GetRun().GetStandingFailure())
 	})
 }
 

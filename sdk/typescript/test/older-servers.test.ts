@@ -64,3 +64,11 @@ test("without parallel_waits, waits take turns and no new field is sent", async 
   expect(await handle.result()).toEqual([1, null, [2], 3]);
   expect(bodies.join()).not.toMatch(/journalVersion|suspendAfter|digest/);
 });
+
+test("without failed_steps, a failure does not name its step", async ({ yard }) => {
+  const { client, bodies } = await without(yard, "failed_steps");
+  const decline = () => Promise.reject(new Error("declined"));
+  work(client, { handlers: [flow.handle((_, { steps }) => steps.run("charge", decline))] });
+  await expect((await client.add(flow)).result()).rejects.toThrow("declined");
+  expect(bodies.join()).not.toContain("failedStep");
+});

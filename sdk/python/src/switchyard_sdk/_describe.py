@@ -49,6 +49,11 @@ def error_parts(error: BaseException) -> _wire.ErrorParts:
     )
 
 
+def failed_step(error: BaseException) -> str:
+    """Return the name of the nearest step whose failure has led to the error, or ""."""
+    return next((one.step for one in _family(error) if isinstance(one, StepFailed)), "")
+
+
 def _family(error: BaseException) -> list[BaseException]:
     """Return the error, its causes and the members of groups, the nearest first."""
     found = [error]

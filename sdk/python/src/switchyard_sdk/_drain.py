@@ -166,7 +166,8 @@ class Drain:
         self._skip_delays = skip_delays
         self._queues = yard._own.queues
         self._transport = yard._own.client.transport
-        self._parallel = _features.PARALLEL_WAITS in self._transport.server_info().features
+        self._features = self._transport.server_info().features
+        self._parallel = _features.PARALLEL_WAITS in self._features
         self._attempts: list[Attempt] = []
         self._runs = Counter[str]()
         self._waits = Counter[str]()
@@ -392,6 +393,8 @@ class Drain:
             self._transport.batch(self._transport.path(job.queue, "/tasks:log"), [run.log_buffer], _task_log.body)
         if outcome.hold:
             reports.hold(self._transport, job.queue, job._task, outcome)
+        if _features.FAILED_STEPS not in self._features:
+            outcome.failed_step = None
         path = self._transport.path(job.queue, "/tasks:" + reports.action_of(outcome))
         [answer] = self._transport.batch(path, [(job._task, outcome)], reports.body)
         # After a timeout, the server may have failed the attempt by itself.

@@ -11,6 +11,7 @@ import msgspec
 ALWAYS = ("results", "progress", "watch_leases", "timeouts", "error_parts", "only_kinds", "schedule_owners")
 _STEP_CALL = r":(record|journal|log|signal|redriveFromStep)$|/tasks/[^/]+/(steps|log)\?"
 PARALLEL_WAITS = "parallel_waits"
+FAILED_STEPS = "failed_steps"
 JOURNAL_VERSION = 2
 OF_ORDERED_JOURNALS = ("steps", PARALLEL_WAITS, "messages")
 _OF_FIELD = {"on_failure": "failure_handlers", "rate_burst": "rate_burst", "children_inherit": PARALLEL_WAITS}

@@ -15,7 +15,7 @@ import { HoldFairnessKey, HoldQueue, NotRetryable, RetryAfter, Snooze } from "..
 import { advise, warn } from "../warnings.js";
 import * as wire from "../wire.js";
 import { BatchCall } from "./batch-call.js";
-import { partsOf } from "./failure.js";
+import { failedStepOf, partsOf } from "./failure.js";
 import type { RunningJob } from "./job.js";
 import type { Outcome } from "./messages.js";
 import { redact } from "./redact.js";
@@ -72,7 +72,8 @@ export async function execute(call: Call, thrown?: (error: unknown) => void): Pr
     }
     const permanent = error instanceof NotRetryable || error instanceof InvalidEnvelope;
     const verdict = job.noticed ? "stopped" : permanent ? "dead" : "failed";
-    return { verdict, error: partsOf(error), delay: error instanceof RetryAfter ? error.delay : undefined };
+    const delay = error instanceof RetryAfter ? error.delay : undefined;
+    return { verdict, error: partsOf(error), failedStep: failedStepOf(error), delay };
   } finally {
     job.end();
     call.batch?.stopExpecting(job);

@@ -1,6 +1,7 @@
 // Describes what a handler has thrown, for the server.
 import { messageOf, typeOf } from "../errors.js";
 import { stringify } from "../json.js";
+import { StepFailed } from "../steps/errors.js";
 import { NotRetryable, RetryAfter } from "../verdicts.js";
 import type * as wire from "../wire.js";
 import { fit, MAX_TEXT, wellFormed } from "./text.js";
@@ -27,6 +28,15 @@ export function partsOf(error: unknown): wire.ErrorParts {
     };
   } catch {
     return { type: "Error", message: fit(messageOf(error)) };
+  }
+}
+
+/** Returns the name of the step whose failure has led to an error, or "". It works even if reading the error throws. */
+export function failedStepOf(error: unknown): string {
+  try {
+    return [...familyOf(error).keys()].find((member) => member instanceof StepFailed)?.step ?? "";
+  } catch {
+    return "";
   }
 }
 

@@ -11,6 +11,8 @@ export interface Outcome {
   /** As JSON. */
   result?: string;
   error?: wire.ErrorParts;
+  /** The step that the error has come from, or "" for another cause. */
+  failedStep?: string;
   delay?: number;
   hold?: Hold;
   /** The step at which a released task goes on. */

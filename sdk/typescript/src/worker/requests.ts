@@ -12,7 +12,7 @@ export const JOURNAL_VERSION = 2;
 /** A request fails as a whole if one of its partitions is down. The tokens of one partition begin alike. */
 export const partitionOf = (leaseToken: string): string => leaseToken.slice(0, 8);
 
-const STEP_FEATURES = ["steps", "parallel_waits", "messages"];
+const STEP_FEATURES = ["steps", "parallel_waits", "messages", "failed_steps"];
 
 /** Returns what a poll says to a server with these features, and what the steps of its tasks have to do without. */
 export function stepSupport(features: string[]): { journalVersion?: number; missingFeatures?: string[] } {
@@ -24,7 +24,7 @@ export function stepSupport(features: string[]): { journalVersion?: number; miss
 }
 
 export interface Ended {
-  task: { leaseToken: string };
+  task: Pick<wire.Leased, "leaseToken" | "missingFeatures">;
   outcome: Outcome;
 }
 
@@ -78,9 +78,10 @@ export function reportBody(ended: Ended[]): string | object {
       return { leaseTokens: tokensOf(ended), delay: first.delay ? seconds(first.delay) : undefined };
     case "fail":
       return {
-        failures: ended.map(({ task, outcome: { error, verdict, delay } }) => ({
+        failures: ended.map(({ task, outcome: { error, verdict, delay, failedStep } }) => ({
           leaseToken: task.leaseToken,
           errorParts: error,
+          failedStep: task.missingFeatures?.includes("failed_steps") ? undefined : failedStep,
           notRetryable: verdict === "dead",
           retryDelay: delay === undefined ? undefined : seconds(delay),
         })),

@@ -299,6 +299,22 @@ func TestDescribe_doesNotBlameADeathOnAStepWhoseErrorIsEmpty(t *testing.T) {
 	require.Nil(t, r.describeDead("lease ran out").StandingFailure)
 }
 
+func TestDescribe_believesAWorkerThatNamesTheFailedStep(t *testing.T) {
+	r := newRig(t)
+	r.record(parallel(failure("ship", true)))
+	r.record(parallel(failure("notify", true)))
+	r.record(parallel(&journal.Record{AfterFailure: true}))
+	for name, want := range map[string]*string{"ship": new("ship"), "": nil, "unknown": nil} {
+		last := rows.Attempt{Number: 1}
+		last.SetFailedStep(name)
+		var b rows.Batch
+		b.PutAttempt(uid, seq, &last)
+		require.NoError(t, (&rows.Write{Ops: b.Args}).Apply(r.store))
+		r.task.Attempt = 1
+		require.Equal(t, want, r.describeDead("declined").StandingFailure)
+	}
+}
+
 func TestRedrive_leavesAFailureWhoseCompensationHasBegun(t *testing.T) {
 	r := newRig(t)
 	r.record(parallel(failure("ship", true)))

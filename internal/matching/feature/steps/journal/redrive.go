@@ -155,6 +155,8 @@ func (r *Run) discardIdleMarkers(kept []*entry) {
 
 // standingFailure returns the step of whose error a task has died, if a redrive would only bring that error again.
 func (r *Run) standingFailure() *string {
+	last, _, err := rows.LastAttempt(r.View, r.UID, &r.task.StoredTask)
+	r.err = cmp.Or(r.err, err)
 	var name *string
 	for _, s := range r.current() {
 		if s.State != rows.StepFailed || !s.Type.Called() {
@@ -163,14 +165,22 @@ func (r *Run) standingFailure() *string {
 		if r.reopens(s) && !slices.ContainsFunc(r.childrenOf(s), resultDidNotFit) {
 			return nil
 		}
-		// Workers do not say which step an uncaught error has come from, but they pass on its message.
-		message, _, _ := strings.Cut(s.Error.Message, "\n")
-		text := cmp.Or(message, s.Error.Type)
-		if text != "" && strings.Contains(r.task.LastError, text[:min(len(text), comparedBytes)]) {
+		if r.hasEnded(s, &last) {
 			name = &s.Name
 		}
 	}
 	return name
+}
+
+// hasEnded reports whether the failure of a step is the error of the task's last attempt.
+func (r *Run) hasEnded(s *entry, last *rows.Attempt) bool {
+	if name, told := last.FailedStep(); told || last.Expired {
+		return name == s.Name
+	}
+	// Workers before 0.6 do not name the step, but they pass on its message.
+	message, _, _ := strings.Cut(s.Error.Message, "\n")
+	text := cmp.Or(message, s.Error.Type)
+	return text != "" && strings.Contains(r.task.LastError, text[:min(len(text), comparedBytes)])
 }
 
 // comparedBytes is less than what stays of the beginning of a long error.

@@ -17,6 +17,7 @@ from .. import _threads, _wire
 from .._arguments import arguments
 from .._codec import Mismatch
 from .._describe import error_parts as error_parts
+from .._describe import failed_step
 from .._encoded import _envelope, _job_values
 from .._running import current
 from ..errors import (
@@ -209,7 +210,7 @@ def raised(job: Job, error: BaseException) -> Outcome:
         return Outcome(job._slot, "stopped", error=parts)
     verdict: Verdict = "dead" if isinstance(error, NotRetryable) else "failed"
     delay = error.delay if isinstance(error, RetryAfter) and verdict == "failed" else None
-    outcome = Outcome(job._slot, verdict, error=parts, delay=delay)
+    outcome = Outcome(job._slot, verdict, error=parts, delay=delay, failed_step=failed_step(error))
     log_outcome(job.queue, job._task, outcome, error)
     return outcome
 

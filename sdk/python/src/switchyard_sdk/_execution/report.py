@@ -20,3 +20,5 @@ class Outcome(msgspec.Struct, array_like=True, gc=False):
     delay: float | None = None
     hold: Literal["queue", "key"] | None = None
     out_of_memory: bool = False
+    failed_step: str | None = None
+    """The step that the error has come from, or "" for another cause. None says nothing."""

@@ -72,6 +72,8 @@ def body(reports: Sequence[Report]) -> bytes:
 
 def _failure(task: _wire.Leased, outcome: Outcome) -> dict[str, Any]:
     failure = {"leaseToken": task.lease_token, "errorParts": outcome.error, "notRetryable": outcome.verdict == "dead"}
+    if outcome.failed_step is not None:
+        failure["failedStep"] = outcome.failed_step
     return failure if outcome.delay is None else {**failure, "retryDelay": _wire.duration(outcome.delay)}
 
 

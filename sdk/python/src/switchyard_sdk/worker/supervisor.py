@@ -273,6 +273,8 @@ class Supervisor:
     def _settle(self, ended: list[tuple[Lease, Outcome]]) -> None:
         finished = dict.fromkeys(self._demands, 0)
         for lease, outcome in ended:
+            if outcome.failed_step is not None and not self._polls.sender.has_feature(_features.FAILED_STEPS):
+                outcome.failed_step = None
             if outcome.verdict != "released" or outcome.delay == 0:
                 finished[lease.subscription.pool] += lease.weight
             self._lease_manager.settle(
