@@ -66,7 +66,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // leaseTokenOf lets a test change a lease behind the worker's back.
 func leaseTokenOf(j *switchyard.Job) []byte {
-	return reflect.ValueOf(j).Elem().FieldByName("token").Bytes()
+	return reflect.ValueOf(j).Elem().FieldByName("leased").Elem().FieldByName("token").Bytes()
 }
 
 func within(t testing.TB) context.Context {
