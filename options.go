@@ -90,9 +90,9 @@ func (o *dialOptions) forCalls() rpc.Options {
 	}
 }
 
-func (b AddBatching) limits() coalesce.Limits {
+func (s AddBatching) limits() coalesce.Limits {
 	const maxBytes = 1 << 30 // so that weights cannot overflow
-	return coalesce.Limits{Tasks: b.MaxTasks, Bytes: min(b.MaxBytes, maxBytes), Requests: b.MaxRequests, Gather: true}
+	return coalesce.Limits{Tasks: s.MaxTasks, Bytes: min(s.MaxBytes, maxBytes), Requests: s.MaxRequests, Gather: true}
 }
 
 func defaultDialOptions() dialOptions {
