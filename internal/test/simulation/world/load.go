@@ -207,12 +207,14 @@ func (l *load) finish() {
 // empty returns an error while a queue has tasks that are not dead, or may yet get some from a schedule.
 func (l *load) empty(ctx context.Context) error {
 	for _, q := range l.queues {
+		// Asked after the counts, this could see a last run that they have missed.
+		unfired := q.allFired()
 		n, err := recorded.New(l.w.operator.any(), q.recorder, q.name, "judge").Counts(ctx)
 		if err != nil || n.GetReady()+n.GetDelayed()+n.GetRetrying()+n.GetLeased()+n.GetHeld() > 0 {
 			return fmt.Errorf("queue %s counts %v, error %v", q.name, n, err)
 		}
-		if err := q.allFired(); err != nil {
-			return err
+		if unfired != nil {
+			return unfired
 		}
 	}
 	return nil
