@@ -392,7 +392,7 @@ func (e *Engine) passOn() {
 			}
 			// A transfer ends by itself within three election timeouts, unless Raft is stopped meanwhile.
 			ctx, cancel := context.WithTimeout(context.Background(), 4*e.opts.ElectionTimeout)
-			err := e.transfer(ctx, term, s)
+			err := e.transfer(ctx, term, s, false)
 			cancel()
 			if err == nil {
 				return

@@ -28,7 +28,6 @@ type linkWatch struct {
 	cancel  context.CancelFunc
 	probers map[string]*raftrpc.Prober
 	tenure  election.Tenure
-	mark    election.Mark
 }
 
 func (e *Engine) patience() election.Patience { return election.Patience(e.opts.HeartbeatTimeout) }
@@ -71,7 +70,7 @@ func (e *Engine) checkLinks(w *linkWatch) {
 	} else {
 		w.tenure.Reset()
 	}
-	w.mark.Advance(e.raft.CommitIndex(), e.SyncTime(), time.Now())
+	w.tenure.Advance(e.raft.CommitIndex(), time.Now())
 }
 
 func (e *Engine) situation(m *mastership, servers []raft.Server) election.Situation {
@@ -111,7 +110,7 @@ func (e *Engine) probe(w *linkWatch, member raft.Server, survey bool) {
 }
 
 func (e *Engine) checkFitness(w *linkWatch, m *mastership) {
-	s := e.survey(m.term, w.mark.Index)
+	s := e.survey(m.term, w.tenure.Mark())
 	successor, ok := w.tenure.Observe(s, e.Identity(), time.Now())
 	if !ok {
 		return

@@ -53,7 +53,7 @@ func (e *Engine) handOver(ctx context.Context, m *mastership, id string, evenIfS
 		}
 	}
 	for range handOverTries {
-		if err = e.transfer(ctx, m.term, *target); err == nil {
+		if err = e.transfer(ctx, m.term, *target, evenIfStuck); err == nil {
 			return e.awaitSuccessor(ctx, m)
 		}
 		// A member that has just fallen behind, for instance, can take over at the next attempt. Raft
@@ -70,23 +70,30 @@ func (e *Engine) handOver(ctx context.Context, m *mastership, id string, evenIfS
 	return &shard.Error{Code: shard.UnreachableReplica, Reason: "the other member did not take over", Err: err}
 }
 
-// transfer has Raft hand its leadership to a member, once that member has the whole log.
+// transfer has Raft hand its leadership to a member, once that member has the whole log. If it is patient, it waits for as long as
+// the member gets on, so the caller must know that it is only seconds behind.
 //
 // Raft would wait for that itself, but cannot call the wait off. A second attempt then blocks until entries
 // reach the member again, and Raft refuses all commands meanwhile. If the term ends first, it refuses them in
 // every later term too.
-func (e *Engine) transfer(ctx context.Context, term uint64, to raft.Server) error {
+func (e *Engine) transfer(ctx context.Context, term uint64, to raft.Server, patient bool) error {
 	timeout := time.NewTimer(e.opts.ElectionTimeout)
 	defer timeout.Stop()
+	before, _ := e.opts.Transport.Progress(string(to.ID), term)
 	for {
 		changed := e.opts.Transport.Changed()
-		if match, _ := e.opts.Transport.Progress(string(to.ID), term); match >= e.raft.LastIndex() {
+		match, _ := e.opts.Transport.Progress(string(to.ID), term)
+		if match >= e.raft.LastIndex() {
 			return e.await(ctx, e.raft.LeadershipTransferToServer(to.ID, to.Address))
 		}
 		select {
 		case <-changed:
 		case <-timeout.C:
-			return errors.New("it has not caught up with the log")
+			if !patient || match <= before {
+				return errors.New("it has not caught up with the log")
+			}
+			before = match
+			timeout.Reset(e.opts.ElectionTimeout)
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-e.stop:
