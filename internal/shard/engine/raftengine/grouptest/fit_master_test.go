@@ -86,6 +86,29 @@ func TestMaster_withOneBrokenLinkHandsOverToTheThirdMember(t *testing.T) {
 	}
 }
 
+func TestMaster_handsOverToAMemberThatIsAlwaysSecondsBehind(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		var slow atomic.Bool
+		s := newVirtualSet(t, 5, func(s *virtualSet) {
+			s.holdEntries = func(to string) {
+				if to == "e" && slow.Load() {
+					time.Sleep(1400 * time.Millisecond)
+				}
+			}
+		})
+		slow.Store(true)
+		for _, l := range []link{{"a", "b"}, {"c", "d"}} {
+			s.net.set(l.from, l.to, linkRefused)
+			s.net.set(l.to, l.from, linkRefused)
+		}
+		for end := time.Now().Add(15 * time.Second); s.master() == "a" && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+			_ = s.add("a") // It waits during the hand-over.
+		}
+		s.awaitMaster("e")
+		require.NotContains(t, s.logged(), "could not be handed over")
+	})
+}
+
 // The master's lease rests on d and e, but e takes no entries, as with a stalled disk. So the add can never be committed.
 func TestMaster_thatCannotCommitHandsOverWithoutWaitingForItsCommands(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {

@@ -60,6 +60,8 @@ type virtualSet struct {
 	intercept       func(from, to string, req, reply any, call func() error) error
 	interceptStream func(ctx context.Context, from, to string) error
 	brokenOutside   func(name string) int
+	// holdEntries is called before each message with entries.
+	holdEntries func(to string)
 
 	mu  sync.Mutex
 	log strings.Builder
@@ -119,7 +121,11 @@ func (s *virtualSet) dialOptions(from string) []grpc.DialOption {
 				return nil, err
 			}
 		}
-		return next(ctx, desc, cc, method, opts...)
+		c, err := next(ctx, desc, cc, method, opts...)
+		if err != nil || s.holdEntries == nil || !strings.HasSuffix(method, "/AppendEntries") {
+			return c, err
+		}
+		return heldStream{c, func() { s.holdEntries(calledBy(cc)) }}, nil
 	}
 	return []grpc.DialOption{
 		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(s.net.dialer(from)),
