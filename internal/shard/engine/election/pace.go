@@ -5,7 +5,7 @@ import "time"
 const (
 	// SyncsPerWrite is what one write of a term or a vote takes: a sync of the file, and one of its directory.
 	SyncsPerWrite = 2
-	// syncsPerElection covers three such writes of the candidate, three of a voter, and one to spare.
+	// syncsPerElection covers the writes of the candidate and of a voter, and one to spare. Each has two, or three before 0.6.
 	syncsPerElection = 7 * SyncsPerWrite
 	// maxDoublings bounds the election timeout, and so the wait for the next election once a fault has passed.
 	maxDoublings = 4

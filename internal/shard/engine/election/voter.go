@@ -40,8 +40,8 @@ type Voter struct {
 }
 
 const (
-	// syncsPerPromise covers the three writes of a candidate, and one sync to spare. Raft stores the candidate's own vote before
-	// it asks the members that follow in the configuration.
+	// syncsPerPromise covers the up to three writes of a candidate, and one sync to spare. Raft stores the candidate's own vote
+	// before it asks the members that follow in the configuration.
 	syncsPerPromise = 3*SyncsPerWrite + 1
 	// longestPromise bounds a promise, in timeouts. The last sync says little of the next if the disk was stalled.
 	longestPromise = 5

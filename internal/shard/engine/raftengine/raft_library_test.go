@@ -40,6 +40,8 @@ type bareCalls struct {
 	votes      []raft.RequestVoteRequest
 	heartbeats []time.Time
 	terms      []termWrite
+	// keys has those of all writes.
+	keys []string
 }
 
 type termWrite struct {
@@ -116,8 +118,14 @@ func (b *bareRaft) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raf
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
+func (b *bareRaft) Set(key, value []byte) error {
+	b.change(func() { b.seen.keys = append(b.seen.keys, string(key)) })
+	return b.StableStore.Set(key, value)
+}
+
 func (b *bareRaft) SetUint64(key []byte, v uint64) error {
 	b.change(func() {
+		b.seen.keys = append(b.seen.keys, string(key))
 		if b.raft != nil && bytes.Equal(key, keyTerm) {
 			b.seen.terms = append(b.seen.terms, termWrite{term: v, before: b.raft.CurrentTerm(), state: b.raft.State()})
 		}
@@ -239,6 +247,14 @@ func TestLibrary_storesItsTermAsACandidateAndAgainAsAFollower(t *testing.T) {
 		b.awaitPreVotes(1)
 		b.hearMaster(2)
 		require.Equal(t, []termWrite{{term: 2, before: 1, state: raft.Candidate}, {term: 2, before: 2, state: raft.Follower}}, b.calls().terms)
+	})
+}
+
+func TestLibrary_storesAVoteInTwoCalls(t *testing.T) {
+	onBareRaft(t, func(t *testing.T, b *bareRaft) {
+		before := len(b.calls().keys)
+		b.timeoutNow()
+		require.Equal(t, []string{string(keyTerm), string(keyVoteTerm), "LastVoteCand"}, b.calls().keys[before:])
 	})
 }
 

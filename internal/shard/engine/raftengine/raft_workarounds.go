@@ -13,6 +13,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/election"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/wal"
 )
 
 // This file has what relies on how hashicorp/raft works inside. Each workaround names the test that shows the behaviour on the
@@ -142,8 +143,11 @@ func (e *Engine) newRaft(conf *raft.Config, transport raft.Transport) (r *raft.R
 	return raft.NewRaft(conf, e.fsm, &stubLog{timedLog: e.log}, fatalStable{voteStore{e.stable, e}, e}, e.snaps, transport)
 }
 
-// keyTerm is where Raft keeps its term.
-var keyTerm = []byte("CurrentTerm")
+// These are where Raft keeps its term, and the term of its last vote.
+var (
+	keyTerm     = []byte("CurrentTerm")
+	keyVoteTerm = []byte("LastVoteTerm")
+)
 
 // voteStore watches the writes of Raft's term and vote. They are the only early sign that an election has begun, and most of
 // its time on a slow disk. See TestLibrary_storesItsTermAsACandidateAndAgainAsAFollower.
@@ -157,6 +161,11 @@ func (s voteStore) Set(key, value []byte) error {
 }
 
 func (s voteStore) SetUint64(key []byte, v uint64) error {
+	// The candidate follows at once, and one write for both makes an election a third shorter. See TestLibrary_storesAVoteInTwoCalls.
+	if file, ok := s.StableStore.(*wal.Stable); ok && bytes.Equal(key, keyVoteTerm) {
+		file.StageUint64(key, v)
+		return nil
+	}
 	if r := s.e.raftUp.Load(); r != nil && bytes.Equal(key, keyTerm) {
 		// A candidate that hears from a master stores its term again, and would answer no heartbeat meanwhile.
 		if v == r.CurrentTerm() {

@@ -34,6 +34,8 @@ type Stable struct {
 
 	mu     sync.Mutex
 	values map[string][]byte
+	// staged has the values that the next Set stores too.
+	staged map[string][]byte
 	failed *FailedError
 }
 
@@ -176,6 +178,8 @@ func (s *Stable) Set(key, val []byte) error {
 		return s.failed
 	}
 	next := maps.Clone(s.values)
+	maps.Copy(next, s.staged)
+	s.staged = nil
 	next[string(key)] = slices.Clone(val)
 	size := 0
 	for k, v := range next {
@@ -236,6 +240,16 @@ func (s *Stable) Get(key []byte) ([]byte, error) {
 // SetUint64 is Set of a number.
 func (s *Stable) SetUint64(key []byte, val uint64) error {
 	return s.Set(key, binary.BigEndian.AppendUint64(nil, val))
+}
+
+// StageUint64 has the next Set store a number too, in the same write. Until then it is neither durable nor visible.
+func (s *Stable) StageUint64(key []byte, val uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.staged == nil {
+		s.staged = map[string][]byte{}
+	}
+	s.staged[string(key)] = binary.BigEndian.AppendUint64(nil, val)
 }
 
 // GetUint64 returns the number that SetUint64 stored, or 0 if there is none.
