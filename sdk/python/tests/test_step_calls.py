@@ -14,6 +14,7 @@ from test_steps import Point, failure, point, start, verdicts
 from switchyard_sdk import App, NotRetryable, RetryAfter, ServerError, StepFailed, _wire, current_job
 from switchyard_sdk._transport._http import Transport
 from switchyard_sdk.steps import _digests, _failures
+from switchyard_sdk.worker import reports
 
 
 def test_each_message_is_read_once_through_continuations(app, yard):
@@ -194,6 +195,17 @@ def test_no_function_runs_without_the_feature_to_record_it(app, yard, monkeypatc
     handle = start(app, lambda steps: steps.using(**options).run("x", ran.append, 1), max_attempts=2)
     assert (verdicts(yard.drain(allow_dead=True)), ran) == (["failed", "dead"], [])
     assert feature in failure(handle).message
+
+
+@pytest.mark.parametrize("hidden", [(), ("failed_steps",)])
+def test_a_failure_names_its_step_only_to_a_server_that_takes_it(app, yard, monkeypatch, hidden):
+    hide(monkeypatch, *hidden)
+    sent = []
+    body = reports.body
+    monkeypatch.setattr(reports, "body", lambda ended: sent.append(body(ended)) or sent[-1])
+    start(app, lambda steps: steps.run("x", lambda: 1 / 0), max_attempts=1)
+    yard.drain(allow_dead=True)
+    assert (b'"failedStep":"x"' in sent[-1]) == (not hidden)
 
 
 def test_waits_take_turns_until_the_server_is_upgraded(app, yard, monkeypatch):
