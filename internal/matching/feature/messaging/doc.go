@@ -2,4 +2,6 @@
 // that schedules and steps add, notes about dependencies, and the reports of children.
 // Package delivery has the protocol; send.go is the source's side of it,
 // and receive.go the destination's.
+//
+// The signals and messages that users send to a task are in feature/steps.
 package messaging
