@@ -2,6 +2,7 @@ package matching_test
 
 import (
 	"context"
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -12,9 +13,11 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching"
 	"github.com/switchyard-dev/switchyard/internal/matching/matchingtest"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
 // namedPoll promises to be abandoned within a minute, and asks for leases of a second.
@@ -134,6 +137,32 @@ func TestLease_outlastsThePromiseOfItsPollOnlyWhereThatSavesATask(t *testing.T) 
 				time.Sleep(10 * time.Second)
 				require.NotEqual(t, v1.TaskState_TASK_STATE_LEASED, f.Get("q", task.Id).State)
 			})
+		})
+	}
+}
+
+func TestAbandon_isKnownToTheNextOwnerForAWhile(t *testing.T) {
+	for level, stored := range map[feature.Level]bool{feature.Fifth: false, feature.Sixth: true} {
+		matchingtest.InBubble(t, func(t *testing.T) {
+			gate := &feature.Gate{}
+			gate.Raise(level)
+			f := matchingtest.TimelessFixture(t, matching.Options{Router: matchingtest.NewStore(t, ""), Level: gate})
+			f.MakeQueue("q", 1)
+			refused := func(id string) bool {
+				_, err := f.PollTasks(f.Ctx, namedPoll(id, 1, 0))
+				return reason.Of(err) == reason.InvalidRequest
+			}
+			abandon(f, "oldest")
+			for i := range rows.MaxAbandoned {
+				abandon(f, fmt.Sprint("delayed ", i))
+			}
+			f.UnloadAll("q", 1)
+			require.Equal(t, stored, refused("delayed 0"))
+			require.False(t, refused("oldest"))
+			require.False(t, refused("another"))
+
+			time.Sleep(3 * time.Minute)
+			require.False(t, refused("delayed 1"))
 		})
 	}
 }

@@ -55,6 +55,9 @@ const BrokenLinks = "broken_links"
 // FailedSteps is the feature that stores from which step the error of an attempt has come.
 const FailedSteps = "failed_steps"
 
+// AbandonedPolls is the feature that stores the polls which were abandoned last, so that a partition's next owner refuses them too.
+const AbandonedPolls = "abandoned_polls"
+
 // The features that build on Steps.
 const (
 	// ParallelWaits is version 2 of journals: waits run together, and steps end in a recorded order.
@@ -171,6 +174,7 @@ var All = []Feature{
 	{UnreadablePayloads, Sixth},
 	{BrokenLinks, Sixth},
 	{FailedSteps, Sixth},
+	{AbandonedPolls, Sixth},
 }
 
 // Named returns the feature of a name, if this program has it.

@@ -1,6 +1,8 @@
 package partition
 
 import (
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/timers"
@@ -13,8 +15,12 @@ import (
 // This rests on one invariant: an answer has all leases of its poll's ID, or it has none and the worker abandons the poll. So a poll
 // that may have been given tasks is never sent on or repeated; see fanout.MayHaveLeased.
 
-// maxAbandoned is the size of a generation of abandonedPolls.
-const maxAbandoned = 5000
+const (
+	// maxAbandoned is the size of a generation of abandonedPolls.
+	maxAbandoned = 5000
+	// abandonedStored is for how long the next owner learns of an abandoned poll, which may be waiting for it to load the partition.
+	abandonedStored = int64(time.Minute)
+)
 
 // AbandonPolls ends polls, and puts back the tasks that were leased to them.
 type AbandonPolls struct {
@@ -50,7 +56,24 @@ func (a *AbandonPolls) step(c *Partition) {
 	// A former owner does not have the leases of its successor. The store refuses its writes, so the answer waits for one even if
 	// nothing has changed. No task has the sequence number 0.
 	c.open().DeleteRow(rows.SpaceLate, c.m.UID, 0)
+	if c.abandonedPolls.stored {
+		for _, id := range slices.Sorted(maps.Keys(a.IDs)) {
+			c.m.Abandoned.Add(id, c.time()+abandonedStored)
+		}
+	}
 	c.answerReturned(a, back)
+}
+
+func (c *Partition) isAbandoned(id rows.PollID) bool {
+	return c.abandonedPolls.has(id) || c.m.Abandoned.Has(id)
+}
+
+// forgetAbandoned forgets old polls. The next batch stores that.
+func (c *Partition) forgetAbandoned() {
+	c.abandonedPolls.forgetOld(c.now)
+	if c.time() >= c.m.Abandoned.Until {
+		c.m.Abandoned = rows.Abandoned{}
+	}
 }
 
 // freeSlotsOf frees the slots of tasks that were cancelled while they were leased to some polls.
@@ -86,6 +109,8 @@ func (c *Partition) abandonedBy(l *heldLease) int64 {
 type abandonedPolls struct {
 	current, previous map[rows.PollID]bool
 	since             int64 // when the current generation began, on the monotonic clock
+	// stored says that the feature level lets the meta row have the newest ones.
+	stored bool
 }
 
 func (a *abandonedPolls) has(id rows.PollID) bool {
@@ -112,5 +137,5 @@ func (a *abandonedPolls) forgetOld(now int64) {
 }
 
 func (a *abandonedPolls) rotate(now int64) {
-	*a = abandonedPolls{previous: a.current, since: now}
+	*a = abandonedPolls{previous: a.current, since: now, stored: a.stored}
 }

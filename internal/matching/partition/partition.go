@@ -212,6 +212,7 @@ func (c *Partition) UseLevel(level feature.Level) {
 	c.withdrawals.enabled = level >= feature.Fifth
 	c.keepsHistory = level >= feature.Fifth && c.id.Sticky == ""
 	c.unique.datesContent = level >= feature.Fifth
+	c.abandonedPolls.stored = level >= feature.Sixth
 	c.shareKeyLimits(level)
 }
 

@@ -133,7 +133,7 @@ func (c *Partition) poll(p *Poll) {
 		c.answerNow(p, nil)
 		return
 	}
-	if c.abandonedPolls.has(p.Ref.ID) {
+	if c.isAbandoned(p.Ref.ID) {
 		c.answerNow(p, ErrPollAbandoned)
 		return
 	}

@@ -95,7 +95,7 @@ func (c *Partition) sweep() {
 		c.history.pruneKinds()
 		c.ready.sweepFilters()
 		c.forgetExpired()
-		c.abandonedPolls.forgetOld(c.now)
+		c.forgetAbandoned()
 	}
 }
 

@@ -54,10 +54,11 @@ type Meta struct {
 	Suspects, ExpiringHandled bool
 	// FirstJournalTimer is a lower bound of the times of all journal timers, or 0 if there are none. It needs feature.Steps.
 	FirstJournalTimer int64
-	// These need feature.History. No task after LastArchived has an archive. StatsHour is the hour in which statistics were last
+	// The next two need feature.History. No task after LastArchived has an archive. StatsHour is the hour in which statistics were last
 	// written, or 0.
 	LastArchived uint64
 	StatsHour    int64
+	Abandoned    Abandoned
 	// Tagged says that the row is stored in its last version, which needs feature.ExtensibleRows. Only that version
 	// has Extensions: those of its tagged fields that have no field here.
 	Tagged     bool
@@ -312,6 +313,9 @@ func (m *Meta) appendTagged(b []byte) []byte {
 	if m.StatsHour != 0 {
 		b = appendExtension(b, metaTagStatsHour, binary.AppendVarint(value, m.StatsHour))
 	}
+	if m.Abandoned.ids != "" {
+		b = appendExtension(b, metaTagAbandoned, m.Abandoned.append(value))
+	}
 	return append(b, m.Extensions...)
 }
 
@@ -404,6 +408,8 @@ func (m *Meta) readTagged(r *Reader) bool {
 			m.LastArchived = in.uvarint()
 		case metaTagStatsHour:
 			m.StatsHour = in.varint()
+		case metaTagAbandoned:
+			valid = m.Abandoned.read(&in)
 		default:
 			m.Extensions = r.lastExtensions()
 			return true

@@ -50,3 +50,53 @@ func (l *Lease) Confirm() {
 		l.Extensions = l.Extensions.With(tagPoll, nil)
 	}
 }
+
+const (
+	// MaxAbandoned bounds Abandoned, which is part of every batch.
+	MaxAbandoned = 64
+	// abandonedSize is how many bytes of an ID are kept. A poll that is mistaken for another is only refused, and made again.
+	abandonedSize = 4
+)
+
+// Abandoned has the polls that were abandoned last, for the next owner of the partition. It needs feature.AbandonedPolls.
+type Abandoned struct {
+	// Until is when they no longer matter, on the partition's clock.
+	Until int64
+	ids   string
+}
+
+func (id PollID) shortened() (short [abandonedSize]byte) {
+	binary.BigEndian.PutUint32(short[:], uint32(id>>32))
+	return short
+}
+
+// Add drops the oldest poll if there are too many.
+func (a *Abandoned) Add(id PollID, until int64) {
+	a.Until = until
+	if a.Has(id) {
+		return
+	}
+	short := id.shortened()
+	a.ids += string(short[:])
+	a.ids = a.ids[max(len(a.ids)-MaxAbandoned*abandonedSize, 0):]
+}
+
+// Has reports whether a poll is among them.
+func (a *Abandoned) Has(id PollID) bool {
+	short := id.shortened()
+	for rest := a.ids; id != 0 && rest != ""; rest = rest[abandonedSize:] {
+		if rest[:abandonedSize] == string(short[:]) {
+			return true
+		}
+	}
+	return false
+}
+
+func (a *Abandoned) append(b []byte) []byte { return append(binary.AppendVarint(b, a.Until), a.ids...) }
+
+func (a *Abandoned) read(r *Reader) (valid bool) {
+	a.Until = r.varint()
+	a.ids = string(r.Rest)
+	r.Rest = nil
+	return a.ids != "" && len(a.ids)%abandonedSize == 0
+}

@@ -44,6 +44,7 @@ const (
 	metaTagFirstJournalTimer Tag = 12
 	metaTagLastArchived      Tag = 13
 	metaTagStatsHour         Tag = 14
+	metaTagAbandoned         Tag = 15
 )
 
 // The tags of a journal's head.
