@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/pollers"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/timers"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -131,7 +132,7 @@ func (a *abandonedPolls) add(ids map[rows.PollID]bool, now int64) {
 
 // forgetOld forgets the polls that were abandoned much longer ago than any poll waits.
 func (a *abandonedPolls) forgetOld(now int64) {
-	if now-a.since > pollerTTL {
+	if now-a.since > pollers.TTL {
 		a.rotate(now)
 	}
 }

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/unique"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/ready"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -248,7 +249,7 @@ func (c *Partition) addOne(it *AddItem) {
 	couldStart := !delayed && hold == 0 && !it.arrivesDead()
 	blocked := it.Constraints.GetKey() != "" && c.joinKey(b, it, priority, couldStart)
 	if couldStart && !blocked {
-		loc = rows.Location{Priority: priority, Pass: c.assignPass(b, priority, key, weight)}
+		loc = rows.Location{Priority: priority, Pass: c.ready.AssignPass(&b.Batch, priority, key, weight)}
 	}
 	// Nobody knows when a dependent will add to the work, and a task for tomorrow does not add to today's.
 	if it.Hold == 0 && start < c.wall+arrivesWithin {
@@ -288,7 +289,7 @@ func (c *Partition) addOne(it *AddItem) {
 		return
 	}
 	if blocked {
-		c.holdForKey(b, &task{seq: seq, body: it.Body, outside: true}, it.ref(seq))
+		c.holdForKey(b, &ready.Task{Seq: seq, Body: it.Body, Outside: true}, it.ref(seq))
 		return
 	}
 	if delayed {
@@ -296,14 +297,9 @@ func (c *Partition) addOne(it *AddItem) {
 		return
 	}
 	c.m.Count(priority, 1)
-	// keepFresh would do the same. But with a large backlog this is the usual case, and here it costs no allocation.
-	if !loc.Position(seq).Before(c.win.readTo) && len(c.ready.filters) == 0 {
-		c.win.overlay = append(c.win.overlay, overlayTask{loc, seq, b.number, it.AddedAt, it.Body})
-		return
-	}
 	// The task is ready before it is durable. A poll that gets it is answered only after its lease, which is in this
 	// batch or a later one.
-	c.keepFresh(&task{seq: seq, loc: loc, readyAt: it.AddedAt, body: it.Body, batch: b.number}, key, weight)
+	c.ready.AddFresh(ready.Task{Seq: seq, Loc: loc, ReadyAt: it.AddedAt, Body: it.Body, Batch: b.number}, key, weight, c.turn())
 }
 
 // stamp settles the time at which an item counts as added.

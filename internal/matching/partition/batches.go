@@ -43,6 +43,9 @@ func (c *Partition) open() *Batch {
 	return b
 }
 
+// openRows is open for the parts of the partition.
+func (c *Partition) openRows() *rows.Batch { return &c.open().Batch }
+
 // turn returns what the parts of the partition know of it.
 func (c *Partition) turn() turn.State {
 	return turn.State{Now: c.now, Newest: c.batches, Durable: c.durable, Idle: c.inFlight+len(c.pending) == 0, Closing: c.closing}
@@ -70,7 +73,7 @@ func (c *Partition) newBatch() *Batch {
 func (c *Partition) closeBatch(b *Batch) {
 	c.noteEnded(b)
 	c.keys.Flush(&b.Batch, c.m.UID)
-	c.kindStats.flush(b, c.m.UID)
+	c.kindStats.Flush(&b.Batch, c.m.UID)
 	c.noteTime(b)
 	c.noteAlarm(b)
 	c.storeLimit(b)
@@ -139,43 +142,19 @@ func (c *Partition) recycle(b *Batch) {
 func (c *Partition) notePriorities() {
 	for used := c.m.Used; used != 0; used &= used - 1 {
 		i := bits.TrailingZeros8(used)
-		c.m.Priorities[i].Base = c.ready.lanes[i].base
+		c.m.Priorities[i].Base = c.ready.Base(uint8(i))
 	}
-	// The low marks may lag behind, so they are computed only once in a while: lowOf looks at every key. Waiting for
+	// The low marks may lag behind, so they are computed only once in a while: Low looks at every key. Waiting for
 	// half as many tasks as there are keys makes that a constant cost for each task.
 	if c.lowAfter > 0 {
 		return
 	}
-	c.lowAfter = max(c.ready.keys/2, 100)
+	c.lowAfter = max(c.ready.Keys()/2, 100)
 	for i := range c.m.Priorities {
 		if c.m.Used&(1<<i) != 0 {
-			c.m.Priorities[i].Low = c.lowOf(uint8(i))
+			c.m.Priorities[i].Low = c.ready.Low(uint8(i))
 		}
 	}
-}
-
-// lowOf returns a lower bound of the passes of the fresh tasks of a priority. Scans of the backlog start there. A bound
-// that is too low loses nothing; the scan only has to skip more tombstones. One that is too high would lose tasks.
-func (c *Partition) lowOf(priority uint8) uint64 {
-	// Tasks to come are behind the virtual time; see assignPass.
-	low := c.base(priority) + 1
-	switch to := c.win.readTo; {
-	case to.Priority < priority:
-		// Nothing of this priority has been read yet, so the bound stays as it is.
-		low = min(low, c.m.Priorities[priority].Low)
-	case to.Priority == priority:
-		// From here on, tasks may be only in the store.
-		low = min(low, to.Pass)
-	}
-	c.ready.lanes[priority].each(func(k *keyQueue) {
-		if t := k.first(); t != nil {
-			low = min(low, t.loc.Pass)
-		}
-		if k.hasGap {
-			low = min(low, k.gap.Pass)
-		}
-	})
-	return low
 }
 
 // hideFresh makes reads of the backlog ignore a task that batch b takes out of it.
@@ -203,7 +182,7 @@ func (c *Partition) leftBacklog(seq uint64, loc rows.Location) bool {
 func (c *Partition) trimHidden() {
 	c.trimReplaced()
 	c.timers.TrimDeleted(c.durable)
-	if len(c.removedFresh) > 0 && !c.win.reading {
+	if len(c.removedFresh) > 0 && !c.ready.Reading() {
 		maps.DeleteFunc(c.removedFresh, func(_ uint64, r removal) bool { return r.batch <= c.durable })
 	}
 }
@@ -217,7 +196,7 @@ func (c *Partition) written(b *Batch) {
 	c.limit.durable(b)
 	// A read that begins from now on sees the rows of this batch, so nothing has to be corrected for it.
 	c.timers.Durable(b.number)
-	c.trimOverlay()
+	c.ready.Durable(c.durable)
 	c.trimHidden()
 	c.recycle(b)
 }

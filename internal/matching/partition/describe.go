@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/pollers"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/timers"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -93,27 +94,27 @@ func (c *Partition) describeWaiting() {
 
 func (c *Partition) describe(d *Describe) {
 	// Right after loading, or when many tasks have come due, it is not known how many are ready.
-	due, known := c.timers.Due(c.timerTimes(), d.asked, c.ready.eachDue)
+	due, known := c.timers.Due(c.timerTimes(), d.asked, c.ready.EachDue)
 	if !known || c.timers.Unread() {
 		c.describes = append(c.describes, d)
 		return
 	}
 	d.Counts = c.stateCounts(due.Tasks, c.m.Timers.Retries-due.Retries)
 	d.RangeID, d.Use, d.Kept = c.m.RangeID, c.m.Use(c.wall), c.m.Kept
-	d.Loaded = c.ready.len()
+	d.Loaded = c.ready.Len()
 	d.Waiting = c.pollers.n
 	d.Now = c.wall
 	for i := range d.Priorities {
-		l, lane := &d.Priorities[i], &c.ready.lanes[i]
-		l.Ready = c.m.Priorities[i].Fresh + int64(lane.due)
-		l.Oldest = lane.waitingSince()
+		l := &d.Priorities[i]
+		l.Ready = c.m.Priorities[i].Fresh + int64(c.ready.DueCountOf(uint8(i)))
+		l.Oldest = c.ready.WaitingSince(uint8(i))
 		l.Rates = c.stats.priorityRates(c.now, uint8(i))
 		if l.Oldest != 0 && (d.Oldest == 0 || l.Oldest < d.Oldest) {
 			d.Oldest = l.Oldest
 		}
 	}
-	_, d.Limited = c.ready.limitedUntil()
-	d.OutOfSlots = c.outOfSlots() && c.ready.len() > 0
+	_, d.Limited = c.ready.LimitedUntil()
+	d.OutOfSlots = c.outOfSlots() && c.ready.Len() > 0
 	for i := range d.Rates {
 		d.Rates[i] = c.stats.rate(c.now, stat(i))
 	}
@@ -138,8 +139,8 @@ func (c *Partition) describe(d *Describe) {
 }
 
 func (c *Partition) describePollers(d *Describe) {
-	for identity, r := range c.history.by {
-		if r.waiting > 0 || c.now-r.last <= pollerTTL {
+	for identity, r := range c.history.All {
+		if r.Waiting > 0 || c.now-r.Last <= pollers.TTL {
 			d.Pollers = append(d.Pollers, c.pollerInfo(identity, r, nil))
 			if len(d.Pollers) == 2*d.MaxPollers {
 				d.trimPollers()
@@ -148,9 +149,9 @@ func (c *Partition) describePollers(d *Describe) {
 	}
 }
 
-func (c *Partition) pollerInfo(identity string, r *pollerRecord, load *WorkerLoad) PollerInfo {
+func (c *Partition) pollerInfo(identity string, r pollers.Worker, load *WorkerLoad) PollerInfo {
 	// The history is on the monotonic clock, but users compare with their own.
-	return PollerInfo{identity, c.wall - (c.now - r.last), r.waiting, r.namedKinds(), load, r.version, r.onlyKinds}
+	return PollerInfo{identity, c.wall - (c.now - r.Last), r.Waiting, r.Kinds(), load, r.Version, r.OnlyKinds}
 }
 
 // trimPollers keeps the pollers with the most tasks, then those with the most waiting polls, and then the most recent ones.
@@ -198,4 +199,20 @@ func (c *Partition) Observe() Observation {
 }
 
 // Oldest is since when the task has waited that goes next; 0 if there is none in memory that may go.
-func (c *Partition) Oldest() int64 { return c.ready.oldest() }
+func (c *Partition) Oldest() int64 { return c.ready.Oldest() }
+
+// TrimKinds leaves out the kinds of pollers, so that the rest take at most so many bytes of memory.
+func (d *Describe) TrimKinds(bytes int) {
+	const stringHeader = 16
+	for i := range d.Pollers {
+		size := 0
+		for _, kind := range d.Pollers[i].Kinds {
+			size += stringHeader + len(kind)
+		}
+		if size > bytes {
+			d.Pollers[i].Kinds = nil
+			continue
+		}
+		bytes -= size
+	}
+}

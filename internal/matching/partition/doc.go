@@ -98,13 +98,7 @@
 // Fresh tasks are the backlog: they have had no attempt yet, and no row beside their body. A scheduled task keeps its
 // row until it is leased, so "due" exists only in memory.
 //
-// # The order in which tasks are handed out
-//
-// By priority, then by pass, then by sequence number (rows.Position). The pass is a virtual time: with every task, a
-// fairness key advances by the inverse of its weight, so a key with many tasks does not hold up the others
-// (fairness_passes.go). Tasks that came due have no pass. They take the next turn of their key, and within the key go
-// by how long they have been ready. In memory, ready.go picks the next key and fairness_queue.go the next task of that
-// key. window.go decides how much of the backlog is in memory.
+// Package ready decides the order in which tasks are handed out.
 //
 // # Neighbours
 //
@@ -123,9 +117,12 @@
 // Some state is private to a package of its own. Such a part follows the same rules as the partition, learns of it only through
 // its arguments, and never calls it:
 //
+//	ready                            the ready tasks in memory: priorities, fairness keys with their rate limits, and kinds
 //	timers                           scheduled tasks, and how many of them are due
 //	lookups                          which tasks have changed while someone read the store
 //	readahead                        where tasks of some kinds are in the store, when others fill the memory
+//	pollers                          the workers that have polled, and the kinds that they handle
+//	feature/history/kindstats        the hourly statistics of each kind
 //	feature/unique/claims            the index of unique values
 //	feature/keys/keygate             the slots and lines of task keys
 //	feature/limits/slots             the partition's share of the queue's concurrency limit
@@ -143,19 +140,16 @@
 //	withdrawals.go                   the failure handlers of redriven tasks
 //	journal.go, journal_edits.go     steps, signals, children and logs
 //	holds.go                         a queue or fairness key that workers hold back for a time
-//	kinds*.go                        polls that take only some kinds
 //	batches.go, reads.go             what goes to the store
-//	timers.go                        scheduled tasks: delays and retry pauses
+//	ready.go, timers.go              the reads of those parts; fairness_loans.go has the calls of the first
 //	schedules.go                     schedules, which add tasks by a cron expression or an interval
-//	fairness_*.go                    fairness keys: their turns, weights and rate limits
 //	keys.go, key_*.go                task keys: concurrency per key and ordered groups
 //	stopping.go                      the slots of cancelled tasks that may still be running
 //	unique*.go                       unique values
 //	dependencies.go                  dependencies and batches of tasks
 //	queue_*.go, bounds.go            limits of the whole queue: rate, concurrency, length, dead tasks
 //	limits.go                        limits on the partition's own memory and work
-//	survey.go, poller_kinds.go       what is measured for forecasts
-//	head.go                          the age of the backlog, by which polls are spread
+//	survey.go, kinds_untaken.go      what is measured for forecasts
 //	frozen.go                        a restored queue for which no time passes
 //	outbox.go                        messages to other partitions
 //	background_jobs.go, alarm.go     work without a caller, and when the partition has to be loaded for it

@@ -115,7 +115,7 @@ func (e SetShare) step(c *Partition) {
 
 func (e Configure) step(c *Partition) {
 	if c.failure == nil {
-		c.configure(e.Settings, c.ready.rates.share)
+		c.configure(e.Settings, c.ready.Share())
 	}
 }
 

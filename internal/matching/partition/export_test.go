@@ -1,8 +1,6 @@
 package partition
 
 import (
-	"fmt"
-
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/timers"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -12,19 +10,22 @@ import (
 // InMemory is how many tasks are held in memory: ready ones, and of those that wait for the wall clock or for a
 // length of time the times.
 func (c *Partition) InMemory() (ready, delays, pauses int) {
-	return c.ready.len(), c.timers.Len(timers.Delays), c.timers.Len(timers.Pauses)
+	return c.ready.Len(), c.timers.Len(timers.Delays), c.timers.Len(timers.Pauses)
 }
 
 // OwnTime is what the partition's clock shows when the monotonic one shows now.
 func (c *Partition) OwnTime(now int64) int64 { return c.time() + now - c.now }
 
 // FreshOf is how many tasks of a fairness key of the default priority are in memory.
-func (c *Partition) FreshOf(key string) int {
-	return c.ready.lanes[rows.DefaultPriority].keys[key].fresh
+func (c *Partition) FreshOf(key string) int { return c.ready.FreshOf(rows.DefaultPriority, key) }
+
+// CheckWindow compares, at rest, the fresh tasks in memory with those in the store.
+func (c *Partition) CheckWindow(v rows.View) error {
+	return c.ready.Check(v, func(seq uint64) bool { return c.leases.bySeq[seq] != nil })
 }
 
 // KeysRemembered is how many fairness keys' passes are remembered.
-func (c *Partition) KeysRemembered() int { return c.passes.n }
+func (c *Partition) KeysRemembered() int { return c.ready.KeysRemembered() }
 
 // Forwarded is the poll that is at the parent, nil for none, and Offering says whether an offer stands there.
 func (c *Partition) Forwarded() *Poll {
@@ -71,74 +72,12 @@ const (
 	SweepEvery   = sweepEvery
 )
 
-// CheckWindow compares, at rest, the fresh tasks in memory with those in the store.
-func (c *Partition) CheckWindow(v rows.View) error {
-	here, ahead := map[uint64]rows.Position{}, map[uint64]bool{}
-	for i := range c.ready.lanes {
-		c.ready.lanes[i].each(func(k *keyQueue) {
-			for n := range k.count {
-				if t := k.at(n); !t.gone && t.ahead != 0 {
-					ahead[t.seq] = true
-				} else if !t.gone {
-					here[t.seq] = t.position()
-				}
-			}
-		})
-	}
-	if len(here) != c.ready.fresh {
-		return fmt.Errorf("%d fresh tasks are in memory, %d are counted", len(here), c.ready.fresh)
-	}
-	if len(ahead) != c.ready.ahead {
-		return fmt.Errorf("%d tasks are read ahead, %d are counted", len(ahead), c.ready.ahead)
-	}
-	var lows [rows.MaxPriority + 1]uint64
-	var bad error
-	err := rows.ScanBacklog(v, c.m.UID, rows.Position{}, &lows, func(p rows.Position, body []byte) bool {
-		if c.leases.bySeq[p.Seq] != nil {
-			return true
-		}
-		if p.Pass < c.m.Priorities[p.Priority].Low {
-			bad = fmt.Errorf("a fresh task is at %+v, before the low mark %d", p, c.m.Priorities[p.Priority].Low)
-			return false
-		}
-		priority, key, _ := rows.BodyShare(body)
-		k := c.ready.queueOf(priority, key)
-		_, inMemory := here[p.Seq]
-		if wanted := p.Before(c.win.readTo) && !(k.hasGap && !p.Before(k.gap)); wanted != inMemory {
-			bad = fmt.Errorf("the fresh task at %+v of key %q: in memory %v; read to %+v, gap %v %+v", p, key, inMemory, c.win.readTo, k.hasGap, k.gap)
-			return false
-		}
-		for f := range c.ready.eachFilter {
-			if !inMemory && !ahead[p.Seq] && hasKind(f.kinds, body) && !f.ahead.WillRead(p) {
-				bad = fmt.Errorf("the filter of %q would never read the fresh task at %+v", f.kinds, p)
-				return false
-			}
-		}
-		if !inMemory {
-			delete(ahead, p.Seq)
-		}
-		delete(here, p.Seq)
-		return true
-	})
-	switch {
-	case err != nil:
-		return err
-	case bad != nil:
-		return bad
-	case len(ahead) > 0:
-		return fmt.Errorf("tasks are read ahead and are in the window too, or not in the store: %v", ahead)
-	case len(here) > 0:
-		return fmt.Errorf("fresh tasks are in memory and not in the store: %v", here)
-	}
-	return nil
-}
-
 // OfferWasServed pretends that the offer at the parent has brought a poll that took a task.
 func (c *Partition) OfferWasServed() { c.fwd.offerServed = true }
 
 // AtRest says whether nothing is on its way to the store or from it.
 func (c *Partition) AtRest() bool {
-	return len(c.pending)+c.inFlight == 0 && !c.timers.Fetching() && !c.win.reading && !c.timers.Reading() && !c.idSweep.due && c.searching.filter == nil
+	return len(c.pending)+c.inFlight == 0 && !c.timers.Fetching() && !c.ready.Reading() && !c.timers.Reading() && !c.idSweep.due && !c.ready.InAheadRound()
 }
 
 // TimersRead says whether the result of a read is one of the timer index that has a task.

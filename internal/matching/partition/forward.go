@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/ready"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/retry"
 )
@@ -18,7 +19,7 @@ import (
 // poll. The parent then polls the child in that poll's place, and the child leases the task in its own log. So an
 // offered task is as durable as any other, and its lease ends at the child.
 //
-// Offers wait in the order of their heads (head.go): by priority, then by age. A poll takes the first task here or the first
+// Offers wait in the order of their heads (ready.Head): by priority, then by age. A poll takes the first task here or the first
 // offer, whichever has the higher priority. With equal ones it takes the older, and if they are within a second of each
 // other the task here, which is nearer.
 //
@@ -26,7 +27,7 @@ import (
 // poll to a child that has offered tasks. A request that was forwarded down never goes up, because such a poll does not
 // wait. So there are no loops.
 //
-// Polls that take only some kinds (kinds.go) do not stand for others, so one of each list of kinds is forwarded. Tasks
+// Polls that take only some kinds (ready/kinds.go) do not stand for others, so one of each list of kinds is forwarded. Tasks
 // that they leave over are offered all the same. The offer names the lists for which it has nothing, and is renewed when
 // that is no longer true.
 
@@ -202,7 +203,7 @@ func (f *forwarding) polled(p *Poll, now int64) {
 	}
 	f.lastPoll = now
 	if f.hasParent && !p.NoWait {
-		if kinds := p.kindsHash(); kinds != f.lastKinds {
+		if kinds := p.KindsHash(); kinds != f.lastKinds {
 			f.mixedUntil, f.lastKinds = f.lastUntil, kinds
 		}
 		f.lastUntil = max(f.lastUntil, p.Until)
@@ -222,7 +223,7 @@ func (c *Partition) delayWrites() {
 
 // servable reports whether a poll would get a task here now.
 func (c *Partition) servable() bool {
-	return !c.queue.Paused && !c.closing && c.mayLease() && c.ready.peek() != nil
+	return !c.queue.Paused && !c.closing && c.mayLease() && c.ready.Peek() != nil
 }
 
 // backlogIsOld reports whether the backlog is to be left to the polls that arrive here.
@@ -233,9 +234,9 @@ func (c *Partition) backlogIsOld() bool {
 	}
 	// If no worker polls here, the backlog would never be processed. Then it takes part in forwarding again. So it
 	// does if the workers that poll here take none of it.
-	oldest := c.ready.oldest()
+	oldest := c.ready.Oldest()
 	return oldest != 0 && c.wall-oldest > int64(c.fwd.options.BacklogAge) && c.now-c.fwd.lastPoll < int64(c.fwd.options.PollerAbsence) &&
-		!c.ready.passesOver()
+		!c.ready.PassesOver()
 }
 
 // sendAway takes a poll out of line while it is at another partition.
@@ -254,7 +255,7 @@ func (c *Partition) forward() {
 	if !f.hasParent || c.closing || c.queue.Paused {
 		return
 	}
-	if c.ready.len() == 0 || !c.mayLease() {
+	if c.ready.Len() == 0 || !c.mayLease() {
 		// Polls have taken all that can run, so more of them would not have helped. The next task needs one at once.
 		f.lastPoll = 0
 	}
@@ -263,14 +264,14 @@ func (c *Partition) forward() {
 	for _, p := range f.forwarded {
 		// The poll is at the parent, and now there is a task for it here. Bringing it back is quicker than an offer, which
 		// would have to wait for another poll. If the parent has just given it a task, it comes back with that.
-		if wanted && !p.recalled && (c.pollers.n == 0 || c.refused()) && (p.takesAll() || c.hasTaskFor(p)) {
+		if wanted && !p.recalled && (c.pollers.n == 0 || c.refused()) && (p.TakesAll() || c.hasTaskFor(p)) {
 			c.recall(p)
 			c.delayWrites()
 		}
 		recalled = recalled || p.recalled
 	}
 	// This is decided first, because an offer is not to follow a poll in the same turn.
-	offer := (wanted || c.withholds()) && !recalled && c.leftOver() && c.now >= f.offerAt && (!f.offering || c.offerIsOutdated()) && !c.backlogIsOld()
+	offer := (wanted || c.ready.Withholds()) && !recalled && c.leftOver() && c.now >= f.offerAt && (!f.offering || c.offerIsOutdated()) && !c.backlogIsOld()
 	if c.mayForward() {
 		c.forwardPolls()
 	}
@@ -281,13 +282,13 @@ func (c *Partition) forward() {
 
 // hasTaskFor reports whether a poll would get a task here, or be sent to a child.
 func (c *Partition) hasTaskFor(p *Poll) bool {
-	return c.servable() && c.ready.nextFor(p) != nil || slices.ContainsFunc(c.fwd.offers, func(o *Offer) bool { return o.suits(p) })
+	return c.servable() && c.ready.NextFor(&p.Selection) != nil || slices.ContainsFunc(c.fwd.offers, func(o *Offer) bool { return o.suits(p) })
 }
 
 // mayForward reports whether a poll may be waiting here for which no other one stands at the parent.
 func (c *Partition) mayForward() bool {
 	f := &c.fwd
-	return c.pollers.n > 0 && (len(f.forwarded) == 0 || c.now < f.mixedUntil && len(f.forwarded) < maxFilters)
+	return c.pollers.n > 0 && (len(f.forwarded) == 0 || c.now < f.mixedUntil && len(f.forwarded) < ready.MaxFilters)
 }
 
 // forwardPolls sends polls to the parent, unless a task for them is about to be read from the store here.
@@ -300,7 +301,7 @@ func (c *Partition) forwardPolls() {
 	var next *Poll
 	for p := c.pollers.first; p != nil && c.mayForward(); p = next {
 		next = p.next
-		standsFor := func(there *Poll) bool { return there.takesAll() || there.kindsHash() == p.kindsHash() }
+		standsFor := func(there *Poll) bool { return there.TakesAll() || there.KindsHash() == p.KindsHash() }
 		// A poll that does not wait has no time for the journey. That includes all polls from the parent, which must
 		// not go up again.
 		if !p.NoWait && p.Until > c.now && !slices.ContainsFunc(f.forwarded, standsFor) {
@@ -407,7 +408,7 @@ func (c *Partition) forwardWake() int64 {
 	if c.mayForward() {
 		notBefore(f.forwardAt)
 	}
-	if (!f.offering || len(f.nothingFor) > 0) && c.ready.len()+len(f.offers) > 0 && c.leftOver() {
+	if (!f.offering || len(f.nothingFor) > 0) && c.ready.Len()+len(f.offers) > 0 && c.leftOver() {
 		notBefore(f.offerAt)
 	}
 	return wake

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/ready"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -17,7 +18,7 @@ type Offer struct {
 	Oldest int64 // when its head became ready, in unix nanoseconds
 	// Priority is that of its head. 0 stands for the default.
 	Priority uint8
-	// NothingFor has the hashes of lists of kinds for which the child has no task; see Poll.kindsHash.
+	// NothingFor has the hashes of lists of kinds for which the child has no task; see Poll.KindsHash.
 	NothingFor []uint64
 	Taken      bool // result: a poll has been sent and has reached the child
 	over       bool // it has been answered
@@ -28,16 +29,16 @@ func (o *Offer) step(c *Partition) { c.offer(o) }
 // suits reports whether a poll may find a task at the child. One that this child has forwarded could not take a task
 // there, and would only travel back and forth.
 func (o *Offer) suits(p *Poll) bool {
-	return !(p.Origin == FromChild && p.Source == o.Source) && (len(o.NothingFor) == 0 || !slices.Contains(o.NothingFor, p.kindsHash()))
+	return !(p.Origin == FromChild && p.Source == o.Source) && (len(o.NothingFor) == 0 || !slices.Contains(o.NothingFor, p.KindsHash()))
 }
 
 // before reports whether the tasks of an offer go before those here. With equal priorities they have to be clearly older,
 // because a task here costs no call to another partition.
-func (o *Offer) before(here head) bool {
-	if o.Priority != here.priority {
-		return o.Priority < here.priority
+func (o *Offer) before(here ready.Head) bool {
+	if o.Priority != here.Priority {
+		return o.Priority < here.Priority
 	}
-	return here.readyAt > o.Oldest+olderBy
+	return here.ReadyAt > o.Oldest+olderBy
 }
 
 func (e OfferReturned) step(c *Partition) { c.offerEnded(e) }
@@ -109,7 +110,7 @@ func (c *Partition) serveOffers(firstOnly bool) {
 	for i := 0; i < len(c.fwd.offers); {
 		o := c.fwd.offers[i]
 		if firstOnly {
-			if c.ready.peek() == nil || !o.before(c.ready.head()) {
+			if c.ready.Peek() == nil || !o.before(c.ready.Head()) {
 				return
 			}
 		}
@@ -138,20 +139,13 @@ func (c *Partition) leftOver() bool { return c.pollers.n+len(c.fwd.forwarded) ==
 
 // refused reports whether the polls here may be waiting beside tasks only because of their kinds.
 func (c *Partition) refused() bool {
-	return !c.congested() && (c.ready.passesOver() || slices.ContainsFunc(c.fwd.offers, func(o *Offer) bool { return len(o.NothingFor) > 0 }))
+	return !c.congested() && (c.ready.PassesOver() || slices.ContainsFunc(c.fwd.offers, func(o *Offer) bool { return len(o.NothingFor) > 0 }))
 }
 
 // hasNothingFor reports whether it is known that the polls with a list of kinds would find no task here or below.
 func (c *Partition) hasNothingFor(kinds uint64) bool {
-	if c.servable() {
-		if f := c.ready.filterByHash(kinds); f == nil || c.ready.search(f) != nil {
-			return false
-		}
-	}
-	if c.withholds() {
-		if f := c.ready.filterByHash(kinds); f == nil || c.withholdsFrom(f) {
-			return false
-		}
+	if (c.servable() && c.ready.MayHaveFor(kinds)) || (c.ready.Withholds() && c.ready.WithholdsFrom(kinds)) {
+		return false
 	}
 	return !slices.ContainsFunc(c.fwd.offers, func(o *Offer) bool { return !slices.Contains(o.NothingFor, kinds) })
 }
@@ -169,19 +163,17 @@ func (c *Partition) offerTasks() {
 	}
 	f.offering, f.offerServed, f.nothingFor = true, false, nil
 	f.rootLoaded = false
-	if c.servable() || c.withholds() {
-		for filter := range c.ready.eachFilter {
-			f.nothingFor = append(f.nothingFor, filter.hash)
-		}
+	if c.servable() || c.ready.Withholds() {
+		f.nothingFor = slices.Collect(c.ready.FilterHashes)
 	} else {
 		f.nothingFor = slices.Clone(f.offers[0].NothingFor)
 	}
 	f.nothingFor = slices.DeleteFunc(f.nothingFor, func(kinds uint64) bool { return !c.hasNothingFor(kinds) })
 	// An offer stands for everything below this partition, so it tells of the task that goes first.
-	offer := OfferTasks{Tasks: c.ready.len() + len(f.offers), NothingFor: f.nothingFor, Renewal: f.renewals}
-	if c.ready.peek() != nil {
-		h := c.ready.head()
-		offer.Oldest, offer.Priority = h.readyAt, h.priority
+	offer := OfferTasks{Tasks: c.ready.Len() + len(f.offers), NothingFor: f.nothingFor, Renewal: f.renewals}
+	if c.ready.Peek() != nil {
+		h := c.ready.Head()
+		offer.Oldest, offer.Priority = h.ReadyAt, h.Priority
 	}
 	if len(f.offers) > 0 {
 		if o := f.offers[0]; offer.Priority == 0 || o.Priority < offer.Priority || o.Priority == offer.Priority && o.Oldest < offer.Oldest {

@@ -41,7 +41,7 @@ func (h *holds) apply(q Settings, wall int64) Settings {
 
 func (c *Partition) endHolds() {
 	if c.holds.without != nil && c.holds.next <= c.wall {
-		c.configure(*c.holds.without, c.ready.rates.share)
+		c.configure(*c.holds.without, c.ready.Share())
 	}
 }
 

@@ -75,7 +75,7 @@ func (c stepper) goOn(b *Batch, l *heldLease) *timers.Timer {
 func (c stepper) countRun(b *Batch, l *heldLease) {
 	c.countLeaseEnd(b, l, rows.KindCounts{})
 	c.meter.Ran(c.ranFor(l))
-	c.history.finished(l.Identity, c.now, false)
+	c.history.Finished(l.Identity, c.now, false)
 	c.stats.completedAt = c.now
 	c.stats.count(c.now, StatSuspended, 1)
 }

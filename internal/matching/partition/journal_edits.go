@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/ready"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -142,6 +143,6 @@ func (c stepper) resume(b *Batch, t *rows.StoredTask, body []byte) {
 	u := c.schedule(b, t.Seq, h.At, rows.Scheduled{Attempt: h.Attempt, LastError: h.LastError})
 	// With the body at hand, a waiting poll can get the task in this very write.
 	if !overtakes && c.timers.Take(u) {
-		c.cameDue(u, body, nil)
+		c.cameDue(ready.CameDue(u, body, c.drift))
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/keys/keygate"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/ready"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -216,13 +217,13 @@ func (c *Partition) admit(k *keygate.Key, t *rows.InLine) bool {
 	}
 	// Unlike the timer index, the backlog keeps priority and fairness among any number of ready tasks.
 	priority, fairKey, weight := rows.BodyShare(t.Body)
-	loc := rows.Location{Priority: priority, Pass: c.assignPass(b, priority, fairKey, weight)}
+	loc := rows.Location{Priority: priority, Pass: c.ready.AssignPass(&b.Batch, priority, fairKey, weight)}
 	c.rewriteBody(b, t.Seq, t.Body, t.Loc, loc)
 	// A body in the backlog can be found only by its position, which the id row has to follow.
 	b.PutID(c.m.UID, t.ID, &rows.IDRow{Seq: t.Seq, AddedAt: t.AddedAt, Loc: loc, Sequence: t.Constraints.Sequence, AdmittedAt: c.wall})
 	c.m.Count(priority, 1)
 	c.lookups.Admit(t.Seq, before, loc, fairKey)
-	c.keepFresh(&task{seq: t.Seq, loc: loc, readyAt: t.AddedAt, body: t.Body, batch: b.number}, fairKey, weight)
+	c.ready.AddFresh(ready.Task{Seq: t.Seq, Loc: loc, ReadyAt: t.AddedAt, Body: t.Body, Batch: b.number}, fairKey, weight, c.turn())
 	return true
 }
 

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/keys/keygate"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/ready"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -64,10 +65,10 @@ func (p *Poll) grantedBytes() (n int) {
 
 // leaseFollower leases a held task, under the same conditions as a ready one.
 func (c *Partition) leaseFollower(p *Poll, f *rows.InLine) bool {
-	t := &task{seq: f.Seq, loc: f.Loc, readyAt: f.AddedAt, dueAt: f.Held.At, attempt: f.Held.Attempt, lastError: f.Held.LastError, body: f.Body}
+	t := &ready.Task{Seq: f.Seq, Loc: f.Loc, ReadyAt: f.AddedAt, DueAt: f.Held.At, Attempt: f.Held.Attempt, LastError: f.Held.LastError, Body: f.Body}
 	b := c.open()
 	// charge comes last, because its tokens cannot be returned.
-	if !p.takes(t.body) || !c.mayLease() || c.congested() || c.isExpired(t) || c.isSpent(t) || !c.ready.charge(t) {
+	if !p.Takes(t.Body) || !c.mayLease() || c.congested() || c.isExpired(t) || c.isSpent(t) || !c.ready.Charge(t) {
 		return false
 	}
 	// The end of every lease frees a slot. Taking one for each task keeps the group closed until the whole run has
@@ -75,31 +76,5 @@ func (c *Partition) leaseFollower(p *Poll, f *rows.InLine) bool {
 	c.takeKeySlot(f.Constraints)
 	c.leaveState(b, &f.StoredTask)
 	c.lease(b, t, f.Constraints, p)
-	return true
-}
-
-// charge takes the tokens and the turn for a task that is handed out without having been ready. It reports whether the
-// rate limits allow that.
-func (q *readyQueue) charge(t *task) bool {
-	priority, key, weight := rows.BodyShare(t.body)
-	k := q.share(t, priority, key, weight)
-	if b := q.bucketOf(k); b != nil {
-		if ok, _ := b.ready(q.now); !ok {
-			return false
-		}
-	}
-	if q.limit != nil {
-		if ok, _ := q.limit.ready(q.now); !ok {
-			return false
-		}
-		q.limit.use()
-	}
-	// The key's token is taken only now, so that it is not lost when the queue's limit refuses the task.
-	if k.bucket != nil {
-		k.bucket.take()
-	}
-	// Without this, a fairness key would get a whole run for the price of one turn.
-	k.served = max(k.served, q.lanes[priority].base) + uint64(t.inc)
-	q.refresh(k)
 	return true
 }

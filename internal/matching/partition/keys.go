@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/keys/keygate"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/ready"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -176,19 +177,19 @@ func (c *Partition) leaveKeyState(b *Batch, t *rows.StoredTask) {
 }
 
 // holdForKey lets a task without a state wait for a slot. Its body must be deferred.
-func (c *Partition) holdForKey(b *Batch, t *task, ref rows.TaskRef) {
+func (c *Partition) holdForKey(b *Batch, t *ready.Task, ref rows.TaskRef) {
 	k, lane := c.keyOf(ref.Constraints), ref.Constraints.Lane
-	place := rows.GroupPlace(t.seq)
+	place := rows.GroupPlace(t.Seq)
 	if !k.Ordered() {
 		// A task that had a slot goes to the front.
-		place = rows.Location{Priority: lane, Pass: t.loc.Pass}
-		if t.outside {
-			_, fairKey, weight := rows.BodyShare(t.body)
-			place.Pass = k.NextPass(lane, fairKey, rows.PassIncrement(c.ready.rates.weightOf(fairKey, weight)), c.m.NextSeq)
+		place = rows.Location{Priority: lane, Pass: t.Loc.Pass}
+		if t.Outside {
+			_, fairKey, weight := rows.BodyShare(t.Body)
+			place.Pass = k.NextPass(lane, fairKey, c.ready.PassIncrement(fairKey, weight), c.m.NextSeq)
 		}
-		c.putInLine(b, k, ref, place, t.dueAt >= 0 && t.attempt == 0)
+		c.putInLine(b, k, ref, place, t.DueAt >= 0 && t.Attempt == 0)
 	}
-	c.hold(b, t.seq, &rows.Held{Reasons: rows.HeldByKey, At: t.dueAt, Attempt: t.attempt, LastError: t.lastError, Place: place})
+	c.hold(b, t.Seq, &rows.Held{Reasons: rows.HeldByKey, At: t.DueAt, Attempt: t.Attempt, LastError: t.LastError, Place: place})
 	c.keys.Change(k).Lane(lane).Waiting++
 	// A slot may be free already: in a group, only a read of the line can tell whether this task is the head.
 	c.keys.Wake(k, b.number)
@@ -196,39 +197,39 @@ func (c *Partition) holdForKey(b *Batch, t *task, ref rows.TaskRef) {
 }
 
 // passesKey reports whether a task that has come due may become ready. If not, it is held.
-func (c *Partition) passesKey(t *task) bool {
-	if !t.outside || len(rows.BodyKey(t.body)) == 0 {
+func (c *Partition) passesKey(t *ready.Task) bool {
+	if !t.Outside || len(rows.BodyKey(t.Body)) == 0 {
 		return true
 	}
-	b, ref := c.open(), t.ref()
+	b, ref := c.open(), t.Ref()
 	if !c.keys.MayPass(c.keyOf(ref.Constraints), ref.Constraints.Lane) {
 		c.leaveReady(b, t)
 		c.holdForKey(b, t, ref)
 		return false
 	}
 	// A lookup that has read the old row would remove the task without freeing its slot.
-	c.touch(t.seq)
+	c.touch(t.Seq)
 	c.takeKeySlot(ref.Constraints)
-	t.outside = false
+	t.Outside = false
 	// The key's row now counts this slot. Without the mark, the next owner would make the task take a second one.
-	b.PutTimer(c.m.UID, t.dueAt, t.seq, &rows.Scheduled{Admitted: true, Attempt: t.attempt, Loc: t.loc, LastError: t.lastError})
+	b.PutTimer(c.m.UID, t.DueAt, t.Seq, &rows.Scheduled{Admitted: true, Attempt: t.Attempt, Loc: t.Loc, LastError: t.LastError})
 	return true
 }
 
 // sentBack puts the next ready task back into line if its key allows no further lease, and reports whether it did.
-func (c *Partition) sentBack(b *Batch, t *task, constraints *rows.Constraints) bool {
+func (c *Partition) sentBack(b *Batch, t *ready.Task, constraints *rows.Constraints) bool {
 	if k := c.keyOf(constraints); k == nil || c.keys.MayLease(k, constraints.Lane) {
 		return false
 	}
-	c.ready.pop(t, false)
+	c.ready.Pop(t, false)
 	c.leaveReady(b, t)
-	if !t.loc.Deferred {
+	if !t.Loc.Deferred {
 		// Every body in the backlog counts as a ready task, so this one has to leave, and reads under way must not
 		// bring it back.
-		c.hideFresh(t.seq, b)
-		c.rewriteBody(b, t.seq, t.body, t.loc, rows.Location{Deferred: true})
+		c.hideFresh(t.Seq, b)
+		c.rewriteBody(b, t.Seq, t.Body, t.Loc, rows.Location{Deferred: true})
 	}
-	c.holdForKey(b, t, t.ref())
+	c.holdForKey(b, t, t.Ref())
 	return true
 }
 

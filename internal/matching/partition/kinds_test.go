@@ -11,6 +11,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/unique"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/partitiontest"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/ready"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -168,7 +169,7 @@ func TestOnlyKinds_aGroupWaitsForTheWorkerOfItsHead(t *testing.T) {
 	for _, kind := range []string{"old", "new", "old"} {
 		s.add(0, 1, rows.Body{Kind: kind, Constraints: &rows.Constraints{Key: "k"}})
 	}
-	run := &partition.Poll{Max: 3, MaxPerKey: 3, NoWait: true, Kinds: oldKinds, OnlyKinds: true}
+	run := &partition.Poll{Max: 3, MaxPerKey: 3, NoWait: true, Selection: ready.Selection{Kinds: oldKinds, OnlyKinds: true}}
 	s.At(0).CallPoll(run, nil)
 	s.Rest()
 	require.Len(t, partitiontest.Tasks(run), 1)

@@ -2,7 +2,6 @@ package partition
 
 import (
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/dependencies/dependrules"
-	"github.com/switchyard-dev/switchyard/internal/matching/partition/readahead"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/timers"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -19,11 +18,6 @@ func (it *AddItem) ref(seq uint64) rows.TaskRef {
 
 func (l *heldLease) ref() rows.TaskRef {
 	return rows.TaskRef{Seq: l.seq, ID: l.ID, Constraints: l.Constraints}
-}
-
-func (t *task) ref() rows.TaskRef {
-	id, _ := rows.BodyID(t.body) // checked when the body was read or written
-	return rows.TaskRef{Seq: t.seq, ID: id, Constraints: rows.BodyConstraints(t.body)}
 }
 
 // onAdded runs when a task has got its body and its id, just before it gets its first state.
@@ -98,7 +92,7 @@ func (c *Partition) leaveState(b *Batch, t *rows.StoredTask) {
 	// memory as well, and a read under way may still return it.
 	switch t.State {
 	case rows.StoredFresh:
-		c.ready.removeFresh(t.Loc.Position(t.Seq), t.Key)
+		c.ready.RemoveFresh(t.Loc.Position(t.Seq), t.Key)
 		c.hideFresh(t.Seq, b)
 		c.m.Count(t.Loc.Priority, -1)
 		c.lowAfter--
@@ -142,7 +136,7 @@ func (c *Partition) schedule(b *Batch, seq uint64, at int64, row rows.Scheduled)
 	row.Loc = rows.Location{Deferred: true}
 	u := &timers.Timer{At: at, Seq: seq, Scheduled: row}
 	c.timers.Add(&b.Batch, b.number, u)
-	c.ready.missedAt(readahead.TimerPosition(at, seq))
+	c.ready.MissedTimer(at, seq)
 	return u
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/ready"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -24,7 +25,7 @@ func (c *Partition) match() {
 		c.serve(p)
 		if len(p.Granted) == 0 {
 			// Unless that is because of its kinds, no other poll would get anything either.
-			if p.findsNothing() && c.servable() {
+			if p.FindsNothing() && c.servable() {
 				continue
 			}
 			break
@@ -46,8 +47,9 @@ func (c *Partition) match() {
 	// its way from the store into memory, unless it could not get that task either.
 	if len(c.noWaits) > 0 && (c.queue.Paused || c.running() >= c.limits.Leases || !c.loading()) {
 		left := 0
+		around := c.surroundings()
 		for _, p := range c.noWaits {
-			if p.waiting && p.Origin == FromWorker && c.readsAheadFor(p) {
+			if p.waiting && p.Origin == FromWorker && !c.queue.Paused && c.ready.ReadsAheadFor(&p.Selection, &around) {
 				c.noWaits[left] = p
 				left++
 			} else if p.waiting && p.Origin == FromWorker {
@@ -86,16 +88,16 @@ func (c *Partition) maxGrantedBytes() int { return max(c.limits.WindowBytes, c.l
 const keyedLeases = 256
 
 // leaseWeight returns how much a lease adds to grantedBytes. The tasks of a run share the rows of their key.
-func (c *Partition) leaseWeight(t *task, constraints *rows.Constraints, p *Poll) int {
+func (c *Partition) leaseWeight(t *ready.Task, constraints *rows.Constraints, p *Poll) int {
 	if constraints.GetKey() == "" || p.MaxPerKey > 1 {
-		return len(t.body)
+		return len(t.Body)
 	}
-	return max(len(t.body), c.maxGrantedBytes()/keyedLeases)
+	return max(len(t.Body), c.maxGrantedBytes()/keyedLeases)
 }
 
 // answerServed answers a poll that has got all its tasks.
 func (c *Partition) answerServed(p *Poll) {
-	p.Head = c.headFor(p).forPolls(c.wall)
+	p.Head = c.ready.HeadFor(&p.Selection).ForPolls(c.wall)
 	c.stats.count(c.now, StatDispatched, len(p.Granted))
 	if p.sync {
 		c.stats.count(c.now, StatSyncMatched, len(p.Granted))
@@ -107,7 +109,7 @@ func (c *Partition) answerServed(p *Poll) {
 // memory while others, of a higher priority, are still being read.
 func (c *Partition) begun() bool {
 	if !c.knowsTasks {
-		c.knowsTasks = c.closing || c.win.readTo != (rows.Position{}) && !c.timers.Unread() && !c.timers.Fetching()
+		c.knowsTasks = c.closing || !c.ready.Unread() && !c.timers.Unread() && !c.timers.Fetching()
 	}
 	return c.knowsTasks
 }
@@ -124,8 +126,8 @@ func (c *Partition) markWaiting() {
 // serve leases ready tasks to a poll until it is full or there are no more.
 func (c *Partition) serve(p *Poll) {
 	bytes := 0
-	for p.room() > 0 && c.mayLease() && !c.ready.atLimit() {
-		t := c.ready.nextFor(p)
+	for p.room() > 0 && c.mayLease() && !c.ready.AtLimit() {
+		t := c.ready.NextFor(&p.Selection)
 		if t == nil {
 			return
 		}
@@ -133,60 +135,62 @@ func (c *Partition) serve(p *Poll) {
 		// will be in the next batch.
 		b := c.open()
 		if c.isExpired(t) {
-			c.ready.pop(t, false)
+			c.ready.Pop(t, false)
 			c.expire(t)
 			continue
 		}
-		constraints := rows.BodyConstraints(t.body)
+		constraints := rows.BodyConstraints(t.Body)
 		if constraints != nil && c.sentBack(b, t, constraints) {
 			continue
 		}
 		// The first task is always handed out. Otherwise one that is larger than the limit would block the queue.
-		size := len(t.body) + int(c.checkpoints[t.seq])
+		size := len(t.Body) + int(c.checkpoints[t.Seq])
 		if bytes > 0 && bytes+size > c.limits.PollBytes {
 			return
 		}
 		bytes += size
-		c.ready.pop(t, true)
+		c.ready.Pop(t, true)
 		c.unready(b, t)
 		c.lease(b, t, constraints, p)
 		if p.MaxPerKey > 1 {
-			c.beginRun(p, t.seq, constraints)
+			c.beginRun(p, t.Seq, constraints)
 		}
 	}
 }
 
 // isExpired reports whether a task's time to live is over.
-func (c *Partition) isExpired(t *task) bool {
+func (c *Partition) isExpired(t *ready.Task) bool {
 	// The time to live ends with the first lease. A negative time in the timer index means that a worker has had the
 	// task, and then it must not disappear between two attempts.
-	x := rows.BodyExpiresAt(t.body)
-	return x != 0 && x <= c.early() && t.dueAt >= 0
+	x := rows.BodyExpiresAt(t.Body)
+	return x != 0 && x <= c.early() && t.DueAt >= 0
 }
 
 // lease leases a task, which has just left its state, to a poll.
-func (c *Partition) lease(b *Batch, t *task, constraints *rows.Constraints, p *Poll) {
-	c.stats.countPriority(c.now, t.queue.priority, StatDispatched, 1)
+func (c *Partition) lease(b *Batch, t *ready.Task, constraints *rows.Constraints, p *Poll) {
+	c.stats.countPriority(c.now, t.Priority(), StatDispatched, 1)
 	if p.sync {
-		c.stats.countPriority(c.now, t.queue.priority, StatSyncMatched, 1)
+		c.stats.countPriority(c.now, t.Priority(), StatSyncMatched, 1)
 	}
-	c.measures.Wait.observe(c.wall - t.readyAt)
-	c.measures.LongestWait = max(c.measures.LongestWait, c.wall-t.readyAt)
-	id, _ := rows.BodyID(t.body) // checked when the body was read or written
-	l := &heldLease{seq: t.seq, kind: internKind(t.body), Lease: rows.Lease{
-		Attempt: min(t.attempt, math.MaxInt32-1) + 1, ReadyAt: t.readyAt, ID: id, AddedAt: rows.BodyAddedAt(t.body), Loc: t.loc,
-		Identity: p.Identity, LastError: t.lastError, Size: int32(len(t.body)), Constraints: constraints, Heartbeat: p.Heartbeat,
+	c.measures.Wait.observe(c.wall - t.ReadyAt)
+	c.measures.LongestWait = max(c.measures.LongestWait, c.wall-t.ReadyAt)
+	id, _ := rows.BodyID(t.Body) // checked when the body was read or written
+	l := &heldLease{seq: t.Seq, kind: internKind(t.Body), Lease: rows.Lease{
+		Attempt: min(t.Attempt, math.MaxInt32-1) + 1, ReadyAt: t.ReadyAt, ID: id, AddedAt: rows.BodyAddedAt(t.Body), Loc: t.Loc,
+		Identity: p.Identity, LastError: t.LastError, Size: int32(len(t.Body)), Constraints: constraints, Heartbeat: p.Heartbeat,
 		Extensions: c.leaseExtensions(p),
 	}}
-	c.noteKind(l)
-	l.first = t.attempt == 0 && t.dueAt >= 0
-	l.expiresAt = rows.BodyExpiresAt(t.body)
+	if c.keepsHistory {
+		l.Extensions = c.kindStats.WithKind(l.Extensions, l.taskKind())
+	}
+	l.first = t.Attempt == 0 && t.DueAt >= 0
+	l.expiresAt = rows.BodyExpiresAt(t.Body)
 	// The poll's lease time comes first, then the task's, then the queue's. Most tasks have no settings of their own,
 	// and the flags show that without decoding the body.
 	d := p.LeaseTime
-	if t.body[1]&(rows.BodyLeaseTime|rows.BodyMaxAttempts|rows.BodyRetry) != 0 {
+	if t.Body[1]&(rows.BodyLeaseTime|rows.BodyMaxAttempts|rows.BodyRetry) != 0 {
 		var full rows.Body
-		if err := full.Decode(t.body); err == nil {
+		if err := full.Decode(t.Body); err == nil {
 			// The body leaves memory with the answer, so the lease keeps what a failure will need.
 			l.Policy = rows.AttemptPolicy{MaxAttempts: full.MaxAttempts, Retry: full.Retry}
 			if d == 0 {
@@ -200,58 +204,56 @@ func (c *Partition) lease(b *Batch, t *task, constraints *rows.Constraints, p *P
 	// A random nonce keeps workers from guessing the tokens of others, and an old token from matching a later lease.
 	l.Nonce, l.StartedAt, l.Duration, l.Deadline = c.rng.Uint64(), c.time(), int64(d), c.time()+int64(d)
 	// There is no grace: this partition has measured the whole lease itself. See loadLeases.
-	timeout := c.setOptions(l, t.body).Timeout
+	timeout := c.setOptions(l, t.Body).Timeout
 	suspect := p.Isolates && c.isolate(l)
 	l.ends = l.endAt(l.Deadline, timeoutGrace)
-	b.PutRow(rows.SpaceLeases, c.m.UID, t.seq, &l.Lease)
-	if t.queue.bucket != nil {
-		c.storeUsedUp(b, t.queue)
-	}
+	b.PutRow(rows.SpaceLeases, c.m.UID, t.Seq, &l.Lease)
+	c.ready.StoreUsedUp(&b.Batch, t)
 	c.m.Counts.Leased++
-	c.m.NoteLease(t.body, c.wall)
+	c.m.NoteLease(t.Body, c.wall)
 	c.leases.add(l)
 	c.useSlot()
 	c.onLeased(b, l)
 	weight := c.leaseWeight(t, constraints, p)
 	b.granted += weight
 	c.grantedBytes += weight
-	p.Granted = append(p.Granted, grant{Seq: t.seq, Nonce: l.Nonce, Attempt: l.Attempt, Deadline: c.now + c.timeLeft(l),
-		Timeout: time.Duration(timeout), HasCheckpoint: c.checkpoints[t.seq] > 0, HasSteps: constraints.Has(rows.FlagSteps), Suspect: suspect, Alone: suspect && l.Isolation()&rows.Alone != 0,
-		ReadyAt: t.readyAt, LastError: t.lastError, Body: t.body, MaxAttempts: c.maxAttempts(l)})
+	p.Granted = append(p.Granted, grant{Seq: t.Seq, Nonce: l.Nonce, Attempt: l.Attempt, Deadline: c.now + c.timeLeft(l),
+		Timeout: time.Duration(timeout), HasCheckpoint: c.checkpoints[t.Seq] > 0, HasSteps: constraints.Has(rows.FlagSteps), Suspect: suspect, Alone: suspect && l.Isolation()&rows.Alone != 0,
+		ReadyAt: t.ReadyAt, LastError: t.LastError, Body: t.Body, MaxAttempts: c.maxAttempts(l)})
 }
 
 // leaveReady updates rows and counts for a task that is no longer ready.
-func (c *Partition) leaveReady(b *Batch, t *task) {
+func (c *Partition) leaveReady(b *Batch, t *ready.Task) {
 	c.unready(b, t)
-	if !t.outside {
-		c.freeKeySlot(b, rows.BodyConstraints(t.body))
+	if !t.Outside {
+		c.freeKeySlot(b, rows.BodyConstraints(t.Body))
 	}
 }
 
 // unready is leaveReady for a task that keeps the slot of its key.
-func (c *Partition) unready(b *Batch, t *task) {
-	c.touch(t.seq)
-	if t.dueAt != 0 {
+func (c *Partition) unready(b *Batch, t *ready.Task) {
+	c.touch(t.Seq)
+	if t.DueAt != 0 {
 		// The row stays in the timer index until now, so that the task is not lost if the partition fails before it is
 		// leased.
-		c.timers.DeleteDue(&b.Batch, b.number, t.dueAt, t.seq, t.attempt)
+		c.timers.DeleteDue(&b.Batch, b.number, t.DueAt, t.Seq, t.Attempt)
 		return
 	}
 	// A fresh task has no row that would have to go. The lease beside its body shows that it is no longer ready.
-	c.m.Count(t.loc.Priority, -1)
+	c.m.Count(t.Loc.Priority, -1)
 	c.lowAfter--
 }
 
 // expire ends a task whose time to live is over.
-func (c *Partition) expire(t *task) {
+func (c *Partition) expire(t *ready.Task) {
 	b := c.open()
 	c.leaveReady(b, t)
-	if t.ahead != 0 && t.dueAt == 0 {
-		c.hideFresh(t.seq, b) // The window has yet to read its position.
+	if t.ReadAhead() {
+		c.hideFresh(t.Seq, b) // The window has yet to read its position.
 	}
-	ref := t.ref()
-	stored := rows.StoredTask{Seq: t.seq, ID: ref.ID, AddedAt: rows.BodyAddedAt(t.body), Loc: t.loc, Size: len(t.body), ErrorSize: len(t.lastError),
-		Constraints: ref.Constraints, KeepCompleted: rows.BodyOptions(t.body).KeepCompleted}
+	ref := t.Ref()
+	stored := rows.StoredTask{Seq: t.Seq, ID: ref.ID, AddedAt: rows.BodyAddedAt(t.Body), Loc: t.Loc, Size: len(t.Body), ErrorSize: len(t.LastError),
+		Constraints: ref.Constraints, KeepCompleted: rows.BodyOptions(t.Body).KeepCompleted}
 	c.erase(b, &stored, rows.Attempt{}, rows.EndingExpired)
 	c.stats.countExpired(c.now)
 }

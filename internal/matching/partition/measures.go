@@ -99,9 +99,9 @@ func (c *Partition) rateLimited() bool {
 	if c.queue.Paused || c.pollers.n == 0 && !c.fwd.hasParent && c.leases.len() == 0 {
 		return false
 	}
-	if at, limited := c.ready.limitedUntil(); !limited || at <= c.now {
+	if at, limited := c.ready.LimitedUntil(); !limited || at <= c.now {
 		return false
 	}
 	// If tasks of other keys wait for a worker at the same time, the majority decides.
-	return c.ready.peek() == nil || c.inGaps() > int64(c.ready.len())
+	return c.ready.Peek() == nil || c.ready.InGaps() > int64(c.ready.Len())
 }

@@ -15,8 +15,8 @@ const (
 
 // bytes estimates the memory of the partition. It is called in every turn, so each term must be cheap.
 func (c *Partition) bytes() int64 {
-	n := EmptyBytes + c.ready.bytes + c.ready.aheadBytes + c.ready.dueBytes + c.schedules.bytes
-	n += idBytes*(len(c.ids.cur)+len(c.ids.prev)) + keyBytes*(c.keys.Len()+c.ready.keys+len(c.kindStats.byKind))
+	n := EmptyBytes + c.ready.Bytes() + c.schedules.bytes
+	n += idBytes*(len(c.ids.cur)+len(c.ids.prev)) + keyBytes*(c.keys.Len()+c.ready.Keys()+c.kindStats.Len())
 	n += leaseBytes*c.leases.len() + timerBytes*(c.timers.Len(timers.Delays)+c.timers.Len(timers.Pauses))
 	n += c.unique.Bytes()
 	for _, b := range c.free {

@@ -4,11 +4,13 @@ import (
 	"math/rand/v2"
 
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/history/kindstats"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/keys/keygate"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/slots"
 	"github.com/switchyard-dev/switchyard/internal/matching/observe/meter"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/lookups"
-	"github.com/switchyard-dev/switchyard/internal/matching/partition/readahead"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/pollers"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/ready"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/timers"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -19,7 +21,6 @@ import (
 //
 // Invariants, besides those that the fields state:
 //   - A task is in exactly one of ready, leases and timers, or it is only in the store.
-//   - A fresh task whose position is before win.readTo is in memory, unless it is behind a gap of its key.
 //   - The meta row of a closed batch describes exactly the changes up to that batch. So a change opens its batch first
 //     and alters memory afterwards; see open.
 type Partition struct {
@@ -31,7 +32,7 @@ type Partition struct {
 	queue  Settings
 	m      rows.Meta // as of the last change, so ahead of the store
 
-	ready    readyQueue
+	ready    ready.Queue
 	pollers  pollList
 	noWaits  []*Poll // polls that do not wait, until it is certain that there is nothing for them
 	leases   leaseTable
@@ -43,14 +44,12 @@ type Partition struct {
 	// limit is nil until the queue has a limit for the first time. limitStored is what the store had then.
 	limit       *queueLimit
 	limitStored rows.Allowances
+	rateLimit   *queueLimit   // limit while the queue has one, and otherwise nil
 	slots       *slots.Holder // nil unless the queue has a concurrency limit
 
 	keys  keygate.Table
 	lines lineReads
 
-	win       window
-	searching aheadRounds
-	passes    passBook
 	schedules scheduleTable
 	// lowAfter is how many more fresh tasks may leave the backlog before the low marks are computed anew.
 	lowAfter int
@@ -117,8 +116,8 @@ type Partition struct {
 
 	stats     stats
 	measures  Measures
-	kindStats kindStats
-	history   pollerHistory
+	kindStats kindstats.Counter
+	history   pollers.History
 	meter     meter.Meter
 	describes []*Describe // wait until the timer index has been read, and the due tasks counted
 	answers   []*Request  // of this turn
@@ -144,17 +143,8 @@ func New(now, wall int64, id routing.Partition, q Settings, limits Limits, f For
 	c.suspects.bySeq = from.Suspects
 	c.loadPendingWork(from.PendingWork)
 	c.loadDependencies(from.Dependencies)
-	c.ready.init(now, readahead.Size{Tasks: c.limits.WindowTasks, Bytes: c.limits.WindowBytes})
-	c.ready.usedUp = usedUpKeys{from.Limit.Keys, c.ahead}
-	for i := range c.m.Priorities {
-		c.ready.lanes[i].base = c.m.Priorities[i].Base
-	}
-	// With an empty backlog there is nothing to read. New tasks then go directly into memory, and can be handed out in
-	// the write that adds them.
-	if c.m.Counts.Fresh == 0 {
-		c.win.readTo = rows.EndPosition
-	}
-	c.passes.load(c.limits.FairnessKeys, from.Passes, c.base)
+	bounds := ready.Limits{WindowTasks: c.limits.WindowTasks, WindowBytes: c.limits.WindowBytes, FairnessKeys: c.limits.FairnessKeys, Keys: c.limits.Keys}
+	c.ready.Load(&c.m, bounds, now, c.ahead, &from)
 	c.loadKeys(&from)
 	// The partition's clock includes all of the time without an owner. Leases must lose no more than ownerless of it,
 	// so their deadlines are moved by the rest.
@@ -171,8 +161,8 @@ func New(now, wall int64, id routing.Partition, q Settings, limits Limits, f For
 	c.expiry.at = from.FirstExpiry
 	c.unique.Load(&c.m, from.ClaimExpiries)
 	c.stats.init(now)
-	c.kindStats.load(from.Stats)
-	c.history.init(c.limits.Pollers)
+	c.kindStats.Load(from.Stats)
+	c.history.Init(c.limits.Pollers)
 	c.loadLeases(from.Leases, postponed)
 	c.fwd.init(c, id, f)
 	return c
@@ -195,13 +185,14 @@ func (c *Partition) configure(q Settings, share float64) {
 	c.setBounds(q.Bounds)
 	c.setQueueLimit(q.Limit)
 	c.setConcurrency(q.Concurrency)
-	c.ready.setRates(q.Fairness, share)
+	c.ready.ShareSlots(c.slots != nil)
+	c.ready.SetRates(q.Fairness, share)
 }
 
 func (c *Partition) setShare(share float64) {
-	// setRates looks again at every key that waits for its limit, which is not worth it for the same share.
-	if share != c.ready.rates.share {
-		c.ready.setRates(c.queue.Fairness, share)
+	// SetRates looks again at every key that waits for its limit, which is not worth it for the same share.
+	if share != c.ready.Share() {
+		c.ready.SetRates(c.queue.Fairness, share)
 	}
 }
 
@@ -213,7 +204,11 @@ func (c *Partition) UseLevel(level feature.Level) {
 	c.keepsHistory = level >= feature.Fifth && c.id.Sticky == ""
 	c.unique.datesContent = level >= feature.Fifth
 	c.abandonedPolls.stored = level >= feature.Sixth
-	c.shareKeyLimits(level)
+	// From this level on, every root can lend.
+	if level >= feature.ExtensibleRows {
+		_, hasParent := c.id.Parent()
+		c.ready.ShareKeyLimits(!hasParent)
+	}
 }
 
 // Advance sets the clocks. The runner calls it before each turn. now is monotonic, wall may jump; both are in unix
@@ -222,5 +217,5 @@ func (c *Partition) Advance(now, wall int64) {
 	c.now = max(c.now, now)
 	c.wall = wall
 	c.drift = Drift(c.wall, c.time())
-	c.ready.now = c.now
+	c.ready.Advance(c.now)
 }

@@ -3,6 +3,8 @@ package partition
 import (
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/pollers"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/ready"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -10,14 +12,12 @@ import (
 // Poll leases tasks. It is answered when the leases are durable, or without tasks.
 type Poll struct {
 	Request
-	Max         int           // tasks
-	LeaseTime   time.Duration // 0: each task's own, or else the queue's
-	Identity    string        // of the worker
-	Version     string        // of the worker, if it says so
-	Kinds       []string      // that the worker handles, if it says so
-	OnlyKinds   bool          // the poll gets no other tasks; see kinds.go
-	OldJournals bool          // the poll gets no task with rows.FlagParallel
-	Isolates    bool          // the worker keeps suspects apart; see suspects.go
+	ready.Selection
+	Max       int           // tasks
+	LeaseTime time.Duration // 0: each task's own, or else the queue's
+	Identity  string        // of the worker
+	Version   string        // of the worker, if it says so
+	Isolates  bool          // the worker keeps suspects apart; see suspects.go
 	// Ref is stored with its leases if it has an ID; see abandoned_polls.go.
 	Ref rows.PollRef
 	// Heartbeat is every how many seconds the worker promises to extend each lease, or 0. See silence.go.
@@ -38,14 +38,11 @@ type Poll struct {
 	// Abandoned is a result: the worker has given the poll up. Tasks that it brings from another partition must go back.
 	Abandoned bool
 
-	waiting        bool  // in the list of waiting polls
-	sync           bool  // it was waiting at the end of an earlier turn, so what it gets counts as a sync match
-	sent           int64 // when the worker sent it, on the monotonic clock
-	prev, next     *Poll
-	filter         *kindFilter     // nil until it has refused a task
-	readAheadLimit uint32          // see readsAheadFor
-	hash           uint64          // see kindsHash
-	extensions     rows.Extensions // see leaseExtensions
+	waiting    bool  // in the list of waiting polls
+	sync       bool  // it was waiting at the end of an earlier turn, so what it gets counts as a sync match
+	sent       int64 // when the worker sent it, on the monotonic clock
+	prev, next *Poll
+	extensions rows.Extensions // see leaseExtensions
 	pollRoute
 }
 
@@ -204,7 +201,7 @@ func (c *Partition) cancelWorker(w *CancelWorker) {
 			w.count(p)
 		}
 	}
-	c.history.leave(w.Identity)
+	c.history.Leave(w.Identity)
 	c.answerNow(w, nil)
 }
 
@@ -231,21 +228,15 @@ func (c *Partition) close() {
 // pollBegan records a poll in the history of pollers. It counts as waiting only at the partition that the worker
 // polled. Where it was forwarded to, it only shows that the worker exists.
 func (c *Partition) pollBegan(p *Poll) {
-	c.history.began(p.Identity, c.now)
-	if r := c.history.by[p.Identity]; r != nil {
-		r.version, r.onlyKinds = p.Version, p.OnlyKinds
-	}
-	if len(p.Kinds) > 0 {
-		c.history.named(p.Identity, p.Kinds, c.now)
-	}
+	c.history.Began(p.Identity, pollers.Poll{Version: p.Version, Kinds: p.Kinds, OnlyKinds: p.OnlyKinds}, c.now)
 	if p.Origin != FromWorker {
-		c.history.ended(p.Identity, c.now)
+		c.history.Ended(p.Identity, c.now)
 	}
 }
 
 func (c *Partition) pollEnded(p *Poll) {
 	if p.Origin == FromWorker {
-		c.history.ended(p.Identity, c.now)
+		c.history.Ended(p.Identity, c.now)
 	}
 	// Only the polls that the parent sends show that an offer was worth it. Ending a stale one counts, because
 	// the polls of healthy workers may be in line behind it.

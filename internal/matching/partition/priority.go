@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/ready"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -35,7 +36,7 @@ func (c *Partition) setPriority(b *Batch, f *rows.Found, priority uint8) {
 		c.schedule(b, t.Seq, t.At, rows.Scheduled{Admitted: t.Admitted, Attempt: f.Attempt, LastError: f.LastError})
 	case t.State == rows.StoredHeld && t.Held.Reasons == rows.HeldByKey && otherLane:
 		c.leaveState(b, t)
-		c.holdForKey(b, &task{seq: t.Seq, body: body, outside: true, dueAt: t.Held.At, attempt: f.Attempt, lastError: f.LastError}, rows.TaskRef{Seq: t.Seq, ID: t.ID, Constraints: next.Constraints})
+		c.holdForKey(b, &ready.Task{Seq: t.Seq, Body: body, Outside: true, DueAt: t.Held.At, Attempt: f.Attempt, LastError: f.LastError}, rows.TaskRef{Seq: t.Seq, ID: t.ID, Constraints: next.Constraints})
 	default:
 		// Its state does not depend on its priority, but a lookup or a read of its line may have the old body.
 		c.touch(t.Seq)
@@ -50,12 +51,12 @@ func (c *Partition) requeue(b *Batch, t *rows.StoredTask, constraints *rows.Cons
 		c.takeKeySlot(constraints)
 	}
 	priority, key, weight := rows.BodyShare(body)
-	loc := rows.Location{Priority: priority, Pass: c.assignPass(b, priority, key, weight)}
+	loc := rows.Location{Priority: priority, Pass: c.ready.AssignPass(&b.Batch, priority, key, weight)}
 	b.DeleteBody(t.Loc, c.m.UID, t.Seq)
 	b.ReplaceBody(loc, c.m.UID, t.Seq, body)
 	b.PutID(c.m.UID, t.ID, &rows.IDRow{Seq: t.Seq, AddedAt: t.AddedAt, Loc: loc, Sequence: constraints.GetSequence()})
 	c.m.Count(priority, 1)
 	// Reads must ignore the task at its old position, but not at this one.
 	c.removedFresh[t.Seq] = removal{b.number, loc}
-	c.keepFresh(&task{seq: t.Seq, loc: loc, readyAt: t.AddedAt, body: body, batch: b.number}, key, weight)
+	c.ready.AddFresh(ready.Task{Seq: t.Seq, Loc: loc, ReadyAt: t.AddedAt, Body: body, Batch: b.number}, key, weight, c.turn())
 }

@@ -72,19 +72,19 @@ func (c *Partition) useSlot() {
 func (c *Partition) slotLoad() slots.Load {
 	l := slots.Load{Leased: c.running()}
 	// Tasks that wait for something else, such as a rate limit, would keep slots from partitions that can use them.
-	if c.queue.Paused || c.closing || c.ready.peek() == nil || !c.inDemand() {
+	if c.queue.Paused || c.closing || c.ready.Peek() == nil || !c.ready.InDemand() {
 		return l
 	}
-	l.Ready = max(min(c.ready.len(), c.limits.Leases-l.Leased, c.slots.Limit()), 0)
+	l.Ready = max(min(c.ready.Len(), c.limits.Leases-l.Leased, c.slots.Limit()), 0)
 	// A poll that is at the parent is called back as soon as there is a slot.
 	for _, p := range c.fwd.forwarded {
-		if c.ready.nextFor(p) != nil {
+		if c.ready.NextFor(&p.Selection) != nil {
 			l.Polled += p.Max
 		}
 	}
 	// This runs in every turn, so it stops early rather than count thousands of idle polls.
 	for p := c.pollers.first; p != nil && l.Polled < l.Ready; p = p.next {
-		if c.ready.nextFor(p) != nil {
+		if c.ready.NextFor(&p.Selection) != nil {
 			l.Polled += p.Max
 		}
 	}

@@ -82,14 +82,16 @@ func (c *Partition) newQueueLimit(rate float64, from rows.Allowances) *queueLimi
 func (c *Partition) setQueueLimit(rate *float64) {
 	if rate == nil {
 		// What the partition knows is kept. Otherwise switching a limit off and on would grant another burst.
-		c.ready.limit = nil
+		c.rateLimit = nil
+		c.ready.SetLimit(nil)
 		return
 	}
 	if c.limit == nil {
 		c.limit = c.newQueueLimit(*rate, c.limitStored)
 	}
 	l := c.limit
-	c.ready.limit = l
+	c.rateLimit = l
+	c.ready.SetLimit(l)
 	if l.ledger != nil {
 		l.ledger.SetBurst(int(c.queue.Burst))
 	}
@@ -113,8 +115,8 @@ func (c *Partition) storeReturned() {
 	}
 }
 
-// ready reports whether a task may be started, and if not, when one may be, unless an event comes first.
-func (l *queueLimit) ready(now int64) (ok bool, at int64) {
+// Ready reports whether a task may be started, and if not, when one may be, unless an event comes first.
+func (l *queueLimit) Ready(now int64) (ok bool, at int64) {
 	switch {
 	case l.rate <= 0:
 		return false, math.MaxInt64
@@ -125,8 +127,8 @@ func (l *queueLimit) ready(now int64) (ok bool, at int64) {
 	return l.holder.Left() > 0, math.MaxInt64 // see seekAllowance
 }
 
-// use counts a task that ready has let pass.
-func (l *queueLimit) use() {
+// Use counts a task that Ready has let pass.
+func (l *queueLimit) Use() {
 	if l.ledger != nil {
 		l.ledger.Use()
 		l.changed = true
@@ -138,13 +140,13 @@ func (l *queueLimit) use() {
 // seekAllowance does what is due for the queue's limit: a root whose polls wait gets in line, and other partitions ask for
 // an allowance.
 func (c *Partition) seekAllowance() {
-	l := c.ready.limit
+	l := c.rateLimit
 	if l == nil || c.queue.Paused || c.closing {
 		return
 	}
 	if l.ledger != nil {
-		l.ledger.SetOvertaking(len(c.ready.buckets) > 0)
-		if c.pollers.n > 0 && c.ready.next() != nil && c.pollsWait() && c.inDemand() {
+		l.ledger.SetOvertaking(c.ready.KeysAreLimited())
+		if c.pollers.n > 0 && c.ready.Next() != nil && c.pollsWait() && c.ready.InDemand() {
 			l.ledger.Join(c.time())
 		}
 		if from, all, ok := l.ledger.Recall(c.time()); ok {
@@ -160,37 +162,37 @@ func (c *Partition) seekAllowance() {
 // allowanceWanted returns how many tasks could be started here if the queue had no limit.
 func (c *Partition) allowanceWanted() int {
 	// An allowance for tasks that wait for the limits of their keys would only be held, while others could use it.
-	if c.ready.limit.rate <= 0 || c.ready.next() == nil || !c.inDemand() {
+	if c.rateLimit.rate <= 0 || c.ready.Next() == nil || !c.ready.InDemand() {
 		return 0
 	}
-	return c.ready.len()
+	return c.ready.Len()
 }
 
 // awaitsAllowance reports whether tasks here may get an allowance in a moment.
 func (c *Partition) awaitsAllowance() bool {
-	l := c.ready.limit
+	l := c.rateLimit
 	return l != nil && l.holder != nil && c.allowanceWanted() > 0 && l.holder.Asking()
 }
 
 // pollsWait reports whether a poll would take a task here. One that is at the parent would be called back for it.
 func (c *Partition) pollsWait() bool {
 	for p := c.pollers.first; p != nil; p = p.next {
-		if !p.findsNothing() {
+		if !p.FindsNothing() {
 			return true
 		}
 	}
 	for _, p := range c.fwd.forwarded {
-		if !p.findsNothing() {
+		if !p.FindsNothing() {
 			return true
 		}
 	}
 	// A poll that has refused the other tasks may well take those that wait for the limits of their keys.
-	return len(c.ready.blocked) > 0 && c.pollers.n+len(c.fwd.forwarded) > 0
+	return c.ready.KeysWait() && c.pollers.n+len(c.fwd.forwarded) > 0
 }
 
 // allowanceWake returns when seekAllowance has something to ask without an event, on the monotonic clock.
 func (c *Partition) allowanceWake() int64 {
-	l := c.ready.limit
+	l := c.rateLimit
 	if l == nil || l.holder == nil || c.queue.Paused || c.closing {
 		return math.MaxInt64
 	}
@@ -223,7 +225,7 @@ func (l *queueLimit) durable(b *Batch) {
 }
 
 func (c *Partition) takeAllowance(t *TakeAllowance) {
-	l := c.ready.limit
+	l := c.rateLimit
 	if l == nil || l.ledger == nil {
 		// Either this root or the partition that asks has not heard yet that the limit was set or removed. If the root
 		// granted anything now, it would be used under a limit that has just been set.
@@ -248,7 +250,7 @@ func (c *Partition) returnAllowance(r *ReturnAllowance) {
 	if l := c.limit; l.holder != nil {
 		// Polls that wait elsewhere reach an offer sooner than the allowance would reach them.
 		offered := c.fwd.offering && c.servable()
-		if r.All && !offered || c.ready.len() == 0 || !c.inDemand() {
+		if r.All && !offered || c.ready.Len() == 0 || !c.ready.InDemand() {
 			l.holder.Return()
 		}
 		r.Report = l.holder.Report()

@@ -20,61 +20,6 @@ func (r readExpired) Run(v rows.View, uid uint64) (Event, error) {
 	return expiredTasks{found}, err
 }
 
-func (r readFresh) Run(v rows.View, uid uint64) (Event, error) {
-	out := freshTasks{from: r.from, to: rows.EndPosition, epoch: r.epoch}
-	var mem rows.Arena
-	bytes := 0
-	err := rows.ScanBacklog(v, uid, r.from, &r.lows, func(p rows.Position, body []byte) bool {
-		// At least one task is returned, however large it is. Otherwise the next read would end at the same place.
-		if len(out.tasks) >= r.tasks || len(out.tasks) > 0 && bytes+len(body) > r.bytes {
-			out.to = p
-			return false
-		}
-		bytes += len(body) + taskOverhead
-		out.tasks = append(out.tasks, &task{seq: p.Seq, loc: rows.Location{Priority: p.Priority, Pass: p.Pass}, body: mem.Copy(body)})
-		return true
-	})
-	return out, err
-}
-
-func (r readGaps) Run(v rows.View, uid uint64) (Event, error) {
-	out := freshTasks{from: r.from, to: rows.EndPosition, epoch: r.epoch, keys: r.keys, next: map[string]rows.Position{}}
-	var mem rows.Arena
-	bytes, looked, open := 0, 0, len(r.keys)
-	found := make(map[string]int, len(r.keys))
-	var lows [rows.MaxPriority + 1]uint64 // r.from is behind the low mark already
-	err := rows.ScanBacklog(v, uid, r.from, &lows, func(p rows.Position, body []byte) bool {
-		switch {
-		case !p.Before(r.to):
-			return false
-		case looked >= r.rows || bytes >= r.bytes || open == 0:
-			out.to = p
-			return false
-		}
-		// Rows of other keys count as well. A few tasks between millions of others must not make a read endless.
-		looked++
-		_, key, _ := rows.BodyShare(body)
-		want, ok := r.keys[string(key)]
-		if !ok || p.Before(want.from) {
-			return true
-		}
-		// The key has enough, and this is where its next gap begins. Once that is known of all keys, the read is
-		// complete.
-		if found[string(key)] >= want.n {
-			if _, more := out.next[string(key)]; !more {
-				out.next[string(key)] = p
-				open--
-			}
-			return true
-		}
-		found[string(key)]++
-		bytes += len(body) + taskOverhead
-		out.tasks = append(out.tasks, &task{seq: p.Seq, loc: rows.Location{Priority: p.Priority, Pass: p.Pass}, body: mem.Copy(body)})
-		return true
-	})
-	return out, err
-}
-
 func (r sweepIDs) Run(v rows.View, uid uint64) (_ Event, err error) {
 	var out sweptIDs
 	var lists []byte

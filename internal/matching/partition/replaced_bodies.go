@@ -36,7 +36,7 @@ func (r replacedBodies) current(seq uint64, read []byte) []byte {
 func (c *Partition) trimReplaced() {
 	// Bodies come from three kinds of reads: of the backlog, of lines, and of due tasks. Only the last kind names its
 	// tasks in advance.
-	if len(c.replaced) > 0 && !c.win.reading {
+	if len(c.replaced) > 0 && !c.ready.Reading() {
 		seen := c.durable
 		if c.lines.reading > 0 {
 			seen = c.lines.from

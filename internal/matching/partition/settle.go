@@ -96,7 +96,7 @@ func (c *Partition) settle(e *Settle) {
 		l := c.leases.bySeq[it.Seq]
 		if it.Lost = l == nil || l.Nonce != it.Nonce; it.Lost {
 			if e.Kind != SettleReport && e.Kind != SettleAdmit {
-				c.history.lateAt = c.now
+				c.history.CameLate(c.now)
 				c.settleStopping(e.Kind, it)
 			}
 			continue
@@ -112,14 +112,14 @@ func (c *Partition) settle(e *Settle) {
 		case SettleComplete:
 			c.measures.ran(l.taskKind(), c.ranFor(l))
 			c.meter.Ran(c.ranFor(l))
-			c.history.finished(l.Identity, c.now, false)
+			c.history.Finished(l.Identity, c.now, false)
 			c.complete(l, it.Value)
 			completed++
 		case SettleFail:
 			c.measures.ran(l.taskKind(), c.ranFor(l))
 			c.meter.Ran(c.ranFor(l))
 			c.measures.failed(l.taskKind())
-			c.history.finished(l.Identity, c.now, true)
+			c.history.Finished(l.Identity, c.now, true)
 			b := c.open()
 			c.acquit(b, l.seq)
 			u := c.failAttempt(b, l, it)
@@ -158,9 +158,8 @@ func (c *Partition) endLease(b *Batch, l *heldLease) {
 	b.DeleteRow(rows.SpaceLeases, c.m.UID, l.seq)
 	c.m.Counts.Leased--
 	// The body of a first lease is still in the backlog. A read that covers its position may return it until b is
-	// durable, and without the lease it would pass for a fresh task. Positions before readTo are read again only for
-	// keys with gaps.
-	if !l.Loc.Deferred && (len(c.ready.gaps) > 0 || !l.Loc.Position(l.seq).Before(c.win.readTo)) {
+	// durable, and without the lease it would pass for a fresh task.
+	if !l.Loc.Deferred && c.ready.MayRead(l.Loc.Position(l.seq)) {
 		c.hideFresh(l.seq, b)
 	}
 	c.onLeaseEnded(b, l)
@@ -353,7 +352,7 @@ func (c *Partition) expireLeases() {
 		}
 		c.noteAttempt(b, l, text, rows.ErrorParts{}, nil, true)
 		c.stats.count(c.now, StatLeaseExpired, 1)
-		c.history.lapsed(l.Identity, c.now)
+		c.history.Lapsed(l.Identity, c.now)
 		c.measures.failed(l.taskKind())
 		// The attempt counts. Otherwise a task that crashes its workers would do so indefinitely.
 		if lastAttempt(l.Attempt, c.maxAttempts(l)) {

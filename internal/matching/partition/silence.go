@@ -65,7 +65,7 @@ func (c *Partition) silenceOf(l *heldLease) time.Duration {
 	if !known || c.stats.total[StatCompleted]+c.stats.total[StatSuspended] == 0 || silence-(c.now-c.stats.completedAt) <= timeout {
 		return 0
 	}
-	if r := c.history.by[l.Identity]; r != nil && (r.waiting > 0 || c.stats.completedAt-max(r.last, r.finishedAt) <= timeout) {
+	if r, ok := c.history.Get(l.Identity); ok && (r.Waiting > 0 || c.stats.completedAt-max(r.Last, r.FinishedAt) <= timeout) {
 		return 0
 	}
 	return time.Duration(silence)

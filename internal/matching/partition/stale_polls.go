@@ -1,6 +1,10 @@
 package partition
 
-import "maps"
+import (
+	"maps"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/pollers"
+)
 
 // A worker whose lease expires may be frozen. Its waiting polls would then take the task again, and use up all of its
 // attempts. So the polls that it sent before the lease ended are stale, and end without tasks. A worker that is alive
@@ -37,5 +41,5 @@ func (c *Partition) endIfStale(p *Poll, expired int64) {
 
 // forgetExpired forgets the leases that expired much longer ago than polls usually wait.
 func (c *Partition) forgetExpired() {
-	maps.DeleteFunc(c.expiredAt, func(_ string, at int64) bool { return c.now-at > pollerTTL })
+	maps.DeleteFunc(c.expiredAt, func(_ string, at int64) bool { return c.now-at > pollers.TTL })
 }

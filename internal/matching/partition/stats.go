@@ -1,7 +1,6 @@
 package partition
 
 import (
-	"maps"
 	"slices"
 	"time"
 
@@ -46,8 +45,6 @@ const (
 const (
 	statBucket  = int64(5 * time.Second)
 	statBuckets = 6
-	// pollerTTL is for how long after its last poll a worker counts as a poller.
-	pollerTTL = int64(5 * time.Minute)
 )
 
 // stats counts events, in total for metrics, and in buckets of 5 s for rates over the last 30 s. All times are on the
@@ -189,111 +186,4 @@ func (s *stats) share(now int64, a, b stat) float64 {
 		return min(s.rate(now, a)/d, 1)
 	}
 	return 0
-}
-
-// pollerHistory remembers which workers have polled.
-type pollerHistory struct {
-	limit int
-	by    map[string]*pollerRecord // by identity
-	lists []*kindList              // see poller_kinds.go
-	// left has the times of the last polls of workers whose polls were ended. They are only kept to be shown.
-	left map[string]int64
-	// lateAt is when a worker last turned out to be alive after it had lost a lease.
-	lateAt int64
-}
-
-type pollerRecord struct {
-	last      int64 // when a poll last began or ended; monotonic clock
-	waiting   int
-	version   string    // as in its last poll
-	onlyKinds bool      // likewise
-	kinds     *kindList // what it has named last, at the time namedAt, or all kinds of its pools
-	pools     []namedList
-	namedAt   int64
-	busyAt    int64 // see noteBusyWorkers
-	// lapsedAt is when a lease of it expired, or 0 if it has polled since.
-	lapsedAt int64
-	lost     int32 // leases that have expired since it last polled
-	leaving  bool  // its polls were ended, and one is still on its way back
-	finishes finishes
-	failures finishes // those of them that failed
-	// finishedAt is when it last completed or failed an attempt.
-	finishedAt int64
-}
-
-func (h *pollerHistory) init(limit int) {
-	h.limit = limit
-	h.by = map[string]*pollerRecord{}
-}
-
-func (h *pollerHistory) began(identity string, now int64) {
-	r := h.by[identity]
-	if r == nil {
-		// Workers choose their identities, and some choose a new one for each process or poll. The history is only for
-		// people, so it does without those that are too many.
-		if len(h.by) >= h.limit {
-			h.prune(now, pollerTTL)
-			if len(h.by) >= h.limit {
-				return
-			}
-		}
-		r = &pollerRecord{finishes: finishes{since: now}, failures: finishes{since: now}}
-		h.by[identity] = r
-		delete(h.left, identity)
-	}
-	if r.lapsedAt != 0 {
-		r.lapsedAt, h.lateAt = 0, now
-	}
-	r.last, r.lost, r.leaving = now, 0, false
-	r.waiting++
-}
-
-// lapsed records that a lease of a worker has expired.
-func (h *pollerHistory) lapsed(identity string, now int64) {
-	if r := h.by[identity]; r != nil {
-		r.lapsedAt = now
-		r.lost++
-	}
-}
-
-func (h *pollerHistory) ended(identity string, now int64) {
-	// The poller may have been left out when its poll began.
-	if r := h.by[identity]; r != nil && r.waiting > 0 {
-		r.last = now
-		if r.waiting--; r.leaving {
-			h.leave(identity)
-		}
-	}
-}
-
-// prune forgets the workers that have been silent for longer than keep.
-func (h *pollerHistory) prune(now, keep int64) {
-	maps.DeleteFunc(h.left, func(_ string, last int64) bool { return now-last > goneTTL })
-	for id, r := range h.by {
-		silent := now - max(r.last, r.busyAt)
-		switch {
-		case r.waiting > 0:
-		case silent > keep:
-			delete(h.by, id)
-		case silent > pollerTTL:
-			// It is only kept to be shown, and must not count in forecasts and explanations.
-			r.kinds, r.lapsedAt = nil, 0
-		}
-	}
-}
-
-// leave stops counting on a worker whose polls were ended, as soon as the last of them is back.
-func (h *pollerHistory) leave(identity string) {
-	r := h.by[identity]
-	if r == nil {
-		return
-	}
-	if r.leaving = true; r.waiting > 0 {
-		return
-	}
-	delete(h.by, identity)
-	if h.left == nil || len(h.left) >= h.limit {
-		h.left = map[string]int64{}
-	}
-	h.left[identity] = r.last
 }

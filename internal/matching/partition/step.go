@@ -61,8 +61,10 @@ func (c *Partition) Ready(w *Work) {
 
 // plan asks for the reads that keep the ready tasks and the timer index in memory filled.
 func (c *Partition) plan() {
-	c.planFresh()
-	if f, ok := c.timers.Refetch(c.drift, c.dueRoom()); ok {
+	if read, ok := c.ready.PlanRead(c.turn()); ok {
+		c.reads = append(c.reads, readFresh{read})
+	}
+	if f, ok := c.timers.Refetch(c.drift, c.ready.DueRoom()); ok {
 		c.reads = append(c.reads, FetchBodies{f})
 	}
 	c.planValues()
@@ -72,7 +74,10 @@ func (c *Partition) plan() {
 	if count, ok := c.timers.PlanCount(c.key, c.timerTimes(), c.turn(), len(c.describes) > 0); ok {
 		c.reads = append(c.reads, countDue{count})
 	}
-	c.planAhead()
+	around := c.surroundings()
+	if read, ok := c.ready.PlanAhead(&around, &c.lookups); ok {
+		c.reads = append(c.reads, readAhead{read})
+	}
 	for clock := range rows.Clocks {
 		if read, ok := c.timers.PlanRead(clock, c.turn()); ok {
 			c.reads = append(c.reads, readTimers{read})
@@ -83,6 +88,6 @@ func (c *Partition) plan() {
 // loading reports whether the store may have ready tasks that are about to be read into memory, or tasks are held
 // back for a moment. Until that is over, it is not certain that there is no task for a poll.
 func (c *Partition) loading() bool {
-	return c.freshComing() || c.linesMoving() || c.awaitsAllowance() || c.awaitsLoan() || c.awaitsSlots() || c.congested() || c.successorComing() ||
+	return c.ready.FreshComing() || c.linesMoving() || c.awaitsAllowance() || c.ready.AwaitsLoan() || c.awaitsSlots() || c.congested() || c.successorComing() ||
 		c.dueComing()
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/diagnose/lag"
 	"github.com/switchyard-dev/switchyard/internal/matching/observe/meter"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/ready"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -61,7 +62,7 @@ func (c *Partition) survey(s *Survey) {
 		a.Leases = append(a.Leases, lease)
 	}
 	// The rate of the last seconds is what the workers can do only if they had tasks for all of that time.
-	if oldest := c.ready.oldest(); oldest != 0 && c.wall-oldest > 2*statBucket {
+	if oldest := c.ready.Oldest(); oldest != 0 && c.wall-oldest > 2*statBucket {
 		a.Behind = true
 	}
 	a.Finished, a.FinishedIn = c.stats.lately(c.now)
@@ -93,11 +94,11 @@ func (c *Partition) surveyWorkers(s *Survey) {
 			present[l.Identity] = true
 		}
 	}
-	for identity, r := range c.history.by {
-		here := present[identity] || r.waiting > 0 || c.now-r.last <= presentFor
+	for identity, r := range c.history.All {
+		here := present[identity] || r.Waiting > 0 || c.now-r.Last <= presentFor
 		delete(present, identity)
 		// A worker that is busy in another partition may have named its kinds only here.
-		if kinds := r.namedKinds(); here || kinds != nil {
+		if kinds := r.Kinds(); here || kinds != nil {
 			a.Workers = append(a.Workers, meter.NewWorker(identity, here, kinds != nil, slices.Contains(kinds, s.Kind)))
 		}
 	}
@@ -110,23 +111,18 @@ func (c *Partition) surveyWorkers(s *Survey) {
 // surveyRefused counts the tasks in memory that may be waiting because of their kinds.
 func (c *Partition) surveyRefused(a *meter.Activity) {
 	q := &c.ready
-	if len(q.filters) == 0 {
-		if oldest := q.oldest(); oldest != 0 && c.wall-oldest >= lingersAfter {
-			a.Lingering = int64(q.len())
+	if !q.HasFilters() {
+		if oldest := q.Oldest(); oldest != 0 && c.wall-oldest >= lingersAfter {
+			a.Lingering = int64(q.Len())
 		}
 		return
 	}
-	var taken []*kindList
-	for _, r := range c.history.by {
-		if r.namedKinds() != nil && (r.waiting > 0 || c.now-r.last <= presentFor) && !slices.Contains(taken, r.kinds) {
-			taken = append(taken, r.kinds)
-		}
-	}
+	taken := c.history.Lists(c.now - presentFor)
 	a.Refused = map[string]int64{}
-	c.eachLingering(func(t *task) {
+	c.ready.Lingering(c.wall-lingersAfter, func(t *ready.Task) {
 		a.Lingering++
-		if kind := rows.BodyKind(t.body); a.Refused[string(kind)] > 0 ||
-			len(a.Refused) < surveyedKinds && !slices.ContainsFunc(taken, func(l *kindList) bool { return hasKind(l.kinds, t.body) }) {
+		if kind := rows.BodyKind(t.Body); a.Refused[string(kind)] > 0 ||
+			len(a.Refused) < surveyedKinds && !slices.ContainsFunc(taken, func(kinds []string) bool { return ready.HasKind(kinds, t.Body) }) {
 			a.Refused[string(kind)]++
 		}
 	})
@@ -134,20 +130,12 @@ func (c *Partition) surveyRefused(a *meter.Activity) {
 
 // surveyTokens reports how far the rate limits are used up.
 func (c *Partition) surveyTokens(a *meter.Activity) {
-	if l := c.ready.limit; l != nil && l.ledger != nil {
+	if l := c.rateLimit; l != nil && l.ledger != nil {
 		state := l.ledger.State()
 		tokens := min(state.Free+l.rate*time.Duration(c.time()-state.At).Seconds(), max(l.rate, 1))
 		a.Tokens = &tokens
 	}
-	// Keys that are not set aside have a token, or no poll has asked for one.
-	for _, k := range c.ready.blocked[:min(len(c.ready.blocked), surveyedKeys)] {
-		if b := k.bucket; b != nil {
-			if a.KeyTokens == nil {
-				a.KeyTokens = map[string]float64{}
-			}
-			a.KeyTokens[k.key] = b.level(c.now)
-		}
-	}
+	a.KeyTokens = c.ready.KeyTokens(surveyedKeys)
 }
 
 // lately returns how many attempts workers have ended in the last 5 to 10 s, and in how many seconds exactly.

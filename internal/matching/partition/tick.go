@@ -45,7 +45,7 @@ var timedFeatures = [...]timedFeature{
 	{nil, (*Partition).retentionWake},   // checkBounds
 	{nil, (*Partition).alarmWake},       // tickAlarm
 	{nil, (*Partition).claimExpiryWake}, // planValues
-	{nil, (*Partition).aheadWake},       // planAhead
+	{nil, (*Partition).aheadWake},       // plan
 }
 
 // ageing marks a tick that a frozen queue leaves out.
@@ -88,12 +88,11 @@ func (c *Partition) sweep() {
 	if c.now >= c.nextSweep {
 		c.nextSweep = c.now + sweepEvery
 		c.idSweep.due = true
-		c.sweepPasses()
-		c.sweepUsedUp()
+		c.ready.SweepPasses(sweepRows, c.openRows)
+		c.ready.SweepUsedUp(c.openRows)
 		c.noteBusyWorkers()
-		c.history.prune(c.now, goneTTL)
-		c.history.pruneKinds()
-		c.ready.sweepFilters()
+		c.history.Sweep(c.now)
+		c.ready.SweepFilters()
 		c.forgetExpired()
 		c.forgetAbandoned()
 	}
@@ -105,14 +104,14 @@ func (c *Partition) rateWake() int64 {
 	// A task that waits for a rate limit matters only if a poll could take it then: one that waits here, or one that
 	// the parent would send for an offer.
 	if c.pollers.n > 0 || c.fwd.hasParent {
-		if at, ok := c.ready.limitedUntil(); ok {
+		if at, ok := c.ready.LimitedUntil(); ok {
 			return max(at-c.now, minSleep)
 		}
-	} else if c.leases.len() > 0 && (c.ready.limit != nil || len(c.ready.buckets) > 0) {
+	} else if c.leases.len() > 0 && (c.rateLimit != nil || c.ready.KeysAreLimited()) {
 		// While all workers are busy, one turn notes that the limit has ceased to hold tasks back; see rateLimited.
 		// No poll has made the keys without a token step aside, so that is done here.
-		c.ready.next()
-		if at, ok := c.ready.limitedUntil(); ok && at > c.now {
+		c.ready.Next()
+		if at, ok := c.ready.LimitedUntil(); ok && at > c.now {
 			return max(at-c.now, minSleep)
 		}
 	}
@@ -125,7 +124,7 @@ func (c *Partition) neighbourWake() int64 {
 	if at := c.forwardWake(); at != math.MaxInt64 {
 		w = at - c.now
 	}
-	if at := min(c.allowanceWake(), c.loanWake(), c.slotsWake(), c.demandWake()); at != math.MaxInt64 {
+	if at := min(c.allowanceWake(), c.loanWake(), c.slotsWake(), c.ready.DemandWake()); at != math.MaxInt64 {
 		w = min(w, max(at-c.now, minSleep))
 	}
 	return w

@@ -32,7 +32,7 @@ func (c *Partition) timeLeft(l *heldLease) int64 { return min(l.Deadline, l.Time
 func (c *Partition) timeOut(b *Batch, l *heldLease) {
 	message := fmt.Sprintf("the attempt did not end within its timeout of %v", time.Duration(l.Extensions.Options().Timeout)) + l.verdict()
 	c.measures.failed(l.taskKind())
-	c.history.finished(l.Identity, c.now, true)
+	c.history.Finished(l.Identity, c.now, true)
 	c.stats.count(c.now, StatFailed, 1)
 	c.failAttempt(b, l, &settleItem{ErrorText: api.ErrorTimeout + ": " + message, ErrorParts: rows.ErrorParts{Type: api.ErrorTimeout, Message: message}})
 }

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/ready"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/timers"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -27,7 +28,7 @@ func (e timerRows) step(c *Partition) {
 	if !c.ended() {
 		return
 	}
-	c.timers.Got(e.Page, c.turn(), c.ready.hasDue)
+	c.timers.Got(e.Page, c.turn(), c.ready.HasDue)
 	c.trimHidden()
 	c.describeWaiting()
 }
@@ -39,7 +40,9 @@ func (r FetchBodies) Run(v rows.View, uid uint64) (Event, error) {
 
 func (e fetchedBodies) step(c *Partition) {
 	if c.ended() {
-		c.timers.Fetched(e.Bodies, func(u *timers.Timer, body []byte) { c.cameDue(u, c.replaced.current(u.Seq, body), nil) })
+		c.timers.Fetched(e.Bodies, func(u *timers.Timer, body []byte) {
+			c.cameDue(ready.CameDue(u, c.replaced.current(u.Seq, body), c.drift))
+		})
 	}
 }
 
@@ -60,18 +63,12 @@ func (c *Partition) timerTimes() timers.Times {
 	return timers.Times{timers.Delays: c.queue.At(c.wall), timers.Pauses: c.taskTime() + rows.OwnTime}
 }
 
-// dueRoom is what is left for tasks that come due. They have room of their own, half as much as fresh ones: if they shared it,
-// a backlog could keep retries out, or a storm of retries new tasks.
-func (c *Partition) dueRoom() timers.Room {
-	return timers.Room{Tasks: (c.limits.WindowTasks+1)/2 - c.ready.dueCount(), Bytes: c.limits.WindowBytes/2 - c.ready.dueBytes}
-}
-
 // roomForDue reports whether more due tasks may be read into memory.
-func (c *Partition) roomForDue() bool { return c.timers.Fits(c.dueRoom()) }
+func (c *Partition) roomForDue() bool { return c.timers.Fits(c.ready.DueRoom()) }
 
 // dueComing reports whether tasks that are due may be about to become ready.
 func (c *Partition) dueComing() bool {
-	now, room := c.timerTimes(), c.dueRoom()
+	now, room := c.timerTimes(), c.ready.DueRoom()
 	if c.timers.Fetching() || c.timers.CanRefetch(room) {
 		return true
 	}
@@ -81,7 +78,7 @@ func (c *Partition) dueComing() bool {
 // tickTimers starts to read the bodies of due tasks, as far as there is room for them.
 func (c *Partition) tickTimers() {
 	for {
-		f, ok := c.timers.Promote(c.timerTimes(), c.drift, c.dueRoom())
+		f, ok := c.timers.Promote(c.timerTimes(), c.drift, c.ready.DueRoom())
 		if !ok {
 			break
 		}
@@ -107,36 +104,29 @@ func (c *Partition) timerWake() int64 {
 	return w
 }
 
-// cameDue takes a due task to its key, and from there to the ready ones. f is the filter that has read it ahead, or nil.
-func (c *Partition) cameDue(u *timers.Timer, body []byte, f *kindFilter) {
+// cameDue takes a due task to its key, and from there to the ready ones.
+func (c *Partition) cameDue(t *ready.Task) {
 	// Only this partition deletes bodies, so either its memory or the store is wrong. Ignoring that would lose a task
 	// silently.
-	if body == nil {
+	if t.Body == nil {
 		panic("matching: scheduled task without a body in " + c.id.String())
-	}
-	t := &task{
-		seq: u.Seq, loc: u.Loc, readyAt: rows.WallTime(u.At, c.drift), dueAt: u.At,
-		attempt: u.Attempt, outside: !u.Admitted, lastError: u.LastError, body: body,
-	}
-	if f != nil {
-		t.ahead = f.slot + 1
 	}
 	if c.isSpent(t) {
 		c.markUnleasedDead(t)
 	} else if c.passesKey(t) {
-		c.ready.pushDue(t)
+		c.ready.PushDue(t)
 	}
-}
-
-// timer returns the timer of a task that came due.
-func (t *task) timer() *timers.Timer {
-	row := rows.Scheduled{Loc: t.loc, Admitted: !t.outside, Attempt: t.attempt, LastError: t.lastError}
-	return &timers.Timer{At: t.dueAt, Seq: t.seq, Scheduled: row}
 }
 
 // unschedule removes a scheduled task from memory, if it is there.
 func (c *Partition) unschedule(at int64, seq uint64) {
-	if c.ready.removeDue(seq) == nil {
+	if c.ready.RemoveDue(seq) == nil {
 		c.timers.Forget(at, seq)
 	}
+}
+
+// knownDue returns how many scheduled tasks are known to be ready without looking.
+func (c *Partition) knownDue() int64 {
+	marks := &c.m.Timers.Marks
+	return max(int64(c.ready.DueCount()+c.timers.WithoutBody()), marks[0].Tasks+marks[1].Tasks)
 }

@@ -5,7 +5,6 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/unique"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/unique/claims"
-	"github.com/switchyard-dev/switchyard/internal/matching/partition/readahead"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -93,40 +92,19 @@ func (c *Partition) storeBody(b *Batch, t *rows.StoredTask, body []byte) {
 
 	// The task stays wherever it is, in memory or on its way there. If it had to be read again instead, a steady stream
 	// of adds could keep it from ever being handed out. Only bodies that outgrow the memory have to leave.
-	if due := c.ready.due[t.Seq]; due != nil && len(body) > len(due.body) && c.ready.dueBytes-due.size() > c.limits.WindowBytes/2 {
-		c.ready.removeDue(due.seq)
-		c.timers.Unfetch(due.timer())
+	if due := c.ready.Due(t.Seq); due != nil && len(body) > len(due.Body) && c.ready.DueRoom().Bytes+due.Size() < 0 {
+		c.ready.RemoveDue(due.Seq)
+		c.timers.Unfetch(due.Timer())
 	}
-	c.ready.replaceBody(t, body)
+	c.ready.ReplaceBody(t, body)
 	// It may have another kind now.
 	if t.State == rows.StoredFresh {
-		c.ready.missedAt(t.Loc.Position(t.Seq))
+		c.ready.MissedAt(t.Loc.Position(t.Seq))
 	} else if t.State == rows.StoredScheduled {
-		c.ready.missedAt(readahead.TimerPosition(t.At, t.Seq))
+		c.ready.MissedTimer(t.At, t.Seq)
 	}
-	c.trimWindow()
+	c.ready.Trim(c.turn())
 	c.replaced.set(t.Seq, body, b)
 	// A lookup that has seen the old body would subtract the wrong size, or move the old payload to another queue.
 	c.lookups.Touch(t.Seq)
-}
-
-// replaceBody changes the body of a task, if it is here.
-func (q *readyQueue) replaceBody(stored *rows.StoredTask, body []byte) {
-	t, bytes := q.due[stored.Seq], &q.dueBytes
-	if stored.State == rows.StoredFresh {
-		t, bytes = q.findFresh(stored.Loc.Position(stored.Seq), stored.Key), &q.bytes
-	}
-	if t == nil {
-		return
-	}
-	if t.ahead == 0 || t.dueAt != 0 {
-		*bytes += len(body) - len(t.body)
-	}
-	if t.ahead != 0 {
-		q.countAhead(t, -1)
-		defer q.countAhead(t, 1)
-	}
-	// The old bytes are not overwritten, because a batch may still refer to them.
-	t.body = body
-	q.tellFilters(t)
 }

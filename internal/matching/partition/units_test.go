@@ -48,47 +48,14 @@ func TestStats_rates_are_of_the_last_30_seconds(t *testing.T) {
 	require.EqualValues(t, 600, s.total[StatAdded])
 }
 
-func TestPollerHistory_is_bounded_and_forgets(t *testing.T) {
-	var h pollerHistory
-	h.init(2)
-	h.began("a", 1)
-	h.ended("a", 2)
-	h.began("b", 3)
-	h.began("c", 4)
-	require.Len(t, h.by, 2)
-	h.began("c", pollerTTL+10)
-	require.Contains(t, h.by, "c", "a was forgotten")
-	require.NotContains(t, h.by, "a")
-	require.Contains(t, h.by, "b", "b still waits")
-}
-
-func TestBucket(t *testing.T) {
-	second := int64(time.Second)
-	b := newTokenBucket(10, 1, 0, 0)
-	take := func(now int64) (n int) {
-		for {
-			ok, at := b.ready(now)
-			if !ok {
-				require.Greater(t, at, now)
-				return n
-			}
-			b.take()
-			n++
-		}
+func TestWorkerLoad_has_the_oldest_leases_first(t *testing.T) {
+	var w WorkerLoad
+	for i := range 100 {
+		w.hold(time.Duration(i * 37 % 100))
 	}
-	require.Equal(t, 1, take(0))
-	require.Equal(t, 10, take(10*second), "no more than a second's")
-	require.Equal(t, 0, take(10*second))
-	require.Equal(t, 5, take(10*second+second/2))
-	ok, at := b.ready(10*second + second/2)
-	require.False(t, ok)
-	ok, _ = b.ready(at)
-	require.True(t, ok, "at the time that it said")
-	b.setRate(0.5, at)
-	take(at)
-	require.Equal(t, 0, take(at+second))
-	require.Equal(t, 1, take(at+2*second+1000))
-	require.Equal(t, 1, take(at+100*second), "one has room however slow")
-	b.setRate(0, at+100*second)
-	require.Equal(t, 0, take(at+1000*second))
+	require.Equal(t, 100, w.Held)
+	require.Len(t, w.HeldFor, DescribedLeases)
+	for i, age := range w.HeldFor {
+		require.EqualValues(t, 99-i, age)
+	}
 }

@@ -1,6 +1,11 @@
 package partition
 
-import "time"
+import (
+	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/pollers"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/ready"
+)
 
 // presence is how long a worker counts as present after its last poll, unless it holds a task.
 const presence = int64(15 * time.Second)
@@ -15,7 +20,7 @@ type Workers struct {
 	// RateLimited and OutOfSlots are like Limited and OutOfSlots of Describe.
 	RateLimited, OutOfSlots bool
 	// Throttle says which ready tasks wait for the rate limits of their fairness keys.
-	Throttle Throttle
+	Throttle ready.Throttle
 	// LongestRun is for how long the oldest lease has been held.
 	LongestRun time.Duration
 	// Quiet is for how long no task has been completed. It is valid if Completed says that one was since loading.
@@ -30,13 +35,13 @@ type Workers struct {
 // Workers returns who works on the partition now. It visits every lease and every poll, and may visit every ready task
 // in memory.
 func (c *Partition) Workers() Workers {
-	w := Workers{Identities: map[string]struct{}{}, OutOfSlots: c.outOfSlots() && c.ready.len() > 0, Throttle: c.throttle()}
-	_, w.RateLimited = c.ready.limitedUntil()
+	w := Workers{Identities: map[string]struct{}{}, OutOfSlots: c.outOfSlots() && c.ready.Len() > 0, Throttle: c.ready.Throttle(c.m.Counts.Fresh + c.knownDue())}
+	_, w.RateLimited = c.ready.LimitedUntil()
 	w.Quiet = time.Duration(c.now - c.stats.completedAt)
 	w.Completed = c.stats.total[StatCompleted]+c.stats.total[StatSuspended] > 0
 	killed := c.killsWorkers()
-	for identity, r := range c.history.by {
-		if r.waiting > 0 || c.now-r.last <= presence && (!killed || r.lapsedAt == 0) {
+	for identity, r := range c.history.All {
+		if r.Waiting > 0 || c.now-r.Last <= presence && (!killed || r.LapsedAt == 0) {
 			w.Identities[identity] = struct{}{}
 		}
 	}
@@ -70,12 +75,12 @@ func (c *Partition) Workers() Workers {
 // Then the same tasks take down one worker after the other, and each has been replaced under a new name.
 func (c *Partition) killsWorkers() bool {
 	silent := int64(0)
-	for _, r := range c.history.by {
-		if r.lapsedAt > c.stats.completedAt {
+	for _, r := range c.history.All {
+		if r.LapsedAt > c.stats.completedAt {
 			silent++
 		}
 	}
-	return silent > c.m.Counts.Waiting() && c.history.lateAt <= c.stats.completedAt
+	return silent > c.m.Counts.Waiting() && c.history.LateAt() <= c.stats.completedAt
 }
 
 // Leases returns the number of leased tasks.
@@ -85,11 +90,11 @@ func (c *Partition) Leases() int64 { return int64(c.leases.len()) }
 // cannot be told from one that has died, unless workers come back late, or the others complete nothing either.
 func (c *Partition) addHanging(w *Workers) {
 	since := c.stats.completedAt
-	if c.history.lateAt <= since && (len(w.Identities) == 0 || w.Free > 0 || c.now-since < 2*statBucket) {
+	if c.history.LateAt() <= since && (len(w.Identities) == 0 || w.Free > 0 || c.now-since < 2*statBucket) {
 		return
 	}
-	for identity, r := range c.history.by {
-		if r.lapsedAt > since && c.now-r.last <= pollerTTL && len(w.Identities) < c.limits.Pollers {
+	for identity, r := range c.history.All {
+		if r.LapsedAt > since && c.now-r.Last <= pollers.TTL && len(w.Identities) < c.limits.Pollers {
 			w.Identities[identity] = struct{}{}
 		}
 	}

@@ -217,7 +217,7 @@ func UIDEnd(uid uint64) []byte {
 }
 
 // Position is the place of a fresh task in the backlog: by priority, then by pass, then by sequence number. A pass is
-// a virtual time; internal/matching/partition/fairness_passes.go assigns it.
+// a virtual time; internal/matching/partition/ready/fairness_passes.go assigns it.
 type Position struct {
 	Priority  uint8
 	Pass, Seq uint64

@@ -45,8 +45,8 @@ var Switchyard = Rules{
 		[]string{"balance", "retry"},
 		below("internal", `access access/quota base/envelope base/feature base/input base/text cluster/doctor
 			diagnose/errorgroup diagnose/finding diagnose/lag`),
-		below("internal/matching", `partition partition/heaps partition/lookups partition/readahead partition/timers partition/turn
-			rows routing routing/keyhome observe/forecast observe/meter`),
+		below("internal/matching", `partition partition/heaps partition/lookups partition/pollers partition/readahead partition/ready
+			partition/timers partition/turn rows routing routing/keyhome observe/forecast observe/meter`),
 		below("internal/matching/feature", `autoscale/scaling bulk/bulkrules dependencies/dependrules failurehandlers/handlerrules
 			history/kindstats keys/keygate limits/allowance limits/slots messaging/delivery queuelength/lengthrules search unique
 			unique/claims`),
@@ -90,12 +90,14 @@ var matching = Order{In: "internal/matching", Layers: []string{
 	"rows/queuerow rows/views",
 	"partition/partitiontest protocol/convert",
 	"partition",
+	"partition/ready",
 	"feature/bulk/bulkrules protocol/apierr partition/lookups partition/readahead partition/timers feature/unique/claims",
 	`feature/dependencies/dependrules feature/failurehandlers/handlerrules feature/history/kindstats feature/keys/keygate
 		feature/schedules feature/search feature/unique observe/meter partition/wakeup`,
 	"rows",
 	`routing routing/keyhome routing/placement feature/autoscale/scaling feature/limits/allowance feature/limits/slots
-		feature/messaging/delivery feature/queuelength/lengthrules feature/schedules/cron partition/heaps partition/turn`,
+		feature/messaging/delivery feature/queuelength/lengthrules feature/schedules/cron partition/heaps partition/pollers
+		partition/turn`,
 }}
 
 var diagnose = Order{In: "internal/diagnose", Layers: []string{"lag", "finding errorgroup"}}

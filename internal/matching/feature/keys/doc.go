@@ -2,6 +2,6 @@
 //
 //	keygate                   decides which tasks of a key may run: concurrency per key, and ordered groups
 //	partition/key*.go         carries that out
-//	partition/fairness_*.go   decides the turns, weights and rate limits of fairness keys
+//	partition/ready           decides the turns, weights and rate limits of fairness keys
 //	routing/keyhome           decides which partition has a key
 package keys

@@ -1,9 +1,9 @@
 // Package limits makes the calls by which partitions share the limits of a whole queue: rate.go those of package
 // allowance, and concurrency.go those of package slots.
 //
-// allowance.Ledger decides a queue's rate. partition/queue_*.go applies the shares, and partition/ready.go hands out no task beyond
-// them. partition/holds.go has the holds that workers ask for. The rate limits of fairness keys are in partition/fairness_rates.go
-// and partition/token_bucket.go. To test rate limits, run this in internal/matching:
+// allowance.Ledger decides a queue's rate. partition/queue_*.go applies the shares, and partition/ready hands out no task beyond
+// them. partition/holds.go has the holds that workers ask for. The rate limits of fairness keys are in partition/ready:
+// fairness_rates.go and token_bucket.go. To test rate limits, run this in internal/matching:
 //
-//	go test ./feature/limits/... ./feature/keys ./partition -run 'TestRate|TestLedger|TestHolder|TestPartition_scripts/rate_limit'
+//	go test ./feature/limits/... ./feature/keys ./partition/... -run 'TestRate|TestBucket|TestLedger|TestHolder|TestPartition_scripts/rate_limit'
 package limits

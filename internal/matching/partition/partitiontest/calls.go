@@ -5,6 +5,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/unique"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/ready"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -35,7 +36,8 @@ func (r *Runner) Poll(n int, wait time.Duration, then func([]Task)) *partition.P
 
 // PollKinds is Poll for a worker that takes only some kinds, or all for nil.
 func (r *Runner) PollKinds(kinds []string, n int, wait time.Duration, then func([]Task)) *partition.Poll {
-	p := &partition.Poll{Max: n, Identity: "worker", NoWait: wait == 0, Kinds: kinds, OnlyKinds: kinds != nil, Isolates: r.Queue.Isolates}
+	p := &partition.Poll{Max: n, Identity: "worker", NoWait: wait == 0, Isolates: r.Queue.Isolates}
+	p.Selection = ready.Selection{Kinds: kinds, OnlyKinds: kinds != nil}
 	p.Until = r.Now() + int64(wait)
 	r.CallPoll(p, then)
 	return p

@@ -15,7 +15,7 @@ import (
 //
 // A read of the store sees only what was durable when it began. Rows behind the horizon whose batches were not are kept
 // in the overlay, and every read is completed from there. The window of fresh tasks works in the same way; see
-// window.go in package partition.
+// window.go in package ready.
 type index struct {
 	start int64 // the part begins here
 	heap  timerHeap

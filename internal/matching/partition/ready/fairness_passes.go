@@ -1,4 +1,4 @@
-package partition
+package ready
 
 import (
 	"math"
@@ -107,50 +107,58 @@ func passHash(priority uint8, key string) uint64 {
 	return h ^ h>>33
 }
 
-// base returns the virtual time of a priority.
-func (c *Partition) base(priority uint8) uint64 { return c.ready.lanes[priority].base }
+// Base returns the virtual time of a priority.
+func (q *Queue) Base(priority uint8) uint64 { return q.lanes[priority].base }
 
-// assignPass returns the pass of a new fresh task: one increment behind the last one of its key, or behind the virtual
+// AssignPass returns the pass of a new fresh task: one increment behind the last one of its key, or behind the virtual
 // time if that is later, so that a key gains nothing from having been idle. Rows for the next owner go into b.
-func (c *Partition) assignPass(b *Batch, priority uint8, key []byte, weight float32) uint64 {
-	base := c.base(priority)
+func (q *Queue) AssignPass(b *rows.Batch, priority uint8, key []byte, weight float32) uint64 {
+	base := q.Base(priority)
 	// The pass of tasks without a key is in the meta row, which every batch has anyway.
 	if len(key) == 0 {
-		m := &c.m.Priorities[priority]
+		m := &q.meta.Priorities[priority]
 		inc := uint64(rows.UnitPass)
-		if w := c.ready.rates.weight("", weight); w != 1 {
+		if w := q.rates.weight("", weight); w != 1 {
 			inc = rows.PassIncrement(w)
 		}
 		m.Last = max(base, m.Last) + inc
 		return m.Last
 	}
-	p := &c.passes
+	p := &q.passes
 	e := p.get(priority, key)
 	if e == nil {
 		// Making room for a quarter at a time spreads the cost of sorting over many new keys.
 		if p.n >= p.limit {
-			c.prunePasses(b, p.limit*3/4)
+			q.prunePasses(b, p.limit*3/4)
 		}
 		k := string(key)
 		e = &passEntry{last: p.estimate(priority, k)}
 		p.set(priority, k, e)
 	}
-	inc := rows.PassIncrement(c.ready.rates.weightOf(key, weight))
+	inc := q.PassIncrement(key, weight)
 	e.last = max(base, e.last) + inc
 	// The row runs ahead of the key, which saves a write for each task. If the partition is loaded again in the
 	// meantime, the next task of the key is further behind than necessary, by up to passBlock turns. Running behind
 	// would be worse: tasks could overtake earlier ones of the same key.
 	if e.last > e.stored && e.last-base > passAhead*inc {
 		e.stored = e.last + passBlock*inc
-		b.PutPass(c.m.UID, priority, string(key), e.stored)
+		b.PutPass(q.meta.UID, priority, string(key), e.stored)
 	}
 	return e.last
 }
 
+// PassIncrement returns by how much a task advances the virtual time of its key. weight is that in its body.
+func (q *Queue) PassIncrement(key []byte, weight float32) uint64 {
+	return rows.PassIncrement(q.rates.weightOf(key, weight))
+}
+
+// KeysRemembered returns of how many keys the last pass is known exactly.
+func (q *Queue) KeysRemembered() int { return q.passes.n }
+
 // prunePasses forgets entries that are obsolete. If more than keep are left, it moves those that are least ahead of
 // the virtual time to the sketch.
-func (c *Partition) prunePasses(b *Batch, keep int) {
-	p := &c.passes
+func (q *Queue) prunePasses(b *rows.Batch, keep int) {
+	p := &q.passes
 	type ahead struct {
 		level uint8
 		key   string
@@ -158,17 +166,17 @@ func (c *Partition) prunePasses(b *Batch, keep int) {
 	}
 	var left []ahead
 	for priority, keys := range p.priorities {
-		base := c.base(uint8(priority))
+		base := q.Base(uint8(priority))
 		for key, e := range keys {
 			// Without any task in the priority, no key has an advantage that would have to be made up for.
-			if e.last > base && c.m.Priorities[priority].Fresh > 0 {
+			if e.last > base && q.meta.Priorities[priority].Fresh > 0 {
 				left = append(left, ahead{uint8(priority), key, max(e.last, base) - base})
 				continue
 			}
 			delete(keys, key)
 			p.n--
 			if e.stored != 0 {
-				b.DeletePass(c.m.UID, uint8(priority), key)
+				b.DeletePass(q.meta.UID, uint8(priority), key)
 			}
 		}
 	}
@@ -199,20 +207,20 @@ func (c *Partition) prunePasses(b *Batch, keep int) {
 	}
 }
 
-// sweepPasses deletes rows that are no longer of use, a limited number at a time.
-func (c *Partition) sweepPasses() {
-	p := &c.passes
+// SweepPasses deletes up to limit rows that are no longer of use.
+func (q *Queue) SweepPasses(limit int, open func() *rows.Batch) {
+	p := &q.passes
 	if p.n > 0 {
-		c.prunePasses(c.open(), p.limit)
+		q.prunePasses(open(), p.limit)
 	}
-	n := min(len(p.stale), sweepRows)
+	n := min(len(p.stale), limit)
 	for _, s := range p.stale[:n] {
 		if e := p.get(s.priority, []byte(s.key)); e != nil {
 			// The key has an entry again. That deletes the row when it goes, if it knows that there is one.
 			e.stored = max(e.stored, 1)
-		} else if c.m.Priorities[s.priority].Fresh == 0 || p.estimate(s.priority, s.key) <= c.base(s.priority) {
+		} else if q.meta.Priorities[s.priority].Fresh == 0 || p.estimate(s.priority, s.key) <= q.Base(s.priority) {
 			// Without tasks, the virtual time stands still and would never reach the row.
-			c.open().DeletePass(c.m.UID, s.priority, s.key)
+			open().DeletePass(q.meta.UID, s.priority, s.key)
 		} else {
 			p.stale = append(p.stale, s)
 		}

@@ -1,8 +1,9 @@
-package partition
+package ready
 
 import (
 	"math/bits"
 	"slices"
+	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/readahead"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -16,23 +17,34 @@ import (
 //
 //   - it searches the tasks in memory, and remembers which ones it has refused (this file);
 //   - if refused tasks fill the memory, it reads its own ones from further back in the store (kinds_ahead.go);
-//   - while it finds nothing, offers say so, and the parent sends none of its polls here (forward.go);
+//   - while it finds nothing, offers say so, and the parent sends none of its polls here (partition/forward.go);
 //   - tasks that no filter takes get no share of the queue's limits (kinds_limits.go).
 
 const (
-	// maxFilters bounds the lists that have filters. Beyond it, the one that was used longest ago makes room.
-	maxFilters = 255
+	// MaxFilters bounds the lists that have filters. Beyond it, the one that was used longest ago makes room.
+	MaxFilters = 255
 	// filterTTL is how long a filter outlives its last poll. A new one has to search the store from the beginning.
-	filterTTL = pollerTTL
+	filterTTL = int64(5 * time.Minute)
 	// noPriority is behind all priorities.
 	noPriority = rows.MaxPriority + 1
 )
 
-// kindFilter is a list of kinds that has refused a task.
-type kindFilter struct {
+// Selection is the part of a poll that says which tasks it takes.
+type Selection struct {
+	Kinds       []string // that the worker handles, if it says so
+	OnlyKinds   bool     // the poll gets no other tasks
+	OldJournals bool     // the poll gets no task with rows.FlagParallel
+
+	readAheadLimit uint32  // see ReadsAheadFor
+	filter         *filter // nil until it has refused a task
+	hash           uint64  // see KindsHash
+}
+
+// filter is a list of kinds that has refused a task.
+type filter struct {
 	selector
 	hash    uint64
-	slot    uint8 // in readyQueue.filters
+	slot    uint8 // in Queue.filters
 	dropped bool
 	usedAt  int64 // monotonic clock
 	// See kinds_limits.go.
@@ -47,8 +59,8 @@ type kindFilter struct {
 	ahead  readahead.Reader
 }
 
-// hasKind reports whether the kind of a task's body is in a list.
-func hasKind(kinds []string, body []byte) bool {
+// HasKind reports whether the kind of a task's body is in a list.
+func HasKind(kinds []string, body []byte) bool {
 	kind := rows.BodyKind(body)
 	for _, k := range kinds {
 		if k == string(kind) {
@@ -66,21 +78,23 @@ type selector struct {
 }
 
 func (s selector) selects(body []byte) bool {
-	return (!s.onlyKinds || hasKind(s.kinds, body)) && (!s.oldJournals || !rows.BodyHasFlag(body, rows.FlagParallel))
+	return (!s.onlyKinds || HasKind(s.kinds, body)) && (!s.oldJournals || !rows.BodyHasFlag(body, rows.FlagParallel))
 }
 
-func (p *Poll) takes(body []byte) bool {
+// Takes reports whether the poll takes a task.
+func (p *Selection) Takes(body []byte) bool {
 	return selector{p.OnlyKinds, p.Kinds, p.OldJournals}.selects(body)
 }
 
-func (p *Poll) takesAll() bool { return !p.OnlyKinds && !p.OldJournals }
+// TakesAll reports whether the poll takes every task.
+func (p *Selection) TakesAll() bool { return !p.OnlyKinds && !p.OldJournals }
 
-// findsNothing reports whether a poll is known to take none of the tasks that may be handed out.
-func (p *Poll) findsNothing() bool { return p.filter != nil && p.filter.empty }
+// FindsNothing reports whether a poll is known to take none of the tasks that may be handed out.
+func (p *Selection) FindsNothing() bool { return p.filter != nil && p.filter.empty }
 
-// kindsHash identifies the kinds that a poll takes, also to other partitions. It is 0 if the poll takes all.
-func (p *Poll) kindsHash() uint64 {
-	if p.takesAll() || p.hash != 0 {
+// KindsHash identifies the kinds that a poll takes, also to other partitions. It is 0 if the poll takes all.
+func (p *Selection) KindsHash() uint64 {
+	if p.TakesAll() || p.hash != 0 {
 		return p.hash
 	}
 	if p.OnlyKinds {
@@ -96,14 +110,14 @@ func (p *Poll) kindsHash() uint64 {
 	return p.hash
 }
 
-// bit stands for the filter in task.refused. Only the first filters have one; the others look at each kind again.
-func (f *kindFilter) bit() uint32 { return 1 << f.slot }
+// bit stands for the filter in Task.refused. Only the first filters have one; the others look at each kind again.
+func (f *filter) bit() uint32 { return 1 << f.slot }
 
-func (f *kindFilter) takes(t *task) bool {
+func (f *filter) takes(t *Task) bool {
 	if t.gone || t.refused&f.bit() != 0 {
 		return false
 	}
-	ok := f.selects(t.body)
+	ok := f.selects(t.Body)
 	if !ok {
 		t.refused |= f.bit()
 	}
@@ -111,7 +125,7 @@ func (f *kindFilter) takes(t *task) bool {
 }
 
 // eachFilter yields the filters.
-func (q *readyQueue) eachFilter(yield func(*kindFilter) bool) {
+func (q *Queue) eachFilter(yield func(*filter) bool) {
 	for _, f := range q.filters {
 		if f != nil && !yield(f) {
 			return
@@ -119,8 +133,26 @@ func (q *readyQueue) eachFilter(yield func(*kindFilter) bool) {
 	}
 }
 
+// HasFilters reports whether some workers have refused tasks lately.
+func (q *Queue) HasFilters() bool { return len(q.filters) > 0 }
+
+// FilterHashes yields the KindsHash of each list that has a filter.
+func (q *Queue) FilterHashes(yield func(uint64) bool) {
+	for f := range q.eachFilter {
+		if !yield(f.hash) {
+			return
+		}
+	}
+}
+
+// MayHaveFor reports whether the polls with a KindsHash may find a task. It must follow a call of Next in the same turn.
+func (q *Queue) MayHaveFor(kinds uint64) bool {
+	f := q.filterByHash(kinds)
+	return f == nil || q.search(f) != nil
+}
+
 // filterByHash returns the filter of a list, or nil.
-func (q *readyQueue) filterByHash(hash uint64) *kindFilter {
+func (q *Queue) filterByHash(hash uint64) *filter {
 	for f := range q.eachFilter {
 		if f.hash == hash {
 			return f
@@ -129,14 +161,14 @@ func (q *readyQueue) filterByHash(hash uint64) *kindFilter {
 	return nil
 }
 
-// nextFor returns the next task that a poll may get, or nil. It ignores the limit of the whole queue.
-func (q *readyQueue) nextFor(p *Poll) *task {
-	t := q.next()
-	if t == nil || p.takesAll() {
+// NextFor returns the next task that a poll may get, or nil. It ignores the limit of the whole queue.
+func (q *Queue) NextFor(p *Selection) *Task {
+	t := q.Next()
+	if t == nil || p.TakesAll() {
 		return t
 	}
 	if p.filter == nil || p.filter.dropped {
-		if p.takes(t.body) {
+		if p.Takes(t.Body) {
 			return t
 		}
 		p.filter = q.filterOf(p)
@@ -147,11 +179,11 @@ func (q *readyQueue) nextFor(p *Poll) *task {
 }
 
 // filterOf returns the filter for a poll's kinds, which it makes if there is none.
-func (q *readyQueue) filterOf(p *Poll) *kindFilter {
-	if f := q.filterByHash(p.kindsHash()); f != nil {
+func (q *Queue) filterOf(p *Selection) *filter {
+	if f := q.filterByHash(p.KindsHash()); f != nil {
 		return f
 	}
-	if len(q.filters) == maxFilters && !slices.Contains(q.filters, nil) {
+	if len(q.filters) == MaxFilters && !slices.Contains(q.filters, nil) {
 		oldest := q.filters[0]
 		for f := range q.eachFilter {
 			if f.usedAt < oldest.usedAt {
@@ -164,14 +196,14 @@ func (q *readyQueue) filterOf(p *Poll) *kindFilter {
 	if slot < 0 {
 		slot, q.filters = len(q.filters), append(q.filters, nil)
 	}
-	f := &kindFilter{selector: selector{p.OnlyKinds, slices.Clone(p.Kinds), p.OldJournals}, hash: p.kindsHash(), slot: uint8(slot)}
+	f := &filter{selector: selector{p.OnlyKinds, slices.Clone(p.Kinds), p.OldJournals}, hash: p.KindsHash(), slot: uint8(slot)}
 	f.ahead = readahead.NewReader()
 	q.filters[slot] = f
 	return f
 }
 
-// sweepFilters drops the filters of workers that are gone.
-func (q *readyQueue) sweepFilters() {
+// SweepFilters drops the filters of workers that are gone.
+func (q *Queue) SweepFilters() {
 	for _, f := range slices.Clone(q.filters) {
 		if f != nil && q.now-f.usedAt > filterTTL {
 			q.dropFilter(f)
@@ -180,26 +212,28 @@ func (q *readyQueue) sweepFilters() {
 }
 
 // dropFilter removes a filter and its marks, and leaves the fresh tasks that it has read ahead to the store again.
-func (q *readyQueue) dropFilter(f *kindFilter) {
-	var own []*task
+func (q *Queue) dropFilter(f *filter) {
+	var own []*Task
 	for i := range q.lanes {
 		q.lanes[i].each(func(k *keyQueue) {
 			for n := range k.count {
 				t := k.at(n)
-				if t.refused &^= f.bit(); t.ahead == f.slot+1 && !t.gone {
+				t.refused &^= f.bit()
+				if t.ahead == f.slot+1 && !t.gone {
 					own = append(own, t)
 				}
 			}
 		})
 	}
 	// The order of a map is random, and runs of a partition must be repeatable.
-	slices.SortFunc(own, func(a, b *task) int { return a.position().Compare(b.position()) })
+	slices.SortFunc(own, func(a, b *Task) int { return a.position().Compare(b.position()) })
 	for _, t := range own {
 		q.dropAhead(t)
 	}
 	// Tasks that came due have no way back into the timer index, so they stay.
 	for _, t := range q.due {
-		if t.refused &^= f.bit(); t.ahead == f.slot+1 {
+		t.refused &^= f.bit()
+		if t.ahead == f.slot+1 {
 			t.ahead = 0
 		}
 	}
@@ -213,7 +247,7 @@ func (q *readyQueue) dropFilter(f *kindFilter) {
 }
 
 // tellFilters must be called when a task has come into memory, or has got another body.
-func (q *readyQueue) tellFilters(t *task) {
+func (q *Queue) tellFilters(t *Task) {
 	t.refused = 0
 	for f := range q.eachFilter {
 		if !f.takes(t) {
@@ -223,14 +257,14 @@ func (q *readyQueue) tellFilters(t *task) {
 		if t.queue.bpos >= 0 {
 			q.wantLoan(t.queue) // It may have been skipped.
 		}
-		if skipTo := &f.skipTo[t.queue.priority]; t.dueAt == 0 && t.position().Before(*skipTo) {
+		if skipTo := &f.skipTo[t.queue.priority]; t.DueAt == 0 && t.position().Before(*skipTo) {
 			*skipTo = t.position()
 		}
 	}
 }
 
-// passesOver reports whether some workers take none of the tasks here.
-func (q *readyQueue) passesOver() bool {
+// PassesOver reports whether some workers take none of the tasks here.
+func (q *Queue) PassesOver() bool {
 	for f := range q.eachFilter {
 		if f.empty {
 			return true
@@ -239,8 +273,8 @@ func (q *readyQueue) passesOver() bool {
 	return false
 }
 
-// search is next for the tasks that a filter takes. It must follow a call of next in the same turn.
-func (q *readyQueue) search(f *kindFilter) *task {
+// search is Next for the tasks that a filter takes. It must follow a call of Next in the same turn.
+func (q *Queue) search(f *filter) *Task {
 	for !f.empty {
 		s := keySearch{q: q, f: f}
 		for busy := q.busy; busy != 0 && s.best == nil; busy &= busy - 1 {
@@ -250,7 +284,8 @@ func (q *readyQueue) search(f *kindFilter) *task {
 		case t == nil:
 			f.empty, f.found = true, noPriority
 		case !q.setAside(t.queue):
-			if f.found = t.queue.priority; t.ahead != 0 {
+			f.found = t.queue.priority
+			if t.ahead != 0 {
 				f.found = noPriority
 			}
 			return t
@@ -261,14 +296,14 @@ func (q *readyQueue) search(f *kindFilter) *task {
 
 // keySearch finds the fairness key whose turn it is, if only the tasks count that a filter takes.
 type keySearch struct {
-	q    *readyQueue
-	f    *kindFilter
-	best *task
+	q    *Queue
+	f    *filter
+	best *Task
 	pass uint64
 }
 
 func (s *keySearch) beats(pass, seq uint64) bool {
-	return s.best == nil || pass < s.pass || pass == s.pass && seq < s.best.seq
+	return s.best == nil || pass < s.pass || pass == s.pass && seq < s.best.Seq
 }
 
 // visit searches a heap from element i down. It ends at keys that would lose even with their first tasks.
@@ -277,7 +312,7 @@ func (s *keySearch) visit(keys laneHeap, i int) {
 		return
 	}
 	if t := s.f.firstDue(keys[i].due, 0, s.f.firstFresh(keys[i])); t != nil {
-		if pass := s.q.passOf(t); s.beats(pass, t.seq) {
+		if pass := s.q.passOf(t); s.beats(pass, t.Seq) {
 			s.best, s.pass = t, pass
 		}
 	}
@@ -286,12 +321,12 @@ func (s *keySearch) visit(keys laneHeap, i int) {
 }
 
 // firstFresh returns the first fresh task of a key that the filter takes, or nil.
-func (f *kindFilter) firstFresh(k *keyQueue) *task {
+func (f *filter) firstFresh(k *keyQueue) *Task {
 	i, skipTo := 0, &f.skipTo[k.priority]
 	if k.key == "" {
 		i = k.index(*skipTo)
 	}
-	var found *task
+	var found *Task
 	for ; i < k.count && found == nil; i++ {
 		t := k.at(i)
 		if k.key == "" {
@@ -306,7 +341,7 @@ func (f *kindFilter) firstFresh(k *keyQueue) *task {
 
 // firstDue searches a heap from element i down for a task that the filter takes and that has been ready for longer than
 // best, which may be nil. It returns the one that goes first.
-func (f *kindFilter) firstDue(due dueHeap, i int, best *task) *task {
+func (f *filter) firstDue(due dueHeap, i int, best *Task) *Task {
 	if i >= len(due) || best != nil && !(byReady{}).Before(due[i], best) {
 		return best
 	}

@@ -1,11 +1,11 @@
-package partition
+package pollers
 
 import (
 	"slices"
 	"time"
 )
 
-// The kinds that workers say they handle. These lists are for people and forecasts; kinds.go has those of matching.
+// The kinds that workers say they handle. These lists are for people and forecasts; package ready has those of matching.
 
 const (
 	// kindLists bounds the different lists that a partition keeps. The workers of a queue run a few programs at most, so
@@ -23,20 +23,16 @@ type namedList struct {
 	at int64
 }
 
-// namedKinds returns the kinds of a worker, or nil if they are not known.
-func (r *pollerRecord) namedKinds() []string {
-	if r.kinds == nil || r.last-r.namedAt > kindsTTL {
+// Kinds returns the kinds of a worker, or nil if they are not known. They must not be changed.
+func (w Worker) Kinds() []string {
+	if w.kinds == nil || w.Last-w.namedAt > kindsTTL {
 		return nil
 	}
-	return r.kinds.kinds
+	return w.kinds.kinds
 }
 
 // named records the kinds of a poll that has begun.
-func (h *pollerHistory) named(identity string, kinds []string, now int64) {
-	r := h.by[identity]
-	if r == nil {
-		return
-	}
+func (h *History) named(r *record, kinds []string, now int64) {
 	last := namedList{r.kinds, r.namedAt}
 	list := h.listOf(kinds)
 	r.kinds, r.namedAt = list, now
@@ -47,7 +43,7 @@ func (h *pollerHistory) named(identity string, kinds []string, now int64) {
 	// A worker with several pools polls for different kinds at once, and handles them all.
 	if len(r.pools) < 2 {
 		r.pools = nil
-		if list == last.kindList || r.waiting < 2 {
+		if list == last.kindList || r.Waiting < 2 {
 			return
 		}
 		r.pools = []namedList{last}
@@ -72,7 +68,7 @@ func (h *pollerHistory) named(identity string, kinds []string, now int64) {
 }
 
 // listOf returns nil if there are too many lists. The worker then counts as one that handles everything, until pruneKinds has made room.
-func (h *pollerHistory) listOf(kinds []string) *kindList {
+func (h *History) listOf(kinds []string) *kindList {
 	if i := slices.IndexFunc(h.lists, func(l *kindList) bool { return slices.Equal(l.kinds, kinds) }); i >= 0 {
 		return h.lists[i]
 	} else if len(h.lists) == kindLists {
@@ -83,7 +79,7 @@ func (h *pollerHistory) listOf(kinds []string) *kindList {
 }
 
 // pruneKinds drops the lists that no worker has any more.
-func (h *pollerHistory) pruneKinds() {
+func (h *History) pruneKinds() {
 	h.lists = slices.DeleteFunc(h.lists, func(l *kindList) bool {
 		for _, r := range h.by {
 			if r.kinds == l {
@@ -94,18 +90,40 @@ func (h *pollerHistory) pruneKinds() {
 	})
 }
 
-// TrimKinds leaves out the kinds of pollers, so that the rest take at most so many bytes of memory.
-func (d *Describe) TrimKinds(bytes int) {
-	const stringHeader = 16
-	for i := range d.Pollers {
-		size := 0
-		for _, kind := range d.Pollers[i].Kinds {
-			size += stringHeader + len(kind)
+// Lists returns the different lists of kinds of the workers that wait, or have polled since a time.
+func (h *History) Lists(since int64) (lists [][]string) {
+	var seen []*kindList
+	for _, r := range h.by {
+		if r.Kinds() != nil && (r.Waiting > 0 || r.Last >= since) && !slices.Contains(seen, r.kinds) {
+			seen = append(seen, r.kinds)
+			lists = append(lists, r.kinds.kinds)
 		}
-		if size > bytes {
-			d.Pollers[i].Kinds = nil
-			continue
+	}
+	return lists
+}
+
+// Taken returns the kinds that some workers take, or nil if one of them may take every kind.
+func (h *History) Taken(workers map[string]struct{}) map[string]bool {
+	lists := map[*kindList]bool{}
+	for identity := range workers {
+		r := h.by[identity]
+		if r == nil || !r.OnlyKinds || r.kinds == nil {
+			return nil
 		}
-		bytes -= size
+		lists[r.kinds] = true
+	}
+	taken := map[string]bool{}
+	for list := range lists {
+		for _, kind := range list.kinds {
+			taken[kind] = true
+		}
+	}
+	return taken
+}
+
+// Busy keeps the kinds of a worker from being forgotten although it does not poll, because it is busy with long tasks.
+func (h *History) Busy(identity string, now int64) {
+	if r := h.by[identity]; r != nil {
+		r.busyAt = now
 	}
 }

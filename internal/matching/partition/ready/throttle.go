@@ -1,4 +1,4 @@
-package partition
+package ready
 
 import "github.com/switchyard-dev/switchyard/internal/matching/rows"
 
@@ -12,10 +12,9 @@ type Throttle struct {
 	ForGood bool
 }
 
-// throttle visits every fairness key in memory, if keys have limits.
-func (c *Partition) throttle() Throttle {
-	q, ready := &c.ready, c.m.Counts.Fresh+c.knownDue()
-	if q.rates.KeyLimit == nil && len(q.rates.Keys) == 0 {
+// Throttle divides the given number of ready tasks. It visits every fairness key in memory, if keys have limits.
+func (q *Queue) Throttle(ready int64) Throttle {
+	if !q.rates.limitKeys() {
 		return Throttle{Others: ready}
 	}
 	var t Throttle
@@ -41,24 +40,18 @@ func (c *Partition) throttle() Throttle {
 		return Throttle{Others: ready}
 	}
 	// Of the tasks in the store, those in gaps are known to have limits. The rest are taken to be like those in memory.
-	t.Tasks = c.inGaps()
-	if q.len() > 0 {
-		t.Tasks += int64(float64(ready-t.Tasks) * min(float64(inMemory)/float64(q.len()), 1))
+	t.Tasks = q.InGaps()
+	if q.Len() > 0 {
+		t.Tasks += int64(float64(ready-t.Tasks) * min(float64(inMemory)/float64(q.Len()), 1))
 	}
 	t.Others = max(ready-t.Tasks, 0)
 	return t
 }
 
-// inGaps returns how many tasks are only in the store because their keys have limits, or 0 if that is not known.
-func (c *Partition) inGaps() int64 {
-	if c.win.readTo != rows.EndPosition || len(c.ready.gaps) == 0 {
+// InGaps returns how many tasks are only in the store because their keys have limits, or 0 if that is not known.
+func (q *Queue) InGaps() int64 {
+	if q.win.readTo != rows.EndPosition || len(q.gaps) == 0 {
 		return 0
 	}
-	return max(c.m.Counts.Fresh-int64(c.ready.fresh), 0)
-}
-
-// knownDue returns how many scheduled tasks are known to be ready without looking.
-func (c *Partition) knownDue() int64 {
-	marks := &c.m.Timers.Marks
-	return max(int64(c.ready.dueCount()+c.timers.WithoutBody()), marks[0].Tasks+marks[1].Tasks)
+	return max(q.meta.Counts.Fresh-int64(q.fresh), 0)
 }

@@ -1,4 +1,4 @@
-package partition
+package ready
 
 import (
 	"container/heap"
@@ -13,7 +13,7 @@ import (
 type keyQueue struct {
 	key      string
 	priority uint8
-	ring     []*task // its length is a power of two
+	ring     []*Task // its length is a power of two
 	head     int
 	count    int // tasks in the ring, including those that are gone
 	due      dueHeap
@@ -36,9 +36,9 @@ type keyQueue struct {
 }
 
 // insert puts a fresh task at its position in the ring.
-func (k *keyQueue) insert(t *task) {
+func (k *keyQueue) insert(t *Task) {
 	if k.count == len(k.ring) {
-		grown := make([]*task, max(4, 2*len(k.ring)))
+		grown := make([]*Task, max(4, 2*len(k.ring)))
 		for i := range k.count {
 			grown[i] = k.at(i)
 		}
@@ -53,8 +53,8 @@ func (k *keyQueue) insert(t *task) {
 }
 
 // at returns the i-th task of the ring. A length that is a power of two makes the division a mask.
-func (k *keyQueue) at(i int) *task     { return k.ring[(k.head+i)&(len(k.ring)-1)] }
-func (k *keyQueue) set(i int, t *task) { k.ring[(k.head+i)&(len(k.ring)-1)] = t }
+func (k *keyQueue) at(i int) *Task     { return k.ring[(k.head+i)&(len(k.ring)-1)] }
+func (k *keyQueue) set(i int, t *Task) { k.ring[(k.head+i)&(len(k.ring)-1)] = t }
 
 // index returns the place in the ring of the first task that is not before a position. Tasks that are gone are still in
 // their places.
@@ -63,7 +63,7 @@ func (k *keyQueue) index(p rows.Position) int {
 }
 
 // remove takes a task out of the ring, and closes the gap from the nearer end.
-func (k *keyQueue) remove(t *task) {
+func (k *keyQueue) remove(t *Task) {
 	i := 0
 	if k.at(0) != t {
 		i = k.index(t.position())
@@ -85,7 +85,8 @@ func (k *keyQueue) dropFirst() {
 	k.ring[k.head] = nil
 	k.head = (k.head + 1) & (len(k.ring) - 1)
 	// There may be thousands of keys, each of which once had a long backlog.
-	if k.count--; k.count == 0 && len(k.ring) > 64 {
+	k.count--
+	if k.count == 0 && len(k.ring) > 64 {
 		k.ring, k.head = nil, 0
 	}
 }
@@ -96,7 +97,7 @@ func (k *keyQueue) dropLast() {
 }
 
 // first returns the first fresh task, or nil.
-func (k *keyQueue) first() *task {
+func (k *keyQueue) first() *Task {
 	if k.count == 0 {
 		return nil
 	}
@@ -107,7 +108,7 @@ func (k *keyQueue) first() *task {
 	return k.firstLive()
 }
 
-func (k *keyQueue) firstLive() *task {
+func (k *keyQueue) firstLive() *Task {
 	for k.count > 0 && k.at(0).gone {
 		k.dropFirst()
 	}
@@ -118,7 +119,7 @@ func (k *keyQueue) firstLive() *task {
 }
 
 // peek returns the next task of the key, or nil.
-func (k *keyQueue) peek() *task {
+func (k *keyQueue) peek() *Task {
 	f := k.first()
 	if len(k.due) == 0 {
 		return f
@@ -127,7 +128,7 @@ func (k *keyQueue) peek() *task {
 }
 
 // earlier returns the one of f, which may be nil, and the first due task that has been ready for longer.
-func (k *keyQueue) earlier(f *task) *task {
+func (k *keyQueue) earlier(f *Task) *Task {
 	for len(k.due) > 0 && k.due[0].gone {
 		heap.Pop(&k.due)
 	}
@@ -135,14 +136,14 @@ func (k *keyQueue) earlier(f *task) *task {
 		return f
 	}
 	d := k.due[0]
-	if f == nil || d.readyAt < f.readyAt || d.readyAt == f.readyAt && d.seq < f.seq {
+	if f == nil || d.ReadyAt < f.ReadyAt || d.ReadyAt == f.ReadyAt && d.Seq < f.Seq {
 		return d
 	}
 	return f
 }
 
 // lastOf returns the last fresh task in the window, or nil.
-func (k *keyQueue) lastOf() *task {
+func (k *keyQueue) lastOf() *Task {
 	for i := k.count - 1; i >= 0; i-- {
 		if t := k.at(i); !t.gone && t.ahead == 0 {
 			return t
@@ -153,14 +154,14 @@ func (k *keyQueue) lastOf() *task {
 
 // dueHeap has the tasks that came due, by how long they have been ready. A removed task stays in it and is marked as
 // gone, so tasks do not have to know their positions.
-type dueHeap = heaps.Of[*task, byReady]
+type dueHeap = heaps.Of[*Task, byReady]
 
 type byReady struct{}
 
-func (byReady) Before(a, b *task) bool {
-	if a.readyAt != b.readyAt {
-		return a.readyAt < b.readyAt
+func (byReady) Before(a, b *Task) bool {
+	if a.ReadyAt != b.ReadyAt {
+		return a.ReadyAt < b.ReadyAt
 	}
-	return a.seq < b.seq
+	return a.Seq < b.Seq
 }
-func (byReady) Moved(*task, int) {}
+func (byReady) Moved(*Task, int) {}

@@ -1,4 +1,4 @@
-package partition
+package ready
 
 import (
 	"math"
@@ -20,13 +20,16 @@ type KeySetting struct {
 	Limit  *float64 // as it is, not multiplied by the weight; nil: KeyLimit applies
 }
 
-// rates are the limits of a partition. queue_rate.go has that of the whole queue.
+// rates are the limits of a partition. partition/queue_rate.go has that of the whole queue.
 type rates struct {
 	Fairness
 	share   float64 // the partition's even part of the limits of keys, above 0 and up to 1
 	whole   bool    // it is not confined to that part; see fairness_loans.go
 	version uint64  // counts changes; see keyQueue.rated
 }
+
+// limitKeys reports whether some keys may have limits.
+func (r *rates) limitKeys() bool { return r.KeyLimit != nil || len(r.Keys) > 0 }
 
 // weight returns the weight of a task with the given key, whose body says w.
 func (r *rates) weight(key string, w float32) float64 {
@@ -69,7 +72,7 @@ func (r *rates) ofKey(key string, weight float64) (float64, bool) {
 }
 
 // bucketOf returns the token bucket of a key, or nil if it has no limit.
-func (q *readyQueue) bucketOf(k *keyQueue) *tokenBucket {
+func (q *Queue) bucketOf(k *keyQueue) *tokenBucket {
 	// This is asked for each task, so the answer is kept until the rates or the key's weight change.
 	if k.rated == q.rates.version {
 		return k.bucket
@@ -85,7 +88,7 @@ func (q *readyQueue) bucketOf(k *keyQueue) *tokenBucket {
 }
 
 // bucketAt returns the token bucket of a key with the given limit.
-func (q *readyQueue) bucketAt(key string, rate float64) *tokenBucket {
+func (q *Queue) bucketAt(key string, rate float64) *tokenBucket {
 	b := q.buckets[key]
 	if b == nil {
 		if q.buckets == nil {
@@ -103,16 +106,16 @@ func (q *readyQueue) bucketAt(key string, rate float64) *tokenBucket {
 	return b
 }
 
-// setRates applies the configuration of fairness keys and the partition's share of their limits.
-func (q *readyQueue) setRates(f Fairness, share float64) {
+// SetRates applies the configuration of fairness keys and the partition's share of their limits.
+func (q *Queue) SetRates(f Fairness, share float64) {
 	q.rates.Fairness, q.rates.share = f, share
 	q.rates.version++
-	// When these keys get a token was computed from the old limits. peek sets them aside again if they still have to
+	// When these keys get a token was computed from the old limits. Next sets them aside again if they still have to
 	// wait.
 	for len(q.blocked) > 0 {
 		q.unblock(q.blocked[0])
 	}
-	if f.KeyLimit == nil && len(f.Keys) == 0 {
+	if !q.rates.limitKeys() {
 		q.buckets = nil
 	}
 	// How many tasks of a key are kept in memory depends on its limit.
@@ -121,13 +124,36 @@ func (q *readyQueue) setRates(f Fairness, share float64) {
 	}
 }
 
+// Share returns the share that SetRates was given last.
+func (q *Queue) Share() float64 { return q.rates.share }
+
+// KeysAreLimited reports whether a key in memory has a limit.
+func (q *Queue) KeysAreLimited() bool { return len(q.buckets) > 0 }
+
+// KeysWait reports whether some keys are set aside until they have a token.
+func (q *Queue) KeysWait() bool { return len(q.blocked) > 0 }
+
+// KeyTokens returns the tokens of up to n keys that are set aside, or nil. The others have a token, or no poll has asked for one.
+func (q *Queue) KeyTokens(n int) (tokens map[string]float64) {
+	for _, k := range q.blocked[:min(len(q.blocked), n)] {
+		if k.bucket == nil {
+			continue
+		}
+		if tokens == nil {
+			tokens = map[string]float64{}
+		}
+		tokens[k.key] = k.bucket.level(q.now)
+	}
+	return tokens
+}
+
 // gapRoom is the maximum number of tasks in memory of a key that has left some to the store.
 const gapRoom = 1024
 
 // room returns how many fresh tasks of a key are kept in memory. A key with a limit gets about what it can use within
 // two seconds. Otherwise its backlog could fill the window with tasks that may not be handed out, and keep out those
 // that may.
-func (q *readyQueue) room(k *keyQueue) int {
+func (q *Queue) room(k *keyQueue) int {
 	b := q.bucketOf(k)
 	if b == nil {
 		return math.MaxInt
