@@ -209,6 +209,9 @@ func (s *Batcher[T]) board() (batch []T, tasks int) {
 	return batch, tasks
 }
 
+// maxTurns ends await if the clock stands still while goroutines run, as it does in testing/synctest.
+const maxTurns = 10_000
+
 // await lets the goroutines that were woken by results come back with their next
 // items, until the given number waits. Without it most of them would just miss
 // the next request, and two groups of callers would take turns with the half of
@@ -221,7 +224,7 @@ func (s *Batcher[T]) await(want int, took time.Duration) {
 	maxGap := min(max(took/16, 20*time.Microsecond), limit)
 	start := time.Now()
 	last, seen := start, len(s.waiting)
-	for len(s.waiting) < want {
+	for turn := 0; len(s.waiting) < want && turn < maxTurns; turn++ {
 		s.mu.Unlock()
 		runtime.Gosched()
 		now := time.Now()

@@ -4,8 +4,12 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 // recorder is a batcher of numbers whose requests end when told.
@@ -161,4 +165,21 @@ func TestSharer_withdrawnItemsAreNotSent(t *testing.T) {
 	if r.Withdraw(func(i int) bool { return i == 1 }) {
 		t.Error("an item on its way was withdrawn")
 	}
+}
+
+func TestBatcher_stopsGatheringWhenTheClockStandsStill(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		r := newRecorder(Limits{Tasks: 10, Bytes: 1000, Requests: 1, Gather: true})
+		defer r.stop()
+		require.True(t, r.Submit(0, 1, 10, true))
+		r.Submit(1, 1, 10, false)
+		r.Submit(2, 1, 10, false)
+		r.Landed(1)
+		time.Sleep(time.Second)
+		// The batcher waits in vain for the two callers to come back.
+		r.Submit(3, 1, 10, false)
+		r.end <- struct{}{}
+		time.Sleep(time.Second)
+		require.Equal(t, [][]int{{1, 2}, {3}}, r.sent())
+	})
 }
