@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -18,7 +19,6 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/client/rpc"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // failFirst returns a hook that fails the first n requests of a method.
@@ -131,21 +131,22 @@ func TestAdd_doesNotRepeatWhatCannotSucceed(t *testing.T) {
 
 // TestAdd_aFullDiskIsReportedSoon: it is not for a moment, except when another member takes over.
 func TestAdd_aFullDiskIsReportedSoon(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	full := reason.New(codes.ResourceExhausted, reason.DiskFull, nil, "the disks are full")
-	for name, add := range map[string]func(*Client) error{
-		"one":  func(c *Client) error { _, err := c.Add(t.Context(), "q", Task{Kind: "k"}); return err },
-		"many": func(c *Client) error { _, err := c.AddMany(t.Context(), "q", make([]Task, 3)); return err },
+	for name, add := range map[string]func(context.Context, *Client) error{
+		"one":  func(ctx context.Context, c *Client) error { _, err := c.Add(ctx, "q", Task{Kind: "k"}); return err },
+		"many": func(ctx context.Context, c *Client) error { _, err := c.AddMany(ctx, "q", make([]Task, 3)); return err },
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := startFake(t, func(f *fakeServer) { f.before = failFirst(2*rpc.FullDiskTries-1, "AddTasks", full) })
-			client := dialFake(t, f)
-			if err := add(client); !errors.Is(err, ErrDiskFull) || f.count("AddTasks") != rpc.FullDiskTries {
-				t.Errorf("after %d requests: %v", f.count("AddTasks"), err)
-			}
-			if err := add(client); err != nil {
-				t.Errorf("when the disk is full for a moment: %v", err)
-			}
+			inVirtualTime(t, func(t *testing.T) {
+				f := startFakeInMemory(t, func(f *fakeServer) { f.before = failFirst(2*rpc.FullDiskTries-1, "AddTasks", full) })
+				client := dialFake(t, f)
+				if err := add(t.Context(), client); !errors.Is(err, ErrDiskFull) || f.count("AddTasks") != rpc.FullDiskTries {
+					t.Errorf("after %d requests: %v", f.count("AddTasks"), err)
+				}
+				if err := add(t.Context(), client); err != nil {
+					t.Errorf("when the disk is full for a moment: %v", err)
+				}
+			})
 		})
 	}
 }
@@ -225,22 +226,14 @@ func TestAdd_endsWithItsContext(t *testing.T) {
 }
 
 func TestAdd_waitsForTheServerUntilItsDeadline(t *testing.T) {
-	client, err := Dial("127.0.0.1:1") // nothing listens there
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	await.InTime(t, "the error says why", 150*time.Millisecond, func(timeout time.Duration) error {
-		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	inVirtualTime(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
-		_, err := client.Add(ctx, "q", Task{Kind: "k"})
-		if !errors.Is(err, context.DeadlineExceeded) {
-			t.Fatalf("error %v, want the end of the deadline", err)
-		}
-		if !strings.Contains(err.Error(), "connection refused") {
-			return err
-		}
-		return nil
+		began := time.Now()
+		_, err := dialNobody(t).Add(ctx, "q", Task{Kind: "k"})
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.ErrorContains(t, err, "connection refused")
+		require.Equal(t, 10*time.Second, time.Since(began))
 	})
 }
 
@@ -403,33 +396,28 @@ func TestAddMany_repeatsSingleTasksThatFailedForAMoment(t *testing.T) {
 }
 
 func TestAddMany_aFailedRequestLeavesItsTasksUnknown(t *testing.T) {
-	f := startFake(t, func(f *fakeServer) {
-		f.before = func(_ string, r any) error {
-			for _, task := range r.(*v1.AddTasksRequest).Tasks {
-				if task.Kind == "poison" {
-					return status.Error(codes.Internal, "broken")
+	inVirtualTime(t, func(t *testing.T) {
+		f := startFakeInMemory(t, func(f *fakeServer) {
+			f.before = func(_ string, r any) error {
+				for _, task := range r.(*v1.AddTasksRequest).Tasks {
+					if task.Kind == "poison" {
+						return status.Error(codes.Internal, "broken")
+					}
 				}
+				return nil
 			}
-			return nil
-		}
-	})
-	var client *Client
-	await.InTime(t, "only the failed request has no result", 200*time.Millisecond, func(timeout time.Duration) error {
-		client = dialFake(t, f, WithAddBatching(AddBatching{MaxTasks: 1}), WithTimeout(timeout))
+		})
+		client := dialFake(t, f, WithAddBatching(AddBatching{MaxTasks: 1}), WithTimeout(time.Second))
 		results, err := client.AddMany(t.Context(), "q", []Task{{Kind: "a"}, {Kind: "poison"}})
-		if err == nil || len(results) != 2 || results[1] != (AddResult{}) {
+		if err == nil || len(results) != 2 || results[0].ID == "" || results[1] != (AddResult{}) {
 			t.Fatalf("%+v, %v", results, err)
 		}
-		if results[0].ID == "" {
-			return err
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		if _, err := client.AddMany(ctx, "q", []Task{{Kind: "a"}}); !errors.Is(err, context.Canceled) {
+			t.Errorf("ended context: %v", err)
 		}
-		return nil
 	})
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	if _, err := client.AddMany(ctx, "q", []Task{{Kind: "a"}}); !errors.Is(err, context.Canceled) {
-		t.Errorf("ended context: %v", err)
-	}
 }
 
 func TestAdd_severalQueuesAndManyOfThem(t *testing.T) {
@@ -484,35 +472,37 @@ func BenchmarkAdd(b *testing.B) {
 // A server with a slow disk answers all requests that share a sync at once.
 // Callers that come right back must meet in the next request.
 func TestAdd_callersOfASlowServerShareRequests(t *testing.T) {
-	const callers, rounds = 64, 25
-	f := startFake(t, func(f *fakeServer) { f.syncTime = 3 * time.Millisecond })
-	client := dialFake(t, f)
-	if _, err := client.Add(t.Context(), "q", Task{Kind: "first"}); err != nil {
-		t.Fatal(err)
-	}
-	// The client waits only microseconds for callers, so on a busy machine it can take several tries.
-	await.NoError(t, "the callers meet", func() error {
-		before := f.count("AddTasks")
-		var wg sync.WaitGroup
-		var failed atomic.Int64
-		for range callers {
-			wg.Go(func() {
-				for range rounds {
-					if _, err := client.Add(context.Background(), "q", Task{Kind: "k"}); err != nil {
-						failed.Add(1)
+	inVirtualTime(t, func(t *testing.T) {
+		const callers, rounds = 64, 25
+		f := startFakeInMemory(t, func(f *fakeServer) { f.syncTime = 3 * time.Millisecond })
+		client := dialFake(t, f)
+		if _, err := client.Add(t.Context(), "q", Task{Kind: "first"}); err != nil {
+			t.Fatal(err)
+		}
+		// The client waits only microseconds for callers, so on a busy machine it can take several tries.
+		await.NoError(t, "the callers meet", func() error {
+			before := f.count("AddTasks")
+			var wg sync.WaitGroup
+			var failed atomic.Int64
+			for range callers {
+				wg.Go(func() {
+					for range rounds {
+						if _, err := client.Add(context.Background(), "q", Task{Kind: "k"}); err != nil {
+							failed.Add(1)
+						}
 					}
-				}
-			})
-		}
-		wg.Wait()
-		if failed.Load() > 0 {
-			t.Fatalf("%d adds failed", failed.Load())
-		}
-		// All callers in one request per round would make 25 requests. Two groups
-		// that take turns would make 50 and twice the time.
-		if requests := f.count("AddTasks") - before; requests > rounds*8/5 {
-			return fmt.Errorf("%d requests for %d rounds of %d callers", requests, rounds, callers)
-		}
-		return nil
+				})
+			}
+			wg.Wait()
+			if failed.Load() > 0 {
+				t.Fatalf("%d adds failed", failed.Load())
+			}
+			// All callers in one request per round would make 25 requests. Two groups
+			// that take turns would make 50 and twice the time.
+			if requests := f.count("AddTasks") - before; requests > rounds*8/5 {
+				return fmt.Errorf("%d requests for %d rounds of %d callers", requests, rounds, callers)
+			}
+			return nil
+		})
 	})
 }

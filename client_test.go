@@ -8,7 +8,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"fmt"
 	"math/big"
 	"net"
 	"strings"
@@ -183,16 +182,17 @@ func TestDial_TLS(t *testing.T) {
 	if _, err := client.Add(t.Context(), "q", Task{Kind: "k"}); err != nil {
 		t.Error(err)
 	}
-	await.InTime(t, "an unknown certificate is refused", 200*time.Millisecond, func(timeout time.Duration) error {
-		stranger, err := Dial(listener.Addr().String(), WithTLS(&tls.Config{RootCAs: x509.NewCertPool()}), WithTimeout(timeout))
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer stranger.Close()
-		if _, err := stranger.Add(t.Context(), "q", Task{Kind: "k"}); err == nil || !strings.Contains(err.Error(), "certificate") {
-			return fmt.Errorf("error %v", err)
-		}
-		return nil
+	inVirtualTime(t, func(t *testing.T) {
+		listener := bufconn.Listen(1 << 16)
+		server := grpc.NewServer(grpc.Creds(credentials.NewServerTLSFromCert(&tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key})))
+		go server.Serve(listener)
+		t.Cleanup(server.Stop)
+		dial := grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) })
+		// Virtual time begins before the certificate is valid.
+		trust := &tls.Config{RootCAs: x509.NewCertPool(), Time: func() time.Time { return template.NotBefore.Add(time.Hour) }}
+		stranger := dialFake(t, &fakeServer{address: "127.0.0.1:7480"}, WithTLS(trust), WithGRPC(dial))
+		_, err := stranger.Add(t.Context(), "q", Task{Kind: "k"})
+		require.ErrorContains(t, err, "certificate signed by unknown authority")
 	})
 }
 

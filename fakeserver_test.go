@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
 )
 
@@ -28,6 +30,7 @@ type fakeServer struct {
 	v1.UnimplementedTaskServiceServer
 	v1.UnimplementedQueueServiceServer
 
+	options []DialOption // that its clients need
 	address string
 	server  *grpc.Server
 	// syncTime is how long a write to disk takes; all requests that wait when it
@@ -112,20 +115,40 @@ func (f *fakeServer) serve(listener net.Listener) {
 	go f.server.Serve(listener)
 }
 
-// dialFakeInMemory connects to a new fake server without a socket, so that both can run in virtual time.
-func dialFakeInMemory(t testing.TB) *Client {
-	f, listener := newFake(), bufconn.Listen(1<<16)
+// inVirtualTime is for tests of timing. The timers in the client's pools must not enter or leave the bubble.
+func inVirtualTime(t *testing.T, test func(*testing.T)) {
+	bubble.WithEmptyPools(t, func(t *testing.T) {
+		// A bubble must not end before the timers of its goroutines.
+		t.Cleanup(func() { time.Sleep(time.Minute) })
+		test(t)
+	})
+}
+
+// startFakeInMemory is startFake without a socket, for virtual time.
+func startFakeInMemory(t testing.TB, change ...func(*fakeServer)) *fakeServer {
+	f := newFake()
+	for _, c := range change {
+		c(f)
+	}
+	listener := bufconn.Listen(1 << 16)
 	f.serve(listener)
 	t.Cleanup(f.server.Stop)
 	f.address = "passthrough:///fake"
-	return dialFake(t, f, WithGRPCOnly(), WithGRPC(grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+	f.options = []DialOption{WithGRPCOnly(), WithGRPC(grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
 		return listener.DialContext(ctx)
-	})))
+	}))}
+	return f
+}
+
+// dialNobody returns a client whose connections are refused, for virtual time.
+func dialNobody(t testing.TB, opts ...DialOption) *Client {
+	refuse := grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED })
+	return dialFake(t, &fakeServer{address: "passthrough:///nobody"}, append(opts, WithGRPC(refuse))...)
 }
 
 func dialFake(t testing.TB, f *fakeServer, opts ...DialOption) *Client {
 	t.Helper()
-	client, err := Dial(f.address, opts...)
+	client, err := Dial(f.address, slices.Concat(opts, f.options)...)
 	if err != nil {
 		t.Fatal(err)
 	}

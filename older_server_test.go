@@ -19,21 +19,23 @@ import (
 
 // The fake server is as old as release 1c08e9f6: it has no GetServerInfo.
 func TestOlderServer_isNotSentWhatItWouldIgnore(t *testing.T) {
-	f := startFake(t)
-	client, ctx := dialFake(t, f), t.Context()
-	second := func(_ any, err error) error { return err }
-	for what, err := range map[string]error{
-		"Timeout":         second(client.Add(ctx, "q", Task{Kind: "k", Timeout: time.Second})),
-		"KeepResult":      second(client.AddMany(ctx, "q", []Task{{Kind: "k"}, {Kind: "k", KeepResult: time.Second}})),
-		"KeepCompleted":   second(client.Queues().Create(ctx, "q", QueueConfig{KeepCompleted: time.Second})),
-		"PayloadContains": second(client.Queues().UpdateTasks(ctx, "q", TaskUpdate{Filter: TaskFilter{PayloadContains: "x"}})),
-		"results":         second(client.AddAndAwait(ctx, "q", Task{Kind: "k"})),
-		"use results":     second(client.Await(ctx, TaskRef{ID: NewID(), Queue: "q"})),
-	} {
-		require.ErrorIs(t, err, ErrUnknownFeature, what)
-		require.ErrorContains(t, err, what)
-	}
-	require.Empty(t, f.requests)
+	inVirtualTime(t, func(t *testing.T) {
+		f := startFakeInMemory(t)
+		client, ctx := dialFake(t, f), t.Context()
+		second := func(_ any, err error) error { return err }
+		for what, err := range map[string]error{
+			"Timeout":         second(client.Add(ctx, "q", Task{Kind: "k", Timeout: time.Second})),
+			"KeepResult":      second(client.AddMany(ctx, "q", []Task{{Kind: "k"}, {Kind: "k", KeepResult: time.Second}})),
+			"KeepCompleted":   second(client.Queues().Create(ctx, "q", QueueConfig{KeepCompleted: time.Second})),
+			"PayloadContains": second(client.Queues().UpdateTasks(ctx, "q", TaskUpdate{Filter: TaskFilter{PayloadContains: "x"}})),
+			"results":         second(client.AddAndAwait(ctx, "q", Task{Kind: "k"})),
+			"use results":     second(client.Await(ctx, TaskRef{ID: NewID(), Queue: "q"})),
+		} {
+			require.ErrorIs(t, err, ErrUnknownFeature, what)
+			require.ErrorContains(t, err, what)
+		}
+		require.Empty(t, f.requests)
+	})
 }
 
 func TestOlderServer_stillGetsEveryOutcomeOfAWorker(t *testing.T) {

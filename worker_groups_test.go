@@ -28,7 +28,7 @@ func TestWorker_aGroupRunsInOrderUntilATaskDoesNotSucceed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				const lease = 100 * time.Millisecond
-				client := dialFakeInMemory(t)
+				client := dialFake(t, startFakeInMemory(t))
 				ids := addTasks(t, client, 3, func(task *Task) { task.Key = "ann" })
 				ctx, stop := context.WithTimeout(t.Context(), 8*lease)
 				defer stop()
@@ -59,7 +59,7 @@ func TestWorker_aGroupRunsInOrderUntilATaskDoesNotSucceed(t *testing.T) {
 
 func TestWorker_eachSnoozeHasItsOwnDelay(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		client, start := dialFakeInMemory(t), time.Now()
+		client, start := dialFake(t, startFakeInMemory(t)), time.Now()
 		addTasks(t, client, 10)
 		w := startWorker(t, client, HandlerFunc(func(_ context.Context, job *Job) error {
 			delay := time.Duration(1+job.Payload[0]%3) * 100 * time.Millisecond

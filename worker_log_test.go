@@ -66,29 +66,27 @@ func TestWorker_withoutOptionsLogsWhatGoesWrong(t *testing.T) {
 }
 
 func TestWorker_logsThatThereIsNoServer(t *testing.T) {
-	logged := logToTest(t)
-	client, err := Dial("127.0.0.1:1")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	var workers sync.WaitGroup
-	defer workers.Wait()
-	defer cancel()
-	workers.Go(func() {
-		if err := NewWorker(client, "q", NewMux(), WorkerOptions{}).Run(ctx); err != nil {
-			t.Error(err)
+	inVirtualTime(t, func(t *testing.T) {
+		logged := logToTest(t)
+		client := dialNobody(t)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		var workers sync.WaitGroup
+		defer workers.Wait()
+		defer cancel()
+		workers.Go(func() {
+			if err := NewWorker(client, "q", NewMux(), WorkerOptions{}).Run(ctx); err != nil {
+				t.Error(err)
+			}
+		})
+		workers.Go(func() {
+			if err := NewCallWorker(client, "q", nil, CallWorkerOptions{}).Run(ctx); err != nil {
+				t.Error(err)
+			}
+		})
+		await.True(t, "both workers say it", func() bool { return logged.count("cannot connect to the server") == 2 })
+		if logged.count("connection error") < 2 {
+			t.Error("the log does not name the cause")
 		}
 	})
-	workers.Go(func() {
-		if err := NewCallWorker(client, "q", nil, CallWorkerOptions{}).Run(ctx); err != nil {
-			t.Error(err)
-		}
-	})
-	await.True(t, "both workers say it", func() bool { return logged.count("cannot connect to the server") == 2 })
-	if logged.count("connection error") < 2 {
-		t.Error("the log does not name the cause")
-	}
 }

@@ -59,62 +59,68 @@ func TestWorker_stopCancelsJobsAfterTheTimeoutAndReleasesThem(t *testing.T) {
 		"both":         func(w *running) { w.stop(); w.StopNow() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			client := dialFake(t, startFake(t))
-			ids := addTasks(t, client, 2)
-			w := startWorker(t, client, HandlerFunc(func(ctx context.Context, job *Job) error {
-				<-ctx.Done()
-				if !errors.Is(context.Cause(ctx), ErrWorkerStopped) {
-					t.Errorf("cause %v", context.Cause(ctx))
+			inVirtualTime(t, func(t *testing.T) {
+				client := dialFake(t, startFakeInMemory(t))
+				ids := addTasks(t, client, 2)
+				w := startWorker(t, client, HandlerFunc(func(ctx context.Context, job *Job) error {
+					<-ctx.Done()
+					if !errors.Is(context.Cause(ctx), ErrWorkerStopped) {
+						t.Errorf("cause %v", context.Cause(ctx))
+					}
+					return fmt.Errorf("interrupted: %w", ctx.Err())
+				}), WorkerOptions{Concurrency: 2, StopTimeout: map[string]time.Duration{"stop timeout": 50 * time.Millisecond}[name]})
+				await.True(t, "both run", func() bool { return w.Stats().Running == 2 })
+				stop(w)
+				if err := w.wait(); err != nil {
+					t.Fatal(err)
 				}
-				return fmt.Errorf("interrupted: %w", ctx.Err())
-			}), WorkerOptions{Concurrency: 2, StopTimeout: map[string]time.Duration{"stop timeout": 50 * time.Millisecond}[name]})
-			await.True(t, "both run", func() bool { return w.Stats().Running == 2 })
-			stop(w)
-			if err := w.wait(); err != nil {
-				t.Fatal(err)
-			}
-			for _, id := range ids {
-				if info := state(t, client, id); info.State != TaskReady || info.Attempt != 0 {
-					t.Errorf("%+v", info)
+				for _, id := range ids {
+					if info := state(t, client, id); info.State != TaskReady || info.Attempt != 0 {
+						t.Errorf("%+v", info)
+					}
 				}
-			}
+			})
 		})
 	}
 }
 
 func TestWorker_stopDoesNotWaitForeverForAJob(t *testing.T) {
-	client := dialFake(t, startFake(t))
-	addTasks(t, client, 1)
-	proceed := make(chan struct{})
-	returned := make(chan struct{})
-	w := startWorker(t, client, HandlerFunc(func(context.Context, *Job) error {
-		defer close(returned)
-		<-proceed
-		return nil
-	}), WorkerOptions{Concurrency: 1, StopTimeout: time.Millisecond, CancelTimeout: time.Millisecond})
-	await.True(t, "it runs", func() bool { return w.Stats().Running == 1 })
-	if err := w.end(); err == nil || !strings.Contains(err.Error(), "1 handlers are still running") {
-		t.Errorf("error %v", err)
-	}
-	close(proceed)
-	<-returned
+	inVirtualTime(t, func(t *testing.T) {
+		client := dialFake(t, startFakeInMemory(t))
+		addTasks(t, client, 1)
+		proceed := make(chan struct{})
+		returned := make(chan struct{})
+		w := startWorker(t, client, HandlerFunc(func(context.Context, *Job) error {
+			defer close(returned)
+			<-proceed
+			return nil
+		}), WorkerOptions{Concurrency: 1, StopTimeout: time.Millisecond, CancelTimeout: time.Millisecond})
+		await.True(t, "it runs", func() bool { return w.Stats().Running == 1 })
+		if err := w.end(); err == nil || !strings.Contains(err.Error(), "1 handlers are still running") {
+			t.Errorf("error %v", err)
+		}
+		close(proceed)
+		<-returned
+	})
 }
 
 func TestWorker_stopGivesUpWhenTheServerTakesNoResults(t *testing.T) {
-	f := startFake(t, func(f *fakeServer) {
-		f.before = failFirst(1<<40, "CompleteTasks", status.Error(codes.Unavailable, "gone"))
+	inVirtualTime(t, func(t *testing.T) {
+		f := startFakeInMemory(t, func(f *fakeServer) {
+			f.before = failFirst(1<<40, "CompleteTasks", status.Error(codes.Unavailable, "gone"))
+		})
+		client := dialFake(t, f)
+		addTasks(t, client, 3)
+		w := startWorker(t, client, HandlerFunc(func(context.Context, *Job) error { return nil }),
+			WorkerOptions{FlushTimeout: 50 * time.Millisecond})
+		await.True(t, "all have run", func() bool { return w.Stats().Unacknowledged == 3 })
+		if err := w.end(); err == nil || !strings.Contains(err.Error(), "3 results did not reach the server") {
+			t.Errorf("error %v", err)
+		}
+		if s := w.Stats(); s.Errors != 3 || s.Unacknowledged != 0 {
+			t.Errorf("%+v", s)
+		}
 	})
-	client := dialFake(t, f)
-	addTasks(t, client, 3)
-	w := startWorker(t, client, HandlerFunc(func(context.Context, *Job) error { return nil }),
-		WorkerOptions{FlushTimeout: 50 * time.Millisecond})
-	await.True(t, "all have run", func() bool { return w.Stats().Unacknowledged == 3 })
-	if err := w.end(); err == nil || !strings.Contains(err.Error(), "3 results did not reach the server") {
-		t.Errorf("error %v", err)
-	}
-	if s := w.Stats(); s.Errors != 3 || s.Unacknowledged != 0 {
-		t.Errorf("%+v", s)
-	}
 }
 
 func TestWorker_unknownQueueEndsRun(t *testing.T) {
@@ -145,35 +151,39 @@ func TestWorker_pollsAgainAfterErrors(t *testing.T) {
 }
 
 func TestWorker_doesNotStormAServerThatDoesNotWait(t *testing.T) {
-	f := startFake(t, func(f *fakeServer) {
-		f.before = func(_ string, r any) error {
-			if r, ok := r.(*v1.PollTasksRequest); ok {
-				r.Wait = nil
+	inVirtualTime(t, func(t *testing.T) {
+		f := startFakeInMemory(t, func(f *fakeServer) {
+			f.before = func(_ string, r any) error {
+				if r, ok := r.(*v1.PollTasksRequest); ok {
+					r.Wait = nil
+				}
+				return nil
 			}
-			return nil
+		})
+		client := dialFake(t, f)
+		addTasks(t, client, 1)
+		w := startWorker(t, client, HandlerFunc(func(context.Context, *Job) error { return nil }), WorkerOptions{})
+		await.True(t, "completed", func() bool { return w.Stats().Completed == 1 })
+		before, began := f.count("PollTasks"), time.Now()
+		time.Sleep(10 * time.Second)
+		if rate := float64(f.count("PollTasks")-before) / time.Since(began).Seconds(); rate > 130 {
+			t.Errorf("%.0f polls a second", rate)
 		}
 	})
-	client := dialFake(t, f)
-	addTasks(t, client, 1)
-	w := startWorker(t, client, HandlerFunc(func(context.Context, *Job) error { return nil }), WorkerOptions{})
-	await.True(t, "completed", func() bool { return w.Stats().Completed == 1 })
-	before, began := f.count("PollTasks"), time.Now()
-	time.Sleep(300 * time.Millisecond) // the time over which the rate is taken
-	if rate := float64(f.count("PollTasks")-before) / time.Since(began).Seconds(); rate > 130 {
-		t.Errorf("%.0f polls a second", rate)
-	}
 }
 
 func TestWorker_closedClientEndsRun(t *testing.T) {
-	f := startFake(t)
-	client := dialFake(t, f)
-	addTasks(t, client, 1)
-	w := startWorker(t, client, HandlerFunc(func(context.Context, *Job) error { return nil }), WorkerOptions{FlushTimeout: 100 * time.Millisecond})
-	await.True(t, "completed", func() bool { return w.Stats().Completed == 1 })
-	client.Close()
-	if err := w.wait(); !errors.Is(err, ErrClientClosed) {
-		t.Errorf("error %v", err)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		f := startFakeInMemory(t)
+		client := dialFake(t, f)
+		addTasks(t, client, 1)
+		w := startWorker(t, client, HandlerFunc(func(context.Context, *Job) error { return nil }), WorkerOptions{FlushTimeout: 100 * time.Millisecond})
+		await.True(t, "completed", func() bool { return w.Stats().Completed == 1 })
+		client.Close()
+		if err := w.wait(); !errors.Is(err, ErrClientClosed) {
+			t.Errorf("error %v", err)
+		}
+	})
 }
 
 func TestWorker_optionsThatMakeNoSense(t *testing.T) {

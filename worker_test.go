@@ -230,7 +230,7 @@ func TestWorker_longJobsKeepTheirLease(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				client := dialFakeInMemory(t)
+				client := dialFake(t, startFakeInMemory(t))
 				addTasks(t, client, 1, func(task *Task) { task.LeaseTime = 900 * time.Millisecond })
 				var runs atomic.Int64
 				w := startWorker(t, client, HandlerFunc(func(ctx context.Context, job *Job) error {
@@ -252,78 +252,84 @@ func TestWorker_longJobsKeepTheirLease(t *testing.T) {
 }
 
 func TestWorker_promisesTheHeartbeatThatItKeeps(t *testing.T) {
-	f := startFake(t)
-	client := dialFake(t, f)
-	addTasks(t, client, 1)
-	w := startWorker(t, client, HandlerFunc(func(context.Context, *Job) error { return nil }), WorkerOptions{})
-	await.True(t, "completed", func() bool { return w.Stats().Completed == 1 })
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if promised := time.Duration(f.heartbeat) * time.Second; promised != worker.LongestSilence {
-		t.Errorf("it promises %v", promised)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		f := startFakeInMemory(t)
+		client := dialFake(t, f)
+		addTasks(t, client, 1)
+		w := startWorker(t, client, HandlerFunc(func(context.Context, *Job) error { return nil }), WorkerOptions{})
+		await.True(t, "completed", func() bool { return w.Stats().Completed == 1 })
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		if promised := time.Duration(f.heartbeat) * time.Second; promised != worker.LongestSilence {
+			t.Errorf("it promises %v", promised)
+		}
+	})
 }
 
 func TestWorker_aLostLeaseCancelsTheJob(t *testing.T) {
-	f := startFake(t)
-	client := dialFake(t, f)
-	id := addTasks(t, client, 1)[0]
-	started, cause := make(chan struct{}), make(chan error, 1)
-	var hooked atomic.Int64
-	w := startWorker(t, client, HandlerFunc(func(ctx context.Context, job *Job) error {
-		close(started)
-		<-ctx.Done()
-		cause <- context.Cause(ctx)
-		return ctx.Err()
-	}), WorkerOptions{LeaseTime: 2 * time.Second, OnError: func(e TaskError) {
-		hooked.Add(1)
-		if e.Op != "extend" || e.Job.ID != id || !errors.Is(e, ErrTaskCancelled) || !strings.Contains(e.Error(), id) {
-			t.Errorf("hook: %v", e)
+	inVirtualTime(t, func(t *testing.T) {
+		f := startFakeInMemory(t)
+		client := dialFake(t, f)
+		id := addTasks(t, client, 1)[0]
+		started, cause := make(chan struct{}), make(chan error, 1)
+		var hooked atomic.Int64
+		w := startWorker(t, client, HandlerFunc(func(ctx context.Context, job *Job) error {
+			close(started)
+			<-ctx.Done()
+			cause <- context.Cause(ctx)
+			return ctx.Err()
+		}), WorkerOptions{LeaseTime: 2 * time.Second, OnError: func(e TaskError) {
+			hooked.Add(1)
+			if e.Op != "extend" || e.Job.ID != id || !errors.Is(e, ErrTaskCancelled) || !strings.Contains(e.Error(), id) {
+				t.Errorf("hook: %v", e)
+			}
+		}})
+		<-started
+		if was, err := client.Cancel(t.Context(), "q", id); err != nil || was != TaskLeased {
+			t.Fatalf("%v, %v", was, err)
 		}
-	}})
-	<-started
-	if was, err := client.Cancel(t.Context(), "q", id); err != nil || was != TaskLeased {
-		t.Fatalf("%v, %v", was, err)
-	}
-	select {
-	case err := <-cause:
-		if !errors.Is(err, ErrLeaseLost) || !errors.Is(err, ErrTaskCancelled) {
-			t.Errorf("cause %v", err)
+		select {
+		case err := <-cause:
+			if !errors.Is(err, ErrLeaseLost) || !errors.Is(err, ErrTaskCancelled) {
+				t.Errorf("cause %v", err)
+			}
+		case <-time.After(await.Limit):
+			t.Fatal("the job was not cancelled")
 		}
-	case <-time.After(await.Limit):
-		t.Fatal("the job was not cancelled")
-	}
-	if err := w.end(); err != nil {
-		t.Error(err)
-	}
-	if s := w.Stats(); s.Cancelled != 1 || hooked.Load() != 1 || s.LeasesLost+s.Failed+s.Completed+s.Errors != 0 || f.count("FailTasks") != 0 {
-		t.Errorf("%+v, hook called %d times", s, hooked.Load())
-	}
+		if err := w.end(); err != nil {
+			t.Error(err)
+		}
+		if s := w.Stats(); s.Cancelled != 1 || hooked.Load() != 1 || s.LeasesLost+s.Failed+s.Completed+s.Errors != 0 || f.count("FailTasks") != 0 {
+			t.Errorf("%+v, hook called %d times", s, hooked.Load())
+		}
+	})
 }
 
 func TestWorker_anUnreachableServerCancelsTheJobWhenTheLeaseIsOver(t *testing.T) {
-	f := startFake(t, func(f *fakeServer) {
-		f.before = failFirst(1<<40, "ExtendLeases", status.Error(codes.Unavailable, "gone"))
-	})
-	client := dialFake(t, f)
-	addTasks(t, client, 1, func(task *Task) { task.MaxAttempts = 1 })
-	cause := make(chan error, 10)
-	startWorker(t, client, HandlerFunc(func(ctx context.Context, job *Job) error {
-		<-ctx.Done()
-		cause <- context.Cause(ctx)
-		return nil
-	}), WorkerOptions{LeaseTime: time.Second, Concurrency: 1})
-	select {
-	case err := <-cause:
-		if !errors.Is(err, ErrLeaseLost) {
-			t.Errorf("cause %v", err)
+	inVirtualTime(t, func(t *testing.T) {
+		f := startFakeInMemory(t, func(f *fakeServer) {
+			f.before = failFirst(1<<40, "ExtendLeases", status.Error(codes.Unavailable, "gone"))
+		})
+		client := dialFake(t, f)
+		addTasks(t, client, 1, func(task *Task) { task.MaxAttempts = 1 })
+		cause := make(chan error, 10)
+		startWorker(t, client, HandlerFunc(func(ctx context.Context, job *Job) error {
+			<-ctx.Done()
+			cause <- context.Cause(ctx)
+			return nil
+		}), WorkerOptions{LeaseTime: time.Second, Concurrency: 1})
+		select {
+		case err := <-cause:
+			if !errors.Is(err, ErrLeaseLost) {
+				t.Errorf("cause %v", err)
+			}
+		case <-time.After(await.Limit):
+			t.Fatal("the job was not cancelled")
 		}
-	case <-time.After(await.Limit):
-		t.Fatal("the job was not cancelled")
-	}
-	if f.count("ExtendLeases") < 2 {
-		t.Error("the extension was not tried again")
-	}
+		if f.count("ExtendLeases") < 2 {
+			t.Error("the extension was not tried again")
+		}
+	})
 }
 
 func TestWorker_aRepeatedCompletionCountsAsSuccess(t *testing.T) {
@@ -365,33 +371,35 @@ func TestWorker_aRepeatedFailureCountsAsSuccess(t *testing.T) {
 func TestWorker_aRepeatedReportIsNoErrorAfterTheNextAttemptHasCompleted(t *testing.T) {
 	for call, ending := range map[string]error{"FailTasks": RetryAfter(time.Millisecond, errors.New("no")), "ReleaseTasks": Snooze(time.Millisecond)} {
 		t.Run(call, func(t *testing.T) {
-			untilCompleted, completed := context.WithCancel(t.Context())
-			defer completed()
-			var lost, ran atomic.Bool
-			client := dialFake(t, startFake(t, func(f *fakeServer) {
-				f.after = func(method string, _ any) error {
-					if method != call || lost.Swap(true) {
+			inVirtualTime(t, func(t *testing.T) {
+				untilCompleted, completed := context.WithCancel(t.Context())
+				defer completed()
+				var lost, ran atomic.Bool
+				client := dialFake(t, startFakeInMemory(t, func(f *fakeServer) {
+					f.after = func(method string, _ any) error {
+						if method != call || lost.Swap(true) {
+							return nil
+						}
+						<-untilCompleted.Done()
+						return status.Error(codes.Unavailable, "gone")
+					}
+				}))
+				addTasks(t, client, 1)
+				w := startWorker(t, client, HandlerFunc(func(context.Context, *Job) error {
+					if ran.Swap(true) {
 						return nil
 					}
-					<-untilCompleted.Done()
-					return status.Error(codes.Unavailable, "gone")
+					return ending
+				}), WorkerOptions{PollWait: 50 * time.Millisecond})
+				await.True(t, "completed", func() bool { return w.Stats().Completed == 1 })
+				completed()
+				if err := w.end(); err != nil {
+					t.Error(err)
 				}
-			}))
-			addTasks(t, client, 1)
-			w := startWorker(t, client, HandlerFunc(func(context.Context, *Job) error {
-				if ran.Swap(true) {
-					return nil
+				if s := w.Stats(); s.Errors != 0 || s.Failed+s.Released != 1 {
+					t.Errorf("%+v", s)
 				}
-				return ending
-			}), WorkerOptions{PollWait: 50 * time.Millisecond})
-			await.True(t, "completed", func() bool { return w.Stats().Completed == 1 })
-			completed()
-			if err := w.end(); err != nil {
-				t.Error(err)
-			}
-			if s := w.Stats(); s.Errors != 0 || s.Failed+s.Released != 1 {
-				t.Errorf("%+v", s)
-			}
+			})
 		})
 	}
 }
@@ -419,55 +427,59 @@ func TestWorker_resultsThatTheServerRefusesAreReported(t *testing.T) {
 }
 
 func TestWorker_boundsUnacknowledgedResults(t *testing.T) {
-	hold := make(chan struct{})
-	f := startFake(t, func(f *fakeServer) {
-		f.before = func(method string, _ any) error {
-			if method == "CompleteTasks" {
-				<-hold
+	inVirtualTime(t, func(t *testing.T) {
+		hold := make(chan struct{})
+		f := startFakeInMemory(t, func(f *fakeServer) {
+			f.before = func(method string, _ any) error {
+				if method == "CompleteTasks" {
+					<-hold
+				}
+				return nil
 			}
-			return nil
+		})
+		client := dialFake(t, f)
+		addTasks(t, client, 200)
+		var runs atomic.Int64
+		w := startWorker(t, client, HandlerFunc(func(context.Context, *Job) error { runs.Add(1); return nil }),
+			WorkerOptions{Concurrency: 4, MaxUnacknowledged: 10})
+		await.True(t, "the bound is reached", func() bool { return w.Stats().Unacknowledged == 10 && runs.Load() == 14 })
+		for range 20 {
+			time.Sleep(time.Millisecond)
+			if n := runs.Load(); n != 14 {
+				t.Fatalf("%d ran", n)
+			}
 		}
+		close(hold)
+		await.True(t, "all are completed", func() bool { return w.Stats().Completed == 200 })
 	})
-	client := dialFake(t, f)
-	addTasks(t, client, 200)
-	var runs atomic.Int64
-	w := startWorker(t, client, HandlerFunc(func(context.Context, *Job) error { runs.Add(1); return nil }),
-		WorkerOptions{Concurrency: 4, MaxUnacknowledged: 10})
-	await.True(t, "the bound is reached", func() bool { return w.Stats().Unacknowledged == 10 && runs.Load() == 14 })
-	for range 20 {
-		time.Sleep(time.Millisecond)
-		if n := runs.Load(); n != 14 {
-			t.Fatalf("%d ran", n)
-		}
-	}
-	close(hold)
-	await.True(t, "all are completed", func() bool { return w.Stats().Completed == 200 })
 }
 
 func TestWorker_keepsNothingFromOthersWhenItIsSlow(t *testing.T) {
-	client := dialFake(t, startFake(t))
-	addTasks(t, client, 100)
-	proceed := make(chan struct{})
-	defer close(proceed)
-	w := startWorker(t, client, HandlerFunc(func(ctx context.Context, job *Job) error {
-		select {
-		case <-proceed:
-		case <-ctx.Done():
+	inVirtualTime(t, func(t *testing.T) {
+		client := dialFake(t, startFakeInMemory(t))
+		addTasks(t, client, 100)
+		proceed := make(chan struct{})
+		defer close(proceed)
+		w := startWorker(t, client, HandlerFunc(func(ctx context.Context, job *Job) error {
+			select {
+			case <-proceed:
+			case <-ctx.Done():
+			}
+			return ctx.Err()
+		}), WorkerOptions{Concurrency: 3})
+		await.True(t, "three run", func() bool { return w.Stats().Running == 3 })
+		for range 20 {
+			time.Sleep(time.Millisecond)
+			if s := w.Stats(); s.Waiting > 0 || s.Fetched > 3 {
+				t.Fatalf("%+v", s)
+			}
 		}
-		return ctx.Err()
-	}), WorkerOptions{Concurrency: 3})
-	await.True(t, "three run", func() bool { return w.Stats().Running == 3 })
-	for range 20 {
-		time.Sleep(time.Millisecond)
-		if s := w.Stats(); s.Waiting > 0 || s.Fetched > 3 {
-			t.Fatalf("%+v", s)
-		}
-	}
+	})
 }
 
 func TestWorker_handsBackWhatWaitsTooLong(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		client := dialFakeInMemory(t)
+		client := dialFake(t, startFakeInMemory(t))
 		addTasks(t, client, 5, func(task *Task) { task.LeaseTime = 900 * time.Millisecond })
 		proceed := make(chan struct{})
 		var once sync.Once

@@ -3,7 +3,6 @@ package httpclient
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"slices"
@@ -12,8 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/switchyard-dev/switchyard/balance"
-	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
 	"github.com/switchyard-dev/switchyard/retry"
 )
@@ -61,38 +62,49 @@ func hang(_ http.ResponseWriter, r *http.Request) {
 }
 
 func TestTransport_timeouts(t *testing.T) {
-	await.InTime(t, "attempts and requests time out", 50*time.Millisecond, func(timeout time.Duration) error {
-		s := start(t, hang)
-		p := quick()
-		p.Retry, p.PerAttempt, p.Total = retry.Limit(retry.Every(nil), 9), timeout, timeout*12/5
-		client, tr, rec := newClient(t, Config{Endpoints: urls(s), Policy: p})
-		began := time.Now()
-		_, _, err := do(client, "GET", "")
-		if took := time.Since(began); !errors.Is(err, context.DeadlineExceeded) || took < timeout*12/5 {
-			return fmt.Errorf("%v after %v", err, took)
-		}
-		if n := rec.counts[retry.CountRetries]; n < 1 || n > 2 || rec.logical[0] != retry.Failed {
-			return fmt.Errorf("%d retries, want 2; %v", n, rec.logical)
-		}
-		if got := tr.Balancer().Stats(); got.Outstanding != 0 || got.Results[balance.Failure] == 0 {
-			return fmt.Errorf("outstanding %d, results %v", got.Outstanding, got.Results)
-		}
-		s.calls.Store(0)
-		if _, _, err := do(client, "POST", "x"); !errors.Is(err, context.DeadlineExceeded) || s.calls.Load() != 1 {
-			return fmt.Errorf("%v after %d attempts", err, s.calls.Load())
-		}
-		// The time of an attempt ends with the head of the answer.
-		slow := start(t, func(w http.ResponseWriter, _ *http.Request) {
-			w.WriteHeader(200)
-			w.(http.Flusher).Flush()
-			time.Sleep(3 * timeout)
-			_, _ = io.WriteString(w, "late")
+	const perAttempt, total = 5 * time.Second, 12 * time.Second
+	serve := func(t *testing.T, h http.HandlerFunc) (*http.Client, *Transport, *recorder) {
+		config, _ := inMemory(t, false, h)
+		config.Policy.Retry = retry.Limit(retry.Every(nil), 9)
+		config.Policy.PerAttempt = perAttempt
+		config.Policy.Total = total
+		return newClient(t, config)
+	}
+	for method, want := range map[string]struct {
+		attempts int64
+		took     time.Duration
+	}{"GET": {3, total}, "POST": {1, perAttempt}} {
+		t.Run(method, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				var attempts atomic.Int64
+				client, tr, rec := serve(t, func(w http.ResponseWriter, r *http.Request) {
+					attempts.Add(1)
+					hang(w, r)
+				})
+				began := time.Now()
+				_, _, err := do(client, method, "x")
+				require.ErrorIs(t, err, context.DeadlineExceeded)
+				require.Equal(t, want.took, time.Since(began))
+				require.Equal(t, want.attempts, attempts.Load())
+				require.EqualValues(t, want.attempts-1, rec.counts[retry.CountRetries])
+				require.Equal(t, []retry.Class{retry.Failed}, rec.logical)
+				require.Zero(t, tr.Balancer().Stats().Outstanding)
+				require.NotZero(t, tr.Balancer().Stats().Results[balance.Failure])
+			})
 		})
-		client, _, _ = newClient(t, Config{Endpoints: urls(slow), Policy: p})
-		if _, text, err := do(client, "GET", ""); text != "late" || err != nil {
-			return fmt.Errorf("%q, %v", text, err)
-		}
-		return nil
+	}
+	t.Run("an attempt ends with the head of the answer", func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
+			client, _, _ := serve(t, func(w http.ResponseWriter, _ *http.Request) {
+				w.WriteHeader(200)
+				w.(http.Flusher).Flush()
+				time.Sleep(3 * perAttempt)
+				_, _ = io.WriteString(w, "late")
+			})
+			_, text, err := do(client, "GET", "")
+			require.NoError(t, err)
+			require.Equal(t, "late", text)
+		})
 	})
 }
 

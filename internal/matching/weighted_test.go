@@ -18,7 +18,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // backlogOnTwo is a queue of 32 partitions with a backlog on two of them, that 64 pollers
@@ -124,16 +123,11 @@ func (b backlogOnTwo) slower(tb testing.TB, limit int) float64 {
 }
 
 func TestWeighted_polls_work_off_a_backlog_on_two_of_32_partitions_far_faster(t *testing.T) {
-	tier.Declare(t, tier.CI)
-	// At leisure it takes 1.1 times the ideal. A busy machine needs longer tasks for the routing to matter.
-	await.InTime(t, "weighted polls take less than half the time", 50*time.Millisecond, func(work time.Duration) error {
-		b := backlogOnTwo{tasks: 1280, work: work}
+	matchingtest.InBubble(t, func(t *testing.T) {
+		b := backlogOnTwo{tasks: 1280, work: 200 * time.Millisecond}
 		without := b.slower(t, 3)
 		b.cap = 100_000
-		if with := b.slower(t, 5); with >= without/2 {
-			return fmt.Errorf("%.2f times the ideal with weights, %.2f without", with, without)
-		}
-		return nil
+		require.Less(t, b.slower(t, 5), without/2)
 	})
 }
 

@@ -39,6 +39,13 @@ func openInMemory(t *testing.T, m Method, gaps [][]time.Duration) grpc.ClientStr
 
 // openTo opens a stream to a handler in memory.
 func openTo(ctx context.Context, t *testing.T, m Method, h grpc.StreamHandler) (grpc.ClientStream, *recorder) {
+	conn, rec := dialInMemory(t, m, h)
+	s, err := conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, "/test.Feed/Follow")
+	require.NoError(t, err)
+	return s, rec
+}
+
+func dialInMemory(t *testing.T, m Method, h grpc.StreamHandler) (*grpc.ClientConn, *recorder) {
 	server := grpc.NewServer(grpc.StaticStreamWindowSize(1<<16), grpc.UnknownServiceHandler(h))
 	l := bufconn.Listen(1 << 16)
 	go func() { _ = server.Serve(l) }()
@@ -48,9 +55,7 @@ func openTo(ctx context.Context, t *testing.T, m Method, h grpc.StreamHandler) (
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return l.DialContext(ctx) }))...)
 	require.NoError(t, err)
 	t.Cleanup(func() { conn.Close() })
-	s, err := conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, "/test.Feed/Follow")
-	require.NoError(t, err)
-	return s, rec
+	return conn, rec
 }
 
 func TestStream_timeouts(t *testing.T) {

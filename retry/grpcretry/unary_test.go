@@ -3,14 +3,15 @@ package grpcretry
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -21,6 +22,7 @@ import (
 
 	_ "github.com/switchyard-dev/switchyard/balance/grpcbalance"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 	"github.com/switchyard-dev/switchyard/internal/test/grpctest"
 	"github.com/switchyard-dev/switchyard/retry"
 )
@@ -290,31 +292,32 @@ func hang(ctx context.Context, _ string) error {
 }
 
 func TestUnary_timeoutsPerAttemptAndInAll(t *testing.T) {
-	await.InTime(t, "attempts and calls time out", 50*time.Millisecond, func(timeout time.Duration) error {
-		s := start(t, hang)
-		policy := quick()
-		policy.Retry, policy.PerAttempt, policy.Total = retry.Limit(retry.Every(nil), 9), timeout, timeout*12/5
-		client, rec := newClient(t, Method{Idempotent: true, Policy: policy}, nil)
-		conn := dial(t, client, s)
-		began := time.Now()
-		err := grpctest.Check(t.Context(), conn, "")
-		if took := time.Since(began); status.Code(err) != codes.DeadlineExceeded || took < timeout*12/5 {
-			return fmt.Errorf("%v after %v", err, took)
-		}
-		if got := rec.tries[0].Retries; got < 1 || got > 2 {
-			return fmt.Errorf("%d retries, want 2", got)
-		}
-		if rec.logical[0] != retry.Failed {
-			return fmt.Errorf("logical request: %v", rec.logical[0])
-		}
-		// What is not idempotent may have been done.
-		client, _ = newClient(t, Method{Policy: policy}, nil)
-		s.Calls.Store(0)
-		if err := grpctest.Check(t.Context(), dial(t, client, s), ""); status.Code(err) != codes.DeadlineExceeded || s.Calls.Load() != 1 {
-			return fmt.Errorf("%d attempts, %v", s.Calls.Load(), err)
-		}
-		return nil
-	})
+	const perAttempt, total = time.Second, 2400 * time.Millisecond
+	for name, c := range map[string]struct {
+		idempotent bool
+		attempts   int64
+		took       time.Duration
+	}{"idempotent": {true, 3, total}, "may have been done": {false, 1, perAttempt}} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				policy := quick()
+				policy.Retry = retry.Limit(retry.Every(nil), 9)
+				policy.PerAttempt = perAttempt
+				policy.Total = total
+				var attempts atomic.Int64
+				conn, rec := dialInMemory(t, Method{Idempotent: c.idempotent, Policy: policy}, func(_ any, s grpc.ServerStream) error {
+					attempts.Add(1)
+					return status.FromContextError(hang(s.Context(), "")).Err()
+				})
+				began := time.Now()
+				require.Equal(t, codes.DeadlineExceeded, status.Code(grpctest.Check(t.Context(), conn, "")))
+				require.Equal(t, c.took, time.Since(began))
+				require.Equal(t, c.attempts, attempts.Load())
+				require.EqualValues(t, c.attempts-1, rec.tries[0].Retries)
+				require.Equal(t, []retry.Class{retry.Failed}, rec.logical)
+			})
+		})
+	}
 }
 
 func TestUnary_aCallerWhoLeavesIsIgnored(t *testing.T) {

@@ -3,7 +3,6 @@ package matchingtest
 import (
 	"context"
 	"errors"
-	"runtime"
 	"sync/atomic"
 	"testing"
 
@@ -16,14 +15,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
-// InBubble runs a test in virtual time. The timers and channels in the engine's pools must not enter or leave the
-// bubble, and two collections empty a sync.Pool.
-func InBubble(t *testing.T, test func(*testing.T)) {
-	emptyPools := func() { runtime.GC(); runtime.GC() }
-	emptyPools()
-	defer emptyPools()
-	bubble.Test(t, test)
-}
+// InBubble runs a test in virtual time. The engine keeps timers and channels in pools.
+func InBubble(t *testing.T, test func(*testing.T)) { bubble.WithEmptyPools(t, test) }
 
 // TimelessFixture is NewFixture without its deadline, which virtual time would soon pass.
 func TimelessFixture(t *testing.T, o matching.Options) *Fixture {

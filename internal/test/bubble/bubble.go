@@ -44,3 +44,17 @@ func leave() {
 		runtime.GOMAXPROCS(threads)
 	}
 }
+
+// WithEmptyPools is Test for code that keeps timers or channels in a sync.Pool. They must not enter or leave the bubble, so no
+// other test may run meanwhile.
+func WithEmptyPools(t *testing.T, test func(*testing.T)) {
+	t.Helper()
+	emptyPools()
+	defer emptyPools()
+	Test(t, test)
+}
+
+func emptyPools() {
+	runtime.GC()
+	runtime.GC()
+}

@@ -9,8 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/switchyard-dev/switchyard"
-	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 // serveCalls runs a call worker until the test ends.
@@ -61,28 +62,23 @@ func TestCall_bringsTheWorkersAnswerOrItsError(t *testing.T) {
 }
 
 func TestCall_withoutAWorkerOrAnAnswerSaysWhich(t *testing.T) {
-	client := connect(t)
-	ctx := within(t)
-	await.InTime(t, "without a worker", 50*time.Millisecond, func(timeout time.Duration) error {
-		if _, err := client.Call(ctx, "q", switchyard.Call{Kind: "k", Timeout: timeout}); !errors.Is(err, switchyard.ErrNoPoller) {
-			return fmt.Errorf("error %v", err)
-		}
-		return nil
+	inVirtualTime(t, func(t *testing.T, client *switchyard.Client) {
+		_, err := client.Call(t.Context(), "q", switchyard.Call{Kind: "k", Timeout: time.Second})
+		require.ErrorIs(t, err, switchyard.ErrNoPoller)
+
+		ended := make(chan time.Time, 1)
+		serveCalls(t, client, "slow", func(ctx context.Context, _ *switchyard.IncomingCall) ([]byte, error) {
+			<-ctx.Done()
+			ended <- time.Now()
+			// An answer in the same instant could still reach the caller.
+			time.Sleep(time.Millisecond)
+			return nil, ctx.Err()
+		})
+		began := time.Now()
+		_, err = client.Call(t.Context(), "slow", switchyard.Call{Kind: "k", Timeout: 2 * time.Second})
+		require.ErrorIs(t, err, switchyard.ErrCallTimedOut)
+		require.WithinDuration(t, began.Add(2*time.Second), <-ended, 100*time.Millisecond, "the handler's context ends with the caller's timeout")
 	})
-	ended := make(chan error, 1)
-	serveCalls(t, client, "slow", func(ctx context.Context, _ *switchyard.IncomingCall) ([]byte, error) {
-		<-ctx.Done()
-		ended <- ctx.Err()
-		return nil, ctx.Err()
-	})
-	if _, err := client.Call(ctx, "slow", switchyard.Call{Kind: "k", Timeout: 2 * time.Second}); !errors.Is(err, switchyard.ErrCallTimedOut) {
-		t.Errorf("without an answer: %v", err)
-	}
-	select {
-	case <-ended: // the handler's context ended with the caller's timeout
-	case <-ctx.Done():
-		t.Error("the handler was not told that its caller left")
-	}
 }
 
 func TestSticky_tasksGoToTheirWorker(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"net"
-	"runtime"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -20,16 +19,15 @@ import (
 )
 
 // inVirtualTime runs a test with a client of the real frontend, queues and store. It is connected in memory, because
-// virtual time stands still while anybody waits for a socket. The test must not be parallel: see emptyPools.
+// virtual time stands still while anybody waits for a socket. The test must not be parallel: see bubble.WithEmptyPools.
 func inVirtualTime(t *testing.T, test func(*testing.T, *switchyard.Client)) {
-	emptyPools()
-	defer emptyPools()
-	bubble.Test(t, func(t *testing.T) {
+	bubble.WithEmptyPools(t, func(t *testing.T) {
 		f := newFrontend(t)
 		server := grpc.NewServer()
 		listener := bufconn.Listen(1 << 20)
 		v1.RegisterTaskServiceServer(server, f)
 		v1.RegisterQueueServiceServer(server, f)
+		v1.RegisterCallServiceServer(server, f)
 		v1.RegisterServerServiceServer(server, f)
 		go func() { _ = server.Serve(listener) }()
 		t.Cleanup(server.Stop)
@@ -39,13 +37,6 @@ func inVirtualTime(t *testing.T, test func(*testing.T, *switchyard.Client)) {
 		t.Cleanup(func() { require.NoError(t, client.Close()) })
 		test(t, client)
 	})
-}
-
-// emptyPools drops the timers and channels that the server keeps in pools, which cannot pass between real and virtual time.
-// Two collections empty a sync.Pool.
-func emptyPools() {
-	runtime.GC()
-	runtime.GC()
 }
 
 func newFrontend(t *testing.T) *frontend.Frontend {

@@ -76,13 +76,11 @@ func TestCall_finds_a_worker_in_any_partition_and_brings_its_answer(t *testing.T
 }
 
 func TestCall_without_a_poller_fails_with_no_poller(t *testing.T) {
-	f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), nil)
-	f.MakeQueue("q", 4)
-	await.InTime(t, "the call finds no poller", 50*time.Millisecond, func(timeout time.Duration) error {
-		if _, err := f.Call(f.Ctx, matchingtest.CallRequest("q", "x", timeout)); reason.Of(err) != reason.NoPoller {
-			return fmt.Errorf("error %v", err)
-		}
-		return nil
+	matchingtest.InBubble(t, func(t *testing.T) {
+		f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), nil)
+		f.MakeQueue("q", 4)
+		_, err := f.Call(f.Ctx, matchingtest.CallRequest("q", "x", time.Second))
+		require.Equal(t, reason.NoPoller, reason.Of(err), "%v", err)
 	})
 }
 

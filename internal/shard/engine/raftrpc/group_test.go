@@ -57,46 +57,6 @@ func TestGroup_entriesOfAllSizesReachEveryMember(t *testing.T) {
 	})
 }
 
-func TestGroup_anotherMasterIsElected(t *testing.T) {
-	tier.Declare(t, tier.Slow)
-	a, b, c := start(t, "a", "c1", nil), start(t, "b", "", nil), start(t, "c", "", nil)
-	a.lead(t)
-	a.add(t, b)
-	a.add(t, c)
-	a.apply(t, []byte("one"))
-	for _, n := range []*node{b, c} {
-		await.True(t, "member "+n.id+" has the command", func() bool { count, _ := n.fsm.read(); return count == 1 })
-	}
-	_ = a.t.Close() // cuts it off
-	var next *node
-	await.True(t, "another member is the master", func() bool {
-		for _, n := range []*node{b, c} {
-			if n.raft.Load().State() == raft.Leader {
-				next = n
-				return true
-			}
-		}
-		return false
-	})
-	next.apply(t, []byte("two"))
-	if n, _ := next.fsm.read(); n != 2 {
-		t.Errorf("the new master has applied %d commands, want 2", n)
-	}
-}
-
-func TestGroup_mastershipIsHandedOver(t *testing.T) {
-	tier.Declare(t, tier.Slow)
-	a, b := start(t, "a", "c1", nil), start(t, "b", "", nil)
-	a.lead(t)
-	a.add(t, b)
-	await.True(t, "the mastership goes over", func() bool {
-		if a.raft.Load().State() == raft.Leader {
-			_ = a.raft.Load().LeadershipTransferToServer("b", b.t.LocalAddr()).Error() // tried again when it fails
-		}
-		return b.raft.Load().State() == raft.Leader
-	})
-}
-
 func TestGroup_aMemberWithoutTheLogGetsASnapshot(t *testing.T) {
 	a, b := start(t, "a", "c1", nil), start(t, "b", "", nil)
 	a.lead(t)

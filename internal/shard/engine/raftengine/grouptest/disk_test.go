@@ -108,81 +108,84 @@ func TestFullDisk_ofAReplicaIsWaitedFor(t *testing.T) {
 
 func TestHangingDisk_ofTheMasterMakesAnotherOneMaster(t *testing.T) {
 	tier.Declare(t, tier.Slow)
-	t.Parallel()
-	const limit = time.Second
-	g, disks := newFaultyGroup(t, 3, func(o raftengine.Options) raftengine.Options {
-		o.StallTimeout = limit
-		return o
-	})
-	g.add("a")
-	old := g.master()
-	release := disks[old].hangs()
-	defer release()
-	under := make(chan error, 1)
-	old.engine.Propose(engine.Command{Function: "add", Bucket: 1, Args: []byte("under way")}, func(_ []byte, err error) { under <- err })
-	g.add("b", old) // by another master
-	await.True(t, "it says that its disk hangs", func() bool {
-		st := old.engine.Status()
-		return st.State == engine.Replica && strings.Contains(st.Warning, "stalled")
-	})
-	if err := old.propose("c"); !errors.Is(err, shard.NonMaster) {
-		t.Errorf("a command for the member whose disk hangs: %v", err)
-	}
-	if err := old.engine.ReadBarrier(testContext(t)); !errors.Is(err, shard.NonMaster) {
-		t.Errorf("a read barrier of the member whose disk hangs: %v", err)
-	}
-	release()
-	select {
-	case err := <-under:
-		if err != nil && !passes(err) {
-			t.Errorf("the command that was under way: %v", err)
+	inVirtualTime(t, func(t *testing.T) {
+		const limit = time.Second
+		g, disks := newFaultyGroup(t, 3, func(o raftengine.Options) raftengine.Options {
+			o.StallTimeout = limit
+			return o
+		})
+		g.add("a")
+		old := g.master()
+		release := disks[old].hangs()
+		defer release()
+		under := make(chan error, 1)
+		old.engine.Propose(engine.Command{Function: "add", Bucket: 1, Args: []byte("under way")}, func(_ []byte, err error) { under <- err })
+		g.add("b", old) // by another master
+		await.True(t, "it says that its disk hangs", func() bool {
+			st := old.engine.Status()
+			return st.State == engine.Replica && strings.Contains(st.Warning, "stalled")
+		})
+		if err := old.propose("c"); !errors.Is(err, shard.NonMaster) {
+			t.Errorf("a command for the member whose disk hangs: %v", err)
 		}
-	case <-time.After(waitLimit):
-		t.Fatal("the command that was under way has no answer")
-	}
-	// The replicas may have committed it without the old master. Adding it again settles that.
-	g.add("under way")
-	g.wantEverywhere([]string{"a", "b", "under way"})
-	await.True(t, "it does not warn any more", func() bool { return old.engine.Status().Warning == "" })
+		if err := old.engine.ReadBarrier(testContext(t)); !errors.Is(err, shard.NonMaster) {
+			t.Errorf("a read barrier of the member whose disk hangs: %v", err)
+		}
+		release()
+		select {
+		case err := <-under:
+			if err != nil && !passes(err) {
+				t.Errorf("the command that was under way: %v", err)
+			}
+		case <-time.After(waitLimit):
+			t.Fatal("the command that was under way has no answer")
+		}
+		// The replicas may have committed it without the old master. Adding it again settles that.
+		g.add("under way")
+		g.wantEverywhere([]string{"a", "b", "under way"})
+		await.True(t, "it does not warn any more", func() bool { return old.engine.Status().Warning == "" })
+	})
 }
 
 func TestHangingDisk_ofAReplicaDoesNotStopTheSet(t *testing.T) {
-	t.Parallel()
-	g, disks := newFaultyGroup(t, 3, nil)
-	g.add("a")
-	release := disks[g.replica()].hangs()
-	defer release()
-	want := rows("b", 50)
-	for _, name := range want {
-		g.add(name)
-	}
-	release()
-	g.wantEverywhere(append([]string{"a"}, want...))
+	inVirtualTime(t, func(t *testing.T) {
+		g, disks := newFaultyGroup(t, 3, nil)
+		g.add("a")
+		release := disks[g.replica()].hangs()
+		defer release()
+		want := rows("b", 50)
+		for _, name := range want {
+			g.add(name)
+		}
+		release()
+		g.wantEverywhere(append([]string{"a"}, want...))
+	})
 }
 
 // TestHangingDisk_ofAMemberAloneIsWaitedFor: nobody can take its place.
 func TestHangingDisk_ofAMemberAloneIsWaitedFor(t *testing.T) {
-	t.Parallel()
-	g, disks := newFaultyGroup(t, 1, func(o raftengine.Options) raftengine.Options {
-		o.StallTimeout = 50 * time.Millisecond
-		return o
+	inVirtualTime(t, func(t *testing.T) {
+		g, disks := newFaultyGroup(t, 1, func(o raftengine.Options) raftengine.Options {
+			o.StallTimeout = 50 * time.Millisecond
+			return o
+		})
+		g.add("a")
+		m := g.master()
+		release := disks[m].hangs()
+		defer release()
+		under := make(chan error, 1)
+		m.engine.Propose(engine.Command{Function: "add", Bucket: 1, Args: []byte("b")}, func(_ []byte, err error) { under <- err })
+		await.True(t, "it warns", func() bool { return strings.Contains(m.engine.Status().Warning, "stalled") })
+		if st := m.engine.Status(); st.State != engine.Master {
+			t.Errorf("status %+v", st)
+		}
+		release()
+		if err := <-under; err != nil {
+			t.Error(err)
+		}
+		g.add("c")
+		g.wantEverywhere([]string{"a", "b", "c"})
 	})
-	g.add("a")
-	m := g.master()
-	release := disks[m].hangs()
-	defer release()
-	under := make(chan error, 1)
-	m.engine.Propose(engine.Command{Function: "add", Bucket: 1, Args: []byte("b")}, func(_ []byte, err error) { under <- err })
-	await.True(t, "it warns", func() bool { return strings.Contains(m.engine.Status().Warning, "stalled") })
-	if st := m.engine.Status(); st.State != engine.Master {
-		t.Errorf("status %+v", st)
-	}
-	release()
-	if err := <-under; err != nil {
-		t.Error(err)
-	}
-	g.add("c")
-	g.wantEverywhere([]string{"a", "b", "c"})
 }
 
 // TestLostDisk_hasNoVoteUntilItsRowsAreBack: a member that lost its disk does not know what

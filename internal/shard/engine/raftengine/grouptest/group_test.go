@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
@@ -21,19 +20,9 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
-	"github.com/switchyard-dev/switchyard/internal/test/ports"
 )
 
-func TestMain(m *testing.M) {
-	if spec := os.Getenv(processEnv); spec != "" {
-		if err := serveMember(spec); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			os.Exit(1)
-		}
-		return
-	}
-	goleak.VerifyTestMain(m)
-}
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // list is a machine whose command adds a row named by its arguments.
 type list struct{}
@@ -131,15 +120,7 @@ func idleMember(t *testing.T, id string) *member {
 // start starts the member's engine on what is in its directory.
 func (m *member) start() {
 	m.t.Helper()
-	at := m.address
-	if at == "" {
-		at = ports.Address(m.t)
-	}
-	l, err := net.Listen("tcp", at)
-	if err != nil {
-		m.t.Fatal(err)
-	}
-	m.address = l.Addr().String()
+	l := m.listen()
 	m.tr = m.transport()
 	down := make(chan struct{})
 	m.down = down
@@ -158,6 +139,7 @@ func (m *member) start() {
 		o = m.options(o)
 	}
 	o = o.WithCloseGrace(waitLimit)
+	var err error
 	if m.engine, err = raftengine.Open(testContext(m.t), o); err != nil {
 		m.t.Fatal(err)
 	}

@@ -2,12 +2,12 @@ package grouptest
 
 import (
 	"context"
-	"errors"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
@@ -19,40 +19,42 @@ import (
 // TestHandOver_commandsAreAnsweredAfterOneThatFailed: the successor stops answering between its last sign
 // of life and Raft's request to stand for election.
 func TestHandOver_commandsAreAnsweredAfterOneThatFailed(t *testing.T) {
-	var block atomic.Bool
-	began := make(chan struct{}, 16)
-	g := newGroupOf(t, 3, func(m *member) {
-		m.dial = []grpc.DialOption{grpc.WithUnaryInterceptor(func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoker grpc.UnaryInvoker, opts ...grpc.CallOption) error {
-			if block.Load() && strings.Contains(method, "TimeoutNow") {
-				began <- struct{}{}
-				<-ctx.Done()
-				return ctx.Err()
+	inVirtualTime(t, func(t *testing.T) {
+		var block atomic.Bool
+		began := make(chan struct{}, 16)
+		g := newGroupOf(t, 3, func(m *member) {
+			m.dial = []grpc.DialOption{grpc.WithUnaryInterceptor(func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoker grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+				if block.Load() && strings.Contains(method, "TimeoutNow") {
+					began <- struct{}{}
+					<-ctx.Done()
+					return ctx.Err()
+				}
+				return invoker(ctx, method, req, reply, cc, opts...)
+			})}
+			m.options = func(o raftengine.Options) raftengine.Options {
+				o.HeartbeatTimeout, o.ElectionTimeout = 300*time.Millisecond, 300*time.Millisecond
+				return o
 			}
-			return invoker(ctx, method, req, reply, cc, opts...)
-		})}
-		m.options = func(o raftengine.Options) raftengine.Options {
-			o.HeartbeatTimeout, o.ElectionTimeout = 300*time.Millisecond, 300*time.Millisecond
-			return o
+		})
+		m := g.master()
+		block.Store(true)
+		over := make(chan error, 1)
+		go func() { over <- m.engine.HandOver(testContext(t), "") }()
+		<-began
+		const commands = 10
+		answers := make(chan error, commands)
+		for i := range commands {
+			m.engine.Propose(engine.Command{Function: "add", Bucket: 1, Args: []byte{'x', byte('0' + i)}}, func(_ []byte, err error) { answers <- err })
+		}
+		<-over
+		for i := range commands {
+			select {
+			case <-answers: // an error is an answer, too
+			case <-testContext(t).Done():
+				t.Fatalf("only %d of %d commands were answered", i, commands)
+			}
 		}
 	})
-	m := g.master()
-	block.Store(true)
-	over := make(chan error, 1)
-	go func() { over <- m.engine.HandOver(testContext(t), "") }()
-	<-began
-	const commands = 10
-	answers := make(chan error, commands)
-	for i := range commands {
-		m.engine.Propose(engine.Command{Function: "add", Bucket: 1, Args: []byte{'x', byte('0' + i)}}, func(_ []byte, err error) { answers <- err })
-	}
-	<-over
-	for i := range commands {
-		select {
-		case <-answers: // an error is an answer, too: on a busy machine the master may change after all
-		case <-testContext(t).Done():
-			t.Fatalf("only %d of %d commands were answered", i, commands)
-		}
-	}
 }
 
 // heldStream calls hold before it sends.
@@ -69,46 +71,44 @@ func (s heldStream) SendMsg(m any) error {
 // TestHandOver_toAMemberThatStaysBehindFailsAndCommandsGoOn: the member answers heartbeats, but entries do not
 // reach it.
 func TestHandOver_toAMemberThatStaysBehindFailsAndCommandsGoOn(t *testing.T) {
-	t.Parallel()
-	var behind atomic.Pointer[member]
-	held, release := context.WithCancel(t.Context())
-	defer release()
-	g := newGroupOf(t, 3, func(m *member) {
-		m.dial = []grpc.DialOption{grpc.WithStreamInterceptor(func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, next grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-			c, err := next(ctx, desc, cc, method, opts...)
-			if err != nil || !strings.HasSuffix(method, "/AppendEntries") {
-				return c, err
-			}
-			return heldStream{c, func() {
-				if b := behind.Load(); b != nil && strings.HasSuffix(cc.Target(), b.address) {
-					<-held.Done()
+	inVirtualTime(t, func(t *testing.T) {
+		var behind atomic.Pointer[member]
+		held, release := context.WithCancel(t.Context())
+		defer release()
+		g := newGroupOf(t, 3, func(m *member) {
+			m.dial = []grpc.DialOption{grpc.WithStreamInterceptor(func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, next grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+				c, err := next(ctx, desc, cc, method, opts...)
+				if err != nil || !strings.HasSuffix(method, "/AppendEntries") {
+					return c, err
 				}
-			}}, nil
-		})}
-	})
-	target := g.replica()
-	behind.Store(target)
-	want := rows("a", 100)
-	for _, name := range want {
-		g.add(name)
-	}
-	over := make(chan error, 1)
-	master := g.master()
-	go func() { over <- master.engine.HandOver(held, target.id) }()
-	select {
-	case err := <-over:
-		// On a busy machine the third member may have been elected meanwhile, which is no error.
-		if err != nil && !passes(err) && !errors.Is(err, shard.UnreachableReplica) {
-			t.Fatal(err)
+				return heldStream{c, func() {
+					if b := behind.Load(); b != nil && strings.HasSuffix(cc.Target(), b.address) {
+						<-held.Done()
+					}
+				}}, nil
+			})}
+		})
+		target := g.replica()
+		behind.Store(target)
+		want := rows("a", 100)
+		for _, name := range want {
+			g.add(name)
 		}
-	case <-testContext(t).Done():
-		t.Fatal("the hand-over does not end")
-	}
-	g.add("b")
+		over := make(chan error, 1)
+		master := g.master()
+		go func() { over <- master.engine.HandOver(held, target.id) }()
+		select {
+		case err := <-over:
+			require.ErrorIs(t, err, shard.UnreachableReplica)
+		case <-testContext(t).Done():
+			t.Fatal("the hand-over does not end")
+		}
+		g.add("b")
 
-	release()
-	g.wantEverywhere(append(want, "b"))
-	await.True(t, "the member takes over", func() bool {
-		return g.master().engine.HandOver(testContext(t), target.id) == nil && g.master() == target
+		release()
+		g.wantEverywhere(append(want, "b"))
+		await.True(t, "the member takes over", func() bool {
+			return g.master().engine.HandOver(testContext(t), target.id) == nil && g.master() == target
+		})
 	})
 }

@@ -21,20 +21,21 @@ func (s *slowVotes) SyncDir(dir string) error {
 }
 
 func TestElection_succeedsWhenVotesTakeLongerThanItsTimeout(t *testing.T) {
-	t.Parallel()
-	disk := &slowVotes{FS: wal.OS}
-	g := newGroupOf(t, 3, func(m *member) {
-		m.options = func(o raftengine.Options) raftengine.Options {
-			o.HeartbeatTimeout, o.ElectionTimeout = 0, 0
-			return o.WithLogFS(disk)
-		}
-	})
-	g.add("a")
-	g.wantEverywhere([]string{"a"})
+	inVirtualTime(t, func(t *testing.T) {
+		disk := &slowVotes{FS: wal.OS}
+		g := newGroupOf(t, 3, func(m *member) {
+			m.options = func(o raftengine.Options) raftengine.Options {
+				o.HeartbeatTimeout, o.ElectionTimeout = 0, 0
+				return o.WithLogFS(disk)
+			}
+		})
+		g.add("a")
+		g.wantEverywhere([]string{"a"})
 
-	// Candidate and voter write at the same time, so one write alone must outlast the timeout.
-	disk.delay.Store(int64(700 * time.Millisecond))
-	g.master().kill()
-	g.add("b")
-	g.wantEverywhere([]string{"a", "b"})
+		// Candidate and voter write at the same time, so one write alone must outlast the timeout.
+		disk.delay.Store(int64(700 * time.Millisecond))
+		g.master().kill()
+		g.add("b")
+		g.wantEverywhere([]string{"a", "b"})
+	})
 }

@@ -4,9 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"os"
-	"os/exec"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -24,30 +21,25 @@ import (
 )
 
 const (
-	// virtualEnv is set in a process that runs a single test in virtual time.
-	virtualEnv = "SWITCHYARD_TEST_VIRTUAL"
 	// detection is the heartbeat timeout of a node with default settings.
 	detection = 1500 * time.Millisecond
 	// recovery is how soon work must go on after a fault.
 	recovery = 5 * time.Second
 )
 
-// inVirtualTime runs a test in a bubble. That takes a process of its own, because Pebble keeps channels in global pools, and
-// a channel must not leave its bubble.
+// inMemory is the network of the members in a process that runs a test in virtual time, and otherwise nil.
+var inMemory *virtualNet
+
+// inVirtualTime is for tests of timing. They must write little: a log that waits for its next file holds a mutex, and time
+// stands still while another goroutine waits for that.
 func inVirtualTime(t *testing.T, test func(*testing.T)) {
 	t.Helper()
-	if os.Getenv(virtualEnv) != "" {
-		bubble.Test(t, test)
-		return
-	}
-	t.Parallel()
-	only := "^" + strings.ReplaceAll(regexp.QuoteMeta(t.Name()), "/", "$/^") + "$"
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run="+only, "-test.v", "-test.timeout=5m")
-	cmd.Env = append(os.Environ(), virtualEnv+"=1")
-	out, err := cmd.CombinedOutput()
-	t.Logf("%s", out)
-	require.NoError(t, err)
-	require.Contains(t, string(out), "--- PASS: "+t.Name())
+	bubble.Isolated(t, func(t *testing.T) {
+		inMemory = newVirtualNet()
+		// A bubble must not end before the timers of its goroutines.
+		t.Cleanup(func() { time.Sleep(time.Minute) })
+		test(t)
+	})
 }
 
 // virtualSet is a replica set of members a, b, c, … in memory, with production timers; a begins as its master.
@@ -74,7 +66,7 @@ type virtualMember struct {
 }
 
 func newVirtualSet(t *testing.T, n int, changes ...func(*virtualSet)) *virtualSet {
-	s := &virtualSet{t: t, net: newVirtualNet(), members: map[string]*virtualMember{}}
+	s := &virtualSet{t: t, net: inMemory, members: map[string]*virtualMember{}}
 	for _, change := range changes {
 		change(s)
 	}
@@ -165,8 +157,6 @@ func (s *virtualSet) stop() {
 	for name := range s.members {
 		s.kill(name)
 	}
-	// A bubble must not end before the timers of its goroutines.
-	time.Sleep(time.Minute)
 }
 
 // master returns the master of the latest term, or "".
