@@ -22,7 +22,8 @@ help:
 	@for target in $(USUAL); do \
 		awk -F ':.*## ' -v target=$$target '$$1 == target {printf "  make %-9s %s\n", $$1, $$2}' $(MAKEFILE_LIST); \
 	done
-	@echo '  make help-all  All targets, with the stages of test, ci and verify'
+	@echo '  make help-all  All targets'
+	@printf '\nStages, for STAGES= and WITHOUT=\n  test    %s\n  ci      %s\n  verify  %s\n' '$(TEST_STAGES)' '$(CI_STAGES)' '$(VERIFY_STAGES)'
 
 help-all:
 	@awk -F ':.*## ' '/^##@ / {print "\n" substr($$0, 5)} /^[a-z0-9-]+:.*## / {printf "  make %-17s %s\n", $$1, $$2}' $(MAKEFILE_LIST)

@@ -9,7 +9,7 @@ import (
 )
 
 func TestWeightClasses_shareByWeightTimesMembers(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	for name, policy := range map[string]Policy{
 		"p2c classes": P2C{WeightClasses: true}, "p2c": P2C{}, "heap": Heap{}, "round robin": RoundRobin{},
 	} {

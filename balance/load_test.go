@@ -40,7 +40,7 @@ func ewmaRun(t *testing.T, n int, latency func(i int) int, readsDecay bool) map[
 }
 
 func TestPeakEWMA_scenarios(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	for _, reads := range []bool{false, true} {
 		t.Run(fmt.Sprintf("readsDecay=%v", reads), func(t *testing.T) {
 			counts := ewmaRun(t, 100, func(int) int { return 5 }, reads)

@@ -57,7 +57,7 @@ func TestRing_edgeGetsItsFractionUnderLoad(t *testing.T) {
 }
 
 func TestRing_coversAllServersEqually(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	worst := 0.0
 	for clients := 1; clients <= 80; clients++ {
 		for servers := 1; servers <= 80; servers++ {

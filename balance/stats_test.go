@@ -32,7 +32,7 @@ func TestStats_followEachStep(t *testing.T) {
 
 // The share of picks that panic is u^(2·mode).
 func TestPanic_shareByMode(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	for mode := PanicAt10Percent; mode <= PanicAtMajority; mode++ {
 		for percent := 10; percent <= 100; percent += 10 {
 			b, _ := newTest(t, Config{Panic: mode}, 100)

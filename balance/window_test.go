@@ -131,7 +131,7 @@ func TestWindow_weights(t *testing.T) {
 }
 
 func TestWindow_followsTheLoadBandAtOnce(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	const n = 60
 	b, _ := newTest(t, Config{Policy: Aperture{Smooth: -1}}, n)
 	var sizes []int

@@ -17,7 +17,7 @@ import (
 // own, and returns what it prints.
 func runCopied(t *testing.T, name string) string {
 	t.Helper()
-	tier.Declare(t, tier.Process)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	root, err := filepath.Abs("..")
 	if err != nil {
 		t.Fatal(err)

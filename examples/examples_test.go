@@ -83,7 +83,7 @@ func TestBands(t *testing.T) {
 }
 
 func TestQuickStart_printsWhatItSays(t *testing.T) {
-	tier.Declare(t, tier.Process)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	page, err := os.ReadFile("../docs/start/go-start.md")
 	if err != nil {
 		t.Fatal(err)
@@ -103,7 +103,7 @@ func TestQuickStart_printsWhatItSays(t *testing.T) {
 
 // The programs in the guide must compile.
 func TestGuide_programsCompile(t *testing.T) {
-	tier.Declare(t, tier.Process)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	guide, err := os.ReadFile("../docs/reference/go.md")
 	if err != nil {
 		t.Fatal(err)

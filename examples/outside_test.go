@@ -15,7 +15,7 @@ import (
 
 // The module consists of the example and the test in testdata/outside. It cannot import anything internal.
 func TestBands_isLinearizableFromAnotherModuleUnderMovesAndKills(t *testing.T) {
-	tier.Declare(t, tier.Process)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	const module = "github.com/switchyard-dev/switchyard"
 	dir := t.TempDir()
 	root, err := filepath.Abs("..")

@@ -23,9 +23,9 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
-// The audit has its own stage, make shop-audit. This is about start.sh, and the answers that no customer of the audit gets.
+// The audit has its own target, make shop-audit. This is about start.sh, and the answers that no customer of the audit gets.
 func TestShop_startsWithOneCommandAndAnswersAlikeInEachLanguage(t *testing.T) {
-	tier.Declare(t, tier.Process)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	if _, err := shop.Nginx(); err != nil {
 		tier.Missing(t, err)
 	}

@@ -33,11 +33,11 @@ shop: shop-programs ## Audit examples/shop after a week of faults, or after some
 	@$(run-shop) '$(SHOP)' -seed $(SEED) -runs $(RUNS) -beside $(BESIDE) -engine $(ENGINE) -time $(EACH) -release '$(RELEASE)' $(FLAGS) $(FAULTS)
 
 .PHONY: shop-audit
-shop-audit: shop-programs test-server ## A stage of make ci: the shop without faults, in all languages
+shop-audit: shop-programs test-server ## A part of make ci: the shop without faults, in all languages
 	@$(run-shop) all -program $(abspath $(BIN))/test/switchyard -time 5s none
 
 .PHONY: shop-faults
-shop-faults: ## A stage of make verify: the shop under all faults of the cluster, on both engines, and under those of the application
+shop-faults: ## A part of make verify: the shop under all faults of the cluster, on both engines, and under those of the application
 	@$(MAKE) --no-print-directory shop FAULTS=cluster ENGINE=raft
 	@$(MAKE) --no-print-directory shop FAULTS=cluster ENGINE=postgres
 	@$(MAKE) --no-print-directory shop FAULTS=bad-release,worker-kills

@@ -1,24 +1,40 @@
 ##@ Test
 
+# The slowest come first, because they run side by side.
+CHECKS := lint docs vet typescript-lint python-lint docs-lint check-proto check-format check-modules check-vulnerabilities shell-lint
+
 # The stages of the three tiers. Each is a target. STAGES="..." runs only some, and WITHOUT="..." leaves some out.
-TEST_STAGES   := check-format go-tests python-tests typescript-tests
-CI_STAGES     := check-modules check-proto check-vulnerabilities vet lint shell-lint python-lint typescript-lint docs-lint docs \
-	sequential simulations fixed-seeds race process shop-audit python-long typescript-long modules
-VERIFY_STAGES := long-tests deep python-deep django6 typescript-deep runtimes attacks backups offloading proxies recipes browser chaos postgres \
-	model mutants new-seeds simulated-mutants shop-faults schedules old-clients upgrades packages kubernetes deployment
-stages = $(filter-out $(WITHOUT),$(or $(STAGES),$(1)))
+TEST_STAGES   := go-tests python-tests typescript-tests
+CI_STAGES     := check fixed-seeds race no-race applications modules
+VERIFY_STAGES := long search faults compatibility integrations packaging
+
+# These stages have parts, which are timed and resumed one by one. STAGES and WITHOUT may name them too.
+applications.parts  := shop-audit python-long typescript-long
+long.parts          := long-tests deep python-deep typescript-deep attacks
+search.parts        := model new-seeds simulated-mutants
+faults.parts        := chaos postgres mutants schedules shop-faults
+compatibility.parts := old-clients upgrades django6 runtimes
+integrations.parts  := backups offloading proxies recipes browser
+packaging.parts     := packages kubernetes deployment
+parts  = $(foreach stage,$(1),$(or $($(stage).parts),$(stage)))
+stages = $(filter-out $(call parts,$(WITHOUT)),$(call parts,$(or $(STAGES),$(1))))
+
+.PHONY: applications $(VERIFY_STAGES)
+applications $(VERIFY_STAGES):
+	@scripts/stages.sh $@ $($@.parts)
 
 # The compiler, the checkers and the tests spend much of their time collecting garbage, so this trades memory for time. And
 # without cgo, as in a release, programs link much faster.
-HURRIED := $(TEST_STAGES) $(CI_STAGES) demo quick long-tests conformance deep
+HURRIED := $(call parts,$(TEST_STAGES) $(CI_STAGES)) $(CHECKS) demo quick test-programs long-tests conformance deep
 $(HURRIED): export GOGC ?= 400
 $(HURRIED): export CGO_ENABLED ?= 0
 
-# Many tests mostly wait, so more of them run at once than there are cores.
-JOBS ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
+# How many packages run at once, and how many tests in each. Stages run one after the other, so that a test on the wall clock
+# does not wait for a core.
+JOBS ?= $(shell getconf _NPROCESSORS_ONLN)
 
 # The packages that take longest start first, so that they do not end up running alone.
-PACKAGES ?= ./server ./...
+PACKAGES ?= ./server ./cmd/switchyard ./...
 
 # make test leaves these to make ci, and so does not even build their tests.
 # Simulators and models:
@@ -47,34 +63,37 @@ test-server:
 	@$(GO) build -buildvcs=false -ldflags=-w -o $(BIN)/test/switchyard ./cmd/switchyard
 
 .PHONY: quick
-quick: vet runner ## A first answer while you work: vet, and the short Go tests of what has changed
-	@$(call go-test,test) -short $(PACKAGES)
+quick: runner ## A first answer while you work: the Go packages that differ from HEAD, or from BASE
+	@changed=$$(GO='$(GO)' scripts/changed-packages.sh $(or $(call given,BASE,),HEAD)); \
+		$(GO) vet $$changed; $(call go-test,test) -short $$changed
 
-# The SDKs' tests mostly wait, so they run beside those in Go. All of them share the server, which is therefore built first.
 .PHONY: test
 test: ## The server, a cluster and the three SDKs; needs Go, Python and Node.js
 	@scripts/prerequisites.sh test
-	@GO='$(GO)' scripts/build-with-progress.sh $(BIN)/test/switchyard -buildvcs=false -ldflags=-w
-	@BACKGROUND='python-tests typescript-tests' scripts/stages.sh test $(call stages,$(TEST_STAGES))
+	@$(MAKE) --no-print-directory -j 3 test-programs sdks
+	@scripts/stages.sh test $(call stages,$(TEST_STAGES))
 
-# The checks of other languages use one core each, so they run beside those of Go.
+.PHONY: test-programs
+test-programs:
+	@GO='$(GO)' scripts/build-with-progress.sh $(BIN)/test/switchyard -buildvcs=false -ldflags=-w
+
 .PHONY: ci
 ci: ## What CI adds: linters, simulations, the race detector, processes, the shop, PostgreSQL, the other modules
 	@scripts/prerequisites.sh ci
-	@BACKGROUND='shell-lint python-lint typescript-lint docs-lint docs' scripts/stages.sh ci $(call stages,$(CI_STAGES))
+	@scripts/stages.sh ci $(call stages,$(CI_STAGES))
 
 # What a part of make verify has passed with: the files, and the variables that change its work.
 VERIFIED = $(shell { git rev-parse HEAD^{tree}; git diff --binary HEAD; git ls-files -o --exclude-standard | git hash-object --stdin-paths; \
 	echo '$(RUNS) $(BESIDE) $(DURATION) $(DELIVER) $(SCENARIO) $(ENGINE) $(value SEED)'; } | git hash-object --stdin)
 
 .PHONY: verify
-verify: ## The long runs that have not yet passed on these files: make verify STAGES="chaos model" RUNS=5
+verify: ## The long runs that have not yet passed on these files: make verify STAGES="faults search" RUNS=5
 	@RESUME=$(if $(wildcard .git),$(VERIFIED)) scripts/stages.sh verify $(call stages,$(VERIFY_STAGES))
 
-# The scheduled workflow has a job for each.
+# The scheduled workflow has a job for each part.
 .PHONY: verify-stages
 verify-stages:
-	@echo $(VERIFY_STAGES)
+	@echo $(call parts,$(VERIFY_STAGES))
 
 ##@ Stages of make test and make ci
 
@@ -83,12 +102,8 @@ go-tests: runner ## The Go tests of make test, with the baselines and the data o
 	@$(call go-test,test) -count=1 $(or $(filter-out $(long-packages),$(listed-packages)),$(PACKAGES))
 
 .PHONY: long-tests
-long-tests: runner ## A stage of make verify: the packages that go-tests leaves out, without the race detector
+long-tests: runner ## A part of make verify: the packages that go-tests leaves out, without the race detector
 	@$(call go-test,test) -count=1 $(or $(filter $(long-packages),$(listed-packages)),$(PACKAGES))
-
-.PHONY: simulations
-simulations: runner ## The simulations and searches
-	@$(call go-test,ci,-only Simulation) -count=1
 
 # The repetition shows that a seed still decides the whole run.
 .PHONY: fixed-seeds
@@ -98,21 +113,16 @@ fixed-seeds: ## Whole clusters in virtual time, on the same seeds each time
 
 # By default the race detector waits a second before a program exits, and maps new pages for every allocation above 64 KiB.
 # It needs cgo, but the programs that tests build do not.
-# Clusters in one process need so much CPU with it that their elections time out unless fewer packages run at once.
 .PHONY: race unit
-race: JOBS = $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 1)))
 race: runner ## Every package with the race detector, and the tests that need PostgreSQL or promtool
 	@CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 clear_shadow_mmap_threshold=4194304 suppressions='$(CURDIR)/make/race.supp' $${GORACE:-}" \
 		$(call go-test,ci) -count=1 -race -exec 'env CGO_ENABLED=$(CGO_ENABLED)' $(PACKAGES)
 unit: race
 
-.PHONY: sequential
-sequential: runner ## The tests that compute on one goroutine, which the stage race leaves out
-	@$(call go-test,test,-only Sequential) -count=1
-
-.PHONY: process
-process: runner sdks shop-programs ## Real processes: kill -9, a torn log, a full disk, the examples, and conformance
-	@$(WITH_SDKS) $(call go-test,ci,-only Process) -count=1
+.PHONY: no-race process sequential simulations
+no-race: runner sdks shop-programs ## What race leaves out: real processes, the examples, conformance, and the simulations of single parts
+	@$(WITH_SDKS) $(call go-test,ci,-only NoRace) -count=1
+process sequential simulations: no-race
 
 # bench/balance has only measurements. The tests of the browser's module need Chromium, and make browser runs them.
 .PHONY: modules
@@ -124,7 +134,8 @@ modules: runner ## Vet the other Go modules, and run their tests
 	@$(GO) vet -C internal/test/browser ./...
 
 .PHONY: check
-check: check-format check-proto check-modules vet check-vulnerabilities lint ## All checks of Go and the protocol that run no test
+check: ## All that runs no test: formats, linters, type checkers, vulnerabilities, and the documentation site
+	@$(MAKE) --no-print-directory -k -j $(JOBS) $(CHECKS)
 
 .PHONY: check-format
 check-format:

@@ -1,4 +1,4 @@
-##@ Stages of make verify
+##@ Parts of make verify
 
 .PHONY: deep
 deep: runner ## The long forms of explorations, simulations and crash tests

@@ -50,7 +50,7 @@ func storm(t *testing.T, perSecond int, budget func() *Budget) (all, late float6
 }
 
 func TestStorm_theBudgetHoldsTheLoadDown(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	const perSecond = 100
 	reserve := 10.0 / perSecond
 	for name, c := range map[string]BudgetConfig{

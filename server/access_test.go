@@ -32,7 +32,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/net/link"
 	"github.com/switchyard-dev/switchyard/internal/node"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // withKey makes calls with an API key.
@@ -100,7 +99,6 @@ func httpOf(t testing.TB, method string) (verb, path string, ok bool) {
 // TestAccess_everyMethodNeedsItsRightOverEveryProtocol goes through the table of all methods. Whoever lacks the
 // right learns nothing but that; whoever has it gets past the check, and may fail later.
 func TestAccess_everyMethodNeedsItsRightOverEveryProtocol(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	issuer, token := startIssuer(t)
 	s := startSmall(t, func(c *Config) {
 		c.Access.OIDC = issuer

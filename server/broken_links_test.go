@@ -23,7 +23,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/pgtest"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // firewall is the network of all nodes of a test. It does not affect gossip.
@@ -65,7 +64,6 @@ func (f *firewall) block(n *testNode) {
 }
 
 func TestRing_servesAllClientsWithoutANodeThatOthersCannotCall(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	c := newTestCluster(t).with(func(c *Config) { c.Matching.Placement = "ring" })
 	f := c.behindFirewall()
 	a := c.add("a", "s1", allRoles...)
@@ -137,7 +135,6 @@ func TestPostgres_aMasterThatNobodyCanCallHandsOver(t *testing.T) {
 }
 
 func TestPoll_endsAtAMasterThatHasLostItsMajority(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	c := newTestCluster(t)
 	for _, name := range []string{"a", "b", "c"} {
 		c.add(name, "s1", allRoles...)

@@ -15,7 +15,7 @@ import (
 )
 
 func TestBursts_ofReadsSucceedAndSoDoAddsBesideThem(t *testing.T) {
-	tier.Declare(t, tier.Process)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	n := startThreeMembers(t).nodes["b"]
 	id := uuid.NewString()
 	tasks := v1.NewTaskServiceClient(connect(t, n.Server))

@@ -34,7 +34,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/net/link"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/grpctest"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // startIssuer runs an OIDC issuer, and returns a function that makes the token of a subject.
@@ -130,7 +129,6 @@ func TestAccess_keyIsNotRefusedBeforeTheKeysAreRead(t *testing.T) {
 }
 
 func TestAudit_recordsEveryChangeAndRefusals(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	file := filepath.Join(t.TempDir(), "audit")
 	s := startSmall(t, func(c *Config) { c.Access.AuditFile = file })
 	id, admin := addKey(t, s, "", "", access.Admin)

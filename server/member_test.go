@@ -212,7 +212,6 @@ func TestCluster_anyNodeTakesTasksForAll(t *testing.T) {
 }
 
 func TestCluster_rolesOnNodesOfTheirOwn(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	c := newTestCluster(t)
 	c.add("store", "s1", RoleStorage)
 	c.add("match1", "", RoleMatching)
@@ -413,7 +412,6 @@ func TestCluster_aNodeWithoutMajorityIsNotReadyAndRunsOn(t *testing.T) {
 }
 
 func TestCluster_aNodeLeavesAndComesBack(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	c := newTestCluster(t)
 	for _, name := range []string{"n1", "n2", "n3"} {
 		c.add(name, "s1", allRoles...)

@@ -68,7 +68,6 @@ func TestPlacement_ofANewClusterFollowsTheConfiguration(t *testing.T) {
 }
 
 func TestPlacement_partitionsFollowAHandOver(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	c := newTestCluster(t)
 	n1, n2 := c.add("n1", "s1", allRoles...), c.add("n2", "s1", allRoles...)
 	c.bootstrap(n1)

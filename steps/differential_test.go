@@ -200,7 +200,6 @@ func comparePrograms(t *testing.T, from, to uint64) {
 }
 
 func TestPrograms_doWhatTheyWouldWithoutARestart(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	comparePrograms(t, 0, 50)
 }
 

@@ -16,7 +16,6 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 	"github.com/switchyard-dev/switchyard/steps"
 	"github.com/switchyard-dev/switchyard/switchyardtest"
 )
@@ -79,7 +78,6 @@ func TestTasks_areListedAndGroupedWithTheirSteps(t *testing.T) {
 }
 
 func TestLimitDeadRuns_sparesTheTasksThatWaitForTheirDeadLetterQueue(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	yard := switchyardtest.Start(t)
 	queues := yard.Client.Queues()
 	_, err := queues.Create(t.Context(), "letters", switchyard.QueueConfig{MaxLength: 1})

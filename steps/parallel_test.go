@@ -16,7 +16,6 @@ import (
 
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 	"github.com/switchyard-dev/switchyard/steps"
 	"github.com/switchyard-dev/switchyard/switchyardtest"
 )
@@ -73,7 +72,6 @@ func counting(calls *atomic.Int32) func(context.Context) error {
 }
 
 func TestRun_thatTheHandlerHasCancelledStaysAbandoned(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	var primary, backup atomic.Int32
 	client, task := start(t, func(ctx context.Context, _ *switchyard.Job) error {
 		raced, cancel := context.WithCancel(ctx)
@@ -95,7 +93,6 @@ func TestRun_thatTheHandlerHasCancelledStaysAbandoned(t *testing.T) {
 }
 
 func TestSleep_endsWhileAnotherStepIsRunning(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	client, task := start(t, func(ctx context.Context, _ *switchyard.Job) error {
 		running, slept := make(chan struct{}), make(chan error, 1)
 		go func() {

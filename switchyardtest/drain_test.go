@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 	"github.com/switchyard-dev/switchyard/switchyardtest"
 )
 
@@ -138,7 +137,6 @@ func TestDrain_formsBatchesWithoutWaiting(t *testing.T) {
 }
 
 func TestDrain_runsABatchThatAnotherHandlerWaitsFor(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	t.Parallel()
 	yard := switchyardtest.Start(t)
 	add(t, yard, "q", switchyard.Task{Kind: "k"})

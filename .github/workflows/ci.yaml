@@ -18,8 +18,8 @@ jobs:
         include:
           - make: test
           - make: ci STAGES=race
-          - make: ci STAGES=process
-          - make: ci WITHOUT="race process"
+          - make: ci STAGES=no-race
+          - make: ci WITHOUT="race no-race"
           - make: python-tests python-long typescript-tests typescript-long conformance
             python: 3.x
             node: latest

@@ -29,7 +29,7 @@ var loadProgram = sync.OnceValues(func() (*source.Program, error) { return sourc
 // parsed returns the source of this package and of those below it.
 func parsed(t *testing.T) *source.Package {
 	t.Helper()
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	program, err := loadProgram()
 	require.NoError(t, err)
 	var paths []string
@@ -95,7 +95,6 @@ func describeFlag(path, name string, f *pflag.Flag) []string {
 }
 
 func TestBaseline_commandsAndFlags(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	candidates := texts(parsed(t))
 	var lines, implied []string
 	eachCommand(func(c *cobra.Command, path string, alias bool) {
@@ -118,7 +117,6 @@ func TestBaseline_commandsAndFlags(t *testing.T) {
 }
 
 func TestBaseline_jsonOutput(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	commands, aliases := map[string]any{}, map[string][]string{}
 	eachCommand(func(c *cobra.Command, path string, _ bool) {
 		if c.RunE != nil && !strings.HasPrefix(path, "switchyard completion") {

@@ -8,13 +8,10 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // The demo must work whatever the user has set, fit on one screen, and leave nothing behind.
 func TestDemo_worksAndCleansUp(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	program, err := exec.LookPath("switchyard") // TestMain has put this binary first on the path.
 	require.NoError(t, err)
 	temp := t.TempDir()

@@ -91,7 +91,7 @@ func TestDocs_findUnknownCommandsAndFlags(t *testing.T) {
 }
 
 func TestDocs_showOnlyCommandsAndFlagsThatExist(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	pages, err := filepath.Glob("../../docs/*.md")
 	require.NoError(t, err)
 	nested, err := filepath.Glob("../../docs/*/*.md")

@@ -21,7 +21,6 @@ import (
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/testenv"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func TestMain(m *testing.M) {
@@ -33,7 +32,6 @@ const waitLimit = await.Limit
 
 // TestScripts runs the program as its users do, against real servers.
 func TestScripts(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata/script",
 		RequireExplicitExec: true,

@@ -161,7 +161,6 @@ func TestPush_ignoresAHealthPathThatHasNeverWorked(t *testing.T) {
 }
 
 func TestPush_tasksThatItCouldNotSendHaveNotStarted(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	s := switchyardtest.Start(t)
 	_, err := s.Client.Queues().Create(t.Context(), "q", switchyard.QueueConfig{Ordered: true})
 	require.NoError(t, err)

@@ -21,7 +21,6 @@ import (
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 	"github.com/switchyard-dev/switchyard/switchyardtest"
 )
 
@@ -35,7 +34,6 @@ type pushRig struct {
 }
 
 func startPush(t *testing.T, url string, flags ...string) pushRig {
-	tier.Declare(t, tier.Slow)
 	return startPushAt(t, switchyardtest.Start(t), url, flags...)
 }
 

@@ -15,13 +15,11 @@ import (
 
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 	"github.com/switchyard-dev/switchyard/server"
 	"github.com/switchyard-dev/switchyard/switchyardtest"
 )
 
 func TestPush_anUnknownOutcomeKeepsTheKeyButNotTheSlot(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	for _, c := range []struct{ kind, tasksPerKey string }{{"504", "1"}, {"504", "5"}, {"broken", "1"}, {"hang", "1"}} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			s := switchyardtest.Start(t)
@@ -101,7 +99,6 @@ func TestPush_theLeaseOutlastsTheWorker(t *testing.T) {
 }
 
 func TestPush_keepsToTheServersLongestLease(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	s := switchyardtest.Start(t, switchyardtest.WithConfig(func(c *server.Config) { c.Limits.MaxLeaseTime = time.Minute }))
 	r := startPushAt(t, s, servePush(t, pushApp))
 	r.reaches(r.add(switchyard.Task{Kind: "text"}), switchyard.TaskCompleted)

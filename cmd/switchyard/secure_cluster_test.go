@@ -21,7 +21,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/cluster/doctor"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 	"github.com/switchyard-dev/switchyard/server"
 )
 
@@ -85,7 +84,6 @@ func findingsOf(t *testing.T, output string) map[string]string {
 }
 
 func TestSecureCluster_worksFromInitToItsSupportFile(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	t.Chdir(t.TempDir())
 	t.Setenv("SWITCHYARD_PROFILES_FILE", "home/profiles.yaml")
 	base := ports.Range(t, 40)

@@ -11,7 +11,6 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/console/consoletest"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func TestPurge_hasAButtonForEachCount(t *testing.T) {
@@ -34,7 +33,6 @@ func TestDead_buttonsActOnWhatTheFieldShows(t *testing.T) {
 }
 
 func TestMove_outOfAnOrderedQueueAsksForAPauseBeforehand(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	n := consoletest.Start(t)
 	_, err := n.Queues.CreateQueue(t.Context(), &v1.CreateQueueRequest{Queue: "ledger", Config: &v1.QueueConfig{Ordered: true}})
 	require.NoError(t, err)

@@ -14,7 +14,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/console/consoletest"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // eventWith returns the next event of a stream that contains a text.
@@ -30,7 +29,6 @@ func eventWith(t *testing.T, next func() string, text string) string {
 }
 
 func TestFreshServer_ticksOffTheStepsAsTheyHappen(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	t.Parallel()
 	n := consoletest.Start(t)
 	b := n.Browser()
@@ -49,7 +47,6 @@ func TestFreshServer_ticksOffTheStepsAsTheyHappen(t *testing.T) {
 }
 
 func TestStream_sendsOnlyWhatHasChanged(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	t.Parallel()
 	n := consoletest.Start(t)
 	fill(t, n, "mail", 1)
@@ -127,7 +124,6 @@ func TestStreams_ofOneIdentityLeaveRoomForOthers(t *testing.T) {
 }
 
 func TestTasks_offerNewerOnesAndKeepTheirRows(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	t.Parallel()
 	for _, path := range []string{"tasks", "tasks?queue=mail"} {
 		n := consoletest.Start(t)

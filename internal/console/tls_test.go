@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/internal/console/consoletest"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 	"github.com/switchyard-dev/switchyard/server"
 )
 
@@ -23,7 +22,6 @@ func goProgram(t *testing.T, b *consoletest.Browser) string {
 }
 
 func TestTLS_carriesSessionsStreamsAndChanges(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	t.Parallel()
 	for _, shared := range []bool{false, true} {
 		n := consoletest.Start(t, consoletest.Protected(t), consoletest.Encrypted(t, false), func(c *server.Config) {

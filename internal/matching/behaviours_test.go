@@ -28,7 +28,7 @@ import (
 
 // testdata/behaviours.md says which test holds which behaviour; each of them exists.
 func TestBehaviours_the_tests_that_the_docs_name_are_there(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	const repo = "../.."
 	tests := map[string]bool{}
 	require.NoError(t, filepath.WalkDir(repo, func(file string, d os.DirEntry, err error) error {

@@ -10,7 +10,7 @@ import (
 // TestMove_brokenRulesAreCaught breaks one rule of the protocol at a time. The explorer must find a
 // story in which that hurts.
 func TestMove_brokenRulesAreCaught(t *testing.T) {
-	tier.Declare(t, tier.Simulation)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	// ids makes kinds of events pass as if they belonged to the transfer that the row knows.
 	ids := func(r *rules, kinds ...EventKind) {
 		r.step = func(row Row, ev Event) (Row, Effect, error) {

@@ -211,7 +211,7 @@ var explorations = []exploration{
 // and cancelled moves: at no time two owners, no acknowledged write missing where the bucket can be
 // read, and from everywhere a way back to exactly one owner.
 func TestMove_everyOrderOfEvents(t *testing.T) {
-	tier.Declare(t, tier.Simulation)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	for _, e := range explorations {
 		t.Run(e.name, func(t *testing.T) {
 			t.Parallel()

@@ -41,7 +41,7 @@ func allEvents(fn func(Event)) {
 
 // TestRow_Step_everyRowAndEvent checks what holds for all of them.
 func TestRow_Step_everyRowAndEvent(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	rows, changes, refusals := 0, 0, 0
 	allRows(func(r Row) {
 		rows++
@@ -84,7 +84,7 @@ func TestRow_Step_everyRowAndEvent(t *testing.T) {
 
 // TestRow_Step_ownershipChangesHandsOnlyBySentAndActivate is the heart of the protocol, seen from one log.
 func TestRow_Step_ownershipChangesHandsOnlyBySentAndActivate(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	allRows(func(r Row) {
 		allEvents(func(ev Event) {
 			next, _, _ := r.Step(ev)

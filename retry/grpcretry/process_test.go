@@ -107,12 +107,11 @@ const (
 // Three servers: one is stopped, one killed, one added, and the stopped one
 // continues, at up to 2,000 requests a second.
 func TestProcesses_noRequestFails(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	table := []string{"| policy | requests | failed | p50 | p99 | longest | retries | backups sent / won |", "|---|---|---|---|---|---|---|---|"}
 	for _, name := range grpcbalance.Names() {
 		t.Run(name, func(t *testing.T) {
 			if name != "switchyard_p2c_least_loaded" {
-				tier.Declare(t, tier.Process) // With the race detector, the client alone would take all of a small machine.
+				tier.Declare(t, tier.CI, tier.NoRace) // With the race detector, the client alone would take all of a small machine.
 			}
 			table = append(table, underFire(t, name))
 		})

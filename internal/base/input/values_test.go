@@ -169,7 +169,7 @@ func TestZoneName_spellsEveryZoneAsIANADoes(t *testing.T) {
 }
 
 func TestDuration_everySpellingHasTheSameValue(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	for r, i := seeded(), 0; i < 5000; i++ {
 		d, h, m, s := r.IntN(9999), r.IntN(24), r.IntN(60), r.IntN(60)
 		want := time.Duration(((d*24+h)*60+m)*60+s) * time.Second

@@ -23,7 +23,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/storage/storagerpc"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/localsets"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // wantReason checks the name and the code of an error.
@@ -166,7 +165,6 @@ func TestBootstrap_refusesWhatIsNotExpected(t *testing.T) {
 }
 
 func TestBootstrap_everyMemberMustAnswer(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	c := newCluster(t, clusterOptions{Options: localsets.Options{Sets: []string{"a", "b"}, Members: 2, Bare: true}})
 	c.Members("b")[1].Kill()
 	_, err := c.client.BootstrapCluster(testContext(t), &v1.BootstrapClusterRequest{})
@@ -177,7 +175,6 @@ func TestBootstrap_everyMemberMustAnswer(t *testing.T) {
 }
 
 func TestBootstrap_dataOfANodeIsNeverOverwritten(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	ctx := testContext(t)
 	dir := t.TempDir()
 	lose := func(t *testing.T, lost ...string) *testCluster {

@@ -210,7 +210,7 @@ func newFormingCluster(t *testing.T, seed uint64) *formingCluster {
 }
 
 func TestNextStep_createsEachReplicaSetExactlyOnce(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	for seed := range uint64(100) {
 		c := newFormingCluster(t, seed)
 		for turn := range 600 {

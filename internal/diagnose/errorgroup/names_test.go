@@ -72,7 +72,7 @@ func TestHeadline_ofAnExceptionGroupIsItsLastException(t *testing.T) {
 
 // The files are the output of Python 3.11.
 func TestParse_tellsExceptionGroupsApartByTheirCausesWhereverTheyAreCut(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	const key, connection = "KeyError: 'email'", "ConnectionError: mail server is down"
 	for name, want := range map[string]string{"key": key, "bare": key, "connection": connection, "long": connection} {
 		output, err := os.ReadFile("testdata/group_" + name + ".txt")

@@ -41,7 +41,7 @@ func fill(t *testing.T, r *partitiontest.Runner, tasks int, over time.Duration) 
 // workers, whose polls are spread as clients spread them, and looks at
 // the age of the oldest task in each partition all the time.
 func TestEvenDraining_a_backlog_over_eight_partitions_keeps_the_same_age_in_all(t *testing.T) {
-	tier.Declare(t, tier.Simulation)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	const (
 		partitions = 8
 		workers    = 40

@@ -16,7 +16,7 @@ import (
 )
 
 func TestRateLimit_of_a_key_holds_over_all_partitions_whatever_fails(t *testing.T) {
-	tier.Declare(t, tier.Simulation)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	holdsWhateverFails(t, func(rate float64) partition.Fairness { return partition.Fairness{KeyLimit: &rate} })
 }
 
@@ -61,7 +61,7 @@ func (k *keyed) work(at int32, each time.Duration) {
 }
 
 func TestRateLimit_of_a_key_does_not_depend_on_where_its_tasks_and_polls_are(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	for _, pollsAt := range []int32{0, 1, 3} {
 		k := newKeyed(feature.Newest, 5)
 		k.add(1, 1000, "alone", 1)

@@ -102,7 +102,7 @@ func TestPriority_of_a_retry_is_that_of_its_task(t *testing.T) {
 
 // The window decides what is in memory, not what goes next.
 func TestOrder_does_not_depend_on_what_is_in_memory(t *testing.T) {
-	tier.Declare(t, tier.Simulation)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	for seed := range uint64(20) {
 		var orders [2][]uint32
 		for i, limits := range []partition.Limits{{}, {WindowTasks: 7, BatchBytes: 900}} {
@@ -133,7 +133,7 @@ func TestOrder_does_not_depend_on_what_is_in_memory(t *testing.T) {
 }
 
 func TestFairness_small_keys_are_not_kept_waiting_by_a_large_one(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	const big, small, each = 100_000, 99, 100
 	for _, restart := range []bool{false, true} {
 		t.Run(fmt.Sprintf("restart=%v", restart), func(t *testing.T) {
@@ -164,7 +164,7 @@ func TestFairness_small_keys_are_not_kept_waiting_by_a_large_one(t *testing.T) {
 }
 
 func TestFairness_weights_make_shares(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	weights := map[string]float32{"a": 1, "b": 2, "c": 5}
 	for _, own := range []bool{true, false} { // said by the tasks, or by the queue
 		r := newRig(t, partition.Limits{WindowTasks: 200})

@@ -57,7 +57,7 @@ func TestKeys_beyondTheirNumber_areRefusedUntilOneHasEnded(t *testing.T) {
 // TestPartition_keysKeepLimitAndOrder does everything to tasks with keys at random, while reads and writes take their
 // time and the partition crashes.
 func TestPartition_keysKeepLimitAndOrder(t *testing.T) {
-	tier.Declare(t, tier.Simulation)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	for seed := range uint64(max(*simSeeds, 30)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			s := newKeySim(t, seed)

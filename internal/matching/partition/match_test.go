@@ -38,7 +38,7 @@ func TestPolls_that_wait_are_served_in_the_order_in_which_they_came(t *testing.T
 
 // Were each of them looked at for each match, this would take hours.
 func TestMatch_among_many_tasks_and_polls_that_wait_and_may_not_meet_takes_no_longer(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	const n = 50_000
 	r := newRig(t, partition.Limits{WindowTasks: 3 * n, WindowBytes: 1 << 30, WaitingPolls: 2 * n, RecentIDs: 4 * n})
 	r.setLimits(partition.Fairness{KeyLimit: ptr(0.0), Keys: map[string]partition.KeySetting{"free": {Limit: ptr(1e9)}}})

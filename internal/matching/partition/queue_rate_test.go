@@ -91,7 +91,7 @@ func (l *limited) burst(rate float64) float64 {
 }
 
 func TestRateLimit_of_a_queue_holds_over_all_partitions_whatever_fails(t *testing.T) {
-	tier.Declare(t, tier.Simulation)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	holdsWhateverFails(t, func(rate float64) partition.Fairness { return partition.Fairness{Limit: &rate} })
 }
 

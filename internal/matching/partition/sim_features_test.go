@@ -62,7 +62,7 @@ func (s *sim) checkLeftJournals(r *partitiontest.Runner) {
 }
 
 func TestPartition_keeps_its_promises_with_steps_suspects_and_failure_handlers(t *testing.T) {
-	tier.Declare(t, tier.Simulation)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	reached := map[string]bool{}
 	eachSeed(t, func(t *testing.T, seed uint64, rough bool) {
 		s := newSim(t, seed, rough)

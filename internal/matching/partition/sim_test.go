@@ -390,7 +390,7 @@ func eachSeed(t *testing.T, run func(t *testing.T, seed uint64, rough bool)) {
 }
 
 func TestPartition_keeps_its_promises_under_random_events_and_crashes(t *testing.T) {
-	tier.Declare(t, tier.Simulation)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	eachSeed(t, func(t *testing.T, seed uint64, rough bool) {
 		runSim(t, seed, rough, partitiontest.Options{
 			Forwarding: partition.Forwarding{Off: true},
@@ -400,7 +400,7 @@ func TestPartition_keeps_its_promises_under_random_events_and_crashes(t *testing
 }
 
 func TestTree_keeps_its_promises_with_messages_lost_and_partitions_crashing(t *testing.T) {
-	tier.Declare(t, tier.Simulation)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	eachSeed(t, func(t *testing.T, seed uint64, rough bool) {
 		runSim(t, seed, rough, partitiontest.Options{
 			Partitions: []int32{0, 1, 2, 21, 22}, // 21 and 22 are children of 1

@@ -70,7 +70,7 @@ func retryIn(d time.Duration) func(*partition.Settle) {
 }
 
 func TestCounts_are_those_of_the_rows_while_tasks_change_during_the_count(t *testing.T) {
-	tier.Declare(t, tier.Simulation)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	moved := 0
 	for seed := range uint64(20) {
 		rng := rand.New(rand.NewPCG(seed, 1))

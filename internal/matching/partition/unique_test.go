@@ -131,7 +131,7 @@ func TestUnique_aRepairRebuildsTheIndex(t *testing.T) {
 // TestPartition_uniqueValuesUnderRacesAndCrashes has producers race for a few values of each mode, while reads and writes
 // take random times and little fits into memory.
 func TestPartition_uniqueValuesUnderRacesAndCrashes(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	for seed := range uint64(*simSeeds / 6) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { raceForValues(t, seed) })
 	}

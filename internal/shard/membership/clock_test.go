@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/internal/test/await"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func TestNode_may_begin_when_its_clock_agrees_with_the_others(t *testing.T) {
@@ -91,7 +90,6 @@ func (c *wrongClock) use(o *Options) {
 }
 
 func TestNode_whose_clock_is_wrong_begins_when_it_is_right(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	for name, by := range map[string]time.Duration{"ahead": time.Hour, "behind": -time.Hour} {
 		t.Run(name, func(t *testing.T) {
 			a := mustStart(t, "a", nil)

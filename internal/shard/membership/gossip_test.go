@@ -14,7 +14,6 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func list(nodes ...*Membership) []*Membership { return nodes }
@@ -165,7 +164,6 @@ func TestCluster_does_not_take_over_a_foreign_one_that_is_told_of_it(t *testing.
 }
 
 func TestNamesake_is_not_let_in_while_the_other_lives(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	slow := func(o *Options) { o.Detection = 3 * time.Second }
 	a := mustStart(t, "a", nil, slow)
 	first := mustStart(t, "x", list(a), slow)

@@ -13,7 +13,7 @@ import (
 // TestPlan_anyStart carries plans out with batches that end in any order: limits are never passed, no
 // bucket moves twice, the counts are at their targets afterwards, and there is nothing more to do.
 func TestPlan_anyStart(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	rng := rand.New(rand.NewPCG(3, 4))
 	for round := range 300 {
 		sets := randomSets(rng, 24)

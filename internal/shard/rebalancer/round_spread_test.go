@@ -154,7 +154,7 @@ func TestRebalancer_recoversFromEitherHalfOfAnExchangeFailing(t *testing.T) {
 }
 
 func TestRebalancer_reachesItsTargetsAndRestsUnderAFluctuatingLoad(t *testing.T) {
-	tier.Declare(t, tier.Simulation)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	for seed := range uint64(60) {
 		bubble.Test(t, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))

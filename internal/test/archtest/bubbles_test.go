@@ -15,7 +15,7 @@ import (
 )
 
 func TestBubbles_comeFromPackageBubble(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	root := os.DirFS(filepath.Join("..", "..", ".."))
 	plain := regexp.MustCompile(`\bsynctest\.Test\(`)
 	var found []string

@@ -57,7 +57,7 @@ func foldedIfs(t *testing.T, name string, source []byte) (found []token.Position
 
 // The exempt files are older than this rule. Their list may only shrink.
 func TestIfs_hideNoOtherStatement(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	list, err := os.ReadFile("testdata/folded-ifs-exempt.txt")
 	require.NoError(t, err)
 	exempt := strings.Fields(string(list))

@@ -79,7 +79,7 @@ func sleeps(node ast.Node) bool {
 }
 
 func TestPauses_comeFromPackageRetry(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	root, fset := filepath.Join("..", "..", ".."), token.NewFileSet()
 	require.NoError(t, fs.WalkDir(os.DirFS(root), ".", func(path string, d fs.DirEntry, err error) error {
 		exempt := slices.Contains(ownPauses, path)

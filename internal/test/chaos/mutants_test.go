@@ -13,7 +13,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage/storagerpc"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // The tests of this file seed a bug and look whether the checker sees it. Each has a control:
@@ -166,7 +165,6 @@ func (s noBarrier) Read(ctx context.Context, b shard.BucketID, fn string, args [
 
 // TestChecker_seesReadsOfAFormerMaster: a master that is cut off goes on answering reads.
 func TestChecker_seesReadsOfAFormerMaster(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	tell := func(t *testing.T, s *stage) {
 		client := s.c.clients[0]
 		s.put(client, "old")
@@ -216,7 +214,6 @@ func (s early) WriteAsync(b shard.BucketID, fn string, args []byte, done func([]
 // TestChecker_seesEarlyAcknowledgement: a master acknowledges a write, and is killed before
 // anybody else has it.
 func TestChecker_seesEarlyAcknowledgement(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	var on atomic.Bool
 	tell := func(bug bool, timeout time.Duration) func(*testing.T, *stage) {
 		return func(t *testing.T, s *stage) {

@@ -98,7 +98,7 @@ func each(t *testing.T, scenario func(*scene), needs ...capability) {
 
 // eachProducer is like each, but a language without a worker takes part with that of Go.
 func eachProducer(t *testing.T, scenario func(*scene), needs ...capability) {
-	tier.Declare(t, tier.Process)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	t.Parallel()
 	require.NoError(t, setUp())
 languages:

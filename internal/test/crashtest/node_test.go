@@ -19,7 +19,7 @@ import (
 // processTest leaves a test out under -short and says so.
 func processTest(t *testing.T) {
 	t.Helper()
-	tier.Declare(t, tier.Process)
+	tier.Declare(t, tier.CI, tier.NoRace)
 }
 
 const (

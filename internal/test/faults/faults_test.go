@@ -21,7 +21,7 @@ import (
 // TestScenarios_short runs what has found most, in short. `make chaos` runs all of it, and judges how soon
 // tasks are delivered, which here depends on what else the machine has to do.
 func TestScenarios_short(t *testing.T) {
-	tier.Declare(t, tier.Process)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	o := options{engine: onRaft, placement: placement.ByMaster, seed: 1, runs: 1, beside: 2, lasts: 4 * time.Second, soon: waitLimit, dir: t.ArtifactDir(), program: harness.Program(t)}
 	var out strings.Builder
 	right, err := o.run(t.Context(), &out, []string{"kill", "repeat", "stale"})

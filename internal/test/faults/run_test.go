@@ -16,7 +16,7 @@ import (
 )
 
 func TestRun_pastItsLimitFailsAndReportsOnlyWhatIsProven(t *testing.T) {
-	tier.Declare(t, tier.Process)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	gone, twice := history.Violation{Kind: history.Lost, Task: "gone"}, history.Violation{Kind: history.ChildTwice, Task: "twice"}
 	waiting := history.CheckRuns([]history.RunEvent{{Op: history.RunAdded}, {Op: history.SignalSent}, {Op: history.ChildStarted}})
 	for name, c := range map[string]struct {

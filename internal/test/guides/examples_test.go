@@ -23,17 +23,16 @@ import (
 )
 
 func TestExamples_inGo(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	check(t, goExamples(t))
 }
 
 func TestExamples_inPython(t *testing.T) {
-	tier.Declare(t, tier.Process)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	check(t, pythonExamples(t))
 }
 
 func TestExamples_inTypeScript(t *testing.T) {
-	tier.Declare(t, tier.Process)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	check(t, typeScriptExamples(t))
 }
 

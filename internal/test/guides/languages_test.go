@@ -95,7 +95,7 @@ func interpreter(t *testing.T, variable string) string {
 	t.Helper()
 	program := os.Getenv(variable)
 	if program == "" {
-		tier.Missing(t, fmt.Errorf("%s is not set; make process sets it", variable))
+		tier.Missing(t, fmt.Errorf("%s is not set; make no-race sets it", variable))
 	}
 	return program
 }

@@ -16,11 +16,9 @@ import (
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/pgtest"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func TestCluster_losesANodeAndNoTask(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	t.Parallel()
 	loseTheMaster(t, Layout{Members: 3})
 }

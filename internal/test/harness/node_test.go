@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/internal/test/await"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func TestNode_saysWhyItDoesNotStartAndKeepsItsDataWhenItDoes(t *testing.T) {
@@ -39,7 +38,6 @@ func TestNode_saysWhyItDoesNotStartAndKeepsItsDataWhenItDoes(t *testing.T) {
 }
 
 func TestNode_seesNoVariableOrProfileOfTheUser(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	Program(t) // The build needs the real home directory.
 	t.Setenv("HOME", t.TempDir())
 	t.Setenv("XDG_CONFIG_HOME", "")

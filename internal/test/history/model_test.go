@@ -409,7 +409,7 @@ func checkModel(t *testing.T, seed uint64, f fault) (injected bool) {
 }
 
 func TestModel_correctQueuesPass(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	var sum Report
 	for seed := range uint64(100) {
 		checkModel(t, seed, noFault)
@@ -427,7 +427,7 @@ func TestModel_correctQueuesPass(t *testing.T) {
 }
 
 func TestModel_everyFaultIsCaught(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	for f := noFault + 1; f < faults; f++ {
 		t.Run(fmt.Sprint(faultKinds[f][0], "-", int(f)), func(t *testing.T) {
 			caught := 0

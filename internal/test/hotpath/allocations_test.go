@@ -14,7 +14,7 @@ import (
 
 // The budgets count the allocations of the SDK and the node together. Raise one only for a reason that is worth it to every user.
 func TestRequests_stayWithinTheirBudgetsOfAllocations(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	address := startNode(t)
 	ctx, task := context.Background(), switchyard.Task{Kind: "k", Payload: make([]byte, 256)}
 	batch := make([]switchyard.Task, 1000)

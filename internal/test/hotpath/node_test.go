@@ -23,7 +23,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 	"github.com/switchyard-dev/switchyard/server"
 )
 
@@ -58,7 +57,6 @@ type cluster struct {
 func (c cluster) list() string { return strings.Join(c.addresses, ",") }
 
 func startCluster(t *testing.T, sets, members int) (c cluster) {
-	tier.Declare(t, tier.Slow)
 	var seeds []string
 	var nodes []*server.Server
 	for i := range sets * members {

@@ -96,7 +96,7 @@ func (a *app) run(args ...string) string {
 }
 
 func TestHistory_isPagedExactlyAndSurvivesARestore(t *testing.T) {
-	tier.Declare(t, tier.Process)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	for _, engine := range []string{"raft", "postgres"} {
 		t.Run(engine, func(t *testing.T) {
 			layout := func() harness.Layout {

@@ -5,8 +5,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func TestMain(m *testing.M) { Main(m) }
@@ -28,7 +26,6 @@ func TestShared_hasAnOrdinaryRoleThatOwnsItsDatabases(t *testing.T) {
 }
 
 func TestServer_recoversFromAKillAndLeavesNothingBehind(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	dir := t.TempDir()
 	s, err := Start(dir, "work_mem=5MB")
 	check(t, err)

@@ -1,7 +1,7 @@
 // Command runner runs go test for the Makefile. It shows progress, the slowest tests and what was skipped, and ends with the
 // failing tests and their output.
 //
-//	go run ./internal/test/runner [-only Process] [-events FILE] -- ARGUMENTS OF GO TEST
+//	go run ./internal/test/runner [-only NoRace] [-events FILE] -- ARGUMENTS OF GO TEST
 package main
 
 import (
@@ -65,8 +65,5 @@ func run(dir, only, events string, args []string, out io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("go test: %w", err)
 	}
-	for _, kind := range []tier.Kind{tier.Process, tier.Simulation, tier.Sequential} {
-		err = errors.Join(err, checkFound(os.DirFS(dir), kind, r.leftOut))
-	}
-	return err
+	return checkFound(os.DirFS(dir), tier.NoRace, r.leftOut)
 }

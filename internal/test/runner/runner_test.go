@@ -21,25 +21,25 @@ func tree(sources map[string]string) fstest.MapFS {
 }
 
 func TestUsing_followsHelpersWithinAPackage(t *testing.T) {
-	const declares = "func TestElsewhere() { tier.Declare(t, tier.Process) }"
+	const declares = "func TestElsewhere() { tier.Declare(t, tier.CI, tier.NoRace) }"
 	files := tree(map[string]string{
-		"a/a_test.go":          "func TestDirect() { tier.Declare(t, tier.Process) }\nfunc TestIndirect() { n.start() }\nfunc TestOther() { tier.Declare(t, tier.Slow) }",
-		"a/helper_test.go":     "func (n node) start() { build(); n.start() }\nfunc build() { tier.Declare(t, tier.Process) }",
+		"a/a_test.go":          "func TestDirect() { tier.Declare(t, tier.CI, tier.NoRace) }\nfunc TestIndirect() { n.start() }\nfunc TestOther() { tier.Declare(t, tier.CI) }",
+		"a/helper_test.go":     "func (n node) start() { build(); n.start() }\nfunc build() { tier.Declare(t, tier.CI, tier.NoRace) }",
 		"b/b_test.go":          "func TestNamesake() { build() }",
 		"a/testdata/c_test.go": declares,
 		"nested/d_test.go":     declares,
 		"nested/go.mod":        "",
 	})
-	found, err := using(files, "Process")
+	found, err := using(files, "NoRace")
 	require.NoError(t, err)
 	assert.Equal(t, []string{"-run", "^(TestDirect|TestIndirect)$", "./a"}, selecting(found))
 
-	assert.NoError(t, checkFound(files, "Process", map[test]tier.Kind{{"a", "TestIndirect/sub"}: "Process", {"b", "TestNamesake"}: "CI"}))
-	assert.ErrorContains(t, checkFound(files, "Process", map[test]tier.Kind{{"b", "TestNamesake"}: "Process"}), "no stage runs b TestNamesake")
+	assert.NoError(t, checkFound(files, "NoRace", map[test]tier.Kind{{"a", "TestIndirect/sub"}: "NoRace", {"b", "TestNamesake"}: "CI"}))
+	assert.ErrorContains(t, checkFound(files, "NoRace", map[test]tier.Kind{{"b", "TestNamesake"}: "NoRace"}), "no stage runs b TestNamesake")
 }
 
 func TestRun_endsWithEveryKindOfFailure(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	dir := t.TempDir()
 	require.NoError(t, os.CopyFS(dir, tree(map[string]string{
 		"fails/a_test.go": `func TestBad(t *testing.T) { t.Run("sub", func(t *testing.T) { t.Error("12 instead of 16") }) }

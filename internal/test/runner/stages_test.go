@@ -38,35 +38,3 @@ func TestStages_goOnAfterAFailureEndWithItAndResume(t *testing.T) {
 	require.NoError(t, err, out)
 	assert.NotContains(t, out, "good runs")
 }
-
-func TestStages_inTheBackgroundRunBesideTheOthersAndCanFail(t *testing.T) {
-	script, err := filepath.Abs("../../../scripts/stages.sh")
-	require.NoError(t, err)
-	dir := t.TempDir()
-	// Neither end of a named pipe opens without the other.
-	require.NoError(t, exec.Command("mkfifo", filepath.Join(dir, "pipe")).Run())
-	const makefile = "front:\n\t@echo the cause >pipe\nback:\n\t@cat pipe; false\n"
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "Makefile"), []byte(makefile), 0o600))
-
-	cmd := exec.Command(script, "test", "front", "back")
-	cmd.Dir = dir
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "BACKGROUND=back"}
-	out, err := cmd.CombinedOutput()
-	require.Error(t, err, "%s", out)
-	assert.Regexp(t, `(?s)front +\d+:\d\d +ok.*back +\d+:\d\d +FAILED.*the cause`, string(out))
-}
-
-func TestStages_afterThoseInTheBackgroundWaitForThem(t *testing.T) {
-	script, err := filepath.Abs("../../../scripts/stages.sh")
-	require.NoError(t, err)
-	dir := t.TempDir()
-	const makefile = "back:\n\t@sleep 0.5; touch built\nlater:\n\t@test -e built\n"
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "Makefile"), []byte(makefile), 0o600))
-
-	cmd := exec.Command(script, "ci", "back", "later")
-	cmd.Dir = dir
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "BACKGROUND=back"}
-	out, err := cmd.CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	assert.Regexp(t, `later +\d+:\d\d +ok`, string(out))
-}

@@ -10,8 +10,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 const (
@@ -20,7 +18,6 @@ const (
 )
 
 func TestSDK_addsFewModulesToTheGoSumOfAProgram(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	root, err := filepath.Abs("../../..")
 	require.NoError(t, err)
 	sums, err := os.ReadFile(filepath.Join(root, "go.sum"))

@@ -2,6 +2,7 @@ package tier
 
 import (
 	"os"
+	"slices"
 	"testing"
 )
 
@@ -9,47 +10,41 @@ import (
 type Kind string
 
 const (
-	// Slow is left out of make quick.
-	Slow Kind = "Slow"
-	// Sequential computes much on one goroutine, or counts allocations. It runs in make test, and never with the race detector.
-	Sequential Kind = "Sequential"
-	// Simulation is like Sequential, but tries many seeds or orders of events, and so runs in make ci.
-	Simulation Kind = "Simulation"
-	// CI needs a program such as PostgreSQL, or too much time for make test. It runs in make ci, with the race detector.
+	// CI needs a program such as PostgreSQL, or too much time for make test.
 	CI Kind = "CI"
-	// Process judges built programs from outside, where the race detector does not look. It runs in make ci, without it.
-	Process Kind = "Process"
-	// Verify runs only in make verify.
+	// Verify takes minutes, and runs only in make verify.
 	Verify Kind = "Verify"
+	// NoRace never runs with the race detector: it computes much on one goroutine, counts allocations, or judges built
+	// programs from outside. It may be declared together with CI.
+	NoRace Kind = "NoRace"
 )
 
 // Attribute is the key under which a test that is left out reports its kind to go test -json.
 const Attribute = "tier"
 
-// Declare skips the test unless this run includes its kind.
-func Declare(t testing.TB, kind Kind) {
+// Declare skips the test unless this run includes all of its kinds.
+func Declare(t testing.TB, kinds ...Kind) {
 	t.Helper()
-	switch tier := current(); tier {
-	case "", "test", "ci", "verify":
+	tier := current()
+	if !slices.Contains([]string{"", "test", "ci", "verify"}, tier) {
+		t.Fatalf("TEST_TIER is %q; use test, ci or verify", tier)
+	}
+	for _, kind := range kinds {
 		if testing.Short() || !kind.runsIn(tier, RaceDetector) {
 			t.Attr(Attribute, string(kind))
 			t.Skipf("this run leaves out tier.%s", kind)
 		}
-	default:
-		t.Fatalf("TEST_TIER is %q; use test, ci or verify", tier)
 	}
 }
 
 func (k Kind) runsIn(tier string, race bool) bool {
 	switch k {
-	case Sequential:
-		return !race
 	case CI:
 		return tier != "test"
-	case Simulation, Process:
-		return tier != "test" && !race
 	case Verify:
 		return tier == "verify"
+	case NoRace:
+		return !race
 	}
 	return true
 }

@@ -20,7 +20,7 @@ import (
 )
 
 func TestOutboxes_ofEveryReleaseAreRelayedWhole(t *testing.T) {
-	tier.Declare(t, tier.Process)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	t.Parallel()
 	for _, commit := range releases.Since(fourth) {
 		t.Run(commit, func(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 )
 
 func TestDumps_ofEveryReleaseOpenWholeAndDrain(t *testing.T) {
-	tier.Declare(t, tier.Process)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	t.Parallel()
 	program := harness.Program(t)
 	for _, commit := range releases.Since(third) {

@@ -21,7 +21,6 @@ import (
 var fromHistory = flag.Bool("releases", false, "also let the program of each release fill a new directory; needs git history")
 
 func TestDirectories_ofEveryReleaseOpenWholeAndDrain(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	t.Parallel()
 	program := harness.Program(t)
 	for _, commit := range releases.Commits() {

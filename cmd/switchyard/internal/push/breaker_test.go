@@ -36,7 +36,7 @@ func outage(t *testing.T, s *simulation, d time.Duration) {
 }
 
 func TestBreaker_anOutageCostsOnlyProbes(t *testing.T) {
-	tier.Declare(t, tier.Simulation)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	simulate(t, "three attempts", 1, false, func(t *testing.T, s *simulation) {
 		s.add(1000, 3, "", false)
 		outage(t, s, 5*time.Minute)
@@ -81,7 +81,7 @@ func TestBreaker_anOutageCostsOnlyProbes(t *testing.T) {
 }
 
 func TestBreaker_avoidsOneFailingURL(t *testing.T) {
-	tier.Declare(t, tier.Simulation)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	for attempts, deaths := range map[int]int{1: detectionCost, 2: 0} {
 		simulate(t, fmt.Sprint(attempts), 2, false, func(t *testing.T, s *simulation) {
 			s.down[0] = true
@@ -96,7 +96,7 @@ func TestBreaker_avoidsOneFailingURL(t *testing.T) {
 }
 
 func TestBreaker_oneBadTaskEjectsNothing(t *testing.T) {
-	tier.Declare(t, tier.Simulation)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	simulate(t, "alone", 2, false, func(t *testing.T, s *simulation) {
 		s.add(1, 12, "", true)
 		s.until(func() bool { return s.dead == 1 })
@@ -106,7 +106,7 @@ func TestBreaker_oneBadTaskEjectsNothing(t *testing.T) {
 }
 
 func TestBreaker_badTasksDoNotStopGoodOnes(t *testing.T) {
-	tier.Declare(t, tier.Simulation)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	for name, fill := range map[string]func(s *simulation, attempts int){
 		"in front": func(s *simulation, attempts int) {
 			s.add(500, attempts, "", true)
@@ -147,7 +147,7 @@ func TestBreaker_badTasksDoNotStopGoodOnes(t *testing.T) {
 }
 
 func TestBreaker_aQueueOfOnlyBadTasksEmpties(t *testing.T) {
-	tier.Declare(t, tier.Simulation)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	for _, c := range []struct {
 		tasks        int
 		healthChecks bool

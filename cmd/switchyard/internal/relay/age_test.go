@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"google.golang.org/grpc"
 
 	"github.com/switchyard-dev/switchyard"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -88,7 +87,7 @@ func TestRelay_givesTheSameRunsAfterAnOutageAsWithout(t *testing.T) {
 }
 
 func TestRelay_mergesExpiredRowsBeforeTheirFailureHandlersRun(t *testing.T) {
-	tier.Declare(t, tier.Simulation)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	var options []string
 	for i, rule := range []string{
 		`"mode": "keep_first"`, `"window": "90m"`, `"mode": "replace"`, `"mode": "run_again"`, `"mode": "debounce", "debounce": "30m"`,

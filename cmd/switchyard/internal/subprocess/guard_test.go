@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/internal/test/await"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // sleeper starts a process in a group of its own. Its guard may know the group, or only that it is about to begin.
@@ -77,7 +76,6 @@ func TestGuard_isReplacedWhenItIsKilled(t *testing.T) {
 }
 
 func TestGuard_doesNotHoldUpTheWorkerWhenItIsStopped(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	g, err := StartGuard(asGuard)
 	require.NoError(t, err)
 	first := g.pid()

@@ -20,7 +20,6 @@ import (
 
 // Each scene is played again for every command that its explanation suggests with a time.
 func TestExplain_adviceAgainstTheTruth(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	scenes, percent := 12, 60
 	if tier.Long() {
 		scenes, percent = 200, 90

@@ -57,7 +57,7 @@ func TestStart_isALowerBoundWhileOneWorkerGoesOnAndMostLeasesAreOverdue(t *testi
 }
 
 func TestStart_followsTheArithmeticAtAnySize(t *testing.T) {
-	tier.Declare(t, tier.Simulation)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	ready := func() *Task { return &Task{Ready: true, Ahead: 1} }
 	for _, n := range []float64{3000, 5e6, 1e9} {
 		for name, c := range map[string]struct {
@@ -192,7 +192,7 @@ func TestCatchUp(t *testing.T) {
 }
 
 func TestExplain_endsWithFiniteNumbersWhateverTheScene(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	r := rand.New(rand.NewPCG(1, 2))
 	odd := func() float64 { return []float64{0, 0, 1e-300, 1e-3, 0.5, 1, 7, 1e4, 1e9}[r.IntN(9)] }
 	for range 60 {

@@ -248,7 +248,7 @@ func TestKey_isNeverHeldByTwoPartitions(t *testing.T) {
 }
 
 func TestExplorer_catchesEachBrokenRule(t *testing.T) {
-	tier.Declare(t, tier.Simulation)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	for _, f := range []flaw{noRefusal, noSync, noTurns, noFence, staleLoad, shortMemory, forgetsStrays, staleSurvey} {
 		_, trace := newExplorer(2, f, movesTwice).explore()
 		require.NotEmpty(t, trace, f)

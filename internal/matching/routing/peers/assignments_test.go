@@ -71,7 +71,7 @@ func TestAssignments_tellMovedBucketsFromNewMasters(t *testing.T) {
 }
 
 func TestAssignments_findTheBucketOfAKeyWithoutAllocating(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	require.Equal(t, keyspace.HashString("default:q:task/3"), somewhere.Hash())
 	s := ledByA()
 	require.Zero(t, testing.AllocsPerRun(10, func() { s.owner(somewhere) }))

@@ -25,7 +25,7 @@ func wellFormed(text string) error {
 }
 
 func TestWritePage_standsAlone(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	w := Tail()
 	w.Name, w.Duration = `a <b> & "c"`, 2*time.Second
 	w.Faults[2].From, w.Faults[2].To = 500*time.Millisecond, time.Second

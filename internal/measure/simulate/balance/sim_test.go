@@ -23,7 +23,7 @@ func policyNamed(t *testing.T, name string) Policy {
 // run simulates a world for its whole duration.
 func run(t *testing.T, w World, p Policy) *Result {
 	t.Helper()
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	var runs []*Result
 	for seed := uint64(1); seed <= 3; seed++ {
 		r, err := Run(w, p, seed)
@@ -44,7 +44,7 @@ func run(t *testing.T, w World, p Policy) *Result {
 func ms(d time.Duration) float64 { return d.Seconds() * 1000 }
 
 func TestRun_sameSeedSameResult(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	w := Tail()
 	w.Duration = 2 * time.Second
 	w.Faults[2].From, w.Faults[2].To = 500*time.Millisecond, time.Second
@@ -65,7 +65,7 @@ func TestRun_sameSeedSameResult(t *testing.T) {
 }
 
 func TestTail_wholeStack(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	r := run(t, Tail(), policyNamed(t, "stack"))
 	if r.P99 > 43*time.Millisecond || r.P999 > 76*time.Millisecond {
 		t.Errorf("p99 %v, p99.9 %v; want at most 43 ms and 76 ms", r.P99, r.P999)
@@ -80,7 +80,7 @@ func TestTail_wholeStack(t *testing.T) {
 
 // A server that fails fast draws every metric to it, unless success counts.
 func TestTail_successBias(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	without := run(t, Tail(), policyNamed(t, "p2c_peak_ewma"))
 	with := run(t, Tail(), policyNamed(t, "p2c_peak_ewma_success"))
 	if without.Success() > 0.98 || with.Success() < 0.998 {
@@ -89,7 +89,7 @@ func TestTail_successBias(t *testing.T) {
 }
 
 func TestHealthy_apertureIsNoWorseThanAFullMesh(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	stack := run(t, Healthy(), policyNamed(t, "stack"))
 	for _, name := range []string{"round_robin", "heap", "p2c_least_loaded", "p2c_peak_ewma"} {
 		r := run(t, Healthy(), policyNamed(t, name))
@@ -100,7 +100,7 @@ func TestHealthy_apertureIsNoWorseThanAFullMesh(t *testing.T) {
 }
 
 func TestQuarter_theApertureOfABusyClientWidens(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	fixed := run(t, Quarter(), policyNamed(t, "aperture_fixed"))
 	if fixed.Busiest < 1.4 {
 		t.Errorf("a fixed aperture's busiest server has %.2f of the mean; the world is not what it should be", fixed.Busiest)
@@ -118,7 +118,7 @@ func TestQuarter_theApertureOfABusyClientWidens(t *testing.T) {
 }
 
 func TestStorm_theBudgetHoldsTheLoadDown(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	// load is the attempts per request between two times.
 	load := func(r *Result, from, to time.Duration) float64 {
 		attempts, requests := 0, 0
@@ -153,7 +153,7 @@ func TestStorm_theBudgetHoldsTheLoadDown(t *testing.T) {
 }
 
 func TestDeployAndFlapping_loseNothing(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	for _, w := range []World{Deploy(), Grow(), Flapping()} {
 		r := run(t, w, policyNamed(t, "stack"))
 		if r.Success() < 0.99999 {

@@ -27,7 +27,7 @@ func studyNamed(t *testing.T, name string) Study {
 
 func run(t *testing.T, s Study, seed uint64) *Result {
 	t.Helper()
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	r, err := Run(context.Background(), s, seed, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -38,7 +38,7 @@ func run(t *testing.T, s Study, seed uint64) *Result {
 // With all backlog on two of 32 partitions, polls by backlog take at most 1.3 times the
 // ideal; polls that do not look at it, or stay where nothing is, take far longer.
 func TestDrain_backlogOnTwoPartitions(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	slower := map[string]float64{}
 	for _, d := range run(t, studyNamed(t, "two"), 1).Drain {
 		slower[d.Policy] = d.Slower()
@@ -55,7 +55,7 @@ func TestDrain_backlogOnTwoPartitions(t *testing.T) {
 
 // A backlog of 200,000 over 8 partitions with slow workers: the ages stay together.
 func TestDrain_evenly(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	s := studyNamed(t, "even")
 	s.Drain.Policies = []string{"weighted"}
 	d := run(t, s, 1).Drain[0]
@@ -68,7 +68,7 @@ func TestDrain_evenly(t *testing.T) {
 }
 
 func TestDrain_manyPartitions(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	s := studyNamed(t, "wide")
 	s.Drain.Tasks, s.Drain.Policies = 50_000, []string{"fewest"}
 	s.Drain.Pollers = 1024
@@ -109,7 +109,7 @@ func TestSpread_ofTenThousandQueues(t *testing.T) {
 }
 
 func TestDay_countsFollowTheLoad(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	d := run(t, studyNamed(t, "day"), 1).Day
 	if d.Stranded != 0 || d.Added-d.Done > 0 {
 		t.Errorf("%d of %d tasks were done, %d are where nobody polls", d.Done, d.Added, d.Stranded)
@@ -143,7 +143,7 @@ func small(t *testing.T, name string) Study {
 }
 
 func TestRun_sameSeedSameResult(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	for _, s := range Studies() {
 		s = small(t, s.Name)
 		a, b := run(t, s, 7), run(t, s, 7)

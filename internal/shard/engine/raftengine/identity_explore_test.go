@@ -79,7 +79,7 @@ func (x *modelExplorer) story(at uint64) string {
 // TestMembers_everyOrderOfEvents: one master in each term, which has everything that was committed
 // before; and from everywhere a way back to a group in which everybody who runs has its vote.
 func TestMembers_everyOrderOfEvents(t *testing.T) {
-	tier.Declare(t, tier.Simulation)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	for _, e := range []struct {
 		name        string
 		quick, deep modelBounds

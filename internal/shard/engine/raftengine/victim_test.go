@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // victimEnv makes the test binary a process that writes until it is killed.
@@ -58,7 +57,6 @@ func victim() {
 }
 
 func TestRestart_afterKill(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	dir := t.TempDir()
 	acked := map[string]bool{}
 	for round := range 6 {

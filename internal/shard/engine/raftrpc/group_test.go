@@ -15,7 +15,6 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func TestGroup_entriesOfAllSizesReachEveryMember(t *testing.T) {
@@ -109,7 +108,6 @@ func TestMessages_ofAMasterThatKnewAnEarlierMemberAreRefused(t *testing.T) {
 
 // TestKeepOut_neitherAsksNorAnswers, in whatever way members talk to each other.
 func TestKeepOut_neitherAsksNorAnswers(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	a, b := bare(t, "a#1", "c1", nil), bare(t, "b#2", "c1", nil)
 	send := func(from, to *node) map[string]error {
 		_, _, identify := from.t.Identify(to.t.ID(), to.t.Address())

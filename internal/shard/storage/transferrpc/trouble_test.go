@@ -16,7 +16,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/localsets"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // useCount holds back messages of moves.
@@ -251,7 +250,6 @@ func TestTrouble_theDestinationDiesInThePause(t *testing.T) {
 }
 
 func TestTrouble_theSourceDies(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	s := startStuck(t, 1)
 	a := s.master("a")
 	a.Kill()
@@ -266,7 +264,6 @@ func TestTrouble_theSourceDies(t *testing.T) {
 }
 
 func TestTrouble_theSourcesMasterDies(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	s := startStuck(t, 3)
 	a := s.master("a")
 	a.Kill()
@@ -280,7 +277,6 @@ func TestTrouble_theSourcesMasterDies(t *testing.T) {
 }
 
 func TestTrouble_theDestinationsMasterDies(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	s := startStuck(t, 3)
 	b := s.master("b")
 	b.Kill()

@@ -18,7 +18,7 @@ import (
 )
 
 func TestBaseline_goAPI(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	all, err := source.List(source.Module + "/...")
 	require.NoError(t, err)
 	var paths []string

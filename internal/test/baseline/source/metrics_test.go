@@ -13,7 +13,7 @@ import (
 
 // The baseline of package server has the names and labels, which a node knows before a metric has a series.
 func TestBaseline_typesOfTheServersMetrics(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	program, err := source.Load(source.Module + "/server")
 	require.NoError(t, err)
 	var lines []string

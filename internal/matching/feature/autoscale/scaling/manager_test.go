@@ -306,7 +306,7 @@ func TestManager_anotherOwnerGoesOnFromWhatIsStored(t *testing.T) {
 // Any order of events keeps every task where it is polled, and once all is quiet
 // the counts arrive at what they should be.
 func TestManager_anything(t *testing.T) {
-	tier.Declare(t, tier.Simulation)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	for seed := range uint64(25) {
 		rng := rand.New(rand.NewPCG(seed, 2))
 		s := managed()

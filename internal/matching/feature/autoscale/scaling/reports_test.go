@@ -72,7 +72,7 @@ func TestManager_aFullRootDoesNotShrinkAQueueUnderLoad(t *testing.T) {
 
 // 80 tasks a second arrive in batches. At 20 for each, they need 4 partitions all the time.
 func TestManager_doesNotShrinkUnderSteadyLoadWhateverTheWindows(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	windows := []time.Duration{time.Second, 2 * time.Second, 7 * time.Second, time.Minute}
 	for name, trouble := range map[string]func(f *fleet, second int){
 		"none": func(*fleet, int) {},

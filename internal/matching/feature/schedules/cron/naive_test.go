@@ -252,7 +252,7 @@ func changes(zone *time.Location) (all []int64) {
 }
 
 func TestNext_agreesWithANaiveImplementation(t *testing.T) {
-	tier.Declare(t, tier.Simulation)
+	tier.Declare(t, tier.CI, tier.NoRace)
 	// These change at midnight, by half an hour, two hours or a day, at odd minutes, or never.
 	zones := strings.Fields(`UTC Asia/Kathmandu Europe/Berlin Europe/Dublin Europe/Moscow America/New_York America/St_Johns
 		America/Santiago America/Havana America/Sao_Paulo America/Nuuk America/Caracas Africa/Casablanca Africa/Cairo Asia/Tehran

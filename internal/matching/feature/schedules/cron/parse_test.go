@@ -96,7 +96,7 @@ func requireReleasedMeaning(t *testing.T, text string, at time.Time) (stored boo
 }
 
 func TestParse_keepsTheMeaningOfStoredLines(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.NoRace)
 	r, stored := rand.New(rand.NewPCG(1, 2)), 0
 	pieces := strings.Fields("* * ? , , - - / / # 0 1 2 3 5 6 7 7 12 24 31 60 +1 L W mon SUN fri DEC Monday")
 	for range 20_000 {

@@ -7,11 +7,9 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/enginetest"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func TestGroup_isLinearizable(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	t.Parallel()
 	var members []enginetest.Member
 	for _, id := range []string{"a", "b", "c"} {

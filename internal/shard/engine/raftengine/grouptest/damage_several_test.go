@@ -12,7 +12,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // TestBootstrap_neverOverwritesAGroupThatExists: also when most of it is gone, and whoever is
@@ -57,7 +56,6 @@ func TestBootstrap_neverOverwritesAGroupThatExists(t *testing.T) {
 // TestDamage_ofTwoMembersAtOnce: both ask the master whether it can do without them, and each of
 // them alone could be spared.
 func TestDamage_ofTwoMembersAtOnce(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	t.Parallel()
 	g := newGroup(t, 3)
 	want := rows("a", 20)
@@ -126,7 +124,6 @@ func TestDamage_ofTheRowsOfTwoMembers(t *testing.T) {
 // TestDamage_ofTheRowsOfAllMembers: nobody has better rows, so one goes on with what can be read. None gives
 // up its data, since each may have rows that the others cannot read.
 func TestDamage_ofTheRowsOfAllMembers(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	t.Parallel()
 	// No single term may last this long, even though a leader that is cut off takes a while to step down.
 	const passOnFor = 2 * time.Second
@@ -182,7 +179,6 @@ func TestDamage_ofTheRowsOfAllMembers(t *testing.T) {
 // TestDamage_ofAllMembersIsNoReasonToBeginAnew: the damaged data may be the last copy, so it stays where
 // it is.
 func TestDamage_ofAllMembersIsNoReasonToBeginAnew(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	t.Parallel()
 	g := newGroup(t, 3)
 	for _, name := range rows("a", 50) {

@@ -20,7 +20,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // TestDamage_isFixedByTheOthers: a member of several whose files are damaged needs nobody who
@@ -69,7 +68,6 @@ func TestDamage_isFixedByTheOthers(t *testing.T) {
 
 // TestDiscard_makesTheOthersFillAMember: also when it is the master.
 func TestDiscard_makesTheOthersFillAMember(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	t.Parallel()
 	g := newGroup(t, 3)
 	want := rows("a", 100)
@@ -126,7 +124,6 @@ func TestDamage_ofAMemberAloneIsForAPerson(t *testing.T) {
 // TestDamage_ofAMemberThatIsNeeded: without it there is no majority, so it keeps its log and its vote
 // until the others can spare it.
 func TestDamage_ofAMemberThatIsNeeded(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	t.Parallel()
 	g := newGroup(t, 3)
 	want := rows("a", 20)
@@ -167,7 +164,6 @@ func TestDamage_ofAMemberThatIsNeeded(t *testing.T) {
 // TestDamage_ofAMemberThatForgotEntries: a log that ends before the rows is intact in itself, but lacks what
 // the member has promised to keep. So it must not vote, and gives up nothing before the others are there.
 func TestDamage_ofAMemberThatForgotEntries(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	t.Parallel()
 	g := newGroup(t, 3)
 	want := rows("a", 20)
@@ -212,7 +208,6 @@ func TestDamage_ofAMemberThatForgotEntries(t *testing.T) {
 
 // TestDamage_ofAMemberWithoutALog: its rows are damaged too, so nothing tells how much it has promised to keep.
 func TestDamage_ofAMemberWithoutALog(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	t.Parallel()
 	g := newGroup(t, 3)
 	want := rows("a", 20)
@@ -246,7 +241,6 @@ func TestDamage_ofAMemberWithoutALog(t *testing.T) {
 // TestDamage_endsWithASnapshot: a member without rows that is far behind gets those of the master, and is
 // whole again without having given up anything.
 func TestDamage_endsWithASnapshot(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	t.Parallel()
 	g := newGroupOf(t, 3, func(m *member) { m.options = smallLog })
 	want := rows("a", 50)

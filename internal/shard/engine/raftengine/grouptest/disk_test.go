@@ -14,7 +14,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // newFaultyGroup is newGroup on disks with faults, by member.
@@ -107,7 +106,6 @@ func TestFullDisk_ofAReplicaIsWaitedFor(t *testing.T) {
 }
 
 func TestHangingDisk_ofTheMasterMakesAnotherOneMaster(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	inVirtualTime(t, func(t *testing.T) {
 		const limit = time.Second
 		g, disks := newFaultyGroup(t, 3, func(o raftengine.Options) raftengine.Options {
@@ -191,7 +189,6 @@ func TestHangingDisk_ofAMemberAloneIsWaitedFor(t *testing.T) {
 // TestLostDisk_hasNoVoteUntilItsRowsAreBack: a member that lost its disk does not know what
 // it has promised, so it must not help anybody to become the master.
 func TestLostDisk_hasNoVoteUntilItsRowsAreBack(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	t.Parallel()
 	gate := &sendGate{}
 	g := newGroupOf(t, 3, func(m *member) { m.options, m.dial = smallLog, gate.dialOptions(m) })

@@ -10,11 +10,9 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func TestDamage_aMemberWhoseLogHasLostItsEndDoesNotVote(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	t.Parallel()
 	g := newGroup(t, 3)
 	g.add("a")

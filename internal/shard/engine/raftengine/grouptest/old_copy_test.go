@@ -14,7 +14,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // copyOf copies the data of a stopped member.
@@ -164,7 +163,6 @@ func TestOldCopy_doesNotMakeTheOthersForget(t *testing.T) {
 // TestOldCopy_nobodyStopsAsLongAsTheOthersNeedIt: when two members each have what the other one lacks, and the third one
 // is away, neither may become the master, and both say why. The third one decides.
 func TestOldCopy_nobodyStopsAsLongAsTheOthersNeedIt(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	g := newGroup(t, 3)
 	a, b, behind := g.members[0], g.members[1], g.members[2]
 	g.addMany(rows("both", 5))

@@ -17,7 +17,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
-	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // lose stops a member and removes all that it has.
@@ -268,7 +267,6 @@ func TestRecover_usesASnapshotThatWasOnlyReceived(t *testing.T) {
 // TestRecover_keepsFormerMembersOut: the others come back after all, with their old data. They are a majority of the
 // old group, and must neither reach the member that goes on without them nor be added to it.
 func TestRecover_keepsFormerMembersOut(t *testing.T) {
-	tier.Declare(t, tier.Slow)
 	t.Parallel()
 	g := newGroup(t, 3)
 	want := rows("a", 20)
