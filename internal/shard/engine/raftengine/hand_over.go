@@ -19,9 +19,10 @@ func (e *Engine) HandOver(ctx context.Context, id string) error {
 	return e.asMaster(ctx, func(m *mastership) error { return e.handOver(ctx, m, id, false) })
 }
 
-// handOver first waits for the commands in flight. With evenIfStuck, it goes on without them if none is committed meanwhile: a
-// master may keep its place by heartbeats while too few members take its entries. Their outcome is then unknown, as after a crash.
-func (e *Engine) handOver(ctx context.Context, m *mastership, id string, evenIfStuck bool) error {
+// handOver first waits for the commands in flight. A master that is unfit goes on without them if none is committed meanwhile: it
+// may keep its place by heartbeats while too few members take its entries. Their outcome is then unknown, as after a crash. It
+// also waits longer for its successor to catch up.
+func (e *Engine) handOver(ctx context.Context, m *mastership, id string, unfit bool) error {
 	if id == e.id() {
 		return nil
 	}
@@ -48,12 +49,12 @@ func (e *Engine) handOver(ctx context.Context, m *mastership, id string, evenIfS
 	case <-m.lost:
 		return nil
 	case <-wait.Done():
-		if !evenIfStuck || ctx.Err() != nil || e.raft.CommitIndex() > committed {
+		if !unfit || ctx.Err() != nil || e.raft.CommitIndex() > committed {
 			return &shard.Error{Code: shard.OutOfSync, Reason: "timed out waiting for in-flight commands to replicate", Err: wait.Err()}
 		}
 	}
 	for range handOverTries {
-		if err = e.transfer(ctx, m.term, *target, evenIfStuck); err == nil {
+		if err = e.transfer(ctx, m.term, *target, unfit); err == nil {
 			return e.awaitSuccessor(ctx, m)
 		}
 		// A member that has just fallen behind, for instance, can take over at the next attempt. Raft

@@ -75,7 +75,8 @@ func (o *operator) checkStore(ctx context.Context) error {
 		var r *v1.CheckStoreResponse
 		r, err = responses.Recv()
 		findings = append(findings, r.GetFindings()...)
-		if r.GetSummary().GetOk() {
+		// Rows that could not be compared are only a warning.
+		if r.GetSummary().GetOk() && !slices.ContainsFunc(findings, notChecked) {
 			return nil
 		}
 	}
@@ -84,6 +85,8 @@ func (o *operator) checkStore(ctx context.Context) error {
 	}
 	return err
 }
+
+func notChecked(f *v1.StoreFinding) bool { return f.GetKind() == "not_checked" }
 
 // setMember adds a node to its replica set or removes it, and returns when that is acknowledged.
 func (o *operator) setMember(n *node, member bool) {

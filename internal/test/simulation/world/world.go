@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"net/netip"
 	"sync"
@@ -89,8 +90,23 @@ func Run(o Options) {
 	w.await("the cluster does not become whole again", w.operator.whole)
 	w.await("a probe does not succeed", w.probesSucceedAfter(process.Now()))
 	w.load.finish()
+	w.await("a member does not catch up", w.membersApply(maps.Clone(w.committed)))
 	w.await("the members' rows are not in order", w.operator.checkStore)
 	w.end()
+}
+
+// membersApply returns a check that all members have applied the given entries of their replica sets. The rows of one that lags
+// cannot be compared.
+func (w *world) membersApply(entries map[int]uint64) func(context.Context) error {
+	return func(context.Context) error {
+		for _, n := range w.nodes {
+			n.look()
+			if n.server == nil || n.server.status.Applied < entries[n.set] {
+				return fmt.Errorf("%s has not applied entry %d", n.name, entries[n.set])
+			}
+		}
+		return nil
+	}
 }
 
 // supervise does what is periodic.
