@@ -394,7 +394,8 @@ func within(ctx context.Context, what string, fn func(time.Duration) error) erro
 		timeout = min(timeout, time.Until(at))
 	}
 	if ctx.Err() != nil || timeout <= 0 {
-		return fmt.Errorf("membership: %s: %w", what, context.Cause(ctx))
+		// A context ends a moment after its deadline.
+		return fmt.Errorf("membership: %s: %w", what, cmp.Or(context.Cause(ctx), context.DeadlineExceeded))
 	}
 	if err := fn(timeout); err != nil {
 		return fmt.Errorf("membership: %s: %w", what, err)

@@ -106,6 +106,7 @@ func (f *fault) failDisk() injection {
 	n.disk.Fail(failure)
 	if n.server != nil {
 		n.server.mayFail = true
+		n.server.diskFailed = true
 	}
 	return injection{fmt.Sprintf("%v fail on %s", failure, names(n)), func() {
 		n.diskFault.failing = false

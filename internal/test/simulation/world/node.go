@@ -76,6 +76,7 @@ type incarnation struct {
 	probe  *probe
 	// stopping says that it was asked to end, and mayFail that its disk has given it a reason to.
 	stopping, mayFail bool
+	diskFailed        bool  // while it ran
 	turns, dials      int64 // at the last check of limits
 }
 
@@ -177,6 +178,8 @@ func (n *node) start() {
 		if !s.stopping && (err == nil || !s.mayFail) {
 			n.w.fail(verdict.Exit, "%s has ended: %v", n.name, err)
 		}
+		// A look that was taken just before it noticed may have made it seem whole.
+		n.damaged = n.damaged || (s.diskFailed && err != nil)
 		n.kill()
 		n.notBefore = process.Now() + restartDelay
 		report(fmt.Sprintf("%s has ended: %v", n.name, err))
