@@ -9,6 +9,9 @@ const (
 	syncsPerElection = 7 * SyncsPerWrite
 	// maxDoublings bounds the election timeout, and so the wait for the next election once a fault has passed.
 	maxDoublings = 4
+	// longestWrite bounds, in timeouts, how long others wait for a candidate's write. The last sync says little of the next if the
+	// disk was stalled.
+	longestWrite = 5
 )
 
 // Pace decides how long an election may take. The candidate and then each voter sync a term and a vote, so
@@ -19,14 +22,12 @@ type Pace struct {
 	// settled is the last term that had a master, or the one in which this member started.
 	settled   uint64
 	doublings uint64
-	// voters is the longest sync of those whose pre-votes have made this member stand, until there is a master.
+	// voters is the longest sync that the voters of this member's election have reported, until there is a master.
 	voters time.Duration
 	// refusals counts the voters that have not voted for this member in term, and lost says that the rest are too few.
 	term     uint64
 	refusals int
 	lost     bool
-	// asked is the last term in which the voters were asked for their syncs.
-	asked uint64
 }
 
 // LongestTimeout is the most that a Pace makes of an election timeout.
@@ -68,17 +69,14 @@ func (p *Pace) Refused(term uint64, others int) {
 	p.lost = others-p.refusals < (others+1)/2
 }
 
-// ShouldAsk reports, once in a term, that the voters should be asked how long their syncs take. The candidate of a hand-over
-// has had no pre-votes to tell it, and would give up on a slow voter whose vote is on its way.
-func (p *Pace) ShouldAsk(term uint64, waited, base time.Duration) bool {
-	if p.voters > 0 || p.lost || p.asked >= term || waited < base/2 {
-		return false
-	}
-	p.asked = term
-	return true
+// CanWin reports whether a candidate should keep the others waiting, if its write in progress has lasted that long.
+func (p *Pace) CanWin(base, sync, writing time.Duration) bool {
+	stalled := writing > min(base+2*SyncsPerWrite*sync, longestWrite*base)
+	return !p.lost && !stalled
 }
 
-// Reported notes the answer of one voter to that question.
+// Reported notes the sync in a voter's answer to an announcement. Its disk may have turned slow since the pre-votes, and the
+// candidate of a hand-over has had none.
 func (p *Pace) Reported(sync time.Duration) { p.voters = max(p.voters, sync) }
 
 // Timeout returns how long an election may take on a disk whose last sync took that long. One that is lost gets no more time.

@@ -12,8 +12,9 @@ import (
 // to stand, each would have to answer the other before asking, which cannot be. Of two whose requests cross, the one with the
 // longer log goes on, or else the one with the lesser identity.
 //
-// In a group of more than three, two can stand without each other. So a member keeps its first pre-vote of a term for that
-// candidate alone, until the request for the vote itself should have come, or the candidate shows that it finds no majority.
+// An election can take many seconds on slow disks, and a second candidate would undo it. So a candidate announces it at once, and
+// again at every tick while it can still win. Whoever hears that neither stands nor grants a pre-vote. In a group of more than
+// three, two can stand without each other, so a member keeps a pre-vote for one candidate until its announcement should have come.
 //
 // Every refusal ends with time, so a member whose own requests are lost cannot keep another from being elected.
 type Voter struct {
@@ -30,27 +31,17 @@ type Voter struct {
 	stood time.Time
 	// deferred is when this member began to refuse candidates that others outdo, after the contact at deferredAfter.
 	deferred, deferredAfter time.Time
-	// promised is the first request that this member granted in the latest term, and promisedAt is when. That is zero once the
-	// promise is void.
+	// promised is the last request that this member granted, and promisedAt is when it first did.
 	promised   Request
 	promisedAt time.Time
-	// slowest is the longest sync that the latest answers have reported, and slowestAt is when.
-	slowest   time.Duration
-	slowestAt time.Time
+	// announced is when an election was last announced, by this member or another.
+	announced time.Time
 }
-
-const (
-	// syncsPerPromise covers the up to three writes of a candidate, and one sync to spare. Raft stores the candidate's own vote
-	// before it asks the members that follow in the configuration.
-	syncsPerPromise = 3*SyncsPerWrite + 1
-	// longestPromise bounds a promise, in timeouts. The last sync says little of the next if the disk was stalled.
-	longestPromise = 5
-)
 
 // Position is the end of a log.
 type Position struct{ Term, Index uint64 }
 
-// Request asks for a pre-vote.
+// Request asks for a pre-vote. One for term 0, which every release refuses, announces the election of its candidate instead.
 type Request struct {
 	Candidate string
 	Term      uint64
@@ -62,12 +53,10 @@ type State struct {
 	Contact Contact
 	// MasterLost says that it has given up on the master of Contact.
 	MasterLost bool
-	// Busy says that it is storing a term or a vote, has just done so, or waits for a disk that is stalled.
+	// Busy says that it is storing entries, a term or a vote, or has just stored one of the last two.
 	Busy   bool
 	Last   Position
 	Survey Survey
-	// SyncTime is how long its last sync took.
-	SyncTime time.Duration
 }
 
 // Ask begins a round of pre-votes.
@@ -79,12 +68,16 @@ func (v *Voter) Ask(now time.Time) {
 // Refused notes a refusal. The round goes on, since other voters may be slow to answer, but it keeps nobody from standing.
 func (v *Voter) Refused() { v.refused = true }
 
-// Heard notes how long the last sync of a voter that has answered took.
-func (v *Voter) Heard(sync time.Duration, now time.Time) {
-	if sync >= v.slowest || now.Sub(v.slowestAt) >= v.Timeout {
-		v.slowest = sync
-		v.slowestAt = now
-	}
+// Announce notes that an election is under way. That voids this member's round.
+func (v *Voter) Announce(now time.Time) {
+	v.announced = now
+	v.asked = time.Time{}
+}
+
+// AwaitsElection reports whether an election was announced a moment ago, and no master has been heard since.
+func (v *Voter) AwaitsElection(c Contact, now time.Time) bool {
+	won := c.Master != "" && c.At.After(v.announced)
+	return !won && now.Sub(v.announced) < v.Timeout/2
 }
 
 // Overdue reports whether a round that began at asked has waited so long that it goes before no other.
@@ -112,8 +105,8 @@ func (v *Voter) Stand(term uint64, now time.Time) {
 	v.stood = now
 }
 
-// Stood returns the last term in which this member stood, and when.
-func (v *Voter) Stood() (term uint64, at time.Time) { return v.term, v.stood }
+// Stood returns the last term in which this member stood.
+func (v *Voter) Stood() uint64 { return v.term }
 
 // Withdraw notes that Raft has not begun the election after all.
 func (v *Voter) Withdraw() { v.Stand(0, time.Time{}) }
@@ -125,9 +118,10 @@ const (
 	Granted     Verdict = "granted"
 	HasMaster   Verdict = "it has a master"
 	OldTerm     Verdict = "the term is over"
-	Busy        Verdict = "it is busy with a vote"
+	Busy        Verdict = "it is busy with a write"
 	ShorterLog  Verdict = "the candidate lacks entries"
 	KnowsFitter Verdict = "it knows a fitter member"
+	Announced   Verdict = "an election is under way"
 	Stands      Verdict = "it stands itself"
 	GoesFirst   Verdict = "it goes first"
 	Promised    Verdict = "it has promised another"
@@ -135,6 +129,10 @@ const (
 
 // Answer decides on another member's request, by the rules of a real vote and then by those above.
 func (v *Voter) Answer(r Request, s State, now time.Time) Verdict {
+	if r.Term == 0 {
+		v.Announce(now)
+		return Announced
+	}
 	otherMaster := s.Contact.Master != "" && s.Contact.Master != r.Candidate
 	ahead := cmp.Or(cmp.Compare(r.Last.Term, s.Last.Term), cmp.Compare(r.Last.Index, s.Last.Index))
 	preferred := ahead > 0 || r.Candidate < v.Self
@@ -151,6 +149,8 @@ func (v *Voter) Answer(r Request, s State, now time.Time) Verdict {
 		return Busy
 	case ahead < 0:
 		return ShorterLog
+	case v.AwaitsElection(s.Contact, now):
+		return Announced
 	case s.Survey.Outdone(r.Candidate) && v.defers(s.Contact, now):
 		return KnowsFitter
 	case r.Term <= v.term && now.Sub(v.stood) < v.Timeout:
@@ -158,7 +158,7 @@ func (v *Voter) Answer(r Request, s State, now time.Time) Verdict {
 	// A round without answers lasts at least a whole timeout, so the other member gets the rest of it.
 	case !preferred && !v.asked.IsZero() && !v.refused && !v.Overdue(v.asked, now):
 		return GoesFirst
-	case v.awaitsAnother(r, s, now):
+	case s.Survey.voters() > 3 && r.Candidate != v.promised.Candidate && now.Sub(v.promisedAt) < Tick:
 		return Promised
 	}
 	v.asked = time.Time{}
@@ -166,24 +166,12 @@ func (v *Voter) Answer(r Request, s State, now time.Time) Verdict {
 	return Granted
 }
 
-// promise notes a request that was granted.
+// promise notes a request that was granted. A candidate that asks again has found no majority, and gets no more time.
 func (v *Voter) promise(r Request, now time.Time) {
-	switch {
-	case r.Term > v.promised.Term:
+	if r.Candidate != v.promised.Candidate || r.Term != v.promised.Term {
 		v.promised = r
 		v.promisedAt = now
-	// Members that have each promised another would otherwise wait for each other.
-	case r.Candidate == v.promised.Candidate && now.Sub(v.promisedAt) >= v.Timeout:
-		v.promisedAt = time.Time{}
 	}
-}
-
-// awaitsAnother reports whether another candidate may still be storing its term and its own vote. Disks are taken to be alike.
-func (v *Voter) awaitsAnother(r Request, s State, now time.Time) bool {
-	storing := min(Tick+syncsPerPromise*s.SyncTime, longestPromise*v.Timeout)
-	// A member that has heard of that term from the candidate itself asks for the next one, and would undo the election.
-	contested := r.Term == v.promised.Term || r.Term > v.promised.Term && s.Contact.Term < v.promised.Term
-	return s.Survey.voters() > 3 && contested && r.Candidate != v.promised.Candidate && now.Sub(v.promisedAt) < storing
 }
 
 // defers reports whether this member still waits for a fitter candidate, which may lack entries, or never stand.
@@ -192,10 +180,5 @@ func (v *Voter) defers(c Contact, now time.Time) bool {
 		v.deferred = now
 		v.deferredAfter = c.At
 	}
-	return now.Sub(v.deferred) < v.Timeout || v.awaitsSlowVoters(c, now)
-}
-
-// awaitsSlowVoters reports whether the votes for this member may still be on their way to the disks.
-func (v *Voter) awaitsSlowVoters(c Contact, now time.Time) bool {
-	return c.Term == v.term && now.Sub(v.stood) < min(syncsPerElection*v.slowest, LongestTimeout(v.Timeout))
+	return now.Sub(v.deferred) < v.Timeout
 }

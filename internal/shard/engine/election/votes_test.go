@@ -16,7 +16,6 @@ type votes struct {
 	contact Contact
 	last    Position
 	busy    bool
-	sync    time.Duration
 }
 
 func number(t *testing.T, text string) uint64 {
@@ -42,8 +41,6 @@ func (g *group) vote(t *testing.T, command string, args []string) {
 		g.say("%s: the master is %s", m.ID, [...]string{Alive: "alive", Late: "late", Lost: "lost"}[m.contact.Judge(epoch, g.now, timeout)])
 	case "log":
 		m.last = Position{Term: number(t, args[1]), Index: number(t, args[2])}
-	case "sync":
-		m.sync = duration(t, args[1])
 	case "term":
 		m.contact.Term = number(t, args[1])
 		if m.pace.Observe(m.contact.Term, len(args) > 2) {
@@ -55,8 +52,15 @@ func (g *group) vote(t *testing.T, command string, args []string) {
 		m.pace.Refused(m.contact.Term, len(g.members)-1)
 	case "expect":
 		m.pace.Expect(duration(t, args[1]))
-	case "waited":
-		g.say("%s asks for syncs: %v", m.ID, m.pace.ShouldAsk(m.contact.Term, duration(t, args[1]), timeout))
+	case "writing":
+		g.say("%s can win: %v", m.ID, m.pace.CanWin(timeout, duration(t, args[2]), duration(t, args[1])))
+	case "announce":
+		m.voter.Announce(g.now)
+		for _, to := range args[1:] {
+			g.member(to).voter.Answer(Request{Candidate: m.ID}, State{}, g.now)
+		}
+	case "awaits":
+		g.say("%s awaits an election: %v", m.ID, m.voter.AwaitsElection(m.contact, g.now))
 	case "ask":
 		m.voter.Ask(g.now)
 	case "again":
@@ -76,9 +80,8 @@ func (g *group) vote(t *testing.T, command string, args []string) {
 
 func (g *group) preVote(candidate, m *member) {
 	lost := m.contact.Judge(epoch, g.now, timeout) == Lost || (m.contact.Master != "" && g.member(m.contact.Master).down)
-	state := State{Contact: m.contact, MasterLost: lost, Busy: m.busy, Last: m.last, Survey: g.survey(m), SyncTime: m.sync}
+	state := State{Contact: m.contact, MasterLost: lost, Busy: m.busy, Last: m.last, Survey: g.survey(m)}
 	verdict := m.voter.Answer(Request{Candidate: candidate.ID, Term: candidate.contact.Term + 1, Last: candidate.last}, state, g.now)
-	candidate.voter.Heard(m.sync, g.now)
 	if verdict != Granted {
 		candidate.voter.Refused()
 	}

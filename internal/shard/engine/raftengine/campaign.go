@@ -21,6 +21,8 @@ type voting struct {
 	// storing runs while a term or a vote is written, and active since the last step of an election.
 	storing, active timer
 	held            heldPreVotes
+	// announcing has the voters that have yet to answer an announcement.
+	announcing sync.Map
 }
 
 func (v *voting) busy() bool {
@@ -56,12 +58,12 @@ func (e *Engine) WouldVote(candidate string, term, lastIndex, lastTerm uint64) (
 	}
 	req := election.Request{Candidate: candidate, Term: term, Last: election.Position{Term: lastTerm, Index: lastIndex}}
 	contact := e.lastContact()
-	// A vote is stored only after the log's write in progress.
-	busy := e.voting.busy() || max(e.log.timer.running(), e.log.syncTimer.running()) > e.opts.ElectionTimeout
-	state := election.State{Contact: contact, MasterLost: e.lostAfter(contact), Busy: busy, Last: lastEntry(r), Survey: e.voterSurvey(), SyncTime: e.SyncTime()}
+	// The vote would follow the log's write in progress, after which the candidate may lack entries.
+	busy := e.voting.busy() || e.log.timer.running() > 0 || e.log.syncTimer.running() > 0
+	state := election.State{Contact: contact, MasterLost: e.lostAfter(contact), Busy: busy, Last: lastEntry(r), Survey: e.voterSurvey()}
 	var verdict election.Verdict
 	e.voting.with(func(v *election.Voter) { verdict = v.Answer(req, state, time.Now()) })
-	if verdict != election.Granted {
+	if verdict != election.Granted && term > 0 {
 		e.opts.Logger.Debug("this member refuses a pre-vote", "candidate", candidate, "term", term, "reason", verdict)
 	}
 	return contact.Term, verdict == election.Granted
@@ -88,11 +90,52 @@ func (e *Engine) campaign(ctx context.Context) {
 	if err := e.stand(ctx, term); err != nil {
 		e.voting.with((*election.Voter).Withdraw)
 		e.opts.Logger.Debug("cannot stand for election", "error", err)
+		return
+	}
+	e.announce(ctx)
+}
+
+// repeatAnnouncement announces this member's election for as long as it can be won. It is called at every tick.
+func (e *Engine) repeatAnnouncement(ctx context.Context) {
+	if e.raft.State() != raft.Candidate {
+		return
+	}
+	var term uint64
+	e.voting.with(func(v *election.Voter) { term = v.Stood() })
+	writing := e.voting.storing.running()
+	current := e.raft.CurrentTerm()
+	storesTerm := term == current+1 && writing > 0
+	awaitsVotes := term == current && !e.canStand(term+1)
+	e.electionsMu.Lock()
+	canWin := e.elections.CanWin(e.opts.ElectionTimeout, e.SyncTime(), writing)
+	e.electionsMu.Unlock()
+	if canWin && (storesTerm || awaitsVotes) {
+		e.announce(ctx)
+	}
+}
+
+// announce tells the voters that this member stands, and learns how slow their disks are. If one does not answer, its connection
+// is replaced, which ends the request for its vote too.
+func (e *Engine) announce(ctx context.Context) {
+	e.voting.with(func(v *election.Voter) { v.Announce(time.Now()) })
+	for _, voter := range e.otherVoters() {
+		if _, busy := e.voting.announcing.LoadOrStore(voter.ID, true); busy {
+			continue
+		}
+		e.background.Go(func() {
+			defer e.voting.announcing.Delete(voter.ID)
+			if answer, err := e.opts.Transport.PreVote(ctx, voter, &raft.RequestPreVoteRequest{}); err == nil {
+				e.changePace(func(p *election.Pace) { p.Reported(answer.SyncTime) })
+			}
+		})
 	}
 }
 
 func (e *Engine) mayCampaign(term uint64) bool {
-	if e.closing.Load() || !e.canStand(term) || !e.MasterLost() || e.voting.busy() {
+	contact := e.lastContact()
+	var awaits bool
+	e.voting.with(func(v *election.Voter) { awaits = v.AwaitsElection(contact, time.Now()) })
+	if awaits || e.closing.Load() || !e.canStand(term) || !e.MasterLost() || e.voting.busy() {
 		return false
 	}
 	return slices.ContainsFunc(e.servers(), func(s raft.Server) bool {
@@ -187,7 +230,6 @@ func (e *Engine) countPreVote(a preVote, term uint64) bool {
 	if a.err != nil {
 		return false
 	}
-	e.voting.with(func(v *election.Voter) { v.Heard(a.SyncTime, time.Now()) })
 	if a.Granted {
 		return true
 	}

@@ -1,7 +1,6 @@
 package raftengine
 
 import (
-	"context"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -44,31 +43,6 @@ func (e *Engine) changePace(change func(*election.Pace)) {
 	change(&e.elections)
 	e.electionsMu.Unlock()
 	e.paceElections()
-}
-
-// askForSyncs gives an election that is taking long the time that its voters need. Every answer to a pre-vote tells that.
-func (e *Engine) askForSyncs(ctx context.Context) {
-	var term uint64
-	var stood time.Time
-	e.voting.with(func(v *election.Voter) { term, stood = v.Stood() })
-	if e.raft.State() != raft.Candidate || term != e.raft.CurrentTerm() || e.canStand(term+1) {
-		return
-	}
-	e.electionsMu.Lock()
-	ask := e.elections.ShouldAsk(term, time.Since(stood), e.opts.ElectionTimeout)
-	e.electionsMu.Unlock()
-	if !ask {
-		return
-	}
-	for _, voter := range e.otherVoters() {
-		e.background.Go(func() {
-			// A request for term 0 is refused, so it promises nothing.
-			if answer, err := e.opts.Transport.PreVote(ctx, voter, &raft.RequestPreVoteRequest{}); err == nil {
-				e.voting.with(func(v *election.Voter) { v.Heard(answer.SyncTime, time.Now()) })
-				e.changePace(func(p *election.Pace) { p.Reported(answer.SyncTime) })
-			}
-		})
-	}
 }
 
 // expectVoters gives the coming election time for voters whose syncs take that long.

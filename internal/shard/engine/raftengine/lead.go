@@ -243,7 +243,7 @@ func (e *Engine) followLeadership() {
 			e.checkSyncs(&slow)
 			e.checkLinks(links)
 			e.paceElections()
-			e.askForSyncs(links.ctx)
+			e.repeatAnnouncement(links.ctx)
 			continue
 		case <-look.C:
 			e.lookForSilent(silent)

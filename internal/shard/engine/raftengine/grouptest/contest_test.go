@@ -134,6 +134,54 @@ func TestElection_waitsForAVoterThatHasReportedASlowDisk(t *testing.T) {
 	})
 }
 
+// newSetWithSlowVotes returns five members, of which b stands first when a is lost. It gets the vote of c at once, and the others
+// only after wait. From then on any member may stand.
+func newSetWithSlowVotes(t *testing.T, wait time.Duration) *virtualSet {
+	var stands atomic.Bool
+	return newVirtualSet(t, 5, func(s *virtualSet) {
+		s.intercept = func(from, to string, req, reply any, call func() error) error {
+			vote, ok := req.(*v1.RequestVoteRequest)
+			switch {
+			case !ok:
+				return call()
+			case from != "b" && !stands.Load():
+				return status.Error(codes.Unavailable, "b stands first")
+			case from == "b" && !vote.PreVote && to != "c":
+				stands.Store(true)
+				time.Sleep(wait)
+			}
+			err := call()
+			// The disks have turned slow since the pre-votes.
+			if stands.Load() {
+				reply.(*v1.RequestVoteResponse).SyncNanos = int64(time.Second)
+			}
+			return err
+		}
+	})
+}
+
+func TestElection_isNotUndoneByMembersThatWaitForItsLastVotes(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		const wait = 6 * time.Second
+		s := newSetWithSlowVotes(t, wait)
+		term := s.term()
+		s.kill("a")
+		time.Sleep(wait)
+		s.awaitMaster("b")
+		require.Equal(t, term+1, s.term())
+	})
+}
+
+func TestElection_followsSoonWhenACandidateGoesSilentWhileItWaitsForVotes(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newSetWithSlowVotes(t, 6*time.Second)
+		s.kill("a")
+		time.Sleep(2 * time.Second)
+		s.setLinksOf("b", linkSilent)
+		s.awaitMaster("c", "d", "e")
+	})
+}
+
 func TestElection_thatIsLostIsRepeatedSoonAlthoughItWasGivenTimeForSlowDisks(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		var refused atomic.Bool
