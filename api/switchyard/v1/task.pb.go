@@ -2756,8 +2756,11 @@ type Run struct {
 	StandingFailure *string `protobuf:"bytes,9,opt,name=standing_failure,json=standingFailure,proto3,oneof" json:"standing_failure,omitempty"`
 	// The task goes only to polls with at least this journal_version.
 	JournalVersion *int32 `protobuf:"varint,10,opt,name=journal_version,json=journalVersion,proto3,oneof" json:"journal_version,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// For a task that has died of an error of its handler's own: the last failed step, if a redrive would try none again.
+	// The handler has caught that failure, and its error may or may not come from it.
+	CaughtFailure *string `protobuf:"bytes,11,opt,name=caught_failure,json=caughtFailure,proto3,oneof" json:"caught_failure,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Run) Reset() {
@@ -2858,6 +2861,13 @@ func (x *Run) GetJournalVersion() int32 {
 		return *x.JournalVersion
 	}
 	return 0
+}
+
+func (x *Run) GetCaughtFailure() string {
+	if x != nil && x.CaughtFailure != nil {
+		return *x.CaughtFailure
+	}
+	return ""
 }
 
 type PollTasksResponse struct {
@@ -7381,7 +7391,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x0echildren_ended\x18\n" +
 	" \x01(\x05R\rchildrenEnded\x12'\n" +
 	"\x0fchildren_failed\x18\v \x01(\x05R\x0echildrenFailed\x12\x12\n" +
-	"\x04kind\x18\f \x01(\tR\x04kind\"\xe7\x03\n" +
+	"\x04kind\x18\f \x01(\tR\x04kind\"\xa6\x04\n" +
 	"\x03Run\x12\x14\n" +
 	"\x05steps\x18\x01 \x01(\x05R\x05steps\x12\x1b\n" +
 	"\tlog_lines\x18\x02 \x01(\x03R\blogLines\x12-\n" +
@@ -7393,7 +7403,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x0funrecorded_step\x18\b \x01(\tH\x04R\x0eunrecordedStep\x88\x01\x01\x12.\n" +
 	"\x10standing_failure\x18\t \x01(\tH\x05R\x0fstandingFailure\x88\x01\x01\x12,\n" +
 	"\x0fjournal_version\x18\n" +
-	" \x01(\x05H\x06R\x0ejournalVersion\x88\x01\x01B\b\n" +
+	" \x01(\x05H\x06R\x0ejournalVersion\x88\x01\x01\x12*\n" +
+	"\x0ecaught_failure\x18\v \x01(\tH\aR\rcaughtFailure\x88\x01\x01B\b\n" +
 	"\x06_waitsB\b\n" +
 	"\x06_bytesB\x12\n" +
 	"\x10_unread_messagesB\n" +
@@ -7401,7 +7412,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\b_warningB\x12\n" +
 	"\x10_unrecorded_stepB\x13\n" +
 	"\x11_standing_failureB\x12\n" +
-	"\x10_journal_version\"\xbe\x02\n" +
+	"\x10_journal_versionB\x11\n" +
+	"\x0f_caught_failure\"\xbe\x02\n" +
 	"\x11PollTasksResponse\x12/\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x19.switchyard.v1.LeasedTaskR\x05tasks\x12;\n" +
 	"\vserver_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +

@@ -120,6 +120,7 @@ const (
 	OtherWaits        Cause = "other_waits"
 	StepUnrecorded    Cause = "step_unrecorded"
 	FailureStands     Cause = "failure_stands"
+	FailureCaught     Cause = "failure_caught"
 	NeedsNewWorker    Cause = "needs_new_worker"
 	JournalNearLimit  Cause = "journal_near_limit"
 )

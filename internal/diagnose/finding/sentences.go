@@ -167,6 +167,8 @@ func (f Finding) Text() string {
 		return fmt.Sprintf("its step %q has run but could not be recorded, so a redrive repeats its effect", f.Name)
 	case FailureStands:
 		return fmt.Sprintf("a plain redrive would not try its step %q again, and would end with the same error", f.Name)
+	case FailureCaught:
+		return fmt.Sprintf("a plain redrive would not try its failed step %q again, so if the error comes from there, redrive from that step", f.Name)
 	case NeedsNewWorker:
 		return "only a worker whose SDK has parallel waits can read its journal"
 	case JournalNearLimit:

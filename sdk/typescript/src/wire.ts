@@ -79,6 +79,7 @@ export interface Run {
   warning?: string;
   unrecordedStep?: string;
   standingFailure?: string;
+  caughtFailure?: string;
   journalVersion?: number;
 }
 

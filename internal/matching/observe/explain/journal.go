@@ -17,6 +17,11 @@ func heedJournal(dead *v1.Task, r *forecast.Reason, m *forecast.Remedy) {
 		only := *m
 		only.Action = finding.RetryStep
 		r.Remedies = append(r.Remedies, only)
+	case run.GetCaughtFailure() != "":
+		r.Findings = append(r.Findings, finding.Finding{Cause: finding.FailureCaught, Name: run.GetCaughtFailure()})
+		from := *m
+		from.Remedy = finding.Remedy{Action: finding.RedriveFromStep, Queue: dead.GetQueue(), Task: dead.GetId(), Step: run.GetCaughtFailure()}
+		r.Remedies = append(r.Remedies, from)
 	}
 }
 

@@ -27,7 +27,7 @@ func Describe(s Site, f *rows.Found) (*v1.Run, *v1.Progress, error) {
 	if r.state.Unrecorded {
 		run.UnrecordedStep = &r.state.FailedAt
 	} else if f.State == rows.StoredDead {
-		run.StandingFailure = r.standingFailure()
+		run.StandingFailure, run.CaughtFailure = r.standingFailure()
 	}
 	wait := r.step(r.head.Waiting)
 	if wait == nil || !r.suspended() {

@@ -312,6 +312,7 @@ func TestDescribe_believesAWorkerThatNamesTheFailedStep(t *testing.T) {
 		require.NoError(t, (&rows.Write{Ops: b.Args}).Apply(r.store))
 		r.task.Attempt = 1
 		require.Equal(t, want, r.describeDead("declined").StandingFailure)
+		require.Equal(t, map[string]string{"": "notify"}[name], r.describeDead("declined").GetCaughtFailure())
 	}
 }
 

@@ -153,23 +153,26 @@ func (r *Run) discardIdleMarkers(kept []*entry) {
 	}
 }
 
-// standingFailure returns the step of whose error a task has died, if a redrive would only bring that error again.
-func (r *Run) standingFailure() *string {
+// standingFailure returns the step of whose error a task has died, if a redrive would only bring that error again. If the worker
+// has blamed no step, it returns the last failed one as caught instead, since a handler may have reworded its error.
+func (r *Run) standingFailure() (standing, caught *string) {
 	last, _, err := rows.LastAttempt(r.View, r.UID, &r.task.StoredTask)
 	r.err = cmp.Or(r.err, err)
-	var name *string
+	blamed, told := last.FailedStep()
 	for _, s := range r.current() {
 		if s.State != rows.StepFailed || !s.Type.Called() {
 			continue
 		}
 		if r.reopens(s) && !slices.ContainsFunc(r.childrenOf(s), resultDidNotFit) {
-			return nil
+			return nil, nil
 		}
 		if r.hasEnded(s, &last) {
-			name = &s.Name
+			standing = &s.Name
+		} else if told && blamed == "" {
+			caught = &s.Name
 		}
 	}
-	return name
+	return standing, caught
 }
 
 // hasEnded reports whether the failure of a step is the error of the task's last attempt.
