@@ -104,3 +104,20 @@ func Require(t testing.TB, s *v1.TaskSpec, task *v1.Task) {
 		t.FailNow()
 	}
 }
+
+// RequireAllBut fails unless a copy has every field that is set in the original, except exactly the named ones. The two may be
+// different messages, whose fields are matched by name.
+func RequireAllBut(t testing.TB, original, copied proto.Message, names ...string) {
+	t.Helper()
+	var lacks []string
+	got := copied.ProtoReflect()
+	for f, want := range original.ProtoReflect().Range {
+		same := got.Descriptor().Fields().ByName(f.Name())
+		if same == nil || !got.Get(same).Equal(want) {
+			lacks = append(lacks, string(f.Name()))
+		}
+	}
+	if !assert.ElementsMatch(t, strings.Fields(strings.Join(names, " ")), lacks, "the fields that the copy does not take") {
+		t.FailNow()
+	}
+}
