@@ -20,9 +20,9 @@ USUAL := demo cluster build install quick test ci verify simulate model shop cos
 .PHONY: help help-all
 help:
 	@for target in $(USUAL); do \
-		awk -F ':.*## ' -v target=$$target '$$1 == target {printf "  make %-9s %s\n", $$1, $$2}' $(MAKEFILE_LIST); \
+		awk -F ':.*## ' -v target=$$target '$$1 == target {sub(/: make .*/, "", $$2); printf "  make %-9s %s\n", $$1, $$2}' $(MAKEFILE_LIST); \
 	done
-	@echo '  make help-all  All targets'
+	@echo '  make help-all  All targets, with examples of their variables'
 	@printf '\nStages, for STAGES= and WITHOUT=\n  test    %s\n  ci      %s\n  verify  %s\n' '$(TEST_STAGES)' '$(CI_STAGES)' '$(VERIFY_STAGES)'
 
 help-all:

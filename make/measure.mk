@@ -12,7 +12,7 @@ bench: ## Go benchmarks of the packages (the comparison with others: bench/READM
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
 .PHONY: cost
-cost: ## CPU per task and memory of the server and its clients, against a commit: make cost BASE=main PAIRS=5 ONLY=caller,drain
+cost: ## CPU per task and memory of server and clients, against a commit: make cost BASE=main PAIRS=5 ONLY=caller,drain
 	@$(GO) run ./internal/measure/cost -base '$(or $(BASE),HEAD)' -pairs $(or $(PAIRS),5) -only '$(ONLY)'
 
 .PHONY: bench-moves

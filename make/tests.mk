@@ -63,12 +63,12 @@ test-server:
 	@$(GO) build -buildvcs=false -ldflags=-w -o $(BIN)/test/switchyard ./cmd/switchyard
 
 .PHONY: quick
-quick: runner ## A first answer while you work: the Go packages that differ from HEAD, or from BASE
+quick: runner ## Test the Go packages that differ from HEAD: make quick BASE=origin/main
 	@changed=$$(GO='$(GO)' scripts/changed-packages.sh $(or $(call given,BASE,),HEAD)); \
 		$(GO) vet $$changed; $(call go-test,test) -short $$changed
 
 .PHONY: test
-test: ## The server, a cluster and the three SDKs; needs Go, Python and Node.js
+test: ## The server, a cluster and the SDKs; needs Python and Node.js
 	@scripts/prerequisites.sh test
 	@$(MAKE) --no-print-directory -j 3 test-programs sdks
 	@scripts/stages.sh test $(call stages,$(TEST_STAGES))
@@ -78,7 +78,7 @@ test-programs:
 	@GO='$(GO)' scripts/build-with-progress.sh $(BIN)/test/switchyard -buildvcs=false -ldflags=-w
 
 .PHONY: ci
-ci: ## What CI adds: linters, simulations, the race detector, processes, the shop, PostgreSQL, the other modules
+ci: ## What CI adds, such as linters and the race detector
 	@scripts/prerequisites.sh ci
 	@scripts/stages.sh ci $(call stages,$(CI_STAGES))
 

@@ -77,7 +77,7 @@ mutants: ## Put known faults back, one at a time: the scenarios must catch each 
 	$(GO) run ./internal/test/faults -mutants
 
 .PHONY: model
-model: ## Random programs over all features of a queue against a small model, on one node and on three, on both engines
+model: ## Random programs over all features of a queue, against a model
 	$(GO) test -count=1 -timeout 0 ./internal/test/model -model.seed $(SEED) -run Programs -skip PostgreSQL -model.time 5m
 	$(GO) test -count=1 -timeout 0 ./internal/test/model -model.seed $(SEED) -run Features -skip PostgreSQL -model.programs 1000 -model.pairs -v
 	$(GO) test -count=1 -timeout 0 ./internal/test/model -model.seed $(SEED) -run PostgreSQL -model.time 3m -model.programs 100

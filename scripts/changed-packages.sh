@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Usage: changed-packages.sh COMMIT
-# Prints the packages of the main Go module whose files differ from a commit. A change in a feature's folder stands for all of it.
+# Prints the packages of the main Go module whose files differ from a commit. A change in a feature's folder stands for all of it,
+# and for the state machine that applies its rules. A package without tests stands for those that import it too.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -10,6 +11,7 @@ while read -r dir; do
 	[ ! -d "${dir%/...}" ] || patterns+=("$dir")
 done < <(grep -E '\.go$|/testdata/' <<<"$files" |
 	sed -E 's|^|./|; s|/testdata/.*|/|; s|/[^/]*$||; s|(/matching/feature/[^/]+).*|\1/...|' | sort -u)
+[[ "${patterns[*]-}" != */matching/feature/* ]] || patterns+=(./internal/matching/partition)
 
 packages=''
 if [ ${#patterns[@]} -gt 0 ]; then
@@ -19,4 +21,23 @@ if [ -z "$packages" ]; then
 	echo "No Go package differs from $1. BASE=origin/main compares with another commit, and make test runs everything." >&2
 	exit 1
 fi
-echo "$packages"
+
+# Each line of the list has a package, whether it has tests, and its imports.
+"${GO:-go}" list -e -f '{{.ImportPath}} {{if or .TestGoFiles .XTestGoFiles}}1{{else}}0{{end}} {{join .Imports " "}}' ./... |
+	CHANGED=$packages awk '
+		function select(name, count, i, others) {
+			if (name in selected) return
+			selected[name]
+			print name
+			if (tested[name] || name ~ /\/matching\/feature\//) return
+			count = split(importers[name], others, " ")
+			for (i = 1; i <= count; i++) select(others[i])
+		}
+		{
+			tested[$1] = $2 == 1
+			for (i = 3; i <= NF; i++) importers[$i] = importers[$i] " " $1
+		}
+		END {
+			count = split(ENVIRON["CHANGED"], changed, "\n")
+			for (i = 1; i <= count; i++) select(changed[i])
+		}'

@@ -12,7 +12,7 @@
 // features: engine.go creates them, and host.go starts the work that a partition asks for.
 //
 // A feature's folder has its reads, calls and background jobs, and its rules in a pure package. The state machine calls
-// those rules, and the files with the feature's name in partition and rows have its changes of state and its formats.
+// those rules, so its changes of state are in partition, and its formats in rows. The feature's doc.go names those files.
 //
 // Each partition has one owner at a time, and all its rows are in one bucket of the store. The owner makes all decisions
 // in memory and writes the results. The store only fences: it rejects the writes of a former owner.

@@ -6,4 +6,6 @@
 //	step.go      a partition applies one page
 //	handled.go   handled failures and started runs
 //	purge.go, redrive.go, move.go     the calls that wait for their result
+//
+// partition/update_tasks.go applies a page, and rows/operations.go stores an operation.
 package bulk

@@ -5,4 +5,6 @@
 //	job.go        the side of the redriven task
 //	handlers.go   the side of the handler
 //	verdicts.go   judges dead tasks; screen.go does so for a redrive
+//
+// partition/handlers.go and withdrawals.go have its changes of state, and rows/failure.go and handler_links.go its formats.
 package failurehandlers

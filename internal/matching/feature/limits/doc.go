@@ -5,5 +5,6 @@
 // them. partition/holds.go has the holds that workers ask for. The rate limits of fairness keys are in partition/ready:
 // fairness_rates.go and token_bucket.go. To test rate limits, run this in internal/matching:
 //
-//	go test ./feature/limits/... ./feature/keys ./partition/... -run 'TestRate|TestBucket|TestLedger|TestHolder|TestPartition_scripts/rate_limit'
+//	go test ./feature/limits/allowance
+//	go test ./feature/keys ./partition ./partition/ready -run 'TestRate|TestBucket|TestPartition_scripts/rate_limit'
 package limits

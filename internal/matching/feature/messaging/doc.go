@@ -4,4 +4,6 @@
 // and receive.go the destination's.
 //
 // The signals and messages that users send to a task are in feature/steps.
+//
+// partition/outbox.go has the outbox of a partition, and rows/outbox.go its format.
 package messaging
