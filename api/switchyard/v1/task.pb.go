@@ -2756,7 +2756,7 @@ type Run struct {
 	StandingFailure *string `protobuf:"bytes,9,opt,name=standing_failure,json=standingFailure,proto3,oneof" json:"standing_failure,omitempty"`
 	// The task goes only to polls with at least this journal_version.
 	JournalVersion *int32 `protobuf:"varint,10,opt,name=journal_version,json=journalVersion,proto3,oneof" json:"journal_version,omitempty"`
-	// For a task that has died of an error of its handler's own: the last failed step, if a redrive would try none again.
+	// For a task that has died of an error of its handler's own: the first failed step that a redrive would not try again.
 	// The handler has caught that failure, and its error may or may not come from it.
 	CaughtFailure *string `protobuf:"bytes,11,opt,name=caught_failure,json=caughtFailure,proto3,oneof" json:"caught_failure,omitempty"`
 	unknownFields protoimpl.UnknownFields

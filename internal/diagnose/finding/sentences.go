@@ -168,7 +168,7 @@ func (f Finding) Text() string {
 	case FailureStands:
 		return fmt.Sprintf("a plain redrive would not try its step %q again, and would end with the same error", f.Name)
 	case FailureCaught:
-		return fmt.Sprintf("a plain redrive would not try its failed step %q again, so if the error comes from there, redrive from that step", f.Name)
+		return fmt.Sprintf("a plain redrive would not try its failed step %q again, so redrive from there if the error comes from that or a later failure", f.Name)
 	case NeedsNewWorker:
 		return "only a worker whose SDK has parallel waits can read its journal"
 	case JournalNearLimit:

@@ -304,7 +304,9 @@ func TestDescribe_believesAWorkerThatNamesTheFailedStep(t *testing.T) {
 	r.record(parallel(failure("ship", true)))
 	r.record(parallel(failure("notify", true)))
 	r.record(parallel(&journal.Record{AfterFailure: true}))
-	for name, want := range map[string]*string{"ship": new("ship"), "": nil, "unknown": nil} {
+	// A redrive would try this one again, but none of the others.
+	r.record(parallel(failure("refund", true)))
+	for name, want := range map[string]*string{"ship": new("ship"), "notify": new("notify"), "refund": nil, "": nil, "unknown": nil} {
 		last := rows.Attempt{Number: 1}
 		last.SetFailedStep(name)
 		var b rows.Batch
@@ -312,7 +314,7 @@ func TestDescribe_believesAWorkerThatNamesTheFailedStep(t *testing.T) {
 		require.NoError(t, (&rows.Write{Ops: b.Args}).Apply(r.store))
 		r.task.Attempt = 1
 		require.Equal(t, want, r.describeDead("declined").StandingFailure)
-		require.Equal(t, map[string]string{"": "notify"}[name], r.describeDead("declined").GetCaughtFailure())
+		require.Equal(t, map[string]string{"": "ship"}[name], r.describeDead("declined").GetCaughtFailure())
 	}
 }
 

@@ -154,7 +154,7 @@ func (r *Run) discardIdleMarkers(kept []*entry) {
 }
 
 // standingFailure returns the step of whose error a task has died, if a redrive would only bring that error again. If the worker
-// has blamed no step, it returns the last failed one as caught instead, since a handler may have reworded its error.
+// has blamed no step, it returns the first failure that a redrive would leave as caught, since a handler may have reworded its error.
 func (r *Run) standingFailure() (standing, caught *string) {
 	last, _, err := rows.LastAttempt(r.View, r.UID, &r.task.StoredTask)
 	r.err = cmp.Or(r.err, err)
@@ -163,24 +163,23 @@ func (r *Run) standingFailure() (standing, caught *string) {
 		if s.State != rows.StepFailed || !s.Type.Called() {
 			continue
 		}
-		if r.reopens(s) && !slices.ContainsFunc(r.childrenOf(s), resultDidNotFit) {
+		retried := r.reopens(s) && !slices.ContainsFunc(r.childrenOf(s), resultDidNotFit)
+		switch {
+		// Workers before 0.6 do not name the step, and the text may as well be that of this one.
+		case retried && !told:
 			return nil, nil
-		}
-		if r.hasEnded(s, &last) {
+		case retried:
+		case told && blamed == "":
+			caught = cmp.Or(caught, &s.Name)
+		case told && blamed == s.Name, !told && !last.Expired && r.lastErrorQuotes(s):
 			standing = &s.Name
-		} else if told && blamed == "" {
-			caught = &s.Name
 		}
 	}
 	return standing, caught
 }
 
-// hasEnded reports whether the failure of a step is the error of the task's last attempt.
-func (r *Run) hasEnded(s *entry, last *rows.Attempt) bool {
-	if name, told := last.FailedStep(); told || last.Expired {
-		return name == s.Name
-	}
-	// Workers before 0.6 do not name the step, but they pass on its message.
+// lastErrorQuotes reports whether the error of the task's last attempt contains the message of a failed step.
+func (r *Run) lastErrorQuotes(s *entry) bool {
 	message, _, _ := strings.Cut(s.Error.Message, "\n")
 	text := cmp.Or(message, s.Error.Type)
 	return text != "" && strings.Contains(r.task.LastError, text[:min(len(text), comparedBytes)])
