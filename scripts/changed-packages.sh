@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Usage: changed-packages.sh COMMIT
-# Prints the packages of the main Go module whose files differ from a commit. A change in a feature's folder stands for all of it,
-# and for the state machine that applies its rules. A package without tests stands for those that import it too.
+# Prints the packages of the main Go module whose files differ from a commit. A change in a feature's folder stands for all of it.
+# The rules of features and the parts of the state machine are also tested through package partition, and the SDK's machinery through the
+# root. A package without tests stands for those that import it too.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -11,7 +12,8 @@ while read -r dir; do
 	[ ! -d "${dir%/...}" ] || patterns+=("$dir")
 done < <(grep -E '\.go$|/testdata/' <<<"$files" |
 	sed -E 's|^|./|; s|/testdata/.*|/|; s|/[^/]*$||; s|(/matching/feature/[^/]+).*|\1/...|' | sort -u)
-[[ "${patterns[*]-}" != */matching/feature/* ]] || patterns+=(./internal/matching/partition)
+[[ ! "${patterns[*]-}" =~ /matching/(feature|partition)/ ]] || patterns+=(./internal/matching/partition)
+[[ ! "${patterns[*]-}" =~ /internal/client/ ]] || patterns+=(.)
 
 packages=''
 if [ ${#patterns[@]} -gt 0 ]; then
@@ -23,7 +25,7 @@ if [ -z "$packages" ]; then
 fi
 
 # Each line of the list has a package, whether it has tests, and its imports.
-"${GO:-go}" list -e -f '{{.ImportPath}} {{if or .TestGoFiles .XTestGoFiles}}1{{else}}0{{end}} {{join .Imports " "}}' ./... |
+"${GO:-go}" list -e -f '{{.ImportPath}} {{if or .TestGoFiles .XTestGoFiles}}1{{else}}0{{end}} {{join .Imports " "}} {{join .TestImports " "}} {{join .XTestImports " "}}' ./... |
 	CHANGED=$packages awk '
 		function select(name, count, i, others) {
 			if (name in selected) return

@@ -6,5 +6,5 @@
 // fairness_rates.go and token_bucket.go. To test rate limits, run this in internal/matching:
 //
 //	go test ./feature/limits/allowance
-//	go test ./feature/keys ./partition ./partition/ready -run 'TestRate|TestBucket|TestPartition_scripts/rate_limit'
+//	go test ./feature/limits ./feature/keys ./partition ./partition/ready -run 'TestRate|TestBucket|TestPartition_scripts/rate_limit'
 package limits
