@@ -1086,7 +1086,9 @@ type RequestVoteResponse struct {
 	Term    uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
 	Granted bool                   `protobuf:"varint,2,opt,name=granted,proto3" json:"granted,omitempty"`
 	// For a pre-vote: how long the voter's last sync took, so that the candidate waits long enough for its vote. 0 before 0.6.
-	SyncNanos     int64 `protobuf:"varint,3,opt,name=sync_nanos,json=syncNanos,proto3" json:"sync_nanos,omitempty"`
+	SyncNanos int64 `protobuf:"varint,3,opt,name=sync_nanos,json=syncNanos,proto3" json:"sync_nanos,omitempty"`
+	// For a pre-vote: the voter's disk has stalled, so its vote may never come.
+	DiskStalled   bool `protobuf:"varint,4,opt,name=disk_stalled,json=diskStalled,proto3" json:"disk_stalled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1140,6 +1142,13 @@ func (x *RequestVoteResponse) GetSyncNanos() int64 {
 		return x.SyncNanos
 	}
 	return 0
+}
+
+func (x *RequestVoteResponse) GetDiskStalled() bool {
+	if x != nil {
+		return x.DiskStalled
+	}
+	return false
 }
 
 type TimeoutNowRequest struct {
@@ -1572,12 +1581,13 @@ const file_switchyard_v1_raft_proto_rawDesc = "" +
 	"last_index\x18\x03 \x01(\x04R\tlastIndex\x12\x1b\n" +
 	"\tlast_term\x18\x04 \x01(\x04R\blastTerm\x12\x1b\n" +
 	"\thand_over\x18\x05 \x01(\bR\bhandOver\x12\x19\n" +
-	"\bpre_vote\x18\x06 \x01(\bR\apreVote\"b\n" +
+	"\bpre_vote\x18\x06 \x01(\bR\apreVote\"\x85\x01\n" +
 	"\x13RequestVoteResponse\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x18\n" +
 	"\agranted\x18\x02 \x01(\bR\agranted\x12\x1d\n" +
 	"\n" +
-	"sync_nanos\x18\x03 \x01(\x03R\tsyncNanos\"F\n" +
+	"sync_nanos\x18\x03 \x01(\x03R\tsyncNanos\x12!\n" +
+	"\fdisk_stalled\x18\x04 \x01(\bR\vdiskStalled\"F\n" +
 	"\x11TimeoutNowRequest\x121\n" +
 	"\x06sender\x18\x01 \x01(\v2\x19.switchyard.v1.RaftSenderR\x06sender\"\x14\n" +
 	"\x12TimeoutNowResponse\"\xb6\x02\n" +

@@ -1,6 +1,9 @@
 package election
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 const (
 	// SyncsPerWrite is what one write of a term or a vote takes: a sync of the file, and one of its directory.
@@ -28,6 +31,9 @@ type Pace struct {
 	term     uint64
 	refusals int
 	lost     bool
+	// stalled has the voters whose disks have stalled in term, and doubtful says that the election cannot be won without them.
+	stalled  []string
+	doubtful bool
 }
 
 // LongestTimeout is the most that a Pace makes of an election timeout.
@@ -44,6 +50,7 @@ func (p *Pace) Observe(term uint64, hasMaster bool) (keepsFailing bool) {
 		p.voters = 0
 	}
 	p.lost = p.lost && term == p.term && !hasMaster
+	p.doubtful = p.doubtful && term == p.term && !hasMaster
 	before := p.doublings
 	// One split vote is normal, and is repeated as fast as ever.
 	p.doublings = min(max(term-p.settled, 1)-1, maxDoublings)
@@ -54,25 +61,45 @@ func (p *Pace) Observe(term uint64, hasMaster bool) (keepsFailing bool) {
 func (p *Pace) Expect(sync time.Duration) {
 	p.voters = sync
 	p.lost = false
+	p.doubtful = false
 }
 
 // Refused notes that one of the other voters has refused its vote in a term, or that the request has failed.
 func (p *Pace) Refused(term uint64, others int) {
-	if term < p.term {
-		return
+	if p.enter(term) {
+		p.refusals++
+		p.count(others)
 	}
+}
+
+// Stalled notes that the disk of one of the other voters has stalled in a term. Its vote still gets its time, since the disk may
+// only be very slow, and there may be no majority without it.
+func (p *Pace) Stalled(term uint64, voter string, others int) {
+	if p.enter(term) && !slices.Contains(p.stalled, voter) {
+		p.stalled = append(p.stalled, voter)
+		p.count(others)
+	}
+}
+
+// enter begins the count of a later term, and reports whether term is the one that is counted.
+func (p *Pace) enter(term uint64) bool {
 	if term > p.term {
 		p.term = term
 		p.refusals = 0
+		p.stalled = nil
 	}
-	p.refusals++
-	p.lost = others-p.refusals < (others+1)/2
+	return term == p.term
+}
+
+func (p *Pace) count(others int) {
+	spare := others - (others+1)/2
+	p.lost = p.refusals > spare
+	p.doubtful = p.refusals+len(p.stalled) > spare
 }
 
 // CanWin reports whether a candidate should keep the others waiting, if its write in progress has lasted that long.
 func (p *Pace) CanWin(base, sync, writing time.Duration) bool {
-	stalled := writing > min(base+2*SyncsPerWrite*sync, longestWrite*base)
-	return !p.lost && !stalled
+	return !p.doubtful && writing <= min(base+2*SyncsPerWrite*sync, longestWrite*base)
 }
 
 // Reported notes the sync in a voter's answer to an announcement. Its disk may have turned slow since the pre-votes, and the

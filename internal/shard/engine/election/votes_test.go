@@ -50,6 +50,8 @@ func (g *group) vote(t *testing.T, command string, args []string) {
 		g.say("%s in term %d: %v", m.ID, m.contact.Term, m.pace.Timeout(timeout, duration(t, args[1])))
 	case "refused":
 		m.pace.Refused(m.contact.Term, len(g.members)-1)
+	case "stalled":
+		m.pace.Stalled(m.contact.Term, args[1], len(g.members)-1)
 	case "expect":
 		m.pace.Expect(duration(t, args[1]))
 	case "writing":

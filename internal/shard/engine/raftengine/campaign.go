@@ -92,7 +92,7 @@ func (e *Engine) campaign(ctx context.Context) {
 		e.opts.Logger.Debug("cannot stand for election", "error", err)
 		return
 	}
-	e.announce(ctx)
+	e.announce(ctx, term)
 }
 
 // repeatAnnouncement announces this member's election for as long as it can be won. It is called at every tick.
@@ -110,23 +110,31 @@ func (e *Engine) repeatAnnouncement(ctx context.Context) {
 	canWin := e.elections.CanWin(e.opts.ElectionTimeout, e.SyncTime(), writing)
 	e.electionsMu.Unlock()
 	if canWin && (storesTerm || awaitsVotes) {
-		e.announce(ctx)
+		e.announce(ctx, term)
 	}
 }
 
 // announce tells the voters that this member stands, and learns how slow their disks are. If one does not answer, its connection
 // is replaced, which ends the request for its vote too.
-func (e *Engine) announce(ctx context.Context) {
+func (e *Engine) announce(ctx context.Context, term uint64) {
 	e.voting.with(func(v *election.Voter) { v.Announce(time.Now()) })
-	for _, voter := range e.otherVoters() {
+	others := e.otherVoters()
+	for _, voter := range others {
 		if _, busy := e.voting.announcing.LoadOrStore(voter.ID, true); busy {
 			continue
 		}
 		e.background.Go(func() {
 			defer e.voting.announcing.Delete(voter.ID)
-			if answer, err := e.opts.Transport.PreVote(ctx, voter, &raft.RequestPreVoteRequest{}); err == nil {
-				e.changePace(func(p *election.Pace) { p.Reported(answer.SyncTime) })
+			answer, err := e.opts.Transport.PreVote(ctx, voter, &raft.RequestPreVoteRequest{})
+			if err != nil {
+				return
 			}
+			e.changePace(func(p *election.Pace) {
+				p.Reported(answer.SyncTime)
+				if answer.DiskStalled {
+					p.Stalled(term, string(voter.ID), len(others))
+				}
+			})
 		})
 	}
 }

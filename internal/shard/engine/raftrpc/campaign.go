@@ -39,14 +39,15 @@ func (t *Transport) PreVote(ctx context.Context, voter raft.Server, req *raft.Re
 		Term: req.Term, LastIndex: req.LastLogIndex, LastTerm: req.LastLogTerm, PreVote: true,
 	})
 	resp := raft.RequestPreVoteResponse{RPCHeader: header(string(voter.ID)), Term: r.GetTerm(), Granted: r.GetGranted()}
-	return PreVoteAnswer{resp, time.Duration(r.GetSyncNanos())}, err
+	return PreVoteAnswer{resp, time.Duration(r.GetSyncNanos()), r.GetDiskStalled()}, err
 }
 
 // PreVoteAnswer is that of one voter.
 type PreVoteAnswer struct {
 	raft.RequestPreVoteResponse
 	// SyncTime is how long its last sync took.
-	SyncTime time.Duration
+	SyncTime    time.Duration
+	DiskStalled bool
 }
 
 // Deliver gives Raft a message as if another member had sent it, and does not wait for the answer.

@@ -230,7 +230,7 @@ func (s *server) RequestVote(ctx context.Context, req *v1.RequestVoteRequest) (*
 	}
 	if req.GetPreVote() {
 		term, granted := h.WouldVote(from, req.GetTerm(), req.GetLastIndex(), req.GetLastTerm())
-		return &v1.RequestVoteResponse{Term: term, Granted: granted, SyncNanos: int64(h.SyncTime())}, nil
+		return &v1.RequestVoteResponse{Term: term, Granted: granted, SyncNanos: int64(h.SyncTime()), DiskStalled: h.DiskStalled()}, nil
 	}
 	nameless := header(from)
 	nameless.ID = nil

@@ -182,6 +182,38 @@ func TestElection_followsSoonWhenACandidateGoesSilentWhileItWaitsForVotes(t *tes
 	})
 }
 
+// One request to e is lost, so b needs the vote of c, whose slow disk stalls. But b, d and e are a majority.
+func TestElection_followsSoonWhenACandidateWaitsForAStalledDisk(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		var stalled, lost atomic.Bool
+		s := newVirtualSet(t, 5, func(s *virtualSet) {
+			s.intercept = func(from, to string, req, reply any, call func() error) error {
+				vote, ok := req.(*v1.RequestVoteRequest)
+				switch {
+				case !ok:
+					return call()
+				case from == "c", from != "b" && !stalled.Load():
+					return status.Error(codes.Unavailable, "b stands first")
+				case !vote.PreVote && to == "c":
+					stalled.Store(true)
+					<-t.Context().Done()
+					return status.Error(codes.Unavailable, "the disk has stalled")
+				case !vote.PreVote && to == "e" && !lost.Swap(true):
+					return status.Error(codes.Unavailable, "the request is lost")
+				}
+				err := call()
+				if to == "c" {
+					reply.(*v1.RequestVoteResponse).SyncNanos = int64(time.Second)
+					reply.(*v1.RequestVoteResponse).DiskStalled = stalled.Load()
+				}
+				return err
+			}
+		})
+		s.kill("a")
+		s.awaitMaster("b", "d", "e")
+	})
+}
+
 func TestElection_thatIsLostIsRepeatedSoonAlthoughItWasGivenTimeForSlowDisks(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		var refused atomic.Bool

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 
@@ -145,6 +146,11 @@ func TestStall_keepsAMemberFromPromisingItsVote(t *testing.T) {
 		g.add("b")
 		time.Sleep(100 * time.Millisecond)
 		require.False(t, promises(), "its log is about to grow")
+		await.True(t, "it tells candidates of the stall", func() bool {
+			voter := raft.Server{ID: raft.ServerID(stalled.engine.Identity()), Address: raft.ServerAddress(stalled.address)}
+			answer, err := master.tr.PreVote(t.Context(), voter, &raft.RequestPreVoteRequest{})
+			return err == nil && answer.DiskStalled
+		})
 		release()
 		await.True(t, "it does again", promises)
 	})
