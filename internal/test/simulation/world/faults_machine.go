@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/test/simulation/disk"
+	"github.com/switchyard-dev/switchyard/internal/test/simulation/process"
 )
 
 // takeDown ends the victims in some way, and keeps them from starting.
@@ -89,6 +90,7 @@ func (f *fault) fillDisk() injection {
 	}
 	return injection{fmt.Sprintf("%d bytes are left on the disk of %s", left, names(n)), func() {
 		n.diskFault.full = false
+		n.freed = process.Now()
 		n.disk.Free()
 	}}
 }

@@ -36,7 +36,7 @@ func (w *world) startAbandoning() {
 // abandonLeases takes the task again and again, and never answers.
 func (w *world) abandonLeases() {
 	var attempt int32
-	var polled time.Duration
+	var polled, excused time.Duration
 	for {
 		began := process.Now()
 		answer, err := w.pollAbandoned()
@@ -47,8 +47,9 @@ func (w *world) abandonLeases() {
 			attempt = answer.Tasks[0].Attempt
 			polled = 0
 		// No lease runs out while a result could be waiting for space.
-		case slices.ContainsFunc(w.nodes, func(n *node) bool { return n.diskFault.full }):
+		case slices.ContainsFunc(w.nodes, func(n *node) bool { return n.diskFault.full || n.freed > excused }):
 			polled = 0
+			excused = process.Now()
 		// Nor can an owner end one while its disk is stalled, although it answers polls.
 		case slices.ContainsFunc(w.nodes, func(n *node) bool { return n.diskFault.slow > slowestDisk && n.isMaster() }):
 		case w.allServe(nil):

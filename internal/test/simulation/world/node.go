@@ -50,6 +50,8 @@ type node struct {
 	keptDown, paused int
 	// diskFault is that of its disk, of which there is one kind at a time.
 	diskFault diskFault
+	// freed is when its disk last ceased to be full.
+	freed time.Duration
 	// incomplete says that it may have lost its data or its vote, and has not been seen with them since.
 	incomplete bool
 	// damaged says that its disk has failed since it last had its vote and its rows. It may then end in order to be rebuilt.

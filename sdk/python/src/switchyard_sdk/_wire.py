@@ -169,7 +169,7 @@ class RunInfo(Message):
     standing_failure: str = ""
     """The step of whose failure the task has died, if a redrive would not try it again."""
     caught_failure: str = ""
-    """The first failed step that a redrive would not try again, if the task has died of an error of its handler's own."""
+    """The first failed step that a redrive would not try again, if the task has died of its handler's own error."""
 
 
 class Sent(Message):
