@@ -382,6 +382,7 @@ func (n *Member) Backups() *backup.Service { return n.backups }
 
 // restored makes the node look for partitions that have work to do.
 func (n *Member) restored() {
+	n.keys.StoreRestored()
 	if n.engine != nil {
 		n.engine.OwnershipChanged()
 	}

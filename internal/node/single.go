@@ -94,9 +94,13 @@ func openSingle(ctx context.Context, p Prepared, reg prometheus.Registerer) (_ C
 	upgrades := upgrade.New(upgrade.Options{Gate: level, Storage: store, Router: r, Logger: logger})
 	// A single node has no cluster ID, so its backups are named after a random one that is kept with its data.
 	id := store.Status().DataID()
+	restored := func() {
+		access.StoreRestored()
+		queues.OwnershipChanged()
+	}
 	backups := backup.New(backup.Options{
 		Router: r, Queues: queues.Queues, Cluster: fmt.Sprintf("%s%.8s", backup.SinglePrefix, id), Level: level,
-		Migrating: upgrades.Ready, Restored: queues.OwnershipChanged, Logger: logger,
+		Migrating: upgrades.Ready, Restored: restored, Logger: logger,
 	})
 	return &Single{Engine: queues, Storage: store, cluster: operators, keys: access, quotas: quotas, upgrades: upgrades, backups: backups}, nil
 }

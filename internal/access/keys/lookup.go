@@ -26,7 +26,7 @@ type lookups struct {
 	mu      sync.Mutex
 	next    *reading // has not begun yet
 	waiting int
-	// A key is stored before anybody has it, so a second lookup of its ID would find nothing new.
+	// A key is stored before anybody has it, so until a restore a second lookup of its ID would find nothing new.
 	settled map[string]bool
 }
 
@@ -43,9 +43,19 @@ func newLookups() *lookups {
 // whether that is certain. It needs Follow to run.
 func (s *Service) LookFor(ctx context.Context, id string) bool { return s.lookups.wait(ctx, id) }
 
+// StoreRestored makes LookFor ask the store again, since a backup may have brought keys that it did not find.
+func (s *Service) StoreRestored() { s.lookups.forget() }
+
+func (l *lookups) forget() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.settled = map[string]bool{}
+}
+
 func (l *lookups) wait(ctx context.Context, id string) (ok bool) {
 	l.mu.Lock()
-	if ok = l.settled[id]; ok || l.waiting >= maxLookups {
+	settled := l.settled // A lookup that began before forget must settle nothing after it.
+	if ok = settled[id]; ok || l.waiting >= maxLookups {
 		l.mu.Unlock()
 		return ok
 	}
@@ -66,10 +76,10 @@ func (l *lookups) wait(ctx context.Context, id string) (ok bool) {
 	defer l.mu.Unlock()
 	l.waiting--
 	if ok {
-		if len(l.settled) >= maxSettled {
-			clear(l.settled)
+		if len(settled) >= maxSettled {
+			clear(settled)
 		}
-		l.settled[strings.Clone(id)] = true
+		settled[strings.Clone(id)] = true
 	}
 	return ok
 }

@@ -43,3 +43,26 @@ func TestLookups_unknownKeysShareOneFreshRead(t *testing.T) {
 		require.False(t, l.wait(t.Context(), "new"), "a failed read proves nothing")
 	})
 }
+
+func TestLookups_askAgainAfterARestore(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var reads atomic.Int32
+		l := newLookups()
+		go l.serve(t.Context(), func() error {
+			reads.Add(1)
+			return nil
+		})
+		synctest.Wait()
+		require.True(t, l.wait(t.Context(), "before"))
+		var during sync.WaitGroup
+		during.Go(func() { l.wait(t.Context(), "during") })
+		synctest.Wait()
+		l.forget()
+		during.Wait()
+		for _, id := range []string{"before", "during"} {
+			was := reads.Load()
+			require.True(t, l.wait(t.Context(), id))
+			require.Greater(t, reads.Load(), was, id)
+		}
+	})
+}
