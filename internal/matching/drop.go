@@ -39,7 +39,8 @@ func (e *Engine) DropPartition(ctx context.Context, req *v1.DropPartitionRequest
 	return resp, nil
 }
 
-// lastMessagesTime is how long a deletion waits for the outbox, since other queues may be waiting for its messages.
+// lastMessagesTime is how long a deletion waits for the outbox, since other queues may be waiting for its messages, and how long
+// it waits for other queues to fetch their receipts.
 const lastMessagesTime = 2 * time.Second
 
 // drop closes a partition and deletes its rows. kept is above 0 if it cannot do that yet.
@@ -62,6 +63,10 @@ func (e *Engine) drop(ctx context.Context, r *runner.Runner, req *v1.DropPartiti
 			return n, err
 		})
 		return max(d.Tasks, left), nil
+	}
+	// The closed partition applies no more messages, but still tells their sources which ones it has applied.
+	if q, _ := e.GetRow(ctx, r.ID().Namespace, r.ID().Queue); q.GetDeleting() {
+		e.AwaitSources(ctx, r.ID(), lastMessagesTime)
 	}
 	err = e.WhileDeleting(ctx, r, func() (err error) {
 		e.Activity.Deleted(background.QueueOf(r.ID()))

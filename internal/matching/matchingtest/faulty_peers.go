@@ -156,6 +156,15 @@ func (r *MailRig) Owner(routing.Partition) (v1.MatchingServiceServer, bool, erro
 
 func NewMailRig(t *testing.T) *MailRig {
 	t.Parallel()
+	return newMailRig(t)
+}
+
+// MailRigInBubble runs a test with a rig in virtual time.
+func MailRigInBubble(t *testing.T, test func(*testing.T, *MailRig)) {
+	InBubble(t, func(t *testing.T) { test(t, newMailRig(t)) })
+}
+
+func newMailRig(t *testing.T) *MailRig {
 	r := &MailRig{}
 	r.Fixture = NewFixture(t, NewStore(t, ""), r.setUp)
 	r.engine.Store(r.Engine)

@@ -153,6 +153,35 @@ func TestOutbox_aTaskComesBackDeadIfItsDestinationIsDeleted(t *testing.T) {
 	require.Empty(t, check.GetReport().GetFindings())
 }
 
+func TestDeleteQueue_waitsBrieflyForTheSourceOfATaskThatHasArrived(t *testing.T) {
+	for name, c := range map[string]struct {
+		force    bool
+		cutOff   time.Duration
+		wantDead int64
+	}{
+		"empty":             {cutOff: 100 * time.Millisecond},
+		"with force":        {force: true, cutOff: 100 * time.Millisecond},
+		"source stays away": {cutOff: 5 * time.Second, wantDead: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			matchingtest.MailRigInBubble(t, func(t *testing.T, r *matchingtest.MailRig) {
+				r.Set("q", &v1.QueueConfig{DeadLetterQueue: "dlq"})
+				r.Set("dlq", nil)
+				r.LoseAnswer.Store(true)
+				r.Cut(func(req *v1.DeliverMessagesRequest) bool { return req.GetTicket() != 0 && len(req.GetMessages()) == 0 })
+				addDead(r, "q", matchingtest.Spec("p"))
+				r.Complete("dlq", r.Next("dlq"))
+
+				time.AfterFunc(c.cutOff, func() { r.Refuse.Store(nil) })
+				_, err := r.DeleteQueue(r.Ctx, &v1.DeleteQueueRequest{Namespace: "default", Queue: "dlq", Force: c.force})
+				require.NoError(t, err)
+				awaitStreams(r, "q", false)
+				require.Equal(t, c.wantDead, r.Describe("q").GetCounts().GetDead())
+			})
+		})
+	}
+}
+
 // A moved task is not recognised by its id, so only the receipt keeps this one from arriving again.
 func TestOutbox_aLostAnswerRepeatsNothingAlthoughTheDestinationIsRemoved(t *testing.T) {
 	r := matchingtest.NewMailRig(t)

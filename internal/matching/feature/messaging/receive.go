@@ -162,6 +162,19 @@ func (svc *Service) SweepReceipts(ctx context.Context, p background.Partition) (
 	return !owed, err
 }
 
+// AwaitSources waits until no source needs the receipts of a partition any more, but no longer than limit. A source that finds
+// them gone takes its messages for undelivered.
+func (svc *Service) AwaitSources(ctx context.Context, id routing.Partition, limit time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for pause := pace.Doubling(time.Millisecond, background.LastRetry); ; {
+		owed, err := svc.OwesReceipts(ctx, id, nil)
+		if err == nil && !owed || !pause.Sleep(ctx) {
+			return
+		}
+	}
+}
+
 // OwesReceipts reports whether a source may still ask a partition for receipts. If forget is not nil, it is called with
 // all others.
 func (svc *Service) OwesReceipts(ctx context.Context, id routing.Partition, forget func([]rows.Receipt) error) (owed bool, err error) {
