@@ -112,11 +112,11 @@ fixed-seeds: ## Whole clusters in virtual time, on the same seeds each time
 	@$(SIMULATE) -seed 2 -repeat 2
 
 # By default the race detector waits a second before a program exits, and maps new pages for every allocation above 64 KiB.
-# It needs cgo, but the programs that tests build do not.
+# It needs cgo, but the programs that tests build do not. The tag spares Pebble a C library that releases lack too.
 .PHONY: race unit
 race: runner ## Every package with the race detector, and the tests that need PostgreSQL or promtool
 	@CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 clear_shadow_mmap_threshold=4194304 suppressions='$(CURDIR)/make/race.supp' $${GORACE:-}" \
-		$(call go-test,ci) -count=1 -race -exec 'env CGO_ENABLED=$(CGO_ENABLED)' $(PACKAGES)
+		$(call go-test,ci) -count=1 -race -tags pebblegozstd -exec 'env CGO_ENABLED=$(CGO_ENABLED)' $(PACKAGES)
 unit: race
 
 .PHONY: no-race process sequential simulations

@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"strconv"
 	"sync"
 	"testing"
 
@@ -19,7 +20,10 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", "8") // Scenarios mostly wait. The command line overrides this.
+	// Scenarios mostly wait, so two share a core.
+	flag.Parse()
+	parallel := flag.Lookup("test.parallel").Value.(flag.Getter)
+	_ = parallel.Set(strconv.Itoa(2 * parallel.Get().(int)))
 	failed := m.Run() != 0
 	if shared != nil {
 		shared.Close()
