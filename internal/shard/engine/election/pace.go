@@ -27,7 +27,8 @@ type Pace struct {
 	doublings uint64
 	// voters is the longest sync that the voters of this member's election have reported, until there is a master.
 	voters time.Duration
-	// refusals counts the voters that have not voted for this member in term, and lost says that the rest are too few.
+	// refusals counts the voters that have not voted for this member in term, and lost says that the rest are too few, or
+	// that this member has given up.
 	term     uint64
 	refusals int
 	lost     bool
@@ -86,6 +87,7 @@ func (p *Pace) enter(term uint64) bool {
 	if term > p.term {
 		p.term = term
 		p.refusals = 0
+		p.lost = false
 		p.stalled = nil
 	}
 	return term == p.term
@@ -93,9 +95,16 @@ func (p *Pace) enter(term uint64) bool {
 
 func (p *Pace) count(others int) {
 	spare := others - (others+1)/2
-	p.lost = p.refusals > spare
+	p.lost = p.lost || p.refusals > spare
 	p.doubtful = p.refusals+len(p.stalled) > spare
 }
+
+// Doubts reports whether the election waits for a stalled disk. Raft asks each voter once, so one that has refused, or could not be
+// reached, may be ready for the next term. The candidate therefore asks for pre-votes meanwhile.
+func (p *Pace) Doubts() bool { return p.doubtful && !p.lost }
+
+// GiveUp notes that a candidate in doubt has found a majority for the next term.
+func (p *Pace) GiveUp() { p.lost = p.lost || p.doubtful }
 
 // CanWin reports whether a candidate should keep the others waiting, if its write in progress has lasted that long.
 func (p *Pace) CanWin(base, sync, writing time.Duration) bool {

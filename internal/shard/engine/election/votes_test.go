@@ -52,6 +52,10 @@ func (g *group) vote(t *testing.T, command string, args []string) {
 		m.pace.Refused(m.contact.Term, len(g.members)-1)
 	case "stalled":
 		m.pace.Stalled(m.contact.Term, args[1], len(g.members)-1)
+	case "doubts":
+		g.say("%s doubts: %v", m.ID, m.pace.Doubts())
+	case "giveup":
+		m.pace.GiveUp()
 	case "expect":
 		m.pace.Expect(duration(t, args[1]))
 	case "writing":

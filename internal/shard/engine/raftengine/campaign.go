@@ -80,7 +80,16 @@ func (e *Engine) campaign(ctx context.Context) {
 		return
 	}
 	e.voting.with(func(v *election.Voter) { v.Ask(time.Now()) })
-	won := e.winsPreVote(ctx, term) && e.mayCampaign(term)
+	slowest, won := e.winsPreVote(ctx, term)
+	switch {
+	case won && e.canStand(term):
+		e.expectVoters(slowest)
+	case won:
+		// Raft first has to end the election that is under way.
+		e.changePace((*election.Pace).GiveUp)
+		won = false
+	}
+	won = won && e.mayCampaign(term)
 	var stands bool
 	e.voting.with(func(v *election.Voter) { stands = v.Finish(won, term, time.Now()) })
 	if !stands {
@@ -143,7 +152,10 @@ func (e *Engine) mayCampaign(term uint64) bool {
 	contact := e.lastContact()
 	var awaits bool
 	e.voting.with(func(v *election.Voter) { awaits = v.AwaitsElection(contact, time.Now()) })
-	if awaits || e.closing.Load() || !e.canStand(term) || !e.MasterLost() || e.voting.busy() {
+	if awaits || e.closing.Load() || !e.MasterLost() || e.voting.busy() {
+		return false
+	}
+	if !e.canStand(term) && !e.doubtsElection(term-1) {
 		return false
 	}
 	return slices.ContainsFunc(e.servers(), func(s raft.Server) bool {
@@ -159,8 +171,8 @@ type preVote struct {
 }
 
 // winsPreVote asks the other voters. While it waits for one, which may be the lost master, it asks those again that have
-// refused: they may be ready a moment later.
-func (e *Engine) winsPreVote(ctx context.Context, term uint64) bool {
+// refused: they may be ready a moment later. slowest is the longest sync of those in favour.
+func (e *Engine) winsPreVote(ctx context.Context, term uint64) (slowest time.Duration, won bool) {
 	last := lastEntry(e.raft)
 	req := &raft.RequestPreVoteRequest{Term: term, LastLogIndex: last.Index, LastLogTerm: last.Term}
 	ctx, cancel := context.WithTimeout(ctx, 2*e.raft.ReloadableConfig().ElectionTimeout)
@@ -181,7 +193,6 @@ func (e *Engine) winsPreVote(ctx context.Context, term uint64) bool {
 	ask(others)
 	missing := (len(others) + 1) / 2
 	var again []raft.Server
-	var slowest time.Duration
 	tick := time.NewTicker(tickEvery)
 	defer tick.Stop()
 	for pending > 0 {
@@ -195,8 +206,7 @@ func (e *Engine) winsPreVote(ctx context.Context, term uint64) bool {
 			slowest = max(slowest, a.SyncTime)
 			missing--
 			if missing == 0 {
-				e.expectVoters(slowest)
-				return true
+				return slowest, true
 			}
 		case <-tick.C:
 			var open, overdue bool
@@ -208,17 +218,17 @@ func (e *Engine) winsPreVote(ctx context.Context, term uint64) bool {
 				e.awaitAnswers(answers, pending)
 			}
 			if !open || !e.mayCampaign(term) {
-				return false
+				return 0, false
 			}
 			ask(again)
 			again = nil
 		case <-ctx.Done():
-			return false
+			return 0, false
 		case <-e.stop:
-			return false
+			return 0, false
 		}
 	}
-	return false
+	return 0, false
 }
 
 // awaitAnswers lets the requests of a void round end by themselves. Only a timeout replaces a connection that has died silently,

@@ -50,6 +50,13 @@ func (e *Engine) expectVoters(sync time.Duration) {
 	e.changePace(func(p *election.Pace) { p.Expect(sync) })
 }
 
+// doubtsElection reports whether this member stands in that term, and waits for a stalled disk.
+func (e *Engine) doubtsElection(term uint64) bool {
+	e.electionsMu.Lock()
+	defer e.electionsMu.Unlock()
+	return e.elections.Doubts() && e.raft.CurrentTerm() == term
+}
+
 // timeVoteWrite times a write of Raft's term or vote.
 func (e *Engine) timeVoteWrite(write func() error) error {
 	v := &e.voting

@@ -182,35 +182,51 @@ func TestElection_followsSoonWhenACandidateGoesSilentWhileItWaitsForVotes(t *tes
 	})
 }
 
-// One request to e is lost, so b needs the vote of c, whose slow disk stalls. But b, d and e are a majority.
+// stallAVoterOfB returns five members. One request to e is lost, so b needs the vote of c, whose slow disk stalls. But b, d and e
+// are a majority.
+func stallAVoterOfB(t *testing.T, mayStand func(member string, stalled bool) bool) *virtualSet {
+	var stalled, lost atomic.Bool
+	return newVirtualSet(t, 5, func(s *virtualSet) {
+		s.intercept = func(from, to string, req, reply any, call func() error) error {
+			vote, ok := req.(*v1.RequestVoteRequest)
+			switch {
+			case !ok:
+				return call()
+			case !mayStand(from, stalled.Load()):
+				return status.Error(codes.Unavailable, "it is not its turn")
+			case !vote.PreVote && to == "c":
+				stalled.Store(true)
+				<-t.Context().Done()
+				return status.Error(codes.Unavailable, "the disk has stalled")
+			case !vote.PreVote && to == "e" && !lost.Swap(true):
+				return status.Error(codes.Unavailable, "the request is lost")
+			}
+			err := call()
+			if to == "c" {
+				reply.(*v1.RequestVoteResponse).SyncNanos = int64(time.Second)
+				reply.(*v1.RequestVoteResponse).DiskStalled = stalled.Load()
+			}
+			return err
+		}
+	})
+}
+
 func TestElection_followsSoonWhenACandidateWaitsForAStalledDisk(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		var stalled, lost atomic.Bool
-		s := newVirtualSet(t, 5, func(s *virtualSet) {
-			s.intercept = func(from, to string, req, reply any, call func() error) error {
-				vote, ok := req.(*v1.RequestVoteRequest)
-				switch {
-				case !ok:
-					return call()
-				case from == "c", from != "b" && !stalled.Load():
-					return status.Error(codes.Unavailable, "b stands first")
-				case !vote.PreVote && to == "c":
-					stalled.Store(true)
-					<-t.Context().Done()
-					return status.Error(codes.Unavailable, "the disk has stalled")
-				case !vote.PreVote && to == "e" && !lost.Swap(true):
-					return status.Error(codes.Unavailable, "the request is lost")
-				}
-				err := call()
-				if to == "c" {
-					reply.(*v1.RequestVoteResponse).SyncNanos = int64(time.Second)
-					reply.(*v1.RequestVoteResponse).DiskStalled = stalled.Load()
-				}
-				return err
-			}
+		s := stallAVoterOfB(t, func(member string, stalled bool) bool {
+			return member == "b" || (stalled && member != "c")
 		})
 		s.kill("a")
 		s.awaitMaster("b", "d", "e")
+	})
+}
+
+// The others may lack entries, or wait for an election of their own.
+func TestElection_isRepeatedSoonByACandidateThatWaitsForAStalledDisk(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := stallAVoterOfB(t, func(member string, _ bool) bool { return member == "b" })
+		s.kill("a")
+		s.awaitMaster("b")
 	})
 }
 
