@@ -36,7 +36,7 @@ func (w *world) startAbandoning() {
 // abandonLeases takes the task again and again, and never answers.
 func (w *world) abandonLeases() {
 	var attempt int32
-	var polled, excused time.Duration
+	var polled, excused, allowed time.Duration
 	for {
 		began := process.Now()
 		answer, err := w.pollAbandoned()
@@ -55,7 +55,12 @@ func (w *world) abandonLeases() {
 		case w.allServe(nil):
 			polled += min(process.Now()-began, pollWait)
 		}
-		if polled < abandonedLease+w.allowedWait() {
+		// The time that a slow disk has cost is still lost when the disk is fast again.
+		if polled == 0 {
+			allowed = 0
+		}
+		allowed = max(allowed, w.allowedWait())
+		if polled < abandonedLease+allowed {
 			continue
 		}
 		// The answer to a poll may have been lost.
