@@ -39,6 +39,10 @@ func transientReason(code codes.Code, r string) bool {
 	return code == codes.Unavailable || reason.Retryable(r)
 }
 
+// WorthResending is Transient for what a worker reports. That also waits for a store that has failed, since another node may
+// take it a moment later.
+func WorthResending(err error) bool { return Transient(err) || reason.Of(err) == reason.StorageFailed }
+
 // OverQuota says whether a quota of the namespace refused the call.
 func OverQuota(err error) bool { return reason.Of(err) == reason.QuotaExceeded }
 

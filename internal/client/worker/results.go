@@ -278,7 +278,7 @@ func (r *results) sort(q *resultQueue, acks []ack, errs []error, try int) (again
 			a := acks[i]
 			a.waited = true
 			again = append(again, a)
-		case errclass.Transient(err), try == 1 && r.worker.client.RefusedFeature(err):
+		case errclass.WorthResending(err), try == 1 && r.worker.client.RefusedFeature(err):
 			again = append(again, acks[i])
 		default:
 			r.lost(q, acks[i], err)

@@ -102,7 +102,7 @@ func (r *results) giveUp(q *resultQueue, acks []ack, err error) {
 // again says whether a request that failed as a whole is to be sent again.
 func (r *results) again(err error) bool {
 	return r.ctx.Err() == nil && r.worker.client.Ctx.Err() == nil &&
-		(errclass.Transient(err) || status.Code(err) == codes.DeadlineExceeded || fromProxy(err))
+		(errclass.WorthResending(err) || status.Code(err) == codes.DeadlineExceeded || fromProxy(err))
 }
 
 // fromProxy reports whether something in front of the server has turned a request away.

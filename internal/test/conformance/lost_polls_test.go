@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/codes"
 
 	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
@@ -48,6 +50,19 @@ func TestWorker_spendsNoAttemptOnAPollWhoseAnswerIsLost(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestWorker_repeatsWhatANodeWithAFailedStoreHasRefused(t *testing.T) {
+	failed := refuse(http.StatusServiceUnavailable, codes.Unavailable, reason.StorageFailed, nil)
+	each(t, func(s *scene) {
+		p := s.proxy()
+		lost := p.loseTask("echo", reset)
+		p.next("abandon", failed, failed)
+		p.next("complete", failed, failed)
+		s.worker(settings{address: p.address})
+		s.ends(s.add("echo", object{"value": 1}, fragile), switchyard.TaskCompleted, 1)
+		require.True(s, lost.Load())
+	})
 }
 
 func TestSIGTERM_returnsATaskWhoseAnswerIsStuck(t *testing.T) {

@@ -173,5 +173,5 @@ class PollSender:
             self._transport.request("POST", path, body, deadline=time.monotonic() + timeout, interrupt=Interrupt())
         except ServerError as error:
             log.debug("cannot abandon polls of queue %s: %s", queue, error)
-            return not retryable(error)
+            return not retryable(error) and error.reason != "STORAGE_FAILED"
         return True

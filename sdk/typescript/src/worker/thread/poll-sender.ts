@@ -1,5 +1,6 @@
 // Sends polls with IDs, and abandons those that fail, so that their tasks go back without losing an attempt.
 import { randomUUID } from "node:crypto";
+import { hasReason } from "../../errors.js";
 import { seconds } from "../../rules.js";
 import { backoff, now, retryable, sleep, type Transport } from "../../transport.js";
 import type * as wire from "../../wire.js";
@@ -132,7 +133,7 @@ export class PollSender {
       await this.transport.request("POST", path, body, { deadline, once: true });
       return true;
     } catch (error) {
-      return !retryable(error);
+      return !retryable(error) && !hasReason(error, "STORAGE_FAILED");
     }
   }
 }
