@@ -78,13 +78,18 @@ func (s *watchedStream) Recv() (*v1.AppendEntriesResponse, error) {
 	return r, err
 }
 
-// ping waits for any answer. Every release refuses a question without a sender before it asks its engine, which may be
-// waiting for the disk.
 func (s *watchedStream) ping() {
-	_, err := v1.NewRaftServiceClient(s.conn).Identify(s.ctx, &v1.IdentifyRequest{})
-	if code := status.Code(err); code == codes.FailedPrecondition || code == codes.OK {
+	if answersPing(s.ctx, v1.NewRaftServiceClient(s.conn)) {
 		s.heard.Store(true)
 	}
+}
+
+// answersPing waits for any answer. Every release refuses a question without a sender before it asks its engine, which may be
+// waiting for the disk.
+func answersPing(ctx context.Context, c v1.RaftServiceClient) bool {
+	_, err := c.Identify(ctx, &v1.IdentifyRequest{})
+	code := status.Code(err)
+	return code == codes.FailedPrecondition || code == codes.OK
 }
 
 func (s *watchedStream) watch() {

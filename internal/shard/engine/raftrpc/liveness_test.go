@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/test/bufconn"
 
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
@@ -252,6 +253,67 @@ func TestEntries_keepALiveConnectionThatIsSlow(t *testing.T) {
 				before := len(p.connections())
 				assert.InDelta(t, 20, load(p).Seconds(), 1)
 				assert.Len(t, p.connections(), before, "a connection was replaced")
+			})
+		})
+	}
+}
+
+// slowInstaller takes all of a snapshot, and answers after some time.
+type slowInstaller struct {
+	v1.UnimplementedRaftServiceServer
+	received func()
+}
+
+func (slowInstaller) Identify(context.Context, *v1.IdentifyRequest) (*v1.IdentifyResponse, error) {
+	return &v1.IdentifyResponse{}, nil
+}
+
+func (s slowInstaller) InstallSnapshot(stream v1.RaftService_InstallSnapshotServer) error {
+	for {
+		if _, err := stream.Recv(); err != nil {
+			s.received()
+			return stream.SendAndClose(&v1.InstallSnapshotResponse{Success: true})
+		}
+	}
+}
+
+func TestSnapshot_waitsForItsInstallationOnlyWhileTheConnectionLives(t *testing.T) {
+	const size = 12 << 20
+	for name, c := range map[string]struct {
+		bytesPerSecond int64
+		install        time.Duration
+		dies           bool
+		wantSeconds    float64
+	}{
+		"a slow member":     {install: 5 * time.Minute, wantSeconds: 300},
+		"a slow link":       {bytesPerSecond: size / 120, wantSeconds: 120},
+		"a dead connection": {install: time.Second, dies: true, wantSeconds: 30},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				p := &pair{t: t, listener: bufconn.Listen(1 << 20)}
+				t.Cleanup(func() { time.Sleep(time.Minute) })
+				p.bytesPerSecond.Store(c.bytesPerSecond)
+				server := grpc.NewServer(grpc.StaticStreamWindowSize(16<<20), grpc.StaticConnWindowSize(16<<20))
+				v1.RegisterRaftServiceServer(server, slowInstaller{received: func() {
+					for _, w := range p.connections() {
+						w.dead.Store(c.dies)
+					}
+					time.Sleep(c.install)
+				}})
+				go server.Serve(p.listener)
+				t.Cleanup(server.Stop)
+				sender, err := New(Options{ID: "a", ReplicaSet: "set-1", Address: "a", DialOptions: []grpc.DialOption{
+					grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(p.dial),
+				}})
+				require.NoError(t, err)
+				defer sender.Close()
+
+				began := time.Now()
+				request := &raft.InstallSnapshotRequest{Term: 1, LastLogIndex: 1, Size: size}
+				err = sender.InstallSnapshot("b", "b", request, new(raft.InstallSnapshotResponse), bytes.NewReader(make([]byte, size)))
+				assert.Equal(t, c.dies, err != nil, "%v", err)
+				assert.InDelta(t, c.wantSeconds, time.Since(began).Seconds(), 2)
 			})
 		})
 	}

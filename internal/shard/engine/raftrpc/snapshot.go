@@ -11,6 +11,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 const (
@@ -19,6 +20,8 @@ const (
 	// installTimeout bounds how long a member may take to make its rows those of a
 	// snapshot once it has all of it.
 	installTimeout = 10 * time.Minute
+	// pingsPerTimeout is how often the sender tests the connection meanwhile, in each Options.AppendTimeout.
+	pingsPerTimeout = 6
 )
 
 func (t *Transport) InstallSnapshot(id raft.ServerID, address raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) (err error) {
@@ -34,6 +37,12 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, address raft.ServerAddress
 	defer cancel()
 	guard := time.AfterFunc(t.opts.AppendTimeout, cancel)
 	defer guard.Stop()
+	// The last pieces wait in buffers, and then the member installs them. Meanwhile only pings show that the connection lives.
+	ping := func() {
+		if answersPing(ctx, c) {
+			guard.Reset(t.opts.AppendTimeout)
+		}
+	}
 	size, err := t.omitKept(ctx, c, id, data, req.Size)
 	if err != nil {
 		return err
@@ -64,6 +73,7 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, address raft.ServerAddress
 			return err
 		}
 		guard.Reset(t.opts.AppendTimeout)
+		go ping()
 		t.progress.copied(rebuild, len(msg.Chunk))
 		// A sent message may still be in use by an interceptor, so each has a buffer of its own.
 		chunk := make([]byte, chunkBytes)
@@ -76,7 +86,13 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, address raft.ServerAddress
 		}
 		msg = &v1.InstallSnapshotRequest{Chunk: chunk[:n]}
 	}
-	guard.Reset(installTimeout)
+	limit := time.AfterFunc(installTimeout, cancel)
+	defer limit.Stop()
+	go func() {
+		for pace.Sleep(ctx, t.opts.AppendTimeout/pingsPerTimeout) {
+			ping()
+		}
+	}()
 	r, err := stream.CloseAndRecv()
 	if err != nil {
 		return err
