@@ -41,13 +41,21 @@ type watchedStream struct {
 	unpinged int         // bytes sent since the last ping; only for Send
 }
 
+// dataConn returns the connection for entries and snapshots.
+func (p *peer) dataConn() (*grpc.ClientConn, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.data == nil {
+		return nil, errDropped
+	}
+	return p.data, nil
+}
+
 // openWatched opens a stream of entries. The caller must end ctx when it is done with that.
 func (p *peer) openWatched(ctx context.Context) (v1.RaftService_AppendEntriesClient, error) {
-	p.mu.Lock()
-	conn := p.data
-	p.mu.Unlock()
-	if conn == nil {
-		return nil, errDropped
+	conn, err := p.dataConn()
+	if err != nil {
+		return nil, err
 	}
 	stream, err := v1.NewRaftServiceClient(conn).AppendEntries(ctx)
 	if err != nil {

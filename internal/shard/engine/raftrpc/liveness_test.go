@@ -296,9 +296,7 @@ func TestSnapshot_waitsForItsInstallationOnlyWhileTheConnectionLives(t *testing.
 				p.bytesPerSecond.Store(c.bytesPerSecond)
 				server := grpc.NewServer(grpc.StaticStreamWindowSize(16<<20), grpc.StaticConnWindowSize(16<<20))
 				v1.RegisterRaftServiceServer(server, slowInstaller{received: func() {
-					for _, w := range p.connections() {
-						w.dead.Store(c.dies)
-					}
+					p.connections()[0].dead.Store(c.dies)
 					time.Sleep(c.install)
 				}})
 				go server.Serve(p.listener)
@@ -311,9 +309,13 @@ func TestSnapshot_waitsForItsInstallationOnlyWhileTheConnectionLives(t *testing.
 
 				began := time.Now()
 				request := &raft.InstallSnapshotRequest{Term: 1, LastLogIndex: 1, Size: size}
-				err = sender.InstallSnapshot("b", "b", request, new(raft.InstallSnapshotResponse), bytes.NewReader(make([]byte, size)))
+				send := func() error {
+					return sender.InstallSnapshot("b", "b", request, new(raft.InstallSnapshotResponse), bytes.NewReader(make([]byte, size)))
+				}
+				err = send()
 				assert.Equal(t, c.dies, err != nil, "%v", err)
 				assert.InDelta(t, c.wantSeconds, time.Since(began).Seconds(), 2)
+				assert.NoError(t, send(), "the next try has a live connection")
 			})
 		})
 	}

@@ -347,15 +347,6 @@ func (t *Transport) openEntries(ctx context.Context, id raft.ServerID, address r
 	return p.openWatched(ctx)
 }
 
-// data returns the stub of a member's lane for entries and snapshots.
-func (t *Transport) data(id raft.ServerID, address raft.ServerAddress) (v1.RaftServiceClient, error) {
-	p, err := t.peer(id, address)
-	if err != nil {
-		return nil, err
-	}
-	return p.client(&p.data)
-}
-
 // sendEntries sends one request; first says that it is the first one of the stream.
 func (t *Transport) sendEntries(stream v1.RaftService_AppendEntriesClient, id raft.ServerID, first bool, req *raft.AppendEntriesRequest) error {
 	err := split(req, func(msg *v1.AppendEntriesRequest) error {

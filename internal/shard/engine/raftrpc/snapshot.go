@@ -29,13 +29,24 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, address raft.ServerAddress
 	if h := t.attached(); h != nil && !h.Leads(req.Term) {
 		return errDeposed
 	}
-	c, err := t.data(id, address)
+	p, err := t.peer(id, address)
 	if err != nil {
 		return err
 	}
+	conn, err := p.dataConn()
+	if err != nil {
+		return err
+	}
+	c := v1.NewRaftServiceClient(conn)
 	ctx, cancel := context.WithCancel(t.ctx)
 	defer cancel()
-	guard := time.AfterFunc(t.opts.AppendTimeout, cancel)
+	// Raft sends no entries before its next try, so nothing else would replace a dead connection.
+	guard := time.AfterFunc(t.opts.AppendTimeout, func() {
+		if ctx.Err() == nil {
+			p.renewData(conn)
+			cancel()
+		}
+	})
 	defer guard.Stop()
 	// The last pieces wait in buffers, and then the member installs them. Meanwhile only pings show that the connection lives.
 	ping := func() {
