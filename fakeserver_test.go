@@ -39,7 +39,7 @@ type fakeServer struct {
 	// before and after are asked around each request; an error is returned to
 	// the caller, by after when the request has taken effect. May be nil.
 	before, after func(method string, request any) error
-	// item may return an error for one item of AddTasks or CompleteTasks.
+	// item may return an error for one item of AddTasks, ExtendLeases or CompleteTasks.
 	item func(method string) *v1.ItemError
 
 	mu       sync.Mutex
@@ -448,6 +448,9 @@ func (f *fakeServer) ExtendLeases(ctx context.Context, r *v1.ExtendLeasesRequest
 	out := &v1.ExtendLeasesResponse{}
 	for _, e := range r.Extensions {
 		_, task, refused := f.held(r.Queue, e.LeaseToken)
+		if refused == nil {
+			refused = f.itemError("ExtendLeases")
+		}
 		result := &v1.ExtendLeasesResponse_Result{Error: refused}
 		out.Results = append(out.Results, result)
 		if refused == nil {

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/client/worker"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/bubble"
@@ -330,6 +331,32 @@ func TestWorker_anUnreachableServerCancelsTheJobWhenTheLeaseIsOver(t *testing.T)
 			t.Error("the extension was not tried again")
 		}
 	})
+}
+
+func TestWorker_repeatsAnItemThatAFailedStoreHasRefused(t *testing.T) {
+	for _, refusing := range []string{"ExtendLeases", "CompleteTasks"} {
+		t.Run(refusing, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				var refused atomic.Bool
+				client := dialFake(t, startFakeInMemory(t, func(f *fakeServer) {
+					f.item = func(method string) *v1.ItemError {
+						if method != refusing || refused.Swap(true) {
+							return nil
+						}
+						return &v1.ItemError{Code: int32(codes.Unavailable), Reason: reason.StorageFailed}
+					}
+				}))
+				id := addTasks(t, client, 1)[0]
+				w := startWorker(t, client, HandlerFunc(func(ctx context.Context, _ *Job) error {
+					time.Sleep(5 * time.Second)
+					return context.Cause(ctx)
+				}), WorkerOptions{LeaseTime: 3 * time.Second})
+				await.True(t, "completed", func() bool { return w.Stats().Completed == 1 })
+				require.True(t, refused.Load())
+				require.EqualValues(t, 1, state(t, client, id).Attempt)
+			})
+		})
+	}
 }
 
 func TestWorker_aRepeatedCompletionCountsAsSuccess(t *testing.T) {

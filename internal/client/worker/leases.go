@@ -172,7 +172,7 @@ func (w *Worker) extend(ctx context.Context, queue string, batch []extension) {
 		}
 		// An error of the whole request, a lost connection say, says nothing of
 		// this lease.
-		w.extended(e, itemErr, err == nil && itemErr != nil && !errclass.Transient(itemErr), start)
+		w.extended(e, itemErr, err == nil && itemErr != nil && !errclass.WorthResending(itemErr), start)
 	}
 }
 

@@ -72,8 +72,9 @@ func (s *source) sendProgress(ctx context.Context, wg *sync.WaitGroup, reports [
 				request.Reports = append(request.Reports, part[i].proto())
 			}
 			response, err := c.Tasks.ReportProgress(ctx, request)
+			results := response.GetResults()
 			for i := range part {
-				if results := response.GetResults(); errclass.Transient(err) || (i < len(results) && errclass.Transient(reason.FromItem(results[i].GetError()))) {
+				if errclass.WorthResending(err) || (i < len(results) && errclass.WorthResending(reason.FromItem(results[i].GetError()))) {
 					part[i].again()
 				}
 			}
