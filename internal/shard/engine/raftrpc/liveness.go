@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // Heartbeats have a connection of their own, so they say nothing about the one for entries. Nor does a late answer to entries,
@@ -143,4 +144,44 @@ func (p *peer) renewData(dead *grpc.ClientConn) {
 	}
 	_ = dead.Close()
 	p.data = fresh
+}
+
+// pingsPerTimeout is how often a snapshotWatch tests the connection during an installation.
+const pingsPerTimeout = 6
+
+// snapshotWatch notices that the connection of a snapshot has died. The last pieces wait in buffers, and then the member installs
+// them; meanwhile only pings show that it lives.
+type snapshotWatch struct {
+	ctx     context.Context
+	client  v1.RaftServiceClient
+	timeout time.Duration
+	timer   *time.Timer
+}
+
+// newSnapshotWatch calls dead if there is no sign of life for timeout before ctx ends.
+func newSnapshotWatch(ctx context.Context, client v1.RaftServiceClient, timeout time.Duration, dead func()) *snapshotWatch {
+	timer := time.AfterFunc(timeout, func() {
+		if ctx.Err() == nil {
+			dead()
+		}
+	})
+	return &snapshotWatch{ctx: ctx, client: client, timeout: timeout, timer: timer}
+}
+
+// sent notes that the connection has taken a piece.
+func (w *snapshotWatch) sent() {
+	w.timer.Reset(w.timeout)
+	go w.ping()
+}
+
+func (w *snapshotWatch) ping() {
+	if answersPing(w.ctx, w.client) {
+		w.timer.Reset(w.timeout)
+	}
+}
+
+func (w *snapshotWatch) keepPinging() {
+	for pace.Sleep(w.ctx, w.timeout/pingsPerTimeout) {
+		w.ping()
+	}
 }

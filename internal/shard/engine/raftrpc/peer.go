@@ -109,15 +109,14 @@ func (p *peer) dropLocked() {
 	p.misses = 0
 }
 
-// client returns the stub of one of the lanes; nil when the connections were dropped a
-// moment ago.
-func (p *peer) client(lane **grpc.ClientConn) (v1.RaftServiceClient, error) {
+// controlClient returns the stub for short calls, unless the connections were dropped a moment ago.
+func (p *peer) controlClient() (v1.RaftServiceClient, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if *lane == nil {
+	if p.control == nil {
 		return nil, errDropped
 	}
-	return v1.NewRaftServiceClient(*lane), nil
+	return v1.NewRaftServiceClient(p.control), nil
 }
 
 var errDropped = errors.New("reconnecting to the member")
@@ -147,7 +146,7 @@ func (t *Transport) controlWithin(ctx context.Context, id raft.ServerID, address
 	if err != nil {
 		return nil, err
 	}
-	c, err := p.client(&p.control)
+	c, err := p.controlClient()
 	if err != nil {
 		return p, err
 	}

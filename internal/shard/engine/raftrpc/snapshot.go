@@ -11,7 +11,6 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 const (
@@ -20,8 +19,6 @@ const (
 	// installTimeout bounds how long a member may take to make its rows those of a
 	// snapshot once it has all of it.
 	installTimeout = 10 * time.Minute
-	// pingsPerTimeout is how often the sender tests the connection meanwhile, in each Options.AppendTimeout.
-	pingsPerTimeout = 6
 )
 
 func (t *Transport) InstallSnapshot(id raft.ServerID, address raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) (err error) {
@@ -40,20 +37,12 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, address raft.ServerAddress
 	c := v1.NewRaftServiceClient(conn)
 	ctx, cancel := context.WithCancel(t.ctx)
 	defer cancel()
-	// Raft sends no entries before its next try, so nothing else would replace a dead connection.
-	guard := time.AfterFunc(t.opts.AppendTimeout, func() {
-		if ctx.Err() == nil {
-			p.renewData(conn)
-			cancel()
-		}
+	watch := newSnapshotWatch(ctx, c, t.opts.AppendTimeout, func() {
+		// Raft sends no entries before its next try, so nothing else would replace a dead connection.
+		p.renewData(conn)
+		cancel()
 	})
-	defer guard.Stop()
-	// The last pieces wait in buffers, and then the member installs them. Meanwhile only pings show that the connection lives.
-	ping := func() {
-		if answersPing(ctx, c) {
-			guard.Reset(t.opts.AppendTimeout)
-		}
-	}
+	defer watch.timer.Stop()
 	size, err := t.omitKept(ctx, c, id, data, req.Size)
 	if err != nil {
 		return err
@@ -75,35 +64,16 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, address raft.ServerAddress
 		Configuration: req.Configuration, ConfigurationIndex: req.ConfigurationIndex,
 		Size: uint64(size), Version: uint32(req.SnapshotVersion),
 	}
-	for {
-		err := stream.Send(msg)
-		if err == io.EOF {
-			break // the reason is with the answer
-		}
-		if err != nil {
-			return err
-		}
-		guard.Reset(t.opts.AppendTimeout)
-		go ping()
-		t.progress.copied(rebuild, len(msg.Chunk))
-		// A sent message may still be in use by an interceptor, so each has a buffer of its own.
-		chunk := make([]byte, chunkBytes)
-		n, err := io.ReadFull(data, chunk)
-		if n == 0 && err == io.EOF {
-			break
-		}
-		if err != nil && err != io.EOF && err != io.ErrUnexpectedEOF {
-			return err
-		}
-		msg = &v1.InstallSnapshotRequest{Chunk: chunk[:n]}
+	err = sendPieces(stream, msg, data, func(bytes int) {
+		watch.sent()
+		t.progress.copied(rebuild, bytes)
+	})
+	if err != nil {
+		return err
 	}
 	limit := time.AfterFunc(installTimeout, cancel)
 	defer limit.Stop()
-	go func() {
-		for pace.Sleep(ctx, t.opts.AppendTimeout/pingsPerTimeout) {
-			ping()
-		}
-	}()
+	go watch.keepPinging()
 	r, err := stream.CloseAndRecv()
 	if err != nil {
 		return err
@@ -114,6 +84,30 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, address raft.ServerAddress
 		t.progress.answer(id, req.Term, 0, req.LastLogIndex, r.GetTerm() == req.Term)
 	}
 	return nil
+}
+
+// sendPieces sends msg and then data. If the member ends the stream, it returns nil, since the reason comes with the answer.
+func sendPieces(stream v1.RaftService_InstallSnapshotClient, msg *v1.InstallSnapshotRequest, data io.Reader, sent func(bytes int)) error {
+	for {
+		err := stream.Send(msg)
+		if err == io.EOF {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		sent(len(msg.Chunk))
+		// A sent message may still be in use by an interceptor, so each has a buffer of its own.
+		chunk := make([]byte, chunkBytes)
+		n, err := io.ReadFull(data, chunk)
+		if n == 0 && err == io.EOF {
+			return nil
+		}
+		if err != nil && err != io.EOF && err != io.ErrUnexpectedEOF {
+			return err
+		}
+		msg = &v1.InstallSnapshotRequest{Chunk: chunk[:n]}
+	}
 }
 
 // InstallSnapshot hands a snapshot to Raft as it comes.
