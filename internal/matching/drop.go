@@ -65,7 +65,7 @@ func (e *Engine) drop(ctx context.Context, r *runner.Runner, req *v1.DropPartiti
 		return max(d.Tasks, left), nil
 	}
 	// The closed partition applies no more messages, but still tells their sources which ones it has applied.
-	if q, _ := e.GetRow(ctx, r.ID().Namespace, r.ID().Queue); q.GetDeleting() {
+	if q, err := e.GetRow(ctx, r.ID().Namespace, r.ID().Queue); err != nil || q.GetDeleting() {
 		e.AwaitSources(ctx, r.ID(), lastMessagesTime)
 	}
 	err = e.WhileDeleting(ctx, r, func() (err error) {
