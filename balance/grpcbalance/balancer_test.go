@@ -37,6 +37,17 @@ func servers(t *testing.T, n int, h grpctest.Handler) (list []*grpctest.Server, 
 	return list, addrs
 }
 
+// countUsed counts the servers that have had a call.
+func countUsed(list []*grpctest.Server) int {
+	used := 0
+	for _, s := range list {
+		if s.Calls.Load() > 0 {
+			used++
+		}
+	}
+	return used
+}
+
 // stats finds the only balancer.
 func stats(t *testing.T) balance.Stats {
 	t.Helper()
@@ -323,17 +334,16 @@ func TestUnsent_isKnown(t *testing.T) {
 func TestAperture_connectsOnlyWhatItUses(t *testing.T) {
 	list, addrs := servers(t, 12, nil)
 	conn := grpctest.Dial(t, grpctest.Resolver(addrs...), config("switchyard_aperture", `{"min": 2}`))
+	// Until the second connection is up, the first gets all calls.
+	await.True(t, "a second server is used", func() bool {
+		check(t, conn)
+		return countUsed(list) > 1
+	})
 	for range 200 {
 		check(t, conn)
 	}
-	used := 0
-	for _, s := range list {
-		if s.Calls.Load() > 0 {
-			used++
-		}
-	}
-	if s := stats(t); used != 2 || s.PhysicalAperture != 2 {
-		t.Errorf("%d servers were used, aperture %d, want 2", used, s.PhysicalAperture)
+	if used, aperture := countUsed(list), stats(t).PhysicalAperture; used != 2 || aperture != 2 {
+		t.Errorf("%d servers were used, aperture %d, want 2", used, aperture)
 	}
 	// One in use dies: another takes its place.
 	for _, s := range list {
@@ -402,13 +412,7 @@ func TestAperture_releasesIdleConnections(t *testing.T) {
 	await.True(t, "the aperture widens under load", func() bool { return stats(t).PhysicalAperture > 3 })
 	await.True(t, "others get requests", func() bool {
 		call()
-		used := 0
-		for _, s := range list {
-			if s.Calls.Load() > 0 {
-				used++
-			}
-		}
-		return used > 1
+		return countUsed(list) > 1
 	})
 	close(release)
 	wg.Wait()
