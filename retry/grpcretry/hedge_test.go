@@ -2,7 +2,6 @@ package grpcretry
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -15,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	_ "github.com/switchyard-dev/switchyard/balance/grpcbalance"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 	"github.com/switchyard-dev/switchyard/internal/test/grpctest"
 	"github.com/switchyard-dev/switchyard/retry"
 )
@@ -64,65 +64,70 @@ func TestHedge_aSlowAnswerIsOvertaken(t *testing.T) {
 	}
 }
 
-func TestHedge_theFirstSuccessCounts(t *testing.T) {
-	arrived := make(chan string, 10)
-	proceed := map[string]chan error{"0": make(chan error), "1": make(chan error)}
-	// The client numbers the attempts: they can overtake each other on their way.
-	var calls atomic.Int64
-	number := func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
-		return invoke(metadata.AppendToOutgoingContext(ctx, "order", fmt.Sprint(calls.Add(1)-1)), method, req, reply, cc, opts...)
-	}
-	s := start(t, func(ctx context.Context, service string) error {
-		if service == "warm" {
-			return nil
+// callWith makes a call whose attempts are calls of invoke.
+func callWith(t *testing.T, client *Client, req *healthpb.HealthCheckRequest, invoke func(context.Context, *healthpb.HealthCheckRequest) error) error {
+	return client.Unary(t.Context(), checkMethod, req, &healthpb.HealthCheckResponse{}, nil,
+		func(ctx context.Context, _ string, req, _ any, _ *grpc.ClientConn, _ ...grpc.CallOption) error {
+			return invoke(ctx, req.(*healthpb.HealthCheckRequest))
+		})
+}
+
+// readyToHedge returns a client that has seen enough quick answers to send backups. In virtual time, an original attempt always
+// begins before its backup, however busy the machine is.
+func readyToHedge(t *testing.T) (*Client, *recorder) {
+	t.Helper()
+	client, rec := newClient(t, hedging(0.9), nil)
+	began := time.Now()
+	client.clock = func() time.Duration { return time.Since(began) } // The system's clock starts outside virtual time.
+	for range 60 {
+		err := callWith(t, client, &healthpb.HealthCheckRequest{}, func(context.Context, *healthpb.HealthCheckRequest) error { return nil })
+		if err != nil {
+			t.Fatal(err)
 		}
-		n := metadata.ValueFromIncomingContext(ctx, "order")[0]
-		arrived <- n
-		return <-proceed[n]
-	})
+	}
+	return client, rec
+}
+
+func TestHedge_theFirstSuccessCounts(t *testing.T) {
+	type answer struct {
+		after time.Duration
+		code  codes.Code
+	}
+	const early, late = time.Second, 2 * time.Second
 	for name, c := range map[string]struct {
-		first  int // who ends first: 0 the original, 1 the backup
-		errs   [2]error
-		code   codes.Code
-		won    int
-		single bool // the other need not end
+		original, backup answer
+		want             answer
+		won              int
 	}{
-		"the backup wins":                 {1, [2]error{nil, nil}, codes.OK, 1, true},
-		"the original wins":               {0, [2]error{nil, nil}, codes.OK, 0, true},
-		"the backup fails, then original": {1, [2]error{nil, status.Error(codes.Internal, "")}, codes.OK, 0, false},
-		"the original fails, then backup": {0, [2]error{status.Error(codes.Internal, ""), nil}, codes.OK, 1, false},
-		"both fail":                       {0, [2]error{status.Error(codes.Internal, ""), status.Error(codes.NotFound, "")}, codes.Internal, 0, false},
+		"the backup wins":                 {answer{late, codes.OK}, answer{early, codes.OK}, answer{early, codes.OK}, 1},
+		"the original wins":               {answer{early, codes.OK}, answer{late, codes.OK}, answer{early, codes.OK}, 0},
+		"the backup fails, then original": {answer{late, codes.OK}, answer{early, codes.Internal}, answer{late, codes.OK}, 0},
+		"the original fails, then backup": {answer{early, codes.Internal}, answer{late, codes.OK}, answer{late, codes.OK}, 1},
+		"both fail":                       {answer{early, codes.Internal}, answer{late, codes.NotFound}, answer{late, codes.Internal}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			client, rec := newClient(t, hedging(0.9), nil)
-			conn := grpctest.Dial(t, grpctest.Resolver(s.Addr), leastLoaded, append(client.DialOptions(), grpc.WithChainUnaryInterceptor(number))...)
-			for range 60 {
-				if err := grpctest.Check(t.Context(), conn, "warm"); err != nil {
-					t.Fatal(err)
+			bubble.WithEmptyPools(t, func(t *testing.T) {
+				client, rec := readyToHedge(t)
+				answers := make(chan answer, 2)
+				answers <- c.original
+				answers <- c.backup
+				began := time.Now()
+				err := callWith(t, client, &healthpb.HealthCheckRequest{}, func(ctx context.Context, _ *healthpb.HealthCheckRequest) error {
+					a := <-answers
+					select {
+					case <-time.After(time.Until(began.Add(a.after))):
+						return status.Error(a.code, "")
+					case <-ctx.Done():
+						return status.FromContextError(ctx.Err()).Err()
+					}
+				})
+				if got := (answer{time.Since(began), status.Code(err)}); got != c.want {
+					t.Errorf("%v after %v, want %v after %v", got.code, got.after, c.want.code, c.want.after)
 				}
-			}
-			calls.Store(0)
-			before := rec.count(retry.CountHedges)
-			beforeWon := rec.count(retry.CountHedgesWon)
-			done := make(chan error, 1)
-			go func() { done <- grpctest.Check(context.Background(), conn, "") }()
-			<-arrived
-			<-arrived
-			proceed[fmt.Sprint(c.first)] <- c.errs[c.first]
-			if c.single {
-				if err := <-done; status.Code(err) != c.code {
-					t.Errorf("got %v", err)
+				if sent, won := rec.count(retry.CountHedges), rec.count(retry.CountHedgesWon); sent != 1 || won != c.won {
+					t.Errorf("%d sent, %d won, want 1, %d", sent, won, c.won)
 				}
-				proceed[fmt.Sprint(1-c.first)] <- c.errs[1-c.first]
-			} else {
-				proceed[fmt.Sprint(1-c.first)] <- c.errs[1-c.first]
-				if err := <-done; status.Code(err) != c.code {
-					t.Errorf("got %v", err)
-				}
-			}
-			if sent, won := rec.count(retry.CountHedges)-before, rec.count(retry.CountHedgesWon)-beforeWon; sent != 1 || won != c.won {
-				t.Errorf("%d sent, %d won, want 1, %d", sent, won, c.won)
-			}
+			})
 		})
 	}
 }
@@ -150,36 +155,28 @@ func TestHedge_theExtraLoadIsLimited(t *testing.T) {
 
 // A backup starts in the moment in which the first attempt succeeds.
 func TestHedge_theRequestIsTheCallersOnceTheCallHasReturned(t *testing.T) {
-	client, _ := newClient(t, hedging(0.9), nil)
-	call := func(req *healthpb.HealthCheckRequest, invoke func(*healthpb.HealthCheckRequest)) {
-		t.Helper()
-		err := client.Unary(t.Context(), checkMethod, req, &healthpb.HealthCheckResponse{}, nil,
-			func(_ context.Context, _ string, req, _ any, _ *grpc.ClientConn, _ ...grpc.CallOption) error {
-				invoke(req.(*healthpb.HealthCheckRequest))
+	bubble.WithEmptyPools(t, func(t *testing.T) {
+		client, _ := readyToHedge(t)
+		var n atomic.Int32
+		backup, changed, sent := make(chan struct{}), make(chan struct{}), make(chan string, 1)
+		req := &healthpb.HealthCheckRequest{Service: "old"}
+		err := callWith(t, client, req, func(_ context.Context, req *healthpb.HealthCheckRequest) error {
+			if n.Add(1) == 1 {
+				<-backup
 				return nil
-			})
+			}
+			close(backup)
+			<-changed
+			sent <- req.Service
+			return nil
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	for range 60 {
-		call(&healthpb.HealthCheckRequest{}, func(*healthpb.HealthCheckRequest) {})
-	}
-	var n atomic.Int32
-	backup, changed, sent := make(chan struct{}), make(chan struct{}), make(chan string, 1)
-	req := &healthpb.HealthCheckRequest{Service: "old"}
-	call(req, func(req *healthpb.HealthCheckRequest) {
-		if n.Add(1) == 1 {
-			<-backup
-			return
+		req.Service = "new"
+		close(changed)
+		if got := <-sent; got != "old" {
+			t.Errorf("the backup sends %q", got)
 		}
-		close(backup)
-		<-changed
-		sent <- req.Service
 	})
-	req.Service = "new"
-	close(changed)
-	if got := <-sent; got != "old" {
-		t.Errorf("the backup sends %q", got)
-	}
 }
