@@ -2,6 +2,7 @@ package owner_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -61,19 +62,23 @@ func TestLoading_aBacklogThatHasMovedIsLoadedWithoutACaller(t *testing.T) {
 }
 
 func TestLoading_by_force_never_takes_a_root_and_does_not_cascade(t *testing.T) {
-	f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), nil)
-	f.MakeQueue("q", 4)
-	for n := range int32(4) {
-		f.AddTo("q", n, matchingtest.Spec("x"))
-	}
-	f.UnloadAll("q", 4)
-	_, err := f.ForceLoadPartition(f.Ctx, &v1.ForceLoadPartitionRequest{Namespace: "default", Queue: "q"})
-	require.Equal(t, reason.InvalidForward, reason.Of(err))
-	_, err = f.ForceLoadPartition(f.Ctx, &v1.ForceLoadPartitionRequest{Namespace: "default", Queue: "q", Partition: 1})
-	require.NoError(t, err)
-	require.True(t, f.IsLoaded("q", 1))
-	require.False(t, f.IsLoaded("q", 0), "a partition that was loaded by force loads no other")
-	require.False(t, f.IsLoaded("q", 2))
+	matchingtest.InBubble(t, func(t *testing.T) {
+		f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), nil)
+		f.MakeQueue("q", 4)
+		for n := range int32(4) {
+			f.AddTo("q", n, matchingtest.Spec("x"))
+		}
+		synctest.Wait() // The root, which the first add has loaded, asks the others to load.
+		f.UnloadAll("q", 4)
+		_, err := f.ForceLoadPartition(f.Ctx, &v1.ForceLoadPartitionRequest{Namespace: "default", Queue: "q"})
+		require.Equal(t, reason.InvalidForward, reason.Of(err))
+		_, err = f.ForceLoadPartition(f.Ctx, &v1.ForceLoadPartitionRequest{Namespace: "default", Queue: "q", Partition: 1})
+		require.NoError(t, err)
+		time.Sleep(time.Second)
+		require.True(t, f.IsLoaded("q", 1))
+		require.False(t, f.IsLoaded("q", 0), "a partition that was loaded by force loads no other")
+		require.False(t, f.IsLoaded("q", 2))
+	})
 }
 
 func TestLoading_an_idle_partition_with_work_is_kept_while_its_root_is_used(t *testing.T) {
