@@ -336,6 +336,7 @@ func TestElection_leavesADeadConnectionAlthoughEachRoundYieldsToAnother(t *testi
 			require.NoError(t, s.members[s.master()].engine.HandOver(t.Context(), name))
 			s.awaitMaster(name)
 		}
+		time.Sleep(time.Second) // b can win only if it has every entry that c has.
 		s.net.loseConnections(func(l link) bool { return l == link{"b", "c"} })
 		s.kill("a")
 		s.awaitMaster("b")
