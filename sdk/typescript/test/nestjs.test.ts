@@ -170,7 +170,7 @@ test("the worker starts after all providers, and drains before any is destroyed"
   @Module({ providers: [hooks("feature")] })
   class Feature {}
   @Global()
-  @Module({ providers: [hooks("global")] })
+  @Module({ providers: [hooks("global"), { provide: "producer", inject: [Client], useFactory: () => ({}) }] })
   class Database {}
 
   const handler = other.handle(async (_, job) => {

@@ -22,7 +22,12 @@ export class Runner implements OnApplicationBootstrap, OnModuleDestroy {
   ) {
     // Nest starts the modules that are farthest from the root first, and destroys them last. It counts global ones as
     // farthest. Handlers may use any provider, so this module must start last and be destroyed first.
-    for (const module of modules.values()) if (module.providers.has(Runner)) module.distance = -1;
+    for (const module of modules.values()) {
+      if (!module.providers.has(Runner)) continue;
+      module.distance = -1;
+      // Nest 12.9 sorts by this first. It assigns it later, to global modules and to those that they inject from.
+      Object.defineProperty(module, "hooksPriority", { configurable: true, get: () => -1, set: () => undefined });
+    }
   }
 
   onApplicationBootstrap(): void {
