@@ -86,7 +86,7 @@ func typeScriptExamples(t *testing.T) (examples []example) {
 		write(t, app, g.name+".ts", source)
 		examples = append(examples, example{g, source, app, []string{node, g.name + ".js"}})
 	}
-	_, err := harness.Output(harness.Command(t.Context(), node, filepath.Join(sdk, "node_modules", "typescript", "bin", "tsc"), "-p", app))
+	_, err := harness.Output(harness.Command(t.Context(), node, filepath.Join(sdk, "node_modules", "@typescript", "native", "bin", "tsc"), "-p", app))
 	require.NoError(t, err)
 	return examples
 }

@@ -99,7 +99,7 @@ func newNodeApp(t *testing.T) *app {
 	require.NoError(t, os.MkdirAll(scope, 0o700))
 	require.NoError(t, os.Symlink(sdk, filepath.Join(scope, "sdk")))
 	require.NoError(t, os.Symlink(filepath.Join(sdk, "node_modules"), filepath.Join(a.dir, "..", "node_modules")))
-	a.run(t, "node", "../node_modules/.bin/tsc")
+	a.run(t, "node", "../node_modules/@typescript/native/bin/tsc")
 	require.NoError(t, pgtest.Exec(a.db.URL(), "CREATE TABLE users (name text PRIMARY KEY, credit int NOT NULL DEFAULT 0)"))
 	return a
 }

@@ -14,7 +14,7 @@ const manifest = JSON.parse(read(SDK, "package.json"));
 function surface(): Set<string> {
   const entries = Object.keys(manifest.exports).filter((entry) => !entry.endsWith(".json"));
   const files = entries.map((entry) => join(SDK, "dist/esm", entry, "index.d.ts"));
-  const program = ts.createProgram(files, { module: ts.ModuleKind.NodeNext, target: ts.ScriptTarget.ES2022 });
+  const program = ts.createProgram(files, { module: ts.ModuleKind.NodeNext, target: ts.ScriptTarget.ES2025 });
   const checker = program.getTypeChecker();
   const ours = ({ name, declarations }: ts.Symbol) =>
     /^[a-z]/i.test(name) && declarations?.some((node) => node.getSourceFile().fileName.startsWith(join(SDK, "dist")));
@@ -56,6 +56,8 @@ test("the manifest for git URLs describes the same package", () => {
     expect(standIn[field], field).toEqual(manifest[field]);
   }
   const { packages } = JSON.parse(read(SDK, "package-lock.json"));
-  for (const [name, version] of Object.entries(standIn.devDependencies))
-    expect(version, name).toBe(packages[`node_modules/${name}`].version);
+  for (const [name, version] of Object.entries(standIn.devDependencies)) {
+    const locked = packages[`node_modules/${name}`];
+    expect(version, name).toBe(locked.name ? `npm:${locked.name}@${locked.version}` : locked.version);
+  }
 });

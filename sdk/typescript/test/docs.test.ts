@@ -16,7 +16,7 @@ import { join } from "node:path";
 import { startTestServer } from "@switchyard/sdk/testing";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { skipPostgres, startPostgres } from "./postgres.js";
-import { background, REPOSITORY, run, save, SDK } from "./snippets.js";
+import { background, REPOSITORY, run, save, SDK, TSC } from "./snippets.js";
 
 const node = process.execPath;
 const manual = readdirSync(join(REPOSITORY, "docs"), { recursive: true });
@@ -33,11 +33,11 @@ beforeAll(async () => {
   symlinkSync(SDK, join(app, "node_modules/@switchyard/sdk"));
   writeFileSync(join(app, "package.json"), '{ "type": "module" }');
   const compilerOptions = {
-    ...{ target: "ES2022", lib: ["ESNext"], module: "NodeNext", types: ["node"], strict: true, skipLibCheck: true },
+    ...{ target: "ES2025", lib: ["ESNext"], module: "NodeNext", types: ["node"], strict: true, skipLibCheck: true },
     ...{ experimentalDecorators: true, emitDecoratorMetadata: true },
   };
   writeFileSync(join(app, "tsconfig.json"), JSON.stringify({ compilerOptions }));
-  await run({ cwd: app }, node, join(SDK, "node_modules/typescript/bin/tsc"));
+  await run({ cwd: app }, node, TSC);
 }, 300_000);
 
 afterAll(() => rmSync(root, { recursive: true }));

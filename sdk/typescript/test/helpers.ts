@@ -37,8 +37,8 @@ export function work(client: Client, options: WorkerOptions) {
 
 /** Returns a promise that `open` resolves. */
 export function gate<T = void>() {
-  let open!: (value: T) => void;
-  return Object.assign(new Promise<T>((resolve) => (open = resolve)), { open });
+  const { promise, resolve } = Promise.withResolvers<T>();
+  return Object.assign(promise, { open: resolve });
 }
 
 export function aborted({ signal }: Job): Promise<TaskAborted> {

@@ -1,5 +1,7 @@
-import { SpanKind, SpanStatusCode, trace } from "@opentelemetry/api";
-import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-node";
+import { context, propagation, SpanKind, SpanStatusCode, trace } from "@opentelemetry/api";
+import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";
+import { CompositePropagator, W3CBaggagePropagator, W3CTraceContextPropagator } from "@opentelemetry/core";
+import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from "@opentelemetry/sdk-trace";
 import { Client, defineTask, NotRetryable, Snooze } from "@switchyard/sdk";
 import { traceAdds, traceJobs } from "@switchyard/sdk/otel";
 import { beforeEach, expect } from "vitest";
@@ -9,7 +11,10 @@ const exporter = new InMemorySpanExporter();
 const client = new Client({ middleware: [traceAdds()] });
 const middleware = [traceJobs()];
 // Programs often register their provider after their modules have loaded.
-new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register();
+const propagators = [new W3CTraceContextPropagator(), new W3CBaggagePropagator()];
+context.setGlobalContextManager(new AsyncLocalStorageContextManager());
+propagation.setGlobalPropagator(new CompositePropagator({ propagators }));
+trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] }));
 beforeEach(() => exporter.reset());
 
 const mail = defineTask({ queue: "mails", kind: "mail", maxAttempts: 1 });

@@ -9,6 +9,8 @@ import { onTestFinished } from "vitest";
 
 export const SDK = fileURLToPath(new URL("..", import.meta.url));
 export const REPOSITORY = join(SDK, "../..");
+/** TypeScript 7. The package named typescript is version 6, which has the API. */
+export const TSC = join(SDK, "node_modules/@typescript/native/bin/tsc");
 
 /** Writes the files of a page, and returns their names in order. */
 export function save(page: string, directory: string): string[] {

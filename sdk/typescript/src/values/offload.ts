@@ -72,5 +72,5 @@ export function checkedName(name: string): string {
 
 /** Web Crypto hashes off the event loop. */
 async function nameOf(data: Uint8Array): Promise<string> {
-  return Buffer.from(await webcrypto.subtle.digest("SHA-256", data)).toString("hex");
+  return Buffer.from(await webcrypto.subtle.digest("SHA-256", data as Uint8Array<ArrayBuffer>)).toString("hex");
 }

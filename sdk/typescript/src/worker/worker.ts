@@ -115,7 +115,7 @@ export class Worker {
       });
     begin(this.#refreshToken(background.signal));
     const problem = await new Promise<Problem | undefined>((resolve) => {
-      thread.on("error", (error) => resolve({ message: `the worker's thread has failed: ${error.stack}` }));
+      thread.on("error", (error: Error) => resolve({ message: `the worker's thread has failed: ${error.stack}` }));
       thread.on("message", (message: FromThread) => {
         if (message.type === "log") this.#log(message.level, message.message);
         else if (message.type === "done") resolve(message.problem);
