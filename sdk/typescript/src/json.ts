@@ -4,7 +4,6 @@ import { InvalidInput } from "./errors.js";
 export type Path = readonly PropertyKey[];
 
 export const MAX_DEPTH = 200;
-export const HALF_PAIR = /\p{Cs}/u;
 
 export const typeName = (value: unknown): string => Object.prototype.toString.call(value).slice(8, -1);
 
@@ -22,7 +21,7 @@ export function stringify(value: unknown, subject: string): string {
 
 /** Says what JSON cannot carry, and leaves its place in `path`. */
 function loss(value: unknown, path: PropertyKey[], parents: object[]): string | undefined {
-  if (typeof value === "string") return HALF_PAIR.test(value) ? "the text has half of a surrogate pair" : undefined;
+  if (typeof value === "string") return value.isWellFormed() ? undefined : "the text has half of a surrogate pair";
   if (typeof value === "number") return Number.isFinite(value) ? undefined : `JSON has no ${value}`;
   if (typeof value === "boolean" || value === null) return undefined;
   if (typeof value === "bigint") return "JSON has no bigint; use a string";
@@ -42,7 +41,7 @@ function loss(value: unknown, path: PropertyKey[], parents: object[]): string | 
   else {
     for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {
       if (fields[key] === undefined && typeof key === "string") continue;
-      if (typeof key === "string" && HALF_PAIR.test(key)) return "a key has half of a surrogate pair";
+      if (typeof key === "string" && !key.isWellFormed()) return "a key has half of a surrogate pair";
       path.push(key);
       problem = loss(fields[key], path, parents);
       if (problem) break;

@@ -31,7 +31,7 @@ const runtime = globalThis as { navigator?: { userAgent?: string }; process?: { 
 
 export const builtin: Load = (name) => runtime.process?.getBuiltinModule?.(name);
 
-/** Node.js 20 has no navigator. Edge runtimes may imitate its modules, but say who they are. */
+/** A flag of Node.js removes its navigator. Edge runtimes may imitate its modules, but say who they are. */
 export function isNode(): boolean {
   return !!builtin("node:http") && (runtime.navigator?.userAgent ?? "Node.js").startsWith("Node.js");
 }
@@ -56,7 +56,7 @@ export function readFile(load: Load, setting: string, path: string): string {
 
 export function fetchSender(settings: Settings, custom: typeof fetch | undefined): Send {
   if (settings.ca || settings.clientCert) {
-    throw new InvalidInput("ca and clientCert need Node.js 20.16 or newer; elsewhere, pass a fetch that has them");
+    throw new InvalidInput("ca and clientCert need Node.js; elsewhere, pass a fetch that has them");
   }
   return async (url, { method, headers, body, limit, signal }) => {
     const controller = new AbortController();

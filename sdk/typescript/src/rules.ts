@@ -1,6 +1,6 @@
 // Checks options, and writes them as the server takes them.
 import { InvalidInput, messageOf } from "./errors.js";
-import { HALF_PAIR, typeName } from "./json.js";
+import { typeName } from "./json.js";
 
 type Span = `${number}${"ms" | "s" | "m" | "h" | "d"}`;
 
@@ -58,7 +58,7 @@ export const delay: Rule<string> = (value) => seconds(Math.max(milliseconds(valu
 
 export const text: Rule<string> = (value) => {
   expect(typeof value === "string", "a string", value);
-  expect(!HALF_PAIR.test(value), "a string without half of a surrogate pair", value);
+  expect(value.isWellFormed(), "a string without half of a surrogate pair", value);
   return value;
 };
 

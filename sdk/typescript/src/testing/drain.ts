@@ -12,7 +12,7 @@ import { NotRetryable } from "../verdicts.js";
 import { advise, warn } from "../warnings.js";
 import * as wire from "../wire.js";
 import { BatchCall } from "../worker/batch-call.js";
-import { callers, type Origin } from "../worker/context.js";
+import type { Origin } from "../worker/context.js";
 import { execute, type JobMiddleware } from "../worker/execute.js";
 import { callHook, type Hooks } from "../worker/hooks.js";
 import { RunningJob, type JobRuntime } from "../worker/job.js";
@@ -103,7 +103,6 @@ export class Drain {
     const { limits, features } = await this.client.connection.transport.serverInfo();
     this.resultBytes = limits.resultBytes;
     this.features = features;
-    callers.track();
     await this.work();
     const deaths = this.attempts
       .filter(({ verdict }) => verdict === "dead")

@@ -128,14 +128,9 @@ class TestServer {
     await this.#process.stop();
   }
 
-  declare [Symbol.asyncDispose]: () => Promise<void>;
-}
-
-// Node.js has the symbol from 20.5 on. Before that, compilers such as esbuild look for the registered one.
-Object.defineProperty(TestServer.prototype, Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose"), {
-  value(this: TestServer): Promise<void> {
+  [Symbol.asyncDispose](): Promise<void> {
     return this.close();
-  },
-});
+  }
+}
 
 export type { TestServer };

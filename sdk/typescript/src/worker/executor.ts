@@ -8,7 +8,7 @@ import type * as wire from "../wire.js";
 import { BatchCall } from "./batch-call.js";
 import { SlotTable } from "./slot-table.js";
 import { capturingConsole } from "./console.js";
-import { callers, Origin } from "./context.js";
+import { Origin } from "./context.js";
 import { type Call, COMPLETED, execute } from "./execute.js";
 import { partsOf } from "./failure.js";
 import { RunningJob, type JobRuntime } from "./job.js";
@@ -61,8 +61,6 @@ export class Executor implements JobRuntime {
   private readonly waiting: (Assigned | AssignedBatch)[] = [];
   /** By slot. `slots` has only their batches. */
   private readonly members = new Map<number, Member>();
-  /** The handlers that any stray wait may belong to. */
-  private untracked = new Set<SlotState>();
   private resultBytes = 0;
   private scheduled = false;
   private turnEnds = 0;
@@ -76,7 +74,6 @@ export class Executor implements JobRuntime {
     this.handlers = config.handlers;
     this.taskLogs = config.taskLogs ?? (config.captureConsole || undefined);
     this.defaultTimeout = config.defaultTimeout;
-    callers.listeners.add(this);
     this.slotTable = SlotTable.for(config.concurrency);
   }
 
@@ -99,7 +96,6 @@ export class Executor implements JobRuntime {
 
   /** Nobody renews the leases any more. */
   abandon(): void {
-    callers.listeners.delete(this);
     this.waiting.length = 0;
     for (const [slot, { job }] of [...this.slots.all, ...this.members]) {
       if (!job) continue;
@@ -121,14 +117,6 @@ export class Executor implements JobRuntime {
     });
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, CRASH_REPORT_TIMEOUT);
   };
-
-  lose(): void {
-    this.untracked = new Set(this.slots.all.values());
-  }
-
-  stray(queue: string, wait: Promise<unknown>): void {
-    if (this.untracked.size) void this.watch(this.untracked, queue, wait);
-  }
 
   saved(slot: number, checkpoint: wire.Value): void {
     this.report({ slot, checkpoint });
@@ -212,7 +200,7 @@ export class Executor implements JobRuntime {
     this.slots.all.set(slot, state);
     if (task.alone && task.attempt === task.maxAttempts) this.lastSuspect = state;
     const outcome = await this.execute(state, job, task);
-    this.leave(state);
+    this.slots.leave(state);
     this.finish(slot, queue, outcome);
   }
 
@@ -235,7 +223,7 @@ export class Executor implements JobRuntime {
         left--;
         if (left)
           this.park(slot); // Only tasks that hang may be left.
-        else this.leave(state);
+        else this.slots.leave(state);
         this.members.delete(slot);
         this.finish(slot, job.queue, outcome);
       });
@@ -252,12 +240,7 @@ export class Executor implements JobRuntime {
   }
 
   private callerOf(state: SlotState): Caller {
-    return { waits: (wait, { queue }) => this.watch([state], queue, wait()) };
-  }
-
-  private leave(state: SlotState): void {
-    this.slots.leave(state);
-    if (this.untracked.size) this.untracked.delete(state);
+    return { waits: (wait, { queue }) => this.watch(state, queue, wait()) };
   }
 
   private finish(slot: number, queue: string, outcome: Outcome): void {
@@ -266,15 +249,13 @@ export class Executor implements JobRuntime {
     this.schedule();
   }
 
-  private watch<T>(slots: Iterable<SlotState>, queue: string, wait: Promise<T>): Promise<T> {
+  private watch<T>(state: SlotState, queue: string, wait: Promise<T>): Promise<T> {
     if (!this.config.queues.some(([name]) => name === queue)) return wait;
     let long = false;
     const count = (change: number): void => {
       long = true;
-      for (const state of slots) {
-        state.waits += change;
-        this.slots.review(state);
-      }
+      state.waits += change;
+      this.slots.review(state);
     };
     const timer = setTimeout(count, LONG_WAIT, 1);
     const end = (): void => (long ? count(-1) : clearTimeout(timer));

@@ -4,7 +4,7 @@ import { stringify } from "../json.js";
 import { StepFailed } from "../steps/errors.js";
 import { NotRetryable, RetryAfter } from "../verdicts.js";
 import type * as wire from "../wire.js";
-import { fit, MAX_TEXT, wellFormed } from "./text.js";
+import { fit, MAX_TEXT } from "./text.js";
 
 const MAX_TYPE = 60;
 const MAX_ERRORS = 20;
@@ -21,7 +21,7 @@ export function partsOf(error: unknown): wire.ErrorParts {
     const family = familyOf(error);
     const details = verdict?.details === undefined ? [...family.keys()].map(codesOf).find(Boolean) : verdict.details;
     return {
-      type: wellFormed((verdict?.type || (isResponse(origin) ? "Response" : typeOf(origin))).slice(0, MAX_TYPE)),
+      type: (verdict?.type || (isResponse(origin) ? "Response" : typeOf(origin))).slice(0, MAX_TYPE).toWellFormed(),
       message: fit(textOf(error) || [...family.keys()].map(textOf).find(Boolean) || ""),
       stack: fit([...family].map(([member, relation]) => relation + stackOf(member)).join("\n")),
       details: details === undefined ? undefined : detailsOf(details),

@@ -19,7 +19,6 @@ import { logOf } from "./log.js";
 import { stepsOf } from "./steps/calls.js";
 import { Run } from "./steps/run.js";
 import { currentStep } from "./steps/scope.js";
-import { wellFormed } from "./text.js";
 
 /** What runs a job: a worker's executor, or a test. */
 export interface JobRuntime {
@@ -209,9 +208,9 @@ export class RunningJob implements WorkflowJob {
     expect(!task || "output" in task, "what defineTask() returns", task);
     if (
       !task &&
-      [...this.#runtime.handlers.values()].some(
-        (other) => other.task.kind !== this.kind && !checksNothing(other.task.output),
-      )
+      this.#runtime.handlers
+        .values()
+        .some((other) => other.task.kind !== this.kind && !checksNothing(other.task.output))
     ) {
       const problem = `${this.kind} reads results without their schema, since it passes no task to parentResults()`;
       if (this.client.strict) throw new NotRetryable(problem);
@@ -300,7 +299,7 @@ export class RunningJob implements WorkflowJob {
     clearTimeout(this.#progressTimer);
     this.#progressTimer = this.#unsent = undefined;
     this.#progressAt = performance.now();
-    const shown = typeof text === "string" ? wellFormed(text.slice(0, MAX_PROGRESS_TEXT)) : "";
+    const shown = typeof text === "string" ? text.slice(0, MAX_PROGRESS_TEXT).toWellFormed() : "";
     this.#runtime.progress(this.#slot, { fraction, text: shown });
   }
 

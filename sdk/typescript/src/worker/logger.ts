@@ -5,7 +5,7 @@ import type { Logger } from "./options.js";
 
 /** A logger may throw, or return a promise that rejects. */
 export function writeLog(logger: Logger, level: Level, message: string): void {
-  new Promise((resolve) => resolve(withoutCapture(() => logger[level](message)))).catch((error: unknown) =>
+  Promise.try(() => withoutCapture(() => logger[level](message))).catch((error: unknown) =>
     console.error("%s\nThe worker's logger has failed: %s", message, messageOf(error)),
   );
 }

@@ -165,7 +165,7 @@ export function configOf(options: WorkerOptions): Config {
   if (fields.sentry) fields.middleware = [captureThrown(fields.sentry), ...(fields.middleware ?? [])];
   const own = new Map([...handlers.values()].map(({ task }) => [task.queue, 1]));
   // A crash costs waiting tasks an attempt, and these have no other.
-  const prefetch = [...handlers.values()].some(({ task }) => task.defaults.maxAttempts === 1) ? 0 : MAX_PREFETCH;
+  const prefetch = handlers.values().some(({ task }) => task.defaults.maxAttempts === 1) ? 0 : MAX_PREFETCH;
   const version = process.env.SWITCHYARD_WORKER_VERSION ?? "";
   return { ...DEFAULTS, version, prefetch, queues: [...own], ...fields, handlers };
 }

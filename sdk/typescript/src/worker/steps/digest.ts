@@ -45,7 +45,7 @@ export function match<T extends { digest?: string }>(
   let changed = false;
   for (let parts = PARTS; parts >= 0 && left.size; parts--) {
     const prefixOf = (digest = ""): string => digest.split(".", parts).join(".");
-    const groups = groupBy(left, ({ digest }) => prefixOf(digest));
+    const groups = Map.groupBy(left, ({ digest }) => prefixOf(digest));
     for (const [i, digest] of digests.entries()) {
       const entry = paired[i] ? undefined : groups.get(prefixOf(digest))?.pop();
       if (!entry) continue;
@@ -55,15 +55,4 @@ export function match<T extends { digest?: string }>(
     }
   }
   return { paired, changed };
-}
-
-function groupBy<T>(items: Iterable<T>, keyOf: (item: T) => string): Map<string, T[]> {
-  const groups = new Map<string, T[]>();
-  for (const item of items) {
-    const key = keyOf(item);
-    const group = groups.get(key) ?? [];
-    group.push(item);
-    groups.set(key, group);
-  }
-  return groups;
 }

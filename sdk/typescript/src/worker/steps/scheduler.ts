@@ -210,7 +210,7 @@ export class Scheduler {
   private lookUpWaits(): void {
     const { run } = this;
     this.refresh = undefined;
-    const call = [...this.open].find(({ isWait, promise }) => !isWait || promise.awaited);
+    const call = this.open.values().find(({ isWait, promise }) => !isWait || promise.awaited);
     if (!call) return;
     if (run.runtime.stopping && this.delayed?.action === "linger") run.end(new Suspended(call.name));
     else void this.read();

@@ -77,8 +77,8 @@ export class Starter {
   private async startWait(call: Call, store: Store): Promise<void> {
     const { run } = this;
     const before = Promise.all([this.lastWait, this.barrier, afterMicrotasks()]);
-    let next = ignore;
-    this.lastWait = new Promise((resolve) => (next = resolve));
+    const { promise, resolve: next } = Promise.withResolvers<void>();
+    this.lastWait = promise;
     try {
       await before;
       if (!run.recorder.parallel && !run.over) await this.takeTurn();

@@ -94,7 +94,7 @@ export class TimerRaces {
   private markerOf(call: Call): wire.Step | undefined {
     if (call.begun) return undefined;
     const { journal } = this.run;
-    this.hasMarkers ??= [...journal.entries.keys()].some((name) => name.startsWith(MARKER));
+    this.hasMarkers ??= journal.entries.keys().some((name) => name.startsWith(MARKER));
     const marker = this.hasMarkers ? journal.step(this.markerName(call)) : undefined;
     return isAbandoned(marker) ? marker : undefined;
   }

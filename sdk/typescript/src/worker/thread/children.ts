@@ -130,7 +130,7 @@ class Child extends Host {
   }
 
   override blocked(lease: Lease): void {
-    if (this.killOutcome || ![...this.leases.values()].some((other) => other !== lease && this.started(other))) return;
+    if (this.killOutcome || !this.leases.values().some((other) => other !== lease && this.started(other))) return;
     this.frozen = true;
     this.kill(lease);
   }
@@ -156,7 +156,7 @@ class Child extends Host {
     else if ("uncaught" in report) this.uncaught = { error: report.uncaught, at: now() };
     else if ("memory" in report) this.checkMemory(report.memory);
     else if ("recalled" in report) {
-      const lease = [...this.leases.values()].find(({ task }) => task.leaseToken === report.recalled);
+      const lease = this.leases.values().find(({ task }) => task.leaseToken === report.recalled);
       if (lease) this.events.ended(lease, { verdict: "released" });
     } else if (!this.dismissed) {
       clearTimeout(this.deadline);

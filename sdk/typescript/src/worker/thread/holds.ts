@@ -19,7 +19,7 @@ export class Holds {
   ) {}
 
   cover(lease: Lease): boolean {
-    return this.pending.size > 0 && [...this.pending].some((affects) => affects(lease));
+    return this.pending.size > 0 && this.pending.values().some((affects) => affects(lease));
   }
 
   /** Places the hold, and then snoozes the task. */

@@ -39,7 +39,7 @@ export class Batch {
   ) {}
 
   get killed(): boolean {
-    return [...this.leases].every(({ killed }) => killed);
+    return this.leases.values().every(({ killed }) => killed);
   }
 
   /** Some task still needs the call. */

@@ -26,7 +26,7 @@ export class HardLimit {
     }
     this.blockedSince ??= now;
     // A handler that hangs has had its grace period already.
-    const allHang = all.every((host) => [...host.parked].every((lease) => lease.killed));
+    const allHang = all.every((host) => host.parked.values().every((lease) => lease.killed));
     this.stuck = allHang || now >= this.blockedSince + this.grace;
   }
 }
