@@ -1,11 +1,11 @@
 module github.com/switchyard-dev/switchyard/internal/test/browser
 
-go 1.26.0
+go 1.27.0
 
 require (
-	github.com/chromedp/cdproto v0.161.4
-	github.com/chromedp/chromedp v0.24.8
-	github.com/jackc/pgx/v5 v5.11.0
+	github.com/chromedp/cdproto v0.162.8
+	github.com/chromedp/chromedp v0.25.0
+	github.com/jackc/pgx/v5 v5.14.1
 	github.com/switchyard-dev/switchyard v0.0.0-00010101000000-000000000000
 )
 
@@ -13,7 +13,7 @@ require (
 	github.com/go-json-experiment/json v0.0.0-20260213210345-44df1a37e875 // indirect
 	github.com/jackc/pgpassfile v1.0.0 // indirect
 	github.com/jackc/pgservicefile v0.0.0-20240606120523-5a60cdf6a761 // indirect
-	golang.org/x/text v0.43.0 // indirect
+	golang.org/x/text v0.45.0 // indirect
 )
 
 replace github.com/switchyard-dev/switchyard => ../../..

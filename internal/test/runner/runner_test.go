@@ -13,7 +13,7 @@ import (
 )
 
 func tree(sources map[string]string) fstest.MapFS {
-	files := fstest.MapFS{"go.mod": {Data: []byte("module " + module + "\ngo 1.26\n")}}
+	files := fstest.MapFS{"go.mod": {Data: []byte("module " + module + "\ngo 1.27\n")}}
 	for name, source := range sources {
 		files[name] = &fstest.MapFile{Data: []byte("package p\nimport \"testing\"\n" + source)}
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // Fits is the release of Go that the edits were reviewed for. That they apply to another one does not show that they are complete there.
-const Fits = "go1.26"
+const Fits = "go1.27"
 
 //go:embed runtime.go.txt
 var additions string
@@ -41,8 +41,9 @@ var edits = []edit{
 	before("runtime/rand.go", "\tglobalRand.state.Init(*seed)", "clear(seed[:])"),
 	{"internal/runtime/maps/map.go", 5, "typ.Hasher(", "simHash(typ, "},
 	{"internal/runtime/maps/table.go", 4, "typ.Hasher(", "simHash(typ, "},
-	{"internal/runtime/maps/runtime.go", 3, "typ.Hasher(", "simHash(typ, "},
-	{"internal/runtime/maps/runtime_fast64.go", 4, "typ.Hasher(", "simHash(typ, "},
+	{"internal/runtime/maps/runtime.go", 2, "typ.Hasher(", "simHash(typ, "},
+	{"internal/runtime/maps/runtime_fast64.go", 3, "if memHashAESImplemented && UseAeshash {",
+		"if k := key; typ.Key.Pointers() { hash = simHash(typ, unsafe.Pointer(&k), m.seed) } else if memHashAESImplemented && UseAeshash {"},
 	after("internal/runtime/maps/runtime.go", "func rand() uint64",
 		"//go:linkname simHash\n//go:noescape\nfunc simHash(typ *abi.MapType, key unsafe.Pointer, seed uintptr) uintptr"),
 
