@@ -11,9 +11,9 @@ need() { # need WHAT COMMAND...
 
 # An older Go fetches the version of go.mod, or fails.
 need "Go $(sed -n 's/^go //p' go.mod) or newer" "${GO:-go}" list -m
-need 'Python 3.11 or newer, with venv (python3-venv on Debian); PYTHON=... chooses one' \
-	"${PYTHON:-python3}" -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 11))'
-need 'Node.js 20.19 or newer' node -e 'const [a, b] = process.versions.node.split("."); process.exit(a * 1000 + +b < 20019 ? 1 : 0)'
+need 'Python 3.15 or newer, with venv; PYTHON=... chooses one' \
+	"${PYTHON:-python3}" -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 15))'
+need 'Node.js 26 or newer' node -e 'process.exit(parseInt(process.versions.node) < 26 ? 1 : 0)'
 need 'npm, which comes with Node.js' command -v npm
 
 # Debian keeps PostgreSQL, PgBouncer and nginx off the path.
@@ -43,5 +43,5 @@ fi
 
 [ -z "$missing" ] && exit
 echo "make $1 needs what this machine lacks:$missing" >&2
-[ "$1" != ci ] || echo 'On Debian and Ubuntu, .ci/install installs all but Go.' >&2
+[ "$1" != ci ] || echo 'On Debian and Ubuntu, .ci/install installs all but Go, Python and Node.js.' >&2
 exit 1

@@ -20,9 +20,6 @@ jobs:
           - make: ci STAGES=race
           - make: ci STAGES=no-race
           - make: ci WITHOUT="race no-race"
-          - make: python-tests python-long typescript-tests typescript-long conformance
-            python: 3.x
-            node: latest
     runs-on: ubuntu-latest
     timeout-minutes: 60
     steps:
@@ -30,9 +27,6 @@ jobs:
         with:
           persist-credentials: false
       - uses: ./.github/actions/setup
-        with:
-          python: ${{ matrix.python || '3.11' }}
-          node: ${{ matrix.node || '20' }}
       - run: make ${{ matrix.make }}
 
   # Keeps every platform compiling.
@@ -46,12 +40,12 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version-file: tools/go.mod
+          go-version-file: tools/release/go.mod
           cache: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version: "3.15"
       - uses: actions/setup-node@v5
         with:
-          node-version: "20"
+          node-version: "26"
       - run: make release-all

@@ -29,14 +29,14 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version-file: tools/go.mod
+          go-version-file: tools/release/go.mod
           cache: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version: "3.15"
       - uses: actions/setup-node@v5
         with:
-          node-version: "20"
+          node-version: "26"
       - run: make release-all
       - name: Push the image
         if: vars.IMAGE_REPOSITORY != ''

@@ -48,8 +48,6 @@ jobs:
           fetch-depth: 0 # The releases are built from history.
           persist-credentials: false
       - uses: ./.github/actions/setup
-        with:
-          python: "3.12"
       - if: matrix.apt
         run: sudo apt-get update -qq && sudo apt-get install -y -qq --no-install-recommends ${{ matrix.apt }}
       - if: matrix.conda
