@@ -110,6 +110,6 @@ test("pnpm installs from a git URL", { timeout }, async () => {
   const cwd = mkdtempSync(join(root, "pnpm-"));
   writeFileSync(join(cwd, "package.json"), "{}");
   const url = `${await sources["a git URL"]()}#${(await run({ cwd: SDK }, "git", "rev-parse", "HEAD")).trim()}`;
-  await run({ cwd }, "npx", "--yes", "pnpm@10.34.10", "add", `--allow-build=@switchyard/sdk@${url}`, url);
+  await run({ cwd }, "npx", "--yes", "pnpm@12.31.0", "add", `--allow-build=@switchyard/sdk@${url}`, url);
   expect(await run({ cwd }, node, "-p", 'typeof require("@switchyard/sdk/worker").Worker')).toBe("function\n");
 });
