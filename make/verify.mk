@@ -8,11 +8,11 @@ deep: runner ## The long forms of explorations, simulations and crash tests
 python-deep: test-server $(VENV)/installed ## The wheels, installed outside the checkout, and Celery while processes are killed
 	$(IN_SDK) pytest -m 'packages or deep'
 
-.PHONY: django6
-django6: test-server ## The backend on Django 6, which needs Python 3.12 or newer: make django6 PYTHON312=python3.13
-	$(or $(PYTHON312),python3.12) -m venv sdk/python/.venv-django6
-	sdk/python/.venv-django6/bin/pip install -q 'django>=6.1,<7' pytest pytest-timeout -e sdk/python
-	$(IN_SDK) .venv-django6/bin/pytest tests/test_django.py
+.PHONY: django5
+django5: test-server ## The backend on Django 5.2, with the backport django-tasks
+	$(PYTHON) -m venv sdk/python/.venv-django5
+	sdk/python/.venv-django5/bin/pip install -q --no-compile 'django>=5.2,<6' django-tasks pytest pytest-timeout -e sdk/python
+	$(IN_SDK) .venv-django5/bin/pytest tests/test_django.py tests/test_django_backends.py
 
 .PHONY: typescript-deep
 typescript-deep: test-server $(TYPESCRIPT)/dist/cjs/index.js ## The npm package, from a tarball and from the last commit, outside the checkout; 2,000 programs of steps

@@ -53,7 +53,7 @@ class Rig:
         self.start(server, env={"PATH": os.environ["PATH"]}, stderr=subprocess.DEVNULL)
         wait_for(self._listens, "the server")
 
-    def start(self, command: list[str], **options: Any) -> "subprocess.Popen[str]":
+    def start(self, command: list[str], **options: Any) -> subprocess.Popen[str]:
         options = {"env": self.env, "stdout": subprocess.DEVNULL} | options
         process = subprocess.Popen(command, cwd=HERE, text=True, start_new_session=True, **options)
         self._stack.enter_context(process)

@@ -21,7 +21,7 @@ class Word(Count):
     x: float = 0  # of the centre
     y: float = 0
 
-    def overlaps(self, other: "Word") -> bool:
+    def overlaps(self, other: Word) -> bool:
         return (
             2 * abs(self.x - other.x) < self.width + other.width + 12
             and 2 * abs(self.y - other.y) < self.height + other.height

@@ -118,6 +118,32 @@ def run(manage, program):
     assert manage("shell", "-v0", "-c", PRELUDE + textwrap.dedent(program)).wait() == 0
 
 
+@pytest.mark.parametrize("header", ["", "from __future__ import annotations"], ids=["lazy", "strings"])
+def test_a_task_can_name_types_that_only_a_type_checker_imports(manage, tmp_path, header):
+    source = """
+        from shop.tasks import task
+        from switchyard_sdk.django import batched
+
+        @task
+        def double(amount: Decimal) -> Decimal:
+            return 2 * amount
+
+        @task
+        @batched()
+        def triple(items: Sequence[BatchItem[Decimal]]) -> list[Decimal]:
+            return [3 * item.payload for item in items]
+    """
+    (tmp_path / "shop/billing.py").write_text(header + textwrap.dedent(source))
+    program = """
+        from shop.billing import double, triple
+        with Yard() as yard:
+            results = [double.enqueue(2), triple.enqueue(2)]
+            yard.drain()
+            assert [finished(result).return_value for result in results] == [4, 6]
+    """
+    run(manage, program)
+
+
 def test_a_worker_runs_tasks_and_results_describe_them(manage):
     worker = manage("switchyard_work", "--threads", "1")
     program = """

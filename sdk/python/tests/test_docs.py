@@ -38,7 +38,7 @@ def test_every_snippet_runs(yard, tmp_path, page):
 
 TYPED = """
 from typing import assert_type
-from switchyard_sdk import Handle, StepFailed, current_job
+from switchyard_sdk import BatchItem, Handle, Prepared, StepFailed, Task, Wait, current_job
 from tasks import app, export, square
 
 assert_type(square.add(1), Handle[int])
@@ -48,6 +48,11 @@ square.add("1")  # type: ignore[arg-type]
 export.using(delay=1).add(row=1)  # type: ignore[call-arg]
 export.using(countdown=1)  # type: ignore[call-arg]
 export.delay(1)  # type: ignore[attr-defined]
+
+def covariant(
+    task: Task[[int], int], prepared: Prepared[int], handle: Handle[int], wait: Wait[int], item: BatchItem[int]
+) -> tuple[Task[[int], object], Prepared[object], Handle[object], Wait[object], BatchItem[object]]:
+    return task, prepared, handle, wait, item
 
 async def main() -> None:
     assert_type(await square(1), int)

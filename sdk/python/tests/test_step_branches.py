@@ -41,6 +41,10 @@ async def with_timeout(steps, fn, seconds):
         await steps.run_async("primary", fn)
 
 
+async def with_eager_task(steps, fn, seconds):
+    await asyncio.wait_for(asyncio.create_task(steps.run_async("primary", fn), eager_start=True), seconds)
+
+
 async def with_wait(steps, fn, seconds):
     task = asyncio.create_task(steps.run_async("primary", fn))
     await asyncio.wait([task], timeout=seconds)
@@ -48,7 +52,7 @@ async def with_wait(steps, fn, seconds):
         raise TimeoutError
 
 
-@pytest.mark.parametrize("limit", [with_wait_for, with_timeout, with_wait])
+@pytest.mark.parametrize("limit", [with_wait_for, with_timeout, with_eager_task, with_wait])
 def test_an_abandoned_step_stays_abandoned_and_a_replay_does_not_sit_out_its_timeout(app, yard, limit):
     charged = []
 

@@ -2,7 +2,6 @@ import asyncio
 import contextlib
 import inspect
 import pickle
-import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
@@ -32,7 +31,7 @@ class Point:
     x: int
 
 
-def point(x) -> "Point":
+def point(x) -> Point:
     if x < 0:
         raise NotRetryable("below zero", type="Negative", details=[x])
     return Point(x)
@@ -263,7 +262,6 @@ def test_a_direct_call_needs_no_server():
         whole(2, None)
 
 
-@pytest.mark.skipif(sys.version_info < (3, 14), reason="annotations are evaluated at the definition")
 def test_a_function_can_name_types_that_only_a_type_checker_imports(app, yard):
     def locate(x: Unknown) -> Point:  # noqa: F821
         return Point(x)

@@ -52,6 +52,14 @@ def test_only_at_most_once_keeps_an_interrupted_task_from_starting_again(yard, t
     assert (worker.wait(), first.info().state, second.info().state) == (0, state, "ready")
 
 
+def test_a_handler_can_use_multiprocessing(yard):
+    """Its default start method imports the child's main module again."""
+    worker = yard.start_worker("workers:app")
+    assert workers.cubes.using(max_attempts=1).add([2, 3]).result() == [8, 27]
+    worker.terminate()
+    assert worker.wait() == 0
+
+
 @pytest.mark.parametrize("end", ["cancel", "kill"])
 def test_programs_end_with_the_handler_that_started_them(yard, tmp_path, end):
     worker = yard.start_worker("workers:app")

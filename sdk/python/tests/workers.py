@@ -5,6 +5,7 @@ import logging
 import os
 import subprocess
 import time
+from concurrent.futures import ProcessPoolExecutor
 from pathlib import Path
 
 from switchyard_sdk import App, Cancelled, Retry, current_job
@@ -16,6 +17,16 @@ hoard = []
 @app.task
 def double(n: int) -> int:
     return 2 * n
+
+
+def cube(n: int) -> int:
+    return n**3
+
+
+@app.task
+def cubes(numbers: list[int]) -> list[int]:
+    with ProcessPoolExecutor(1) as pool:
+        return list(pool.map(cube, numbers))
 
 
 @app.task

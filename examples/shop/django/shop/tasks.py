@@ -1,6 +1,6 @@
 from datetime import timedelta
 
-from django_tasks import task
+from django.tasks import task
 
 from switchyard_sdk import NotRetryable, StepFailed, current_job
 from switchyard_sdk.django import get_app, sdk_task

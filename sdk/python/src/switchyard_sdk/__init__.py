@@ -3,8 +3,6 @@
 Declare tasks with `App.task`, add them with `Task.add`, and run them with `switchyard-py work module:app`.
 """
 
-import typing
-
 from ._config import Settings
 from ._outbox import first_time, first_time_async
 from ._wire import Progress, Sent, TaskInfo
@@ -39,18 +37,7 @@ from .options import Options, Retry, Unique
 from .outcome import AttemptOutcome
 from .queues import QueueInfo, Queues, QueueSettings
 from .task import Prepared, Task
-
-if typing.TYPE_CHECKING:
-    from .steps import Message, Steps, Wait
-else:
-
-    def __getattr__(name: str) -> object:
-        if name not in ("Message", "Steps", "Wait"):
-            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        from . import steps  # A program that only adds tasks need not import it.
-
-        return getattr(steps, name)
-
+lazy from .steps import Message, Steps, Wait  # A program that only adds tasks need not import it.
 
 __all__ = [
     "App",

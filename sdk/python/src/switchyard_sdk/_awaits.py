@@ -9,13 +9,12 @@ import time
 from collections import deque
 from collections.abc import Awaitable, Sequence
 from typing import TYPE_CHECKING
+lazy import asyncio
 
 from . import _outbox, _threads, _wire
 from .errors import ServerError, _Forgotten
 
 if TYPE_CHECKING:
-    import asyncio
-
     from ._transport._http import Transport
 
 _LONG_WAIT = 20
@@ -91,8 +90,6 @@ class Awaits:
         return self._join_on_arrival(task) if _outbox.is_marked(task.id) else self._join(task)
 
     async def _join_on_arrival(self, task: Awaited) -> _wire.Item:
-        import asyncio
-
         missed = math.inf
         while True:
             try:

@@ -1,9 +1,6 @@
 """The types of one task's payload and result, from the annotations of its batch handler."""
 
-from __future__ import annotations
-
 import functools
-import inspect
 import operator
 import types
 from collections.abc import Callable, Mapping
@@ -50,20 +47,23 @@ class BatchSignature(Signature):
 
     def _types(self) -> tuple[Any, Any]:
         hints = _annotations.hints(self._fn)
-        parameter = next(iter(inspect.signature(self._fn).parameters))
-        item = _argument(hints.get(parameter), 0)
+        parameter = next(iter(_annotations.signature(self._fn).parameters))
+        item = _annotations.unaliased(_argument(hints.get(parameter), 0))
         if item is not Any and (get_origin(item) or item) is not BatchItem:
             raise TypeError(f"{self._fn.__qualname__}: annotate `{parameter}` as Sequence[BatchItem[YourPayload]]")
         return _argument(item, 0), _result_type(hints.get("return", Any))
 
 
 def _argument(annotation: Any, index: int) -> Any:
-    arguments = get_args(annotation)
+    arguments = get_args(_annotations.unaliased(annotation))
     return arguments[index] if index < len(arguments) else Any
 
 
 def _members(annotation: Any) -> tuple[Any, ...]:
-    return get_args(annotation) if get_origin(annotation) in (Union, types.UnionType) else (annotation,)
+    annotation = _annotations.unaliased(annotation)
+    if get_origin(annotation) is not Union:
+        return (annotation,)
+    return tuple(member for option in get_args(annotation) for member in _members(option))
 
 
 def _result_type(returned: Any) -> Any:

@@ -1,7 +1,5 @@
 """What an App shares between its calls."""
 
-from __future__ import annotations
-
 import contextvars
 import functools
 import os

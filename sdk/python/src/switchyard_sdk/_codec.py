@@ -1,9 +1,6 @@
 """Values as JSON, checked against their annotations. Pydantic checks those that use it, and msgspec the rest."""
 
-from __future__ import annotations
-
 import collections
-import inspect
 import os
 import re
 from collections.abc import Callable, Iterable, Mapping
@@ -52,7 +49,7 @@ class Codec:
             self._load = msgspec.json.Decoder(self._annotation, dec_hook=_annotations.read).decode
         try:
             self.takes_none = self._load(b"null") is None
-        except (ValueError, msgspec.DecodeError):
+        except ValueError, msgspec.DecodeError:
             self.takes_none = False
 
     def encode(self, value: object) -> bytes:
@@ -104,7 +101,7 @@ class Codec:
             redacted = _redact(error)
         try:
             return self._load(dump(_annotations.adapt(msgspec.json.decode(data), self._annotation)))
-        except (ValueError, RecursionError, msgspec.DecodeError):
+        except ValueError, RecursionError, msgspec.DecodeError:
             raise Mismatch(problem, redacted) from None
 
     def _unwritable(self, value: object, path: str, depth: int) -> str:
@@ -124,7 +121,7 @@ class Signature:
         self._fn = fn
         self._kind = kind
         self._strict = strict
-        self._signature = inspect.signature(fn)
+        self._signature = _annotations.signature(fn)
         parameters = self._signature.parameters.values()
         for p in parameters:
             if p.kind not in (p.POSITIONAL_OR_KEYWORD, p.KEYWORD_ONLY):

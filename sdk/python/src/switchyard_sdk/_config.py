@@ -1,7 +1,5 @@
 """How to reach the server."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """From an exception to the error that the server stores."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import traceback

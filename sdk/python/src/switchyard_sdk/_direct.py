@@ -86,7 +86,7 @@ def _running(job: Job) -> Iterator[None]:
     token = current.set(job)
     try:
         yield
-    except (Suspended, BaseExceptionGroup):
+    except Suspended, BaseExceptionGroup:
         if not (isinstance(job._host, NoWorker) and job._host.successor):
             raise
     finally:

@@ -1,7 +1,5 @@
 """The features of the server that this package needs."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 
@@ -33,7 +31,7 @@ def needed(path: str, body: bytes | None) -> list[str]:
         return ["steps"]
     try:
         return sorted(set(_of(msgspec.json.decode(body or b"{}"))))
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return []
 
 

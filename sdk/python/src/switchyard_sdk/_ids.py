@@ -1,7 +1,5 @@
 """The IDs of new tasks."""
 
-from __future__ import annotations
-
 import os
 import time
 

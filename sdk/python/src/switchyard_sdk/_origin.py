@@ -1,7 +1,5 @@
 """The context that stands for that of a worker's imports, in a test."""
 
-from __future__ import annotations
-
 import contextvars
 
 context = contextvars.Context()

@@ -1,7 +1,5 @@
 """A relay for tests. Unlike the real one, it can look into a transaction that never commits."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from . import _threads

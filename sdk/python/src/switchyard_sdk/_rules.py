@@ -1,11 +1,10 @@
 """Checks of options, which return them as the server takes them."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime, timedelta
 from typing import Any
+lazy import difflib
 
 from . import _wire
 from .errors import InvalidArguments
@@ -78,8 +77,6 @@ def render(options: Mapping[str, Any], rules: Mapping[str, Rule]) -> dict[str, A
     fields = {}
     for name, value in options.items():
         if name not in rules:
-            import difflib
-
             similar = _OTHER_NAMES.get(name) or next(iter(difflib.get_close_matches(name, rules, cutoff=0.75)), None)
             raise InvalidArguments(f"there is no option `{name}`" + (f"; use `{similar}`" if similar else ""))
         if value is not None:

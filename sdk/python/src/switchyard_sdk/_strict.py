@@ -1,7 +1,5 @@
 """Warnings about what strict mode does differently. They are logged: `-W error` would turn a warning into a refusal."""
 
-from __future__ import annotations
-
 import functools
 import logging
 import os

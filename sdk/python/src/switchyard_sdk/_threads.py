@@ -1,19 +1,13 @@
 """Threads for blocking requests, which is how asyncio code makes them too."""
 
-from __future__ import annotations
-
 import contextlib
 import contextvars
 import os
 import queue
 import threading
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, Any, Generic, TypeAlias, TypeVar
-
-if TYPE_CHECKING:
-    import asyncio
-
-T = TypeVar("T")
+from typing import Any
+lazy import asyncio
 
 _IDLE_SECONDS = 30
 
@@ -60,7 +54,7 @@ def start(fn: Callable[[], None]) -> None:
     _pool.start(fn)
 
 
-class Blocked(Generic[T]):
+class Blocked[T]:
     """A thread that waits for a value."""
 
     __slots__ = ("_lock", "value")
@@ -81,7 +75,7 @@ class Blocked(Generic[T]):
         return self.value
 
 
-class Callback(Blocked[T]):
+class Callback[T](Blocked[T]):
     """A function that takes the value in place of a thread. It must not block."""
 
     __slots__ = ("_fn",)
@@ -93,16 +87,14 @@ class Callback(Blocked[T]):
         self._fn(value)
 
 
-Waiter: TypeAlias = "Blocked[T] | asyncio.Future[T]"
+type Waiter[T] = Blocked[T] | asyncio.Future[T]
 
 
 def future() -> asyncio.Future[Any]:
-    import asyncio  # It takes as long to import as the rest of this package.
-
     return asyncio.get_running_loop().create_future()
 
 
-def resolve(answers: Iterable[tuple[Waiter[T], T | BaseException]]) -> None:
+def resolve[T](answers: Iterable[tuple[Waiter[T], T | BaseException]]) -> None:
     """Give each waiter its value or exception, from any thread. Each event loop is woken once."""
     loops: dict[asyncio.AbstractEventLoop, list[tuple[asyncio.Future[T], T | BaseException]]] = {}
     for waiter, value in answers:
@@ -115,7 +107,7 @@ def resolve(answers: Iterable[tuple[Waiter[T], T | BaseException]]) -> None:
             loop.call_soon_threadsafe(_set_all, futures)
 
 
-def _set_all(futures: list[tuple[asyncio.Future[T], T | BaseException]]) -> None:
+def _set_all[T](futures: list[tuple[asyncio.Future[T], T | BaseException]]) -> None:
     for waiter, value in futures:
         if waiter.done():
             continue
@@ -125,7 +117,7 @@ def _set_all(futures: list[tuple[asyncio.Future[T], T | BaseException]]) -> None
             waiter.set_result(value)
 
 
-def call(fn: Callable[[], T]) -> asyncio.Future[T]:
+def call[T](fn: Callable[[], T]) -> asyncio.Future[T]:
     """Run fn in a thread, with the context of the caller."""
     waiter = future()
     context = contextvars.copy_context()

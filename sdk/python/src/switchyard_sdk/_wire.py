@@ -1,7 +1,5 @@
 """The messages of the HTTP API, as far as this package reads them."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Iterator
 from datetime import datetime, timedelta

@@ -10,7 +10,7 @@ import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Protocol, TypeVar, Unpack, overload
+from typing import TYPE_CHECKING, Any, Protocol, Unpack, overload
 from uuid import UUID
 
 from . import _find, _outbox, _strict, _threads, _wire, batching, schedules
@@ -30,9 +30,6 @@ if TYPE_CHECKING:
     from .steps import Steps
     from .values._chain import Chain, ValueCodec
 
-P = ParamSpec("P")
-R = TypeVar("R")
-T = TypeVar("T")
 
 MAX_PARENTS = 1000
 
@@ -40,7 +37,7 @@ MAX_PARENTS = 1000
 apps: weakref.WeakValueDictionary[int, App] = weakref.WeakValueDictionary()
 
 
-class AsyncTask(Task[P, R]):
+class AsyncTask[**P, R](Task[P, R]):
     """A task whose function is a coroutine function."""
 
     if TYPE_CHECKING:
@@ -50,16 +47,16 @@ class AsyncTask(Task[P, R]):
 
 class Decorator(Protocol):
     @overload
-    def __call__(self, fn: Callable[P, Coroutine[Any, Any, R]], /) -> AsyncTask[P, R]: ...
+    def __call__[**P, R](self, fn: Callable[P, Coroutine[Any, Any, R]], /) -> AsyncTask[P, R]: ...
     @overload
-    def __call__(self, fn: Callable[P, R], /) -> Task[P, R]: ...
+    def __call__[**P, R](self, fn: Callable[P, R], /) -> Task[P, R]: ...
 
 
 class BatchDecorator(Protocol):
-    def __call__(self, fn: Callable[[Sequence[BatchItem[T]]], object], /) -> Task[[T], Any]: ...
+    def __call__[T](self, fn: Callable[[Sequence[BatchItem[T]]], object], /) -> Task[[T], Any]: ...
 
 
-class Resource(Generic[T]):
+class Resource[T]:
     """Something that each worker process opens once, such as a database pool. Call it to get the value."""
 
     def __init__(self, fn: Callable[[], Any]) -> None:
@@ -173,9 +170,9 @@ class App:
             self._client.transport.close()
 
     @overload
-    def task(self, fn: Callable[P, Coroutine[Any, Any, R]], /) -> AsyncTask[P, R]: ...
+    def task[**P, R](self, fn: Callable[P, Coroutine[Any, Any, R]], /) -> AsyncTask[P, R]: ...
     @overload
-    def task(self, fn: Callable[P, R], /) -> Task[P, R]: ...
+    def task[**P, R](self, fn: Callable[P, R], /) -> Task[P, R]: ...
     @overload
     def task(
         self, /, *, kind: str = "", pool: Pool | None = None, at_most_once: bool = False, **options: Unpack[Options]
@@ -215,7 +212,7 @@ class App:
         return decorate if fn is None else decorate(fn)
 
     @overload
-    def batch_task(self, fn: Callable[[Sequence[BatchItem[T]]], object], /) -> Task[[T], Any]: ...
+    def batch_task[T](self, fn: Callable[[Sequence[BatchItem[T]]], object], /) -> Task[[T], Any]: ...
     @overload
     def batch_task(
         self, /, *, kind: str = "", size: int = 100, wait: Duration = 0.1, **options: Unpack[Options]
@@ -260,7 +257,7 @@ class App:
             task._belong_to(self.name)
         return task
 
-    def remote(self, *, kind: str = "", **options: Unpack[Options]) -> Callable[[Callable[P, R]], Task[P, R]]:
+    def remote[**P, R](self, *, kind: str = "", **options: Unpack[Options]) -> Callable[[Callable[P, R]], Task[P, R]]:
         """Declare the signature of a task that another program runs."""
 
         def decorate(fn: Callable[P, R]) -> Task[P, R]:
@@ -293,7 +290,7 @@ class App:
         self.add_middlewares.append(contextlib.contextmanager(fn))
         return fn
 
-    def on_outcome(self, fn: Callable[[Job, AttemptOutcome], T]) -> Callable[[Job, AttemptOutcome], T]:
+    def on_outcome[T](self, fn: Callable[[Job, AttemptOutcome], T]) -> Callable[[Job, AttemptOutcome], T]:
         """Call a function when the server has stored how an attempt has ended, also after a timeout or a crash.
 
         It runs in a thread of a worker's child, and cannot change the outcome. For what must happen, use `on_failure`.
@@ -304,7 +301,7 @@ class App:
         self._hooks_want_completions = True
         return fn
 
-    def resource(self, fn: Callable[[], Iterator[T]] | Callable[[], AsyncIterator[T]]) -> Resource[T]:
+    def resource[T](self, fn: Callable[[], Iterator[T]] | Callable[[], AsyncIterator[T]]) -> Resource[T]:
         """Declare a generator whose value each worker process holds from its start to its end."""
         resource = Resource[T](fn)
         self.resources.append(resource)
@@ -322,7 +319,7 @@ class App:
         """The asynchronous form of `find`."""
         return await _threads.call(lambda: self.find(queue, unique, key=key))
 
-    def add_many(self, tasks: Iterable[Prepared[R]]) -> list[Handle[R]]:
+    def add_many[R](self, tasks: Iterable[Prepared[R]]) -> list[Handle[R]]:
         """Add tasks in their order and in few requests. If any is refused, raise BatchError; the others are added."""
         tasks = _prepared(tasks)
         if _in_transaction(tasks):
@@ -334,7 +331,7 @@ class App:
         self._add_now([t for t in tasks if t.task.on_commit in (None, False)], tasks)
         return [prepared.handle for prepared in tasks]
 
-    async def add_many_async(self, tasks: Iterable[Prepared[R]]) -> list[Handle[R]]:
+    async def add_many_async[R](self, tasks: Iterable[Prepared[R]]) -> list[Handle[R]]:
         """The asynchronous form of `add_many`."""
         tasks = _prepared(tasks)
         context = contextvars.copy_context()
@@ -346,7 +343,7 @@ class App:
                 raise InvalidArguments("with `on_commit`, use add_many, which then does not block")
         return await _threads.call(lambda: context.run(self.add_many, tasks))
 
-    def add_batch(self, members: Iterable[Prepared[Any]], *, then: Prepared[R]) -> Handle[R]:
+    def add_batch[R](self, members: Iterable[Prepared[Any]], *, then: Prepared[R]) -> Handle[R]:
         """Add tasks, and a final one that runs when all of them are completed. Return the handle of that one.
 
         Up to 1,000 members are the `parents` of the final task, which can read their results.
@@ -367,7 +364,7 @@ class App:
             raise
         return final.handle
 
-    def results(self, handles: Iterable[Handle[R]], timeout: float | timedelta | None = None) -> list[R]:
+    def results[R](self, handles: Iterable[Handle[R]], timeout: float | timedelta | None = None) -> list[R]:
         """Wait for many tasks in few requests, and return their results in order. It raises like `Handle.result`."""
         handles = list(handles)
         end = until(timeout)
@@ -379,14 +376,14 @@ class App:
             items |= {id(handle): handle._decoded(item) for handle, item in zip(some, found, strict=True)}
         return [handle._value(items[id(handle)]) for handle in handles]
 
-    def _add_now(self, tasks: list[Prepared[R]], among: Sequence[Prepared[R]] = ()) -> None:
+    def _add_now[R](self, tasks: list[Prepared[R]], among: Sequence[Prepared[R]] = ()) -> None:
         answers: dict[int, Handle[R] | ServerError] = {}
         for group in _groups(tasks):
             answers |= zip(map(id, group), self._add_group(group), strict=True)
         if any(isinstance(answer, ServerError) for answer in answers.values()):
             raise BatchError([answers.get(id(t), t.handle) for t in among or tasks])
 
-    def _add_group(self, group: list[Prepared[R]]) -> list[Handle[R] | ServerError]:
+    def _add_group[R](self, group: list[Prepared[R]]) -> list[Handle[R] | ServerError]:
         adds = self.client.adds(group[0].task.queue, group[0].task.sticky_worker)
         # Middleware runs for one task after the other, before the request that they share.
         specs = []
@@ -397,7 +394,7 @@ class App:
         return [answer if isinstance(answer, ServerError) else t._added(answer) for t, answer in answers]
 
 
-def _prepared(tasks: Iterable[Prepared[R]]) -> list[Prepared[R]]:
+def _prepared[R](tasks: Iterable[Prepared[R]]) -> list[Prepared[R]]:
     tasks = list(tasks)
     for task in tasks:
         if not isinstance(task, Prepared):
@@ -405,14 +402,14 @@ def _prepared(tasks: Iterable[Prepared[R]]) -> list[Prepared[R]]:
     return tasks
 
 
-def _in_transaction(tasks: list[Prepared[R]]) -> bool:
+def _in_transaction[R](tasks: list[Prepared[R]]) -> bool:
     targets = {prepared.task.transaction for prepared in tasks}
     if len(targets) > 1:
         raise InvalidArguments("tasks that are added together must have the same `transaction`")
     return bool(targets - {None})
 
 
-def _groups(tasks: list[Prepared[R]]) -> Iterator[list[Prepared[R]]]:
+def _groups[R](tasks: list[Prepared[R]]) -> Iterator[list[Prepared[R]]]:
     """Group tasks by queue, so that each is added after those that it names."""
     groups: dict[tuple[str, str], list[Prepared[R]]] = {}
     waiting: set[tuple[str, str]] = set()

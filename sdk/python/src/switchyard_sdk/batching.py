@@ -1,30 +1,27 @@
 """Batch handlers: functions that get several tasks in one call."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
-from typing import Any, Generic, TypeVar
+from typing import Any, Final
 
 from . import _wire
+from ._json import _annotations
 from .errors import InvalidArguments
 from .job import Job
 from .options import Duration
 
-T = TypeVar("T", covariant=True)
-
 MAX_SIZE = 1000
 
 
-class BatchItem(Generic[T]):
+class BatchItem[T]:
     """One task in the call of a batch handler. Items can be the keys of a dict, and no two are equal."""
 
     __slots__ = ("job", "payload")
 
     def __init__(self, payload: T, job: Job) -> None:
-        self.payload = payload
+        self.payload: Final[T] = payload  # Otherwise the class is invariant in T.
         self.job = job
 
     def __repr__(self) -> str:
@@ -47,7 +44,7 @@ def declare(fn: Callable[..., Any], size: int, wait: Duration) -> Batching:
     if not isinstance(seconds, int | float) or not 0 <= seconds < float("inf"):
         raise InvalidArguments(f"the `wait` of a batch must be 0 or more seconds, not {wait!r}")
     try:
-        inspect.signature(fn).bind(())
+        _annotations.signature(fn).bind(())
     except TypeError:
         raise InvalidArguments("a batch handler is a function with one parameter, for its items") from None
     return Batching(fn, size, float(seconds))

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, Literal
+lazy from email.utils import parsedate_to_datetime
 
 if TYPE_CHECKING:
     from ._wire import Step, TaskInfo
@@ -172,7 +173,7 @@ class _Hold(Snooze):
     def __init__(self, delay: float | timedelta | str | None) -> None:
         try:
             super().__init__("" if delay is None else delay)
-        except (InvalidArguments, ValueError):
+        except InvalidArguments, ValueError:
             if not isinstance(delay, str | None):
                 raise
             super().__init__(30)  # The service's mistake must not cost an attempt.
@@ -197,12 +198,10 @@ class Cancelled(BaseException):
 def _seconds(delay: float | timedelta | str) -> float:
     try:
         seconds = delay.total_seconds() if isinstance(delay, timedelta) else float(delay)
-    except (TypeError, ValueError):
-        from email.utils import parsedate_to_datetime  # It is slow to import.
-
+    except TypeError, ValueError:
         try:
             at = parsedate_to_datetime(str(delay))
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             raise InvalidArguments(f"the delay must be seconds, a timedelta or an HTTP date, not {delay!r}") from None
         seconds = (at.replace(tzinfo=at.tzinfo or UTC) - datetime.now(UTC)).total_seconds()
     if not seconds < 366 * 86400:

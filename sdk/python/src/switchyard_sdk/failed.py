@@ -1,7 +1,5 @@
 """What a failure handler learns."""
 
-from __future__ import annotations
-
 from typing import Any, Literal
 
 import msgspec
@@ -32,7 +30,7 @@ class FailedTask(msgspec.Struct, frozen=True, kw_only=True):
 def failed_task(handler: _wire.Leased) -> FailedTask:
     try:
         report = msgspec.json.decode(handler.headers[_wire.FAILURE_HEADER], type=dict[str, Any])
-    except (KeyError, msgspec.DecodeError):
+    except KeyError, msgspec.DecodeError:
         raise NotRetryable(f"{handler.kind} was not added as a failure handler", type="InvalidPayload") from None
     return FailedTask(
         **{name: report.get(name, "") for name in ("id", "queue", "kind", "key", "cause")},

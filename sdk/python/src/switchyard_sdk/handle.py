@@ -8,8 +8,9 @@ import os
 import time
 from collections.abc import AsyncIterator, Iterator, Sequence
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 from urllib.parse import quote
+lazy import asyncio
 
 import msgspec
 
@@ -27,14 +28,12 @@ if TYPE_CHECKING:
 
     from .app import App
 
-R = TypeVar("R", covariant=True)
-
 
 class _Got(_wire.Message):
     task: _wire.TaskInfo
 
 
-class Handle(Generic[R]):
+class Handle[R]:
     """Names a task on the server. To get one in another process, pass its `id` to `Task.handle`."""
 
     __slots__ = ("_app", "_codec", "already_added", "id", "key", "merged", "queue", "warning")
@@ -80,8 +79,6 @@ class Handle(Generic[R]):
         awaits = self._app.client.awaits(self.queue, False)
         if timeout is None:
             return await self._value_async(await awaits.wait_async(self._awaited()))
-        import asyncio
-
         try:
             async with asyncio.timeout(until(timeout) - time.monotonic()):
                 item = await awaits.wait_async(self._awaited())

@@ -10,7 +10,7 @@ import warnings
 from collections.abc import Sequence
 from contextlib import AbstractContextManager
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Protocol, overload
 
 import msgspec
 
@@ -28,7 +28,6 @@ if TYPE_CHECKING:
     from .steps import Steps
     from .steps._tasks import Tasks
 
-T = TypeVar("T")
 
 _making_steps = threading.Lock()
 
@@ -210,7 +209,7 @@ class Job:
     @overload
     def checkpoint(self) -> Any: ...
     @overload
-    def checkpoint(self, type: type[T]) -> T | None: ...
+    def checkpoint[T](self, type: type[T]) -> T | None: ...
     def checkpoint(self, type: Any = Any) -> Any:
         """Return the last checkpoint of any attempt, or None."""
         saved = self._task.checkpoint

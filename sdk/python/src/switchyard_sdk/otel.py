@@ -1,7 +1,5 @@
 """OpenTelemetry spans for adds and handlers. It needs `switchyard-sdk[otel]`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

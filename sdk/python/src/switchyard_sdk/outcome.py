@@ -1,7 +1,5 @@
 """What the hooks of `App.on_outcome` learn."""
 
-from __future__ import annotations
-
 from typing import Any, Literal
 
 import msgspec

@@ -1,7 +1,5 @@
 """Reports failed attempts to Sentry. It needs `sentry-sdk`."""
 
-from __future__ import annotations
-
 import time
 import weakref
 from collections.abc import Iterator

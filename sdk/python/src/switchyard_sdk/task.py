@@ -7,7 +7,7 @@ import functools
 import inspect
 import logging
 from collections.abc import Callable, Iterable, Iterator
-from typing import TYPE_CHECKING, Any, Generic, Literal, ParamSpec, TypeVar, Unpack, cast
+from typing import TYPE_CHECKING, Any, Final, Literal, Unpack, cast
 
 import msgspec
 
@@ -27,8 +27,6 @@ if TYPE_CHECKING:
 
     from .app import App
 
-P = ParamSpec("P")
-R = TypeVar("R", covariant=True)
 
 Pool = Literal["async", "thread", "process"]
 
@@ -41,18 +39,18 @@ def _warn_once(queue: str, warning: str) -> None:
     logging.getLogger("switchyard").warning("add to %s: %s", queue, warning)
 
 
-class Prepared(Generic[R]):
+class Prepared[R]:
     """A task with its checked arguments, for `App.add_many` or `App.schedule`. Middleware can change `headers`."""
 
     __slots__ = ("_given", "handle", "headers", "payload", "task")
 
-    def __init__(self, task: Task[..., R], payload: bytes) -> None:
-        self.task = task
+    def __init__(self, task: Task[..., R], payload: bytes, *, handle: Handle[R] | None = None) -> None:
+        self.task: Final[Task[..., R]] = task  # Otherwise the class is invariant in R.
         self.payload = payload
         self._given: tuple[tuple[Any, ...], dict[str, Any]] = (), {}
         self.headers: dict[str, str] = dict(task.fields.get("headers", ()))
         id = task.fields.get("id") or (new_id() if task.transaction is None else _outbox.marked(new_id()))
-        self.handle = task.handle(id)
+        self.handle: Final[Handle[R]] = task.handle(id) if handle is None else handle
         """Later tasks of the same `add_many` can name it in `after` or `member_of`."""
 
     @property
@@ -120,8 +118,7 @@ class Prepared(Generic[R]):
             yield
 
     def _with(self, **options: Unpack[Options]) -> Prepared[R]:
-        other = Prepared(self.task.using(**options), self.payload)
-        other.handle = self.handle
+        other = Prepared(self.task.using(**options), self.payload, handle=self.handle)
         other.headers = self.headers
         return other
 
@@ -182,7 +179,7 @@ class Prepared(Generic[R]):
         return handle
 
 
-class Task(Generic[P, R]):
+class Task[**P, R]:
     """A function that workers run. Calling it runs it here instead."""
 
     def __init__(

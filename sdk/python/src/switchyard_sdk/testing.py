@@ -1,7 +1,5 @@
 """Tests against the real server. With pytest, ask for the fixture `yard`; elsewhere, use `with Yard() as yard`."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os
@@ -12,7 +10,7 @@ import sysconfig
 import tempfile
 import time
 from pathlib import Path
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 from . import _client, _origin, _rules, _strict, options
 from ._config import Settings
@@ -22,8 +20,6 @@ from ._relay import Relay
 from .app import App, apps
 from .errors import SwitchyardError
 from .task import Prepared, Task, observers
-
-R = TypeVar("R")
 
 _START_SECONDS = 60
 
@@ -70,7 +66,7 @@ class Yard:
         strict = {"SWITCHYARD_STRICT": "1"} if _strict.by_default() else {}
         return {**_plain_environment(), **strict, "SWITCHYARD_ADDRESS": self.address}
 
-    def added(self, task: Task[..., R] | None = None) -> list[Prepared[R]]:
+    def added[R](self, task: Task[..., R] | None = None) -> list[Prepared[R]]:
         """Return what this process has added, of one task or of all. Each has its `args` and its `handle`."""
         return [prepared for prepared in self._added if task is None or prepared.task.fn is task.fn]
 

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Hashable
 from typing import TYPE_CHECKING
+lazy import asyncio
 
 from msgspec import Raw
 
 from .. import _threads, _wire
 
 if TYPE_CHECKING:
-    import asyncio
-
     from ..values._chain import Chain
     from ._senders import Adds
 
@@ -26,8 +25,6 @@ async def encode(codecs: Chain, payload: bytes, group: Hashable) -> Raw:
     """Return after the earlier calls of the group. The caller must enqueue its add before it awaits anything else."""
     if not _newest and codecs.encodes_inline(payload):
         return codecs.encode(payload)
-    import asyncio
-
     loop = asyncio.get_running_loop()
     previous = _newest.get((loop, group))
     own = loop.create_future()
@@ -63,8 +60,6 @@ def enqueue(adds: Adds, spec: bytes, group: Hashable) -> asyncio.Future[_wire.It
 
 
 def _send_held(adds: Adds, key: Hashable) -> None:
-    import asyncio
-
     callers = _held.pop(key)
     if not callers:
         return

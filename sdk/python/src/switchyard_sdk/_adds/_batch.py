@@ -1,7 +1,5 @@
 """An explicit batch of adds, in which each task gets the outcome of its own partition."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 

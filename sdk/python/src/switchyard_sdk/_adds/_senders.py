@@ -8,6 +8,7 @@ from collections import deque
 from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING
+lazy import asyncio
 
 from .. import _threads, _wire
 from ..errors import ServerError
@@ -15,8 +16,6 @@ from ._shared import Caller, Outcome, Shared
 from ._sizes import MAX_BYTES, MAX_TASKS, Answer, fitting
 
 if TYPE_CHECKING:
-    import asyncio
-
     from .._transport._http import Transport
 
 _MAX_REQUESTS = 2

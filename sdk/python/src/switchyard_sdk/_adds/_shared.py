@@ -4,14 +4,11 @@ It is answered when all its partitions have answered, and fails if one of them d
 retried, its tasks are also sent apart, and a caller whose task gets through waits no longer. IDs make that safe.
 """
 
-from __future__ import annotations
-
 import copy
 import threading
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
-from typing import TypeAlias
 
 from .. import _threads, _wire
 from ..errors import ServerError
@@ -20,7 +17,7 @@ _MAX_APART = 16
 _GRACE_SECONDS = 0.05
 _BUSY = ("OVERLOADED", "QUOTA_EXCEEDED")
 
-Caller: TypeAlias = "tuple[bytes, _threads.Waiter[_wire.Item]]"
+type Caller = tuple[bytes, _threads.Waiter[_wire.Item]]
 Outcome = _wire.Item | Exception
 
 

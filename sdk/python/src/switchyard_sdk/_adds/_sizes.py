@@ -1,7 +1,5 @@
 """How much goes into one request, and what comes back for each task."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from .. import _wire

@@ -3,8 +3,6 @@
 A query names its parameters like `%(this)s`, and returns one value.
 """
 
-from __future__ import annotations
-
 import contextlib
 import sys
 from collections.abc import Iterator

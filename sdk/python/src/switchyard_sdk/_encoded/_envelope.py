@@ -1,7 +1,5 @@
 """The stored form of an encoded value; see docs/reference/envelopes.md."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Annotated, Literal
@@ -23,7 +21,7 @@ class Envelope(msgspec.Struct, gc=False):
     def content(self) -> bytes:
         try:
             return msgspec.convert(self.data, bytes)
-        except (ValueError, msgspec.ValidationError):
+        except ValueError, msgspec.ValidationError:
             raise InvalidEnvelope("the data of the envelope is not base64") from None
 
 
@@ -38,7 +36,7 @@ def parse(value: _wire.Value) -> Envelope | None:
         return None
     try:
         envelope: Envelope = _decode(data)[1]
-    except (ValueError, RecursionError, msgspec.DecodeError):
+    except ValueError, RecursionError, msgspec.DecodeError:
         return None
     return envelope
 

@@ -6,6 +6,7 @@ import contextlib
 from collections.abc import Callable
 from concurrent import futures
 from typing import TYPE_CHECKING
+lazy import asyncio
 
 from .. import _threads
 from .._encoded import _job_values
@@ -70,8 +71,6 @@ class BatchValues:
         if self._blocking or not work:
             futures.wait(work, timeout)
             return
-        import asyncio
-
         # The threads cannot be stopped, and a cancelled job finds its order before the call.
         with contextlib.suppress(asyncio.CancelledError):
             await _threads.call(lambda: futures.wait(work, timeout))

@@ -1,7 +1,5 @@
 """One call of a handler: from a payload to an outcome."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import sys

@@ -1,7 +1,5 @@
 """One call of a batch handler. Each task has its own context, middleware, validation and outcome."""
 
-from __future__ import annotations
-
 import contextlib
 import contextvars
 from collections.abc import Callable, Generator, Iterator, Sequence
@@ -73,7 +71,7 @@ class _Call:
         self._result_bytes = result_bytes
         self._new_context = context
         self._outcomes: dict[Job, Outcome] = {}
-        self._paused: list[tuple[contextvars.Context, Generator[BatchItem[Any], object, None]]] = []
+        self._paused: list[tuple[contextvars.Context, Generator[BatchItem[Any], object]]] = []
         self._stack = contextlib.ExitStack()
 
     @contextlib.contextmanager
@@ -137,7 +135,7 @@ class _Call:
         except Exception:
             execute.log.exception("cannot clean up after a batch of %s", self._task.kind)
 
-    def _attempt(self, job: Job) -> Generator[BatchItem[Any], object, None]:
+    def _attempt(self, job: Job) -> Generator[BatchItem[Any], object]:
         """Pause inside the middleware, where an ordinary task would call its function."""
         task = self._task
         current.set(job)

@@ -1,7 +1,5 @@
 """The steps of a task that is called like a function. Nothing is recorded, and nothing waits."""
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import math

@@ -1,7 +1,5 @@
 """How an attempt has ended, as its runner reports it."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 import msgspec

@@ -1,7 +1,6 @@
 """Annotations as descriptions of JSON."""
 
-from __future__ import annotations
-
+import annotationlib
 import collections.abc
 import contextlib
 import dataclasses
@@ -18,21 +17,47 @@ import msgspec
 from .._strict import warn
 
 
+def signature(fn: Callable[..., Any]) -> inspect.Signature:
+    """Unlike plain `inspect.signature`, it accepts names that are defined later, or only for a type checker."""
+    return inspect.signature(fn, annotation_format=annotationlib.Format.FORWARDREF)
+
+
+def declared(fn: Callable[..., Any]) -> dict[str, Any]:
+    """Return the annotations as they are written, with a `ForwardRef` for each name that is not defined."""
+    return annotationlib.get_annotations(fn, format=annotationlib.Format.FORWARDREF)
+
+
 def hints(fn: Callable[..., Any]) -> dict[str, Any]:
     """Return the annotations of a function, without those that name something that is not there at run time."""
     with contextlib.suppress(NameError):
         return typing.get_type_hints(fn, include_extras=True)
     found: dict[str, Any] = {}
-    for name, annotation in fn.__annotations__.items():
+    type_params = getattr(fn, "__type_params__", ())
+    for name, annotation in declared(fn).items():
         try:
-            one = types.SimpleNamespace(__annotations__={name: annotation})
+            one = types.SimpleNamespace(__annotations__={name: annotation}, __type_params__=type_params)
             found |= typing.get_type_hints(one, inspect.unwrap(fn).__globals__, include_extras=True)
         except NameError as error:
             warn(f"{fn.__qualname__}: `{name}` must be plain JSON, because {error} at run time")
     return found
 
 
+def unaliased(annotation: Any) -> Any:
+    """Return what the name from a `type` statement stands for, and any other annotation as it is."""
+    alias = typing.get_origin(annotation) or annotation
+    if not isinstance(alias, typing.TypeAliasType):
+        return annotation
+    value = alias.__value__
+    given = dict(zip(alias.__type_params__, typing.get_args(annotation), strict=False))
+    if isinstance(value, typing.TypeVar):
+        value = given.get(value, Any)
+    elif given and not isinstance(value, type) and (parameters := getattr(value, "__parameters__", ())):
+        value = value[tuple(given.get(parameter, Any) for parameter in parameters)]
+    return unaliased(value)
+
+
 def is_iterable(annotation: Any) -> bool:
+    annotation = unaliased(annotation)
     return (typing.get_origin(annotation) or annotation) is collections.abc.Iterable
 
 
@@ -47,16 +72,20 @@ class _Either(type):
 
 def readable(annotation: Any, unions: bool) -> Any:
     """Return an annotation that means the same, and that a decoder knows."""
+    if (value := unaliased(annotation)) is not annotation:
+        alias = typing.get_origin(annotation) or annotation
+        recursive = mentions(alias.__value__, alias)
+        return annotation if recursive else readable(value, unions)
     origin = typing.get_origin(annotation)
     args = typing.get_args(annotation)
     if annotation is object:
         return Any
     if is_iterable(annotation):
         return types.GenericAlias(list, readable(args[0], unions) if args else Any)
-    if origin not in (*_SEQUENCES, *_MAPPINGS, Union, types.UnionType) or not args:
+    if origin not in (*_SEQUENCES, *_MAPPINGS, Union) or not args:
         return annotation
     args = tuple(readable(arg, unions) for arg in args)
-    if origin not in (Union, types.UnionType):
+    if origin is not Union:
         return types.GenericAlias(origin, args)
     union: Any = Union
     try:
@@ -90,7 +119,7 @@ def uses_pydantic(annotation: Any) -> bool:
     return "pydantic" in sys.modules and any(map(_is_pydantic, _parts(annotation, set())))
 
 
-def mentions(annotation: Any, wanted: type) -> bool:
+def mentions(annotation: Any, wanted: object) -> bool:
     with contextlib.suppress(NameError):
         return any(part is wanted for part in _parts(annotation, set()))
     return True
@@ -104,8 +133,7 @@ def reinterprets_text(annotation: Any) -> bool:
 
 
 def typed_dict(fields: dict[str, Any]) -> Any:
-    # Before Python 3.12, pydantic accepts only the TypedDict of typing_extensions, which it has imported.
-    make: Any = sys.modules.get("typing_extensions", typing).TypedDict
+    make: Any = typing.TypedDict
     return make("Arguments", fields)
 
 
@@ -122,10 +150,14 @@ def _fields(annotation: Any) -> dict[str, Any]:
 
 def _parts(annotation: Any, seen: set[int]) -> Iterator[Any]:
     yield annotation
-    if isinstance(annotation, type):
+    if isinstance(annotation, type | typing.TypeAliasType):
         if id(annotation) in seen:
             return
         seen.add(id(annotation))
+    if isinstance(annotation, typing.TypeAliasType):
+        yield from _parts(annotation.__value__, seen)
+    elif isinstance(alias := typing.get_origin(annotation), typing.TypeAliasType):
+        yield from _parts(alias, seen)
     for part in (*typing.get_args(annotation), *_fields(annotation).values()):
         yield from _parts(part, seen)
 
@@ -141,11 +173,12 @@ _MAPPINGS = (dict, collections.abc.Mapping)
 
 def adapt(value: Any, annotation: Any) -> Any:
     """Accept what other languages write: null for an empty list or map, and a string for an integer beyond 2**53."""
+    annotation = unaliased(annotation)
     origin = typing.get_origin(annotation) or annotation
     args = typing.get_args(annotation)
-    if origin in (Annotated, NotRequired, typing.Required):
+    if origin in (Annotated, NotRequired, typing.Required, typing.ReadOnly):
         return adapt(value, args[0])
-    if origin in (Union, types.UnionType):
+    if origin is Union:
         options = [option for option in args if option is not type(None)]
         return adapt(value, options[0]) if value is not None and len(options) == 1 else value
     if origin in _SEQUENCES and isinstance(value, list | None):

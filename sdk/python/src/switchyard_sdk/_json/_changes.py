@@ -3,8 +3,6 @@
 They only warn, even in strict mode: `_values` decides what is refused, and programs rely on the rest being accepted.
 """
 
-from __future__ import annotations
-
 import contextlib
 import math
 from collections import deque

@@ -1,7 +1,5 @@
 """What JSON does to a value, and what can be done about it."""
 
-from __future__ import annotations
-
 import copy
 import dataclasses
 import enum

@@ -5,10 +5,9 @@ from __future__ import annotations
 import contextlib
 import socket
 from typing import TYPE_CHECKING, NamedTuple
+lazy import ssl
 
 if TYPE_CHECKING:
-    import ssl
-
     from .._config import Address
 
 _MAX_LINE = 16 << 10

@@ -1,7 +1,5 @@
 """Requests to the server: connections, failover and retries."""
 
-from __future__ import annotations
-
 import contextlib
 import copy
 import logging
@@ -12,8 +10,9 @@ import socket
 import time
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any
 from urllib.parse import quote
+lazy import ssl
 
 import msgspec
 
@@ -22,11 +21,6 @@ from .._config import Address, Settings, addresses
 from ..errors import InvalidArguments, ServerError, ServerTooOld, SwitchyardError, Unavailable, _seconds
 from ._connection import Connection, Response
 from ._routes import Routes
-
-if TYPE_CHECKING:
-    import ssl
-
-T = TypeVar("T")
 
 log = logging.getLogger("switchyard")
 
@@ -103,11 +97,11 @@ class Transport:
     def deadline(self, wait: float = 0) -> float:
         return time.monotonic() + wait + self.settings.request_timeout
 
-    def json(self, method: str, path: str, body: object = None, into: type[T] | Any = Any) -> T:
+    def json[T](self, method: str, path: str, body: object = None, into: type[T] | Any = Any) -> T:
         data = self.request(method, path, None if body is None else _wire.encode(body))
         return self.parse(data, lambda data: msgspec.json.decode(data, type=into, strict=False))
 
-    def parse(self, data: bytes, decode: Callable[[bytes], T]) -> T:
+    def parse[T](self, data: bytes, decode: Callable[[bytes], T]) -> T:
         try:
             return decode(data)
         except msgspec.DecodeError as error:
@@ -161,7 +155,7 @@ class Transport:
                 log.debug("retrying %s %s in %.2f s: %s", method, path, pause, error)
                 time.sleep(pause)
 
-    def batch(
+    def batch[T](
         self,
         path: str,
         items: Sequence[T],
@@ -186,7 +180,7 @@ class Transport:
                 answers[i] = answer
         return answers
 
-    def _batch(
+    def _batch[T](
         self, path: str, items: Sequence[T], body: Callable[[Sequence[T]], bytes], wait: float, deadline: float
     ) -> list[_wire.Item | ServerError]:
         try:
@@ -347,8 +341,6 @@ def _refusal(address: Address, response: Response) -> ServerError:
 
 
 def _tls_context(settings: Settings) -> ssl.SSLContext:
-    import ssl  # It is slow to import.
-
     try:
         context = ssl.create_default_context(cafile=settings.ca or None)
         if settings.client_cert:

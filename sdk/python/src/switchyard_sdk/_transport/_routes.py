@@ -1,7 +1,5 @@
 """Decides which of a client's addresses gets a request. It does no I/O and reads no clock."""
 
-from __future__ import annotations
-
 import math
 import threading
 from collections.abc import Sequence
@@ -86,6 +84,6 @@ class Routes:
                 tasks = _decode_add(add).tasks
                 if len(tasks) == 1 and not (tasks[0].key or tasks[0].unique):
                     return partition_of(tasks[0].id, partitions)
-            except (ValueError, msgspec.DecodeError, RecursionError):
+            except ValueError, msgspec.DecodeError, RecursionError:
                 pass  # Any node can say what is wrong with it.
         return self._seed

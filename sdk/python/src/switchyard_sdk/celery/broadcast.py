@@ -4,8 +4,6 @@ A listener's short-lived queue is a kind of its own in the queue `kombu.broadcas
 `kombu.bindings`, which it keeps replacing. Both expire, so nobody has to clean up after a listener that dies.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import logging

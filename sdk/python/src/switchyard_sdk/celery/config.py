@@ -1,7 +1,5 @@
 """Reads `broker_url`, `broker_use_ssl` and `broker_transport_options`."""
 
-from __future__ import annotations
-
 import functools
 import itertools
 import ssl

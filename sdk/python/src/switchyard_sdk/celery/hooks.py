@@ -1,7 +1,5 @@
 """All that the transport knows of Celery itself. Kombu can also be used without it."""
 
-from __future__ import annotations
-
 import importlib
 import sys
 from typing import Any

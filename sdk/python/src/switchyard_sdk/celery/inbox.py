@@ -1,7 +1,5 @@
 """The tasks that one channel holds: threads poll for them, and a process renews their leases."""
 
-from __future__ import annotations
-
 import atexit
 import logging
 import math

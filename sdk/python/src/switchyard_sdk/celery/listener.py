@@ -1,7 +1,5 @@
 """Receives the broadcasts or replies of one short-lived queue. Each is delivered at most once."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import socket

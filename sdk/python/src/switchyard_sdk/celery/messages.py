@@ -3,8 +3,6 @@
 # Kombu is only partly typed.
 # mypy: allow-untyped-calls
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import uuid
@@ -63,7 +61,7 @@ def from_task(task: _wire.Leased) -> Message | None:
         message["body"] = base64.b64decode(message["body"]) if envelope == _IN_PAYLOAD else body
         message["properties"]["delivery_tag"] = task.lease_token
         message["properties"]["delivery_info"]["redelivered"] = task.attempt > 1
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return None
     return message
 

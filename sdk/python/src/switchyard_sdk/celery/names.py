@@ -1,7 +1,5 @@
 """The names of queues, and the patterns of topics."""
 
-from __future__ import annotations
-
 import re
 
 

@@ -1,7 +1,5 @@
 """Decides which of several queues goes first. As on Redis, a task's priority counts before its queue's place."""
 
-from __future__ import annotations
-
 from .config import Options
 
 Rank = tuple[int, int]

@@ -1,7 +1,5 @@
 """Sends acknowledgements. Those that arrive while a request is under way share the next one."""
 
-from __future__ import annotations
-
 import logging
 import threading
 import time

@@ -3,8 +3,6 @@
 # Kombu is only partly typed.
 # mypy: allow-untyped-calls
 
-from __future__ import annotations
-
 import contextlib
 import os
 import socket

@@ -4,15 +4,15 @@ from typing import TYPE_CHECKING
 
 import django
 
-if TYPE_CHECKING or django.VERSION < (6,):
-    from django_tasks import base, signals, task_backends
-    from django_tasks.backends.base import BaseTaskBackend
-    from django_tasks.exceptions import TaskResultDoesNotExist
-    from django_tasks.utils import normalize_json
-else:
+if TYPE_CHECKING or django.VERSION >= (6,):
     from django.tasks import base, signals, task_backends
     from django.tasks.backends.base import BaseTaskBackend
     from django.tasks.exceptions import TaskResultDoesNotExist
     from django.utils.json import normalize_json
+else:
+    from django_tasks import base, signals, task_backends
+    from django_tasks.backends.base import BaseTaskBackend
+    from django_tasks.exceptions import TaskResultDoesNotExist
+    from django_tasks.utils import normalize_json
 
 __all__ = ["BaseTaskBackend", "TaskResultDoesNotExist", "base", "normalize_json", "signals", "task_backends"]

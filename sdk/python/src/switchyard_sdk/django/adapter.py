@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import functools
-import inspect
 from typing import Any
 
+from .._json import _annotations
 from ..task import Prepared, Task
 from ._api import base, normalize_json
 
-_signature = functools.lru_cache(1024)(inspect.signature)
+_signature = functools.lru_cache(1024)(_annotations.signature)
 
 
 def check_arguments(task: base.Task[..., Any], args: Any, kwargs: Any) -> None:

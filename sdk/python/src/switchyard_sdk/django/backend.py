@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import dataclasses
-import inspect
 import json
 import threading
 from collections.abc import Callable, Iterator
-from typing import Any, ParamSpec, TypeVar, cast
+from typing import Any, cast
 
 from django.core.exceptions import ImproperlyConfigured
 from django.utils import timezone
@@ -16,6 +15,7 @@ from django.utils.module_loading import autodiscover_modules
 from .. import _outbox, _strict, _wire
 from .._database import _commit
 from .._encoded import _views
+from .._json import _annotations
 from ..app import App
 from ..errors import InvalidArguments, ResultUnavailable, ServerError
 from ..handle import Handle
@@ -29,12 +29,9 @@ from ._api import BaseTaskBackend, TaskResultDoesNotExist, base, signals, task_b
 from .adapter import Adapter
 from .handler import finish, handler, item_payload
 
-P = ParamSpec("P")
-R = TypeVar("R")
-
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
-class Task(base.Task):  # type: ignore[type-arg]  # That of Django 6 is not generic.
+class Task(base.Task):  # type: ignore[type-arg]  # It is generic only for type checkers.
     """`@task` takes these options too. None stands for that of the backend."""
 
     max_attempts: int | None = None
@@ -77,7 +74,7 @@ class Backend(BaseTaskBackend):
 
     def __init__(self, alias: str, params: dict[str, Any]) -> None:
         super().__init__(alias, params)
-        connection = inspect.signature(App).parameters
+        connection = _annotations.signature(App).parameters
         for name in self.options.keys() - connection.keys() - _DEFAULTS.keys():
             known = ", ".join([*connection, *_DEFAULTS])
             raise ImproperlyConfigured(f"TASKS[{alias!r}] has the unknown option {name!r}; there are {known}")
@@ -99,14 +96,14 @@ class Backend(BaseTaskBackend):
             if (self.alias, task.module_path) not in _declared:
                 self._declare(task)
 
-    def enqueue(self, task: base.Task[..., Any], args: Any, kwargs: Any) -> base.TaskResult[Any]:
+    def enqueue[**P, R](self, task: base.Task[P, R], args: Any, kwargs: Any) -> base.TaskResult[P, R]:
         """Adds a task to its queue, and sends Django's `task_enqueued` signal."""
         handle = self._adapt(task).add(*args, **kwargs)
         result = results.new(task, task.queue_name, handle.id, args, kwargs)
         signals.task_enqueued.send(type(self), task_result=result)
         return result
 
-    def get_result(self, result_id: str) -> base.TaskResult[Any]:
+    def get_result(self, result_id: str) -> base.TaskResult[..., Any]:
         """Returns a task's status and result, or raises `TaskResultDoesNotExist`."""
         id, _, label = str(result_id).partition(".")
         names = self.queues or ((q.name for q in self.app.queues.list()) if label.startswith("~") else [label])
@@ -259,14 +256,14 @@ def get_app(alias: str = "default") -> App:
     return backend_of(alias).app
 
 
-def sdk_task(task: base.Task[P, R]) -> SDKTask[P, R]:
+def sdk_task[**P, R](task: base.Task[P, R]) -> SDKTask[P, R]:
     """Return a task of Django's as one of the SDK, to schedule, batch or chain it, or to give it any option."""
     if not isinstance(task, base.Task):
         raise InvalidArguments(f"expected a function with Django's @task, not {task!r}")
     return cast("SDKTask[P, R]", backend_of(task.backend)._adapt(task))
 
 
-def handle_of(result: base.TaskResult[R]) -> Handle[R]:
+def handle_of[R](result: base.TaskResult[..., R]) -> Handle[R]:
     """Return the handle of an enqueued task: for `after`, its progress, waiting or cancelling."""
     if not isinstance(result, base.TaskResult) or not isinstance(task_backends[result.backend], Backend):
         raise InvalidArguments("expected the TaskResult of a task that was enqueued on Switchyard")

@@ -1,10 +1,8 @@
 """Batch handlers for Django's `@task`."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from asgiref.sync import async_to_sync
 
@@ -15,13 +13,11 @@ from ..batching import Batching, BatchItem
 from ..errors import InvalidArguments
 from ..options import Duration
 
-T = TypeVar("T")
-
 # By the function that Django sees, which takes one payload.
 _declared: dict[Callable[..., Any], Batching] = {}
 
 
-def batched(
+def batched[T](
     *, size: int = 100, wait: Duration = 0.1
 ) -> Callable[[Callable[[Sequence[BatchItem[T]]], object]], Callable[[T], Any]]:
     """Put this below `@task` to make its function a batch handler, as with `App.batch_task`.

@@ -1,7 +1,5 @@
 """Looks after a worker's connections to databases and caches, as Django does around a request."""
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from collections.abc import Iterator

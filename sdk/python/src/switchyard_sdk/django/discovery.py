@@ -1,7 +1,5 @@
 """Imports the modules that declare tasks, since a worker takes only the kinds that it knows."""
 
-from __future__ import annotations
-
 import importlib
 import logging
 import os

@@ -44,7 +44,7 @@ def item_payload(sender: type, task: base.Task[..., Any]) -> Callable[..., Any]:
     return start
 
 
-def _start(sender: type, task: base.Task[..., Any], args: Any, kwargs: Any) -> base.TaskResult[Any]:
+def _start(sender: type, task: base.Task[..., Any], args: Any, kwargs: Any) -> base.TaskResult[..., Any]:
     job = current_job()
     now = timezone.now()
     _started[job._task.lease_token] = now
@@ -94,7 +94,7 @@ def _stored_start(job: Job) -> datetime | None:
 
 def _running(
     task: base.Task[..., Any], job: Job, args: Any, kwargs: Any, start: datetime | None
-) -> base.TaskResult[Any]:
+) -> base.TaskResult[..., Any]:
     if job.queue != task.queue_name:
         task = copy.copy(task)  # `using` would refuse a queue that is not in QUEUES.
         object.__setattr__(task, "queue_name", job.queue)
@@ -105,8 +105,8 @@ def _running(
     return result
 
 
-def _call(task: base.Task[..., Any], result: base.TaskResult[Any]) -> Any:
-    context = [base.TaskContext(task_result=result)] if task.takes_context else []
+def _call(task: base.Task[..., Any], result: base.TaskResult[..., Any]) -> Any:
+    context: list[object] = [base.TaskContext(task_result=result)] if task.takes_context else []
     value = task.call(*context, *result.args, **result.kwargs)
     try:
         return normalize_json(value)

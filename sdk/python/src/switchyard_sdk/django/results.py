@@ -41,7 +41,7 @@ def error(type: str, traceback: str) -> base.TaskError:
     return base.TaskError(exception_class_path=type, traceback=traceback)
 
 
-def new(task: base.Task[..., Any], queue: str, id: str, args: Any, kwargs: Any) -> base.TaskResult[Any]:
+def new[**P, R](task: base.Task[P, R], queue: str, id: str, args: Any, kwargs: Any) -> base.TaskResult[P, R]:
     return base.TaskResult(
         task=task,
         id=f"{id}.{queue_label(queue)}",
@@ -58,7 +58,7 @@ def new(task: base.Task[..., Any], queue: str, id: str, args: Any, kwargs: Any) 
     )
 
 
-def update(result: base.TaskResult[Any], **fields: object) -> None:
+def update(result: base.TaskResult[..., Any], **fields: object) -> None:
     for name, value in fields.items():
         object.__setattr__(result, name, value)  # It is frozen.
 
@@ -75,7 +75,7 @@ def plain(value: _wire.Value) -> Any:
     return value.decode()
 
 
-def stored(task: base.Task[..., Any], info: _wire.TaskInfo) -> base.TaskResult[Any]:
+def stored(task: base.Task[..., Any], info: _wire.TaskInfo) -> base.TaskResult[..., Any]:
     if isinstance(info, _wire.UnreadableTask):
         result = new(task, info.queue, info.id, [], {})
         update(result, args=plain(info), kwargs=plain(info))

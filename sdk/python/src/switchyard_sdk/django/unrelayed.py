@@ -1,7 +1,5 @@
 """Finds a task that is still in the outbox."""
 
-from __future__ import annotations
-
 import msgspec
 
 from .. import _wire

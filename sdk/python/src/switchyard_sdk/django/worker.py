@@ -1,7 +1,5 @@
 """What the children of `manage.py switchyard_work` load."""
 
-from __future__ import annotations
-
 import hashlib
 import logging
 import os

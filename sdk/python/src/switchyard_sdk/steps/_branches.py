@@ -1,11 +1,9 @@
 """What the tasks and threads of a handler are doing outside of its steps."""
 
-from __future__ import annotations
-
 import sys
 import threading
 from collections import Counter
-from typing import TYPE_CHECKING
+lazy import asyncio
 
 from ..errors import Suspended
 from ..job import Job
@@ -13,9 +11,6 @@ from . import _tasks, _wakeups
 from ._pools import Threads
 from ._step import Call
 from ._timeouts import Timeouts
-
-if TYPE_CHECKING:
-    import asyncio
 
 _LOCKED_SECONDS = 1
 
@@ -89,16 +84,12 @@ class Branches:
     def is_cancellation(self, call: Call, error: BaseException) -> bool:
         if not call.task:
             return False
-        import asyncio
-
         return isinstance(error, asyncio.CancelledError) and call.task.cancelling() > 0
 
     def dismiss(self, call: Call, error: BaseException, left_behind: bool) -> BaseException:
         """Return what an open call raises when the run is over."""
         if not call.task:
             return error
-        import asyncio
-
         if call.task is not self._tasks.root():  # The run reports the error, so asyncio need not.
             call.task.add_done_callback(lambda task: task.cancelled() or task.exception())
         return asyncio.CancelledError() if left_behind else error

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Literal, NoReturn, ParamSpec, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Literal, NoReturn, overload
 
 from .. import _features, _rules, options
 from ..errors import InvalidArguments, NotRetryable, StepFailed
@@ -22,8 +22,6 @@ from ._waits import Message, NextMessage, Receive, ReceiveAny, Sleep, Wait, time
 if TYPE_CHECKING:
     from .._execution.local_run import LocalRun
 
-P = ParamSpec("P")
-T = TypeVar("T")
 
 Names = Mapping[str, object] | Iterable[str]
 
@@ -87,7 +85,7 @@ class Functions:
             raise NotRetryable(f"steps.using: {error}", type="InvalidStep") from None
         return Functions(self._run, self._fields | new)
 
-    def run(self, name: str, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    def run[**P, T](self, name: str, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """Call a function, and record its value. That passes through JSON, as the return annotation describes it.
 
         `NotRetryable`, or any exception in the last attempt, becomes `StepFailed`. Other exceptions end the attempt.
@@ -96,9 +94,11 @@ class Functions:
         return value
 
     @overload
-    async def run_async(self, name: str, fn: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+    async def run_async[**P, T](
+        self, name: str, fn: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs
+    ) -> T: ...
     @overload
-    async def run_async(self, name: str, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+    async def run_async[**P, T](self, name: str, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
     async def run_async(self, name: str, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Like `run`. The function is called on the event loop, and its result is awaited if it can be."""
         return (await self._run.first([self._function(name, fn, args, kwargs)], False))[1]
@@ -108,11 +108,11 @@ class Functions:
             return FunctionWithOptions(self._run.job, name, fn, args, kwargs, self._fields)
         return Function(self._run.job, name, fn, args, kwargs)
 
-    def _block(self, step: Step[T]) -> T:
+    def _block[T](self, step: Step[T]) -> T:
         value: T = block(self._run.first([step], True))[1]
         return value
 
-    async def _await(self, step: Step[T]) -> T:
+    async def _await[T](self, step: Step[T]) -> T:
         value: T = (await self._run.first([step], False))[1]
         return value
 
@@ -148,7 +148,7 @@ class Steps(Functions):
         await self._await(self.waits.sleep_until(name, time)._step)
 
     @overload
-    def receive(self, name: str, type: type[T], *, timeout: Duration | None = None) -> T | None: ...
+    def receive[T](self, name: str, type: type[T], *, timeout: Duration | None = None) -> T | None: ...
     @overload
     def receive(self, name: str, type: object = ..., *, timeout: Duration | None = None) -> Any: ...
     def receive(self, name: str, type: object = Any, *, timeout: Duration | None = None) -> Any:
@@ -156,7 +156,7 @@ class Steps(Functions):
         return self._block(self.waits.receive(name, type, timeout=timeout)._step)
 
     @overload
-    async def receive_async(self, name: str, type: type[T], *, timeout: Duration | None = None) -> T | None: ...
+    async def receive_async[T](self, name: str, type: type[T], *, timeout: Duration | None = None) -> T | None: ...
     @overload
     async def receive_async(self, name: str, type: object = ..., *, timeout: Duration | None = None) -> Any: ...
     async def receive_async(self, name: str, type: object = Any, *, timeout: Duration | None = None) -> Any:
@@ -179,7 +179,7 @@ class Steps(Functions):
         return await self._await(self.waits.receive_any(name, signals, timeout=timeout)._step)
 
     @overload
-    def gather(
+    def gather[T](
         self,
         name: str,
         tasks: Iterable[Prepared[T]],
@@ -188,7 +188,7 @@ class Steps(Functions):
         return_exceptions: Literal[False] = False,
     ) -> list[T]: ...
     @overload
-    def gather(
+    def gather[T](
         self, name: str, tasks: Iterable[Prepared[T]], *, timeout: Duration | None = None, return_exceptions: bool
     ) -> list[T | StepFailed]: ...
     def gather(
@@ -207,7 +207,7 @@ class Steps(Functions):
         return self._block(Gather(self._run.job, name, list(tasks), timeout, return_exceptions))
 
     @overload
-    async def gather_async(
+    async def gather_async[T](
         self,
         name: str,
         tasks: Iterable[Prepared[T]],
@@ -216,7 +216,7 @@ class Steps(Functions):
         return_exceptions: Literal[False] = False,
     ) -> list[T]: ...
     @overload
-    async def gather_async(
+    async def gather_async[T](
         self, name: str, tasks: Iterable[Prepared[T]], *, timeout: Duration | None = None, return_exceptions: bool
     ) -> list[T | StepFailed]: ...
     async def gather_async(
@@ -230,11 +230,11 @@ class Steps(Functions):
         """The asynchronous form of `gather`."""
         return await self._await(Gather(self._run.job, name, list(tasks), timeout, return_exceptions))
 
-    def add(self, name: str, task: Prepared[T]) -> Handle[T]:
+    def add[T](self, name: str, task: Prepared[T]) -> Handle[T]:
         """Add a task exactly once, without waiting for it. It appears in its queue a moment later."""
         return self._block(Add(self._run.job, name, [task]))
 
-    async def add_async(self, name: str, task: Prepared[T]) -> Handle[T]:
+    async def add_async[T](self, name: str, task: Prepared[T]) -> Handle[T]:
         """The asynchronous form of `add`."""
         return await self._await(Add(self._run.job, name, [task]))
 

@@ -1,7 +1,5 @@
 """The steps that start other tasks, or their own task anew."""
 
-from __future__ import annotations
-
 import logging
 from typing import Any, NoReturn
 
@@ -12,13 +10,13 @@ from ..job import Job
 from ..task import Prepared
 from . import _digests, _types
 from ._journal import ADD, CONTINUE, FAILED, GATHER, Journal, misfit, misuse
-from ._step import R, Step
+from ._step import Step
 from ._waits import optional_delay
 
 _NOT_FOR_CHILDREN = {"id", "unique", "after", "batch", "batch_size"}
 
 
-class Parent(Step[R]):
+class Parent[R](Step[R]):
     def __init__(self, job: Job, name: str, children: list[Prepared[Any]]) -> None:
         super().__init__(job, name)
         self.children = children
@@ -76,7 +74,8 @@ class Gather(Parent[list[Any]]):
         return record
 
     def value(self, entry: _wire.Step, journal: Journal) -> list[Any]:
-        return list(map(self._result, self.children, self._match(journal.children.get(self.name, []))))
+        recorded = self._match(journal.children.get(self.name, []))
+        return list(map(self._result, self.children, recorded, strict=True))
 
     def _result(self, child: Prepared[Any], entry: _wire.Step) -> Any:
         if entry.state != FAILED:

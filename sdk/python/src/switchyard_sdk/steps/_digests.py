@@ -72,7 +72,7 @@ def _sorted_sets(plain: object, given: object) -> object:
         return {key: _sorted_sets(value, members.get(key)) for key, value in plain.items()}
     if not isinstance(given, Set | Sequence) or len(given) != len(plain):
         return plain
-    items = list(map(_sorted_sets, plain, given))
+    items = list(map(_sorted_sets, plain, given, strict=True))
     return sorted(items, key=_text) if isinstance(given, Set) else items
 
 

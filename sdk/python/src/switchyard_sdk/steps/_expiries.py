@@ -9,8 +9,6 @@ same time, and its number in that slot. There are two kinds of entries, both sle
 The second is recorded as abandoned: it is stored only if the handler goes on, and does not reset the task's attempts.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 import re

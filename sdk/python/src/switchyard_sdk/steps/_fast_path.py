@@ -4,8 +4,6 @@ It bypasses the scheduler, which would double the cost. If anything else happens
 and at worst repeats its record.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from typing import Any

@@ -1,7 +1,5 @@
 """The step that calls a function."""
 
-from __future__ import annotations
-
 import contextvars
 import functools
 import inspect
@@ -10,6 +8,7 @@ import time
 from collections.abc import Callable
 from concurrent import futures
 from typing import Any
+lazy import asyncio
 
 import msgspec
 
@@ -145,8 +144,6 @@ class FunctionWithOptions(Function):
         return result.result()
 
     async def _await_within(self, fn: Callable[[], object], timeout: float) -> object:
-        import asyncio
-
         try:
             async with asyncio.timeout(timeout) as limit:
                 value = fn() if inspect.iscoroutinefunction(fn) else await asyncio.wrap_future(_in_thread(fn))

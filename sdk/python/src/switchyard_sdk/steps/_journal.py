@@ -1,7 +1,5 @@
 """What a task has recorded, and what one run has used of it. It does no I/O and reads no clock."""
 
-from __future__ import annotations
-
 import re
 import uuid
 import zlib

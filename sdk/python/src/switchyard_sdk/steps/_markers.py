@@ -6,8 +6,6 @@ Its marker is an abandoned sleep:
     switchyard:late STEP after 7    the handler has called STEP before it got any outcome with an order above 7
 """
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The outcomes that the handler has yet to get, in the server's order. It does no I/O and reads no clock."""
 
-from __future__ import annotations
-
 import heapq
 import itertools
 

@@ -3,8 +3,6 @@
 One request is under way at a time, so records arrive in their order, and no answer overtakes another.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from .. import _wire

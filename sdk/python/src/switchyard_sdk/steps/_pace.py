@@ -1,7 +1,5 @@
 """How long a run waits for the branches of its handler. It does no I/O and reads no clock."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 

@@ -4,8 +4,6 @@ The futures of a ThreadPoolExecutor show when a branch ends, and whether the han
 little, so they are only given a moment.
 """
 
-from __future__ import annotations
-
 import sys
 import threading
 from types import FrameType

@@ -1,7 +1,5 @@
 """Whether a call is a direct reaction to something that a replay repeats. It does no I/O and reads no clock."""
 
-from __future__ import annotations
-
 import math
 
 from ._step import Call

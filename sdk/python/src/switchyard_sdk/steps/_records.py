@@ -1,7 +1,5 @@
 """The values in the records of steps. The run keeps them plain, and only the copy that is sent is encoded."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 
 from msgspec import Raw

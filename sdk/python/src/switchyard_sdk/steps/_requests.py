@@ -9,7 +9,7 @@ import logging
 import time
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from .. import _features, _reasons, _threads, _wire
 from .._adds._senders import Records
@@ -21,7 +21,6 @@ from ._journal import RUN, misuse
 if TYPE_CHECKING:
     from ..job import Job
 
-T = TypeVar("T")
 Answers = list[_wire.Item | BaseException]
 
 FULL_DISK_PAUSE = 0.5
@@ -253,12 +252,12 @@ class Server:
         except ServerError as error:
             self.warn(f"a branch was still busy when the task was suspended, and goes on only after a wait: {error}")
 
-    def _post(self, action: str, into: type[T], **fields: object) -> T:
+    def _post[T](self, action: str, into: type[T], **fields: object) -> T:
         transport = self._client.transport
         path = transport.path(self._job.queue, "/tasks:" + action)
         return transport.json("POST", path, {"leaseToken": self._job._task.lease_token, **fields}, into)
 
-    def _retrying(self, request: Callable[[], T]) -> T:
+    def _retrying[T](self, request: Callable[[], T]) -> T:
         while True:
             try:
                 return request()

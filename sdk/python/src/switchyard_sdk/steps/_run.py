@@ -1,14 +1,13 @@
 """One run of a handler. It tells the scheduler what happens in any thread, and carries out its decisions."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 import threading
 import time
 from collections.abc import Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy import asyncio
 
 from .. import _threads, _wire
 from .._running import step_timed_out
@@ -25,9 +24,6 @@ from ._requests import Answers, Server, StepHost
 from ._scheduler import Scheduler
 from ._step import Call, Step, Turn, nesting
 from ._timers import Timer
-
-if TYPE_CHECKING:
-    import asyncio
 
 
 class Run:

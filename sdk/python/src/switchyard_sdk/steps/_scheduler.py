@@ -1,7 +1,5 @@
 """Decides which call of a handler goes on next, and when its run ends. It does no I/O and reads no clock."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable
 from typing import Any, Protocol

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import abc
-import sys
 import threading
 from collections.abc import Callable, Coroutine, Sequence
-from typing import TYPE_CHECKING, Any, Generic, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any
+lazy import asyncio
 
 from .. import _threads, _wire
 from .._running import inside
@@ -14,18 +14,14 @@ from ..errors import StepFailed
 from ._journal import FAILED, Journal, misuse
 
 if TYPE_CHECKING:
-    import asyncio
-
     from ..job import Job
 
-T = TypeVar("T")
-R = TypeVar("R", covariant=True)
 
-Turn: TypeAlias = "list[Step[Any]] | Step[Any] | BaseException"
+type Turn = list[Step[Any]] | Step[Any] | BaseException
 """What a call does next: perform these steps, return the outcome of that one, or raise."""
 
 
-class Step(abc.ABC, Generic[R]):
+class Step[R](abc.ABC):
     type: str
     feature = "steps"
     own_attempts = False
@@ -60,7 +56,7 @@ class Step(abc.ABC, Generic[R]):
             raise self.failure(entry) from self.cause
         return self.value(entry, journal)
 
-    def checked(self, rule: Callable[[Any], T], value: object) -> T:
+    def checked[T](self, rule: Callable[[Any], T], value: object) -> T:
         try:
             return rule(value)
         except (TypeError, ValueError, OverflowError) as error:
@@ -86,10 +82,10 @@ class Call:
         self.started = now
         self.thread = threading.current_thread()
         if not blocking:
-            self.task = sys.modules["asyncio"].current_task()  # Faster than an import statement.
+            self.task = asyncio.current_task()
 
 
-def block(work: Coroutine[Any, Any, T]) -> T:
+def block[T](work: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine that never yields. Functions and coroutines share the code of steps in this way."""
     try:
         work.send(None)

@@ -1,21 +1,17 @@
 """The asyncio tasks of a handler, and what each of them waits for."""
 
-from __future__ import annotations
-
 import inspect
 import weakref
 from collections.abc import Iterator
 from types import FrameType
-from typing import TYPE_CHECKING, Any, Literal, TypeAlias
+from typing import Any, Literal
+lazy import asyncio
 
 from .._running import current, inside
 from ..job import Job
 from . import _timers
 
-if TYPE_CHECKING:
-    import asyncio
-
-Task: TypeAlias = "asyncio.Task[Any]"
+type Task = asyncio.Task[Any]
 State = Literal["joining", "locked", "busy"]
 """A task waits for other tasks, for a lock, event or queue, or for anything else."""
 
@@ -47,14 +43,12 @@ class Tasks:
 
 
 class _Factory:
-    """Before Python 3.12, only its creation shows which handler a task belongs to."""
+    """Notes each task of a handler with its creator, which asyncio does not record."""
 
     def __init__(self, inner: Any) -> None:
         self._inner = inner
 
     def __call__(self, loop: asyncio.AbstractEventLoop, coro: Any, **options: Any) -> Task:
-        import asyncio
-
         task: Task = self._inner(loop, coro, **options) if self._inner else asyncio.Task(coro, loop=loop, **options)
         job = current.get(None)
         context = options.get("context")
@@ -65,16 +59,12 @@ class _Factory:
 
 def watch(job: Job) -> None:
     """Note the tasks that the running coroutine, which is the job's handler, creates from now on."""
-    import asyncio
-
     job._tasks = Tasks(asyncio.current_task())
     _install(asyncio.get_running_loop())
 
 
 def adopt(tasks: Tasks, loop: asyncio.AbstractEventLoop) -> None:
     """Note the tasks of a loop that a handler has started for itself."""
-    import asyncio
-
     if _install(loop):
         for task in asyncio.all_tasks(loop):
             tasks.add(task, None)
@@ -104,8 +94,6 @@ def frames(task: Task) -> list[FrameType]:
 
 
 def state(task: Task) -> State:
-    import asyncio
-
     future = awaited(task)
     stack = frames(task)
     if future is None or future.done() or not stack:
@@ -124,8 +112,6 @@ def state(task: Task) -> State:
 
 def joined(task: Task) -> list[Task]:
     """Return the tasks that a task awaits, directly or through gather, shield, wait and wait_for."""
-    import asyncio
-
     futures = [awaited(task)]
     for frame in frames(task)[-1:]:
         if frame.f_globals.get("__name__") == "asyncio.tasks":

@@ -1,7 +1,5 @@
 """Finds the calls of steps that a handler's timeouts of asyncio are around."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from . import _tasks

@@ -9,6 +9,7 @@ import contextlib
 from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any
+lazy import asyncio
 
 from .._running import current, inside
 
@@ -18,7 +19,6 @@ if TYPE_CHECKING:
 _CALLBACKS = {
     "Timeout._on_timeout",
     "_release_waiter",
-    "as_completed.<locals>._on_timeout",
     "_AsCompletedIterator._handle_timeout",
 }
 _MIN_PRUNE = 16
@@ -79,8 +79,6 @@ class Timers:
 
 
 def install(loop: Any) -> None:
-    import asyncio
-
     if not isinstance(loop, asyncio.BaseEventLoop):
         return
     inner = loop.call_at

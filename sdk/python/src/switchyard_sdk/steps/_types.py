@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import functools
-import importlib
 import inspect
 import sys
 import types
@@ -14,6 +13,7 @@ from typing import Any
 from .. import _strict, _wire
 from .._codec import Codec, Mismatch
 from .._encoded import _envelope
+from .._json import _annotations
 from ._journal import NEXT_MESSAGE, misfit, misuse
 
 if typing.TYPE_CHECKING:
@@ -30,16 +30,8 @@ def of_function(step: str, fn: Any, strict: bool) -> Codec:
         fn = inspect.unwrap(fn)
     if not hasattr(fn, "__qualname__"):
         fn = type(fn).__call__
-    annotation = fn if isinstance(fn, type) else _annotations(fn).get("return", Any)
+    annotation = fn if isinstance(fn, type) else _annotations.declared(fn).get("return", Any)
     return of_type(step, annotation, getattr(fn, "__module__", ""), fn.__qualname__, strict)
-
-
-def _annotations(fn: Any) -> Any:
-    try:
-        return getattr(fn, "__annotations__", {})
-    except NameError:  # From Python 3.14 on they are evaluated here, and may name what only a type checker imports.
-        lazy = importlib.import_module("annotationlib")
-        return lazy.get_annotations(fn, format=lazy.Format.FORWARDREF)
 
 
 def of_type(step: str, annotation: Any, module: str = "", label: str = "", strict: bool = False) -> Codec:

@@ -1,18 +1,14 @@
 """The steps that wait for a time, a signal or a message."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from .. import _rules, _wire
 from ..job import Job
 from . import _types
 from ._journal import NEXT_MESSAGE, RECEIVE, SLEEP, Journal
 from ._step import Step
-
-R = TypeVar("R", covariant=True)
 
 
 class Message(NamedTuple):
@@ -22,7 +18,7 @@ class Message(NamedTuple):
     value: Any
 
 
-class Wait(Generic[R]):
+class Wait[R]:
     """A wait that has not begun. `Steps.waits` makes it, and `Steps.first` takes it."""
 
     def __init__(self, step: Step[R]) -> None:

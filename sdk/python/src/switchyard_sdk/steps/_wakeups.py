@@ -1,7 +1,5 @@
 """Calls after a delay, or when a handler's coroutines have reacted. All runs of a process share the work."""
 
-from __future__ import annotations
-
 import contextlib
 import contextvars
 import functools
@@ -13,14 +11,12 @@ import time
 import weakref
 from collections import deque
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy import asyncio
 
 from .. import _threads
 from .._running import current, inside
 from ..job import Job
-
-if TYPE_CHECKING:
-    import asyncio
 
 # A handler counts as settled after so many turns of its loop: it may spin, or the loop may hide what is ready.
 _MAX_TURNS = 100
@@ -65,8 +61,6 @@ class _Watcher:
         self._scheduled = False
 
     def add(self, loop: asyncio.AbstractEventLoop, job: Job, fn: Callable[[], None], turns: int) -> None:
-        import asyncio
-
         self._waiting.append((job, fn, turns))
         if not self._scheduled:
             self._scheduled = True

@@ -1,7 +1,5 @@
 """Passes values through the codecs of an app."""
 
-from __future__ import annotations
-
 import inspect
 import logging
 import re
@@ -166,7 +164,7 @@ def _inline_bytes(codec: ValueCodec) -> int:
 def _apply(name: str, method: Callable[[bytes], object], data: bytes) -> bytes | None:
     try:
         result = method(data)
-    except (ValueUnavailable, InvalidEnvelope, _ValueTooLarge, MemoryError):
+    except ValueUnavailable, InvalidEnvelope, _ValueTooLarge, MemoryError:
         raise
     except Exception as error:
         raise _failure(name, error) from error

@@ -1,7 +1,5 @@
 """A store for offloaded values, with one file for each."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The codec `aes-gcm`, and its key files."""
 
-from __future__ import annotations
-
 import base64
 import hmac
 import os

@@ -1,7 +1,5 @@
 """The codec `offload`."""
 
-from __future__ import annotations
-
 import contextvars
 import hashlib
 import inspect
@@ -119,7 +117,7 @@ class Offload:
             raise ValueUnavailable(f"the store's {description} has not returned within {timeout:.3g} s")
         try:
             result = future.result()
-        except (InvalidEnvelope, MemoryError):
+        except InvalidEnvelope, MemoryError:
             raise
         except Exception as error:
             raise ValueUnavailable(f"the store's {description} has failed: {type(error).__name__}: {error}") from error

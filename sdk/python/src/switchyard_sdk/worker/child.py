@@ -1,7 +1,5 @@
 """The main program of a child: it imports the app, and runs what the supervisor sends."""
 
-from __future__ import annotations
-
 import contextlib
 import faulthandler
 import gc
@@ -259,7 +257,7 @@ class Child(StepHost, LogHost):
         try:
             size = int.from_bytes(self._input.read(messages.HEADER))
             message: messages.ToChild = messages.decode_to_child(self._input.read(size))
-        except (OSError, msgspec.DecodeError):
+        except OSError, msgspec.DecodeError:
             os.killpg(0, signal.SIGKILL)  # Nobody renews the leases any more.
             raise
         return message

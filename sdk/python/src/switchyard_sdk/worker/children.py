@@ -1,7 +1,5 @@
 """Keeps the children running: starts, recycles and kills them."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

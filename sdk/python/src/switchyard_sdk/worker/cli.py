@@ -1,7 +1,5 @@
 """The command `switchyard-py`."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

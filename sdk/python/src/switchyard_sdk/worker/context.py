@@ -1,7 +1,5 @@
 """The context variables that a handler starts with."""
 
-from __future__ import annotations
-
 import contextvars
 import copy
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Answers liveness probes. It runs on the supervisor's event loop, so one that hangs gives no answer."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Callable

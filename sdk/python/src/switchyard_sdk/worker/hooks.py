@@ -1,7 +1,5 @@
 """Calls the hooks of `App.on_outcome`."""
 
-from __future__ import annotations
-
 import logging
 
 from .. import _reasons, _wire

@@ -1,7 +1,5 @@
 """Looks after the tasks that the worker holds: renews their leases, notices cancellations and enforces time limits."""
 
-from __future__ import annotations
-
 import logging
 import time
 from collections import defaultdict
@@ -99,7 +97,7 @@ class LeaseManager:
         try:
             data = await _threads.call(lambda: transport.request("POST", path, body, interrupt=Interrupt()))
             return [item.error for item in msgspec.json.decode(data, type=_wire.Items).results] == [None]
-        except (ServerError, msgspec.DecodeError):
+        except ServerError, msgspec.DecodeError:
             return False
 
     def release_waiting(self) -> None:

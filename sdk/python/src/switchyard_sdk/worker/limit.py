@@ -1,7 +1,5 @@
 """Counts the slots of a worker with `enforce_concurrency` across all its children, and notices when a pool is stuck."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Mapping
 

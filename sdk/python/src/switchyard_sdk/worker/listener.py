@@ -1,7 +1,5 @@
 """The thread of a child that passes the supervisor's notices to the app."""
 
-from __future__ import annotations
-
 import contextvars
 import queue
 import threading

@@ -1,7 +1,5 @@
 """Sends the logs of tasks. Children hand each line over at once, so that it outlasts a crash or a kill."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

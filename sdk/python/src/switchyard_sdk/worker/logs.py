@@ -1,7 +1,5 @@
 """Where a worker's processes log to."""
 
-from __future__ import annotations
-
 import json
 import logging
 import sys
@@ -41,7 +39,7 @@ class _JSONFormatter(logging.Formatter):
 def _printable(value: object) -> object:
     try:
         json.dumps(value, default=str, allow_nan=False)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return repr(value)
     return value
 

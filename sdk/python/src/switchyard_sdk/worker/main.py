@@ -1,7 +1,5 @@
 """Runs supervisors until a signal: one, and a new one whenever the code changes."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools

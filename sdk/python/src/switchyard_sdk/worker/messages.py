@@ -1,7 +1,5 @@
 """What the supervisor and its children tell each other, through a socket and through shared memory."""
 
-from __future__ import annotations
-
 import mmap
 from typing import Any, Final
 

@@ -3,8 +3,6 @@
 A notice stays here until a child has dealt with it, so it outlasts a crash.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections import defaultdict, deque

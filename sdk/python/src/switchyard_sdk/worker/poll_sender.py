@@ -1,7 +1,5 @@
 """Sends polls with IDs, and abandons those that fail, so that their tasks go back without losing an attempt."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import logging

@@ -1,7 +1,5 @@
 """Sends the polls that `demand` has planned."""
 
-from __future__ import annotations
-
 import logging
 import math
 import os

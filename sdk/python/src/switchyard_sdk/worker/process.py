@@ -1,7 +1,5 @@
 """The supervisor's end of a child."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import math
@@ -105,7 +103,7 @@ class Process:
         while True:
             try:
                 data = await reader.readexactly(int.from_bytes(await reader.readexactly(messages.HEADER)))
-            except (OSError, asyncio.IncompleteReadError):
+            except OSError, asyncio.IncompleteReadError:
                 return
             receive(messages.decode_from_child(data))
 

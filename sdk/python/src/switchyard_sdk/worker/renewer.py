@@ -1,7 +1,5 @@
 """A process that only renews leases, for a worker without a supervisor. Nothing that its parent runs can hold it up."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import os

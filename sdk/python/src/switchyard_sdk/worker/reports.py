@@ -1,7 +1,5 @@
 """Sends outcomes to the server. Those that arrive while a request is under way share the next one, or a poll."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

@@ -1,7 +1,5 @@
 """The three pools, as a child runs them."""
 
-from __future__ import annotations
-
 import contextlib
 import contextvars
 import faulthandler
@@ -10,7 +8,8 @@ import signal
 import threading
 from collections import deque
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
+lazy import asyncio
 
 from .._execution.execute import execute, execute_async, raised
 from .._execution.execute_batch import execute_batch, execute_batch_async
@@ -19,9 +18,6 @@ from ..app import App
 from ..errors import Cancelled
 from ..job import Job
 from .messages import RUNNING, Scoreboard
-
-if TYPE_CHECKING:
-    import asyncio
 
 CANCEL_SIGNAL = signal.SIGUSR1
 STACK_SIGNAL = signal.SIGUSR2
@@ -122,8 +118,6 @@ class Alone:
             job.raise_if_cancelled()
             if not task.is_async:
                 return execute(task, job, self._child.result_bytes)
-            import asyncio
-
             return asyncio.run(execute_async(task, job, self._child.result_bytes))
         finally:
             self._running = None
@@ -138,8 +132,6 @@ class Coroutines:
     """Runs an event loop in the main thread."""
 
     def __init__(self, child: Child, concurrency: int) -> None:
-        import asyncio
-
         self._child = child
         self._slots = self._concurrency = concurrency
         self._runner = asyncio.Runner()
@@ -206,8 +198,6 @@ class Coroutines:
             self._start_next()
 
     async def _execute_batch(self, batch: list[Job], active: dict[int, Job]) -> None:
-        import asyncio
-
         child = self._child
         jobs = list(filter(child.begin, batch))
         if not jobs:

@@ -1,7 +1,5 @@
 """Decides how many suspects may run at once. It does no I/O and reads no clock."""
 
-from __future__ import annotations
-
 import math
 
 _DOUBLES = 0.5

@@ -1,7 +1,5 @@
 """Frees the slots of handlers that fill a pool while they wait for tasks that it may have to run."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Mapping
 

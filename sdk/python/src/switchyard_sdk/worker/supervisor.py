@@ -1,7 +1,5 @@
 """The supervisor: moves tasks from the server to the children, and their outcomes back."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -1,7 +1,5 @@
 """Keeps tasks apart that may have crashed a child or a whole worker; see "Crashes" in docs/reference/protocol.md."""
 
-from __future__ import annotations
-
 import logging
 import math
 import time

@@ -1,7 +1,5 @@
 """`manage.py switchyard_work`."""
 
-from __future__ import annotations
-
 import os
 import sys
 from typing import Any
