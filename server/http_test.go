@@ -264,6 +264,16 @@ func TestHTTP_aBodyMayBeginWithAByteOrderMark(t *testing.T) {
 	}
 }
 
+func TestHTTP_aTimeoutOfZeroSetsNoDeadline(t *testing.T) {
+	s := start(t, newTinyCore(), nil)
+	for timeout, want := range map[string]string{"0S": "200 OK", "1n": "504 Gateway Timeout"} {
+		answer := dialHTTP(t, s).send(post("poll", "Grpc-Timeout: "+timeout+"\r\n", `{"wait":"0.05s"}`)).answer()
+		if !strings.HasPrefix(answer, want) {
+			t.Errorf("%s: %s", timeout, answer)
+		}
+	}
+}
+
 func TestHTTP_errorsNameTheField(t *testing.T) {
 	s := start(t, newTinyCore(), nil)
 	for body, want := range map[string]string{

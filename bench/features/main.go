@@ -125,6 +125,11 @@ func measure(ctx context.Context, database, language string, v variant) (float64
 	client := func(role string) *exec.Cmd {
 		line := append(slices.Clone(commands[language]), role)
 		cmd := harness.Command(ctx, line[0], line[1:]...)
+		// Python warns if the path of its environment is not in the shortest form.
+		if path, err := filepath.Abs(cmd.Path); err == nil {
+			cmd.Path = path
+			cmd.Args[0] = path
+		}
 		cmd.Env = append(cmd.Env, "SWITCHYARD_ADDRESS="+node.Addr, "DATABASE_URL="+database, "KEYS="+v.keys, "KIND="+v.kind, fmt.Sprint("TASKS=", v.backlog))
 		return cmd
 	}

@@ -36,7 +36,7 @@ install() { npm ci --loglevel error --no-audit --no-fund; }
   [ -f dist/cjs/index.js ] && [ -z "$(find src -newer dist/cjs/index.js)" ] || node build.js
 )
 [ node_modules/.package-lock.json -nt package-lock.json ] || install
-[ -x .venv/bin/switchyard-py ] || { python3 -m venv .venv && .venv/bin/pip install -q --disable-pip-version-check -e ../../sdk/python; }
+[ .venv/bin/switchyard-py -nt ../../sdk/python/pyproject.toml ] || { python3 -m venv --clear .venv && .venv/bin/pip install -q --disable-pip-version-check -e ../../sdk/python; }
 
 start .bin/switchyard dev --data "$temp/data" --listen 127.0.0.1:0 --address-file "$temp/address" --exit-with-parent
 until [ -s "$temp/address" ]; do check; done

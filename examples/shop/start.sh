@@ -82,7 +82,7 @@ cd "$here/$language"
 case $language in
 django)
   if ! [ .venv/installed -nt requirements.txt ]; then
-    python3 -m venv .venv
+    python3 -m venv --clear .venv
     .venv/bin/pip install -q --disable-pip-version-check -r requirements.txt
     touch .venv/installed
   fi

@@ -140,6 +140,10 @@ func (h *apiHandler) serve(w http.ResponseWriter, r *http.Request, route directR
 	}()
 	body = bytes.TrimPrefix(body, []byte(input.BOM))
 	if route.call == nil || !h.serveDirect(ctx, w, r, route, body) {
+		// A timeout of zero means none in this API, but the gateway takes it for a deadline that has passed.
+		if timeout, ok := grpcTimeout(r.Header.Get("Grpc-Timeout")); ok && timeout == 0 {
+			r.Header.Del("Grpc-Timeout")
+		}
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		h.generated.ServeHTTP(w, r)
 	}

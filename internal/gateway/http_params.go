@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -95,8 +94,6 @@ func (a *answerOfQuery) Write(b []byte) (int, error) {
 	return a.ResponseWriter.Write(b)
 }
 
-var upperCase = regexp.MustCompile("[A-Z]")
-
 // strictQuery reads query parameters, and refuses those that the method does not have.
 type strictQuery struct{ runtime.DefaultQueryParser }
 
@@ -127,10 +124,6 @@ func (q strictQuery) read(m proto.Message, values url.Values, filter *utilities.
 			return nil, unusable(name, "%s is in the URL twice", name)
 		}
 		paths = append(paths, path)
-		// The gateway takes the paths of a mask as they are, unlike in a body, where they are written as in JSON.
-		if field.Message() != nil && field.Message().FullName() == "google.protobuf.FieldMask" {
-			texts[0] = upperCase.ReplaceAllStringFunc(texts[0], func(s string) string { return "_" + strings.ToLower(s) })
-		}
 		clean, err := respellParameter(field, texts)
 		if err != nil {
 			return nil, unusable(name, "%s %v", name, err)

@@ -19,6 +19,7 @@ func TestHTTP_parametersOfTheURLCount(t *testing.T) {
 		fails       bool
 	}{
 		"in the URL":          {"ids=a&ids=b&limit=5", "", []string{"a", "b"}, 5, false},
+		"not a JSON number":   {"limit=%2B05", "", nil, 5, false},
 		"in the body":         {"", `{"ids":["a"]}`, []string{"a"}, 0, false},
 		"in both, each once":  {"limit=5", `{"ids":["a"]}`, []string{"a"}, 5, false},
 		"twice":               {"ids=b", `{"ids":["a"]}`, nil, 0, true},
@@ -55,6 +56,7 @@ func TestHTTP_patchChangesWhatItNamesAndNothingElse(t *testing.T) {
 		"a whole setting reset":      {"", `{"config":{"retry":null}}`, []string{"retry"}},
 		"with a mask":                {"", `{"config":{"maxAttempts":7},"updateMask":"maxAttempts,leaseTime"}`, []string{"max_attempts", "lease_time"}},
 		"with a mask in the URL":     {"updateMask=retry", `{"config":{"retry":{"maxBackoff":"5s"}}}`, []string{"retry"}},
+		"with both spellings":        {"updateMask=maxAttempts,lease_time", `{"config":{"maxAttempts":7}}`, []string{"max_attempts", "lease_time"}},
 		"more than the mask":         {"updateMask=maxAttempts", `{"config":{"maxAttempts":7,"leaseTime":"5s"}}`, nil},
 		"nothing":                    {"", `{"config":{}}`, nil},
 		"nothing at all":             {"", ``, nil},

@@ -53,6 +53,9 @@ func jsonMistake(data []byte) (at int, cause string) {
 		return len(data), "unexpected end of the document"
 	}
 	at = min(max(int(syntax.Offset)-1, 0), len(data)-1)
+	for !utf8.RuneStart(data[at]) { // The offset is the end of the wrong character.
+		at--
+	}
 	before := bytes.TrimRight(data[:at], jsonSpace)
 	switch r, _ := utf8.DecodeRune(data[at:]); {
 	case err == nil:

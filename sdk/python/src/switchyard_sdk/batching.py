@@ -4,7 +4,7 @@ import inspect
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
-from typing import Any, Final
+from typing import Any, Generic, TypeVar
 
 from . import _wire
 from ._json import _annotations
@@ -12,16 +12,19 @@ from .errors import InvalidArguments
 from .job import Job
 from .options import Duration
 
+# A type parameter would be inferred as invariant, because `payload` can be assigned.
+T_co = TypeVar("T_co", covariant=True)
+
 MAX_SIZE = 1000
 
 
-class BatchItem[T]:
+class BatchItem(Generic[T_co]):  # noqa: UP046
     """One task in the call of a batch handler. Items can be the keys of a dict, and no two are equal."""
 
     __slots__ = ("job", "payload")
 
-    def __init__(self, payload: T, job: Job) -> None:
-        self.payload: Final[T] = payload  # Otherwise the class is invariant in T.
+    def __init__(self, payload: T_co, job: Job) -> None:
+        self.payload = payload
         self.job = job
 
     def __repr__(self) -> str:

@@ -7,7 +7,7 @@ import functools
 import inspect
 import logging
 from collections.abc import Callable, Iterable, Iterator
-from typing import TYPE_CHECKING, Any, Final, Literal, Unpack, cast
+from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, Unpack, cast
 
 import msgspec
 
@@ -27,6 +27,8 @@ if TYPE_CHECKING:
 
     from .app import App
 
+# A type parameter would be inferred as invariant, because the attributes of `Prepared` can be assigned.
+R_co = TypeVar("R_co", covariant=True)
 
 Pool = Literal["async", "thread", "process"]
 
@@ -39,18 +41,18 @@ def _warn_once(queue: str, warning: str) -> None:
     logging.getLogger("switchyard").warning("add to %s: %s", queue, warning)
 
 
-class Prepared[R]:
+class Prepared(Generic[R_co]):  # noqa: UP046
     """A task with its checked arguments, for `App.add_many` or `App.schedule`. Middleware can change `headers`."""
 
     __slots__ = ("_given", "handle", "headers", "payload", "task")
 
-    def __init__(self, task: Task[..., R], payload: bytes, *, handle: Handle[R] | None = None) -> None:
-        self.task: Final[Task[..., R]] = task  # Otherwise the class is invariant in R.
+    def __init__(self, task: Task[..., R_co], payload: bytes) -> None:
+        self.task = task
         self.payload = payload
         self._given: tuple[tuple[Any, ...], dict[str, Any]] = (), {}
         self.headers: dict[str, str] = dict(task.fields.get("headers", ()))
         id = task.fields.get("id") or (new_id() if task.transaction is None else _outbox.marked(new_id()))
-        self.handle: Final[Handle[R]] = task.handle(id) if handle is None else handle
+        self.handle = task.handle(id)
         """Later tasks of the same `add_many` can name it in `after` or `member_of`."""
 
     @property
@@ -63,7 +65,7 @@ class Prepared[R]:
             return f"<Prepared {self.task.kind}>"
         return f"<Prepared {self.task.kind} {self.payload[:200].decode(errors='replace')}>"
 
-    def add(self) -> Handle[R]:
+    def add(self) -> Handle[R_co]:
         """Add the task. Adding it again within ten minutes adds nothing, so this can follow an `Unavailable`."""
         if self.task.transaction is not None:
             with self._middleware():
@@ -74,7 +76,7 @@ class Prepared[R]:
             self._add()
         return self.handle
 
-    async def add_async(self) -> Handle[R]:
+    async def add_async(self) -> Handle[R_co]:
         """The asynchronous form of `add`."""
         task = self.task
         if task.transaction is not None:
@@ -117,8 +119,9 @@ class Prepared[R]:
                 stack.enter_context(middleware(self))
             yield
 
-    def _with(self, **options: Unpack[Options]) -> Prepared[R]:
-        other = Prepared(self.task.using(**options), self.payload, handle=self.handle)
+    def _with(self, **options: Unpack[Options]) -> Prepared[R_co]:
+        other = Prepared(self.task.using(**options), self.payload)
+        other.handle = self.handle
         other.headers = self.headers
         return other
 
@@ -166,7 +169,7 @@ class Prepared[R]:
         spec["id"] = self.handle.id
         return _wire.encode(spec)
 
-    def _added(self, item: _wire.Item) -> Handle[R]:
+    def _added(self, item: _wire.Item) -> Handle[R_co]:
         handle = self.handle
         handle.id = item.id
         handle.already_added = item.already_added
