@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 
 	"github.com/switchyard-dev/switchyard/internal/client/taskerr"
 	"github.com/switchyard-dev/switchyard/internal/client/valuecodec"
@@ -53,7 +54,7 @@ func decodePayload[T any](codec Codec, job *Job) (T, error) {
 	var value T
 	if err := codec.Unmarshal(job.Payload, &value); err != nil {
 		if job.worker != nil && job.worker.client.opts.codecs != nil {
-			err = withoutValues(err)
+			err = withoutValues[T](err)
 		} else if (jobView{job}).Enveloped() {
 			return value, errNoCodecs
 		}
@@ -68,10 +69,11 @@ func decodePayload[T any](codec Codec, job *Job) (T, error) {
 
 var errNoCodecs = taskerr.Unread{Err: valuecodec.Failure("decode", "the payload", errors.New("it was encoded by value codecs, but this worker has none"))}
 
-// withoutValues describes an error of decoding a payload without quoting from it, since errors are stored readable.
-func withoutValues(err error) error {
+// withoutValues describes an error of decoding a payload as a T without quoting from it, since errors are stored readable.
+func withoutValues[T any](err error) error {
 	if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		return fmt.Errorf("%s has a value that is not of the type %v", cmp.Or(mismatch.Field, "it"), mismatch.Type)
+		path := valuecodec.DeclaredPath(reflect.TypeFor[T](), mismatch.Field)
+		return fmt.Errorf("%s has a value that is not of the type %v", cmp.Or(path, "it"), mismatch.Type)
 	}
 	if errors.Is(err, errUnknownField) {
 		return errUnknownField
