@@ -87,7 +87,7 @@ schedules: ## 10,000 schedules on real processes, a kill every minute, each fire
 	$(GO) run ./internal/test/faults -seed $(SEED) -schedules 10000 -time $(DURATION)
 
 .PHONY: old-clients
-old-clients: $(VENV)/installed ## The command lines, examples and SDKs of the releases, against this server
+old-clients: sdks ## The command lines, examples and SDKs of the releases, against this server
 	$(GO) test -count=1 -timeout 0 ./internal/test/oldclients -releases
 
 .PHONY: upgrades

@@ -66,11 +66,17 @@ func TestPython_programsOfAReleasePassWithItsSDKAndTheCurrentOne(t *testing.T) {
 
 func TestTypeScript_programsOfAReleasePassWithItsSDKAndTheCurrentOne(t *testing.T) {
 	forEachSDK(t, "typescript", func(t *testing.T, commit, dir, from string) {
-		require.NoError(t, os.RemoveAll(filepath.Join(dir, "src")))
-		require.NoError(t, os.CopyFS(filepath.Join(dir, "src"), os.DirFS(filepath.Join(from, "src"))))
-		copyFile(t, filepath.Join(from, "build.js"), filepath.Join(dir, "build.js"))
 		runWithServer(t, dir, nil, "npm", "ci", "--include=dev", "--ignore-scripts", "--no-audit", "--no-fund")
-		runWithServer(t, dir, nil, "node", "build.js")
+		if from == filepath.Join(root, "sdk", "typescript") {
+			// The release's tools cannot build the current SDK, so the Makefile has built it.
+			for _, part := range []string{"src", "dist"} {
+				require.NoError(t, os.RemoveAll(filepath.Join(dir, part)))
+				require.NoError(t, os.CopyFS(filepath.Join(dir, part), os.DirFS(filepath.Join(from, part))))
+			}
+			copyFile(t, filepath.Join(from, "tsconfig.json"), filepath.Join(dir, "tsconfig.json"))
+		} else {
+			runWithServer(t, dir, nil, "node", "build.js")
+		}
 		args := []string{"vitest", "run", "--exclude", "test/packages.test.ts"}
 		if names := leftOut(commit, "typescript", from); names != nil {
 			args = append(args, "-t", "^(?!.*("+strings.Join(names, "|")+"))")
