@@ -36,6 +36,7 @@ func appendField(b, field []byte) []byte {
 func seal(buf, fields []byte) []byte {
 	size := bodyHeader + s2.MaxEncodedLen(len(fields))
 	buf = slices.Grow(buf[:0], size)[:size]
+	//lint:ignore SA1019 S2 is the stored format, which nodes of earlier releases must be able to read.
 	packed := s2.Encode(buf[bodyHeader:], fields)
 	buf[0] = bodyFormat
 	binary.BigEndian.PutUint32(buf[1:], crc32.Checksum(packed, castagnoli))
