@@ -69,17 +69,34 @@ const thirdOfNextMonth = "new Date(Date.UTC(new Date().getUTCFullYear(), new Dat
 // adaptations let a release's unit tests run with the current SDK, although they depend on how its SDK was built.
 // Public names never belong here; the SDKs' baselines say which those are.
 var adaptations = map[string][]edit{
-	"e1517758": {
+	"e1517758": slices.Concat(movedTransport, []edit{
 		{"python/tests/test_demand.py", "lane", "subscription"},
-	},
-	"229672a9": {
+	}),
+	"229672a9": slices.Concat(movedTransport, movedRoutes, []edit{
 		{"python/tests/test_demand.py", "lane", "subscription"},
 		{"python/tests/test_failures.py", "worker.ramp import Ramp", "worker.slow_start import SlowStart as Ramp"},
 		{"python/tests/test_transactions.py", "_RELAY_PATIENCE", "_RELAY_TIMEOUT"},
 		{"python/tests/test_tasks.py", `- {"fairness_rate_limit"}`, `- {"fairness_rate_limit", "limit_dead_runs"}`},
 		// That SDK could not read a chunked answer to a lone add, and so needed a fourth request.
 		{"typescript/test/direct.test.ts", "false,\n    4,", "false,\n    3,"},
-	},
+	}),
+	"04c242f4": slices.Concat(movedTransport, movedRoutes, []edit{
+		{"python/tests/test_adds.py", "switchyard_sdk._adds import", "switchyard_sdk._adds._senders import"},
+		{"python/tests/test_adds.py", "switchyard_sdk._http", "switchyard_sdk._transport._http"},
+		{"python/tests/test_changed_values.py", "_values, current_job", "current_job\nfrom switchyard_sdk._json import _values"},
+		{"python/tests/test_step_branches.py", "switchyard_sdk._http", "switchyard_sdk._transport._http"},
+		{"python/tests/test_step_calls.py", "switchyard_sdk._http", "switchyard_sdk._transport._http"},
+	}),
+}
+
+var movedTransport = []edit{
+	{"python/tests/test_celery.py", ", _http\n", "\nfrom switchyard_sdk._transport import _http\n"},
+	{"python/tests/test_http.py", "switchyard_sdk._connection", "switchyard_sdk._transport._connection"},
+}
+
+var movedRoutes = []edit{
+	{"python/tests/test_hints.py", "switchyard_sdk._http", "switchyard_sdk._transport._http"},
+	{"python/tests/test_hints.py", "switchyard_sdk._routes", "switchyard_sdk._transport._routes"},
 }
 
 // apply makes the edits in a copy of a release.
