@@ -78,7 +78,9 @@ func (s *Server) facts(gate gateway.Gate, registry prometheus.Gatherer) doctor.N
 		return n
 	}
 	if m, ok := s.core.(*node.Member); ok && m.Storage != nil {
-		n.Elected = m.Storage.Status().Elected
+		status := m.Storage.Status()
+		n.Elected = status.Elected
+		n.Failovers = append([]time.Time{}, status.Failovers.Last...)
 	}
 	n.MemoryBudget += uint64(c.Storage.BlockCacheBytes + c.Storage.MemtableBytes + c.Storage.InFlightBytes)
 	switch {

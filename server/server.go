@@ -258,6 +258,7 @@ func newServer(config Config, logger *slog.Logger, test serverhook.Options, open
 	// Nothing may fail after this, because the gRPC server has goroutines from the start.
 	s.grpc, s.link = gateway.NewGRPCServer(o), gateway.NewLinkServer(o)
 	s.look()
+	registry.MustRegister(s.ownMetrics()...)
 	return s, nil
 }
 

@@ -190,24 +190,78 @@ groups:
           description: The end of its log says why it has stopped.
           runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#node-down
 
+      - alert: SwitchyardNodeNotReady
+        expr: switchyard_node_ready == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} is not ready.'
+          description: '`switchyard doctor` and its /readyz say why.'
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#node-not-ready
+
+      # An upgrade, a rollback, another upgrade and a rolling restart stay below this.
+      - alert: SwitchyardNodeRestarting
+        expr: |
+          changes(process_start_time_seconds[10m]) >= 5
+            and changes(process_start_time_seconds[3m]) > 0
+            and on (job, instance) last_over_time(switchyard_node_ready[10m])
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} has restarted at least {{ $value }} times in 10 minutes.'
+          description: Its log says why it stops. If it does not, look for a lack of memory.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#node-restarting
+
+      # The range bridges a change of master.
+      - alert: SwitchyardMemberSilent
+        expr: max by (job, member) (max_over_time(switchyard_store_member_silent_seconds[30s]) or switchyard_store_member_silent_seconds) > 15
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Member {{ $labels.member }} of {{ $labels.job }} does not answer its master.
+          description: Its replica set survives fewer failures. Check the node and the network to it.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#member-silent
+
+      - alert: SwitchyardBrokenLink
+        expr: switchyard_cluster_broken_links > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} cannot be called by {{ $value }} of the other nodes.'
+          description: '`switchyard shard info` names them. Check firewalls, cluster.advertise and cluster.tls.'
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#broken-link
+
+      # A single member that is cut off has the alerts above.
+      - alert: SwitchyardNoMaster
+        expr: avg by (job, replica_set) (switchyard_cluster_master_reachable) < 0.5
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: Replica set {{ $labels.replica_set }} of {{ $labels.job }} has no master that its members can reach.
+          description: Its tasks can be neither added nor run. `switchyard shard info` says what is missing.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#no-master
+
+      # The last condition keeps an outage that is over from firing.
       - alert: SwitchyardRequestsFailing
         expr: |
-          sum by (job, instance) (rate(switchyard_frontend_requests_total{code=~"Internal|Unknown|Unavailable|DataLoss"}[5m]))
-            / sum by (job, instance) (rate(switchyard_frontend_requests_total[5m])) > 0.05
-        for: 5m
+          sum by (job, instance) (rate(switchyard_frontend_requests_total{code=~"Internal|Unknown|Unavailable|DataLoss"}[2m]))
+            / sum by (job, instance) (rate(switchyard_frontend_requests_total[2m])) > 0.05
+          and sum by (job, instance) (irate(switchyard_frontend_requests_total{code=~"Internal|Unknown|Unavailable|DataLoss"}[2m])) > 0
+        for: 2m
         labels: {severity: critical}
         annotations:
           summary: '{{ $labels.instance }} fails {{ $value | humanizePercentage }} of its requests.'
           description: The label reason of the requests says why; docs/errors.md explains each one.
           runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#requests-fail
 
-      # A rolling restart of three members stays below this. The term of a new member jumps, so its changes are counted.
+      # Hand-overs do not count, so rolling restarts never fire this. It ends when the elections have.
       - alert: SwitchyardFrequentElections
-        expr: max by (job) (changes(switchyard_store_term[30m])) >= 5
+        expr: |
+          round(sum by (job, replica_set) (increase(switchyard_cluster_failovers_total[30m]))) >= 5
+            and sum by (job, replica_set) (increase(switchyard_cluster_failovers_total[4m])) > 0
         labels: {severity: warning}
         annotations:
-          summary: A replica set of {{ $labels.job }} has held at least {{ $value }} elections in 30 minutes.
-          description: '`switchyard doctor` names it. Look for pauses, a lack of CPU and slow disks.'
+          summary: Replica set {{ $labels.replica_set }} of {{ $labels.job }} has lost its master {{ $value }} times in 30 minutes.
+          description: Look for crashes, pauses, a lack of CPU and slow disks.
           runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#frequent-elections
 
       # Raise the time if rebuilding a member usually takes longer.
@@ -230,11 +284,13 @@ groups:
           runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#slow-syncs
 
       # Either the disk is near the limit at which adds are refused, or its last hour leads to no space within four more.
+      # Once space has been freed, that hour no longer counts.
       - alert: SwitchyardDiskFilling
         expr: |
           (
             switchyard_store_disk_low > 0
               or predict_linear(switchyard_store_disk_left_bytes[1h], 4 * 3600) < 0 and switchyard_store_disk_left_bytes offset 1h
+                and switchyard_store_disk_left_bytes <= 1.1 * min_over_time(switchyard_store_disk_left_bytes[1h])
           )
             unless switchyard_store_disk_full > 0
         for: 1m
@@ -311,12 +367,30 @@ groups:
 
       - alert: SwitchyardClockWrong
         expr: abs(switchyard_cluster_clock_ahead_seconds) > 1
-        for: 5m
+        for: 2m
         labels: {severity: warning}
         annotations:
           summary: The clock of {{ $labels.instance }} differs from the cluster's by {{ $value | humanizeDuration }}.
           description: Delayed tasks and schedules start at the wrong time.
           runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#clock-wrong
+
+      - alert: SwitchyardFilesHigh
+        expr: process_open_fds / process_max_fds > 0.85 and on (job, instance) switchyard_node_ready
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors.'
+          description: Raise the limit, and restart it.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#files-high
+
+      - alert: SwitchyardMemoryHigh
+        expr: process_resident_memory_bytes / (switchyard_node_memory_limit_bytes > 0) > 0.85
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory.'
+          description: Give it more, or lower the sizes in its settings.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#memory-high
 
       - alert: SwitchyardSpreadDiffers
         expr: switchyard_cluster_spread_differs > 0

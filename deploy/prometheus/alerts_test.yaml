@@ -342,9 +342,11 @@ tests:
   - name: masters change often, syncs are slow, or a member stays without a vote
     interval: 1m
     input_series:
-      - {series: 'switchyard_store_term{job="flapping"}', values: 2+1x6 8x60}
-      - {series: 'switchyard_store_term{job="restarted"}', values: 2 3 4 5x60}
-      - {series: 'switchyard_store_term{job="joined"}', values: 0 90x60}
+      - {series: 'switchyard_cluster_failovers_total{job="flapping",instance="n1",replica_set="s1"}', values: 0x15 1+1x2 3x40}
+      - {series: 'switchyard_cluster_failovers_total{job="flapping",instance="n2",replica_set="s1"}', values: 0x16 1 2x40}
+      - {series: 'switchyard_cluster_failovers_total{job="two-sets",replica_set="s1"}', values: 0x15 1+1x2 3x40}
+      - {series: 'switchyard_cluster_failovers_total{job="two-sets",replica_set="s2"}', values: 0x16 1 2x40}
+      - {series: 'switchyard_cluster_failovers_total{job="earlier",replica_set="s1"}', values: 0+1x9 9x40}
       - {series: 'switchyard_store_voteless{job="joined"}', values: 0x10 1x10 0x40}
       - {series: 'switchyard_store_voteless{job="stuck"}', values: 1x25 0x40}
       - {series: 'switchyard_store_log_sync_seconds_sum{job="slow"}', values: 0+60x25 1500x40}
@@ -368,6 +370,7 @@ tests:
       - {series: 'switchyard_store_disk_full{job="full"}', values: 0x60 1x10}
       - {series: 'switchyard_store_disk_left_bytes{job="shrinking"}', values: 2000-10x70}
       - {series: 'switchyard_store_disk_left_bytes{job="ample"}', values: 20000-10x70}
+      - {series: 'switchyard_store_disk_left_bytes{job="freed"}', values: 2000x54 10x11 2000x4}
     promql_expr_test:
       - {expr: *jobs, eval_time: 10m}
       - expr: *jobs
@@ -376,3 +379,57 @@ tests:
           - {labels: '{alertname="SwitchyardDiskFilling",job="low"}', value: 1}
           - {labels: '{alertname="SwitchyardDiskFilling",job="shrinking"}', value: 1}
           - {labels: '{alertname="SwitchyardDiskFull",job="full"}', value: 1}
+
+  - name: faults of nodes last from minute 5 to minute 10
+    interval: 15s
+    input_series:
+      - {series: 'switchyard_node_ready{job="unready"}', values: 1x19 0x19 1x30}
+      # The master changes meanwhile.
+      - {series: 'switchyard_store_member_silent_seconds{job="silent",instance="n1",member="n3"}', values: 0x19 5+15x7 stale}
+      - {series: 'switchyard_store_member_silent_seconds{job="silent",instance="n2",member="n3"}', values: _x28 1+15x11 0x30}
+      - {series: 'switchyard_cluster_broken_links{job="deaf"}', values: 0x19 2x19 0x30}
+      - {series: 'switchyard_cluster_master_reachable{job="headless",instance="n1",replica_set="s1"}', values: 1x70}
+      - {series: 'switchyard_cluster_master_reachable{job="headless",instance="n2",replica_set="s1"}', values: 1x19 0x19 1x30}
+      - {series: 'switchyard_cluster_master_reachable{job="headless",instance="n3",replica_set="s1"}', values: 1x19 0x19 1x30}
+      - {series: 'switchyard_cluster_master_reachable{job="one-cut",instance="n1",replica_set="s1"}', values: 1x70}
+      - {series: 'switchyard_cluster_master_reachable{job="one-cut",instance="n2",replica_set="s1"}', values: 1x70}
+      - {series: 'switchyard_cluster_master_reachable{job="one-cut",instance="n3",replica_set="s1"}', values: 1x19 0x19 1x30}
+      - {series: 'switchyard_cluster_clock_ahead_seconds{job="clock"}', values: 0x19 7200x19 0x30}
+      - {series: 'process_start_time_seconds{job="crashing"}', values: 0x19 1+1x19 20x30}
+      - {series: 'switchyard_node_ready{job="crashing"}', values: 1x70}
+      - {series: 'process_start_time_seconds{job="another-program"}', values: 0+1x70}
+      - {series: 'switchyard_frontend_requests_total{job="failing",code="Unavailable"}', values: 0x19 9+9x19 180x30}
+      - {series: 'process_open_fds{job="full"}', values: 10x19 90x19 10x30}
+      - {series: 'process_max_fds{job="full"}', values: 100x70}
+      - {series: 'process_resident_memory_bytes{job="full"}', values: 10x19 90x19 10x30}
+      - {series: 'switchyard_node_memory_limit_bytes{job="full"}', values: 100x70}
+      - {series: 'switchyard_node_ready{job="full"}', values: 1x70}
+    promql_expr_test:
+      - {expr: *jobs, eval_time: 5m}
+      - expr: *jobs
+        eval_time: 8m
+        exp_samples:
+          - {labels: '{alertname="SwitchyardNodeNotReady",job="unready"}', value: 1}
+          - {labels: '{alertname="SwitchyardMemberSilent",job="silent"}', value: 1}
+          - {labels: '{alertname="SwitchyardBrokenLink",job="deaf"}', value: 1}
+          - {labels: '{alertname="SwitchyardNoMaster",job="headless"}', value: 1}
+          - {labels: '{alertname="SwitchyardClockWrong",job="clock"}', value: 1}
+          - {labels: '{alertname="SwitchyardNodeRestarting",job="crashing"}', value: 1}
+          - {labels: '{alertname="SwitchyardRequestsFailing",job="failing"}', value: 1}
+          - {labels: '{alertname="SwitchyardFilesHigh",job="full"}', value: 1}
+          - {labels: '{alertname="SwitchyardMemoryHigh",job="full"}', value: 1}
+      - {expr: *jobs, eval_time: 13m}
+
+  - name: an upgrade, a rollback, an upgrade, a rolling restart and a brief outage fire nothing
+    interval: 15s
+    input_series:
+      - {series: 'up{job="switchyard"}', values: 1x3 0 0 1x5 0 0 1x5 0 0 1x5 0 0 1x40}
+      - {series: 'process_start_time_seconds{job="switchyard"}', values: 0x3 stale _ 1x5 stale _ 2x5 stale _ 3x5 stale _ 4x40}
+      - {series: 'switchyard_node_ready{job="switchyard"}', values: 1x3 stale _ 0 1x4 stale _x9 0 1x4 stale _ 0 1x40}
+      - {series: 'switchyard_store_term{job="switchyard"}', values: 1+1x12 13x60}
+      - {series: 'switchyard_cluster_failovers_total{job="switchyard",replica_set="s1"}', values: 1x3 0x70}
+      - {series: 'switchyard_store_member_silent_seconds{job="switchyard",member="n1"}', values: 0x3 10 25 0x5 10 25 0x5 10 25 0x5 10 25 0x40}
+      - {series: 'switchyard_frontend_requests_total{job="switchyard",code="OK"}', values: 0+1x70}
+      - {series: 'switchyard_frontend_requests_total{job="switchyard",code="Unavailable"}', values: 0x7 900+900x5 5400x60}
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS{alertstate="firing"}[15m])', eval_time: 15m}

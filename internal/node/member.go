@@ -348,7 +348,7 @@ func (n *Member) openQueues(security transport, reg prometheus.Registerer) (err 
 		Name: "switchyard_cluster_spread_differs",
 		Help: "Number of matching nodes that place partitions differently than this one, because matching.spread is not the same.",
 	}, func() float64 { return float64(n.peers.Disagreeing()) }))
-	if err = cmp.Or(err, reg.Register(n.placementMetric()), reg.Register(n.servers.Messages)); err != nil {
+	if err = cmp.Or(err, reg.Register(n.placementMetric()), reg.Register(n.servers.Messages), reg.Register(memberMetrics{n})); err != nil {
 		return fmt.Errorf("cannot register the cluster metrics: %w", err)
 	}
 	o := n.config.Matching

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// These are the limits of the alert SwitchyardFrequentElections. A rolling restart of three members stays below them.
+// These are the limits of the alert SwitchyardFrequentElections.
 const (
 	manyElections  = 5
 	electionPeriod = 30 * time.Minute
@@ -16,7 +16,7 @@ func judgeElections(r *report, f Facts) string {
 	const advice = "look for pauses, a lack of CPU and slow disks, or raise cluster.detection; see docs/runbooks.md#frequent-elections"
 	bySet := map[string]int{}
 	for _, m := range f.answered() {
-		for _, at := range m.Node.Elected {
+		for _, at := range m.Node.failovers() {
 			if m.Node.Time.Sub(at) <= electionPeriod {
 				bySet[m.ReplicaSet]++
 			}
@@ -29,4 +29,12 @@ func judgeElections(r *report, f Facts) string {
 	}
 	known := slices.ContainsFunc(f.answered(), func(m Member) bool { return len(m.Node.Elected) > 0 })
 	return when(known, "masters rarely change")
+}
+
+// failovers returns the elections that no hand-over has caused, as far as the node can tell.
+func (n *Node) failovers() []time.Time {
+	if n.Failovers == nil {
+		return n.Elected
+	}
+	return n.Failovers
 }

@@ -27,6 +27,8 @@ type Node struct {
 	Disk *Disk `json:"disk,omitempty"`
 	// Elected has the last few times at which it became the master of a replica set in a cluster.
 	Elected []time.Time `json:"elected,omitempty"`
+	// Failovers has those that no hand-over has caused. It is nil for a release that cannot tell them apart.
+	Failovers []time.Time `json:"failovers,omitzero"`
 	// Files counts file descriptors, and Memory resident bytes.
 	Files  Usage `json:"files"`
 	Memory Usage `json:"memory"`

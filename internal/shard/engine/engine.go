@@ -358,6 +358,8 @@ type Status struct {
 	Started time.Time
 	// Elected has the last few times at which this member became master, oldest first. It must not be changed.
 	Elected []time.Time
+	// Failovers are those of its elections that no hand-over has caused.
+	Failovers Failovers
 	// SyncTime is a moving average of the duration of a sync of the log, or 0 if there has been none.
 	SyncTime time.Duration
 }

@@ -235,17 +235,24 @@ func (r *Router) lookInto(s *replicaSet) {
 // HasMaster reports whether at least one replica set has a master that answers, as far as this
 // router knows.
 func (r *Router) HasMaster() bool {
-	return slices.ContainsFunc(r.all(), func(s *replicaSet) bool {
-		if s.local != nil {
-			return true
-		}
-		m := s.master.Load()
-		if m == nil {
-			return false
-		}
-		// A master that was lost remains the first member to be called, so it has to answer to
-		// count here.
-		up, _ := m.isUp()
-		return up
-	})
+	return slices.ContainsFunc(r.all(), (*replicaSet).masterAnswers)
+}
+
+// HasMasterOf is like HasMaster for one replica set.
+func (r *Router) HasMasterOf(name string) bool {
+	return slices.ContainsFunc(r.all(), func(s *replicaSet) bool { return s.name == name && s.masterAnswers() })
+}
+
+func (s *replicaSet) masterAnswers() bool {
+	if s.local != nil {
+		return true
+	}
+	m := s.master.Load()
+	if m == nil {
+		return false
+	}
+	// A master that was lost remains the first member to be called, so it has to answer to
+	// count here.
+	up, _ := m.isUp()
+	return up
 }

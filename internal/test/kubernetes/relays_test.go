@@ -32,6 +32,7 @@ func TestPods_relayAnOutboxWithAKeyThatCanOnlyAdd(t *testing.T) {
 			// start would put the pod behind the services of the nodes.
 			p := c.create("relay", "sy-relay-shop")
 			in := p.spec.Containers[0]
+			require.Equal(t, "/livez", in.Readiness.Get.Path, "an outage of the database must not block a drain")
 			p.process = launch(t, c.command(p, in, append([]string{"/switchyard"}, in.Args...)...), p.root+".log")
 			c.running[p.name] = p
 			eventually(t, "the relay is ready", func() error { return cmp.Or(p.probe(in.Liveness), p.probe(in.Readiness)) })

@@ -42,9 +42,9 @@ spec:
             {{- end }}
           ports:
             - {name: metrics, containerPort: 7489}
-          # These pass while the database or the server is down, which a restart would not change.
+          # /healthz fails while the database or the server is down, which would block rollouts and evictions.
           livenessProbe: {httpGet: {path: /livez, port: metrics}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
-          readinessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 5, timeoutSeconds: 5}
+          readinessProbe: {httpGet: {path: /livez, port: metrics}, periodSeconds: 5, timeoutSeconds: 5}
           resources: {{ dig "resources" (dict "requests" (dict "cpu" "100m" "memory" "128Mi") "limits" (dict "memory" "512Mi")) $relay | toJson }}
           volumeMounts:
             - {name: outbox, mountPath: /outbox, readOnly: true}

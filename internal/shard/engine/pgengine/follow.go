@@ -298,7 +298,7 @@ func (f *follower) takeOver(l pgdb.Look) {
 	switch {
 	case err == nil:
 		first := pgdb.Entry{Position: pgdb.Position{Seq: l.Head.Seq + 1, Term: l.Head.Term + 1, Writer: f.own}, Commands: l.Head.Commands}
-		f.term = e.beginTerm(l.Lineage, first, began)
+		f.term = e.beginTerm(l.Lineage, first, began, l.Head.Successor != nil)
 		f.announced = time.Time{}
 	case !errors.Is(err, pgdb.ErrFenced):
 		e.metrics.errors.Inc()

@@ -22,6 +22,7 @@ type known struct {
 	neighbours     []string
 	level          feature.Level
 	elected        []time.Time
+	failovers      engine.Failovers
 	// stopped says why the database is stale, and unreachable why it cannot be used. ended says why the last attempt to lead has
 	// failed, failing why another statement does, and unsafe which setting has been weakened.
 	stopped, unreachable, ended, failing, unsafe string
@@ -93,6 +94,7 @@ func (e *Engine) Status() engine.Status {
 	s := engine.Status{
 		State: engine.Replica, Kind: engine.Kind{Shared: true}, Member: e.self.ID, Master: k.master, Term: uint64(k.term), Group: k.lineage,
 		Applied: uint64(k.commands), Logged: uint64(k.commands), Level: max(k.level, feature.Base), Started: e.began, Elected: k.elected,
+		Failovers:  k.failovers,
 		Neighbours: k.neighbours,
 	}
 	s.WarningCode, s.Warning = e.warning(k)

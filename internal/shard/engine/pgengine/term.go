@@ -24,6 +24,8 @@ type term struct {
 	end     context.CancelCauseFunc
 	// stopped is closed when the term no longer uses the machine, and has answered all its callers.
 	stopped chan struct{}
+	// handedOver says that the master before has resigned.
+	handedOver bool
 
 	queue     queue
 	resigning chan string
@@ -55,8 +57,8 @@ type term struct {
 }
 
 // beginTerm starts the term of an entry that was sent at that uptime, and has been acknowledged.
-func (e *Engine) beginTerm(lineage string, first pgdb.Entry, sent time.Duration) *term {
-	t := &term{e: e, lineage: lineage, first: first, stopped: make(chan struct{}), resigning: make(chan string)}
+func (e *Engine) beginTerm(lineage string, first pgdb.Entry, sent time.Duration, handedOver bool) *term {
+	t := &term{e: e, handedOver: handedOver, lineage: lineage, first: first, stopped: make(chan struct{}), resigning: make(chan string)}
 	t.ctx, t.end = context.WithCancelCause(e.life)
 	t.queue = queue{maxCount: e.opts.MaxInFlight, maxBytes: e.opts.MaxInFlightBytes, ready: make(chan struct{}, 1)}
 	t.flushDue, t.saving = make(chan struct{}, 1), make(chan struct{}, 1)
@@ -119,6 +121,9 @@ func (t *term) serve() {
 	e.master.Store(t)
 	e.update(func(k *known) {
 		k.ended, k.elected = "", append(slices.Clone(k.elected[max(len(k.elected)-kept+1, 0):]), time.Now())
+		if !t.handedOver {
+			k.failovers = k.failovers.With(time.Now())
+		}
 	})
 	e.metrics.elected.Inc()
 	e.opts.Logger.Info("this node is the master", "replica_set", e.opts.ReplicaSet, "term", t.first.Term)

@@ -261,7 +261,7 @@ func (e *Engine) prepare() {
 		e.background.Go(e.passOn)
 		return
 	}
-	e.metrics.elect(time.Now())
+	e.metrics.elect(time.Now(), e.opts.Transport != nil && e.opts.Transport.TakeHandOver())
 	attempt := e.lead.attempt
 	// It is the only command that the queue accepts until it is done.
 	err := e.queue.add(&engine.Command{Function: readyFunction}, &e.clock, true, func(value []byte, err error) {

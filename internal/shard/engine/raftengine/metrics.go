@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 )
 
 // metrics counts what the engine does, for Collect.
@@ -29,9 +31,10 @@ type metrics struct {
 	// lastSync is the duration of the latest sync of the log or of a vote.
 	lastSync atomic.Int64
 
-	// These two are for Status.
+	// These are for Status.
 	syncAverage atomic.Int64
 	elections   atomic.Pointer[[]time.Time]
+	failovers   atomic.Pointer[engine.Failovers]
 
 	appendTime histogram // storing a batch of entries in the log, sync included
 	appendSize histogram // entries of such a batch
@@ -42,6 +45,7 @@ type metrics struct {
 func newMetrics() *metrics {
 	m := &metrics{}
 	m.elections.Store(new([]time.Time))
+	m.failovers.Store(new(engine.Failovers))
 	m.appendTime.bounds = []float64{50e-6, 100e-6, 200e-6, 400e-6, 800e-6, 1.6e-3, 3.2e-3, 6.4e-3, 12.8e-3, 25.6e-3, 51.2e-3, .1, .2, .5, 1, 5}
 	m.syncTime.bounds = m.appendTime.bounds
 	m.commitTime.bounds = []float64{2e-6, 5e-6, 10e-6, 20e-6, 50e-6, 100e-6, 200e-6, 500e-6, 1e-3, 2e-3, 5e-3, 10e-3, .1, 1}
@@ -77,8 +81,11 @@ func (m *metrics) sync(d time.Duration) {
 }
 
 // elect records that this member has become master.
-func (m *metrics) elect(now time.Time) {
+func (m *metrics) elect(now time.Time, handedOver bool) {
 	const kept = 8
+	if !handedOver {
+		m.failovers.Store(new(m.failovers.Load().With(now)))
+	}
 	m.elected.Add(1)
 	old := *m.elections.Load()
 	m.elections.Store(new(append(slices.Clone(old[max(len(old)-kept+1, 0):]), now)))

@@ -1,6 +1,8 @@
 package raftengine
 
 import (
+	"time"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
@@ -61,11 +63,16 @@ func (e *Engine) collectGroup(ch chan<- prometheus.Metric, st engine.Status) {
 		}
 	}
 	// Only the master knows what the others have acknowledged, and when they last answered.
-	if st.State != engine.Master {
+	if st.State != engine.Master || len(st.Elected) == 0 {
 		return
 	}
 	for _, m := range st.Members {
-		if m.ID == st.Member || m.Silent < 0 {
+		if m.ID == st.Member {
+			continue
+		}
+		// A former master that is cut off has never answered this one.
+		if m.Silent < 0 {
+			gauge(descSilent, time.Since(st.Elected[len(st.Elected)-1]).Seconds(), m.ID)
 			continue
 		}
 		// Acknowledged is newer than st.Logged and can be ahead of it. The lag must not become negative.

@@ -20,6 +20,7 @@ func (e *Engine) Status() engine.Status {
 		Group: e.Group(), Former: parseMembers(e.meta.Load().Former),
 		Level: e.meta.Load().level(), Migrating: e.meta.Load().Migrating,
 		Started: e.began, Elected: *e.metrics.elections.Load(), SyncTime: time.Duration(e.metrics.syncAverage.Load()),
+		Failovers: *e.metrics.failovers.Load(),
 	}
 	l := e.leadership()
 	s.Master, s.Term = l.Master, l.Term

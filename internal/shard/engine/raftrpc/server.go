@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc/codes"
@@ -258,6 +259,7 @@ func (s *server) TimeoutNow(ctx context.Context, req *v1.TimeoutNowRequest) (*v1
 	if h.HoldsBack() {
 		return nil, refuse("%v", errHoldsBack)
 	}
+	s.t.askedAt.Store(new(time.Now()))
 	if _, err := s.ask(ctx, &raft.TimeoutNowRequest{RPCHeader: header(req.GetSender().GetFrom())}, nil); err != nil {
 		return nil, err
 	}

@@ -202,6 +202,8 @@ type Transport struct {
 	beat    atomic.Pointer[func(raft.RPC)]
 	out     atomic.Pointer[error] // why this member takes no part, nil when it does
 
+	askedAt atomic.Pointer[time.Time] // see TakeHandOver
+
 	beatEvery time.Duration // see PaceHeartbeats
 	voteWait  atomic.Int64  // see AwaitVotesFor
 
