@@ -224,6 +224,7 @@ func newServer(config Config, logger *slog.Logger, test serverhook.Options, open
 	}
 	if member, ok := core.(*node.Member); ok {
 		front.Node = member.Members.Self().Name
+		front.ClusterTime = member.Clock()
 	}
 	front.Development = test.Development
 	front.Reserved = func(ctx context.Context) bool { return gateway.OriginOf(ctx).Listener.Reserved }

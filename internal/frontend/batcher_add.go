@@ -62,9 +62,10 @@ type Add struct {
 // with AddTasks instead, as an invalid one has. The caller must be known without a lookup.
 func (f *Frontend) StartAdd(ctx context.Context, a *Add, timeout time.Duration) bool {
 	req, l, now := &a.Request, f.limits.Load(), time.Now()
-	if len(req.Tasks) != 1 || l.address(&req.Namespace, req.Queue) != nil || l.checkTask(req.Tasks[0], now) != nil || giveID(req.Tasks[0]) != nil {
+	if len(req.Tasks) != 1 || l.address(&req.Namespace, req.Queue) != nil || l.checkTask(req.Tasks[0]) != nil {
 		return false
 	}
+	l.giveID(req.Tasks[0])
 	key, ok := f.batcherOf(req)
 	if !ok {
 		return false

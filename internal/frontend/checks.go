@@ -11,6 +11,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/base/clustertime"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/base/testclock"
 )
@@ -60,7 +61,8 @@ const DefaultNamespace = "default"
 type limits struct {
 	api.Limits
 	level *feature.Gate
-	clock *testclock.Clock // nil for the machine's
+	wall  *clustertime.Clock // nil for the machine's
+	clock *testclock.Clock   // nil unless a test advances it
 }
 
 // checkName checks a name that may be new.
@@ -184,14 +186,14 @@ func (l *limits) checkLease(field string, d *durationpb.Duration) error {
 }
 
 // checkRunAt checks a time to run at, which may be nil or past.
-func (l *limits) checkRunAt(at *timestamppb.Timestamp, now time.Time) error {
+func (l *limits) checkRunAt(at *timestamppb.Timestamp) error {
 	if at == nil {
 		return nil
 	}
 	if err := at.CheckValid(); err != nil {
 		return invalid(reason.InvalidTime, "run_at", "run_at is not a valid time")
 	}
-	if at.Seconds-now.Add(l.clock.Ahead()).Unix() > int64(l.Delay/time.Second) {
+	if at.Seconds-l.wall.Now().Add(l.clock.Ahead()).Unix() > int64(l.Delay/time.Second) {
 		return invalid(reason.InvalidTime, "run_at", "run_at is %s; it must be within %v from now",
 			at.AsTime().Format(time.RFC3339), l.Delay)
 	}
@@ -242,9 +244,9 @@ func (l *limits) page(size *int32, token string) error {
 }
 
 // checkStart checks the two ways to say when a task can start.
-func (l *limits) checkStart(at *timestamppb.Timestamp, delay *durationpb.Duration, now time.Time) error {
+func (l *limits) checkStart(at *timestamppb.Timestamp, delay *durationpb.Duration) error {
 	if at != nil {
-		if err := l.checkRunAt(at, now); err != nil {
+		if err := l.checkRunAt(at); err != nil {
 			return err
 		}
 	}

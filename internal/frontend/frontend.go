@@ -18,6 +18,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/access/audit"
+	"github.com/switchyard-dev/switchyard/internal/base/clustertime"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/frontend/method"
 )
@@ -49,6 +50,8 @@ type Options struct {
 	// Audit is told of calls that are refused or change queues, and returns a function that takes
 	// their outcome. Optional.
 	Audit func(ctx context.Context, who *access.Identity, method string, req any) func(error)
+	// ClusterTime is the wall clock; nil for the machine's.
+	ClusterTime *clustertime.Clock
 	// Clock is set for a server for tests.
 	Clock TestClock
 	// Logger gets faults of the server; nil discards them.
@@ -73,6 +76,7 @@ type Frontend struct {
 	startedAt  time.Time
 	level      *feature.Gate
 	clock      TestClock
+	wall       *clustertime.Clock
 	namespaces v1.NamespaceServiceServer
 	adminOnly  func(context.Context) error
 	reserved   func(context.Context) bool
@@ -113,7 +117,7 @@ func New(o Options) (*Frontend, error) {
 	if o.Registerer == nil {
 		o.Registerer = prometheus.NewRegistry()
 	}
-	f := &Frontend{backend: o.Backend, node: o.Node, storeID: o.StoreID, dev: o.Development, startedAt: time.Now(), level: o.Level, clock: o.Clock,
+	f := &Frontend{backend: o.Backend, node: o.Node, storeID: o.StoreID, dev: o.Development, startedAt: time.Now(), level: o.Level, clock: o.Clock, wall: o.ClusterTime,
 		identify: o.Identify, adminOnly: o.AdminOnly, reserved: o.Reserved, audit: o.Audit, logger: o.Logger}
 	f.batchRouter, _ = o.Backend.(BatchRouter)
 	f.batchers.busy = map[batcherKey]*batcher{}
@@ -134,7 +138,9 @@ func New(o Options) (*Frontend, error) {
 func (f *Frontend) Limits() api.Limits { return f.limits.Load().Limits }
 
 // SetLimits replaces the limits, which must be valid.
-func (f *Frontend) SetLimits(l api.Limits) { f.limits.Store(&limits{l, f.level, f.clock.Clock}) }
+func (f *Frontend) SetLimits(l api.Limits) {
+	f.limits.Store(&limits{l, f.level, f.wall, f.clock.Clock})
+}
 
 // SetUnavailable makes every later call fail with err, nil takes calls again.
 // Calls in progress are not touched.

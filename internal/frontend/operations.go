@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"math"
-	"time"
 
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
@@ -112,7 +111,7 @@ func (l *limits) checkAction(req *v1.UpdateTasksRequest) error {
 	case req.ToQueue != "" && req.ToQueue == req.Queue:
 		return invalid(reason.InvalidRequest, "to_queue", "to_queue must differ from the source queue")
 	}
-	return cmp.Or(l.checkStart(req.RunAt, req.Delay, time.Now()), l.checkOtherQueue("to_queue", req.ToQueue))
+	return cmp.Or(l.checkStart(req.RunAt, req.Delay), l.checkOtherQueue("to_queue", req.ToQueue))
 }
 
 func (f *Frontend) GetOperation(ctx context.Context, req *v1.GetOperationRequest) (*v1.GetOperationResponse, error) {

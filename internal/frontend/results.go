@@ -231,9 +231,7 @@ func (f *Frontend) keepParents(ctx context.Context, t *v1.Task, spec *v1.TaskSpe
 
 // addOne adds a task that has been checked, and returns its refusal as an error.
 func (f *Frontend) addOne(ctx context.Context, namespace, queue string, t *v1.TaskSpec) (*v1.AddTasksResponse_Result, error) {
-	if err := giveID(t); err != nil {
-		return nil, err
-	}
+	f.limits.Load().giveID(t)
 	resp, err := f.addTasks(ctx, &v1.AddTasksRequest{Namespace: namespace, Queue: queue, Tasks: []*v1.TaskSpec{t}})
 	if err != nil {
 		return nil, err

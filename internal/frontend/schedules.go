@@ -6,7 +6,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/google/uuid"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -18,6 +17,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/schedules"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/schedules/cron"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
 const (
@@ -119,7 +119,7 @@ func (f *Frontend) ListSchedules(ctx context.Context, req *v1.ListSchedulesReque
 func (f *Frontend) RunSchedule(ctx context.Context, req *v1.RunScheduleRequest) (*v1.RunScheduleResponse, error) {
 	return serve(ctx, f, v1.ScheduleService_RunSchedule_FullMethodName, req, f.backend.RunSchedule, func() error {
 		if req.TaskId == "" {
-			req.TaskId = uuid.Must(uuid.NewV7()).String()
+			req.TaskId = routing.NewTaskID(f.wall.UnixNano()).String()
 		}
 		return cmp.Or(f.limits.Load().schedule(&req.Namespace, req.Queue, req.Name), checkID("task_id", &req.TaskId))
 	})
@@ -214,7 +214,7 @@ func (l *limits) checkTemplate(s *v1.ScheduleSpec) error {
 		// Both say what happens while the previous task is unfinished.
 		return invalid(reason.InvalidSchedule, "overlap", "overlap cannot be combined with a unique value on the task; use one of them")
 	}
-	return l.checkTask(s.Task, time.Now())
+	return l.checkTask(s.Task)
 }
 
 func checkPeriod(field string, d *durationpb.Duration, low, high time.Duration) error {

@@ -67,7 +67,7 @@ func (f *Frontend) serverInfo(ctx context.Context, req *v1.GetServerInfoRequest)
 		ResultBytes: int32(valueBytes(l.ResultBytes, &l)), CheckpointBytes: int32(valueBytes(l.CheckpointBytes, &l)),
 	}}
 	resp.Node = f.node
-	resp.Now = timestamppb.New(f.clock.Now())
+	resp.Now = timestamppb.New(f.wall.Now().Add(f.clock.Ahead()))
 	resp.TestClock = f.clock.Clock != nil
 	for _, known := range feature.All {
 		if known.Level <= level {

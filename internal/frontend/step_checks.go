@@ -116,7 +116,7 @@ func (c *call) checkContinue(r *stepRecord) error {
 		return invalid(reason.InvalidStep, "children", "a CONTINUE has no value, and at most one child")
 	}
 	for _, child := range r.Children {
-		if err := c.f.limits.Load().checkTask(child.GetTask(), c.start); err != nil {
+		if err := c.f.limits.Load().checkTask(child.GetTask()); err != nil {
 			return invalid(reason.InvalidStep, "children", "the task cannot continue: %s", reason.From(err).Message())
 		}
 	}
@@ -169,7 +169,8 @@ func (c *call) checkChild(req *v1.RecordStepsRequest, child *v1.RecordStepsReque
 		return err
 	}
 	child.Queue = queue
-	return giveID(t)
+	c.f.limits.Load().giveID(t)
+	return nil
 }
 
 func checkStepName(field, name string) error {

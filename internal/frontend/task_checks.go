@@ -26,7 +26,7 @@ const itemOverhead = 64
 
 // checkTask checks one task and puts its id into lower case. It does not allocate
 // for a valid task.
-func (l *limits) checkTask(t *v1.TaskSpec, now time.Time) error {
+func (l *limits) checkTask(t *v1.TaskSpec) error {
 	if t == nil {
 		return invalid(reason.InvalidRequest, "tasks", "the task is missing")
 	}
@@ -69,7 +69,7 @@ func (l *limits) checkTask(t *v1.TaskSpec, now time.Time) error {
 			return err
 		}
 	}
-	if err := l.checkStart(t.RunAt, t.Delay, now); err != nil {
+	if err := l.checkStart(t.RunAt, t.Delay); err != nil {
 		return err
 	}
 	if t.Priority != 0 || t.FairnessKey != "" || t.FairnessWeight != 0 {

@@ -62,10 +62,10 @@ func someTasks(n int) []*v1.TaskSpec {
 }
 
 func TestCheckTask_rightTaskAllocatesNothing(t *testing.T) {
-	l, now, task := limits{Limits: api.DefaultLimits()}, time.Now(), someTasks(1)[0]
+	l, task := limits{Limits: api.DefaultLimits()}, someTasks(1)[0]
 	task.Headers = map[string]string{"a": "b"}
 	if n := testing.AllocsPerRun(100, func() {
-		if err := l.checkTask(task, now); err != nil {
+		if err := l.checkTask(task); err != nil {
 			t.Fatal(err)
 		}
 	}); n != 0 {
@@ -74,11 +74,11 @@ func TestCheckTask_rightTaskAllocatesNothing(t *testing.T) {
 }
 
 func BenchmarkCheckTask(b *testing.B) {
-	l, now, tasks := limits{Limits: api.DefaultLimits()}, time.Now(), someTasks(1000)
+	l, tasks := limits{Limits: api.DefaultLimits()}, someTasks(1000)
 	b.ReportAllocs()
 	i := 0
 	for b.Loop() {
-		if err := l.checkTask(tasks[i%len(tasks)], now); err != nil {
+		if err := l.checkTask(tasks[i%len(tasks)]); err != nil {
 			b.Fatal(err)
 		}
 		i++
@@ -86,7 +86,7 @@ func BenchmarkCheckTask(b *testing.B) {
 }
 
 func TestCheckTask_priorityAndFairness(t *testing.T) {
-	l, now := limits{Limits: api.DefaultLimits()}, time.Now()
+	l := limits{Limits: api.DefaultLimits()}
 	for name, c := range map[string]struct {
 		change func(*v1.TaskSpec)
 		want   string
@@ -102,7 +102,7 @@ func TestCheckTask_priorityAndFairness(t *testing.T) {
 	} {
 		task := someTasks(1)[0]
 		c.change(task)
-		if got := reason.Of(l.checkTask(task, now)); got != c.want {
+		if got := reason.Of(l.checkTask(task)); got != c.want {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
 	}
@@ -168,7 +168,7 @@ func TestCheckTask_thePayloadHasItsFormat(t *testing.T) {
 		{v1.PayloadFormat_PAYLOAD_FORMAT_JSON, "[1", false},
 		{9, "", false},
 	} {
-		err := l.checkTask(&v1.TaskSpec{Kind: "k", Payload: []byte(c.payload), PayloadFormat: &c.format}, time.Now())
+		err := l.checkTask(&v1.TaskSpec{Kind: "k", Payload: []byte(c.payload), PayloadFormat: &c.format})
 		if (err == nil) != c.ok {
 			t.Errorf("%v %q: %v", c.format, c.payload, err)
 		}
@@ -179,7 +179,7 @@ func TestCheckTask_limitsTheAgesOfARelayedTask(t *testing.T) {
 	l := limits{Limits: api.DefaultLimits()}
 	for age, want := range map[time.Duration]string{0: "", api.MaxRelayedAge: "", -1: reason.InvalidDuration, api.MaxRelayedAge + time.Second: reason.InvalidDuration} {
 		for _, relayed := range []*v1.Relayed{{Age: durationpb.New(age)}, {ContentAge: durationpb.New(age)}} {
-			assert.Equal(t, want, reason.Of(l.checkTask(&v1.TaskSpec{Kind: "k", Relayed: relayed}, time.Now())), relayed)
+			assert.Equal(t, want, reason.Of(l.checkTask(&v1.TaskSpec{Kind: "k", Relayed: relayed})), relayed)
 		}
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/google/uuid"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -16,6 +15,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/audit"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
 func (f *Frontend) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (resp *v1.AddTasksResponse, err error) {
@@ -44,9 +44,7 @@ func (f *Frontend) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (resp 
 			bad.add(i, len(req.Tasks), err)
 			continue
 		}
-		if err := giveID(t); err != nil {
-			return nil, err
-		}
+		f.limits.Load().giveID(t)
 		size += taskBytes(t)
 		dependencies += len(t.After)
 	}
@@ -92,16 +90,10 @@ func (f *Frontend) offerItemErrors(err error) error {
 }
 
 // giveID gives an ID to a task that has none.
-func giveID(t *v1.TaskSpec) error {
-	if t.Id != "" {
-		return nil
+func (l *limits) giveID(t *v1.TaskSpec) {
+	if t.Id == "" {
+		t.Id = routing.NewTaskID(l.wall.UnixNano()).String()
 	}
-	id, err := uuid.NewV7()
-	if err != nil {
-		return reason.New(codes.Internal, reason.Internal, nil, "cannot generate a task ID: %v", err)
-	}
-	t.Id = id.String()
-	return nil
 }
 
 // checkAdd checks a task of a request. A missing right fails only this task, since clients put the tasks of
@@ -109,13 +101,13 @@ func giveID(t *v1.TaskSpec) error {
 func (c *call) checkAdd(req *v1.AddTasksRequest, t *v1.TaskSpec) error {
 	l := c.f.limits.Load()
 	if t == nil || (!constrained(t) && t.OnFailure == nil) {
-		return l.checkTask(t, c.start)
+		return l.checkTask(t)
 	}
 	if req.StickyWorker != "" {
 		return errConstrainedSticky
 	}
 	shortenRefs(t, req.Queue)
-	if err := l.checkTask(t, c.start); err != nil {
+	if err := l.checkTask(t); err != nil {
 		return err
 	}
 	return mayRefer(c.identity, req.Namespace, t)
@@ -379,7 +371,7 @@ func (f *Frontend) GetTask(ctx context.Context, req *v1.GetTaskRequest) (*v1.Get
 func (f *Frontend) RescheduleTask(ctx context.Context, req *v1.RescheduleTaskRequest) (*v1.RescheduleTaskResponse, error) {
 	return serve(ctx, f, v1.TaskService_RescheduleTask_FullMethodName, req, f.backend.RescheduleTask, func() error {
 		l := f.limits.Load()
-		return cmp.Or(l.address(&req.Namespace, req.Queue), checkID("id", &req.Id), checkKey("key", req.Key), l.checkStart(req.RunAt, req.Delay, time.Now()))
+		return cmp.Or(l.address(&req.Namespace, req.Queue), checkID("id", &req.Id), checkKey("key", req.Key), l.checkStart(req.RunAt, req.Delay))
 	})
 }
 

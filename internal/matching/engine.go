@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/clustertime"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/base/testclock"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/autoscale"
@@ -19,6 +20,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/calls"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/dependencies"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/failurehandlers"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/history/eviction"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/messaging"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/queuelength"
@@ -96,6 +98,8 @@ type Options struct {
 	Level *feature.Gate
 	// Limits of each partition.
 	Limits partition.Limits
+	// ClusterTime is the wall clock; nil for the machine's.
+	ClusterTime *clustertime.Clock
 	// Clock is one that a test advances, who then calls CatchUp; nil for the machine's.
 	Clock *testclock.Clock
 	// SetClocks lets a test replace the clocks, which must not change once the engine runs.
@@ -119,6 +123,7 @@ func (o Options) withDefaults() Options {
 type (
 	callService      = calls.Service
 	dependentService = dependencies.Service
+	evictionService  = eviction.Service
 	homeService      = homes.Service
 	limitService     = limits.Service
 	operationService = bulk.Service
@@ -141,6 +146,7 @@ type Engine struct {
 	*explain.Explainer
 	*callService
 	*dependentService
+	*evictionService
 	*homeService
 	*limitService
 	*operationService
@@ -165,7 +171,7 @@ func New(o Options) (*Engine, error) {
 		return nil, errors.New("matching: Options.Router is missing")
 	}
 	o = o.withDefaults()
-	e := &Engine{Node: background.NewNode(o.Router, o.Logger), options: o}
+	e := &Engine{Node: background.NewNode(o.Router, o.ClusterTime, o.Logger), options: o}
 	e.Level = o.Level
 	e.Now, e.Monotonic = o.Clock.Shift(e.Now), o.Clock.Shift(e.Monotonic)
 	if o.SetClocks != nil {
@@ -199,6 +205,7 @@ func New(o Options) (*Engine, error) {
 	e.Start()
 	e.Background(e.depths.Run)
 	e.Background(e.trends.Run)
+	e.Background(func(ctx context.Context) { e.WatchShortages(ctx, func() bool { return e.Owns(counted) }) })
 	return e, nil
 }
 
@@ -235,6 +242,7 @@ func (e *Engine) wire() {
 		return err
 	})
 	e.trimService = queuelength.New(n)
+	e.evictionService = eviction.New(n)
 	e.homeService = homes.New(e.Table, e.addTo)
 	e.limitService = limits.New(e.Table)
 	e.scaler = autoscale.New(n, autoscale.Options{Scaling: o.Scaling, Partitions: o.Partitions, DropStored: e.DropStored})

@@ -1,6 +1,7 @@
 package matching
 
 import (
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/history/eviction"
 	"github.com/switchyard-dev/switchyard/internal/matching/observe/depth"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/wakeup"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing/fanout"
@@ -17,6 +18,7 @@ func RegisterFunctions(reg *storage.Registry) {
 	written := depth.RegisterFunctions(reg)
 	fanout.RegisterFunctions(reg, written)
 	wakeup.RegisterFunctions(reg)
+	eviction.RegisterFunctions(reg)
 	fence.Register(reg, written)
 	reg.RegisterRead(repair.FnPage, func(v *storage.View, args []byte) ([]byte, error) { return repair.ReadPage(v, args) })
 }

@@ -47,7 +47,7 @@ func (e *Engine) observe() *depth.Monitor {
 		Help: "Requests to add tasks that were rejected because the disks of the store are nearly full."}))
 	return background.Metric(n, depth.New(depth.Options{
 		Router: e.Router, Logger: e.Log, Queues: e.options.MetricBacklogs, Chosen: func() bool { return e.Owns(counted) },
-		Load: e.LoadPartitions, Reclaim: e.ReclaimPartitions, Counted: e.tasksCounted,
+		Load: e.LoadPartitions, Reclaim: e.ReclaimPartitions, Counted: e.tasksCounted, Clock: e.options.ClusterTime,
 	}))
 }
 

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
@@ -112,7 +111,7 @@ func (e *Engine) fireSchedules(r *runner.Runner, due partition.FireSchedules) pa
 			e.Log.Error("pausing a schedule that cannot be read; put it again and resume it", "queue", r.ID().String(), "schedule", s.Name, "err", s.Err)
 		}
 		fire := func(overlaps bool) {
-			replaced, add := s.Fire(due.Now, routing.TaskID(uuid.Must(uuid.NewV7())), overlaps)
+			replaced, add := s.Fire(due.Now, routing.NewTaskID(due.Now), overlaps)
 			fires[i] = partition.ScheduleFire{Old: old, New: s.Row(), Cancel: replaced, Add: add}
 		}
 		if !s.MindsOverlap() && !s.MayHaveMerged() {

@@ -19,7 +19,7 @@ import (
 
 func (e *Engine) newRecorder() *trend.Recorder {
 	o := trend.Options{
-		OwnsHome: func() bool { return e.Owns(counted) }, Ask: e.askPartitions, Load: e.LoadPartitions, Logger: e.Log,
+		OwnsHome: func() bool { return e.Owns(counted) }, Ask: e.askPartitions, Load: e.LoadPartitions, Logger: e.Log, Clock: e.options.ClusterTime,
 		Queues: max(cmp.Or(e.options.HistoryQueues, 10_000), 0), MetricQueues: e.options.MetricBacklogs, Other: depth.OtherQueues,
 	}
 	if e.options.Owns != nil {

@@ -11,6 +11,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	"github.com/switchyard-dev/switchyard/internal/base/certs"
+	"github.com/switchyard-dev/switchyard/internal/base/clustertime"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/cluster/admin"
 	"github.com/switchyard-dev/switchyard/internal/cluster/backup"
@@ -81,6 +82,8 @@ type Options struct {
 	// Postgres, if it has a URL, keeps the store in the place of a data directory. The sizes in Engine apply to it too.
 	Postgres      pgdb.Config
 	PostgresStart pgengine.Start
+	// Clock is kept at the time of the cluster. For a single node it stays at the machine's. It may be nil.
+	Clock *clustertime.Clock
 	// Network and Disk, if set, replace those of the machine.
 	Network sockets.Network
 	Disk    raftengine.Disk

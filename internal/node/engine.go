@@ -36,6 +36,7 @@ func (p Prepared) openEngine(ctx context.Context, m engine.Machine, n *Member, r
 			o.Watermarks = n.witness.watermarks(o.ReplicaSet)
 			o.Exchange = n.witness.exchange
 			o.Joined = n.witness.joined
+			o.CommandTime = p.options.Clock.Now
 		}
 		e, err = pgengine.Open(ctx, o)
 	} else {
@@ -45,6 +46,8 @@ func (p Prepared) openEngine(ctx context.Context, m engine.Machine, n *Member, r
 		if n != nil {
 			o.Transport = n.raft
 			o.BrokenOutside = n.brokenOutside
+			o.WrongClock = n.wrongClock
+			o.CommandTime = p.options.Clock.Now
 			o.HeartbeatTimeout = p.options.heartbeatTimeout()
 		}
 		ctx, cancel := bounded(ctx)
@@ -60,7 +63,7 @@ func (p Prepared) openEngine(ctx context.Context, m engine.Machine, n *Member, r
 	return e, nil
 }
 
-// reach returns how well this node is connected, or -1 while another node has its name.
+// reach returns how well this node is connected, or -1 while another node has its name. A wrong clock counts like a broken link.
 func (n *Member) reach() int {
 	t := n.topology.Load()
 	if t == nil {
@@ -69,7 +72,11 @@ func (n *Member) reach() int {
 	if _, taken := t.members.Namesake(); taken && !isClosed(t.members.Joined()) {
 		return -1
 	}
-	return reachOf(t.members.View(), n.config.Name)
+	count := reachOf(t.members.View(), n.config.Name)
+	if n.wrongClock() {
+		return max(count-1, 0)
+	}
+	return count
 }
 
 // brokenOutside implements raftengine.Options.BrokenOutside.

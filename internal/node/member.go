@@ -17,6 +17,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
+	"github.com/switchyard-dev/switchyard/internal/base/clustertime"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/cluster/admin"
 	"github.com/switchyard-dev/switchyard/internal/cluster/backup"
@@ -101,6 +102,7 @@ type Member struct {
 
 // openMember opens the parts of a node of a cluster. It does not wait for the cluster.
 func openMember(ctx context.Context, p Prepared, reg prometheus.Registerer) (_ Core, err error) {
+	p.options.Clock = cmp.Or(p.options.Clock, new(clustertime.Clock))
 	c, logger, functions, quotas := p.options, p.logger, p.functions, p.quotas
 	security, err := newTransport(c.TLS, strings.Split(c.Roles.String(), ","), logger)
 	if err != nil {
@@ -316,6 +318,7 @@ func (n *Member) join(ctx context.Context, known *knownNodes, security transport
 	}
 	o := c.Gossip
 	o.Self, o.Level, o.Logger = self, &n.level, n.logger
+	o.Clock = c.Clock
 	o.Check = func(ctx context.Context, nodes []membership.Node) error { return n.checkFit(ctx, security, nodes) }
 	if known != nil {
 		o.Known, o.Remember = known.Gossip, known.setGossip
@@ -324,14 +327,7 @@ func (n *Member) join(ctx context.Context, known *knownNodes, security transport
 	if err != nil {
 		return fmt.Errorf("cannot join cluster %q: %w", c.ClusterID, err)
 	}
-	err = reg.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "switchyard_cluster_clock_ahead_seconds",
-		Help: "Seconds by which the clock of this node is ahead of the active nodes; negative if it is behind.",
-	}, func() float64 { return n.Members.ClockAhead().Seconds() }))
-	if err != nil {
-		return fmt.Errorf("cannot register the cluster metrics: %w", err)
-	}
-	return nil
+	return n.registerClockMetrics(reg)
 }
 
 // openQueues opens the frontend's backend and, on a matching node, the partitions.
@@ -353,10 +349,11 @@ func (n *Member) openQueues(security transport, reg prometheus.Registerer) (err 
 	}
 	o := n.config.Matching
 	o.Router, o.Peers, o.Owns, o.Level = n.Router, n.peers, n.peers.Owns, &n.level
+	o.ClusterTime = n.config.Clock
 	if !n.config.Roles.Has(membership.Matching) {
 		q, err := fanout.New(fanout.Options{
 			Router: o.Router, Peers: o.Peers, Logger: o.Logger, AutoCreateQueues: o.AutoCreateQueues, Partitions: o.Partitions, Quota: o.Quota,
-			KeepCompleted: o.Limits.KeepCompleted, Level: o.Level,
+			KeepCompleted: o.Limits.KeepCompleted, Level: o.Level, Now: o.ClusterTime.UnixNano,
 		})
 		if err == nil {
 			n.Queues, n.Explainer = q, explain.New(q.Inspector())
@@ -425,7 +422,7 @@ func (n *Member) Stop(ctx context.Context) error {
 	}
 	var errs []error
 	if a := n.config.Gossip.Align; a > 0 {
-		errs = append(errs, n.Members.Drain(ctx, time.Now().Add(a)))
+		errs = append(errs, n.Members.Drain(ctx, n.Members.Now().Add(a)))
 	}
 	return errors.Join(append(errs, n.close(ctx))...)
 }

@@ -41,6 +41,6 @@ func (n *Member) placementMetric() prometheus.Collector {
 		Help: "Share of partitions to which the placement master applies: 1 with master, 0 with ring, and in between during a switch.",
 	}, func() float64 {
 		rule, _ := n.Router.Placement()
-		return float64(placement.MasterPercent(rule, time.Now())) / 100
+		return float64(placement.MasterPercent(rule, n.Members.Now())) / 100
 	})
 }

@@ -71,6 +71,7 @@ const (
 	MatchingService_SurveyPartition_FullMethodName          = "/switchyard.v1.MatchingService/SurveyPartition"
 	MatchingService_PurgePartition_FullMethodName           = "/switchyard.v1.MatchingService/PurgePartition"
 	MatchingService_TrimPartition_FullMethodName            = "/switchyard.v1.MatchingService/TrimPartition"
+	MatchingService_EvictHistory_FullMethodName             = "/switchyard.v1.MatchingService/EvictHistory"
 	MatchingService_ListPartitionDeadTasks_FullMethodName   = "/switchyard.v1.MatchingService/ListPartitionDeadTasks"
 	MatchingService_RedrivePartition_FullMethodName         = "/switchyard.v1.MatchingService/RedrivePartition"
 	MatchingService_WithdrawHandlers_FullMethodName         = "/switchyard.v1.MatchingService/WithdrawHandlers"
@@ -182,6 +183,8 @@ type MatchingServiceClient interface {
 	PurgePartition(ctx context.Context, in *PurgePartitionRequest, opts ...grpc.CallOption) (*PurgePartitionResponse, error)
 	// TrimPartition removes the oldest tasks of a partition, because its queue has too many.
 	TrimPartition(ctx context.Context, in *TrimPartitionRequest, opts ...grpc.CallOption) (*TrimPartitionResponse, error)
+	// EvictHistory removes the oldest history of a partition, because its disks are low on space.
+	EvictHistory(ctx context.Context, in *EvictHistoryRequest, opts ...grpc.CallOption) (*EvictHistoryResponse, error)
 	ListPartitionDeadTasks(ctx context.Context, in *ListPartitionDeadTasksRequest, opts ...grpc.CallOption) (*ListPartitionDeadTasksResponse, error)
 	RedrivePartition(ctx context.Context, in *RedrivePartitionRequest, opts ...grpc.CallOption) (*RedrivePartitionResponse, error)
 	// WithdrawHandlers keeps failure handlers from starting. Repeating a request is safe. Needs feature level 5.
@@ -720,6 +723,16 @@ func (c *matchingServiceClient) TrimPartition(ctx context.Context, in *TrimParti
 	return out, nil
 }
 
+func (c *matchingServiceClient) EvictHistory(ctx context.Context, in *EvictHistoryRequest, opts ...grpc.CallOption) (*EvictHistoryResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(EvictHistoryResponse)
+	err := c.cc.Invoke(ctx, MatchingService_EvictHistory_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *matchingServiceClient) ListPartitionDeadTasks(ctx context.Context, in *ListPartitionDeadTasksRequest, opts ...grpc.CallOption) (*ListPartitionDeadTasksResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListPartitionDeadTasksResponse)
@@ -883,6 +896,8 @@ type MatchingServiceServer interface {
 	PurgePartition(context.Context, *PurgePartitionRequest) (*PurgePartitionResponse, error)
 	// TrimPartition removes the oldest tasks of a partition, because its queue has too many.
 	TrimPartition(context.Context, *TrimPartitionRequest) (*TrimPartitionResponse, error)
+	// EvictHistory removes the oldest history of a partition, because its disks are low on space.
+	EvictHistory(context.Context, *EvictHistoryRequest) (*EvictHistoryResponse, error)
 	ListPartitionDeadTasks(context.Context, *ListPartitionDeadTasksRequest) (*ListPartitionDeadTasksResponse, error)
 	RedrivePartition(context.Context, *RedrivePartitionRequest) (*RedrivePartitionResponse, error)
 	// WithdrawHandlers keeps failure handlers from starting. Repeating a request is safe. Needs feature level 5.
@@ -1056,6 +1071,9 @@ func (UnimplementedMatchingServiceServer) PurgePartition(context.Context, *Purge
 }
 func (UnimplementedMatchingServiceServer) TrimPartition(context.Context, *TrimPartitionRequest) (*TrimPartitionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method TrimPartition not implemented")
+}
+func (UnimplementedMatchingServiceServer) EvictHistory(context.Context, *EvictHistoryRequest) (*EvictHistoryResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method EvictHistory not implemented")
 }
 func (UnimplementedMatchingServiceServer) ListPartitionDeadTasks(context.Context, *ListPartitionDeadTasksRequest) (*ListPartitionDeadTasksResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListPartitionDeadTasks not implemented")
@@ -2032,6 +2050,24 @@ func _MatchingService_TrimPartition_Handler(srv interface{}, ctx context.Context
 	return interceptor(ctx, in, info, handler)
 }
 
+func _MatchingService_EvictHistory_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(EvictHistoryRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).EvictHistory(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_EvictHistory_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).EvictHistory(ctx, req.(*EvictHistoryRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _MatchingService_ListPartitionDeadTasks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ListPartitionDeadTasksRequest)
 	if err := dec(in); err != nil {
@@ -2354,6 +2390,10 @@ var MatchingService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "TrimPartition",
 			Handler:    _MatchingService_TrimPartition_Handler,
+		},
+		{
+			MethodName: "EvictHistory",
+			Handler:    _MatchingService_EvictHistory_Handler,
 		},
 		{
 			MethodName: "ListPartitionDeadTasks",

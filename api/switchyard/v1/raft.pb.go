@@ -838,6 +838,11 @@ type HeartbeatResponse struct {
 	NoRoom bool `protobuf:"varint,5,opt,name=no_room,json=noRoom,proto3" json:"no_room,omitempty"`
 	// There is a member that this one cannot call. A survey says which.
 	MissesMembers bool `protobuf:"varint,6,opt,name=misses_members,json=missesMembers,proto3" json:"misses_members,omitempty"`
+	// 0: the member is healthy. 1: it is marginal. 2: it is low on space, syncs
+	// slowly or has a wrong clock.
+	Health uint32 `protobuf:"varint,7,opt,name=health,proto3" json:"health,omitempty"`
+	// How much would have to be freed for its disk not to be low on space.
+	LackingBytes  uint64 `protobuf:"varint,8,opt,name=lacking_bytes,json=lackingBytes,proto3" json:"lacking_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -905,6 +910,20 @@ func (x *HeartbeatResponse) GetMissesMembers() bool {
 		return x.MissesMembers
 	}
 	return false
+}
+
+func (x *HeartbeatResponse) GetHealth() uint32 {
+	if x != nil {
+		return x.Health
+	}
+	return 0
+}
+
+func (x *HeartbeatResponse) GetLackingBytes() uint64 {
+	if x != nil {
+		return x.LackingBytes
+	}
+	return 0
 }
 
 type ReadIndexRequest struct {
@@ -1562,14 +1581,16 @@ const file_switchyard_v1_raft_proto_rawDesc = "" +
 	"\x10no_retry_backoff\x18\x04 \x01(\bR\x0enoRetryBackoff\"Y\n" +
 	"\x10HeartbeatRequest\x121\n" +
 	"\x06sender\x18\x01 \x01(\v2\x19.switchyard.v1.RaftSenderR\x06sender\x12\x12\n" +
-	"\x04term\x18\x02 \x01(\x04R\x04term\"\xb0\x01\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\"\xed\x01\n" +
 	"\x11HeartbeatResponse\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x1d\n" +
 	"\n" +
 	"last_index\x18\x02 \x01(\x04R\tlastIndex\x12\x18\n" +
 	"\asuccess\x18\x03 \x01(\bR\asuccess\x12\x17\n" +
 	"\ano_room\x18\x05 \x01(\bR\x06noRoom\x12%\n" +
-	"\x0emisses_members\x18\x06 \x01(\bR\rmissesMembersJ\x04\b\x04\x10\x05R\bno_voice\"E\n" +
+	"\x0emisses_members\x18\x06 \x01(\bR\rmissesMembers\x12\x16\n" +
+	"\x06health\x18\a \x01(\rR\x06health\x12#\n" +
+	"\rlacking_bytes\x18\b \x01(\x04R\flackingBytesJ\x04\b\x04\x10\x05R\bno_voice\"E\n" +
 	"\x10ReadIndexRequest\x121\n" +
 	"\x06sender\x18\x01 \x01(\v2\x19.switchyard.v1.RaftSenderR\x06sender\")\n" +
 	"\x11ReadIndexResponse\x12\x14\n" +

@@ -849,8 +849,11 @@ type DiscoverResponse struct {
 	Shared bool `protobuf:"varint,13,opt,name=shared,proto3" json:"shared,omitempty"`
 	// The rule for the partitions in this replica set, while this member is master. Absent: the ring.
 	Placement *PlacementRule `protobuf:"bytes,14,opt,name=placement,proto3" json:"placement,omitempty"`
-	// The disks are close to no_room, or beyond it.
-	LowSpace      bool `protobuf:"varint,15,opt,name=low_space,json=lowSpace,proto3" json:"low_space,omitempty"`
+	// The same as shortage_bytes > 0, for earlier releases.
+	LowSpace bool `protobuf:"varint,15,opt,name=low_space,json=lowSpace,proto3" json:"low_space,omitempty"`
+	// How much dispensable data should be deleted, because the disks are close to
+	// no_room, or beyond it.
+	ShortageBytes uint64 `protobuf:"varint,16,opt,name=shortage_bytes,json=shortageBytes,proto3" json:"shortage_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -988,6 +991,13 @@ func (x *DiscoverResponse) GetLowSpace() bool {
 		return x.LowSpace
 	}
 	return false
+}
+
+func (x *DiscoverResponse) GetShortageBytes() uint64 {
+	if x != nil {
+		return x.ShortageBytes
+	}
+	return 0
 }
 
 type StorageInfoRequest struct {
@@ -5606,7 +5616,7 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x05first\x18\x01 \x01(\rR\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\rR\x04last\x12\x14\n" +
 	"\x05state\x18\x03 \x01(\rR\x05state\x12\x12\n" +
-	"\x04peer\x18\x04 \x01(\tR\x04peer\"\xe4\x03\n" +
+	"\x04peer\x18\x04 \x01(\tR\x04peer\"\x8b\x04\n" +
 	"\x10DiscoverResponse\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\tR\x06member\x12\x16\n" +
 	"\x06master\x18\x02 \x01(\tR\x06master\x12\x12\n" +
@@ -5627,7 +5637,8 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"generation\x12\x16\n" +
 	"\x06shared\x18\r \x01(\bR\x06shared\x12:\n" +
 	"\tplacement\x18\x0e \x01(\v2\x1c.switchyard.v1.PlacementRuleR\tplacement\x12\x1b\n" +
-	"\tlow_space\x18\x0f \x01(\bR\blowSpace\"\x14\n" +
+	"\tlow_space\x18\x0f \x01(\bR\blowSpace\x12%\n" +
+	"\x0eshortage_bytes\x18\x10 \x01(\x04R\rshortageBytes\"\x14\n" +
 	"\x12StorageInfoRequest\"\xa3\x02\n" +
 	"\rStorageMember\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +

@@ -22,12 +22,7 @@ type Completion struct {
 	Kind    string
 }
 
-// SetLowSpace says whether the disks will soon be full. All that is extra goes then, so that it costs no add its place.
-func (c *Partition) SetLowSpace(low bool) { c.lowSpace = low }
-
-func (c *Partition) lacksSpace() bool { return c.lowSpace || c.disk.isFull() }
-
-func (c *Partition) keepsExtras() bool { return c.keepsHistory && !c.lacksSpace() }
+func (c *Partition) keepsExtras() bool { return c.keepsHistory && !c.disk.isFull() }
 
 // retention returns for how long a task with its own setting is kept whole after an ending, in nanoseconds, and whether that is
 // extra; see rows.Retention.
@@ -192,14 +187,27 @@ func (c *Partition) keptDueAt() int64 {
 // keptExcess returns how many bytes are to go before their time.
 func (c *Partition) keptExcess() int64 {
 	k := &c.m.Kept
-	if k.ExtraBytes > 0 && c.lacksSpace() {
-		return k.ExtraBytes
-	}
 	// Going a little below the limit saves a round for every completion.
 	if limit := c.queue.KeepBytes; k.LimitedBytes() > limit {
-		return k.LimitedBytes() - limit + limit/32
+		return max(k.LimitedBytes()-limit+limit/32, c.evicting)
 	}
-	return 0
+	return c.evicting
+}
+
+// EvictHistory has the oldest extra parts of kept tasks removed, because the disks are low on space.
+type EvictHistory struct {
+	Request
+	// Keep is how many extra bytes may stay. A larger number than before does not call an eviction off.
+	Keep int64
+	// These are results: so many bytes are still to go, and so many have gone since the partition was loaded.
+	Left, Evicted int64
+}
+
+func (r *EvictHistory) step(c *Partition) {
+	c.evicting = max(c.evicting, c.m.Kept.ExtraBytes-r.Keep)
+	r.Left = c.evicting
+	r.Evicted = c.evicted
+	c.answerOnceDurable(r)
 }
 
 func (c *Partition) startForgetting() {
@@ -243,6 +251,7 @@ type ChangeKept struct {
 }
 
 func (r *ChangeKept) step(c *Partition) {
+	extraBefore := c.m.Kept.ExtraBytes
 	for i := range r.Readers {
 		c.open().Change(rows.Delete(c.m.UID, &r.Readers[i]))
 	}
@@ -273,6 +282,11 @@ func (r *ChangeKept) step(c *Partition) {
 	}
 	if k.First == [rows.KeptIndexes]int64{} {
 		k.Tasks = 0
+	}
+	if c.evicting > 0 {
+		removed := max(extraBefore-k.ExtraBytes, 0)
+		c.evicted += removed
+		c.evicting = max(min(c.evicting-removed, k.ExtraBytes), 0)
 	}
 	c.answerOnceDurable(r)
 }

@@ -79,7 +79,8 @@ type Partition struct {
 	namedSince map[rows.NameKey]bool
 	// keptSince has the earliest time that each index of the kept tasks has got since the last ReviewKept, or 0.
 	keptSince [rows.KeptIndexes]int64
-	lowSpace  bool
+	// evicting is how many extra bytes of kept tasks are still to go, and evicted how many have gone; see EvictHistory.
+	evicting, evicted int64
 	// keepsHistory says that the rows of feature.History may be written.
 	keepsHistory bool
 	// journalTimersSince is the earliest time of a journal timer that was added since the last ReviewJournalTimers, or 0.

@@ -179,18 +179,16 @@ func (t *scheduleTable) due(now int64) (round []*rows.Schedule) {
 	return round
 }
 
-// noticeReset makes the schedules due that were planned by a clock far ahead of now, so that a round plans them anew.
+// noticeReset makes the schedules due that were planned by a clock that was ahead of now, so that a round plans them anew.
 func (t *scheduleTable) noticeReset(now int64) {
-	if t.planned <= now+rows.ClockReset {
+	if t.planned <= now+rows.ClockSlack {
 		return
 	}
-	t.planned = 0
+	t.planned = now // Those that wait for the clock have no reason to start over later.
 	for _, e := range t.byDue {
 		// This changes a copy, because other goroutines may be reading the schedule.
 		if s := *e.Schedule; s.PlannedAhead(now) {
 			s.Due, e.Schedule = now, &s
-		} else {
-			t.planned = max(t.planned, s.PlannedAt)
 		}
 	}
 	heap.Init(&t.byDue)

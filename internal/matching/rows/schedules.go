@@ -72,13 +72,27 @@ func (s *ScheduleState) SetOwner(name string, omittedAt int64) {
 	s.Extensions = s.Extensions.With(tagOwner, append(binary.BigEndian.AppendUint64(nil, uint64(omittedAt)), name...))
 }
 
-// ClockReset is how far the wall clock must go back for schedules to start over from the new time. After a smaller step
-// they wait, so that no fire is repeated. Without this limit, a clock that was briefly a year ahead would silence them
-// for a year. The classic cron draws the same line.
-const ClockReset = int64(3 * time.Hour)
+const (
+	// ClockSlack is how far the wall clock can go back without a schedule noticing. The clocks of its owners differ by less.
+	ClockSlack = int64(10 * time.Second)
+	// ClockReset is how far the wall clock must go back for a schedule to start over although that repeats fires. Without this
+	// limit, a clock that was a year ahead for a while would silence it for a year. The classic cron draws the same line.
+	ClockReset = int64(3 * time.Hour)
+)
 
-// PlannedAhead reports whether the clock has gone back by more than ClockReset since Next was computed.
-func (s *ScheduleState) PlannedAhead(now int64) bool { return s.PlannedAt > now+ClockReset }
+// PlannedAhead reports whether the schedule is to start over, because the clock has gone back since Next was computed. It does
+// if it has not fired for the time that the clock shows now, as after a jump forward that was corrected. Otherwise it waits for the
+// clock to catch up, so that no fire is repeated.
+func (s *ScheduleState) PlannedAhead(now int64) bool {
+	switch {
+	case s.PlannedAt <= now+ClockSlack:
+		return false
+	case s.PlannedAt > now+ClockReset, s.LastMissed > now, s.CreatedAt > now, s.Fired == 0:
+		return true
+	}
+	// The time of an extra run hides that of the last regular one.
+	return s.LastFire <= now && s.LastTask != s.RunTask
+}
 
 func (s *ScheduleState) Fields() []any {
 	return []any{

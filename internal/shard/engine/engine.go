@@ -73,8 +73,9 @@ type Engine interface {
 	// NoRoom reports whether only commands that free space should be proposed, because disks are
 	// nearly full. It is cheap.
 	NoRoom() bool
-	// LowSpace is like NoRoom, but begins early enough for dispensable data to be deleted in time.
-	LowSpace() bool
+	// Shortage returns how many bytes of dispensable data should be deleted, so that it does not come to NoRoom. Only the
+	// master knows. It is cheap.
+	Shortage() uint64
 	// SetMinFreeBytes changes the free space of this member's disk, if it uses one, below which NoRoom is true.
 	SetMinFreeBytes(n uint64)
 

@@ -9,23 +9,18 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/base/cadence"
+	"github.com/switchyard-dev/switchyard/internal/base/clustertime"
 )
 
-// A node's clock at its start.
+// Nodes tell each other the time of their machines, because queues go by it for appointments, and for what is forgotten when it
+// is old.
 //
-// Queues go by the wall clock for what is forgotten when it is old, and for appointments. A
-// clock that jumps while a node runs can be told from its monotonic one. One that was wrong
-// from the beginning can't: only other nodes know. So nodes tell each other the time, and one
-// that starts acts in its roles only once its clock agrees with those of the nodes that act.
-// It is in view meanwhile, its store takes part in its replica set, and it tries on: as soon
-// as the clock is right, the node begins.
-//
-// Who acts already goes on, whatever others say: somebody has to, and the partitions of queues
-// bear it that a clock jumps.
+// A node that starts acts in its roles only once its clock agrees with those of the nodes that act. It is in view meanwhile, and
+// its store takes part in its replica set. A node that acts already goes on if its clock turns wrong, but by the time of the
+// majority; see clock_majority.go.
 
-// MaxClockError is by how much the clock of a node that starts may differ from the cluster's.
-// It is more than clocks that are kept right ever differ, and than messages are under way.
-const MaxClockError = 5 * time.Second
+// MaxClockError is by how much the clock of a node may differ from the cluster's.
+const MaxClockError = clustertime.Tolerance
 
 const (
 	// clockEvery is how often a node looks at its clock.
@@ -38,9 +33,8 @@ const (
 	clockQuarrel = 10 * time.Second
 )
 
-// wallClock shows what this machine takes for the time. What has passed is told by time.Since, which
-// nobody sets.
-func wallClock() time.Time { return time.Now().Round(0) }
+// wall shows what this machine takes for the time. What has passed is told by time.Since, which nobody sets.
+func (g *gossip) wall() time.Time { return g.m.clock.Read().Machine }
 
 // toldTime is what another node's clock showed at a moment here.
 type toldTime struct{ theirs, at time.Time }
@@ -91,8 +85,9 @@ func byAhead(a, b difference) int { return cmp.Compare(a.ahead, b.ahead) }
 
 // clockStatus is what a node found out at the last look at its clock.
 type clockStatus struct {
-	ahead time.Duration
-	waits error
+	ahead   time.Duration
+	waits   error
+	verdict ClockVerdict
 }
 
 // Waits returns why this node does not act in its roles yet, nil once it has begun: it does not know
@@ -114,6 +109,17 @@ func (m *Membership) ClockAhead() time.Duration {
 	return m.gossip.clockStatus.Load().ahead
 }
 
+// ClockVerdict says whether the clock of this machine agrees with a majority.
+func (m *Membership) ClockVerdict() ClockVerdict {
+	if m.gossip == nil {
+		return ClockAgrees
+	}
+	return m.gossip.clockStatus.Load().verdict
+}
+
+// Now returns the time by which this node decides; see package clustertime.
+func (m *Membership) Now() time.Time { return m.clock.Now() }
+
 // hear notes what another node's clock shows now.
 func (g *gossip) hear(node string, theirs time.Time) {
 	g.mu.Lock()
@@ -130,8 +136,8 @@ func (g *gossip) hear(node string, theirs time.Time) {
 // differences are those from the other nodes that have told their time. A node that acts compares
 // itself only with others that do; one that waits and sees nobody, with those that vanished. alone says
 // that there is nobody to wait for.
-func (g *gossip) differences() (list []difference, alone bool) {
-	nodes, self, wall := g.m.View().Nodes(), g.m.Self(), g.wall()
+func (g *gossip) differences(wall time.Time) (list []difference, alone bool) {
+	nodes, self := g.m.View().Nodes(), g.m.Self()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	waits := self.Start == NotYet
@@ -166,19 +172,22 @@ func (g *gossip) keepTime(ctx context.Context, align time.Duration, check func(c
 		return
 	}
 	tick := cadence.Next(clockEvery)
-	joined, begun, wrong := time.Now(), time.Time{}, false
+	joined, begun := time.Now(), time.Time{}
+	var keeper timeKeeper
 	for {
 		var unfit error
 		if begun.IsZero() && check != nil {
 			unfit = check(ctx, g.m.View().Nodes())
 		}
-		others, alone := g.differences()
+		reading := g.m.clock.Read()
+		others, alone := g.differences(reading.Machine)
+		g.chooseTime(&keeper, reading, others, !begun.IsZero())
 		waited := time.Since(joined)
 		from, right := difference{}, alone || waited >= clockSilence
 		if len(others) > 0 {
 			from, right = compareClocks(others, waited)
 		}
-		s := clockStatus{ahead: from.ahead}
+		s := clockStatus{ahead: from.ahead, verdict: keeper.chosen.verdict}
 		switch {
 		case unfit != nil:
 			s.waits = unfit
@@ -199,14 +208,6 @@ func (g *gossip) keepTime(ctx context.Context, align time.Duration, check func(c
 			}
 		}
 		g.clockStatus.Store(&s)
-		if is := !right && from.node != ""; is != wrong {
-			wrong = is
-			if wrong {
-				g.m.log.Warn("cluster: the clock of this node differs from those of the other nodes", "ahead", from.ahead, "of", from.node, "acts", !begun.IsZero())
-			} else {
-				g.m.log.Info("cluster: the clock of this node agrees with the other nodes")
-			}
-		}
 		select {
 		case <-g.heard:
 		case <-tick:
@@ -215,6 +216,37 @@ func (g *gossip) keepTime(ctx context.Context, align time.Duration, check func(c
 			return
 		}
 	}
+}
+
+// chooseTime sets the node's clock, and logs a new verdict.
+func (g *gossip) chooseTime(k *timeKeeper, reading clustertime.Reading, others []difference, acts bool) {
+	ahead := make([]time.Duration, len(others))
+	for i, d := range others {
+		ahead[i] = d.ahead
+	}
+	was := k.chosen.verdict
+	if !k.observe(reading.Ahead, ahead, acts, time.Now()) {
+		return
+	}
+	g.m.clock.Set(reading, k.chosen.ahead)
+	switch k.chosen.verdict {
+	case was:
+	case ClockAgrees:
+		g.m.log.Info("cluster: the clock of this node agrees with the other nodes")
+	case ClockWrong:
+		g.m.log.Warn("cluster: the clock of this node differs from those of the other nodes; using their time until it is corrected",
+			"ahead", k.chosen.ahead.Round(time.Millisecond), "acts", acts)
+	case ClockDisputed:
+		g.m.log.Warn("cluster: no majority of the nodes agrees on the time, so delayed tasks and schedules may start early or late; correct the clocks",
+			"ahead_of", describeDifferences(others), "acts", acts)
+	}
+}
+
+func describeDifferences(all []difference) (texts []string) {
+	for _, d := range all[:min(len(all), 10)] {
+		texts = append(texts, fmt.Sprintf("%s:%v", d.node, d.ahead.Round(time.Second)))
+	}
+	return texts
 }
 
 // whyWaits is for people.

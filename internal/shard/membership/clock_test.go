@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/switchyard-dev/switchyard/internal/base/clustertime"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
@@ -86,7 +87,7 @@ func TestOne_of_all_that_start_begins(t *testing.T) {
 type wrongClock struct{ by atomic.Int64 }
 
 func (c *wrongClock) use(o *Options) {
-	o.wall = func() time.Time { return wallClock().Add(time.Duration(c.by.Load())) }
+	o.Clock = &clustertime.Clock{Machine: func() time.Time { return time.Now().Add(time.Duration(c.by.Load())) }}
 }
 
 func TestNode_whose_clock_is_wrong_begins_when_it_is_right(t *testing.T) {
@@ -119,6 +120,9 @@ func TestNode_whose_clock_is_wrong_begins_when_it_is_right(t *testing.T) {
 			await.True(t, "the start is seen", seesStart)
 			acts(t, a, "a", "b", "c")
 			require.NoError(t, c.Waits())
+			await.True(t, "the clock is found wrong", func() bool { return c.ClockVerdict() == ClockWrong })
+			require.WithinDuration(t, time.Now(), c.Now(), 10*time.Minute)
+			require.Equal(t, ClockAgrees, a.ClockVerdict())
 		})
 	}
 }

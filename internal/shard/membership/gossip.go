@@ -17,6 +17,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/switchyard-dev/switchyard/internal/base/clustertime"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/base/logthrottle"
 )
@@ -59,6 +60,8 @@ type Options struct {
 	Check func(context.Context, []Node) error
 	// Level, if set, is raised to the feature level of any other node, and keeps out those that do not support it.
 	Level *feature.Gate
+	// Clock, if set, is kept at the time that a majority of the nodes agrees on.
+	Clock *clustertime.Clock
 	// Logger; default slog.Default().
 	Logger *slog.Logger
 	// Transport, if set, replaces the machine's sockets. It listens at Listen already, and Advertise is not used.
@@ -66,8 +69,6 @@ type Options struct {
 
 	// wrap changes how packets travel, in tests.
 	wrap func(*memberlist.NetTransport) memberlist.NodeAwareTransport
-	// wall is this node's wall clock, in tests.
-	wall func() time.Time
 	// lookup replaces DNS, in tests.
 	lookup func(ctx context.Context, host string) ([]netip.Addr, error)
 }
@@ -96,7 +97,6 @@ type gossip struct {
 	self   string // own address
 	names  resolver
 	rejoin time.Duration
-	wall   func() time.Time
 	queue  memberlist.TransmitLimitedQueue
 	stop   context.CancelFunc
 	work   sync.WaitGroup // what stop ends
@@ -141,6 +141,7 @@ func Start(ctx context.Context, o Options) (*Membership, error) {
 	o.Self.Start = NotYet
 	m := newMembership(o.Self, o.Logger)
 	m.gate = o.Level
+	m.clock = cmp.Or(o.Clock, new(clustertime.Clock))
 	g := &gossip{
 		m: m, heard: make(chan struct{}, 1), moved: make(chan struct{}, 1), seeds: o.Seeds, rejoin: o.Rejoin, names: o.resolver(o.Logger),
 		address: map[string]string{}, vanished: map[string]vanished{}, seen: map[string]time.Time{}, told: map[string]toldTime{},
@@ -151,9 +152,6 @@ func Start(ctx context.Context, o Options) (*Membership, error) {
 		g.seen[a] = time.Now()
 	}
 	g.clockStatus.Store(&clockStatus{waits: whyWaits(difference{}, false)})
-	if g.wall = o.wall; g.wall == nil {
-		g.wall = wallClock
-	}
 	if g.rejoin <= 0 {
 		g.rejoin = defaultRejoin
 	}

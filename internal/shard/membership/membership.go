@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/base/clustertime"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 )
 
@@ -24,9 +25,10 @@ const longestTimer = time.Minute
 type Membership struct {
 	log    *slog.Logger
 	view   atomic.Pointer[View]
-	joined chan struct{} // closed when this node knows the cluster
-	gossip *gossip       // nil with a fixed list
-	gate   *feature.Gate // see Options.Level
+	joined chan struct{}      // closed when this node knows the cluster
+	gossip *gossip            // nil with a fixed list
+	gate   *feature.Gate      // see Options.Level
+	clock  *clustertime.Clock // nil with a fixed list
 
 	mu       sync.Mutex
 	self     Node
@@ -162,7 +164,7 @@ func (m *Membership) Drain(ctx context.Context, at time.Time) error {
 	if err := m.Update(ctx, func(n *Node) { n.Stop = max(stop, longAgo) }); err != nil {
 		return err
 	}
-	timer := time.NewTimer(time.Until(time.Unix(stop, 0)))
+	timer := time.NewTimer(time.Unix(stop, 0).Sub(m.Now()))
 	defer timer.Stop()
 	select {
 	case <-timer.C:
@@ -267,7 +269,7 @@ func (m *Membership) refresh() {
 			nodes = append(nodes, n)
 		}
 	}
-	now := time.Now()
+	now := m.Now()
 	old, v := m.view.Load(), newView(nodes, now)
 	m.view.Store(v)
 	for s := range m.subs {

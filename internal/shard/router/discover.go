@@ -290,7 +290,7 @@ func (r *Router) hearMaster(s *replicaSet, m *member, resp *v1.DiscoverResponse)
 	}
 	s.metadataIs(resp.GetMetadataSum())
 	s.noRoom.Store(resp.GetNoRoom())
-	s.lowSpace.Store(resp.GetLowSpace())
+	s.shortage.Store(resp.GetShortageBytes())
 	return true
 }
 

@@ -192,16 +192,19 @@ func (r *Router) NoRoom(b shard.BucketID) bool {
 	return s.noRoom.Load()
 }
 
-// LowSpace reports whether NoRoom is near, or true.
-func (r *Router) LowSpace(b shard.BucketID) bool {
-	if r.check(b) != nil {
-		return false
+// Shortages returns how many bytes of dispensable data should be deleted, for each replica set that is low on space.
+func (r *Router) Shortages() map[string]uint64 {
+	all := map[string]uint64{}
+	for _, s := range r.all() {
+		bytes := s.shortage.Load()
+		if s.local != nil {
+			bytes = s.local.Shortage()
+		}
+		if bytes > 0 {
+			all[s.name] = bytes
+		}
 	}
-	s := r.routes[b].Load()
-	if s != nil && s.local != nil {
-		return s.local.LowSpace()
-	}
-	return s != nil && s.lowSpace.Load()
+	return all
 }
 
 // look searches the replica sets in this process for a bucket, and records where it is.

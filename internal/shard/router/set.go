@@ -27,8 +27,8 @@ type replicaSet struct {
 	members atomic.Pointer[[]*member]
 	// noRoom is the last report of the master: only writes that free space should be made.
 	noRoom atomic.Bool
-	// lowSpace is its report that this is near.
-	lowSpace atomic.Bool
+	// shortage is its report of how many bytes should be deleted.
+	shortage atomic.Uint64
 	// changes is notified when the master changes, or when a member starts or stops answering. seq
 	// counts these changes.
 	changes notifier

@@ -93,4 +93,4 @@ func TestWrite_refusesFunctionsThatOtherMembersLack(t *testing.T) {
 
 func (*trio) NoRoom() bool { return false }
 
-func (*trio) LowSpace() bool { return false }
+func (*trio) Shortage() uint64 { return 0 }

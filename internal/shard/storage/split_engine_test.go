@@ -155,4 +155,4 @@ func openScript(t *testing.T, count uint32) (*Storage, *scriptEngine) {
 
 func (*scriptEngine) NoRoom() bool { return false }
 
-func (*scriptEngine) LowSpace() bool { return false }
+func (*scriptEngine) Shortage() uint64 { return 0 }

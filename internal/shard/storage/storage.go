@@ -234,8 +234,8 @@ func (s *Storage) Status() engine.Status { return s.eng.Status() }
 // purpose of a write. It is cheap.
 func (s *Storage) NoRoom() bool { return s.eng.NoRoom() }
 
-// LowSpace reports whether NoRoom is near, or true.
-func (s *Storage) LowSpace() bool { return s.eng.LowSpace() }
+// Shortage is that of engine.Engine.
+func (s *Storage) Shortage() uint64 { return s.eng.Shortage() }
 
 // ReplicaSet returns the name of the storage's replica set.
 func (s *Storage) ReplicaSet() string { return s.opts.ReplicaSet }

@@ -109,11 +109,16 @@ func (v *volumes) restart() {
 func (v *volumes) leastFree() int64 {
 	least := int64(1 << 20)
 	for _, disk := range v.disks {
-		var stat syscall.Statfs_t
-		require.NoError(v.t, syscall.Statfs(disk, &stat))
-		least = min(least, int64(stat.Bavail)*stat.Bsize>>20)
+		least = min(least, v.free(disk))
 	}
 	return least
+}
+
+// free returns the free MiB of a disk.
+func (v *volumes) free(disk string) int64 {
+	var stat syscall.Statfs_t
+	require.NoError(v.t, syscall.Statfs(disk, &stat))
+	return int64(stat.Bavail) * stat.Bsize >> 20
 }
 
 // filler is a backlog that fills the disks while a worker runs it, and the command that frees them.

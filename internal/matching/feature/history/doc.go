@@ -5,5 +5,6 @@
 // dependent, and the job looks these up when the result is due, and again from time to time. So the end of a dependent costs
 // nothing, and no message can be lost.
 //
-// partition/kept.go keeps the tasks, in the formats of rows/kept.go and rows/history.go.
+// partition/kept.go keeps the tasks, in the formats of rows/kept.go and rows/history.go. Package eviction removes them early
+// when disks are low on space.
 package history

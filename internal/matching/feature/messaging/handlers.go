@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
@@ -39,7 +38,7 @@ func (c *relay) addressHandlers(page []rows.Message) error {
 		}
 		handler := rows.Message{Number: m.Number, Kind: rows.MessageHandler, ID: m.ID}
 		if m.Cause.Handler == nil {
-			handler.ID = routing.TaskID(uuid.Must(uuid.NewV7()))
+			handler.ID = routing.NewTaskID(c.svc.Now())
 		}
 		if handler.Body, err = proto.Marshal(spec); err != nil {
 			return err

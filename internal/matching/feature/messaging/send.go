@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/switchyard-dev/switchyard/api"
@@ -209,7 +208,7 @@ func (c *relay) refused(u *partition.UpdateStream, m rows.Message, r *v1.Deliver
 		u.Done = append(u.Done, m.Number)
 	case r.GetIdTaken():
 		// Ids are unique only within a queue. The other task may never end, and this one must not be lost.
-		m.ID = routing.TaskID(uuid.Must(uuid.NewV7()))
+		m.ID = routing.NewTaskID(c.svc.Now())
 		// It keeps its place in this stream, where the later tasks of its key have stayed too. If its home depends on its
 		// id, the destination names the new one.
 		u.Divert = append(u.Divert, partition.Diverted{To: c.stream, Message: m})

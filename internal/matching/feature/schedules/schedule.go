@@ -87,6 +87,7 @@ func (s *Schedule) plan(now int64) {
 	if !s.PlannedAhead(now) {
 		now = max(now, s.PlannedAt)
 	}
+	s.LastMissed = min(s.LastMissed, now)
 	if s.Next, s.PlannedAt = rows.Never, now; !s.Paused {
 		s.Next = s.times.after(now)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -103,16 +104,35 @@ func TestSchedules_waitForTheQuotaOfTheirNamespace(t *testing.T) {
 	})
 }
 
-func TestSchedules_goOnAfterTheClockWasFarAhead(t *testing.T) {
+func TestSchedules_goOnAfterTheClockWasAhead(t *testing.T) {
+	for _, by := range []time.Duration{100 * matchingtest.SchedulePeriod, 1000 * time.Hour} {
+		matchingtest.InBubble(t, func(t *testing.T) {
+			var ahead atomic.Int64
+			f := matchingtest.TimelessFixture(t, matching.Options{Router: matchingtest.NewStore(t, ""), SetClocks: matchingtest.WallAhead(&ahead)})
+			require.NoError(t, f.PutPeriodicSchedule("q", "s", 0))
+			time.Sleep(matchingtest.SchedulePeriod / 2)
+			ahead.Store(int64(by))
+			require.EqualValues(t, 2, f.AfterPeriods(1).GetFired(), "one for all that were missed, and a regular one")
+			ahead.Store(0)
+			require.EqualValues(t, 3, f.AfterPeriods(1).GetFired())
+		})
+	}
+}
+
+func TestSchedules_ofAnIdleQueueNoticeThatTheClockWasAhead(t *testing.T) {
 	matchingtest.InBubble(t, func(t *testing.T) {
 		var ahead atomic.Int64
-		f := matchingtest.TimelessFixture(t, matching.Options{Router: matchingtest.NewStore(t, ""), SetClocks: matchingtest.WallAhead(&ahead)})
-		require.NoError(t, f.PutPeriodicSchedule("q", "s", 0))
-		time.Sleep(matchingtest.SchedulePeriod / 2)
 		ahead.Store(int64(1000 * time.Hour))
-		require.EqualValues(t, 2, f.AfterPeriods(1).GetFired(), "one for all that were missed, and a regular one")
+		f := matchingtest.TimelessFixture(t, matching.Options{Router: matchingtest.NewStore(t, ""), SetClocks: matchingtest.WallAhead(&ahead)})
+		spec := &v1.ScheduleSpec{Every: durationpb.New(time.Hour), Task: &v1.TaskSpec{Kind: "k"}}
+		_, err := f.PutSchedule(f.Ctx, &v1.PutScheduleRequest{Namespace: "default", Queue: "q", Name: "s", Spec: spec})
+		require.NoError(t, err)
+		time.Sleep(30 * time.Minute)
+		require.False(t, f.InMemory(routing.Root("default", "q")))
+
 		ahead.Store(0)
-		require.EqualValues(t, 3, f.AfterPeriods(1).GetFired())
+		time.Sleep(2 * time.Hour)
+		require.EqualValues(t, 2, f.AfterPeriods(0).GetFired())
 	})
 }
 

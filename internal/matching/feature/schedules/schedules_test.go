@@ -116,6 +116,44 @@ func TestFire_survivesJumpsOfTheClock(t *testing.T) {
 	require.Equal(t, "14:00:00", fireAll(c, noon+120*minute), "the correction does not silence it for a year")
 }
 
+func TestFire_goesOnAtOnceIfTheClockReturnsToATimeWithoutFires(t *testing.T) {
+	const everyMinute = "every {seconds: 60}"
+	ahead := noon + 60*minute
+	for name, push := range map[string]func() *rows.Schedule{
+		"missed": func() *rows.Schedule {
+			c := put(t, nil, everyMinute, noon)
+			require.Equal(t, "13:00:00", fireAll(c, ahead))
+			return c
+		},
+		"created": func() *rows.Schedule {
+			c := put(t, nil, everyMinute, ahead)
+			require.Equal(t, "13:01:00", fireAll(c, ahead+minute))
+			return c
+		},
+		"resumed": func() *rows.Schedule {
+			c := put(t, nil, everyMinute, noon)
+			require.Equal(t, "12:01:00", fireAll(c, noon+minute))
+			return SetPaused(SetPaused(c, true, noon+minute), false, ahead)
+		},
+	} {
+		c := push()
+		require.Empty(t, fireAll(c, noon+2*minute), name)
+		require.Equal(t, "12:03:00", fireAll(c, noon+3*minute), name)
+		require.LessOrEqual(t, c.LastMissed, noon+3*minute, name)
+	}
+}
+
+func TestFire_waitsIfTheClockReturnsToATimeWithFires(t *testing.T) {
+	c := put(t, nil, "every {seconds: 60}", noon)
+	for at := noon; at <= noon+30*minute; at += minute {
+		fireAll(c, at)
+	}
+	c = RequestRun(c, routing.TaskID{7}, noon+10*minute)
+	require.Equal(t, "12:10:00", fireAll(c, noon+10*minute), "only the extra run")
+	require.Empty(t, fireAll(c, noon+11*minute))
+	require.Equal(t, "12:31:00", fireAll(c, noon+31*minute))
+}
+
 func TestPut_disturbsOnlyWhatChanges(t *testing.T) {
 	const every = "every {seconds: 3600} "
 	c, late := put(t, nil, every, noon), noon+70*minute

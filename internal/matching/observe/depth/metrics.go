@@ -1,8 +1,6 @@
 package depth
 
 import (
-	"time"
-
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -34,7 +32,7 @@ func (m *Monitor) Collect(ch chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
-	now := time.Now().UnixNano()
+	now := m.o.Clock.UnixNano()
 	show := func(q *queue) {
 		if q.kept > 0 {
 			gauge(keptOf, float64(q.kept), q.namespace, q.name)

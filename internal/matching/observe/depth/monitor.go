@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/base/clustertime"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
@@ -32,6 +33,8 @@ type Options struct {
 	Pause time.Duration
 	// Many is the number of queues from which on only those that have changed are read. Default 2000.
 	Many int
+	// Clock is the wall clock; nil for the machine's.
+	Clock *clustertime.Clock
 	// Logger; default slog.Default().
 	Logger *slog.Logger
 }
@@ -127,7 +130,7 @@ func (m *Monitor) endOf(pause time.Duration) time.Time {
 
 // Measure makes one measurement. It must not be called while another one is under way.
 func (m *Monitor) Measure(ctx context.Context) error {
-	began := time.Now()
+	began := m.o.Clock.Now()
 	c, err := m.update(ctx, began)
 	if err != nil {
 		return err
@@ -153,7 +156,7 @@ func (m *Monitor) update(ctx context.Context, now time.Time) (*census, error) {
 	m.census = nil // After an error it is incomplete.
 	// This comes before any row is read, so that the next call names all writes that the reads may miss.
 	keys, known := m.changed(ctx)
-	if recount := m.recount.Swap(false); c != nil && known && !recount && now.Sub(m.countedAt) < recountEvery {
+	if recount := m.recount.Swap(false); c != nil && known && !recount && now.Sub(m.countedAt).Abs() < recountEvery {
 		if ok, err := m.follow(ctx, c, keys, now); ok || err != nil {
 			return c, err
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/base/clustertime"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/shard"
@@ -69,7 +70,11 @@ func read(v rows.View, args []byte, now int64) ([]byte, error) {
 	if r.Bad || version != readVersion && version != keptVersion {
 		return nil, rows.Corrupt("arguments of " + fnRead)
 	}
-	p := pager{view: v, wall: max(wall, now), limit: limit, end: []byte{0xff}, kept: version == keptVersion}
+	// The caller has the cluster's time. A later one that no delay explains is that of a wrong clock.
+	if now > wall && now-wall <= int64(2*clustertime.Tolerance) {
+		wall = now
+	}
+	p := pager{view: v, wall: wall, limit: limit, end: []byte{0xff}, kept: version == keptVersion}
 	if len(start) == 0 {
 		start = []byte{byte(rows.SpaceQueues)}
 	}

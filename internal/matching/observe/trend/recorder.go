@@ -17,6 +17,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/clustertime"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/lag"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/retry/pace"
@@ -36,6 +37,8 @@ type Options struct {
 	Ask func()
 	// Load has partitions loaded by their owners, or kept in memory.
 	Load func(context.Context, []routing.Partition)
+	// Clock is the wall clock; nil for the machine's.
+	Clock *clustertime.Clock
 	// Queues is how many queues have a history; with 0, nothing is recorded.
 	Queues int
 	// MetricQueues is how many of them have a metric of their own. The others are summed up under the name Other.
@@ -97,12 +100,12 @@ func (r *Recorder) Run(ctx context.Context) {
 	}
 	for {
 		// All nodes follow the wall clock, so that their reports cover the same seconds.
-		end := time.Now().Truncate(tick).Add(tick)
+		end := r.o.Clock.Now().Truncate(tick).Add(tick)
 		for _, step := range [...]struct {
 			after time.Duration
 			do    func(context.Context, time.Time)
 		}{{0, r.ask}, {sendAfter, r.send}, {enterAfter, r.enter}, {copyAfter, r.follow}, {copyAfter, r.keepUnhandled}} {
-			if wait := min(time.Until(end.Add(step.after)), tick); wait > 0 && !pace.Sleep(ctx, wait) || ctx.Err() != nil {
+			if wait := min(end.Add(step.after).Sub(r.o.Clock.Now()), tick); wait > 0 && !pace.Sleep(ctx, wait) || ctx.Err() != nil {
 				return
 			}
 			step.do(ctx, end)
@@ -302,7 +305,7 @@ func (r *Recorder) copyFrom(ctx context.Context, node v1.MatchingServiceServer, 
 			edition, pages = resp.GetEdition(), resp.GetPages()
 		}
 		r.mu.Lock()
-		r.book.merge(resp, minuteOf(time.Now()))
+		r.book.merge(resp, minuteOf(r.o.Clock.Now()))
 		r.mu.Unlock()
 	}
 	return edition, nil
@@ -313,7 +316,7 @@ func (r *Recorder) ReadTrends(_ context.Context, req *v1.ReadTrendsRequest) (*v1
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	b := &r.book
-	resp := b.header(minuteOf(time.Now()), int(min(max(req.GetMinutes(), 1), Minutes)))
+	resp := b.header(minuteOf(r.o.Clock.Now()), int(min(max(req.GetMinutes(), 1), Minutes)))
 	for _, queue := range req.GetQueues() {
 		name := Name{req.GetNamespace(), queue}
 		b.encode(resp, name, b.rings[name])

@@ -7,6 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/switchyard-dev/switchyard/internal/base/clustertime"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/observe/activity"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
@@ -70,12 +71,12 @@ const (
 	MaxLongestDead = 100_000
 )
 
-// NewNode returns a node with the machine's clocks. The caller sets Queues, Owner, Peers and Activity.
-func NewNode(store *router.Router, log *slog.Logger) *Node {
+// NewNode returns a node with a wall clock, which may be nil. The caller sets Queues, Owner, Peers and Activity.
+func NewNode(store *router.Router, wall *clustertime.Clock, log *slog.Logger) *Node {
 	began := time.Now()
 	n := &Node{
 		Router: store, Log: log, pages: make(chan struct{}, pagesAtOnce),
-		Now:           func() int64 { return time.Now().UnixNano() },
+		Now:           wall.UnixNano,
 		Monotonic:     func() int64 { return began.UnixNano() + int64(time.Since(began)) },
 		MasterRetrier: store.Retries().Doubling("master_lost", FirstRetry, LastRetry),
 	}

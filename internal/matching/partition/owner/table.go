@@ -91,7 +91,10 @@ func New(env *runner.Env, o Options) *Table {
 		loads: make(chan loadRequest),
 	}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
-	t.alarms = wakeup.New(wakeup.Options{Router: env.Router, Logger: env.Log, Owns: t.Owns, Load: t.wakeUp, Now: func() int64 { return env.Now() }})
+	t.alarms = wakeup.New(wakeup.Options{
+		Router: env.Router, Logger: env.Log, Owns: t.Owns, Load: t.wakeUp,
+		Now: func() int64 { return env.Now() }, Monotonic: func() int64 { return env.Monotonic() },
+	})
 	return t
 }
 

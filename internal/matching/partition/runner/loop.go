@@ -141,7 +141,6 @@ func (r *Runner) turn(c *partition.Partition, t *turn) {
 	c.UseLevel(r.env.Level.Level())
 	c.Advance(now, r.env.Now())
 	c.SetDiskFull(r.env.Router.NoRoom(r.bucket))
-	c.SetLowSpace(r.env.Router.LowSpace(r.bucket))
 	for _, events := range [...][]partition.Event{t.results, t.calls} {
 		for i, ev := range events {
 			c.Step(ev)

@@ -38,9 +38,9 @@ type Options struct {
 	Owns func(routing.Partition) bool
 	// Load loads a partition. After an error it is called again.
 	Load func(context.Context, routing.Partition) error
-	// Now is the wall clock, in unix nanoseconds.
-	Now    func() int64
-	Logger *slog.Logger
+	// Now is the wall clock, in unix nanoseconds, and Monotonic a clock that is never set.
+	Now, Monotonic func() int64
+	Logger         *slog.Logger
 }
 
 // Clock has the alarms of one node. All methods may be called from any goroutine.
@@ -50,8 +50,6 @@ type Clock struct {
 
 	mu     sync.Mutex
 	alarms map[routing.Partition]int64
-	// rungEarly has the names of the replica sets that are low on space, once all their alarms have been rung for that.
-	rungEarly sync.Map
 }
 
 // New returns a clock, for Run.
@@ -88,7 +86,9 @@ func (c *Clock) Run(ctx context.Context) {
 	defer ringing.Wait()
 	ringing.Go(func() { c.ring(ctx) })
 	pause := pace.Doubling(firstScan, scanEvery)
+	ahead := c.o.Now() - c.o.Monotonic()
 	for ctx.Err() == nil {
+		ahead = c.ringAfterStepBack(ctx, ahead)
 		if err := c.scan(ctx, c.in(horizon), c.Set); err != nil && ctx.Err() == nil {
 			c.o.Logger.Debug("cannot read the alarms of all partitions", "err", err)
 			pause.Reset()
@@ -132,29 +132,28 @@ func (c *Clock) scan(ctx context.Context, until int64, found func(rows.Alarm)) e
 		bySet[set] = append(bySet[set], b)
 	}
 	var g errgroup.Group
-	for set, buckets := range bySet {
-		g.Go(func() error {
-			return errors.Join(c.read(ctx, buckets, until, found), c.ringOnLowSpace(ctx, set, buckets))
-		})
+	for _, buckets := range bySet {
+		g.Go(func() error { return c.read(ctx, buckets, until, found) })
 	}
 	return g.Wait()
 }
 
-// ringOnLowSpace has the partitions of a replica set loaded once when its disks fill up, so that idle ones evict their kept tasks too.
-// Each that keeps any has an alarm.
-func (c *Clock) ringOnLowSpace(ctx context.Context, set string, buckets []shard.BucketID) error {
-	if !c.o.Router.LowSpace(buckets[0]) {
-		c.rungEarly.Delete(set)
-		return nil
+// ringAfterStepBack loads the roots that have alarms once the wall clock has gone back, so that their schedules are planned anew.
+// It returns how far the wall clock is ahead of the monotonic one, which the next call takes.
+func (c *Clock) ringAfterStepBack(ctx context.Context, before int64) (ahead int64) {
+	ahead = c.o.Now() - c.o.Monotonic()
+	if ahead >= before-rows.ClockSlack {
+		return ahead
 	}
-	if _, done := c.rungEarly.Load(set); done {
-		return nil
+	err := c.scan(ctx, rows.Never, func(a rows.Alarm) {
+		if a.Partition.IsRoot() {
+			c.Set(rows.Alarm{At: c.o.Now(), Partition: a.Partition})
+		}
+	})
+	if err != nil {
+		return before
 	}
-	err := c.read(ctx, buckets, rows.Never, func(a rows.Alarm) { c.Set(rows.Alarm{At: c.o.Now(), Partition: a.Partition}) })
-	if err == nil {
-		c.rungEarly.Store(set, true)
-	}
-	return err
+	return ahead
 }
 
 func (c *Clock) read(ctx context.Context, buckets []shard.BucketID, until int64, found func(rows.Alarm)) error {

@@ -81,7 +81,8 @@ func (s *assignments) of(b shard.BucketID) assignment {
 }
 
 // next returns the assignments that follow from the result of router.Masters and the names of the active matching nodes.
-func (s *assignments) next(sets []router.Mastership, ofBucket []int32, active []string, now time.Time) assignments {
+// now measures how long something lasts, and wall is the time for timetables.
+func (s *assignments) next(sets []router.Mastership, ofBucket []int32, active []string, now, wall time.Time) assignments {
 	n := assignments{
 		bySet: map[string]assignment{}, list: make([]assignment, len(sets)), ofBucket: ofBucket,
 		vacant: map[string]time.Time{}, deposed: map[string]time.Time{}, validFor: never,
@@ -102,7 +103,7 @@ func (s *assignments) next(sets []router.Mastership, ofBucket []int32, active []
 				n.vacant[set.ReplicaSet] = since
 			}
 		}
-		if percent := placement.MasterPercent(set.Placement, now); owns && percent > 0 {
+		if percent := placement.MasterPercent(set.Placement, wall); owns && percent > 0 {
 			n.list[i] = assignment{set.Master, percent}
 			n.bySet[set.ReplicaSet] = n.list[i]
 			if set.Successor != "" {
@@ -114,8 +115,8 @@ func (s *assignments) next(sets []router.Mastership, ofBucket []int32, active []
 				n.silent = append(n.silent, name)
 			}
 		}
-		if placement.Switching(set.Placement, now) {
-			n.validFor = now.Truncate(placement.SwitchStep).Add(placement.SwitchStep).Sub(now)
+		if placement.Switching(set.Placement, wall) {
+			n.validFor = wall.Truncate(placement.SwitchStep).Add(placement.SwitchStep).Sub(wall)
 		}
 	}
 	if len(n.vacant)+len(n.deposed) > 0 {

@@ -22,7 +22,7 @@ var (
 // then returns the next assignments of a store with one bucket.
 func (s *assignments) then(at time.Duration, set router.Mastership, active ...string) *assignments {
 	set.Placement = byMaster
-	return new(s.next([]router.Mastership{set}, []int32{-1, 0}, active, time.Unix(0, 0).Add(at)))
+	return new(s.next([]router.Mastership{set}, []int32{-1, 0}, active, time.Unix(0, 0).Add(at), time.Unix(0, 0).Add(at)))
 }
 
 func ledByA() *assignments {
@@ -59,7 +59,7 @@ func TestAssignments_releaseCallsToADeposedMasterOnceItIsQuiet(t *testing.T) {
 func TestAssignments_tellMovedBucketsFromNewMasters(t *testing.T) {
 	sets := []router.Mastership{{ReplicaSet: "s1", Master: "a", Placement: byMaster}, {ReplicaSet: "s2", Master: "b", Placement: byMaster}}
 	in := func(set int32) *assignments {
-		return new(new(assignments).next(sets, []int32{-1, set}, []string{"a", "b", "c"}, time.Time{}))
+		return new(new(assignments).next(sets, []int32{-1, set}, []string{"a", "b", "c"}, time.Time{}, time.Time{}))
 	}
 	old := in(0)
 	require.Equal(t, "b", in(1).owner(somewhere))

@@ -216,6 +216,10 @@ func (c *Client) TrimPartition(ctx context.Context, req *v1.TrimPartitionRequest
 	return invoke(ctx, "TrimPartition", c.client.TrimPartition, req)
 }
 
+func (c *Client) EvictHistory(ctx context.Context, req *v1.EvictHistoryRequest) (*v1.EvictHistoryResponse, error) {
+	return invoke(ctx, "EvictHistory", c.client.EvictHistory, req)
+}
+
 func (c *Client) ListPartitionDeadTasks(ctx context.Context, req *v1.ListPartitionDeadTasksRequest) (*v1.ListPartitionDeadTasksResponse, error) {
 	return invoke(ctx, "ListPartitionDeadTasks", c.client.ListPartitionDeadTasks, req)
 }

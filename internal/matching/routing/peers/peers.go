@@ -225,7 +225,7 @@ func (p *Peers) owner(s *snapshot, id routing.Partition) (string, error) {
 	at := id
 	batch := p.o.BatchSize.New
 	if p.o.BatchSize.Old != batch {
-		batch = routing.BatchSize(p.o.BatchSize, at, time.Now())
+		batch = routing.BatchSize(p.o.BatchSize, at, p.o.Members.Now())
 	}
 	name, err := routing.Owner(s.ring, at, batch)
 	if err != nil {
@@ -256,7 +256,7 @@ func (p *Peers) run(sub, links *membership.Subscription, news storeNews) {
 	defer sub.Close()
 	defer links.Close()
 	joined := p.o.Members.Joined()
-	settling := time.After(p.untilSettling(time.Now()))
+	settling := time.After(p.untilSettling(p.o.Members.Now()))
 	var rescan <-chan time.Time // set while the engine has yet to look into buckets that have moved
 	for {
 		old := p.now.Load()
@@ -271,7 +271,7 @@ func (p *Peers) run(sub, links *membership.Subscription, news storeNews) {
 			joined = nil
 		case <-settling:
 			changed = true
-			settling = time.After(p.untilSettling(time.Now()))
+			settling = time.After(p.untilSettling(p.o.Members.Now()))
 		case <-rescan:
 			changed = true
 			rescan = nil
@@ -326,7 +326,7 @@ func (p *Peers) refresh(now time.Time) {
 		s.ready = true
 	default:
 	}
-	p.compare(nodes, now)
+	p.compare(nodes, p.o.Members.Now())
 	here := map[string]bool{}
 	for _, n := range nodes {
 		if n.Name == p.self || n.InternalAddress == "" {
@@ -373,7 +373,7 @@ func (p *Peers) place(s *snapshot, onRing []string, now time.Time) {
 	if p.o.Router != nil {
 		sets, ofBucket = p.o.Router.Masters()
 	}
-	s.assignments = old.assignments.next(sets, ofBucket, s.active, now)
+	s.assignments = old.assignments.next(sets, ofBucket, s.active, now, p.o.Members.Now())
 	s.silent = slices.Concat(p.silent, s.assignments.silent)
 }
 

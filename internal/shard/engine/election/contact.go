@@ -18,18 +18,18 @@ type Contact struct {
 	At     time.Time
 }
 
-// Health is what a replica thinks of its master.
-type Health int
+// Liveness is what a replica thinks of its master.
+type Liveness int
 
 const (
-	Alive Health = iota
+	Alive Liveness = iota
 	// Late counts as lost if the master's port refuses calls.
 	Late
 	Lost
 )
 
 // Judge says what the time since a contact means, for a member that has been running since started.
-func (c Contact) Judge(started, now time.Time, timeout time.Duration) Health {
+func (c Contact) Judge(started, now time.Time, timeout time.Duration) Liveness {
 	silence := now.Sub(c.At)
 	if c.At.IsZero() {
 		silence = now.Sub(started)

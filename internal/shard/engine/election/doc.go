@@ -6,6 +6,7 @@
 //	voter.go     who gets a pre-vote, and who stands
 //	pace.go      how long an election may take
 //	links.go     whom a member calls to test its links, and what it reports
+//	health.go    what a member says of its disk and its clock
 //	fitness.go   which member is fitter to be the master
 //	tenure.go    when a master gives way to a fitter member
 //

@@ -12,8 +12,7 @@ type Member struct {
 	// Match is the last entry of the log that it is known to have, and Behind says that it has not caught up.
 	Match  uint64
 	Behind bool
-	// Full says that its disk has no room.
-	Full bool
+	Condition
 	// Outside counts the nodes outside of the group with which it cannot exchange calls.
 	Outside int
 }
@@ -40,10 +39,22 @@ type Fitness struct {
 	Linked, Callers int
 	// Outside is that of Member. A master owns partitions, which call the masters of other groups and are called by all nodes.
 	Outside int
+	// Full and Health are those of its Condition.
+	Full   bool
+	Health Health
 }
 
 // Compare is positive if f is fitter than other, and negative if it is less fit.
 func (f Fitness) Compare(other Fitness) int {
+	return cmp.Or(
+		compareBools(f.Callable, other.Callable),
+		compareBools(other.Full, f.Full),
+		f.compareLinks(other),
+		cmp.Compare(other.Health, f.Health),
+	)
+}
+
+func (f Fitness) compareLinks(other Fitness) int {
 	return cmp.Or(
 		compareBools(f.Callable, other.Callable),
 		cmp.Compare(other.Strands, f.Strands),
@@ -69,6 +80,8 @@ func (s Survey) Fitness(id string) Fitness {
 	for _, m := range s.Members {
 		if m.ID == id {
 			f.Outside = m.Outside
+			f.Full = m.Full
+			f.Health = m.Health
 		}
 		if m.ID == id || !s.runs(m.ID) {
 			continue
@@ -131,12 +144,37 @@ func (s Survey) Successor(master string) (id string, ok bool) {
 	return s.Best(func(m Member) bool { return !m.Behind && !s.broken(master, m.ID) && s.outdoes(m, master) })
 }
 
+// outdoes reports whether a member is so much fitter than another that it is worth a change of master.
 func (s Survey) outdoes(m Member, id string) bool {
 	if m.Full || s.report(m.ID).Declines || !s.runs(m.ID) {
 		return false
 	}
 	electable := s.majority(func(voter string) bool { return s.runs(voter) && !s.broken(m.ID, voter) })
-	return electable && s.Fitness(m.ID).Compare(s.Fitness(id)) > 0
+	if !electable {
+		return false
+	}
+	f, other := s.Fitness(m.ID), s.Fitness(id)
+	// Without a majority that has room, another master would have to refuse tasks, or to evict history, as well.
+	if other.Full && s.majorityOf(func(c Condition) bool { return !c.Full }) {
+		return true
+	}
+	if links := f.compareLinks(other); links != 0 {
+		return links > 0
+	}
+	return f.Health == Healthy && other.Health == Unhealthy && s.majorityOf(func(c Condition) bool { return !c.Full && c.Lacks == 0 })
+}
+
+// majorityOf reports whether a majority runs and is in a condition.
+func (s Survey) majorityOf(is func(Condition) bool) bool {
+	return s.majority(func(voter string) bool { return s.runs(voter) && is(s.member(voter).Condition) })
+}
+
+func (s Survey) member(id string) Member {
+	i := slices.IndexFunc(s.Members, func(m Member) bool { return m.ID == id })
+	if i < 0 {
+		return Member{}
+	}
+	return s.Members[i]
 }
 
 // Needs returns a broken link if the voters would have no majority in which all are linked without a member.

@@ -73,7 +73,7 @@ type Situation struct {
 	Others []string
 	// Master is "" if there is none, and Links.Self on the master.
 	Master string
-	// Trouble says, on the master, that a member is silent, or that it or another has a broken link.
+	// Trouble says, on the master, that a member is silent, that it or another has a broken link, or that it is Unhealthy.
 	Trouble bool
 }
 

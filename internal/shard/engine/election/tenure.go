@@ -52,7 +52,9 @@ func (t *Tenure) Observe(s Survey, master string, now time.Time) (successor stri
 		}
 	}
 	t.outdone = now
-	if now.Sub(t.since) < hold<<min(max(t.attempts-1, 0), maxHoldDoublings) {
+	// Adds fail while the master's disk is full, and no pause or restart makes it seem so.
+	urgent := t.attempts == 0 && s.member(master).Full
+	if !urgent && now.Sub(t.since) < hold<<min(max(t.attempts-1, 0), maxHoldDoublings) {
 		return "", false
 	}
 	successor, ok = s.Successor(master)

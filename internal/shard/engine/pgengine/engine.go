@@ -188,8 +188,8 @@ func (e *Engine) BucketCount() uint32 { return e.bucketCount }
 // NoRoom is never true, because PostgreSQL does not tell how full its disk is.
 func (e *Engine) NoRoom() bool { return false }
 
-// LowSpace is false for the same reason.
-func (e *Engine) LowSpace() bool { return false }
+// Shortage is 0 for the same reason.
+func (e *Engine) Shortage() uint64 { return 0 }
 
 // SetMinFreeBytes does nothing, because the engine uses no disk.
 func (e *Engine) SetMinFreeBytes(uint64) {}

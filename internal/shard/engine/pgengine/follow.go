@@ -204,7 +204,7 @@ func (f *follower) checkReach(now time.Time) {
 		e.following.Go(func() {
 			ctx, cancel := context.WithTimeout(e.life, upkeepTimeoutFactor*f.silence)
 			defer cancel()
-			e.opts.Logger.Warn("handing over to a node that reaches more of the cluster", "node", others[0].ID, "reaches", others[0].Reach, "reached_here", own)
+			e.opts.Logger.Warn("handing over to a node that reaches more of the cluster, or whose clock is right", "node", others[0].ID, "reaches", others[0].Reach, "reached_here", own)
 			_ = e.HandOver(ctx, others[0].ID) // The next check finds out.
 		})
 	}

@@ -29,10 +29,12 @@ type Options struct {
 	ClusterID string
 	// Name and Address are those of a node in a cluster.
 	Name, Address string
-	// Reach returns how many nodes of the cluster this one is in contact with, less something for each broken link, or a negative
-	// number if it must not lead. The database would let a master go on that nobody can call, so one hands over to a member that
+	// Reach returns how many nodes of the cluster this one is in contact with, less something for each broken link and for a wrong clock,
+	// or a negative number if it must not lead. The database would let a master go on that nobody can call, so one hands over to a member that
 	// reaches more.
 	Reach func() int
+	// CommandTime is the clock for the times of commands, which never go back. Default time.Now.
+	CommandTime func() time.Time
 	// Refuses reports whether the port of a member refuses connections. Such a master is replaced without waiting for Silence.
 	// It may be nil.
 	Refuses func(ctx context.Context, address string) bool
@@ -80,6 +82,9 @@ func (o *Options) setDefaults() {
 	o.MaxInFlight, o.MaxInFlightBytes = cmp.Or(o.MaxInFlight, 16384), cmp.Or(o.MaxInFlightBytes, 256<<20)
 	o.CheckpointBytes = min(cmp.Or(o.CheckpointBytes, maxCheckpointBytes), maxCheckpointBytes)
 	o.CacheBytes, o.MemTableBytes = cmp.Or(o.CacheBytes, 64<<20), cmp.Or(o.MemTableBytes, 64<<20)
+	if o.CommandTime == nil {
+		o.CommandTime = time.Now
+	}
 	if o.Reach == nil {
 		o.Reach = func() int { return 0 }
 	}

@@ -74,7 +74,7 @@ func (w *writer) encode(batch []proposal) pgdb.Entry {
 	w.fields = w.fields[:0]
 	for i := range batch {
 		if p := &batch[i]; !p.barrier() {
-			t.lastTime = max(t.lastTime, time.Now().UnixNano())
+			t.lastTime = max(t.lastTime, t.e.opts.CommandTime().UnixNano())
 			p.cmd.Time = time.Unix(0, t.lastTime)
 			w.head = engine.AppendHead(w.head[:0], &p.cmd)
 			w.fields = appendField(appendField(w.fields, w.head), p.cmd.Args)

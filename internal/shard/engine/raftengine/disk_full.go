@@ -6,11 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/switchyard-dev/switchyard/internal/base/cadence"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
-	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/election"
 )
 
 // A store that has filled its disk can only be emptied while it runs, and that takes space: a
@@ -62,8 +60,6 @@ const (
 	tellAgain = 10 * time.Second
 	// pushOutAbove is the size of the log from which it is worth emptying, unless less space is left.
 	pushOutAbove = 8 << 20
-	// handOverAgain is the pause between two attempts to hand mastership over.
-	handOverAgain = 10 * time.Second
 )
 
 func (e *Engine) DiskFull() bool { return e.room.now() == roomNone }
@@ -73,82 +69,56 @@ func (e *Engine) DiskFull() bool { return e.room.now() == roomNone }
 // load.
 func (e *Engine) NoRoom() bool { return e.noRoom.Load() }
 
-// LowSpace implements engine.Engine.
-func (e *Engine) LowSpace() bool { return e.room.now() != roomAmple || e.NoRoom() }
-
 // otherDisk is what the master knows about the disk of another voter.
 type otherDisk struct {
-	name    string
-	full    bool
+	election.Condition
 	answers bool
-	match   uint64 // the last log entry that it has
 }
 
-// judgeDisks decides whether a master refuses what fills the disks: if its own disk is full, or if
-// the members with space are no majority. successor is the member that should become the master
-// instead, if this one's disk is full and the others are a majority with space.
-func judgeDisks(full bool, others []otherDisk) (refuse bool, successor string) {
-	fit, anyFull, most := 0, full, uint64(0)
+// refusesData decides whether a master refuses what fills the disks: if its own disk is full, or if the members with space are no
+// majority.
+func refusesData(full bool, others []otherDisk) bool {
+	fit, anyFull := 1, false
 	for _, o := range others {
-		anyFull = anyFull || o.full
-		if o.full || !o.answers {
-			continue
+		anyFull = anyFull || o.Full
+		if o.answers && !o.Full {
+			fit++
 		}
-		fit++
-		if successor == "" || o.match > most {
-			successor, most = o.name, o.match
-		}
-	}
-	half := (len(others) + 1) / 2
-	if full {
-		// With too few members left, a new master would have to refuse as well.
-		if fit <= half {
-			successor = ""
-		}
-		return true, successor
 	}
 	// Members that do not answer are not a lack of space, so they count only if some disk is full.
-	return anyFull && fit+1 <= half, ""
+	return full || (anyFull && fit <= (len(others)+1)/2)
 }
 
-// decideRoom decides whether commands that fill the disks are refused, and whether another member
-// should be the master.
+// decideRoom decides whether commands that fill the disks are refused, and how much should be deleted.
 func (e *Engine) decideRoom() {
+	r := e.room
 	m := e.lead.master.Load()
-	if m == nil || e.opts.Transport == nil {
+	if m == nil {
 		e.noRoom.Store(e.DiskFull())
+		r.shortages = shortageWatch{}
+		r.shortage.Store(0)
 		return
 	}
-	// Voters only: a commit does not wait for the disk of another member.
-	var others []otherDisk
-	for _, s := range e.servers() {
-		if id := string(s.ID); s.Suffrage == raft.Voter && id != e.Identity() {
-			match, contact := e.opts.Transport.Progress(id, m.term)
-			others = append(others, otherDisk{raftrpc.NameOf(id), e.opts.Transport.DiskFull(id), time.Since(contact) < lagContact, match})
-		}
-	}
-	refuse, successor := judgeDisks(e.DiskFull(), others)
+	others := e.otherDisks(m)
+	refuse := refusesData(e.DiskFull(), others)
 	// Equal disks fill together. Going on without the first would take its last space, to gain only moments.
-	if (e.room.low.Load() || e.room.now() == roomScarce) && slices.ContainsFunc(others, func(o otherDisk) bool { return o.full && o.answers }) {
+	if (r.low.Load() || r.now() == roomScarce) && slices.ContainsFunc(others, func(o otherDisk) bool { return o.Full && o.answers }) {
 		refuse = true
 	}
-	// Stored before the hand-over, which may take seconds.
 	e.noRoom.Store(refuse)
-	// An attempt that failed holds up proposals for a while, so it is not repeated with every look
-	// at the disk.
-	if successor == "" || time.Since(e.room.handedOver) < handOverAgain {
-		return
+	r.shortage.Store(r.shortages.observe(r.lacks.Load(), others, refuse, r.pressing, time.Now()))
+}
+
+// otherDisks returns those of the voters. A commit does not wait for the disk of another member.
+func (e *Engine) otherDisks(m *mastership) (others []otherDisk) {
+	if e.opts.Transport == nil {
+		return nil
 	}
-	e.room.handedOver = time.Now()
-	if fittest, ok := e.fittest(e.survey(m.term, 0), canReplace); ok {
-		successor = raftrpc.NameOf(string(fittest.ID))
+	for _, s := range e.otherVoters() {
+		_, contact := e.opts.Transport.Progress(string(s.ID), m.term)
+		others = append(others, otherDisk{e.opts.Transport.Condition(string(s.ID)), time.Since(contact) < lagContact})
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), handOverAtClose)
-	defer cancel()
-	e.opts.Logger.Warn("this member's disk is nearly full; handing over mastership", "member", successor)
-	if err := e.HandOver(ctx, successor); err != nil {
-		e.opts.Logger.Warn("mastership could not be handed over", "error", err)
-	}
+	return others
 }
 
 // pushOut logs commands that do nothing. The latest entries always stay in the log, and if they are

@@ -16,6 +16,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/election"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/wal"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/bubble"
@@ -150,29 +151,27 @@ func TestRoom_aLevelEndsOnlyWithMoreThanItTakes(t *testing.T) {
 }
 
 func TestRoom_aMajorityWithRoomGoesOn(t *testing.T) {
-	fine, full, gone := otherDisk{name: "b", answers: true, match: 7}, otherDisk{name: "c", answers: true, full: true, match: 9}, otherDisk{name: "d"}
-	ahead := otherDisk{name: "e", answers: true, match: 8}
+	fine, full, gone := otherDisk{answers: true}, otherDisk{election.Condition{Full: true}, true}, otherDisk{}
 	for name, c := range map[string]struct {
-		full      bool
-		others    []otherDisk
-		refuse    bool
-		successor string
+		full   bool
+		others []otherDisk
+		refuse bool
 	}{
-		"alone with room":                    {false, nil, false, ""},
-		"alone without":                      {true, nil, true, ""},
-		"all have room":                      {false, []otherDisk{fine, fine}, false, ""},
-		"one other is full":                  {false, []otherDisk{fine, full}, false, ""},
-		"both others are full":               {false, []otherDisk{full, full}, true, ""},
-		"one is full and one is gone":        {false, []otherDisk{gone, full}, true, ""},
-		"both are gone, which is not this":   {false, []otherDisk{gone, gone}, false, ""},
-		"only the master is full":            {true, []otherDisk{fine, ahead}, true, "e"},
-		"the master and one are full":        {true, []otherDisk{fine, full}, true, ""},
-		"the other of two has room":          {true, []otherDisk{fine}, true, ""},
-		"the other of two is full":           {false, []otherDisk{full}, true, ""},
-		"the master and one of four is full": {true, []otherDisk{fine, full, ahead, fine}, true, "e"},
+		"alone with room":                    {false, nil, false},
+		"alone without":                      {true, nil, true},
+		"all have room":                      {false, []otherDisk{fine, fine}, false},
+		"one other is full":                  {false, []otherDisk{fine, full}, false},
+		"both others are full":               {false, []otherDisk{full, full}, true},
+		"one is full and one is gone":        {false, []otherDisk{gone, full}, true},
+		"both are gone, which is not this":   {false, []otherDisk{gone, gone}, false},
+		"only the master is full":            {true, []otherDisk{fine, fine}, true},
+		"the master and one are full":        {true, []otherDisk{fine, full}, true},
+		"the other of two has room":          {true, []otherDisk{fine}, true},
+		"the other of two is full":           {false, []otherDisk{full}, true},
+		"the master and one of four is full": {true, []otherDisk{fine, full, fine, fine}, true},
 	} {
-		if refuse, successor := judgeDisks(c.full, c.others); refuse != c.refuse || successor != c.successor {
-			t.Errorf("%s: refuse %v, successor %q", name, refuse, successor)
+		if refuse := refusesData(c.full, c.others); refuse != c.refuse {
+			t.Errorf("%s: refuse %v", name, refuse)
 		}
 	}
 }

@@ -70,6 +70,15 @@ func (l roomLimits) level(was roomLevel, left uint64) roomLevel {
 	return roomAmple
 }
 
+// lacks returns how much more must be free for a level to become roomAmple.
+func (l roomLimits) lacks(level roomLevel, left uint64) uint64 {
+	if level == roomAmple {
+		return 0
+	}
+	enough := l.scarce + l.scarce/4
+	return max(enough-min(left, enough), 1)
+}
+
 // room watches the free space and holds the reserve.
 type room struct {
 	fs   vfs.FS // below the one that calls full, or a failure here would call it again
@@ -83,6 +92,8 @@ type room struct {
 	// low says that the disk is scarce or nearly so. Members with the same rows differ by that much, because each
 	// compacts in its own time.
 	low atomic.Bool
+	// lacks is the last result of roomLimits.lacks, and shortage that of shortageWatch.
+	lacks, shortage atomic.Uint64
 	// lack runs since something was last refused for lack of space.
 	lack timer
 	// written counts the bytes of all rows, and flushed those that the last snapshot had.
@@ -115,7 +126,8 @@ type room struct {
 
 	// The following fields belong to watchRoom.
 
-	handedOver time.Time // the last attempt to hand mastership over
+	pressing   bool // less than half of the way from a scarce disk to a full one is left
+	shortages  shortageWatch
 	told       roomLevel // the level that was last logged
 	toldAt     time.Time
 	snapshot   time.Time // the last request for a snapshot
@@ -229,7 +241,10 @@ func (r *room) look(atMost uint64, owed func() uint64) roomLevel {
 	r.owed.Store(needed)
 	r.left.Store(left)
 	r.lookAt.Store(r.written.Load() + shareOf(left))
-	now := limits.level(r.now(), left-min(left, limits.aboveWatermark(r.level0.Load()+needed)))
+	usable := left - min(left, limits.aboveWatermark(r.level0.Load()+needed))
+	now := limits.level(r.now(), usable)
+	r.lacks.Store(limits.lacks(now, usable))
+	r.pressing = usable < (limits.refuse+limits.scarce)/2
 	r.low.Store(left < limits.scarce+min(1<<30, disk.TotalBytes/5))
 	r.level.Store(int32(now))
 	// Only with space to spare: creating the reserve must not be what fills the disk.

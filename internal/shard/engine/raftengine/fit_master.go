@@ -74,7 +74,7 @@ func (e *Engine) checkLinks(w *linkWatch) {
 }
 
 func (e *Engine) situation(m *mastership, servers []raft.Server) election.Situation {
-	s := election.Situation{Trouble: m != nil && (e.brokenOutside(e.Identity()) > 0 || e.links.surveys.Load() > 0)}
+	s := election.Situation{Trouble: m != nil && (e.brokenOutside(e.Identity()) > 0 || e.links.surveys.Load() > 0 || e.Condition().Health == election.Unhealthy)}
 	if !e.MasterLost() {
 		_, master := e.raft.LeaderWithID()
 		s.Master = string(master)
@@ -115,11 +115,15 @@ func (e *Engine) checkFitness(w *linkWatch, m *mastership) {
 	if !ok {
 		return
 	}
-	from, to := s.BrokenLinks(e.Identity())
-	e.opts.Logger.Warn("calls between this member and others fail, and another member is better connected; handing over mastership",
-		"member", raftrpc.NameOf(successor), "no_calls_from", namesOf(from), "no_calls_to", namesOf(to),
-		"broken_links_outside", e.brokenOutside(e.Identity()))
-	e.giveWay(m, raftrpc.NameOf(successor))
+	name := raftrpc.NameOf(successor)
+	if trouble := e.health().symptoms.Trouble(); trouble != "" {
+		e.opts.Logger.Warn(trouble+"; handing over mastership", "member", name)
+	} else {
+		from, to := s.BrokenLinks(e.Identity())
+		e.opts.Logger.Warn("calls between this member and others fail, and another member is better connected; handing over mastership",
+			"member", name, "no_calls_from", namesOf(from), "no_calls_to", namesOf(to), "broken_links_outside", e.brokenOutside(e.Identity()))
+	}
+	e.giveWay(m, name)
 }
 
 func namesOf(identities []string) (names []string) {
@@ -154,12 +158,30 @@ func (e *Engine) survey(term, index uint64) election.Survey {
 func (e *Engine) memberOf(server raft.Server, term, index uint64) election.Member {
 	id := string(server.ID)
 	match, heard := e.opts.Transport.Progress(id, term)
-	return election.Member{
+	m := election.Member{
 		ID: id, Voter: server.Suffrage == raft.Voter, Match: match,
-		Behind: match < index || time.Since(heard) > e.opts.HeartbeatTimeout, Full: e.opts.Transport.DiskFull(id),
+		Behind: match < index || time.Since(heard) > e.opts.HeartbeatTimeout, Condition: e.opts.Transport.Condition(id),
 		Outside: e.brokenOutside(id),
 	}
+	if id == e.Identity() {
+		m.Condition = e.Condition()
+	}
+	return m
 }
+
+// replaceable reports whether the voters that answer, have space and have the entry at index are a majority without this member.
+func (e *Engine) replaceable(term, index uint64) bool {
+	others := e.otherVoters()
+	fit := 0
+	for _, s := range others {
+		if canReplace(e.memberOf(s, term, index)) {
+			fit++
+		}
+	}
+	return fit > (len(others)+1)/2
+}
+
+func canReplace(m election.Member) bool { return !m.Behind && !m.Full }
 
 func (e *Engine) brokenOutside(identity string) int {
 	if e.opts.BrokenOutside == nil {

@@ -129,21 +129,25 @@ func (e *Engine) successor(ctx context.Context, m *mastership, id string) (*raft
 	// The callers of the master are already waiting, so it keeps its place rather than wait for long.
 	timeout := time.NewTimer(settleTimeout)
 	defer timeout.Stop()
-	for {
+	for began := time.Now(); ; {
 		// Taken before the members are looked at, so that no answer is missed in between.
 		changed := t.Changed()
 		wanted := func(identity string) bool { return id == "" || raftrpc.NameOf(identity) == id }
 		exists := slices.ContainsFunc(e.otherVoters(), func(s raft.Server) bool { return wanted(string(s.ID)) })
-		best, found := e.fittest(e.survey(m.term, 0), func(other election.Member) bool {
+		s := e.survey(m.term, 0)
+		best, found := e.fittest(s, func(other election.Member) bool {
 			// An answer from before the call does not show that the member is still there.
 			return wanted(other.ID) && t.Confirmed(other.ID, m.term) > from
 		})
+		// A fitter member that has answered lately gets a moment to do so again.
+		awaited, _ := e.fittest(s, func(other election.Member) bool { return wanted(other.ID) && !other.Behind })
+		waits := awaited.ID != "" && s.Fitness(string(awaited.ID)).Compare(s.Fitness(string(best.ID))) > 0 && time.Since(began) < 2*tickEvery
 		switch {
 		case !exists && id != "":
 			return nil, &shard.Error{Code: shard.InvalidConfig, Reason: fmt.Sprintf("there is no other voter named %s", id)}
 		case !exists:
 			return nil, &shard.Error{Code: shard.InvalidConfig, Reason: "there is no other voter"}
-		case found:
+		case found && !waits:
 			return &best, nil
 		}
 		select {

@@ -38,6 +38,8 @@ type leading struct {
 
 	// stalls is set while the disk does not respond; see checkDisk.
 	stalls atomic.Bool
+	// health is nil before the first checkHealth.
+	health atomic.Pointer[health]
 	// lostAfter is the contact after which the master was found to be lost, or nil; see watchMaster.
 	lostAfter atomic.Pointer[election.Contact]
 	// heartbeats has the IDs of the members to which one is under way; see sendHeartbeats.
@@ -203,7 +205,7 @@ func (e *Engine) followLeadership() {
 	defer look.Stop()
 	down := e.down
 	silent := make(map[string]bool)
-	var slow slowMaster
+	var health healthWatch
 	links := e.newLinkWatch()
 	defer links.close()
 	for {
@@ -240,7 +242,7 @@ func (e *Engine) followLeadership() {
 			e.sendHeartbeats()
 			e.checkDeposed()
 			e.checkDisk()
-			e.checkSyncs(&slow)
+			e.checkHealth(&health)
 			e.checkLinks(links)
 			e.paceElections()
 			e.repeatAnnouncement(links.ctx)

@@ -45,7 +45,7 @@ func openOnce(ctx context.Context, opts Options, ail *ailment) (_ *Engine, again
 		members: make(chan struct{}, 1), reconcile: make(chan struct{}, 1), down: make(chan struct{}), decided: make(chan struct{}),
 		opened: make(chan struct{}), unsaved: make(chan error, 1), linked: make(chan struct{}, 1), badSide: make(chan error, 1),
 	}
-	e.clock.now = opts.Now
+	e.clock.now = opts.CommandTime
 	e.lead.init()
 	e.queue = newQueue(opts.MaxInFlight, opts.MaxInFlightBytes, func(p *proposal) raft.ApplyFuture {
 		return e.raft.ApplyLog(raft.Log{Data: p.args, Extensions: p.head}, 0)

@@ -68,6 +68,9 @@ type Options struct {
 	// BrokenOutside, if set, counts the nodes outside of the replica set with which the member of a name cannot exchange calls.
 	// A master gives way to a member that has fewer, and is no worse otherwise.
 	BrokenOutside func(name string) int
+	// WrongClock, if set, reports whether most nodes of the cluster agree on another time than this machine's. A master then
+	// gives way to a healthy member.
+	WrongClock func() bool
 	// StallTimeout is how long one write to the disk may take before Status warns, and before a
 	// master lets another member take its place (default 5 s, 10 ms to 10 m).
 	StallTimeout time.Duration
@@ -102,8 +105,10 @@ type Options struct {
 	// OnFatal is called once, on its own goroutine, after an error that the engine cannot recover
 	// from. It should report the error and end the process.
 	OnFatal func(error)
-	// Now is the clock for the times of commands, and for read leases. Default time.Now.
+	// Now is the machine's clock, for read leases. Default time.Now.
 	Now func() time.Time
+	// CommandTime is the clock for the times of commands, which never go back. Default Now.
+	CommandTime func() time.Time
 
 	// fs is Pebble's file system and logFS the log's; tests inject faults here.
 	fs    vfs.FS
@@ -214,6 +219,9 @@ func (o *Options) setDefaults() error {
 	}
 	if o.Now == nil {
 		o.Now = time.Now
+	}
+	if o.CommandTime == nil {
+		o.CommandTime = o.Now
 	}
 	return nil
 }

@@ -7,16 +7,21 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// handOvers simulates a member that is always busy and always elected again, and returns when it hands over.
+// handOvers simulates a member that is always busy, and is the master whenever it does not count as slow. It returns when it begins to.
 func handOvers(own, replicas, total time.Duration) (times []time.Duration) {
 	var slow slowMaster
 	for at := time.Duration(0); at < total; at += tickEvery + time.Millisecond {
+		now := epoch.Add(at)
+		if slow.isSlow(now) {
+			continue
+		}
 		age := at%max(own, replicas) + 1
 		sample := syncSample{replicated: age > replicas}
 		if age < own {
 			sample.running = age
 		}
-		if slow.observe(sample, uint64(len(times)+1), epoch.Add(at)) {
+		slow.observe(sample, now)
+		if slow.isSlow(now) {
 			times = append(times, at)
 		}
 	}
@@ -43,9 +48,13 @@ func TestSlowMaster_handsOverMoreAndMoreRarely(t *testing.T) {
 	assert.Equal(t, []int{1, 2, 4, 8, 16, 32, 60, 60}, minutes)
 }
 
-func TestSlowMaster_repeatsAFailedAttemptWithoutAPause(t *testing.T) {
+func TestSlowMaster_withoutASuccessorCountsAsSlowUntilAMinuteAfterItWas(t *testing.T) {
 	var slow slowMaster
-	assert.True(t, slow.attempt(3, epoch))
-	assert.True(t, slow.attempt(3, epoch))
-	assert.False(t, slow.attempt(5, epoch))
+	now := epoch
+	for range 100 * slowScore {
+		now = now.Add(tickEvery)
+		slow.observe(syncSample{running: time.Second, replicated: true}, now)
+	}
+	assert.True(t, slow.isSlow(now.Add(minSlowTime-time.Second)))
+	assert.False(t, slow.isSlow(now.Add(minSlowTime)))
 }

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/election"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
 )
@@ -175,7 +176,7 @@ func (n *node) Floor(uint64) (uint64, uint64) { return 0, 0 }
 
 func (n *node) DiskStalled() bool { return n.stalled.Load() }
 
-func (n *node) DiskFull() bool { return false }
+func (n *node) Condition() election.Condition { return election.Condition{} }
 
 func (n *node) MasterLost() bool { return false }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/election"
 )
 
 // progress is what the answers of other members say about them, while this member is
@@ -26,9 +27,9 @@ type peerProgress struct {
 	term      uint64
 	match     uint64
 	contact   time.Time
-	full      bool   // what it last said of its disk
-	misses    bool   // and of its links
-	confirmed uint64 // largest stamp of a request that was answered in favour of term
+	condition election.Condition // what it last said of itself
+	misses    bool               // and of its links
+	confirmed uint64             // largest stamp of a request that was answered in favour of term
 }
 
 func (p *progress) init() {
@@ -44,7 +45,7 @@ func (p *progress) at(id raft.ServerID, term uint64) *peerProgress {
 		p.of[id] = pp
 	}
 	if term > pp.term {
-		*pp = peerProgress{term: term, contact: pp.contact, full: pp.full}
+		*pp = peerProgress{term: term, contact: pp.contact, condition: pp.condition}
 	}
 	return pp
 }
@@ -84,7 +85,8 @@ func (p *progress) condition(id raft.ServerID, resp *v1.HeartbeatResponse) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	pp := p.at(id, 0)
-	pp.full = resp.GetNoRoom()
+	health := election.Health(min(resp.GetHealth(), uint32(election.Unhealthy)))
+	pp.condition = election.Condition{Health: health, Full: resp.GetNoRoom(), Lacks: resp.GetLackingBytes()}
 	pp.misses = resp.GetMissesMembers()
 }
 
@@ -96,12 +98,15 @@ func (t *Transport) MissesMembers(id string) bool {
 	return pp != nil && pp.misses
 }
 
-// DiskFull tells whether a member said last that its disk is nearly full.
-func (t *Transport) DiskFull(id string) bool {
+// Condition returns what a member said last of itself.
+func (t *Transport) Condition(id string) election.Condition {
 	t.progress.mu.Lock()
 	defer t.progress.mu.Unlock()
 	pp := t.progress.of[raft.ServerID(id)]
-	return pp != nil && pp.full
+	if pp == nil {
+		return election.Condition{}
+	}
+	return pp.condition
 }
 
 // Stamp returns a number; every request sent later has a larger one.

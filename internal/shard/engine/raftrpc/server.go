@@ -166,7 +166,11 @@ func (s *server) Heartbeat(ctx context.Context, req *v1.HeartbeatRequest) (*v1.H
 	if !ok {
 		return nil, errAnswer
 	}
-	return &v1.HeartbeatResponse{Term: r.Term, LastIndex: r.LastLog, Success: r.Success, NoRoom: h.DiskFull(), MissesMembers: h.MissesMembers()}, nil
+	c := h.Condition()
+	return &v1.HeartbeatResponse{
+		Term: r.Term, LastIndex: r.LastLog, Success: r.Success, MissesMembers: h.MissesMembers(),
+		NoRoom: c.Full, Health: uint32(c.Health), LackingBytes: c.Lacks,
+	}, nil
 }
 
 func (s *server) ReadIndex(ctx context.Context, req *v1.ReadIndexRequest) (*v1.ReadIndexResponse, error) {

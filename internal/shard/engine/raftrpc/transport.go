@@ -166,9 +166,8 @@ type Host interface {
 	// HoldsBack tells whether this member leaves it to the others to become master. It requests no
 	// votes then, and refuses to take over.
 	HoldsBack() bool
-	// DiskFull tells whether this member's disk is so full that only what makes room should be
-	// written. It is quick.
-	DiskFull() bool
+	// Condition tells of this member's disk and clock. It is quick.
+	Condition() election.Condition
 	// AdmitEntries fails if the disk has no space for entries with so many bytes of data. It may wait briefly.
 	AdmitEntries(ctx context.Context, bytes uint64) error
 	// AdmitSnapshot fails if the disk has no space for so many bytes of a snapshot. It is called after Installing.

@@ -118,8 +118,9 @@ func (w *watcher) look(changed <-chan struct{}) (*v1.DiscoverResponse, bool) {
 		return resp, news
 	}
 	resp.MetadataSum, resp.NoRoom = s.storage.MetadataSum(), s.storage.NoRoom()
-	resp.Placement = s.storage.Placement() // The sum covers it.
-	resp.LowSpace = s.storage.LowSpace()   // The next heartbeat is soon enough.
+	resp.Placement = s.storage.Placement()    // The sum covers it.
+	resp.ShortageBytes = s.storage.Shortage() // The next heartbeat is soon enough.
+	resp.LowSpace = resp.GetShortageBytes() > 0
 	news = news || resp.GetMetadataSum() != w.metadata || resp.GetNoRoom() != w.noRoom
 	w.metadata, w.noRoom = resp.GetMetadataSum(), resp.GetNoRoom()
 	if w.told == nil {

@@ -45,7 +45,7 @@ type Storage interface {
 	Size() int64
 	Served() uint64
 	NoRoom() bool
-	LowSpace() bool
+	Shortage() uint64
 	Changed() <-chan struct{}
 	WatchMaster(fn func(engine.Leadership)) (stop func())
 

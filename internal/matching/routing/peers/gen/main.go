@@ -44,7 +44,7 @@ var notRelayed = []protoreflect.Name{
 	"ReportActivity", "RankQueues", "ReadTrends", "SampleLoad",
 	"ChangeSchedule", "ChangeOperation", "StepOperation",
 	"ForceLoadPartition", "ForceUnloadPartition", "ConfigurePartition", "PublishCounts", "DropPartition", "RepairPartition",
-	"PurgePartition", "TrimPartition", "ListPartitionDeadTasks", "RedrivePartition",
+	"PurgePartition", "TrimPartition", "EvictHistory", "ListPartitionDeadTasks", "RedrivePartition",
 }
 
 // addressArgs returns the expressions for the parts of a request that name its queue and its partition.

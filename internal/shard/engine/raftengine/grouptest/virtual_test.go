@@ -52,6 +52,7 @@ type virtualSet struct {
 	intercept       func(from, to string, req, reply any, call func() error) error
 	interceptStream func(ctx context.Context, from, to string) error
 	brokenOutside   func(name string) int
+	wrongClock      func(name string) bool
 	// holdEntries is called before each message with entries.
 	holdEntries func(to string)
 
@@ -89,7 +90,8 @@ func (s *virtualSet) start(name string) {
 	require.NoError(s.t, err)
 	e, err := raftengine.Open(s.t.Context(), raftengine.Options{
 		Memory: true, Machine: list{}, BucketCount: 16, Transport: tr, HeartbeatTimeout: detection, BrokenOutside: s.brokenOutside,
-		Logger: slog.New(slog.NewTextHandler(s, nil)).With("on", name),
+		WrongClock: func() bool { return s.wrongClock != nil && s.wrongClock(name) },
+		Logger:     slog.New(slog.NewTextHandler(s, nil)).With("on", name),
 	})
 	require.NoError(s.t, err)
 	server := grpc.NewServer()

@@ -1,0 +1,48 @@
+package history_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/matchingtest"
+)
+
+func TestEvictHistory_removesTheOldestExtrasAndNothingElse(t *testing.T) {
+	matchingtest.WithEnds(t, matchingtest.Keeping(1), func(f *matchingtest.Fixture) {
+		const size = 10_000
+		end := func(how func(*v1.TaskSpec)) *v1.TaskSpec {
+			task := matchingtest.Spec(strings.Repeat("x", size))
+			f.Add("q", task)
+			how(task)
+			time.Sleep(time.Second)
+			return task
+		}
+		cancel := func(task *v1.TaskSpec) { f.Cancel(task) }
+		evict := func(keep int64) int64 {
+			resp, err := f.EvictHistory(f.Ctx, &v1.EvictHistoryRequest{Namespace: "default", Queue: "q", KeepBytes: keep})
+			require.NoError(f, err)
+			return resp.GetEvictedBytes()
+		}
+		isKept := func(task *v1.TaskSpec) bool { return len(f.Get("q", task.Id).GetPayload()) == size }
+
+		// The queue's own setting promises to keep completed tasks, so they are no extras.
+		completed := end(func(*v1.TaskSpec) { f.CompleteWith(f.Next(), "done") })
+		var cancelled []*v1.TaskSpec
+		for range 10 {
+			cancelled = append(cancelled, end(cancel))
+		}
+		require.InDelta(f, 4*size, evict(6*size+size/2), size/10)
+		require.Zero(f, evict(6*size+size/2), "a repeated call")
+		cancelled = append(cancelled, end(cancel))
+		for i, task := range cancelled {
+			require.Equal(f, i >= 4, isKept(task), "task %d", i)
+		}
+
+		require.InDelta(f, 7*size, evict(0), size/10)
+		require.True(f, isKept(completed))
+	})
+}
