@@ -34,19 +34,32 @@ func newGate(c Config, k *keys.Service, adminAddress string, logger *slog.Logger
 	return g, nil
 }
 
-// rootKey reads the file of access.root_key_file.
+// maxRootKeys has room for a key and the one that replaces it.
+const maxRootKeys = 2
+
+// rootKey reads the file of access.root_key_file. It returns its keys in sorted order, one on each line.
 func rootKey(file string) (string, error) {
 	if file == "" {
 		return "", nil
 	}
-	key, err := readSecret(file)
+	text, err := readSecret(file)
 	if err != nil {
 		return "", fmt.Errorf("access.root_key_file: %w", err)
 	}
-	if _, err := access.ParseKey(key); err != nil {
-		return "", fmt.Errorf("access.root_key_file: %s: %w; make one with: switchyard access key new", file, err)
+	all := strings.Fields(text)
+	if len(all) == 0 {
+		return "", fmt.Errorf("access.root_key_file: %s is empty; make a key with: switchyard access key new", file)
 	}
-	return key, nil
+	for _, key := range all {
+		if _, err := access.ParseKey(key); err != nil {
+			return "", fmt.Errorf("access.root_key_file: %s: %w; make one with: switchyard access key new", file, err)
+		}
+	}
+	if len(all) > maxRootKeys {
+		return "", fmt.Errorf("access.root_key_file: %s has %d keys; at most %d are allowed", file, len(all), maxRootKeys)
+	}
+	slices.Sort(all)
+	return strings.Join(all, "\n"), nil
 }
 
 // readSecret returns what is in a file, without the white space around it.

@@ -51,8 +51,10 @@ type ClusterConfig struct {
 	// include this node.
 	Seeds []string `yaml:"seeds"`
 	// Secret, if not empty, encrypts and authenticates gossip. It is the same
-	// on all nodes.
+	// on all nodes, except while it is being replaced.
 	Secret string `yaml:"secret"`
+	// OtherSecrets are accepted from other nodes too, but never used for sending.
+	OtherSecrets []string `yaml:"other_secrets"`
 	// ReplicaSet is the replica set of a node with the role storage.
 	ReplicaSet string `yaml:"replica_set"`
 	// Bootstrap, if set, replaces `switchyard cluster bootstrap` and `add-set`.
@@ -207,8 +209,8 @@ func (c Config) validateCluster() error {
 	if err := cmp.Or(cl.validateAddresses(), c.validateBootstrap()); err != nil {
 		return err
 	}
-	if n := len(cl.Secret); n > 0 && n < membership.MinSecret {
-		return fmt.Errorf("cluster.secret: too short (%d bytes); it needs at least %d", n, membership.MinSecret)
+	if err := cl.validateSecrets(); err != nil {
+		return err
 	}
 	// Half a configuration must not end in a cluster without encryption.
 	if t := cl.TLS; t != (TLSConfig{}) && (t.Cert == "" || t.Key == "" || t.CA == "") {
@@ -221,6 +223,24 @@ func (c Config) validateCluster() error {
 		return fmt.Errorf("cluster.detection: %v is out of range; it must be between 100ms and 1m", cl.Detection)
 	}
 	return cl.validateSecurity()
+}
+
+func (cl ClusterConfig) validateSecrets() error {
+	if n := len(cl.Secret); n > 0 && n < membership.MinSecret {
+		return fmt.Errorf("cluster.secret: too short (%d bytes); it needs at least %d", n, membership.MinSecret)
+	}
+	if len(cl.OtherSecrets) > 0 && cl.Secret == "" {
+		return errors.New("cluster.other_secrets: needs cluster.secret")
+	}
+	if n := len(cl.OtherSecrets); n > membership.MaxOtherSecrets {
+		return fmt.Errorf("cluster.other_secrets: too many (%d); at most %d are allowed", n, membership.MaxOtherSecrets)
+	}
+	for _, secret := range cl.OtherSecrets {
+		if len(secret) < membership.MinSecret {
+			return fmt.Errorf("cluster.other_secrets: one is too short (%d bytes); each needs at least %d", len(secret), membership.MinSecret)
+		}
+	}
+	return nil
 }
 
 // validateSecurity refuses ports through which an unauthenticated client could join the cluster or change its data.

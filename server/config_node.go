@@ -22,7 +22,7 @@ func (c Config) nodeOptions() (o node.Options, err error) {
 		PublicAddress: cmp.Or(c.Advertise, c.Listen), Listen: cl.Listen, Advertise: cl.Advertise,
 		TLS: certs.Files(cl.TLS), MaxConns: conns.cluster, MemoryBytes: c.Connections.MemoryBytes, Settings: c.nodeSettings(),
 		Gossip: membership.Options{
-			Listen: cl.Gossip, Advertise: cl.GossipAdvertise, Seeds: cl.Seeds, Secret: cl.Secret,
+			Listen: cl.Gossip, Advertise: cl.GossipAdvertise, Seeds: cl.Seeds, Secret: cl.Secret, OtherSecrets: cl.OtherSecrets,
 			Detection: cl.Detection, Align: cl.AlignChanges, MaxConns: conns.gossip,
 		},
 		Matching: matching.Options{

@@ -60,7 +60,10 @@ func checkAllStopped(c Options, members []engine.Member, logger *slog.Logger) er
 	var nodes []membership.Node
 	if older = slices.DeleteFunc(older, func(name string) bool { return name == "" }); len(older) == 0 {
 		// A newer node with data has made this check before.
-		gossip := membership.Options{Listen: c.Gossip.Listen, Seeds: c.Gossip.Seeds, Secret: c.Gossip.Secret, Detection: c.Gossip.Detection, Logger: logger}
+		gossip := membership.Options{
+			Listen: c.Gossip.Listen, Seeds: c.Gossip.Seeds, Secret: c.Gossip.Secret, OtherSecrets: c.Gossip.OtherSecrets,
+			Detection: c.Gossip.Detection, Logger: logger,
+		}
 		nodes, err = membership.Peek(ctx, gossip, func(n membership.Node) bool { return isOlder(n) || other(n) && n.Levels.Stored != 0 })
 	}
 	for _, n := range nodes {

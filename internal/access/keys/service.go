@@ -8,6 +8,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -46,7 +47,7 @@ type Options struct {
 	Router *router.Router
 	// File remembers the keys between restarts; empty for a node that keeps nothing.
 	File string
-	// Root is a key that is always valid, with all rights; empty for none.
+	// Root has keys that are always valid, with all rights, one on each line; empty for none.
 	Root string
 	// Level is the feature level; nil for the newest.
 	Level *feature.Gate
@@ -79,12 +80,12 @@ type Service struct {
 // or Follow to learn those in the store.
 func New(o Options) (*Service, error) {
 	s := &Service{opts: o, lookups: newLookups(), known: make(chan struct{}), firstRead: make(chan struct{})}
-	if o.Root != "" {
-		id, err := access.ParseKey(o.Root)
+	for key := range strings.FieldsSeq(o.Root) {
+		id, err := access.ParseKey(key)
 		if err != nil {
 			return nil, err
 		}
-		s.root = []access.Entry{{ID: id, Hash: sha256.Sum256([]byte(o.Root)), Name: "root", Grants: []access.Grant{{Rights: access.Admin}}}}
+		s.root = append(s.root, access.Entry{ID: id, Hash: sha256.Sum256([]byte(key)), Name: "root", Grants: []access.Grant{{Rights: access.Admin}}})
 	}
 	var err error
 	s.entries, s.saved, err = load(o.File)
@@ -295,7 +296,7 @@ func (s *Service) RevokeKey(ctx context.Context, req *v1.RevokeKeyRequest) (*v1.
 		return nil, invalid("id", "set either the ID of a key or all")
 	}
 	id := access.KeyID(req.GetId())
-	if s.root != nil && id == s.root[0].ID {
+	if slices.ContainsFunc(s.root, func(e access.Entry) bool { return e.ID == id }) {
 		return nil, invalid("id", "this is the root key; to revoke it, replace access.root_key_file and restart the nodes")
 	}
 	var err error

@@ -13,6 +13,7 @@ import (
 	"net"
 	"net/url"
 	"os"
+	"slices"
 	"time"
 )
 
@@ -42,7 +43,8 @@ func NewAuthority(name string, now time.Time, valid time.Duration) (PEM, error) 
 	return sign(template, nil)
 }
 
-// OpenAuthority reads an authority that NewAuthority made.
+// OpenAuthority reads an authority that NewAuthority made. certFile may have other authorities too, as it does while
+// one replaces another.
 func OpenAuthority(certFile, keyFile string) (*Authority, error) {
 	certPEM, err := os.ReadFile(certFile)
 	if err != nil {
@@ -61,18 +63,14 @@ func (p PEM) Authority() (*Authority, error) {
 }
 
 func parseAuthority(certPEM, keyPEM []byte, certFile, keyFile string) (*Authority, error) {
-	block, _ := pem.Decode(certPEM)
-	if block == nil {
+	all := parseAll(certPEM)
+	if len(all) == 0 {
 		return nil, fmt.Errorf("%s contains no certificate", certFile)
 	}
-	cert, err := x509.ParseCertificate(block.Bytes)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", certFile, err)
-	}
-	if !cert.IsCA {
+	if all = slices.DeleteFunc(all, func(c *x509.Certificate) bool { return !c.IsCA }); len(all) == 0 {
 		return nil, fmt.Errorf("%s is not the certificate of an authority", certFile)
 	}
-	block, _ = pem.Decode(keyPEM)
+	block, _ := pem.Decode(keyPEM)
 	if block == nil {
 		return nil, fmt.Errorf("%s contains no key", keyFile)
 	}
@@ -81,10 +79,12 @@ func parseAuthority(certPEM, keyPEM []byte, certFile, keyFile string) (*Authorit
 		return nil, fmt.Errorf("%s: %w", keyFile, err)
 	}
 	key, ok := parsed.(*ecdsa.PrivateKey)
-	if !ok || !key.PublicKey.Equal(cert.PublicKey) {
-		return nil, fmt.Errorf("%s is not the key of %s", keyFile, certFile)
+	for _, cert := range all {
+		if ok && key.PublicKey.Equal(cert.PublicKey) {
+			return &Authority{cert: cert, key: key}, nil
+		}
 	}
-	return &Authority{cert: cert, key: key}, nil
+	return nil, fmt.Errorf("%s is not the key of %s", keyFile, certFile)
 }
 
 // Cert returns the authority's certificate as a PEM file has it.

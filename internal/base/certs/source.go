@@ -86,6 +86,20 @@ func (s *Source) parse(data [3][]byte) (*pair, error) {
 	return p, nil
 }
 
+// parseWhole is parse for files that may be half written. The parsers of PEM skip an unfinished block.
+func (s *Source) parseWhole(data [3][]byte) (*pair, error) {
+	for i, name := range []string{s.files.Cert, s.files.Key, s.files.CA} {
+		block, rest := pem.Decode(data[i])
+		for block != nil {
+			block, rest = pem.Decode(rest)
+		}
+		if bytes.HasPrefix(rest, []byte("-")) || bytes.Contains(rest, []byte("\n-")) {
+			return nil, fmt.Errorf("%s ends in the middle of a certificate or key", name)
+		}
+	}
+	return s.parse(data)
+}
+
 // current returns what is in the files, or the last that could be used.
 func (s *Source) current() *pair {
 	seen, err := s.read()
@@ -97,7 +111,7 @@ func (s *Source) current() *pair {
 		}
 		s.seen = seen
 		var p *pair
-		if p, err = s.parse(seen); err == nil {
+		if p, err = s.parseWhole(seen); err == nil {
 			s.now, s.said = p, ""
 			s.logger.Info("using new certificates", "cert", s.files.Cert)
 			return p

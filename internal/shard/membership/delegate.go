@@ -188,7 +188,7 @@ func (g *gossip) checkName(peer *memberlist.Node) error {
 	if peer.Name == g.m.Self().Name && peer.Address() != g.self {
 		g.meet(peer)
 		return &RefusedError{Node: peer.Name, Cause: NameTaken, mayPass: true, text: fmt.Sprintf(
-			"node %q already exists at %s, but this one is at %s; use another node.name", peer.Name, peer.Address(), g.self)}
+			"node %q already exists at %s, but this one is at %s; %s", peer.Name, peer.Address(), g.self, NameTakenAdvice)}
 	}
 	return nil
 }
@@ -210,7 +210,7 @@ func (g *gossip) meet(peer *memberlist.Node) {
 
 func (g *gossip) NotifyConflict(existing, other *memberlist.Node) {
 	err := &RefusedError{Node: other.Name, Cause: NameTaken, mayPass: true, text: fmt.Sprintf(
-		"node %q already exists at %s, but another one is at %s; use another node.name", existing.Name, existing.Address(), other.Address())}
+		"node %q already exists at %s, but another one is at %s; %s", existing.Name, existing.Address(), other.Address(), NameTakenAdvice)}
 	g.refused(err)
 }
 

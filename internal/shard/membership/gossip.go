@@ -3,7 +3,6 @@ package membership
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log"
@@ -41,9 +40,11 @@ type Options struct {
 	// Remember is called with the addresses that the next start should have as Known, whenever they
 	// change; never twice at a time. Nil does without.
 	Remember func(known []string)
-	// Secret, if not empty, encrypts and authenticates all gossip; all nodes must have the
-	// same. At least MinSecret bytes.
+	// Secret, if not empty, encrypts and authenticates all gossip that this node sends; all others
+	// must accept it. At least MinSecret bytes.
 	Secret string
+	// OtherSecrets are accepted beside Secret, while that is being replaced.
+	OtherSecrets []string
 	// Detection is about how long it takes until a node that vanished is known to be dead.
 	// Less means more false alarms on busy machines. The default is DefaultDetection, the minimum 100 ms.
 	Detection time.Duration
@@ -73,12 +74,8 @@ type Options struct {
 	lookup func(ctx context.Context, host string) ([]netip.Addr, error)
 }
 
-const (
-	// MinSecret is the length of the shortest secret.
-	MinSecret = 16
-	// DefaultDetection is the default of Options.Detection.
-	DefaultDetection = 1500 * time.Millisecond
-)
+// DefaultDetection is the default of Options.Detection.
+const DefaultDetection = 1500 * time.Millisecond
 
 // Bounds of Options.
 const (
@@ -207,7 +204,7 @@ func (o Options) config(ctx context.Context, g *gossip) (*memberlist.Config, err
 	d = max(d, minDetection)
 	c := memberlist.DefaultLANConfig()
 	c.Name = o.Self.Name
-	c.Logger = log.New(logWriter{o.Logger}, "", 0)
+	c.Logger = log.New(withSecretAdvice{logWriter{o.Logger}}, "", 0)
 	// A probe each quarter, and three quarters of suspicion: one probe that fails and time
 	// for the suspect to object.
 	c.ProbeInterval = d / 4
@@ -222,10 +219,9 @@ func (o Options) config(ctx context.Context, g *gossip) (*memberlist.Config, err
 	c.DeadNodeReclaimTime = time.Nanosecond // a node may come back elsewhere once it is dead
 	c.Delegate, c.Events, c.Alive, c.Merge, c.Conflict, c.Ping = g, g, g, g, g, g
 	c.RequireNodeNames = false
-	if o.Secret != "" && len(o.Secret) < MinSecret {
-		return nil, fmt.Errorf("membership: the secret has %d bytes, but needs at least %d", len(o.Secret), MinSecret)
+	if c.Keyring, err = o.keyring(); err != nil {
+		return nil, err
 	}
-	c.SecretKey = secretKey(o.Secret)
 	c.BindAddr, c.BindPort = host, port
 	inner := o.Transport
 	if inner == nil {
@@ -273,14 +269,6 @@ func (o Options) bind(ctx context.Context, g *gossip, c *memberlist.Config, list
 		return o.wrap(t), nil
 	}
 	return t, nil
-}
-
-func secretKey(secret string) []byte {
-	if secret == "" {
-		return nil
-	}
-	key := sha256.Sum256([]byte(secret))
-	return key[:]
 }
 
 // Address returns the address of this node's gossip, for the seeds of others; empty

@@ -104,13 +104,22 @@ func (g *gossip) joinOnce(ctx context.Context) error {
 		wg.Go(func() { errs[i] = g.join(t, slices.Contains(seeds, t)) })
 	}
 	wg.Wait()
+	var mismatch *RefusedError
 	for _, err := range errs {
-		var refused *RefusedError
-		if errors.As(err, &refused) {
+		refused, ok := errors.AsType[*RefusedError](err)
+		if ok && refused.Cause == WrongSecret {
+			mismatch = refused // It may be the other node that is wrong, which must not keep this one out.
+		} else if ok {
 			return err
 		}
 	}
 	reached := len(targets) == 0 && unresolved == nil || slices.Contains(errs, nil)
+	if mismatch != nil && !reached && !isClosed(g.m.joined) {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.refusal = mismatch
+		return mismatch
+	}
 	g.m.mu.Lock()
 	defer g.m.mu.Unlock()
 	if reached {
@@ -141,6 +150,9 @@ func (g *gossip) join(address string, isSeed bool) error {
 	_, err := g.list.Join([]string{address})
 	if err == nil {
 		return nil
+	}
+	if aboutSecrets(err.Error()) {
+		return wrongSecret(address)
 	}
 	// The library keeps only the text of what NotifyMerge said.
 	g.mu.Lock()

@@ -29,13 +29,17 @@ func Peek(ctx context.Context, o Options, enough func(Node) bool) ([]Node, error
 	if err != nil {
 		return nil, err
 	}
+	keys, err := o.keyring()
+	if err != nil {
+		return nil, err
+	}
 	p := &peek{enough: enough, nodes: map[string]Node{}}
-	own, err := p.open(host, port, o.Secret)
+	own, err := p.open(host, port, keys)
 	if err != nil {
 		return nil, fmt.Errorf("membership: gossip at %s: %w", o.Listen, err)
 	}
 	defer func() { _ = own.Shutdown() }()
-	plain, err := p.open("127.0.0.1", 0, "")
+	plain, err := p.open("127.0.0.1", 0, nil)
 	if err != nil {
 		return nil, fmt.Errorf("membership: %w", err)
 	}
@@ -67,11 +71,11 @@ type peek struct {
 	nodes map[string]Node
 }
 
-func (p *peek) open(host string, port int, secret string) (*memberlist.Memberlist, error) {
+func (p *peek) open(host string, port int, keys *memberlist.Keyring) (*memberlist.Memberlist, error) {
 	c := memberlist.DefaultLocalConfig()
 	c.BindAddr, c.BindPort, c.LogOutput, c.TCPTimeout = host, port, io.Discard, peekTime
 	c.AdvertiseAddr = "127.0.0.1" // It is sent to nobody, but the library insists on one.
-	c.Alive, c.Merge, c.SecretKey, c.GossipVerifyIncoming = p, p, secretKey(secret), false
+	c.Alive, c.Merge, c.Keyring, c.GossipVerifyIncoming = p, p, keys, false
 	return memberlist.Create(c)
 }
 

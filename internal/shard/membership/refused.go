@@ -12,12 +12,18 @@ const (
 	WrongBucketCount Cause = "wrong bucket_count"
 	// NameTaken passes when the other node of that name is gone or is known to be dead.
 	NameTaken Cause = "name taken"
+	// WrongSecret passes when one of the two nodes is restarted with other secrets.
+	WrongSecret Cause = "wrong secret"
 	// SelfTooOld and OtherTooOld say which of two nodes does not support the feature level.
 	SelfTooOld  Cause = "this node is too old"
 	OtherTooOld Cause = "the other node is too old"
 	// Unreadable is a node that is not one of Switchyard's, or of a version too old.
 	Unreadable Cause = "unreadable"
 )
+
+// NameTakenAdvice follows the news that a name is in use at two addresses.
+const NameTakenAdvice = "if the node has moved, it joins by itself once the one at its old address has stopped, and must keep its name; " +
+	"only a new node, with an empty data directory, needs another node.name"
 
 // RefusedError says why a node was not let into the cluster, or why this one was not.
 type RefusedError struct {

@@ -24,7 +24,8 @@ commands to any node. See docs/operations.md.`,
   switchyard cluster bootstrap --replica-sets 3 --members 3
   switchyard cluster add-set store-4 --members 3`,
 	}
-	return cli.AsGroup(c, newClusterInitCommand(a), newClusterInitNodeCommand(a), newClusterRenewCommand(a), newClusterReinitCommand(a), newClusterMembersCommand(a),
+	return cli.AsGroup(c, newClusterInitCommand(a), newClusterInitNodeCommand(a), newClusterRenewCommand(a), newClusterReinitCommand(a),
+		newClusterRotateCommand(a), newClusterMoveNodeCommand(a), newClusterMembersCommand(a),
 		newClusterBootstrapCommand(a), newClusterAddSetCommand(a), newClusterRemoveSetCommand(a), newClusterUpgradeCommand(a),
 		newClusterStatusCommand(a), newClusterPlacementCommand(a))
 }

@@ -2,17 +2,13 @@ package clustercmd
 
 import (
 	"fmt"
-	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/accesscmd"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
-	"github.com/switchyard-dev/switchyard/internal/base/text"
 	"github.com/switchyard-dev/switchyard/server"
 )
 
@@ -57,7 +53,7 @@ one of them with "cluster add-set".`,
 			if err != nil {
 				return err
 			}
-			if err := all.create(l.dir, func() error { return cli.WriteWhole(filepath.Join(l.dir, layoutFile), string(l.encode()), 0o600) }); err != nil {
+			if err := all.create(l.dir, l.save); err != nil {
 				return err
 			}
 			if a.JSON() {
@@ -120,31 +116,17 @@ a restart. The authority stays the same, so clients need no change.`,
 			now := time.Now().UTC()
 			v := renewedView{Expires: slices.MinFunc([]time.Time{now.Add(time.Duration(days) * accesscmd.Day).Truncate(time.Second), ca.Expires()}, time.Time.Compare)}
 			if v.Expires.Before(now) {
-				return cli.Exitf(cli.ExitRefused, "the certificate authority has expired; replace it as docs/security.md describes")
+				return cli.Exitf(cli.ExitRefused, "the certificate authority has expired; replace it with: switchyard cluster rotate ca add")
 			}
-			all, err := l.forEach(l.Nodes, func(n node) (files, error) { return l.certificate(ca, n, days) })
+			v.Files, err = l.writeChanges("renewed", l.Nodes, func(n node) (files, error) { return l.certificate(ca, n, days) })
 			if err != nil {
 				return err
 			}
-			out := filepath.Join(l.dir, "renewed-"+now.Format("20060102-150405"))
-			if err := all.createDir(out, func() error { return nil }); err != nil {
-				return err
-			}
-			v.Files = cli.Map(l.Nodes, func(n node) string { return filepath.Join(out, l.entry(n)) })
 			if a.JSON() {
 				return a.PrintJSON(v)
 			}
 			fmt.Fprintf(a.Stdout, "The new certificates expire on %s. Install them; no restart is needed:\n\n", v.Expires.Format(time.DateOnly))
-			for i, n := range l.Nodes {
-				switch from, to := text.ShellWord(v.Files[i]), text.ShellWord(l.path(n, "")); {
-				case l.Package:
-					fmt.Fprintf(a.Stdout, "  ssh root@%s tar -xC %s < %s\n", n.Host, to, from)
-				case n.exposed():
-					fmt.Fprintf(a.Stdout, "  scp %s/* %s\n", from, text.ShellWord(strings.TrimSuffix(n.plus(0), strconv.Itoa(n.Port))+l.path(n, "")))
-				default:
-					fmt.Fprintf(a.Stdout, "  cp %s/* %s\n", from, to)
-				}
-			}
+			l.printInstall(a.Stdout, l.Nodes, v.Files)
 			return nil
 		},
 	}

@@ -55,6 +55,8 @@ type layout struct {
 	Buckets uint32 `json:"bucket_count"`
 	// RootKey is empty if clients need no key.
 	RootKey string `json:"root_key,omitempty"`
+	// Rotations has the last replacement of each credential.
+	Rotations map[string]rotation `json:"rotations,omitempty"`
 	// From is the data directory that the first node has taken over.
 	From string `json:"from,omitempty"`
 	// Postgres is nil if the nodes have data directories.
@@ -108,7 +110,16 @@ func parseNode(address string) node {
 func (l *layout) addNode(address, replicaSet string) error {
 	n := parseNode(address)
 	n.Name, n.ReplicaSet = "n"+strconv.Itoa(len(l.Nodes)+1), replicaSet
-	sameHost := func(o node) bool { return strings.EqualFold(o.Host, n.Host) }
+	if err := l.checkPlace(n, address); err != nil {
+		return err
+	}
+	l.Nodes = append(l.Nodes, n)
+	return nil
+}
+
+// checkPlace returns why a new or moved node cannot be at its address.
+func (l *layout) checkPlace(n node, address string) error {
+	sameHost := func(o node) bool { return o.Name != n.Name && strings.EqualFold(o.Host, n.Host) }
 	overlaps := func(o node) bool { return sameHost(o) && max(o.Port-n.Port, n.Port-o.Port) < portsPerNode }
 	switch {
 	case !validHost(n.Host) || n.Port < 1 || n.Port > 1<<16-portsPerNode:
@@ -120,7 +131,6 @@ func (l *layout) addNode(address, replicaSet string) error {
 	case slices.ContainsFunc(l.Nodes, overlaps):
 		return fmt.Errorf("%s is too close to another node on its host; each node needs %d ports", address, portsPerNode)
 	}
-	l.Nodes = append(l.Nodes, n)
 	return nil
 }
 
@@ -169,6 +179,9 @@ func (l *layout) config(n node) map[string]any {
 		"secret": l.Secret, "tls": server.TLSConfig{Cert: l.path(n, certFile), Key: l.path(n, keyFile), CA: l.path(n, accesscmd.CAFile)},
 	}
 	config := map[string]any{"listen": n.plus(0), "data_dir": data, "bucket_count": l.Buckets, "node": map[string]any{"name": n.Name}, "cluster": cluster}
+	if others := l.otherSecrets(); len(others) > 0 {
+		cluster["other_secrets"] = others
+	}
 	if l.Bootstrap != (server.BootstrapConfig{}) {
 		cluster["bootstrap"] = l.Bootstrap
 	}

@@ -87,12 +87,12 @@ func (l *layout) nodeFiles(ca *certs.Authority, n node) (files, error) {
 	if own[configFile], err = yaml.Marshal(l.config(n)); err != nil {
 		return nil, err
 	}
-	own[accesscmd.CAFile] = ca.Cert()
+	own[accesscmd.CAFile] = l.trusted(ca)
 	if l.Postgres != nil {
 		own[postgresURLFile] = []byte(l.Postgres.url(n.ReplicaSet) + "\n")
 	}
 	if l.RootKey != "" {
-		own[rootKeyFile] = []byte(l.RootKey + "\n")
+		own[rootKeyFile] = l.rootKeys()
 	}
 	if l.Package && slices.Contains(l.replaced, n.Host) {
 		own[spareEnvFile] = l.backupEnv(n)
@@ -108,7 +108,7 @@ func (l *layout) allFiles(ca *certs.Authority, caKey []byte) (files, error) {
 	if err != nil {
 		return nil, err
 	}
-	all[accesscmd.CAFile], all[accesscmd.CAKeyFile], all[layoutFile] = ca.Cert(), caKey, l.encode()
+	all[accesscmd.CAFile], all[accesscmd.CAKeyFile], all[layoutFile] = l.trusted(ca), caKey, l.encode()
 	if l.Secure {
 		all[rootKeyFile] = []byte(l.RootKey + "\n")
 	}

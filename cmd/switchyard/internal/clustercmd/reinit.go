@@ -124,6 +124,7 @@ func (l *layout) rewrite(ca *certs.Authority, dir string, wait bool) (err error)
 		return err
 	}
 	l.ID, l.Secret, l.From, l.Bootstrap = uuid.NewString(), rand.Text(), "", l.regular()
+	delete(l.Rotations, credentialSecret)
 	all, err := l.allFiles(ca, caKey)
 	if err != nil {
 		return err
