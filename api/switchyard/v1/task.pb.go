@@ -4418,6 +4418,8 @@ type Task struct {
 	// About 160 bytes of a payload that is text, around the first match. It may have control characters.
 	// Only SearchTasks sets it, and needs the right "payloads" for it.
 	PayloadExcerpt *string `protobuf:"bytes,63,opt,name=payload_excerpt,json=payloadExcerpt,proto3,oneof" json:"payload_excerpt,omitempty"`
+	// The task is kept whole, but a restore has not brought back its payload yet. kept_until is absent until it has.
+	PayloadMissing *bool `protobuf:"varint,64,opt,name=payload_missing,json=payloadMissing,proto3,oneof" json:"payload_missing,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -4891,6 +4893,13 @@ func (x *Task) GetPayloadExcerpt() string {
 		return *x.PayloadExcerpt
 	}
 	return ""
+}
+
+func (x *Task) GetPayloadMissing() bool {
+	if x != nil && x.PayloadMissing != nil {
+		return *x.PayloadMissing
+	}
+	return false
 }
 
 // EarlierAttempts has the last 100 attempts and redrives, together, that Task.attempts no longer lists.
@@ -7568,7 +7577,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x0eOUTCOME_FAILED\x10\x02\x12\x19\n" +
 	"\x15OUTCOME_LEASE_EXPIRED\x10\x03\x12\x15\n" +
 	"\x11OUTCOME_COMPLETED\x10\x04\x12\x15\n" +
-	"\x11OUTCOME_CANCELLED\x10\x05\"\x89\x19\n" +
+	"\x11OUTCOME_CANCELLED\x10\x05\"\xcb\x19\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -7648,7 +7657,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"R\aendedAt\x88\x01\x01\x12=\n" +
 	"\aearlier\x18= \x01(\v2\x1e.switchyard.v1.EarlierAttemptsH\vR\aearlier\x88\x01\x01\x129\n" +
 	"\brun_time\x18> \x01(\v2\x19.google.protobuf.DurationH\fR\arunTime\x88\x01\x01\x12,\n" +
-	"\x0fpayload_excerpt\x18? \x01(\tH\rR\x0epayloadExcerpt\x88\x01\x01\x1a:\n" +
+	"\x0fpayload_excerpt\x18? \x01(\tH\rR\x0epayloadExcerpt\x88\x01\x01\x12,\n" +
+	"\x0fpayload_missing\x18@ \x01(\bH\x0eR\x0epayloadMissing\x88\x01\x01\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
@@ -7666,7 +7676,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"\b_earlierB\v\n" +
 	"\t_run_timeB\x12\n" +
-	"\x10_payload_excerpt\"\xed\x01\n" +
+	"\x10_payload_excerptB\x12\n" +
+	"\x10_payload_missing\"\xed\x01\n" +
 	"\x0fEarlierAttempts\x122\n" +
 	"\battempts\x18\x01 \x03(\v2\x16.switchyard.v1.AttemptR\battempts\x12B\n" +
 	"\bredrives\x18\x02 \x03(\v2&.switchyard.v1.EarlierAttempts.RedriveR\bredrives\x1ab\n" +

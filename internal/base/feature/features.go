@@ -55,6 +55,9 @@ const BrokenLinks = "broken_links"
 // FailedSteps is the feature that stores from which step the error of an attempt has come.
 const FailedSteps = "failed_steps"
 
+// StagedRestores is the feature that opens a restored store before the payloads of its history are back, and marks the leases of a backup.
+const StagedRestores = "staged_restores"
+
 // AbandonedPolls is the feature that stores the polls which were abandoned last, so that a partition's next owner refuses them too.
 const AbandonedPolls = "abandoned_polls"
 
@@ -175,6 +178,7 @@ var All = []Feature{
 	{BrokenLinks, Sixth},
 	{FailedSteps, Sixth},
 	{AbandonedPolls, Sixth},
+	{StagedRestores, Sixth},
 }
 
 // Named returns the feature of a name, if this program has it.

@@ -88,5 +88,6 @@ var exercises = map[string][]exercise{
 	feature.UnreadablePayloads: {{begin: (*exerciser).unreadablePayloads, tooEarly: (*exerciser).unreadablePayloadsAreNotCounted}},
 	feature.BrokenLinks:        {{omitted: "no call asks for it; the tests of package node break links at both levels"}},
 	feature.FailedSteps:        {{omitted: "nothing is refused without it; the tests of package frontend send the name at both levels"}},
+	feature.StagedRestores:     {{omitted: "a restore needs an empty store; the tests of package backup restore at both levels"}},
 	feature.AbandonedPolls:     {{omitted: "no call asks for it; the tests of package matching change the owner at both levels"}},
 }
