@@ -10,13 +10,14 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access/audit"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	"github.com/switchyard-dev/switchyard/internal/access/tokens"
+	"github.com/switchyard-dev/switchyard/internal/base/clustertime"
 	"github.com/switchyard-dev/switchyard/internal/base/textfile"
 	"github.com/switchyard-dev/switchyard/internal/gateway"
 	"github.com/switchyard-dev/switchyard/internal/net/port"
 )
 
-func newGate(c Config, k *keys.Service, adminAddress string, logger *slog.Logger) (g gateway.Gate, err error) {
-	g = gateway.Gate{Keys: k, AdminAddress: adminAddress}
+func newGate(c Config, k *keys.Service, adminAddress string, clock *clustertime.Clock, logger *slog.Logger) (g gateway.Gate, err error) {
+	g = gateway.Gate{Keys: k, AdminAddress: adminAddress, Clock: clock}
 	if g.Rules, err = c.accessRules(); err != nil {
 		return g, err
 	}
@@ -29,7 +30,7 @@ func newGate(c Config, k *keys.Service, adminAddress string, logger *slog.Logger
 			return g, err
 		}
 		audiences := slices.Compact([]string{o.Audience, c.consoleClientID()})
-		g.Tokens = tokens.New(tokens.Options{Issuer: o.Issuer, Audiences: audiences, Rules: g.Rules, Client: client, Logger: logger})
+		g.Tokens = tokens.New(tokens.Options{Issuer: o.Issuer, Audiences: audiences, Rules: g.Rules, Client: client, Clock: clock, Logger: logger})
 	}
 	return g, nil
 }

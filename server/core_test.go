@@ -186,7 +186,7 @@ func startUntil(t testing.TB, backend core, change func(*Config)) (*Server, func
 	if change != nil {
 		change(&c)
 	}
-	s, err := newServer(c, slog.New(slog.DiscardHandler), serverhook.Options{}, func(prometheus.Registerer, *node.Spans, func(error)) (core, error) { return backend, nil })
+	s, err := newServer(c, nil, slog.New(slog.DiscardHandler), serverhook.Options{}, func(prometheus.Registerer, *node.Spans, func(error)) (core, error) { return backend, nil })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -201,7 +201,7 @@ func startEnding(t testing.TB, backend core, within time.Duration) (*Server, <-c
 	t.Helper()
 	c := DefaultConfig()
 	c.Listen, c.Memory = "127.0.0.1:0", true
-	s, err := newServer(c, slog.New(slog.DiscardHandler), serverhook.Options{}, func(prometheus.Registerer, *node.Spans, func(error)) (core, error) { return backend, nil })
+	s, err := newServer(c, nil, slog.New(slog.DiscardHandler), serverhook.Options{}, func(prometheus.Registerer, *node.Spans, func(error)) (core, error) { return backend, nil })
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -28,7 +28,7 @@ func unconnected(f *testing.F) *Server {
 	type behind struct{ rest } // one level deeper, so that the methods of refusing are chosen
 	c := DefaultConfig()
 	c.Listen, c.Memory = "127.0.0.1:0", true
-	s, err := newServer(c, slog.New(slog.DiscardHandler), serverhook.Options{}, func(prometheus.Registerer, *node.Spans, func(error)) (core, error) {
+	s, err := newServer(c, nil, slog.New(slog.DiscardHandler), serverhook.Options{}, func(prometheus.Registerer, *node.Spans, func(error)) (core, error) {
 		return struct {
 			refusing
 			behind

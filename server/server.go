@@ -23,6 +23,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access/audit"
 	"github.com/switchyard-dev/switchyard/internal/access/tokens"
 	"github.com/switchyard-dev/switchyard/internal/base/cadence"
+	"github.com/switchyard-dev/switchyard/internal/base/clustertime"
 	"github.com/switchyard-dev/switchyard/internal/base/logthrottle"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/gateway"
@@ -97,6 +98,7 @@ func create(ctx context.Context, config Config, logger *slog.Logger, test server
 		return nil, fmt.Errorf("server: %w", err)
 	}
 	options.Matching.Clock = test.Clock
+	options.Clock = new(clustertime.Clock)
 	options.Network = test.Network
 	options.Gossip.Transport = test.Gossip
 	options.Disk = test.Disk
@@ -105,7 +107,7 @@ func create(ctx context.Context, config Config, logger *slog.Logger, test server
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
 	}
-	s, err := newServer(config, logger, test, func(reg prometheus.Registerer, spans *node.Spans, waiting func(error)) (node.Core, error) {
+	s, err := newServer(config, options.Clock, logger, test, func(reg prometheus.Registerer, spans *node.Spans, waiting func(error)) (node.Core, error) {
 		return prepared.Open(ctx, reg, spans, waiting)
 	})
 	if err != nil {
@@ -117,12 +119,12 @@ func create(ctx context.Context, config Config, logger *slog.Logger, test server
 // opener opens the core of a node.
 type opener func(reg prometheus.Registerer, spans *node.Spans, waiting func(error)) (node.Core, error)
 
-// newServer needs a valid configuration, and a logger.
-func newServer(config Config, logger *slog.Logger, test serverhook.Options, open opener) (_ *Server, err error) {
+// newServer needs a valid configuration, and a logger. clock is the one that the core keeps at the time of its cluster.
+func newServer(config Config, clock *clustertime.Clock, logger *slog.Logger, test serverhook.Options, open opener) (_ *Server, err error) {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 
-	secure, err := publicTLS(config.TLS, config.Access.CertificateOptional, logger)
+	secure, err := publicTLS(config.TLS, config.Access.CertificateOptional, clock, logger)
 	if err != nil {
 		return nil, err
 	}
@@ -195,7 +197,7 @@ func newServer(config Config, logger *slog.Logger, test serverhook.Options, open
 	if s.expiry, err = newExpiryWatch(config, registry); err != nil {
 		return nil, err
 	}
-	gate, err := newGate(config, core.Keys(), s.AdminAddr(), logger)
+	gate, err := newGate(config, core.Keys(), s.AdminAddr(), clock, logger)
 	if err != nil {
 		return nil, err
 	}
@@ -224,8 +226,8 @@ func newServer(config Config, logger *slog.Logger, test serverhook.Options, open
 	}
 	if member, ok := core.(*node.Member); ok {
 		front.Node = member.Members.Self().Name
-		front.ClusterTime = member.Clock()
 	}
+	front.ClusterTime = clock
 	front.Development = test.Development
 	front.Reserved = func(ctx context.Context) bool { return gateway.OriginOf(ctx).Listener.Reserved }
 	if quotas := core.Namespaces(); quotas != nil {

@@ -7,11 +7,12 @@ import (
 	"slices"
 
 	"github.com/switchyard-dev/switchyard/internal/base/certs"
+	"github.com/switchyard-dev/switchyard/internal/base/clustertime"
 	"github.com/switchyard-dev/switchyard/internal/net/link"
 )
 
 // publicTLS returns the TLS configuration for clients, or nil without TLS.
-func publicTLS(c TLSConfig, optional bool, logger *slog.Logger) (*tls.Config, error) {
+func publicTLS(c TLSConfig, optional bool, clock *clustertime.Clock, logger *slog.Logger) (*tls.Config, error) {
 	if c == (TLSConfig{}) {
 		return nil, nil
 	}
@@ -19,6 +20,7 @@ func publicTLS(c TLSConfig, optional bool, logger *slog.Logger) (*tls.Config, er
 	if err != nil {
 		return nil, fmt.Errorf("tls: %w", err)
 	}
+	source.Clock = clock
 	auth := tls.NoClientCert
 	if c.CA != "" {
 		auth = tls.RequireAndVerifyClientCert

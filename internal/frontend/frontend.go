@@ -205,7 +205,7 @@ func (f *Frontend) begin(ctx context.Context, m *method.Method, req any) (contex
 		stop := context.AfterFunc(c.identity.Valid, cancel)
 		c.cancel = func() { stop(); cancel() }
 	} else if m.Is(method.Poll) && !c.identity.Expires.IsZero() {
-		ctx, c.cancel = context.WithDeadline(ctx, c.identity.Expires)
+		ctx, c.cancel = context.WithTimeout(ctx, c.identity.Expires.Sub(f.wall.Now()))
 	}
 	if !waits {
 		if _, ok := ctx.Deadline(); !ok {

@@ -18,6 +18,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	"github.com/switchyard-dev/switchyard/internal/access/tokens"
 	"github.com/switchyard-dev/switchyard/internal/base/certs"
+	"github.com/switchyard-dev/switchyard/internal/base/clustertime"
 	"github.com/switchyard-dev/switchyard/internal/frontend/method"
 )
 
@@ -29,6 +30,8 @@ type Gate struct {
 	Rules        access.Rules
 	Audit        *audit.Log
 	AdminAddress string
+	// Clock says when certificates expire; nil for the machine's.
+	Clock *clustertime.Clock
 	// Restored, if set, returns an error while a restore that may bring API keys is awaited or under way.
 	Restored func() error
 }
@@ -200,7 +203,7 @@ func (g Gate) byCertificate(from *Origin) (*access.Identity, error) {
 		id = &access.Identity{Name: name, Credential: access.Certificate, Expires: from.Certificate.NotAfter, Grants: g.Rules.ForCertificate(name)}
 		from.certified.Store(id)
 	}
-	if time.Now().After(id.Expires) {
+	if g.Clock.Now().After(id.Expires) {
 		// The client probably has a renewed certificate, which it can only show in a new handshake.
 		from.Conn.Close()
 		return nil, reason.New(codes.Unauthenticated, reason.Unauthenticated, map[string]string{reason.LapsedKey: "true"}, "the certificate has expired")

@@ -17,10 +17,10 @@ import (
 // empty host is not checked.
 func CheckCertificate(files certs.Files, roles membership.Role, host string) (errs []error) {
 	logger := slog.New(slog.DiscardHandler)
-	if _, err := newTransport(files, strings.Split(roles.String(), ","), logger); err != nil && roles != 0 {
+	if _, err := newTransport(files, strings.Split(roles.String(), ","), nil, logger); err != nil && roles != 0 {
 		errs = append(errs, err)
 	}
-	if t, err := newTransport(files, nil, logger); err == nil && host != "" {
+	if t, err := newTransport(files, nil, nil, logger); err == nil && host != "" {
 		if err := t.checkHost(host); err != nil {
 			errs = append(errs, fmt.Errorf("cluster.tls: %w", err))
 		}

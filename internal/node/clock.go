@@ -6,12 +6,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/switchyard-dev/switchyard/internal/base/clustertime"
 	"github.com/switchyard-dev/switchyard/internal/shard/membership"
 )
-
-// Clock returns the wall clock by which this node decides.
-func (n *Member) Clock() *clustertime.Clock { return n.config.Clock }
 
 // wrongClock reports whether a majority of the nodes agrees on another time than this machine's.
 func (n *Member) wrongClock() bool {

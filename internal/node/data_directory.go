@@ -38,7 +38,7 @@ func inspectData(c Options, functions *storage.Registry, rehearse func() error, 
 
 // checkAllStopped returns an error if nodes of an earlier release are running.
 func checkAllStopped(c Options, members []engine.Member, logger *slog.Logger) error {
-	security, err := newTransport(c.TLS, strings.Split(c.Roles.String(), ","), slog.New(slog.DiscardHandler))
+	security, err := newTransport(c.TLS, strings.Split(c.Roles.String(), ","), nil, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}

@@ -24,7 +24,7 @@ type followedKeys struct {
 
 // openKeys makes the service of the API keys.
 func openKeys(c Options, r *router.Router, level *feature.Gate, logger *slog.Logger) (*followedKeys, error) {
-	o := keys.Options{Router: r, Root: c.RootKey, Level: level, Logger: logger}
+	o := keys.Options{Router: r, Root: c.RootKey, Level: level, Clock: c.Clock, Logger: logger}
 	// Package keys knows only the machine's disk. Without the file, it waits for the store.
 	if c.hasDirectory() && c.Disk.Files == nil {
 		o.File = filepath.Join(c.Engine.Dir, AccessFile)

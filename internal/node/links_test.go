@@ -68,7 +68,7 @@ func (c *linkedCluster) start(t *testing.T, name, ip string, level feature.Level
 	}
 	n.members, err = membership.Start(t.Context(), o)
 	require.NoError(t, err)
-	security, err := newTransport(certs.Files{}, nil, logger)
+	security, err := newTransport(certs.Files{}, nil, nil, logger)
 	require.NoError(t, err)
 	n.peers, err = peers.New(peers.Options{Members: n.members, Credentials: security.creds, Logger: logger})
 	require.NoError(t, err)

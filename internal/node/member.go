@@ -104,7 +104,7 @@ type Member struct {
 func openMember(ctx context.Context, p Prepared, reg prometheus.Registerer) (_ Core, err error) {
 	p.options.Clock = cmp.Or(p.options.Clock, new(clustertime.Clock))
 	c, logger, functions, quotas := p.options, p.logger, p.functions, p.quotas
-	security, err := newTransport(c.TLS, strings.Split(c.Roles.String(), ","), logger)
+	security, err := newTransport(c.TLS, strings.Split(c.Roles.String(), ","), c.Clock, logger)
 	if err != nil {
 		return nil, err
 	}

@@ -31,7 +31,7 @@ func TestAbsence_isNotedAfterMoreThanAnElection(t *testing.T) {
 
 func TestTransport_needsACertificateWithTheRolesOfTheNode(t *testing.T) {
 	files := grpctest.NewCertificates(t)
-	_, err := newTransport(certs.Files(files), []string{"other"}, nil)
+	_, err := newTransport(certs.Files(files), []string{"other"}, nil, nil)
 	require.ErrorContains(t, err, "does not have the other role")
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/certs"
+	"github.com/switchyard-dev/switchyard/internal/base/clustertime"
 	"github.com/switchyard-dev/switchyard/internal/gateway"
 	"github.com/switchyard-dev/switchyard/internal/net/link"
 	"github.com/switchyard-dev/switchyard/internal/shard/membership"
@@ -63,7 +64,7 @@ func (t transport) stream(address string, watch func(net.Conn) net.Conn) *link.C
 }
 
 // newTransport reads the certificates, if there are any.
-func newTransport(c certs.Files, roles []string, logger *slog.Logger) (transport, error) {
+func newTransport(c certs.Files, roles []string, clock *clustertime.Clock, logger *slog.Logger) (transport, error) {
 	if c == (certs.Files{}) {
 		creds := insecure.NewCredentials()
 		return transport{creds: creds, dial: []grpc.DialOption{grpc.WithTransportCredentials(creds)}}, nil
@@ -72,6 +73,7 @@ func newTransport(c certs.Files, roles []string, logger *slog.Logger) (transport
 	if err != nil {
 		return transport{}, fmt.Errorf("cluster.tls: %w", err)
 	}
+	source.Clock = clock
 	own, err := source.Leaf()
 	if err != nil {
 		return transport{}, fmt.Errorf("cluster.tls: %w", err)

@@ -73,7 +73,7 @@ func (s *Service) revokeAll(ctx context.Context) error {
 	}
 	s.mu.Lock()
 	// The node that created a key may have a clock that is ahead.
-	at := max(time.Now().UnixNano(), s.marks.newest(s.entries))
+	at := max(s.opts.Clock.Now().UnixNano(), s.marks.newest(s.entries))
 	s.mu.Unlock()
 	return s.write(ctx, fnMark, markArgs(markRevoked, at))
 }

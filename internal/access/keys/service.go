@@ -20,6 +20,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/base/clustertime"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
@@ -51,6 +52,8 @@ type Options struct {
 	Root string
 	// Level is the feature level; nil for the newest.
 	Level *feature.Gate
+	// Clock says when keys expire; nil for the machine's.
+	Clock *clustertime.Clock
 	// Logger gets what goes wrong. Required.
 	Logger *slog.Logger
 }
@@ -127,7 +130,7 @@ func (s *Service) publish() {
 	if s.lost {
 		entries = append(entries, nobody)
 	}
-	s.directory.Store(access.NewDirectory(entries, time.Now(), before))
+	s.directory.Store(access.NewDirectory(entries, s.opts.Clock.Now(), before))
 	if before == nil {
 		close(s.known)
 	}
@@ -229,7 +232,7 @@ func (s *Service) createWith(ctx context.Context, fn string, req *v1.CreateKeyRe
 	if err != nil {
 		return nil, err
 	}
-	now := time.Now()
+	now := s.opts.Clock.Now()
 	key := &v1.AccessKey{Id: id, Name: req.GetName(), Grants: req.GetGrants(), CreateTime: timestamppb.New(now)}
 	if d := req.GetValidFor(); d != nil {
 		key.ExpireTime = timestamppb.New(now.Add(d.AsDuration()))

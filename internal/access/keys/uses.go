@@ -33,7 +33,7 @@ const (
 func (s *Service) Used(id string, from netip.Addr) {
 	if _, noted := s.uses.Load(id); !noted {
 		address := from.As16()
-		s.uses.Store(id, append(binary.BigEndian.AppendUint64([]byte{version}, uint64(time.Now().Unix())), address[:]...))
+		s.uses.Store(id, append(binary.BigEndian.AppendUint64([]byte{version}, uint64(s.opts.Clock.Now().Unix())), address[:]...))
 	}
 }
 

@@ -22,6 +22,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/base/clustertime"
 )
 
 const (
@@ -52,6 +53,8 @@ type Options struct {
 	// Rules give rights to claims.
 	Rules  access.Rules
 	Client *http.Client
+	// Clock says when tokens expire; nil for the machine's.
+	Clock  *clustertime.Clock
 	Logger *slog.Logger
 }
 
@@ -104,7 +107,7 @@ func (v *Verifier) identify(ctx context.Context, token string, wait bool) (*acce
 	set.mu.RLock()
 	id := set.verified[sum]
 	set.mu.RUnlock()
-	if id != nil && time.Now().Before(id.Expires) {
+	if id != nil && v.opts.Clock.Now().Before(id.Expires) {
 		return id, nil
 	}
 	id, err := v.verify(ctx, set, token, wait)
@@ -136,7 +139,7 @@ func (v *Verifier) verify(ctx context.Context, set *keySet, token string, wait b
 		}
 	}
 	verified, err := oidc.NewVerifier(v.opts.Issuer, set.named(header.KeyID),
-		&oidc.Config{SkipClientIDCheck: true, SupportedSigningAlgs: []string{header.Algorithm}}).Verify(ctx, token)
+		&oidc.Config{SkipClientIDCheck: true, SupportedSigningAlgs: []string{header.Algorithm}, Now: v.opts.Clock.Now}).Verify(ctx, token)
 	if expired, ok := errors.AsType[*oidc.TokenExpiredError](err); ok && !expired.Expiry.IsZero() {
 		return nil, reason.New(codes.Unauthenticated, reason.Unauthenticated, map[string]string{reason.LapsedKey: reason.LapsedToken},
 			"the token expired at %s", expired.Expiry.UTC().Format(time.RFC3339))
@@ -156,7 +159,7 @@ func (v *Verifier) verify(ctx context.Context, set *keySet, token string, wait b
 		return nil, invalid("it has no sub (subject) claim")
 	}
 	// The library allows five minutes. Like it, this takes a number in quotes too.
-	if nbf, err := strconv.ParseFloat(fmt.Sprint(claims["nbf"]), 64); err == nil && nbf > float64(time.Now().Add(clockSkew).Unix()) {
+	if nbf, err := strconv.ParseFloat(fmt.Sprint(claims["nbf"]), 64); err == nil && nbf > float64(v.opts.Clock.Now().Add(clockSkew).Unix()) {
 		return nil, invalid("its nbf (not before) time is in the future")
 	}
 	return &access.Identity{Name: verified.Subject, Credential: access.Token, Expires: verified.Expiry, Grants: v.opts.Rules.ForClaims(claims)}, nil

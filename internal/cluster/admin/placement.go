@@ -35,7 +35,7 @@ func (s *Service) SetPlacement(ctx context.Context, req *v1.SetPlacementRequest)
 				"changing the placement needs feature level %d, and the cluster is at %d; upgrade all nodes, then run: %s", feature.Fourth, s.level.Level(), feature.FinishCommand)
 		}
 		old, _ := s.router.Placement()
-		rule := placement.Switch(old, name == placement.ByMaster, time.Now(), over)
+		rule := placement.Switch(old, name == placement.ByMaster, s.now(), over)
 		untold, err := s.recordPlacement(ctx, rule)
 		if err != nil {
 			return nil, err
@@ -44,7 +44,7 @@ func (s *Service) SetPlacement(ctx context.Context, req *v1.SetPlacementRequest)
 		_ = s.router.Discover(ctx)
 		s.journal.changed("The placement was set to %s", name)
 		s.log.Info("placement changed", "placement", name, "over", over, "untold", len(untold))
-		return &v1.SetPlacementResponse{Placement: describePlacement(rule, time.Now()), Untold: untold}, nil
+		return &v1.SetPlacementResponse{Placement: describePlacement(rule, s.now()), Untold: untold}, nil
 	})
 }
 
@@ -92,4 +92,12 @@ func describePlacement(rule *v1.PlacementRule, now time.Time) *v1.ClusterPlaceme
 		p.SwitchEnd = rule.GetEnd()
 	}
 	return p
+}
+
+// now returns the time by which the nodes follow a switch.
+func (s *Service) now() time.Time {
+	if s.members == nil {
+		return time.Now()
+	}
+	return s.members.Now()
 }
