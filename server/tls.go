@@ -20,7 +20,7 @@ func publicTLS(c TLSConfig, optional bool, clock *clustertime.Clock, logger *slo
 	if err != nil {
 		return nil, fmt.Errorf("tls: %w", err)
 	}
-	source.Clock = clock
+	source.Time = clock.Now
 	auth := tls.NoClientCert
 	if c.CA != "" {
 		auth = tls.RequireAndVerifyClientCert

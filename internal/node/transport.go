@@ -73,7 +73,7 @@ func newTransport(c certs.Files, roles []string, clock *clustertime.Clock, logge
 	if err != nil {
 		return transport{}, fmt.Errorf("cluster.tls: %w", err)
 	}
-	source.Clock = clock
+	source.Time = clock.Now
 	own, err := source.Leaf()
 	if err != nil {
 		return transport{}, fmt.Errorf("cluster.tls: %w", err)

@@ -10,8 +10,7 @@ import (
 	"os"
 	"slices"
 	"sync"
-
-	"github.com/switchyard-dev/switchyard/internal/base/clustertime"
+	"time"
 )
 
 // Files are the PEM files of a Source.
@@ -28,8 +27,8 @@ type Files struct {
 // new in them cannot be used, it logs the reason and keeps the certificates that it has. It is
 // safe for concurrent use.
 type Source struct {
-	// Clock decides whether the other side's certificate is valid; nil for the machine's. Set it before the first use.
-	Clock *clustertime.Clock
+	// Time is the clock by which the other side's certificate must be valid; nil for the machine's. Set it before the first use.
+	Time func() time.Time
 
 	files  Files
 	logger *slog.Logger
@@ -202,7 +201,7 @@ func (s *Source) Server(o ServerOptions) *tls.Config {
 			p := s.current()
 			c := &tls.Config{
 				MinVersion: o.MinVersion, ClientAuth: o.ClientAuth, ClientCAs: p.roots,
-				Certificates: []tls.Certificate{p.cert}, VerifyConnection: o.Verify, Time: s.Clock.Now,
+				Certificates: []tls.Certificate{p.cert}, VerifyConnection: o.Verify, Time: s.Time,
 			}
 			if o.Protocols != nil {
 				c.NextProtos = o.Protocols(hello.SupportedProtos)
@@ -216,7 +215,7 @@ func (s *Source) Server(o ServerOptions) *tls.Config {
 // it has the certificates of the moment.
 func (s *Source) Client(minVersion uint16) *tls.Config {
 	p := s.current()
-	config := &tls.Config{MinVersion: minVersion, RootCAs: p.roots, Time: s.Clock.Now}
+	config := &tls.Config{MinVersion: minVersion, RootCAs: p.roots, Time: s.Time}
 	if s.files.Cert != "" {
 		config.Certificates = []tls.Certificate{p.cert}
 	}
