@@ -63,6 +63,12 @@ func (f *firewall) block(n *testNode) {
 	}
 }
 
+func (f *firewall) unblock() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.blocked = ""
+}
+
 func TestRing_servesAllClientsWithoutANodeThatOthersCannotCall(t *testing.T) {
 	c := newTestCluster(t).with(func(c *Config) { c.Matching.Placement = "ring" })
 	f := c.behindFirewall()

@@ -89,6 +89,8 @@ type Config struct {
 	Log LogConfig `yaml:"log"`
 	// Tracing has the settings of OpenTelemetry tracing.
 	Tracing TracingConfig `yaml:"tracing"`
+	// Alerts says where the node sends alerts.
+	Alerts AlertsConfig `yaml:"alerts"`
 	// Matching has the limits of task queues.
 	Matching MatchingConfig `yaml:"matching"`
 	// Storage has the settings of the storage engine.
@@ -231,6 +233,7 @@ func DefaultConfig() Config {
 		ShutdownTimeout:  10 * time.Second,
 		Connections:      ConnectionsConfig{Max: 50_000, PerAddress: 10_000, MemoryBytes: 1 << 30, MemoryBytesEach: 512 << 20, TransferTimeout: time.Minute, RefusalsPerSecond: 1000},
 		Log:              LogConfig{Level: "info", Format: "text"},
+		Alerts:           AlertsConfig{After: defaultAlertsAfter, LateAfter: defaultLateAfter},
 		Matching: MatchingConfig{
 			Spread:        SpreadConfig{Size: routing.DefaultBatchSize},
 			IdleTime:      5 * time.Minute,
@@ -284,7 +287,7 @@ func (c Config) Validate() error {
 			return fmt.Errorf("roles: %q is not a role; use frontend, matching and storage", r)
 		}
 	}
-	if err := cmp.Or(c.Admin.validate(), c.Health.validate(), c.Console.validate(), c.validateAccess(), c.validateCluster(), c.validatePostgres(), c.Tracing.validate()); err != nil {
+	if err := cmp.Or(c.Admin.validate(), c.Health.validate(), c.Console.validate(), c.validateAccess(), c.validateCluster(), c.validatePostgres(), c.Tracing.validate(), c.Alerts.validate()); err != nil {
 		return err
 	}
 	if t := c.TLS; t != (TLSConfig{}) && (t.Cert == "" || t.Key == "") {

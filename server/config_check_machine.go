@@ -15,6 +15,7 @@ import (
 	"slices"
 
 	"github.com/switchyard-dev/switchyard/internal/base/certs"
+	"github.com/switchyard-dev/switchyard/internal/cluster/doctor"
 	"github.com/switchyard-dev/switchyard/internal/net/port"
 	"github.com/switchyard-dev/switchyard/internal/node"
 )
@@ -154,7 +155,7 @@ func (k *configCheck) openCertificate(setting string, files TLSConfig) *certs.So
 	const day = "2006-01-02 15:04 MST"
 	if left := first.NotAfter.Sub(k.now); left <= 0 {
 		k.failf("%s expired on %s", about, first.NotAfter.Format(day))
-	} else if left < expiryNotice(first) {
+	} else if k.now.After(doctor.RenewAt(first.NotBefore, first.NotAfter)) {
 		k.warnf("%s expires on %s", about, first.NotAfter.Format(day))
 	}
 	if leaf, err := source.Leaf(); err == nil && k.now.Before(leaf.NotBefore) {
@@ -174,6 +175,9 @@ func (k *configCheck) checkAccess() {
 	_, err := rootKey(c.Access.RootKeyFile)
 	k.fail(err)
 	k.checkPrivate("access.root_key_file", c.Access.RootKeyFile)
+	_, err = c.Alerts.secrets()
+	k.fail(err)
+	k.checkPrivate("alerts.webhook_secret_file", c.Alerts.WebhookSecretFile)
 	if c.Access.OIDC.Issuer != "" {
 		_, err := c.Access.OIDC.keysClient()
 		k.fail(err)

@@ -69,10 +69,12 @@ func Settings() []Setting {
 // written is a value as one writes it in a file.
 func written(v reflect.Value) string {
 	if list, ok := v.Interface().([]string); ok {
-		return "[" + strings.Join(list, ", ") + "]"
+		return writtenList(list)
 	}
 	return fmt.Sprint(v.Interface())
 }
+
+func writtenList(list []string) string { return "[" + strings.Join(list, ", ") + "]" }
 
 // LoadConfig returns the configuration. It starts with the defaults, whose sizes shrink to fit a small
 // [MemoryLimit]. The YAML file at path overrides them, unless path is empty, and the environment
@@ -207,7 +209,7 @@ func fieldNamed(v reflect.Value, name string) reflect.Value {
 // nearest suggests the setting that name was probably meant to be.
 func nearest(name string) string {
 	best, bestDistance := "", len(name)/2+1
-	candidates := []string{"log", "matching", "storage", "limits", "node", "cluster", "rebalancer", "tracing", "postgres"}
+	candidates := []string{"log", "matching", "storage", "limits", "node", "cluster", "rebalancer", "tracing", "postgres", "alerts"}
 	for _, s := range Settings() {
 		candidates = append(candidates, s.Name)
 	}

@@ -48,6 +48,7 @@ func (c Config) Warnings(environ []string) (warnings []string) {
 		warnings = append(warnings, fmt.Sprintf("%s; the data is in %s, so write that", bareTilde, c.DataDir))
 	}
 	warnings = append(warnings, c.postgresWarnings()...)
+	warnings = append(warnings, c.alertsWarnings()...)
 	all := Settings()
 	for _, s := range all {
 		switch text, _ := reflect.ValueOf(c).FieldByIndex(s.index).Interface().(string); {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/procfs"
 
 	"github.com/switchyard-dev/switchyard/internal/base/redact"
@@ -27,20 +28,41 @@ import (
 
 // factsPage serves what `switchyard doctor` needs to know of this node. It never asks the store or another node, so it
 // answers when they do not.
-func (s *Server) factsPage(gate gateway.Gate, registry prometheus.Gatherer) http.HandlerFunc {
+func (s *Server) factsPage(gate gateway.Gate) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(safejson.Writer{To: w}).Encode(s.facts(gate, registry)) // It fails only if the client has gone.
+		n := s.facts(gate)
+		n.Settings = s.current.Load().withoutSecrets()
+		_ = json.NewEncoder(safejson.Writer{To: w}).Encode(n) // It fails only if the client has gone.
 	}
 }
 
-func (s *Server) facts(gate gateway.Gate, registry prometheus.Gatherer) doctor.Node {
-	c, metric := *s.current.Load(), firstValues(registry)
+// factMetrics returns the metrics that facts come from. Gathering all would cost far more, with many queues.
+func factMetrics(core node.Core) prometheus.Gatherer {
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	if backups := core.Backups(); backups != nil {
+		registry.MustRegister(backups)
+	}
+	switch n := core.(type) {
+	case *node.Single:
+		registry.MustRegister(n.StoreMetrics)
+	case *node.Member:
+		if store, ok := n.Group.(prometheus.Collector); ok {
+			registry.MustRegister(store)
+		}
+	}
+	return registry
+}
+
+// facts leaves out the settings.
+func (s *Server) facts(gate gateway.Gate) doctor.Node {
+	c, metric := *s.current.Load(), firstValues(s.factMetrics)
 	host, _ := os.Hostname()
 	n := doctor.Node{
 		Name: c.Node.Name, ClusterID: c.Cluster.ID, Host: host, Version: version.String(), Time: time.Now().UTC(),
 		Platform: runtime.GOOS + "/" + runtime.GOARCH, CPUs: runtime.GOMAXPROCS(0),
-		ClockAheadSeconds: metric["switchyard_cluster_clock_ahead_seconds"],
+		ClockAheadSeconds: s.clockAhead().Seconds(),
 
 		Files:        doctor.Usage{Used: uint64(metric["process_open_fds"]), Limit: min(descriptorLimit(), 1<<30)},
 		Memory:       doctor.Usage{Used: uint64(metric["process_resident_memory_bytes"]), Limit: availableMemory()},
@@ -48,8 +70,8 @@ func (s *Server) facts(gate gateway.Gate, registry prometheus.Gatherer) doctor.N
 
 		Exposed:   slices.ContainsFunc(s.listeners, func(l *gateway.Listener) bool { return !IsLoopback(l.Addr().String()) }),
 		Anonymous: gate.Open() && c.Access.AllowAnonymous, Plaintext: s.tls == nil,
-		Settings: c.withoutSecrets(),
 	}
+	n.Credentials, n.KeysUnknown = s.credentials.list()
 	if cl := c.Cluster; c.clustered() {
 		cl.AllowInsecure = false
 		n.InsecurePeers = cl.validateSecurity() != nil
@@ -71,7 +93,7 @@ func (s *Server) facts(gate gateway.Gate, registry prometheus.Gatherer) doctor.N
 	for _, setting := range slices.Sorted(maps.Keys(s.expiry)) {
 		first := s.expiry[setting].FirstToExpire()
 		n.Certificates = append(n.Certificates, doctor.Certificate{
-			Setting: setting, Name: first.Subject.CommonName, RenewAt: first.NotAfter.Add(-expiryNotice(first)), Expires: first.NotAfter,
+			Setting: setting, Name: first.Subject.CommonName, RenewAt: doctor.RenewAt(first.NotBefore, first.NotAfter), Expires: first.NotAfter,
 		})
 	}
 	if !c.has(RoleStorage) {
@@ -79,8 +101,13 @@ func (s *Server) facts(gate gateway.Gate, registry prometheus.Gatherer) doctor.N
 	}
 	if m, ok := s.core.(*node.Member); ok && m.Storage != nil {
 		status := m.Storage.Status()
+		n.ReplicaSet = c.Cluster.ReplicaSet
+		n.SyncSeconds = status.SyncTime.Seconds()
 		n.Elected = status.Elected
 		n.Failovers = append([]time.Time{}, status.Failovers.Last...)
+	}
+	if single, ok := s.core.(*node.Single); ok {
+		n.SyncSeconds = single.Storage.Status().SyncTime.Seconds()
 	}
 	n.MemoryBudget += uint64(c.Storage.BlockCacheBytes + c.Storage.MemtableBytes + c.Storage.InFlightBytes)
 	switch {
@@ -91,11 +118,19 @@ func (s *Server) facts(gate gateway.Gate, registry prometheus.Gatherer) doctor.N
 	default:
 		usage, _ := vfs.Default.GetDiskUsage(c.DataDir) // Zeros stand for unknown.
 		n.Durability, n.Disk = c.Durability, &doctor.Disk{
-			Bytes: usage.TotalBytes, FreeBytes: usage.AvailBytes, Full: metric["switchyard_store_disk_full"] > 0,
+			Bytes: usage.TotalBytes, FreeBytes: usage.AvailBytes, Full: metric["switchyard_store_disk_full"] > 0, Low: metric["switchyard_store_disk_low"] > 0,
 			WaitingSeconds: metric["switchyard_store_disk_waiting_seconds"], Stalls: int(metric["switchyard_store_disk_hangs_total"]),
 		}
 	}
 	return n
+}
+
+// clockAhead is 0 for a single node.
+func (s *Server) clockAhead() time.Duration {
+	if m, ok := s.core.(*node.Member); ok {
+		return m.Members.ClockAhead()
+	}
+	return 0
 }
 
 // availableMemory returns the memory of the machine or of the process's cgroup, whichever is less, or 0 if it is unknown.
@@ -123,22 +158,30 @@ func firstValues(registry prometheus.Gatherer) map[string]float64 {
 // secretName also matches the settings that later versions may add.
 var secretName = regexp.MustCompile(`secret|password|token|credential|key$`)
 
-// withoutSecrets returns the settings as they are written in a file, in a form that can be shown to others.
+// withoutSecrets returns the settings by their names, in a form that can be shown to others.
 func (c Config) withoutSecrets() map[string]string {
 	all := map[string]string{}
 	for _, s := range Settings() {
-		v := reflect.ValueOf(c).FieldByIndex(s.index)
-		value := written(v)
-		switch u, err := url.Parse(value); {
-		case s.Name == "access.rules":
-			value = text.Plural(v.Len(), "rule") // They name people.
-		case value == "" || s.isPath():
-		case secretName.MatchString(s.Name), s.Name == "postgres.url":
-			value = "REDACTED"
-		case err == nil && u.Host != "":
-			value = u.Scheme + "://" + u.Host // Any other part of a URL may be a credential.
-		}
-		all[s.Name] = redact.String(value)
+		all[s.Name] = c.shown(s)
 	}
 	return all
+}
+
+// shown returns the value of a setting as it is written in a file, but without secrets.
+func (c Config) shown(s Setting) string {
+	if value, ok := c.Alerts.shown(s.Name); ok {
+		return value
+	}
+	v := reflect.ValueOf(c).FieldByIndex(s.index)
+	value := written(v)
+	switch u, err := url.Parse(value); {
+	case s.Name == "access.rules":
+		value = text.Plural(v.Len(), "rule") // They name people.
+	case value == "" || s.isPath():
+	case secretName.MatchString(s.Name), s.Name == "postgres.url":
+		value = "REDACTED"
+	case err == nil && u.Host != "":
+		value = u.Scheme + "://" + u.Host // Any other part of a URL may be a credential.
+	}
+	return redact.String(value)
 }

@@ -45,7 +45,8 @@ func TestMetrics_aHandOverIsNoFailover(t *testing.T) {
 				return failovers, elections
 			}
 			// A new database is like one whose master has resigned.
-			if first, _ := count(); store == "raft" {
+			first, _ := count()
+			if store == "raft" {
 				require.Positive(t, first, "nobody has handed over to the first master")
 			}
 			// On a busy machine, a real failover may come in between.

@@ -11,6 +11,8 @@ func (s *Server) ownMetrics() []prometheus.Collector {
 		return 1
 	}
 	return []prometheus.Collector{
+		s.alerts,
+		s.credentials,
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "switchyard_node_ready", Help: "1 while the node is ready, as /readyz says."}, ready),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "switchyard_node_memory_limit_bytes", Help: "Memory of the machine or of the node's cgroup, whichever is less; 0 if unknown.",

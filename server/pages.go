@@ -31,7 +31,7 @@ func (s *Server) pages(o gateway.Options, registry *prometheus.Registry) *http.S
 	})
 	metrics := promhttp.HandlerFor(registry, promhttp.HandlerOpts{Registry: registry, ErrorLog: promLog{o.Logger}})
 	handle("/metrics", admin.Metrics, access.Operate, metrics.ServeHTTP)
-	handle(doctor.NodePath, admin.Metrics, access.Operate, s.factsPage(o.Gate, registry))
+	handle(doctor.NodePath, admin.Metrics, access.Operate, s.factsPage(o.Gate))
 	if s.config.Pprof {
 		for name, page := range map[string]http.HandlerFunc{
 			"": pprof.Index, "cmdline": pprof.Cmdline, "profile": pprof.Profile, "symbol": pprof.Symbol, "trace": pprof.Trace,

@@ -27,8 +27,10 @@ func reloadable(name string) bool {
 		return true
 	case "limits.request_bytes", "limits.batch_items", "limits.header_count", "limits.payload_bytes", "limits.name_bytes", "limits.identity_bytes":
 		return false // the transports size their buffers and the memory of calls by them
+	case "alerts.state_file":
+		return false
 	}
-	return strings.HasPrefix(name, "limits.") || strings.HasPrefix(name, "rebalancer.")
+	return strings.HasPrefix(name, "alerts.") || strings.HasPrefix(name, "limits.") || strings.HasPrefix(name, "rebalancer.")
 }
 
 // boundToData has the settings that even a restart cannot change, with the advice to give.
@@ -39,7 +41,7 @@ var boundToData = map[string]string{
 	"node.name":           "is fixed for a data directory",
 }
 
-// Change is a setting that Reload has changed. The values are written as in a file.
+// Change is a setting that Reload has changed. The values are written as in a file, without their secrets.
 type Change struct{ Setting, From, To string }
 
 // changesTo compares two configurations. The error names all settings that a running node cannot change, but not
@@ -52,7 +54,7 @@ func (c Config) changesTo(next Config) ([]Change, error) {
 		switch {
 		case from == to:
 		case s.Reloadable:
-			changes = append(changes, Change{s.Name, from, to})
+			changes = append(changes, Change{s.Name, c.shown(s), next.shown(s)})
 		case boundToData[s.Name] != "":
 			refused = append(refused, s.Name+" "+boundToData[s.Name])
 		default:
@@ -124,6 +126,9 @@ func (s *Server) reload() ([]Change, error) {
 	if _, err := next.database(); err != nil {
 		return nil, err
 	}
+	if _, err := next.Alerts.secrets(); err != nil {
+		return nil, err
+	}
 	// This is the last step that can be refused, so it comes before the others.
 	if next.Log.Level != old.Log.Level {
 		h, ok := s.logger.Handler().(leveledHandler)
@@ -138,6 +143,7 @@ func (s *Server) reload() ([]Change, error) {
 	s.frontend.SetLimits(next.Limits)
 	s.core.Reconfigure(next.nodeSettings())
 	s.current.Store(&next)
+	s.alerts.Configure(next.Alerts.settings())
 	return changes, nil
 }
 
@@ -147,7 +153,7 @@ type leveledHandler struct {
 	level *slog.LevelVar
 }
 
-// operators adds the call that concerns this node alone to those of the cluster.
+// operators adds the calls that concern this node alone to those of the cluster.
 type operators struct {
 	v1.ClusterServiceServer
 	server *Server

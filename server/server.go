@@ -25,6 +25,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/base/cadence"
 	"github.com/switchyard-dev/switchyard/internal/base/clustertime"
 	"github.com/switchyard-dev/switchyard/internal/base/logthrottle"
+	"github.com/switchyard-dev/switchyard/internal/cluster/alerts"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/gateway"
 	"github.com/switchyard-dev/switchyard/internal/net/link"
@@ -58,6 +59,10 @@ type Server struct {
 	expiry   expiryWatch
 	probes   *probes
 
+	alerts      *alerts.Monitor
+	credentials *credentialWatch
+	factMetrics prometheus.Gatherer
+
 	listeners []*gateway.Listener // the public one, then the admin one and that of the console if they are separate
 
 	current    atomic.Pointer[Config] // as of the last Reload
@@ -65,9 +70,10 @@ type Server struct {
 	source     func() (Config, error) // guarded by reloading
 	rootKeySum [sha256.Size]byte
 
-	status   atomic.Pointer[error] // why the node was not ready at the last look
-	stopping atomic.Bool
-	started  atomic.Bool // by Run, or Close instead
+	status       atomic.Pointer[error]     // why the node was not ready at the last look
+	unreadySince atomic.Pointer[time.Time] // nil while it is ready
+	stopping     atomic.Bool
+	started      atomic.Bool // by Run, or Close instead
 
 	failedStopLimit time.Duration // see the constant of that name; tests set a shorter one
 }
@@ -124,7 +130,8 @@ func newServer(config Config, clock *clustertime.Clock, logger *slog.Logger, tes
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 
-	secure, err := publicTLS(config.TLS, config.Access.CertificateOptional, clock, logger)
+	credentials := newCredentialWatch(clock)
+	secure, err := publicTLS(config.TLS, config.Access.CertificateOptional, credentials.sawHandshake, clock, logger)
 	if err != nil {
 		return nil, err
 	}
@@ -191,9 +198,12 @@ func newServer(config Config, clock *clustertime.Clock, logger *slog.Logger, tes
 	}
 	s := &Server{
 		config: config, logger: logger, core: core, listeners: listeners, tls: secure, registry: registry, spans: spans,
-		health: health.NewServer(), probes: probes, failedStopLimit: failedStopLimit,
+		health: health.NewServer(), probes: probes, failedStopLimit: failedStopLimit, credentials: credentials, factMetrics: factMetrics(core),
 	}
 	s.current.Store(&config)
+	for _, l := range listeners {
+		l.Refused = credentials.sawRefusal
+	}
 	if s.expiry, err = newExpiryWatch(config, registry); err != nil {
 		return nil, err
 	}
@@ -210,9 +220,12 @@ func newServer(config Config, clock *clustertime.Clock, logger *slog.Logger, tes
 	if err := s.refuseOpen(gate); err != nil {
 		return nil, err
 	}
+	if err := s.openAlerts(gate, test); err != nil {
+		return nil, err
+	}
 	// Clients can cause what is logged from here on.
 	logger = logthrottle.New(logger)
-	front := frontend.Options{Backend: core, Identify: gate.Identify, AdminOnly: gate.AdminOnly, Audit: gate.AuditCall, Limits: config.Limits, Logger: logger, Registerer: registry}
+	front := frontend.Options{Backend: core, Identify: credentials.around(gate.Identify), AdminOnly: gate.AdminOnly, Audit: gate.AuditCall, Limits: config.Limits, Logger: logger, Registerer: registry}
 	if upgrades := core.Upgrades(); upgrades != nil {
 		front.Level = upgrades.Gate()
 		registry.MustRegister(upgrades.Collectors()...)
@@ -262,6 +275,7 @@ func newServer(config Config, clock *clustertime.Clock, logger *slog.Logger, tes
 	s.grpc, s.link = gateway.NewGRPCServer(o), gateway.NewLinkServer(o)
 	s.look()
 	registry.MustRegister(s.ownMetrics()...)
+	s.answerNeighbours()
 	return s, nil
 }
 
@@ -363,6 +377,9 @@ func (s *Server) Run(ctx context.Context) error {
 	expiry := time.NewTicker(expiryCheckInterval)
 	defer expiry.Stop()
 	s.expiry.check(time.Now(), s.logger)
+	stopCredentials := inBackground(ctx, func(ctx context.Context) { s.credentials.follow(ctx, s.core.Keys()) })
+	defer stopCredentials()
+	stopAlerts := inBackground(ctx, s.alerts.Run)
 	var failure error
 	running := cap(ended)
 	for failure == nil && ctx.Err() == nil {
@@ -382,6 +399,7 @@ func (s *Server) Run(ctx context.Context) error {
 			}
 		}
 	}
+	stopAlerts() // It tells the other nodes, so it comes before the core.
 	timeout := s.current.Load().ShutdownTimeout
 	limit := 2*timeout + hungTime
 	if reason.Of(failure) == reason.StorageFailed {
@@ -412,6 +430,11 @@ func (s *Server) look() error {
 	}
 	if err == nil && s.config.has(RoleFrontend) {
 		err = s.admits()
+	}
+	if err == nil {
+		s.unreadySince.Store(nil)
+	} else if s.unreadySince.Load() == nil {
+		s.unreadySince.Store(new(time.Now()))
 	}
 	was := s.status.Swap(&err)
 	if red := err != nil; red != (was != nil && *was != nil) {

@@ -11,8 +11,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/net/link"
 )
 
-// publicTLS returns the TLS configuration for clients, or nil without TLS.
-func publicTLS(c TLSConfig, optional bool, clock *clustertime.Clock, logger *slog.Logger) (*tls.Config, error) {
+// publicTLS returns the TLS configuration for clients, or nil without TLS. verify sees each handshake.
+func publicTLS(c TLSConfig, optional bool, verify func(tls.ConnectionState) error, clock *clustertime.Clock, logger *slog.Logger) (*tls.Config, error) {
 	if c == (TLSConfig{}) {
 		return nil, nil
 	}
@@ -28,7 +28,7 @@ func publicTLS(c TLSConfig, optional bool, clock *clustertime.Clock, logger *slo
 			auth = tls.VerifyClientCertIfGiven
 		}
 	}
-	return source.Server(certs.ServerOptions{MinVersion: tls.VersionTLS12, ClientAuth: auth, Protocols: protocolsFor}), nil
+	return source.Server(certs.ServerOptions{MinVersion: tls.VersionTLS12, ClientAuth: auth, Protocols: protocolsFor, Verify: verify}), nil
 }
 
 // protocolsFor selects the ALPN protocols for a client. One that offers HTTP/1.1 may want the HTTP API, which has no

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"crypto/x509"
 	"fmt"
 	"log/slog"
 	"time"
@@ -9,18 +8,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/switchyard-dev/switchyard/internal/base/certs"
+	"github.com/switchyard-dev/switchyard/internal/cluster/doctor"
 )
 
 // Open connections outlive the certificates with which they were made. A cluster whose certificates have expired therefore
 // looks healthy until a node restarts, unless something looks at the dates.
 
-const (
-	expiryCheckInterval = time.Hour
-	// A warning begins in the last tenth of a certificate's life, so that those which last only a day cause none while they
-	// are being renewed. It begins no earlier than maxExpiryNotice before the end.
-	expiryNoticeShare = 10
-	maxExpiryNotice   = 30 * 24 * time.Hour
-)
+const expiryCheckInterval = time.Hour
 
 // expiryWatch has the certificates of a node by the name of their setting.
 type expiryWatch map[string]*certs.Source
@@ -37,6 +31,12 @@ func newExpiryWatch(c Config, registry prometheus.Registerer) (expiryWatch, erro
 			return nil, fmt.Errorf("%s: %w", setting, err)
 		}
 		w[setting] = source
+	}
+	if o := c.Access.OIDC; o.Issuer != "" && o.CA != "" {
+		// The client for the issuer reports a file that cannot be used.
+		if source, err := certs.Open(certs.Files{CA: o.CA}, slog.New(slog.DiscardHandler)); err == nil {
+			w["access.oidc.ca"] = source
+		}
 	}
 	return w, registry.Register(w)
 }
@@ -59,12 +59,8 @@ func (w expiryWatch) check(now time.Time, logger *slog.Logger) {
 		about := []any{"setting", setting, "name", c.Subject.CommonName, "expires", c.NotAfter}
 		if left := c.NotAfter.Sub(now); left <= 0 {
 			logger.Error("a certificate has expired, so new connections fail; replace its files", about...)
-		} else if left < expiryNotice(c) {
+		} else if now.After(doctor.RenewAt(c.NotBefore, c.NotAfter)) {
 			logger.Warn("a certificate expires soon; replace its files", about...)
 		}
 	}
-}
-
-func expiryNotice(c *x509.Certificate) time.Duration {
-	return min(c.NotAfter.Sub(c.NotBefore)/expiryNoticeShare, maxExpiryNotice)
 }

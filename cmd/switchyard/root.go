@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/accesscmd"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/alertscmd"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/backupcmd"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/benchcmd"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
@@ -66,7 +67,7 @@ processes them with any program, and manages queues and clusters.`,
 			servercmd.NewServerCommand(a), servercmd.NewInfoCommand(a), servercmd.NewReloadCommand(a),
 			servercmd.NewHealthCommand(a), servercmd.NewClockCommand(a),
 			servercmd.NewCheckCommand(a), servercmd.NewRecoverCommand(a), accesscmd.NewCertCommand(a), accesscmd.NewAccessCommand(a),
-			configcmd.NewConfigCommand(a), doctorcmd.NewDoctorCommand(a), postgrescmd.NewPostgresCommand(a),
+			configcmd.NewConfigCommand(a), doctorcmd.NewDoctorCommand(a), alertscmd.NewAlertsCommand(a), postgrescmd.NewPostgresCommand(a),
 			backupcmd.NewBackupCommand(a), backupcmd.NewRestoreCommand(a),
 		},
 		"tasks": {

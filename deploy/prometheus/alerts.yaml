@@ -374,6 +374,23 @@ groups:
           description: Delayed tasks and schedules start at the wrong time.
           runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#clock-wrong
 
+      - alert: SwitchyardClocksDisagree
+        expr: max by (job) (switchyard_cluster_clock_disagreement) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: No majority of the nodes of {{ $labels.job }} agrees on the time.
+          description: Nodes cannot tell whose clock is wrong, so delayed tasks and schedules may start at the wrong time.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#clocks-disagree
+
+      - alert: SwitchyardHistoryEvicted
+        expr: sum by (job) (increase(switchyard_matching_history_evicted_bytes_total[4m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: History of {{ $labels.job }} was removed early, because disks are low on space.
+          description: The log names the queues. Enlarge the disks, or keep less.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#history-evicted
+
       - alert: SwitchyardFilesHigh
         expr: process_open_fds / process_max_fds > 0.85 and on (job, instance) switchyard_node_ready
         for: 2m
@@ -412,6 +429,46 @@ groups:
           summary: The certificate in {{ $labels.setting }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.
           description: Open connections outlive it, so the failure may show only at the next restart.
           runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#certificate-expiring
+
+      # Nodes leave out the credentials that have been replaced, are not used, or last for at most a day.
+      - alert: SwitchyardCredentialExpiring
+        expr: max by (job, kind, name, id) (switchyard_credential_expiring) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: The {{ $labels.kind }} {{ $labels.name }} ({{ $labels.id }}) of {{ $labels.job }} expires soon.
+          description: '`switchyard doctor` says when. Replace it, or its programs will be refused.'
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#credential-expiring
+
+      - alert: SwitchyardCredentialExpired
+        expr: max by (job, kind, name, id) (switchyard_credential_expired) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The {{ $labels.kind }} {{ $labels.name }} ({{ $labels.id }}) of {{ $labels.job }} has expired while it was in use.
+          description: Replace it, and start the workers that have given up.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#credential-expired
+
+      - alert: SwitchyardRequestsRefused
+        expr: |
+          sum by (job) (rate(switchyard_credential_refusals_total[2m]))
+            / (sum by (job) (rate(switchyard_credential_refusals_total[2m])) + sum by (job) (rate(switchyard_frontend_requests_total[2m]))) > 0.05
+          and sum by (job) (irate(switchyard_credential_refusals_total[2m])) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.job }} refuses the credentials of {{ $value | humanizePercentage }} of its requests.'
+          description: A key or token has expired, or was revoked while it was in use.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#requests-refused
+
+      - alert: SwitchyardWebhookFailing
+        expr: max by (job, receiver) (switchyard_alerts_receiver_failing) > 0
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.job }} cannot send its own alerts to {{ $labels.receiver }}.'
+          description: '`switchyard alerts test` shows the error.'
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#webhook-failing
 
   - name: switchyard-postgres
     rules:

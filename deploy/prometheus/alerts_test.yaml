@@ -395,6 +395,8 @@ tests:
       - {series: 'switchyard_cluster_master_reachable{job="one-cut",instance="n2",replica_set="s1"}', values: 1x70}
       - {series: 'switchyard_cluster_master_reachable{job="one-cut",instance="n3",replica_set="s1"}', values: 1x19 0x19 1x30}
       - {series: 'switchyard_cluster_clock_ahead_seconds{job="clock"}', values: 0x19 7200x19 0x30}
+      - {series: 'switchyard_cluster_clock_disagreement{job="clock"}', values: 0x19 1x19 0x30}
+      - {series: 'switchyard_matching_history_evicted_bytes_total{job="evicted"}', values: 0x22 9x50}
       - {series: 'process_start_time_seconds{job="crashing"}', values: 0x19 1+1x19 20x30}
       - {series: 'switchyard_node_ready{job="crashing"}', values: 1x70}
       - {series: 'process_start_time_seconds{job="another-program"}', values: 0+1x70}
@@ -414,6 +416,8 @@ tests:
           - {labels: '{alertname="SwitchyardBrokenLink",job="deaf"}', value: 1}
           - {labels: '{alertname="SwitchyardNoMaster",job="headless"}', value: 1}
           - {labels: '{alertname="SwitchyardClockWrong",job="clock"}', value: 1}
+          - {labels: '{alertname="SwitchyardClocksDisagree",job="clock"}', value: 1}
+          - {labels: '{alertname="SwitchyardHistoryEvicted",job="evicted"}', value: 1}
           - {labels: '{alertname="SwitchyardNodeRestarting",job="crashing"}', value: 1}
           - {labels: '{alertname="SwitchyardRequestsFailing",job="failing"}', value: 1}
           - {labels: '{alertname="SwitchyardFilesHigh",job="full"}', value: 1}
@@ -433,3 +437,24 @@ tests:
       - {series: 'switchyard_frontend_requests_total{job="switchyard",code="Unavailable"}', values: 0x7 900+900x5 5400x60}
     promql_expr_test:
       - {expr: 'count_over_time(ALERTS{alertstate="firing"}[15m])', eval_time: 15m}
+
+  - name: credentials run out, and a webhook fails
+    interval: 1m
+    input_series:
+      - {series: 'switchyard_credential_expiring{job="soon",instance="n1",id="a"}', values: 1x9 stale}
+      - {series: 'switchyard_credential_expiring{job="soon",instance="n2",id="a"}', values: 1x9 stale}
+      - {series: 'switchyard_credential_expired{job="over",id="a"}', values: 1x9 stale}
+      - {series: 'switchyard_credential_refusals_total{job="over"}', values: 0+60x9 540x9}
+      - {series: 'switchyard_frontend_requests_total{job="over",code="OK"}', values: 7x20}
+      - {series: 'switchyard_credential_refusals_total{job="rare"}', values: 0+1x20}
+      - {series: 'switchyard_frontend_requests_total{job="rare",code="OK"}', values: 0+100x20}
+      - {series: 'switchyard_alerts_receiver_failing{job="unheard"}', values: 1x9 0x9}
+    promql_expr_test:
+      - expr: *jobs
+        eval_time: 4m
+        exp_samples:
+          - {labels: '{alertname="SwitchyardCredentialExpiring",job="soon"}', value: 1}
+          - {labels: '{alertname="SwitchyardCredentialExpired",job="over"}', value: 1}
+          - {labels: '{alertname="SwitchyardRequestsRefused",job="over"}', value: 1}
+          - {labels: '{alertname="SwitchyardWebhookFailing",job="unheard"}', value: 1}
+      - {expr: *jobs, eval_time: 11m}

@@ -84,6 +84,9 @@ func (g Gate) screen(ctx context.Context, method string) error {
 	_, err := g.Identify(ctx)
 	if audit.Refusal(err) {
 		g.AuditCall(ctx, nil, method, nil)(err)
+		if refused := OriginOf(ctx).Listener.Refused; refused != nil {
+			refused(ctx)
+		}
 	}
 	return err
 }

@@ -23,6 +23,8 @@ type Listener struct {
 	Reserved  bool // It serves only operators, and has resources that clients cannot use up.
 	Console   bool // It serves only the console, and also has its own resources.
 	Anonymous bool // It needs no credentials as long as none exist.
+	// Refused, if set, sees each call whose credential is refused before the request is read.
+	Refused func(context.Context)
 }
 
 // Origin is the connection on which a call arrived. All protocols put it into the context as gRPC

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/lag"
 	"github.com/switchyard-dev/switchyard/internal/matching/observe/depth"
 	"github.com/switchyard-dev/switchyard/internal/matching/observe/trend"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
@@ -158,4 +159,13 @@ func (e *Engine) ReadTrends(ctx context.Context, req *v1.ReadTrendsRequest) (*v1
 
 func (e *Engine) RankQueues(ctx context.Context, req *v1.RankQueuesRequest) (*v1.RankQueuesResponse, error) {
 	return e.trends.RankQueues(ctx, req)
+}
+
+// QueueProblems returns the problems of all queues, or nil unless this node judges them.
+func (e *Engine) QueueProblems(ctx context.Context, lateAfter time.Duration) *lag.QueueProblems {
+	all := e.trends.Problems(lateAfter)
+	if all != nil {
+		all.Found = e.Confirm(ctx, all.Found)
+	}
+	return all
 }

@@ -66,6 +66,8 @@ type Member struct {
 	Router   *router.Router
 	peers    *peers.Peers
 	witness  *witness
+	// Neighbours serves alerts.
+	Neighbours *Neighbours
 
 	// With the role storage.
 	raft    *raftrpc.Transport
@@ -131,6 +133,8 @@ func openMember(ctx context.Context, p Prepared, reg prometheus.Registerer) (_ C
 	n.grpc = n.servers.GRPC
 	n.witness = newWitness(n, security.dial)
 	v1.RegisterWitnessServiceServer(n.grpc, n.witness)
+	n.Neighbours = newNeighbours(n, security.dial)
+	v1.RegisterAlertServiceServer(n.grpc, n.Neighbours)
 
 	// The storage sends buckets through the router, and the router calls the storage. So the storage
 	// gets a link that is connected to the router below.
@@ -180,7 +184,7 @@ func openMember(ctx context.Context, p Prepared, reg prometheus.Registerer) (_ C
 	}
 	operators, err := admin.New(admin.Options{
 		Router: n.Router, Members: n.Members, ClusterID: c.ClusterID, Forget: t.forget, Internal: functions.Internal, Logger: logger,
-		RepairQueue: n.RepairQueue, Level: &n.level, Created: n.upgrades.BeginAtNewest, Placement: c.Placement,
+		RepairQueue: n.RepairQueue, Level: &n.level, Created: n.upgrades.BeginAtNewest, Placement: c.Placement, NotReady: n.Neighbours.notReady,
 	})
 	if err != nil {
 		return nil, err
@@ -492,6 +496,7 @@ func (n *Member) close(ctx context.Context) error {
 	}
 	if n.witness != nil {
 		n.witness.keep(nil)
+		n.Neighbours.close()
 	}
 	if n.peers != nil {
 		add(n.peers.Close())

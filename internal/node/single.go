@@ -33,24 +33,29 @@ const singleReplicaSet = "main"
 type Single struct {
 	*matching.Engine
 	frontend.Services
-	Storage  *storage.Storage
-	cluster  v1.ClusterServiceServer
-	keys     *followedKeys
-	quotas   *namespaces.Service
-	upgrades *upgrade.Service
-	backups  *backup.Service
+	Storage *storage.Storage
+	// StoreMetrics are those of its engine.
+	StoreMetrics prometheus.Collector
+	cluster      v1.ClusterServiceServer
+	keys         *followedKeys
+	quotas       *namespaces.Service
+	upgrades     *upgrade.Service
+	backups      *backup.Service
 }
 
 // openSingle opens the store, or makes it, and starts the queues over it.
 func openSingle(ctx context.Context, p Prepared, reg prometheus.Registerer) (_ Core, err error) {
 	c, logger, functions, quotas := p.options, p.logger, p.functions, p.quotas
+	var opened engine.Engine
 	store, err := storage.Open(ctx, storage.Options{
 		Registry:    functions,
 		BucketCount: c.Engine.BucketCount,
 		ReplicaSet:  singleReplicaSet,
 		Logger:      logger,
 		OpenEngine: func(ctx context.Context, m engine.Machine) (engine.Engine, error) {
-			return p.openEngine(ctx, m, nil, reg)
+			e, err := p.openEngine(ctx, m, nil, reg)
+			opened = e
+			return e, err
 		},
 	})
 	if err != nil {
@@ -102,7 +107,7 @@ func openSingle(ctx context.Context, p Prepared, reg prometheus.Registerer) (_ C
 		Router: r, Queues: queues.Queues, Cluster: fmt.Sprintf("%s%.8s", backup.SinglePrefix, id), Level: level,
 		Migrating: upgrades.Ready, Restored: restored, Logger: logger,
 	})
-	return &Single{Engine: queues, Storage: store, cluster: operators, keys: access, quotas: quotas, upgrades: upgrades, backups: backups}, nil
+	return &Single{Engine: queues, Storage: store, StoreMetrics: opened, cluster: operators, keys: access, quotas: quotas, upgrades: upgrades, backups: backups}, nil
 }
 
 // createStore makes the buckets of a single node at its first start, at the newest feature level.

@@ -1202,7 +1202,7 @@ type StoreAlert struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// "yellow", "orange" or "red".
 	Level string `protobuf:"bytes,1,opt,name=level,proto3" json:"level,omitempty"`
-	// Name of an error of the store.
+	// Name of an error of the store, or BROKEN_LINK or NODE_NOT_READY.
 	Code string `protobuf:"bytes,2,opt,name=code,proto3" json:"code,omitempty"`
 	// Replica set that has the problem, if there is one.
 	ReplicaSet string `protobuf:"bytes,3,opt,name=replica_set,json=replicaSet,proto3" json:"replica_set,omitempty"`
@@ -4502,6 +4502,98 @@ func (x *RepairQueueResponse) GetReport() *RepairReport {
 	return nil
 }
 
+// TestAlertsRequest has no fields, because only the node's configuration can name a URL.
+type TestAlertsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TestAlertsRequest) Reset() {
+	*x = TestAlertsRequest{}
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[67]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TestAlertsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TestAlertsRequest) ProtoMessage() {}
+
+func (x *TestAlertsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[67]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TestAlertsRequest.ProtoReflect.Descriptor instead.
+func (*TestAlertsRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{67}
+}
+
+// TestAlertsResponse says what has become of a test.
+type TestAlertsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the node that has sent the test. It may be empty for a single node.
+	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// Empty if no URL is configured.
+	Receivers     []*TestAlertsResponse_Receiver `protobuf:"bytes,2,rep,name=receivers,proto3" json:"receivers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TestAlertsResponse) Reset() {
+	*x = TestAlertsResponse{}
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[68]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TestAlertsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TestAlertsResponse) ProtoMessage() {}
+
+func (x *TestAlertsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[68]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TestAlertsResponse.ProtoReflect.Descriptor instead.
+func (*TestAlertsResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{68}
+}
+
+func (x *TestAlertsResponse) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *TestAlertsResponse) GetReceivers() []*TestAlertsResponse_Receiver {
+	if x != nil {
+		return x.Receivers
+	}
+	return nil
+}
+
 // ReloadConfigRequest has no fields, because the node knows where its configuration is.
 type ReloadConfigRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4511,7 +4603,7 @@ type ReloadConfigRequest struct {
 
 func (x *ReloadConfigRequest) Reset() {
 	*x = ReloadConfigRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[67]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4523,7 +4615,7 @@ func (x *ReloadConfigRequest) String() string {
 func (*ReloadConfigRequest) ProtoMessage() {}
 
 func (x *ReloadConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[67]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4536,7 +4628,7 @@ func (x *ReloadConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReloadConfigRequest.ProtoReflect.Descriptor instead.
 func (*ReloadConfigRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{67}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{69}
 }
 
 // ReloadConfigResponse lists what a reload has changed.
@@ -4550,7 +4642,7 @@ type ReloadConfigResponse struct {
 
 func (x *ReloadConfigResponse) Reset() {
 	*x = ReloadConfigResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[68]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4562,7 +4654,7 @@ func (x *ReloadConfigResponse) String() string {
 func (*ReloadConfigResponse) ProtoMessage() {}
 
 func (x *ReloadConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[68]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4575,7 +4667,7 @@ func (x *ReloadConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReloadConfigResponse.ProtoReflect.Descriptor instead.
 func (*ReloadConfigResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{68}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ReloadConfigResponse) GetChanges() []*SettingChange {
@@ -4600,7 +4692,7 @@ type SettingChange struct {
 
 func (x *SettingChange) Reset() {
 	*x = SettingChange{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[69]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4612,7 +4704,7 @@ func (x *SettingChange) String() string {
 func (*SettingChange) ProtoMessage() {}
 
 func (x *SettingChange) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[69]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4625,7 +4717,7 @@ func (x *SettingChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettingChange.ProtoReflect.Descriptor instead.
 func (*SettingChange) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{69}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *SettingChange) GetSetting() string {
@@ -4663,7 +4755,7 @@ type ShardingKey_Part struct {
 
 func (x *ShardingKey_Part) Reset() {
 	*x = ShardingKey_Part{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[72]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4675,7 +4767,7 @@ func (x *ShardingKey_Part) String() string {
 func (*ShardingKey_Part) ProtoMessage() {}
 
 func (x *ShardingKey_Part) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[72]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4757,7 +4849,7 @@ type MapFunctionResponse_Result struct {
 
 func (x *MapFunctionResponse_Result) Reset() {
 	*x = MapFunctionResponse_Result{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[74]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4769,7 +4861,7 @@ func (x *MapFunctionResponse_Result) String() string {
 func (*MapFunctionResponse_Result) ProtoMessage() {}
 
 func (x *MapFunctionResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[74]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4818,7 +4910,7 @@ type DescribeBucketSplitResponse_Member struct {
 
 func (x *DescribeBucketSplitResponse_Member) Reset() {
 	*x = DescribeBucketSplitResponse_Member{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[75]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4830,7 +4922,7 @@ func (x *DescribeBucketSplitResponse_Member) String() string {
 func (*DescribeBucketSplitResponse_Member) ProtoMessage() {}
 
 func (x *DescribeBucketSplitResponse_Member) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[75]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4910,7 +5002,7 @@ type DescribeDoublingResponse_Member struct {
 
 func (x *DescribeDoublingResponse_Member) Reset() {
 	*x = DescribeDoublingResponse_Member{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[76]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4922,7 +5014,7 @@ func (x *DescribeDoublingResponse_Member) String() string {
 func (*DescribeDoublingResponse_Member) ProtoMessage() {}
 
 func (x *DescribeDoublingResponse_Member) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[76]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4985,6 +5077,87 @@ func (x *DescribeDoublingResponse_Member) GetError() string {
 		return x.Error
 	}
 	return ""
+}
+
+// Receiver is one URL.
+type TestAlertsResponse_Receiver struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its setting and its place there, such as "slack_urls[0]".
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The scheme, host and port of the URL. The rest is secret.
+	Origin string `protobuf:"bytes,2,opt,name=origin,proto3" json:"origin,omitempty"`
+	// The HTTP status of the response, or 0 if there was none.
+	Status int32 `protobuf:"varint,3,opt,name=status,proto3" json:"status,omitempty"`
+	// Why the test has failed. Empty if the receiver has accepted it.
+	Error         string               `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	Duration      *durationpb.Duration `protobuf:"bytes,5,opt,name=duration,proto3" json:"duration,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TestAlertsResponse_Receiver) Reset() {
+	*x = TestAlertsResponse_Receiver{}
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[79]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TestAlertsResponse_Receiver) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TestAlertsResponse_Receiver) ProtoMessage() {}
+
+func (x *TestAlertsResponse_Receiver) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[79]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TestAlertsResponse_Receiver.ProtoReflect.Descriptor instead.
+func (*TestAlertsResponse_Receiver) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{68, 0}
+}
+
+func (x *TestAlertsResponse_Receiver) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *TestAlertsResponse_Receiver) GetOrigin() string {
+	if x != nil {
+		return x.Origin
+	}
+	return ""
+}
+
+func (x *TestAlertsResponse_Receiver) GetStatus() int32 {
+	if x != nil {
+		return x.Status
+	}
+	return 0
+}
+
+func (x *TestAlertsResponse_Receiver) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *TestAlertsResponse_Receiver) GetDuration() *durationpb.Duration {
+	if x != nil {
+		return x.Duration
+	}
+	return nil
 }
 
 var File_switchyard_v1_cluster_proto protoreflect.FileDescriptor
@@ -5363,7 +5536,17 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"_partition\"J\n" +
 	"\x13RepairQueueResponse\x123\n" +
-	"\x06report\x18\x01 \x01(\v2\x1b.switchyard.v1.RepairReportR\x06report\"\x15\n" +
+	"\x06report\x18\x01 \x01(\v2\x1b.switchyard.v1.RepairReportR\x06report\"\x13\n" +
+	"\x11TestAlertsRequest\"\x90\x02\n" +
+	"\x12TestAlertsResponse\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12H\n" +
+	"\treceivers\x18\x02 \x03(\v2*.switchyard.v1.TestAlertsResponse.ReceiverR\treceivers\x1a\x9b\x01\n" +
+	"\bReceiver\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06origin\x18\x02 \x01(\tR\x06origin\x12\x16\n" +
+	"\x06status\x18\x03 \x01(\x05R\x06status\x12\x14\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\x125\n" +
+	"\bduration\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\bduration\"\x15\n" +
 	"\x13ReloadConfigRequest\"N\n" +
 	"\x14ReloadConfigResponse\x126\n" +
 	"\achanges\x18\x01 \x03(\v2\x1c.switchyard.v1.SettingChangeR\achanges\"M\n" +
@@ -5383,7 +5566,7 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\fCALL_MODE_RE\x10\x04\x12\x11\n" +
 	"\rCALL_MODE_BRE\x10\x05\x12\x10\n" +
 	"\fCALL_MODE_MR\x10\x06\x12\x10\n" +
-	"\fCALL_MODE_LR\x10\a2\xe4\x14\n" +
+	"\fCALL_MODE_LR\x10\a2\xb7\x15\n" +
 	"\x0eClusterService\x12`\n" +
 	"\x0fDescribeCluster\x12%.switchyard.v1.DescribeClusterRequest\x1a&.switchyard.v1.DescribeClusterResponse\x12c\n" +
 	"\x10BootstrapCluster\x12&.switchyard.v1.BootstrapClusterRequest\x1a'.switchyard.v1.BootstrapClusterResponse\x12Z\n" +
@@ -5400,7 +5583,9 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"AddReplica\x12 .switchyard.v1.AddReplicaRequest\x1a!.switchyard.v1.AddReplicaResponse\x12Z\n" +
 	"\rRemoveReplica\x12#.switchyard.v1.RemoveReplicaRequest\x1a$.switchyard.v1.RemoveReplicaResponse\x12W\n" +
 	"\fChangeMaster\x12\".switchyard.v1.ChangeMasterRequest\x1a#.switchyard.v1.ChangeMasterResponse\x12W\n" +
-	"\fReloadConfig\x12\".switchyard.v1.ReloadConfigRequest\x1a#.switchyard.v1.ReloadConfigResponse\x12]\n" +
+	"\fReloadConfig\x12\".switchyard.v1.ReloadConfigRequest\x1a#.switchyard.v1.ReloadConfigResponse\x12Q\n" +
+	"\n" +
+	"TestAlerts\x12 .switchyard.v1.TestAlertsRequest\x1a!.switchyard.v1.TestAlertsResponse\x12]\n" +
 	"\x0eSetRebalancing\x12$.switchyard.v1.SetRebalancingRequest\x1a%.switchyard.v1.SetRebalancingResponse\x12l\n" +
 	"\x13DescribeRebalancing\x12).switchyard.v1.DescribeRebalancingRequest\x1a*.switchyard.v1.DescribeRebalancingResponse\x12W\n" +
 	"\fSetPlacement\x12\".switchyard.v1.SetPlacementRequest\x1a#.switchyard.v1.SetPlacementResponse\x12c\n" +
@@ -5429,7 +5614,7 @@ func file_switchyard_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_switchyard_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 77)
+var file_switchyard_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 80)
 var file_switchyard_v1_cluster_proto_goTypes = []any{
 	(KeyHash)(0),                               // 0: switchyard.v1.KeyHash
 	(CallMode)(0),                              // 1: switchyard.v1.CallMode
@@ -5500,137 +5685,144 @@ var file_switchyard_v1_cluster_proto_goTypes = []any{
 	(*FinishDoublingResponse)(nil),             // 66: switchyard.v1.FinishDoublingResponse
 	(*RepairQueueRequest)(nil),                 // 67: switchyard.v1.RepairQueueRequest
 	(*RepairQueueResponse)(nil),                // 68: switchyard.v1.RepairQueueResponse
-	(*ReloadConfigRequest)(nil),                // 69: switchyard.v1.ReloadConfigRequest
-	(*ReloadConfigResponse)(nil),               // 70: switchyard.v1.ReloadConfigResponse
-	(*SettingChange)(nil),                      // 71: switchyard.v1.SettingChange
-	nil,                                        // 72: switchyard.v1.BootstrapClusterRequest.WeightsEntry
-	nil,                                        // 73: switchyard.v1.ReplicaSetStatus.BucketsEntry
-	(*ShardingKey_Part)(nil),                   // 74: switchyard.v1.ShardingKey.Part
-	nil,                                        // 75: switchyard.v1.DescribeRebalancingResponse.LoadEntry
-	(*MapFunctionResponse_Result)(nil),         // 76: switchyard.v1.MapFunctionResponse.Result
-	(*DescribeBucketSplitResponse_Member)(nil), // 77: switchyard.v1.DescribeBucketSplitResponse.Member
-	(*DescribeDoublingResponse_Member)(nil),    // 78: switchyard.v1.DescribeDoublingResponse.Member
-	(*timestamppb.Timestamp)(nil),              // 79: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),                // 80: google.protobuf.Duration
-	(*StorageMember)(nil),                      // 81: switchyard.v1.StorageMember
-	(*BucketMove)(nil),                         // 82: switchyard.v1.BucketMove
-	(*MemberRebuild)(nil),                      // 83: switchyard.v1.MemberRebuild
-	(BucketChange)(0),                          // 84: switchyard.v1.BucketChange
-	(*RepairReport)(nil),                       // 85: switchyard.v1.RepairReport
+	(*TestAlertsRequest)(nil),                  // 69: switchyard.v1.TestAlertsRequest
+	(*TestAlertsResponse)(nil),                 // 70: switchyard.v1.TestAlertsResponse
+	(*ReloadConfigRequest)(nil),                // 71: switchyard.v1.ReloadConfigRequest
+	(*ReloadConfigResponse)(nil),               // 72: switchyard.v1.ReloadConfigResponse
+	(*SettingChange)(nil),                      // 73: switchyard.v1.SettingChange
+	nil,                                        // 74: switchyard.v1.BootstrapClusterRequest.WeightsEntry
+	nil,                                        // 75: switchyard.v1.ReplicaSetStatus.BucketsEntry
+	(*ShardingKey_Part)(nil),                   // 76: switchyard.v1.ShardingKey.Part
+	nil,                                        // 77: switchyard.v1.DescribeRebalancingResponse.LoadEntry
+	(*MapFunctionResponse_Result)(nil),         // 78: switchyard.v1.MapFunctionResponse.Result
+	(*DescribeBucketSplitResponse_Member)(nil), // 79: switchyard.v1.DescribeBucketSplitResponse.Member
+	(*DescribeDoublingResponse_Member)(nil),    // 80: switchyard.v1.DescribeDoublingResponse.Member
+	(*TestAlertsResponse_Receiver)(nil),        // 81: switchyard.v1.TestAlertsResponse.Receiver
+	(*timestamppb.Timestamp)(nil),              // 82: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),                // 83: google.protobuf.Duration
+	(*StorageMember)(nil),                      // 84: switchyard.v1.StorageMember
+	(*BucketMove)(nil),                         // 85: switchyard.v1.BucketMove
+	(*MemberRebuild)(nil),                      // 86: switchyard.v1.MemberRebuild
+	(BucketChange)(0),                          // 87: switchyard.v1.BucketChange
+	(*RepairReport)(nil),                       // 88: switchyard.v1.RepairReport
 }
 var file_switchyard_v1_cluster_proto_depIdxs = []int32{
-	79, // 0: switchyard.v1.ClusterNode.start:type_name -> google.protobuf.Timestamp
-	79, // 1: switchyard.v1.ClusterNode.stop:type_name -> google.protobuf.Timestamp
-	80, // 2: switchyard.v1.ClusterNode.uptime:type_name -> google.protobuf.Duration
-	80, // 3: switchyard.v1.ClusterNode.sync_time:type_name -> google.protobuf.Duration
-	79, // 4: switchyard.v1.ClusterEvent.time:type_name -> google.protobuf.Timestamp
+	82, // 0: switchyard.v1.ClusterNode.start:type_name -> google.protobuf.Timestamp
+	82, // 1: switchyard.v1.ClusterNode.stop:type_name -> google.protobuf.Timestamp
+	83, // 2: switchyard.v1.ClusterNode.uptime:type_name -> google.protobuf.Duration
+	83, // 3: switchyard.v1.ClusterNode.sync_time:type_name -> google.protobuf.Duration
+	82, // 4: switchyard.v1.ClusterEvent.time:type_name -> google.protobuf.Timestamp
 	3,  // 5: switchyard.v1.DescribeClusterResponse.nodes:type_name -> switchyard.v1.ClusterNode
 	4,  // 6: switchyard.v1.DescribeClusterResponse.events:type_name -> switchyard.v1.ClusterEvent
 	6,  // 7: switchyard.v1.DescribeClusterResponse.placement:type_name -> switchyard.v1.ClusterPlacement
-	79, // 8: switchyard.v1.ClusterPlacement.switch_end:type_name -> google.protobuf.Timestamp
-	80, // 9: switchyard.v1.SetPlacementRequest.over:type_name -> google.protobuf.Duration
+	82, // 8: switchyard.v1.ClusterPlacement.switch_end:type_name -> google.protobuf.Timestamp
+	83, // 9: switchyard.v1.SetPlacementRequest.over:type_name -> google.protobuf.Duration
 	6,  // 10: switchyard.v1.SetPlacementResponse.placement:type_name -> switchyard.v1.ClusterPlacement
-	81, // 11: switchyard.v1.PlannedReplicaSet.members:type_name -> switchyard.v1.StorageMember
+	84, // 11: switchyard.v1.PlannedReplicaSet.members:type_name -> switchyard.v1.StorageMember
 	10, // 12: switchyard.v1.PlannedReplicaSet.buckets:type_name -> switchyard.v1.BucketSpan
-	72, // 13: switchyard.v1.BootstrapClusterRequest.weights:type_name -> switchyard.v1.BootstrapClusterRequest.WeightsEntry
+	74, // 13: switchyard.v1.BootstrapClusterRequest.weights:type_name -> switchyard.v1.BootstrapClusterRequest.WeightsEntry
 	9,  // 14: switchyard.v1.BootstrapClusterResponse.replica_sets:type_name -> switchyard.v1.PlannedReplicaSet
 	9,  // 15: switchyard.v1.AddReplicaSetResponse.replica_set:type_name -> switchyard.v1.PlannedReplicaSet
-	73, // 16: switchyard.v1.ReplicaSetStatus.buckets:type_name -> switchyard.v1.ReplicaSetStatus.BucketsEntry
+	75, // 16: switchyard.v1.ReplicaSetStatus.buckets:type_name -> switchyard.v1.ReplicaSetStatus.BucketsEntry
 	20, // 17: switchyard.v1.ReplicaSetStatus.members:type_name -> switchyard.v1.ReplicaStatus
-	82, // 18: switchyard.v1.ReplicaSetStatus.moves:type_name -> switchyard.v1.BucketMove
-	83, // 19: switchyard.v1.ReplicaStatus.rebuild:type_name -> switchyard.v1.MemberRebuild
+	85, // 18: switchyard.v1.ReplicaSetStatus.moves:type_name -> switchyard.v1.BucketMove
+	86, // 19: switchyard.v1.ReplicaStatus.rebuild:type_name -> switchyard.v1.MemberRebuild
 	18, // 20: switchyard.v1.DescribeStoreResponse.alerts:type_name -> switchyard.v1.StoreAlert
 	19, // 21: switchyard.v1.DescribeStoreResponse.replica_sets:type_name -> switchyard.v1.ReplicaSetStatus
 	10, // 22: switchyard.v1.DescribeBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
 	23, // 23: switchyard.v1.DescribeBucketsResponse.places:type_name -> switchyard.v1.BucketPlace
-	74, // 24: switchyard.v1.ShardingKey.parts:type_name -> switchyard.v1.ShardingKey.Part
+	76, // 24: switchyard.v1.ShardingKey.parts:type_name -> switchyard.v1.ShardingKey.Part
 	0,  // 25: switchyard.v1.ShardingKey.hash:type_name -> switchyard.v1.KeyHash
 	25, // 26: switchyard.v1.LocateKeyRequest.key:type_name -> switchyard.v1.ShardingKey
 	10, // 27: switchyard.v1.MoveBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
 	29, // 28: switchyard.v1.MoveBucketsResponse.failed:type_name -> switchyard.v1.BucketFailure
-	82, // 29: switchyard.v1.MoveBucketsResponse.moves:type_name -> switchyard.v1.BucketMove
+	85, // 29: switchyard.v1.MoveBucketsResponse.moves:type_name -> switchyard.v1.BucketMove
 	10, // 30: switchyard.v1.CancelMovesRequest.buckets:type_name -> switchyard.v1.BucketSpan
 	10, // 31: switchyard.v1.UpdateBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	84, // 32: switchyard.v1.UpdateBucketsRequest.change:type_name -> switchyard.v1.BucketChange
-	80, // 33: switchyard.v1.DescribeRebalancingResponse.eta:type_name -> google.protobuf.Duration
-	80, // 34: switchyard.v1.DescribeRebalancingResponse.took:type_name -> google.protobuf.Duration
-	75, // 35: switchyard.v1.DescribeRebalancingResponse.load:type_name -> switchyard.v1.DescribeRebalancingResponse.LoadEntry
+	87, // 32: switchyard.v1.UpdateBucketsRequest.change:type_name -> switchyard.v1.BucketChange
+	83, // 33: switchyard.v1.DescribeRebalancingResponse.eta:type_name -> google.protobuf.Duration
+	83, // 34: switchyard.v1.DescribeRebalancingResponse.took:type_name -> google.protobuf.Duration
+	77, // 35: switchyard.v1.DescribeRebalancingResponse.load:type_name -> switchyard.v1.DescribeRebalancingResponse.LoadEntry
 	1,  // 36: switchyard.v1.CallFunctionRequest.mode:type_name -> switchyard.v1.CallMode
 	25, // 37: switchyard.v1.CallFunctionRequest.key:type_name -> switchyard.v1.ShardingKey
 	1,  // 38: switchyard.v1.MapFunctionRequest.mode:type_name -> switchyard.v1.CallMode
 	10, // 39: switchyard.v1.MapFunctionRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	76, // 40: switchyard.v1.MapFunctionResponse.results:type_name -> switchyard.v1.MapFunctionResponse.Result
+	78, // 40: switchyard.v1.MapFunctionResponse.results:type_name -> switchyard.v1.MapFunctionResponse.Result
 	29, // 41: switchyard.v1.MapFunctionResponse.failed:type_name -> switchyard.v1.BucketFailure
 	10, // 42: switchyard.v1.CheckStoreRequest.buckets:type_name -> switchyard.v1.BucketSpan
 	10, // 43: switchyard.v1.StoreFinding.buckets:type_name -> switchyard.v1.BucketSpan
 	52, // 44: switchyard.v1.CheckStoreResponse.findings:type_name -> switchyard.v1.StoreFinding
 	54, // 45: switchyard.v1.CheckStoreResponse.summary:type_name -> switchyard.v1.CheckStoreSummary
-	80, // 46: switchyard.v1.CheckStoreSummary.took:type_name -> google.protobuf.Duration
-	77, // 47: switchyard.v1.DescribeBucketSplitResponse.members:type_name -> switchyard.v1.DescribeBucketSplitResponse.Member
-	78, // 48: switchyard.v1.DescribeDoublingResponse.members:type_name -> switchyard.v1.DescribeDoublingResponse.Member
-	85, // 49: switchyard.v1.RepairQueueResponse.report:type_name -> switchyard.v1.RepairReport
-	71, // 50: switchyard.v1.ReloadConfigResponse.changes:type_name -> switchyard.v1.SettingChange
-	2,  // 51: switchyard.v1.ClusterService.DescribeCluster:input_type -> switchyard.v1.DescribeClusterRequest
-	11, // 52: switchyard.v1.ClusterService.BootstrapCluster:input_type -> switchyard.v1.BootstrapClusterRequest
-	13, // 53: switchyard.v1.ClusterService.AddReplicaSet:input_type -> switchyard.v1.AddReplicaSetRequest
-	15, // 54: switchyard.v1.ClusterService.RemoveReplicaSet:input_type -> switchyard.v1.RemoveReplicaSetRequest
-	17, // 55: switchyard.v1.ClusterService.DescribeStore:input_type -> switchyard.v1.DescribeStoreRequest
-	22, // 56: switchyard.v1.ClusterService.DescribeBuckets:input_type -> switchyard.v1.DescribeBucketsRequest
-	26, // 57: switchyard.v1.ClusterService.LocateKey:input_type -> switchyard.v1.LocateKeyRequest
-	28, // 58: switchyard.v1.ClusterService.MoveBuckets:input_type -> switchyard.v1.MoveBucketsRequest
-	31, // 59: switchyard.v1.ClusterService.CancelMoves:input_type -> switchyard.v1.CancelMovesRequest
-	33, // 60: switchyard.v1.ClusterService.UpdateBuckets:input_type -> switchyard.v1.UpdateBucketsRequest
-	35, // 61: switchyard.v1.ClusterService.UpdateReplicaSet:input_type -> switchyard.v1.UpdateReplicaSetRequest
-	37, // 62: switchyard.v1.ClusterService.AddReplica:input_type -> switchyard.v1.AddReplicaRequest
-	39, // 63: switchyard.v1.ClusterService.RemoveReplica:input_type -> switchyard.v1.RemoveReplicaRequest
-	41, // 64: switchyard.v1.ClusterService.ChangeMaster:input_type -> switchyard.v1.ChangeMasterRequest
-	69, // 65: switchyard.v1.ClusterService.ReloadConfig:input_type -> switchyard.v1.ReloadConfigRequest
-	43, // 66: switchyard.v1.ClusterService.SetRebalancing:input_type -> switchyard.v1.SetRebalancingRequest
-	45, // 67: switchyard.v1.ClusterService.DescribeRebalancing:input_type -> switchyard.v1.DescribeRebalancingRequest
-	7,  // 68: switchyard.v1.ClusterService.SetPlacement:input_type -> switchyard.v1.SetPlacementRequest
-	55, // 69: switchyard.v1.ClusterService.StartBucketSplit:input_type -> switchyard.v1.StartBucketSplitRequest
-	57, // 70: switchyard.v1.ClusterService.DescribeBucketSplit:input_type -> switchyard.v1.DescribeBucketSplitRequest
-	59, // 71: switchyard.v1.ClusterService.FinishBucketSplit:input_type -> switchyard.v1.FinishBucketSplitRequest
-	61, // 72: switchyard.v1.ClusterService.StartDoubling:input_type -> switchyard.v1.StartDoublingRequest
-	63, // 73: switchyard.v1.ClusterService.DescribeDoubling:input_type -> switchyard.v1.DescribeDoublingRequest
-	65, // 74: switchyard.v1.ClusterService.FinishDoubling:input_type -> switchyard.v1.FinishDoublingRequest
-	47, // 75: switchyard.v1.ClusterService.CallFunction:input_type -> switchyard.v1.CallFunctionRequest
-	49, // 76: switchyard.v1.ClusterService.MapFunction:input_type -> switchyard.v1.MapFunctionRequest
-	51, // 77: switchyard.v1.ClusterService.CheckStore:input_type -> switchyard.v1.CheckStoreRequest
-	67, // 78: switchyard.v1.ClusterService.RepairQueue:input_type -> switchyard.v1.RepairQueueRequest
-	5,  // 79: switchyard.v1.ClusterService.DescribeCluster:output_type -> switchyard.v1.DescribeClusterResponse
-	12, // 80: switchyard.v1.ClusterService.BootstrapCluster:output_type -> switchyard.v1.BootstrapClusterResponse
-	14, // 81: switchyard.v1.ClusterService.AddReplicaSet:output_type -> switchyard.v1.AddReplicaSetResponse
-	16, // 82: switchyard.v1.ClusterService.RemoveReplicaSet:output_type -> switchyard.v1.RemoveReplicaSetResponse
-	21, // 83: switchyard.v1.ClusterService.DescribeStore:output_type -> switchyard.v1.DescribeStoreResponse
-	24, // 84: switchyard.v1.ClusterService.DescribeBuckets:output_type -> switchyard.v1.DescribeBucketsResponse
-	27, // 85: switchyard.v1.ClusterService.LocateKey:output_type -> switchyard.v1.LocateKeyResponse
-	30, // 86: switchyard.v1.ClusterService.MoveBuckets:output_type -> switchyard.v1.MoveBucketsResponse
-	32, // 87: switchyard.v1.ClusterService.CancelMoves:output_type -> switchyard.v1.CancelMovesResponse
-	34, // 88: switchyard.v1.ClusterService.UpdateBuckets:output_type -> switchyard.v1.UpdateBucketsResponse
-	36, // 89: switchyard.v1.ClusterService.UpdateReplicaSet:output_type -> switchyard.v1.UpdateReplicaSetResponse
-	38, // 90: switchyard.v1.ClusterService.AddReplica:output_type -> switchyard.v1.AddReplicaResponse
-	40, // 91: switchyard.v1.ClusterService.RemoveReplica:output_type -> switchyard.v1.RemoveReplicaResponse
-	42, // 92: switchyard.v1.ClusterService.ChangeMaster:output_type -> switchyard.v1.ChangeMasterResponse
-	70, // 93: switchyard.v1.ClusterService.ReloadConfig:output_type -> switchyard.v1.ReloadConfigResponse
-	44, // 94: switchyard.v1.ClusterService.SetRebalancing:output_type -> switchyard.v1.SetRebalancingResponse
-	46, // 95: switchyard.v1.ClusterService.DescribeRebalancing:output_type -> switchyard.v1.DescribeRebalancingResponse
-	8,  // 96: switchyard.v1.ClusterService.SetPlacement:output_type -> switchyard.v1.SetPlacementResponse
-	56, // 97: switchyard.v1.ClusterService.StartBucketSplit:output_type -> switchyard.v1.StartBucketSplitResponse
-	58, // 98: switchyard.v1.ClusterService.DescribeBucketSplit:output_type -> switchyard.v1.DescribeBucketSplitResponse
-	60, // 99: switchyard.v1.ClusterService.FinishBucketSplit:output_type -> switchyard.v1.FinishBucketSplitResponse
-	62, // 100: switchyard.v1.ClusterService.StartDoubling:output_type -> switchyard.v1.StartDoublingResponse
-	64, // 101: switchyard.v1.ClusterService.DescribeDoubling:output_type -> switchyard.v1.DescribeDoublingResponse
-	66, // 102: switchyard.v1.ClusterService.FinishDoubling:output_type -> switchyard.v1.FinishDoublingResponse
-	48, // 103: switchyard.v1.ClusterService.CallFunction:output_type -> switchyard.v1.CallFunctionResponse
-	50, // 104: switchyard.v1.ClusterService.MapFunction:output_type -> switchyard.v1.MapFunctionResponse
-	53, // 105: switchyard.v1.ClusterService.CheckStore:output_type -> switchyard.v1.CheckStoreResponse
-	68, // 106: switchyard.v1.ClusterService.RepairQueue:output_type -> switchyard.v1.RepairQueueResponse
-	79, // [79:107] is the sub-list for method output_type
-	51, // [51:79] is the sub-list for method input_type
-	51, // [51:51] is the sub-list for extension type_name
-	51, // [51:51] is the sub-list for extension extendee
-	0,  // [0:51] is the sub-list for field type_name
+	83, // 46: switchyard.v1.CheckStoreSummary.took:type_name -> google.protobuf.Duration
+	79, // 47: switchyard.v1.DescribeBucketSplitResponse.members:type_name -> switchyard.v1.DescribeBucketSplitResponse.Member
+	80, // 48: switchyard.v1.DescribeDoublingResponse.members:type_name -> switchyard.v1.DescribeDoublingResponse.Member
+	88, // 49: switchyard.v1.RepairQueueResponse.report:type_name -> switchyard.v1.RepairReport
+	81, // 50: switchyard.v1.TestAlertsResponse.receivers:type_name -> switchyard.v1.TestAlertsResponse.Receiver
+	73, // 51: switchyard.v1.ReloadConfigResponse.changes:type_name -> switchyard.v1.SettingChange
+	83, // 52: switchyard.v1.TestAlertsResponse.Receiver.duration:type_name -> google.protobuf.Duration
+	2,  // 53: switchyard.v1.ClusterService.DescribeCluster:input_type -> switchyard.v1.DescribeClusterRequest
+	11, // 54: switchyard.v1.ClusterService.BootstrapCluster:input_type -> switchyard.v1.BootstrapClusterRequest
+	13, // 55: switchyard.v1.ClusterService.AddReplicaSet:input_type -> switchyard.v1.AddReplicaSetRequest
+	15, // 56: switchyard.v1.ClusterService.RemoveReplicaSet:input_type -> switchyard.v1.RemoveReplicaSetRequest
+	17, // 57: switchyard.v1.ClusterService.DescribeStore:input_type -> switchyard.v1.DescribeStoreRequest
+	22, // 58: switchyard.v1.ClusterService.DescribeBuckets:input_type -> switchyard.v1.DescribeBucketsRequest
+	26, // 59: switchyard.v1.ClusterService.LocateKey:input_type -> switchyard.v1.LocateKeyRequest
+	28, // 60: switchyard.v1.ClusterService.MoveBuckets:input_type -> switchyard.v1.MoveBucketsRequest
+	31, // 61: switchyard.v1.ClusterService.CancelMoves:input_type -> switchyard.v1.CancelMovesRequest
+	33, // 62: switchyard.v1.ClusterService.UpdateBuckets:input_type -> switchyard.v1.UpdateBucketsRequest
+	35, // 63: switchyard.v1.ClusterService.UpdateReplicaSet:input_type -> switchyard.v1.UpdateReplicaSetRequest
+	37, // 64: switchyard.v1.ClusterService.AddReplica:input_type -> switchyard.v1.AddReplicaRequest
+	39, // 65: switchyard.v1.ClusterService.RemoveReplica:input_type -> switchyard.v1.RemoveReplicaRequest
+	41, // 66: switchyard.v1.ClusterService.ChangeMaster:input_type -> switchyard.v1.ChangeMasterRequest
+	71, // 67: switchyard.v1.ClusterService.ReloadConfig:input_type -> switchyard.v1.ReloadConfigRequest
+	69, // 68: switchyard.v1.ClusterService.TestAlerts:input_type -> switchyard.v1.TestAlertsRequest
+	43, // 69: switchyard.v1.ClusterService.SetRebalancing:input_type -> switchyard.v1.SetRebalancingRequest
+	45, // 70: switchyard.v1.ClusterService.DescribeRebalancing:input_type -> switchyard.v1.DescribeRebalancingRequest
+	7,  // 71: switchyard.v1.ClusterService.SetPlacement:input_type -> switchyard.v1.SetPlacementRequest
+	55, // 72: switchyard.v1.ClusterService.StartBucketSplit:input_type -> switchyard.v1.StartBucketSplitRequest
+	57, // 73: switchyard.v1.ClusterService.DescribeBucketSplit:input_type -> switchyard.v1.DescribeBucketSplitRequest
+	59, // 74: switchyard.v1.ClusterService.FinishBucketSplit:input_type -> switchyard.v1.FinishBucketSplitRequest
+	61, // 75: switchyard.v1.ClusterService.StartDoubling:input_type -> switchyard.v1.StartDoublingRequest
+	63, // 76: switchyard.v1.ClusterService.DescribeDoubling:input_type -> switchyard.v1.DescribeDoublingRequest
+	65, // 77: switchyard.v1.ClusterService.FinishDoubling:input_type -> switchyard.v1.FinishDoublingRequest
+	47, // 78: switchyard.v1.ClusterService.CallFunction:input_type -> switchyard.v1.CallFunctionRequest
+	49, // 79: switchyard.v1.ClusterService.MapFunction:input_type -> switchyard.v1.MapFunctionRequest
+	51, // 80: switchyard.v1.ClusterService.CheckStore:input_type -> switchyard.v1.CheckStoreRequest
+	67, // 81: switchyard.v1.ClusterService.RepairQueue:input_type -> switchyard.v1.RepairQueueRequest
+	5,  // 82: switchyard.v1.ClusterService.DescribeCluster:output_type -> switchyard.v1.DescribeClusterResponse
+	12, // 83: switchyard.v1.ClusterService.BootstrapCluster:output_type -> switchyard.v1.BootstrapClusterResponse
+	14, // 84: switchyard.v1.ClusterService.AddReplicaSet:output_type -> switchyard.v1.AddReplicaSetResponse
+	16, // 85: switchyard.v1.ClusterService.RemoveReplicaSet:output_type -> switchyard.v1.RemoveReplicaSetResponse
+	21, // 86: switchyard.v1.ClusterService.DescribeStore:output_type -> switchyard.v1.DescribeStoreResponse
+	24, // 87: switchyard.v1.ClusterService.DescribeBuckets:output_type -> switchyard.v1.DescribeBucketsResponse
+	27, // 88: switchyard.v1.ClusterService.LocateKey:output_type -> switchyard.v1.LocateKeyResponse
+	30, // 89: switchyard.v1.ClusterService.MoveBuckets:output_type -> switchyard.v1.MoveBucketsResponse
+	32, // 90: switchyard.v1.ClusterService.CancelMoves:output_type -> switchyard.v1.CancelMovesResponse
+	34, // 91: switchyard.v1.ClusterService.UpdateBuckets:output_type -> switchyard.v1.UpdateBucketsResponse
+	36, // 92: switchyard.v1.ClusterService.UpdateReplicaSet:output_type -> switchyard.v1.UpdateReplicaSetResponse
+	38, // 93: switchyard.v1.ClusterService.AddReplica:output_type -> switchyard.v1.AddReplicaResponse
+	40, // 94: switchyard.v1.ClusterService.RemoveReplica:output_type -> switchyard.v1.RemoveReplicaResponse
+	42, // 95: switchyard.v1.ClusterService.ChangeMaster:output_type -> switchyard.v1.ChangeMasterResponse
+	72, // 96: switchyard.v1.ClusterService.ReloadConfig:output_type -> switchyard.v1.ReloadConfigResponse
+	70, // 97: switchyard.v1.ClusterService.TestAlerts:output_type -> switchyard.v1.TestAlertsResponse
+	44, // 98: switchyard.v1.ClusterService.SetRebalancing:output_type -> switchyard.v1.SetRebalancingResponse
+	46, // 99: switchyard.v1.ClusterService.DescribeRebalancing:output_type -> switchyard.v1.DescribeRebalancingResponse
+	8,  // 100: switchyard.v1.ClusterService.SetPlacement:output_type -> switchyard.v1.SetPlacementResponse
+	56, // 101: switchyard.v1.ClusterService.StartBucketSplit:output_type -> switchyard.v1.StartBucketSplitResponse
+	58, // 102: switchyard.v1.ClusterService.DescribeBucketSplit:output_type -> switchyard.v1.DescribeBucketSplitResponse
+	60, // 103: switchyard.v1.ClusterService.FinishBucketSplit:output_type -> switchyard.v1.FinishBucketSplitResponse
+	62, // 104: switchyard.v1.ClusterService.StartDoubling:output_type -> switchyard.v1.StartDoublingResponse
+	64, // 105: switchyard.v1.ClusterService.DescribeDoubling:output_type -> switchyard.v1.DescribeDoublingResponse
+	66, // 106: switchyard.v1.ClusterService.FinishDoubling:output_type -> switchyard.v1.FinishDoublingResponse
+	48, // 107: switchyard.v1.ClusterService.CallFunction:output_type -> switchyard.v1.CallFunctionResponse
+	50, // 108: switchyard.v1.ClusterService.MapFunction:output_type -> switchyard.v1.MapFunctionResponse
+	53, // 109: switchyard.v1.ClusterService.CheckStore:output_type -> switchyard.v1.CheckStoreResponse
+	68, // 110: switchyard.v1.ClusterService.RepairQueue:output_type -> switchyard.v1.RepairQueueResponse
+	82, // [82:111] is the sub-list for method output_type
+	53, // [53:82] is the sub-list for method input_type
+	53, // [53:53] is the sub-list for extension type_name
+	53, // [53:53] is the sub-list for extension extendee
+	0,  // [0:53] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_cluster_proto_init() }
@@ -5645,7 +5837,7 @@ func file_switchyard_v1_cluster_proto_init() {
 	file_switchyard_v1_cluster_proto_msgTypes[18].OneofWrappers = []any{}
 	file_switchyard_v1_cluster_proto_msgTypes[33].OneofWrappers = []any{}
 	file_switchyard_v1_cluster_proto_msgTypes[65].OneofWrappers = []any{}
-	file_switchyard_v1_cluster_proto_msgTypes[72].OneofWrappers = []any{
+	file_switchyard_v1_cluster_proto_msgTypes[74].OneofWrappers = []any{
 		(*ShardingKey_Part_Text)(nil),
 		(*ShardingKey_Part_Number)(nil),
 		(*ShardingKey_Part_Bytes)(nil),
@@ -5656,7 +5848,7 @@ func file_switchyard_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_cluster_proto_rawDesc), len(file_switchyard_v1_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   77,
+			NumMessages:   80,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -34,6 +34,7 @@ const (
 	ClusterService_RemoveReplica_FullMethodName       = "/switchyard.v1.ClusterService/RemoveReplica"
 	ClusterService_ChangeMaster_FullMethodName        = "/switchyard.v1.ClusterService/ChangeMaster"
 	ClusterService_ReloadConfig_FullMethodName        = "/switchyard.v1.ClusterService/ReloadConfig"
+	ClusterService_TestAlerts_FullMethodName          = "/switchyard.v1.ClusterService/TestAlerts"
 	ClusterService_SetRebalancing_FullMethodName      = "/switchyard.v1.ClusterService/SetRebalancing"
 	ClusterService_DescribeRebalancing_FullMethodName = "/switchyard.v1.ClusterService/DescribeRebalancing"
 	ClusterService_SetPlacement_FullMethodName        = "/switchyard.v1.ClusterService/SetPlacement"
@@ -94,6 +95,8 @@ type ClusterServiceClient interface {
 	ChangeMaster(ctx context.Context, in *ChangeMasterRequest, opts ...grpc.CallOption) (*ChangeMasterResponse, error)
 	// ReloadConfig makes the node that gets the call read its configuration again. It applies all changes or none.
 	ReloadConfig(ctx context.Context, in *ReloadConfigRequest, opts ...grpc.CallOption) (*ReloadConfigResponse, error)
+	// TestAlerts makes the node that gets the call send a test to each URL of its alerts settings.
+	TestAlerts(ctx context.Context, in *TestAlertsRequest, opts ...grpc.CallOption) (*TestAlertsResponse, error)
 	// SetRebalancing turns rebalancing on or off for the whole cluster, permanently.
 	SetRebalancing(ctx context.Context, in *SetRebalancingRequest, opts ...grpc.CallOption) (*SetRebalancingResponse, error)
 	// DescribeRebalancing returns the state of the rebalancer.
@@ -292,6 +295,16 @@ func (c *clusterServiceClient) ReloadConfig(ctx context.Context, in *ReloadConfi
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ReloadConfigResponse)
 	err := c.cc.Invoke(ctx, ClusterService_ReloadConfig_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterServiceClient) TestAlerts(ctx context.Context, in *TestAlertsRequest, opts ...grpc.CallOption) (*TestAlertsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(TestAlertsResponse)
+	err := c.cc.Invoke(ctx, ClusterService_TestAlerts_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -503,6 +516,8 @@ type ClusterServiceServer interface {
 	ChangeMaster(context.Context, *ChangeMasterRequest) (*ChangeMasterResponse, error)
 	// ReloadConfig makes the node that gets the call read its configuration again. It applies all changes or none.
 	ReloadConfig(context.Context, *ReloadConfigRequest) (*ReloadConfigResponse, error)
+	// TestAlerts makes the node that gets the call send a test to each URL of its alerts settings.
+	TestAlerts(context.Context, *TestAlertsRequest) (*TestAlertsResponse, error)
 	// SetRebalancing turns rebalancing on or off for the whole cluster, permanently.
 	SetRebalancing(context.Context, *SetRebalancingRequest) (*SetRebalancingResponse, error)
 	// DescribeRebalancing returns the state of the rebalancer.
@@ -592,6 +607,9 @@ func (UnimplementedClusterServiceServer) ChangeMaster(context.Context, *ChangeMa
 }
 func (UnimplementedClusterServiceServer) ReloadConfig(context.Context, *ReloadConfigRequest) (*ReloadConfigResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReloadConfig not implemented")
+}
+func (UnimplementedClusterServiceServer) TestAlerts(context.Context, *TestAlertsRequest) (*TestAlertsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method TestAlerts not implemented")
 }
 func (UnimplementedClusterServiceServer) SetRebalancing(context.Context, *SetRebalancingRequest) (*SetRebalancingResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetRebalancing not implemented")
@@ -916,6 +934,24 @@ func _ClusterService_ReloadConfig_Handler(srv interface{}, ctx context.Context, 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ClusterService_TestAlerts_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(TestAlertsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).TestAlerts(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_TestAlerts_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).TestAlerts(ctx, req.(*TestAlertsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _ClusterService_SetRebalancing_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(SetRebalancingRequest)
 	if err := dec(in); err != nil {
@@ -1191,6 +1227,10 @@ var ClusterService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReloadConfig",
 			Handler:    _ClusterService_ReloadConfig_Handler,
+		},
+		{
+			MethodName: "TestAlerts",
+			Handler:    _ClusterService_TestAlerts_Handler,
 		},
 		{
 			MethodName: "SetRebalancing",

@@ -67,12 +67,20 @@ func part(set *router.ReplicaSetInfo) bool {
 
 func (s *Service) DescribeStore(ctx context.Context, _ *v1.DescribeStoreRequest) (*v1.DescribeStoreResponse, error) {
 	return unary(ctx, func(ctx context.Context) (*v1.DescribeStoreResponse, error) {
+		ofNodes := make(chan []*v1.StoreAlert, 1)
+		go func() { ofNodes <- s.nodeAlerts(ctx) }()
 		info := s.router.Info(ctx)
 		for _, text := range disagreements(s.nodes(), time.Now()) {
 			info.Level = router.Red
 			info.Alerts = slices.Insert(info.Alerts, 0, router.Alert{Level: router.Red, Code: shard.InvalidConfig, Text: text})
 		}
-		return s.describeStore(info), nil
+		resp := s.describeStore(info)
+		// While buckets are unavailable, nodes are unready because of that.
+		if more := <-ofNodes; len(more) > 0 && info.Level != router.Red {
+			resp.Level = max(info.Level, router.Yellow).String()
+			resp.Alerts = append(resp.Alerts, more...)
+		}
+		return resp, nil
 	})
 }
 

@@ -45,6 +45,8 @@ type Options struct {
 	Created func(context.Context)
 	// Placement is that of a store which this node creates: placement.ByMaster or placement.ByRing. If it is empty, none is stored.
 	Placement string
+	// NotReady, if not nil, returns why nodes have been unready for some time, by their names.
+	NotReady func(context.Context) map[string]string
 	// Logger takes what was changed. Default: nothing.
 	Logger *slog.Logger
 }
@@ -65,6 +67,7 @@ type Service struct {
 	level     *feature.Gate
 	created   func(context.Context)
 	placement string
+	notReady  func(context.Context) map[string]string
 	log       *slog.Logger
 	journal   journal
 
@@ -83,7 +86,7 @@ func New(o Options) (*Service, error) {
 		o.Forget = func(string) {}
 	}
 	return &Service{router: o.Router, members: o.Members, clusterID: o.ClusterID, forget: o.Forget, internal: o.Internal, repair: o.RepairQueue, log: o.Logger,
-		level: o.Level, created: o.Created, placement: o.Placement,
+		level: o.Level, created: o.Created, placement: o.Placement, notReady: o.NotReady,
 		retrier:     o.Router.Retries().Doubling("admin", retryPause, retryPause),
 		sendRetrier: o.Router.Retries().Doubling("admin", sendPause, sendPause)}, nil
 }

@@ -14,11 +14,24 @@ import (
 // maxBackupAge leaves a nightly backup two hours to vary. The alert SwitchyardBackupOld has the same limit.
 const maxBackupAge = 26 * time.Hour
 
+// These are the limits of the alert SwitchyardNodeRestarting. An upgrade, a rollback, another upgrade and a rolling restart
+// stay below them.
+const (
+	manyRestarts = 5
+	lastRestart  = 3 * time.Minute
+	// RestartPeriod is how far Member.Restarts goes back.
+	RestartPeriod = 10 * time.Minute
+)
+
 func judgeNodes(r *report, f Facts) string {
 	for _, m := range f.Members {
+		if n := len(m.Restarts); n >= manyRestarts && m.Restarts[n-1] <= lastRestart {
+			r.add(Error, m.Name, "read the end of each run in its log, and look for a lack of memory",
+				"it has restarted at least %d times in %.0f minutes", n, RestartPeriod.Minutes()).is(NodeRestarting)
+		}
 		switch {
 		case m.Gone:
-			r.add(Error, m.Name, `read the end of its log and start it, or see "When a node is lost" in docs/recovery.md`, "the cluster has lost contact with it")
+			r.add(Error, m.Name, `read the end of its log and start it, or see "When a node is lost" in docs/recovery.md`, "the cluster has lost contact with it").is(NodeUnreachable)
 		case m.Node == nil:
 			r.add(Warning, m.Name, "run switchyard doctor on its machine", "it is in the cluster, but was not checked: %s", m.Error)
 		case m.Node.LoopbackGossip != "":
@@ -27,28 +40,11 @@ func judgeNodes(r *report, f Facts) string {
 		case m.Node.AwaitsRestore:
 			r.add(Warning, m.Name, "run switchyard restore; see docs/restore.md", "it refuses clients until a backup is restored")
 		case m.Node.NotReady != "":
-			r.add(Error, m.Name, "do what it says, or read its log; a node that has just started may only need time", "it is not ready: %s", m.Node.NotReady)
+			r.add(Error, m.Name, "do what it says, or read its log; a node that has just started may only need time", "it is not ready: %s", m.Node.NotReady).
+				is(NodeNotReady).secondaryIf(f.LacksMaster())
 		}
 	}
 	return when(true, "%s ready", text.Counted(len(f.Members), "node is", "nodes are"))
-}
-
-func judgeStore(r *report, f Facts) string {
-	const advice = "see switchyard shard info, and docs/recovery.md"
-	if f.StoreError != "" {
-		r.add(Error, "", advice, "the store cannot be described: %s", f.StoreError)
-	}
-	if f.NoStore {
-		r.add(Error, "", "start all nodes; if the cluster is new, run switchyard cluster bootstrap", "the cluster has no store yet, or no node with data answers")
-	}
-	for _, a := range f.Alerts {
-		level := Error
-		if a.Mild {
-			level = Warning
-		}
-		r.add(level, a.Member, advice, "%s%s", when(a.ReplicaSet != "", "replica set %s: ", a.ReplicaSet), a.Text)
-	}
-	return "the store has no alerts"
 }
 
 func judgeVersions(r *report, f Facts) string {
@@ -107,9 +103,9 @@ func judgeBackup(r *report, f Facts) string {
 	case last < 0:
 		r.add(Warning, "", "run switchyard backup list", "no node knows the time of the last backup")
 	case last == 0:
-		r.add(Warning, "", "run switchyard backup create, and schedule it; see docs/backups.md", "there has never been a backup")
+		r.add(Warning, "", "run switchyard backup create, and schedule it; see docs/backups.md", "there has never been a backup").is(NoBackup)
 	case age > maxBackupAge:
-		r.add(Warning, "", "read the log of the job that makes them, such as journalctl -u switchyard-backup", "the last backup is %s old", text.Age(age))
+		r.add(Warning, "", "read the log of the job that makes them, such as journalctl -u switchyard-backup", "the last backup is %s old", text.Age(age)).is(BackupOld)
 	}
 	return when(true, "the last backup is %s old", text.Age(age))
 }
@@ -144,9 +140,10 @@ func judgeCertificates(r *report, f Facts) string {
 				first = c.Expires
 			}
 			if left := c.Expires.Sub(f.Now); left <= 0 {
-				r.add(Error, m.Name, advice, "%s: the certificate of %q expired %s ago, so new connections fail", c.Setting, c.Name, text.Age(-left))
+				r.add(Error, m.Name, advice, "%s: the certificate of %q expired %s ago, so new connections fail", c.Setting, c.Name, text.Age(-left)).
+					is(CertificateExpired).about(c.Setting)
 			} else if f.Now.After(c.RenewAt) {
-				r.add(Warning, m.Name, advice, "%s: the certificate of %q expires in %s", c.Setting, c.Name, text.Age(left))
+				r.add(Warning, m.Name, advice, "%s: the certificate of %q expires in %s", c.Setting, c.Name, text.Age(left)).is(CertificateExpiring).about(c.Setting)
 			}
 		}
 	}

@@ -7,13 +7,15 @@ const NodePath = "/debug/node"
 
 // Node is what a node says about itself. It has no secrets. Commands of other versions read it, so fields may only be added.
 type Node struct {
-	Name      string    `json:"name"`
-	ClusterID string    `json:"cluster_id"`
-	Host      string    `json:"host"`
-	Version   string    `json:"version"`
-	Platform  string    `json:"platform"`
-	CPUs      int       `json:"cpus"`
-	Time      time.Time `json:"time"`
+	Name      string `json:"name"`
+	ClusterID string `json:"cluster_id"`
+	// ReplicaSet is empty for a single node, and for one without storage.
+	ReplicaSet string    `json:"replica_set,omitempty"`
+	Host       string    `json:"host"`
+	Version    string    `json:"version"`
+	Platform   string    `json:"platform"`
+	CPUs       int       `json:"cpus"`
+	Time       time.Time `json:"time"`
 	// ClockAheadSeconds compares its clock with the cluster's.
 	ClockAheadSeconds float64 `json:"clock_ahead_seconds"`
 	// NotReady is why the node is not ready, or empty.
@@ -23,6 +25,8 @@ type Node struct {
 	LoopbackGossip string `json:"loopback_gossip,omitempty"`
 	// Durability is "fsync", "interval", "memory" or "postgres", and empty for a node without storage.
 	Durability string `json:"durability,omitempty"`
+	// SyncSeconds is the recent average time of a sync of its log, or 0.
+	SyncSeconds float64 `json:"sync_seconds,omitempty"`
 	// Disk is nil for a node that stores nothing on one.
 	Disk *Disk `json:"disk,omitempty"`
 	// Elected has the last few times at which it became the master of a replica set in a cluster.
@@ -35,6 +39,9 @@ type Node struct {
 	// MemoryBudget is the sum of the settings that let the node use memory.
 	MemoryBudget uint64        `json:"memory_budget_bytes"`
 	Certificates []Certificate `json:"certificates,omitempty"`
+	// Credentials are those of clients that expire first. KeysUnknown says that API keys are missing from them.
+	Credentials []Credential `json:"credentials,omitempty"`
+	KeysUnknown bool         `json:"keys_unknown,omitempty"`
 	// LastBackup is in seconds since 1970. It is 0 if there has never been one, and nil if the node cannot know.
 	LastBackup *int64 `json:"last_backup_timestamp_seconds,omitempty"`
 	// Unrestored is the ID of the last backup of a store that this one has replaced without being restored from it.
@@ -61,8 +68,9 @@ type Usage struct {
 type Disk struct {
 	Bytes     uint64 `json:"bytes"`
 	FreeBytes uint64 `json:"free_bytes"`
-	// Full says that adds are refused.
+	// Full says that adds are refused, and Low that they soon will be.
 	Full bool `json:"full"`
+	Low  bool `json:"low,omitempty"`
 	// WaitingSeconds is the age of the write in progress, and Stalls counts those since the start that took too long.
 	WaitingSeconds float64 `json:"waiting_seconds"`
 	Stalls         int     `json:"stalls"`
@@ -109,6 +117,8 @@ type Member struct {
 	MaxLevel      uint32
 	// Gone says that the cluster has lost it.
 	Gone bool
+	// Restarts says how long ago it has restarted, oldest first. Only a node that has watched it knows.
+	Restarts []time.Duration
 	// SyncTime is the recent average time of a sync of its log, or 0.
 	SyncTime time.Duration
 	// Node is nil if it did not answer, and Error says why. It was asked between Asked and Answered.
@@ -122,4 +132,6 @@ type Alert struct {
 	// Mild says that the store works as usual for now.
 	Mild                     bool
 	ReplicaSet, Member, Text string
+	// Code is the name of a shard.Code, CodeBrokenLink or CodeNodeNotReady.
+	Code string
 }

@@ -29,6 +29,13 @@ type Finding struct {
 	Node   string `json:"node,omitempty"`
 	Fact   string `json:"fact"`
 	Advice string `json:"advice,omitempty"`
+
+	// Problem, Node, ReplicaSet and Subject identify the finding for alerts, whatever its numbers are.
+	Problem    Problem `json:"-"`
+	ReplicaSet string  `json:"-"`
+	Subject    string  `json:"-"`
+	// Secondary says that it is no news by itself, mostly because it follows from another finding.
+	Secondary bool `json:"-"`
 }
 
 // checks are in the order of the output. Each reports its problems, and returns what to say if there are none: nothing,
@@ -39,7 +46,7 @@ var checks = []struct {
 }{
 	{"nodes", judgeNodes}, {"store", judgeStore}, {"elections", judgeElections}, {"sync", judgeSync}, {"disk", judgeDisk}, {"clock", judgeClocks},
 	{"files", judgeFiles}, {"memory", judgeMemory}, {"security", judgeSecurity}, {"certificates", judgeCertificates},
-	{"load", judgeLoad}, {"versions", judgeVersions}, {"backup", judgeBackup},
+	{"credentials", judgeCredentials}, {"load", judgeLoad}, {"versions", judgeVersions}, {"backup", judgeBackup},
 }
 
 // Judge returns the findings, with the worst ones last, where a terminal shows them.
@@ -75,8 +82,10 @@ type report struct {
 	findings []Finding
 }
 
-func (r *report) add(level Level, node, advice, format string, args ...any) {
-	r.findings = append(r.findings, Finding{level, r.check, node, fmt.Sprintf(format, args...), advice})
+// add returns the new finding, which can be changed until the next is added.
+func (r *report) add(level Level, node, advice, format string, args ...any) *Finding {
+	r.findings = append(r.findings, Finding{Level: level, Check: r.check, Node: node, Fact: fmt.Sprintf(format, args...), Advice: advice})
+	return &r.findings[len(r.findings)-1]
 }
 
 // answered returns the members whose own facts are known.

@@ -18,6 +18,7 @@ func healthy() Facts {
 			Elected: []time.Time{now},
 			Time:    now, Durability: "fsync", Exposed: true, Disk: &Disk{Bytes: 100 << 30, FreeBytes: 50 << 30},
 			Files: Usage{100, 1 << 20}, Memory: Usage{1 << 30, 4 << 30}, MemoryBudget: 2 << 30,
+			Credentials:  []Credential{{Kind: APIKey, ID: "k", Name: "app", Created: now, Expires: now.Add(time.Hour)}},
 			Certificates: []Certificate{{Setting: "tls", Name: name, RenewAt: now.Add(time.Hour), Expires: now.Add(48 * time.Hour)}},
 		}})
 	}

@@ -10,6 +10,8 @@ import (
 const (
 	// slowSync is far above what an SSD or a cloud volume needs. Every add waits at least as long.
 	slowSync = 25 * time.Millisecond
+	// harmfulSync is the limit of the alert SwitchyardSlowSyncs.
+	harmfulSync = 100 * time.Millisecond
 	// stalledWrite is when the engine gives up on a master's disk.
 	stalledWrite = 5 * time.Second
 	// A disk is low on space below both of these.
@@ -32,7 +34,8 @@ func judgeSync(r *report, f Facts) string {
 			if m.Node != nil && m.Node.Durability == "postgres" {
 				advice = "check PostgreSQL's disk, its synchronous standby and the network to it"
 			}
-			r.add(Warning, m.Name, "every write waits for this; "+advice, "a sync of its log takes %s", text.Duration(m.SyncTime))
+			r.add(Warning, m.Name, "every write waits for this; "+advice, "a sync of its log takes %s", text.Duration(m.SyncTime)).
+				is(SlowSyncs).secondaryIf(m.SyncTime <= harmfulSync)
 		}
 		if m.Node == nil {
 			continue
@@ -42,7 +45,7 @@ func judgeSync(r *report, f Facts) string {
 		case m.Node.Durability == "memory":
 			r.add(Warning, m.Name, "set data_dir instead of memory", "it loses all its data when it stops")
 		case d != nil && seconds(d.WaitingSeconds) > stalledWrite:
-			r.add(Error, m.Name, advice, "a write has been waiting for the disk for %s", text.Age(seconds(d.WaitingSeconds)))
+			r.add(Error, m.Name, advice, "a write has been waiting for the disk for %s", text.Age(seconds(d.WaitingSeconds))).is(DiskStalled)
 		case d != nil && d.Stalls > 0:
 			r.add(Warning, m.Name, advice, "its disk has stalled %s since it started", text.Plural(d.Stalls, "time"))
 		}
@@ -61,10 +64,10 @@ func judgeDisk(r *report, f Facts) string {
 		switch {
 		case d == nil:
 		case d.Full:
-			r.add(Error, m.Name, advice, "adds are refused, with %s free", size(d.FreeBytes))
+			r.add(Error, m.Name, advice, "adds are refused, with %s free", size(d.FreeBytes)).is(DiskFull)
 		case d.Bytes == 0:
-		case d.FreeBytes < lowDiskBytes && d.FreeBytes*100 < d.Bytes*lowDiskPercent:
-			r.add(Warning, m.Name, advice, "only %s of %s are free", size(d.FreeBytes), size(d.Bytes))
+		case d.Low, d.FreeBytes < lowDiskBytes && d.FreeBytes*100 < d.Bytes*lowDiskPercent:
+			r.add(Warning, m.Name, advice, "only %s of %s are free", size(d.FreeBytes), size(d.Bytes)).is(DiskLow)
 		case fullest == nil || d.FreeBytes < fullest.FreeBytes:
 			fullest = d
 		}
@@ -81,7 +84,7 @@ func judgeClocks(r *report, f Facts) string {
 	var ownSkew time.Duration // the least by which this machine differs from a node that agrees with the cluster
 	for _, m := range f.answered() {
 		if ahead := seconds(m.Node.ClockAheadSeconds); ahead.Abs() > clockSkew {
-			r.add(Warning, m.Name, advice, "its clock is %s the cluster's", offset(ahead))
+			r.add(Warning, m.Name, advice, "its clock is %s the cluster's", offset(ahead)).is(ClockWrong)
 			continue
 		}
 		// It read its clock at some time during the request.
@@ -113,7 +116,7 @@ func judgeFiles(r *report, f Facts) string {
 	for _, m := range f.answered() {
 		switch u := m.Node.Files; {
 		case u.known() && u.percent() > highUsePercent:
-			r.add(Warning, m.Name, advice, "it uses %s of %s file descriptors", text.Count(int64(u.Used)), text.Count(int64(u.Limit)))
+			r.add(Warning, m.Name, advice, "it uses %s of %s file descriptors", text.Count(int64(u.Used)), text.Count(int64(u.Limit))).is(FilesHigh)
 		case u.Limit > 0 && u.Limit < fewFiles:
 			r.add(Warning, m.Name, advice, "it may open only %s files, which limits its connections", text.Count(int64(u.Limit)))
 		case u.known() && (!most.known() || u.percent() > most.percent()):
@@ -129,7 +132,7 @@ func judgeMemory(r *report, f Facts) string {
 	for _, m := range f.answered() {
 		switch u := m.Node.Memory; {
 		case u.known() && u.percent() > highUsePercent:
-			r.add(Warning, m.Name, advice, "it uses %s of %s", size(u.Used), size(u.Limit))
+			r.add(Warning, m.Name, advice, "it uses %s of %s", size(u.Used), size(u.Limit)).is(MemoryHigh)
 		case u.Limit > 0 && m.Node.MemoryBudget > u.Limit:
 			r.add(Warning, m.Name, advice, "its settings allow %s, but it has only %s, so load can get it killed", size(m.Node.MemoryBudget), size(u.Limit))
 		case u.known() && (!most.known() || u.percent() > most.percent()):

@@ -11,6 +11,7 @@
 //	expiry.go    tasks that have expired, or will
 //	kinds.go     tasks of kinds that no worker takes
 //	advice.go    the other findings, and the remedies
+//	problems.go  what somebody should hear of
 //	rank.go      the order of queues in a list
 //	throttle.go  tasks behind the rate limits of fairness keys
 //	workers.go   the number of workers that are needed, and that for an autoscaler

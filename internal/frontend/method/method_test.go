@@ -16,7 +16,7 @@ import (
 )
 
 // betweenNodes are the services that only nodes call. Any other service is public.
-var betweenNodes = []protoreflect.Name{"MatchingService", "RaftService", "StopService", "StorageService", "TransferService", "WitnessService"}
+var betweenNodes = []protoreflect.Name{"AlertService", "MatchingService", "RaftService", "StopService", "StorageService", "TransferService", "WitnessService"}
 
 // publicRPCs returns the descriptors of the public rpcs by their full names.
 func publicRPCs() map[string]protoreflect.MethodDescriptor {

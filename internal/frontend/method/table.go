@@ -104,6 +104,7 @@ var All = []*Method{
 	{Name: v1.ClusterService_AddReplica_FullMethodName, Right: access.Admin, Scope: ToCluster, Redact: None, Action: "add a member to %s"},
 	{Name: v1.ClusterService_RemoveReplica_FullMethodName, Right: access.Admin, Scope: ToCluster, Redact: None, Action: "remove a member from %s"},
 	{Name: v1.ClusterService_ReloadConfig_FullMethodName, Right: access.Admin, Scope: ToCluster, Redact: None, Action: "reload the configuration"},
+	{Name: v1.ClusterService_TestAlerts_FullMethodName, Right: access.Admin, Scope: ToCluster, Redact: None, Action: "send a test alert"},
 	{Name: v1.ClusterService_ChangeMaster_FullMethodName, Right: access.Admin, Scope: ToCluster, Redact: None, Action: "change the master of %s"},
 	{Name: v1.ClusterService_SetPlacement_FullMethodName, Right: access.Admin, Scope: ToCluster, Redact: None, Action: "set the placement to %s"},
 	{Name: v1.ClusterService_SetRebalancing_FullMethodName, Right: access.Admin, Scope: ToCluster, Redact: None},

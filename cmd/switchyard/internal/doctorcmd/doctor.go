@@ -32,8 +32,8 @@ func NewDoctorCommand(a *cli.App) *cobra.Command {
 		Short: "Check a node or a cluster, and say what to fix",
 		Long: `Check every node of a cluster, or a single server: readiness, the store's alerts,
 disk sync time, free space, clocks, file and memory limits, security,
-certificates, the load of each replica set, versions and the age of the last
-backup. It changes nothing, and needs the operate right.
+certificates, API keys, the load of each replica set, versions and the age of
+the last backup. It changes nothing, and needs the operate right.
 
 The exit code is 1 if there are errors, 4 if the credentials are refused, and 5
 if no node answers. Warnings change it only with --strict.
@@ -80,7 +80,7 @@ payloads, headers or secrets, but does name hosts, queues and kinds of tasks.`,
 	f := c.Flags()
 	f.StringVar(&supportFile, "support-file", "", "also write a new tar.gz `FILE` to attach to a bug report")
 	f.DurationVar(&wait, "wait", 0, "repeat the checks for this long until they pass, as after a start")
-	f.BoolVar(&strict, "strict", false, "fail on warnings too, except those about elections and load")
+	f.BoolVar(&strict, "strict", false, "fail on warnings too, except those about elections, load and credentials")
 	return c
 }
 
@@ -93,7 +93,7 @@ func judge(f doctor.Facts) reportView {
 }
 
 // advisoryChecks are newer than --strict. Their warnings must not fail a script that passed with an earlier release.
-var advisoryChecks = []string{"elections", "load"}
+var advisoryChecks = []string{"elections", "load", "credentials"}
 
 func (v reportView) passes(strict bool) bool {
 	return !slices.ContainsFunc(v.Findings, func(f doctor.Finding) bool {

@@ -55,7 +55,7 @@ func examine(ctx context.Context, a *cli.App) *examination {
 	e.facts.Level = e.cluster.GetLevel()
 	e.facts.NoStore = cli.NoStore(e.store)
 	for _, alert := range e.store.GetAlerts() {
-		e.facts.Alerts = append(e.facts.Alerts, doctor.Alert{Mild: alert.GetLevel() == "yellow", ReplicaSet: alert.GetReplicaSet(), Member: alert.GetMember(), Text: alert.GetText()})
+		e.facts.Alerts = append(e.facts.Alerts, doctor.Alert{Mild: alert.GetLevel() == "yellow", ReplicaSet: alert.GetReplicaSet(), Member: alert.GetMember(), Text: alert.GetText(), Code: alert.GetCode()})
 	}
 	e.facts.Sets = e.sets()
 	e.facts.RebalancingOff = e.rebalancing != nil && !e.rebalancing.GetOn()

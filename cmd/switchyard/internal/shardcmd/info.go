@@ -167,10 +167,14 @@ func printStore(a *cli.App, resp *v1.DescribeStoreResponse) error {
 }
 
 func setRow(v setView) []string {
-	up := 0
+	up, members := 0, 0
 	for _, m := range v.Members {
 		if m.State == "master" || m.State == "replica" {
 			up++
+		}
+		// Once there is a group, a node outside it was removed, or has yet to be added.
+		if m.State != "none" || v.Master == "" {
+			members++
 		}
 	}
 	target := "-"
@@ -201,7 +205,7 @@ func setRow(v setView) []string {
 		}
 	}
 	return []string{
-		v.Name, cli.OrDash(v.Master), fmt.Sprintf("%d/%d", up, len(v.Members)), weightText(v.Weight), text.Count(int64(v.Owned)), target,
+		v.Name, cli.OrDash(v.Master), fmt.Sprintf("%d/%d", up, members), weightText(v.Weight), text.Count(int64(v.Owned)), target,
 		text.Count(int64(moving)), flushed, strings.Join(notes, ", "),
 	}
 }

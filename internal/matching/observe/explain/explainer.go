@@ -57,6 +57,7 @@ type Explainer struct {
 	queues                 Queues
 	forecasts, simulations chan struct{} // semaphores
 	strays                 strayCache
+	blocked                blockedCache
 }
 
 // New returns an Explainer for some queues.

@@ -178,6 +178,8 @@ type book struct {
 	silent map[Name]int32
 	// unhandled likewise has the ready tasks of kinds that no worker takes.
 	unhandled map[Name]int32
+	// symptoms has those of the last verdict on each queue that has any.
+	symptoms map[Name][]lag.Symptom
 }
 
 // ticks returns how many ticks of a minute were entered.
@@ -283,6 +285,8 @@ func (b *book) enter(end time.Time, reports activities) {
 	}
 	var minutes []lag.Minute
 	var nth uint8
+	before := b.symptoms
+	b.symptoms = map[Name][]lag.Symptom{}
 	b.silent, b.unhandled = map[Name]int32{}, map[Name]int32{}
 	for name, r := range b.rings {
 		s := r.at(now)
@@ -298,6 +302,7 @@ func (b *book) enter(end time.Time, reports activities) {
 		if nth++; reports[name] != nil || len(b.rings) < manyRings {
 			r.quiet = 0
 		} else if r.rests(nth) {
+			b.noteSymptoms(name, before[name])
 			continue
 		}
 		state := lag.State{Now: end, Paused: c.Paused, RateLimit: c.RateLimit, Concurrency: int64(c.Concurrency), Ready: c.Ready, Leased: int64(c.Leased), Age: c.Age}
@@ -331,6 +336,7 @@ func (b *book) enter(end time.Time, reports activities) {
 		e := lag.Explain(state, minutes, lag.Options{})
 		r.cause, r.wanted, r.rate = e.Cause, pack(int64(e.Wanted)), float32(e.AddRate+e.CompleteRate)
 		r.harm = pack(lag.Harm(&state, &e))
+		b.noteSymptoms(name, lag.Symptoms(&state, &e))
 		if n := state.Silent.Tasks; n > 0 {
 			b.silent[name] = int32(min(n, math.MaxInt32))
 		}

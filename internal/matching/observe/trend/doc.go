@@ -17,5 +17,6 @@
 //	recorder.go   the steps above
 //	wire.go       reports and histories as messages between nodes
 //	kinds.go      the kinds that wait, and that no worker takes
+//	problems.go   the queues in trouble, for alerts
 //	metrics.go    the workers that each queue wants, and its silent and unhandled tasks, for Prometheus
 package trend

@@ -61,6 +61,9 @@ type Recorder struct {
 	reports activities // of all nodes, since the last tick
 	// counted is when the last count of all tasks arrived, and judged when the book's verdicts were made.
 	counted, judged time.Time
+	// judgedTicks counts the ticks in a row that were judged here, and dead has the queues with dead tasks at the last count.
+	judgedTicks int
+	dead        []Name
 	// edition changes when the book gains minutes other than the newest. The other nodes then copy all of it.
 	edition uint64
 
@@ -187,19 +190,22 @@ func (r *Recorder) Counted(began time.Time, of func(Name) (Count, bool), all ite
 		}
 	}
 	working := 0
+	var dead []Name
 	for name, c := range all {
-		if !c.hasWork() {
-			continue
+		// In both cases, one too many tells that the rest is missing.
+		if c.hasDead() && len(dead) <= listedQueues {
+			dead = append(dead, name)
 		}
-		// One too many tells the book that it is incomplete.
-		if counts[name], working = c, working+1; working > r.o.Queues {
-			break
+		if c.hasWork() && working <= r.o.Queues {
+			counts[name] = c
+			working++
 		}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.book.setCounts(began, maps.All(counts))
 	r.counted = time.Now()
+	r.dead = dead
 }
 
 // enter writes the tick that ended at a time into the book, on the history owner.
@@ -221,6 +227,10 @@ func (r *Recorder) enter(ctx context.Context, end time.Time) {
 		// A gap is better than numbers that may no longer be true.
 		r.judged = time.Time{}
 	default:
+		if r.judged.IsZero() {
+			r.judgedTicks = 0
+		}
+		r.judgedTicks++
 		r.book.enter(end, reports)
 		r.judged = end
 		if r.book.refused >= now-1 && r.warned <= now-Minutes {

@@ -1,0 +1,2 @@
+// Package alertscmd has the command alerts.
+package alertscmd

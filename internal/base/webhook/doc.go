@@ -1,0 +1,2 @@
+// Package webhook signs requests as Standard Webhooks says.
+package webhook

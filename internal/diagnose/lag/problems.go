@@ -1,0 +1,73 @@
+package lag
+
+import "github.com/switchyard-dev/switchyard/internal/diagnose/finding"
+
+// Problem is a kind of trouble that somebody should hear of. Unlike a Cause, it stays the same while the trouble develops, and
+// a queue can have several. The values are part of the API and never change.
+type Problem string
+
+// The problems of queues; see docs/alerts.md.
+const (
+	ProblemNoWorkers     Problem = "queue_no_workers"
+	ProblemBehind        Problem = "queue_behind"
+	ProblemFailing       Problem = "queue_failing"
+	ProblemStalled       Problem = "queue_stalled"
+	ProblemUnhandledKind Problem = "queue_unhandled_kind"
+	ProblemSilentWorkers Problem = "queue_silent_workers"
+	ProblemDeadTasks     Problem = "queue_dead_tasks"
+)
+
+// Symptom is a problem with the finding that shows it.
+type Symptom struct {
+	Problem Problem
+	Finding finding.Finding
+}
+
+// Symptoms returns the problems in a verdict. ProblemBehind is among them as soon as tasks wait, since callers differ in
+// how long is too long. ProblemDeadTasks needs no verdict, and is left to them too.
+func Symptoms(s *State, e *Explanation) (all []Symptom) {
+	if s.Paused || e.Cause == DeadLetters {
+		return nil
+	}
+	if s.Waiting() {
+		all = append(all, Symptom{ProblemBehind, e.Findings[0]})
+	}
+	if s.Waiting() && s.Workers == 0 {
+		all = append(all, Symptom{ProblemNoWorkers, finding.Finding{Cause: finding.NoWorkers}})
+	}
+	switch t := e.Trouble; {
+	case t != nil && (t.Cause == finding.AttemptsFailing || t.Cause == finding.AttemptsReleased):
+		all = append(all, Symptom{ProblemFailing, *t})
+	case t != nil:
+		all = append(all, Symptom{ProblemStalled, *t})
+	case e.Cause == Blocked:
+		all = append(all, Symptom{ProblemStalled, e.Findings[0]})
+	}
+	if len(s.Unhandled) > 0 {
+		k := s.Unhandled[0]
+		all = append(all, Symptom{ProblemUnhandledKind, finding.Finding{Cause: finding.NoHandler, Name: k.Kind, Tasks: k.Tasks, AtLeast: true}})
+	}
+	if s.Silent.Tasks > 0 {
+		all = append(all, Symptom{ProblemSilentWorkers, s.Silent.Finding()})
+	}
+	return all
+}
+
+// QueueProblem is a problem of one queue, in words. Nodes send it to each other, so fields may only be added.
+type QueueProblem struct {
+	Problem   Problem `json:"problem"`
+	Namespace string  `json:"namespace"`
+	Queue     string  `json:"queue"`
+	Summary   string  `json:"summary"`
+	// Secondary says that it follows from another problem, or has yet to be confirmed.
+	Secondary bool `json:"secondary,omitempty"`
+	// Estimated says that it rests on held tasks, which may as well be sleeping.
+	Estimated bool `json:"-"`
+}
+
+// QueueProblems has the problems of all queues.
+type QueueProblems struct {
+	Found []QueueProblem `json:"found,omitempty"`
+	// Partial has the problems that more queues have than are listed.
+	Partial []Problem `json:"partial,omitempty"`
+}
