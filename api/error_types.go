@@ -8,6 +8,8 @@ const (
 	ErrorTimeout = "Timeout"
 	// ErrorWorkerCrashed says that the process of the handler has died.
 	ErrorWorkerCrashed = "WorkerCrashed"
+	// ErrorLostInRestore says that the task was running during the backup from which its cluster was restored.
+	ErrorLostInRestore = "LostInRestore"
 	// ErrorResultTooLarge and ErrorInvalidResult say that the handler has succeeded, but its result cannot be stored.
 	ErrorResultTooLarge = "ResultTooLarge"
 	ErrorInvalidResult  = "InvalidResult"

@@ -175,6 +175,9 @@ func (f *Frontend) rerun(ctx context.Context, req *v1.RerunTaskRequest) (*v1.Rer
 		return nil, invalid(reason.InvalidTaskID, "new_id", "the copy needs an ID of its own")
 	case t.State != v1.TaskState_TASK_STATE_COMPLETED:
 		return nil, reason.New(codes.FailedPrecondition, reason.TaskNotKept, map[string]string{"task": t.Id}, "task %s is not completed; only a completed task can be run again", t.Id)
+	case t.GetPayloadMissing():
+		return nil, reason.New(codes.FailedPrecondition, reason.TaskNotKept, map[string]string{"task": t.Id},
+			"the payload of task %s has not been restored from the backup yet; try again when the restore has ended", t.Id)
 	case t.KeptUntil == nil:
 		return nil, reason.New(codes.FailedPrecondition, reason.TaskNotKept, map[string]string{"task": t.Id},
 			"the payload of task %s is gone; set keep_completed to keep tasks after their completion", t.Id)

@@ -556,9 +556,11 @@ type DescribeBackupsResponse struct {
 	// Absent if none was recorded.
 	Last *RecordedBackup `protobuf:"bytes,1,opt,name=last,proto3" json:"last,omitempty"`
 	// The ID of the backup of an unfinished restore, or empty.
-	Restoring     string `protobuf:"bytes,2,opt,name=restoring,proto3" json:"restoring,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Restoring string `protobuf:"bytes,2,opt,name=restoring,proto3" json:"restoring,omitempty"`
+	// The store is in use, but some kept tasks lack their payloads, which are in the backups with these IDs.
+	MissingHistory []string `protobuf:"bytes,3,rep,name=missing_history,json=missingHistory,proto3" json:"missing_history,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *DescribeBackupsResponse) Reset() {
@@ -603,6 +605,13 @@ func (x *DescribeBackupsResponse) GetRestoring() string {
 		return x.Restoring
 	}
 	return ""
+}
+
+func (x *DescribeBackupsResponse) GetMissingHistory() []string {
+	if x != nil {
+		return x.MissingHistory
+	}
+	return nil
 }
 
 type RestoreBackupRequest struct {
@@ -723,9 +732,15 @@ func (*RestoreBackupRequest_End) isRestoreBackupRequest_Step() {}
 func (*RestoreBackupRequest_Repair) isRestoreBackupRequest_Step() {}
 
 type RestoreBackupResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In the response to begin: the store supports history_follows.
+	HistoryMayFollow bool `protobuf:"varint,1,opt,name=history_may_follow,json=historyMayFollow,proto3" json:"history_may_follow,omitempty"`
+	// In the response to the first end: as in DescribeBackupsResponse.
+	MissingHistory []string `protobuf:"bytes,2,rep,name=missing_history,json=missingHistory,proto3" json:"missing_history,omitempty"`
+	// In the response to the end of the history: how many kept tasks have got their payloads back in this call.
+	RestoredPayloads int64 `protobuf:"varint,3,opt,name=restored_payloads,json=restoredPayloads,proto3" json:"restored_payloads,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *RestoreBackupResponse) Reset() {
@@ -756,6 +771,27 @@ func (x *RestoreBackupResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use RestoreBackupResponse.ProtoReflect.Descriptor instead.
 func (*RestoreBackupResponse) Descriptor() ([]byte, []int) {
 	return file_switchyard_v1_backup_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *RestoreBackupResponse) GetHistoryMayFollow() bool {
+	if x != nil {
+		return x.HistoryMayFollow
+	}
+	return false
+}
+
+func (x *RestoreBackupResponse) GetMissingHistory() []string {
+	if x != nil {
+		return x.MissingHistory
+	}
+	return nil
+}
+
+func (x *RestoreBackupResponse) GetRestoredPayloads() int64 {
+	if x != nil {
+		return x.RestoredPayloads
+	}
+	return 0
 }
 
 type AbortRestoreRequest struct {
@@ -799,9 +835,11 @@ type AbortRestoreResponse struct {
 	// The ID of the backup whose restore was aborted; empty if there was none.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// The store was waiting for a restore.
-	WasWaiting    bool `protobuf:"varint,2,opt,name=was_waiting,json=wasWaiting,proto3" json:"was_waiting,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	WasWaiting bool `protobuf:"varint,2,opt,name=was_waiting,json=wasWaiting,proto3" json:"was_waiting,omitempty"`
+	// The IDs of the backups whose history the store no longer waits for.
+	AbandonedHistory []string `protobuf:"bytes,3,rep,name=abandoned_history,json=abandonedHistory,proto3" json:"abandoned_history,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *AbortRestoreResponse) Reset() {
@@ -846,6 +884,13 @@ func (x *AbortRestoreResponse) GetWasWaiting() bool {
 		return x.WasWaiting
 	}
 	return false
+}
+
+func (x *AbortRestoreResponse) GetAbandonedHistory() []string {
+	if x != nil {
+		return x.AbandonedHistory
+	}
+	return nil
 }
 
 type ResumeRestoredRequest struct {
@@ -1352,9 +1397,11 @@ type StoredOrigin struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Backup string                 `protobuf:"bytes,1,opt,name=backup,proto3" json:"backup,omitempty"`
 	// For new queues; see StoredQueue.
-	SequenceBase  uint64 `protobuf:"varint,2,opt,name=sequence_base,json=sequenceBase,proto3" json:"sequence_base,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	SequenceBase uint64 `protobuf:"varint,2,opt,name=sequence_base,json=sequenceBase,proto3" json:"sequence_base,omitempty"`
+	// As in DescribeBackupsResponse. It needs feature level 6.
+	MissingHistory []string `protobuf:"bytes,3,rep,name=missing_history,json=missingHistory,proto3" json:"missing_history,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *StoredOrigin) Reset() {
@@ -1401,6 +1448,13 @@ func (x *StoredOrigin) GetSequenceBase() uint64 {
 	return 0
 }
 
+func (x *StoredOrigin) GetMissingHistory() []string {
+	if x != nil {
+		return x.MissingHistory
+	}
+	return nil
+}
+
 type RestoreBackupRequest_Begin struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Id     string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1417,6 +1471,11 @@ type RestoreBackupRequest_Begin struct {
 	AnyBucketCount bool `protobuf:"varint,7,opt,name=any_bucket_count,json=anyBucketCount,proto3" json:"any_bucket_count,omitempty"`
 	// New sequence numbers begin above this, which is at most 2^62. It stands for later backups, and stores restored from them.
 	SequenceFloor uint64 `protobuf:"varint,8,opt,name=sequence_floor,json=sequenceFloor,proto3" json:"sequence_floor,omitempty"`
+	// The rows have placeholders for the bodies of kept tasks, which follow once the store is open.
+	// Set it only if a check has answered history_may_follow.
+	HistoryFollows bool `protobuf:"varint,9,opt,name=history_follows,json=historyFollows,proto3" json:"history_follows,omitempty"`
+	// The rows are only those bodies, for a store that names this backup in missing_history.
+	HistoryOnly   bool `protobuf:"varint,10,opt,name=history_only,json=historyOnly,proto3" json:"history_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1507,6 +1566,20 @@ func (x *RestoreBackupRequest_Begin) GetSequenceFloor() uint64 {
 	return 0
 }
 
+func (x *RestoreBackupRequest_Begin) GetHistoryFollows() bool {
+	if x != nil {
+		return x.HistoryFollows
+	}
+	return false
+}
+
+func (x *RestoreBackupRequest_Begin) GetHistoryOnly() bool {
+	if x != nil {
+		return x.HistoryOnly
+	}
+	return false
+}
+
 var File_switchyard_v1_backup_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_backup_proto_rawDesc = "" +
@@ -1542,15 +1615,16 @@ const file_switchyard_v1_backup_proto_rawDesc = "" +
 	"\x13RecordBackupRequest\x125\n" +
 	"\x06backup\x18\x01 \x01(\v2\x1d.switchyard.v1.RecordedBackupR\x06backup\"\x16\n" +
 	"\x14RecordBackupResponse\"\x18\n" +
-	"\x16DescribeBackupsRequest\"j\n" +
+	"\x16DescribeBackupsRequest\"\x93\x01\n" +
 	"\x17DescribeBackupsResponse\x121\n" +
 	"\x04last\x18\x01 \x01(\v2\x1d.switchyard.v1.RecordedBackupR\x04last\x12\x1c\n" +
-	"\trestoring\x18\x02 \x01(\tR\trestoring\"\xdb\x03\n" +
+	"\trestoring\x18\x02 \x01(\tR\trestoring\x12'\n" +
+	"\x0fmissing_history\x18\x03 \x03(\tR\x0emissingHistory\"\xa7\x04\n" +
 	"\x14RestoreBackupRequest\x12A\n" +
 	"\x05begin\x18\x01 \x01(\v2).switchyard.v1.RestoreBackupRequest.BeginH\x00R\x05begin\x12\x14\n" +
 	"\x04rows\x18\x02 \x01(\fH\x00R\x04rows\x12/\n" +
 	"\x03end\x18\x03 \x01(\v2\x1b.switchyard.v1.BackupCountsH\x00R\x03end\x12\x18\n" +
-	"\x06repair\x18\x04 \x01(\tH\x00R\x06repair\x1a\x96\x02\n" +
+	"\x06repair\x18\x04 \x01(\tH\x00R\x06repair\x1a\xe2\x02\n" +
 	"\x05Begin\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x123\n" +
 	"\x06source\x18\x02 \x01(\v2\x1b.switchyard.v1.BackupSourceR\x06source\x12\x16\n" +
@@ -1560,14 +1634,21 @@ const file_switchyard_v1_backup_proto_rawDesc = "" +
 	"\x10without_api_keys\x18\x05 \x01(\bR\x0ewithoutApiKeys\x12\x16\n" +
 	"\x06frozen\x18\x06 \x01(\bR\x06frozen\x12(\n" +
 	"\x10any_bucket_count\x18\a \x01(\bR\x0eanyBucketCount\x12%\n" +
-	"\x0esequence_floor\x18\b \x01(\x04R\rsequenceFloorB\x06\n" +
-	"\x04step\"\x17\n" +
-	"\x15RestoreBackupResponse\"\x15\n" +
-	"\x13AbortRestoreRequest\"G\n" +
+	"\x0esequence_floor\x18\b \x01(\x04R\rsequenceFloor\x12'\n" +
+	"\x0fhistory_follows\x18\t \x01(\bR\x0ehistoryFollows\x12!\n" +
+	"\fhistory_only\x18\n" +
+	" \x01(\bR\vhistoryOnlyB\x06\n" +
+	"\x04step\"\x9b\x01\n" +
+	"\x15RestoreBackupResponse\x12,\n" +
+	"\x12history_may_follow\x18\x01 \x01(\bR\x10historyMayFollow\x12'\n" +
+	"\x0fmissing_history\x18\x02 \x03(\tR\x0emissingHistory\x12+\n" +
+	"\x11restored_payloads\x18\x03 \x01(\x03R\x10restoredPayloads\"\x15\n" +
+	"\x13AbortRestoreRequest\"t\n" +
 	"\x14AbortRestoreResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
 	"\vwas_waiting\x18\x02 \x01(\bR\n" +
-	"wasWaiting\"\x17\n" +
+	"wasWaiting\x12+\n" +
+	"\x11abandoned_history\x18\x03 \x03(\tR\x10abandonedHistory\"\x17\n" +
 	"\x15ResumeRestoredRequest\"J\n" +
 	"\x16ResumeRestoredResponse\x120\n" +
 	"\x06queues\x18\x01 \x03(\v2\x18.switchyard.v1.QueueNameR\x06queues\"\xcd\x01\n" +
@@ -1607,10 +1688,11 @@ const file_switchyard_v1_backup_proto_rawDesc = "" +
 	"\x11PHASE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rPHASE_CLOSING\x10\x01\x12\x11\n" +
 	"\rPHASE_LOADING\x10\x02\x12\x11\n" +
-	"\rPHASE_OPENING\x10\x03\"K\n" +
+	"\rPHASE_OPENING\x10\x03\"t\n" +
 	"\fStoredOrigin\x12\x16\n" +
 	"\x06backup\x18\x01 \x01(\tR\x06backup\x12#\n" +
-	"\rsequence_base\x18\x02 \x01(\x04R\fsequenceBase2\x96\x05\n" +
+	"\rsequence_base\x18\x02 \x01(\x04R\fsequenceBase\x12'\n" +
+	"\x0fmissing_history\x18\x03 \x03(\tR\x0emissingHistory2\x96\x05\n" +
 	"\rBackupService\x12Y\n" +
 	"\fCreateBackup\x12\".switchyard.v1.CreateBackupRequest\x1a#.switchyard.v1.CreateBackupResponse0\x01\x12W\n" +
 	"\fRecordBackup\x12\".switchyard.v1.RecordBackupRequest\x1a#.switchyard.v1.RecordBackupResponse\x12`\n" +

@@ -45,9 +45,11 @@ type BackupServiceClient interface {
 	// RestoreBackup fills an empty store. The caller sends begin, the rows, and end. Each request gets a response, and at
 	// most two may lack theirs; otherwise the node may close the connection for lack of memory.
 	// If the call breaks off in between, the store refuses clients until a restore
-	// completes or is aborted.
+	// completes or is aborted. With history_follows, the store opens at end, and the call goes on with
+	// the rows of the history and a second end.
 	RestoreBackup(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RestoreBackupRequest, RestoreBackupResponse], error)
 	// AbortRestore deletes the rows of an unfinished restore, and opens the store, also one that waits for a restore.
+	// If only history is missing, it deletes nothing, and the store stops waiting for that.
 	AbortRestore(ctx context.Context, in *AbortRestoreRequest, opts ...grpc.CallOption) (*AbortRestoreResponse, error)
 	// ResumeRestored resumes some of the queues that a restore has paused or frozen, in all namespaces. Call it until it returns none.
 	ResumeRestored(ctx context.Context, in *ResumeRestoredRequest, opts ...grpc.CallOption) (*ResumeRestoredResponse, error)
@@ -162,9 +164,11 @@ type BackupServiceServer interface {
 	// RestoreBackup fills an empty store. The caller sends begin, the rows, and end. Each request gets a response, and at
 	// most two may lack theirs; otherwise the node may close the connection for lack of memory.
 	// If the call breaks off in between, the store refuses clients until a restore
-	// completes or is aborted.
+	// completes or is aborted. With history_follows, the store opens at end, and the call goes on with
+	// the rows of the history and a second end.
 	RestoreBackup(grpc.BidiStreamingServer[RestoreBackupRequest, RestoreBackupResponse]) error
 	// AbortRestore deletes the rows of an unfinished restore, and opens the store, also one that waits for a restore.
+	// If only history is missing, it deletes nothing, and the store stops waiting for that.
 	AbortRestore(context.Context, *AbortRestoreRequest) (*AbortRestoreResponse, error)
 	// ResumeRestored resumes some of the queues that a restore has paused or frozen, in all namespaces. Call it until it returns none.
 	ResumeRestored(context.Context, *ResumeRestoredRequest) (*ResumeRestoredResponse, error)

@@ -30,8 +30,17 @@ type sharedRows struct {
 	found  bool
 }
 
-// firstOfUser takes the next row of a backup, and reports whether it is the first such row.
+// firstOfUser is ofUser for the first such row only.
 func (s *sharedRows) firstOfUser(r record.Record) bool {
+	if s.found {
+		return false
+	}
+	s.found = s.ofUser(r)
+	return s.found
+}
+
+// ofUser takes the next row of a backup, and reports whether it is such a row.
+func (s *sharedRows) ofUser(r record.Record) bool {
 	if r.Bucket() != s.bucket {
 		s.bucket = r.Bucket()
 		s.uids = map[uint64]bool{}
@@ -42,12 +51,11 @@ func (s *sharedRows) firstOfUser(r record.Record) bool {
 		uid, _, _, ok := rows.MetaIdentity(value)
 		s.uids[uid] = ok
 	}
-	if s.found || !space.Shared() {
+	if !space.Shared() {
 		return false
 	}
 	uid, ok := rows.UIDOf(space, key)
-	s.found = !ok || !s.uids[uid]
-	return s.found
+	return !ok || !s.uids[uid]
 }
 
 func wrongBucketCount(backup, store uint32) error {

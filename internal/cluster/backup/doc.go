@@ -9,5 +9,8 @@
 // the steps, load.go adapts and writes the rows, and functions.go has what runs in the store. empty.go says which
 // stores may be filled, and wait.go keeps a new one closed until then.
 //
-// Two parts run in the command: salvage.go mends the rows of a damaged backup, and extract.go picks out the tasks of one queue.
+// The payloads of kept tasks follow once the store is open (history.go).
+//
+// Three parts run in the command: stages.go tells which rows can follow later,
+// salvage.go mends the rows of a damaged backup, and extract.go picks out the tasks of one queue.
 package backup

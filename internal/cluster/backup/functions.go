@@ -10,6 +10,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows/fence"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/record"
@@ -27,6 +28,7 @@ const (
 	fnLoad     = "backup.load"     // attempt 8 | records
 	fnWipe     = "backup.wipe"     // attempt 8 | spaces
 	fnRepair   = "backup.repair"   // attempt 8 | rows.Batch; from feature level 4 on
+	fnFill     = "backup.fill"     // records of kept bodies; from feature level 6 on
 	fnUsed     = "backup.used"     // a read without arguments; returns the spaces that keep a store from being empty
 )
 
@@ -34,6 +36,7 @@ const (
 func Register(r *storage.Registry) {
 	r.RegisterVersioned(fnPut, put, known)
 	r.RegisterVersioned(fnIdentify, identify, known)
+	r.RegisterVersioned(fnFill, fill, known)
 	r.RegisterRestore(fnAdvance, advance, known)
 	r.RegisterRestore(fnLoad, load, known)
 	r.RegisterRestore(fnWipe, wipe, known)
@@ -119,6 +122,24 @@ func load(tx *storage.Tx, args []byte) ([]byte, error) {
 		}
 		key, hash, value := r.Row()
 		return tx.Put(shard.Space(r.Space()), hash, key, value)
+	})
+}
+
+// fill replaces placeholders by their bodies.
+func fill(tx *storage.Tx, args []byte) ([]byte, error) {
+	if len(args) < 1 {
+		return nil, errArguments
+	}
+	return nil, record.Each(args[1:], func(r record.Record) error {
+		if r.Deletes() {
+			return record.ErrInvalid
+		}
+		key, hash, body := r.Row()
+		stored, _, err := tx.Get(rows.SpaceKeptBodies, key)
+		if err != nil || !rows.IsPlaceholderFor(stored, body) {
+			return err
+		}
+		return tx.Put(rows.SpaceKeptBodies, hash, key, body)
 	})
 }
 

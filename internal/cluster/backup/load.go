@@ -1,10 +1,8 @@
 package backup
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"maps"
 	"math/rand/v2"
@@ -38,6 +36,8 @@ const (
 	maxKeyBytes = 512 << 20
 )
 
+var errNoRoom = reason.New(codes.ResourceExhausted, reason.DiskFull, nil, "the disks of the store are nearly full; give them more space, and restore again")
+
 // loader writes the rows of one attempt.
 type loader struct {
 	s       *Service
@@ -48,11 +48,9 @@ type loader struct {
 	cancel  context.CancelFunc
 	writes  sync.WaitGroup // the same calls; waiting for the group would end ctx
 
-	unread  []byte // the beginning of a record
-	lastKey []byte
-	rows    int64
-	bucket  shard.BucketID
-	args    []byte // of the next write, to bucket
+	in     incoming
+	bucket shard.BucketID
+	args   []byte // of the next write, to bucket
 	// keys are written last. They would lock a caller without a credential out of a restore that has to be repeated.
 	keys []byte
 	// shared is used only if bucket_count changes.
@@ -67,6 +65,7 @@ type loader struct {
 
 func (s *Service) newLoader(ctx context.Context, attempt uint64, begin *v1.RestoreBackupRequest_Begin, own []*v1.StoredQueue) *loader {
 	l := &loader{s: s, attempt: attempt, begin: begin, own: map[string]*v1.StoredQueue{}}
+	l.in.buckets = begin.GetSource().GetBucketCount()
 	l.change = fanout.Restore{Backup: begin.GetSource().GetTime().AsTime(), Now: time.Now(), Frozen: begin.GetFrozen(),
 		Floor: begin.GetSequenceFloor(), Jump: s.o.Level.Level() >= feature.Fourth}
 	if begin.GetFrozen() {
@@ -91,27 +90,7 @@ func (l *loader) stop() {
 }
 
 // take accepts the next bytes of the records.
-func (l *loader) take(data []byte) error {
-	if len(l.unread) > 0 {
-		data = append(l.unread, data...)
-	}
-	for {
-		r, rest, err := record.Cut(data)
-		if errors.Is(err, record.ErrShort) {
-			l.unread = data
-			return nil
-		}
-		if err != nil || r.Deletes() || r.Bucket() == 0 || r.Bucket() > l.begin.GetSource().GetBucketCount() || bytes.Compare(r.Key, l.lastKey) <= 0 {
-			return invalid("record %d is malformed or out of order", l.rows+1)
-		}
-		data = rest
-		l.lastKey = append(l.lastKey[:0], r.Key...)
-		l.rows++
-		if err := l.adapt(r); err != nil {
-			return err
-		}
-	}
-}
+func (l *loader) take(data []byte) error { return l.in.take(data, l.adapt) }
 
 // adapt writes a row as the new store needs it.
 func (l *loader) adapt(r record.Record) error {
@@ -152,7 +131,7 @@ func (l *loader) adapt(r record.Record) error {
 		}
 		delete(l.own, string(key))
 	default:
-		if renewed := rows.WithNonce(space, value, rand.Uint64); renewed != nil {
+		if renewed := rows.WithNonce(space, value, rand.Uint64, l.s.hasStages()); renewed != nil {
 			r = r.WithRow(renewed)
 		}
 	}
@@ -180,7 +159,7 @@ func (l *loader) flush() error {
 		l.calls.Go(func() error {
 			defer l.writes.Done()
 			if l.s.o.Router.NoRoom(bucket) {
-				return reason.New(codes.ResourceExhausted, reason.DiskFull, nil, "the disks of the store are nearly full; give them more space, and restore again")
+				return errNoRoom
 			}
 			_, err := l.s.call(l.ctx, bucket, fnLoad, args)
 			return err
@@ -231,17 +210,27 @@ func (l *loader) writeOwn() error {
 		return nil
 	}
 	base := l.change.SequenceBase(&v1.StoredQueue{SequenceBase: l.origin.GetSequenceBase()})
-	row, err := proto.MarshalOptions{}.MarshalAppend([]byte{format}, &v1.StoredOrigin{Backup: l.begin.GetId(), SequenceBase: base})
+	origin := &v1.StoredOrigin{Backup: l.begin.GetId(), SequenceBase: base, MissingHistory: l.missingHistory()}
+	row, err := proto.MarshalOptions{}.MarshalAppend([]byte{format}, origin)
 	if err != nil {
 		return err
 	}
 	return l.write(newRecord(buckets, stateSpace, stateHash, []byte{keyOrigin}, row))
 }
 
+// missingHistory returns the backups that have the bodies for the placeholders among the rows.
+func (l *loader) missingHistory() []string {
+	ids := l.origin.GetMissingHistory()
+	if l.begin.GetHistoryFollows() {
+		ids = slices.Concat([]string{l.begin.GetId()}, ids)
+	}
+	return ids[:min(len(ids), maxMissingHistory)]
+}
+
 // finish returns when all rows are stored.
 func (l *loader) finish(rows int64) error {
-	if len(l.unread) > 0 || l.rows != rows {
-		return invalid("%d whole records have arrived, instead of %d", l.rows, rows)
+	if err := l.in.end(rows); err != nil {
+		return err
 	}
 	if err := cmp.Or(l.writeOwn(), record.Each(l.keys, l.write), l.flush()); err != nil {
 		return err

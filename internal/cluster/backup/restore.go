@@ -45,6 +45,9 @@ func (s *Service) restore(stream v1.BackupService_RestoreBackupServer) error {
 		return err
 	}
 	begin := req.GetBegin()
+	if begin.GetHistoryOnly() {
+		return s.resumeHistory(stream, begin)
+	}
 	var own []*v1.StoredQueue
 	at, err := s.check(ctx, begin)
 	if err == nil && !begin.GetCheckOnly() {
@@ -53,7 +56,7 @@ func (s *Service) restore(stream v1.BackupService_RestoreBackupServer) error {
 	if err != nil {
 		return err
 	}
-	if err := stream.Send(&v1.RestoreBackupResponse{}); err != nil || begin.GetCheckOnly() {
+	if err := stream.Send(&v1.RestoreBackupResponse{HistoryMayFollow: s.hasStages()}); err != nil || begin.GetCheckOnly() {
 		return err
 	}
 	s.o.Logger.Info("restoring a backup", "backup", begin.GetId(), "from_cluster", begin.GetSource().GetCluster())
@@ -91,8 +94,13 @@ func (s *Service) restore(stream v1.BackupService_RestoreBackupServer) error {
 		}
 	}
 	s.o.Logger.Info("restored a backup", "backup", begin.GetId(), "rows", req.GetEnd().GetRows())
-	return stream.Send(&v1.RestoreBackupResponse{})
+	if err := stream.Send(&v1.RestoreBackupResponse{MissingHistory: l.missingHistory()}); err != nil || !begin.GetHistoryFollows() {
+		return err
+	}
+	return s.restoreHistory(stream, begin)
 }
+
+func (s *Service) hasStages() bool { return s.o.Level.Level() >= feature.Sixth }
 
 // check refuses a backup that does not fit this store, and otherwise returns the state of the last restore.
 func (s *Service) check(ctx context.Context, begin *v1.RestoreBackupRequest_Begin) (*v1.StoredRestore, error) {
@@ -119,6 +127,9 @@ func (s *Service) check(ctx context.Context, begin *v1.RestoreBackupRequest_Begi
 		return nil, err
 	}
 	if err := frontend.Require(s.o.Level, feature.RestoreOptions); err != nil && begin.GetFrozen() {
+		return nil, err
+	}
+	if err := frontend.Require(s.o.Level, feature.StagedRestores); err != nil && begin.GetHistoryFollows() {
 		return nil, err
 	}
 	// Older nodes may still join a store of a lower level, and would misread the rows.
@@ -284,11 +295,18 @@ func (s *Service) AbortRestore(ctx context.Context, _ *v1.AbortRestoreRequest) (
 			at, err = s.takeOver(ctx, at, v1.StoredRestore_PHASE_CLOSING, "")
 		}
 	}
-	if err != nil || at.GetPhase() == v1.StoredRestore_PHASE_UNSPECIFIED {
+	if err != nil {
 		return &v1.AbortRestoreResponse{}, admin.UserError(err)
+	}
+	if at.GetPhase() == v1.StoredRestore_PHASE_UNSPECIFIED {
+		return s.abandonHistory(ctx)
 	}
 	if at, err = s.undo(ctx, at); err == nil {
 		err = s.conclude(ctx, at)
+	}
+	if err == nil {
+		// The attempt may have come as far as noting that history follows.
+		_, err = s.abandonHistory(ctx)
 	}
 	return &v1.AbortRestoreResponse{Id: at.GetBackup(), WasWaiting: waiting}, admin.UserError(err)
 }

@@ -138,6 +138,8 @@ func (s *Service) DescribeBackups(ctx context.Context, _ *v1.DescribeBackupsRequ
 	resp := &v1.DescribeBackupsResponse{Last: cmp.Or(st.last, s.unstored.Load())}
 	if st.restoring() {
 		resp.Restoring = st.restore.GetBackup()
+	} else {
+		resp.MissingHistory = st.origin.GetMissingHistory()
 	}
 	return resp, nil
 }

@@ -20,14 +20,18 @@ var errWaiting error = reason.New(codes.Unavailable, reason.NotReady, nil,
 func (s *Service) Wait() {
 	s.empty.Store(true)
 	s.following.Go(func() {
+		wasEmpty := false
 		for pause := pace.Doubling(readEveryRestoring, 2*readEvery); s.waiting(); {
+			wasEmpty = wasEmpty || s.seenEmpty.Load()
 			if s.hasRows(s.alive) {
-				// They may be the first ones of a restore.
+				// They may be the first ones of a restore, whose API keys come last. In a store that was empty, that is likely
+				// enough to wait for the answer.
 				ctx, cancel := context.WithTimeout(s.alive, readEvery)
-				_, _ = s.refresh(ctx, router.CallMR)
+				_, err := s.refresh(ctx, router.CallMR)
 				cancel()
-				s.empty.Store(false)
-			} else if !pause.Sleep(s.alive) {
+				s.empty.Store(err != nil && wasEmpty)
+			}
+			if s.waiting() && !pause.Sleep(s.alive) {
 				return
 			}
 		}

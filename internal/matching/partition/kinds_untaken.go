@@ -26,7 +26,7 @@ func (c *Partition) kindsOf(workers map[string]struct{}) *Kinds {
 	k := &Kinds{Taken: taken, Waiting: map[string]int64{}}
 	// The history forgets a pool that has been too busy to poll.
 	for _, l := range c.leases.heap {
-		if c.silenceOf(l) == 0 {
+		if !c.unattended(l) {
 			k.Taken[l.taskKind()] = true
 		}
 	}
@@ -41,7 +41,7 @@ func (c *Partition) kindsOf(workers map[string]struct{}) *Kinds {
 // noteBusyWorkers keeps the history from forgetting workers that do not poll because they are busy with long tasks.
 func (c *Partition) noteBusyWorkers() {
 	for _, l := range c.leases.heap {
-		if w, _ := c.history.Get(l.Identity); w.OnlyKinds && c.silenceOf(l) == 0 {
+		if w, _ := c.history.Get(l.Identity); w.OnlyKinds && !c.unattended(l) {
 			c.history.Busy(l.Identity, c.now)
 		}
 	}

@@ -329,6 +329,10 @@ func (c *Partition) expireLeases() {
 			c.release(l, 0) // It has not run.
 			continue
 		}
+		if l.Restored() {
+			c.endRestored(l)
+			continue
+		}
 		if until := c.abandonedBy(l); until > c.time() {
 			c.endStalePolls(l.Identity, d-c.ahead)
 			l.ends = until

@@ -51,6 +51,9 @@ func (c *Partition) sinceRenewal(l *heldLease) int64 {
 
 // silenceOf returns for how long the worker of a lease has been silent, or 0 if it counts as working.
 func (c *Partition) silenceOf(l *heldLease) time.Duration {
+	if l.Restored() {
+		return 0 // Its worker has no way to be heard.
+	}
 	silence := c.sinceRenewal(l)
 	if l.Heartbeat > 0 {
 		if silence <= missedHeartbeats*int64(l.Heartbeat)*int64(time.Second) {
@@ -76,7 +79,7 @@ func (c *Partition) silenceOf(l *heldLease) time.Duration {
 // polls but finishes its tasks.
 func (c *Partition) unheardOf(l *heldLease) time.Duration {
 	longest, _ := c.meter.Longest()
-	if since := c.sinceRenewal(l); l.Heartbeat == 0 && since > max(longest, leastSilence) {
+	if since := c.sinceRenewal(l); l.Heartbeat == 0 && !l.Restored() && since > max(longest, leastSilence) {
 		return time.Duration(since)
 	}
 	return 0
@@ -101,10 +104,10 @@ func (c *Partition) addSilent(s *Silence, l *heldLease) bool {
 	return true
 }
 
-// silentLeases returns the sequence numbers of the tasks whose workers are silent, in ascending order.
+// silentLeases returns the sequence numbers of the tasks whose leases are unattended, in ascending order.
 func (c *Partition) silentLeases() (seqs []uint64) {
 	for seq, l := range c.leases.bySeq {
-		if c.silenceOf(l) > 0 {
+		if c.unattended(l) {
 			seqs = append(seqs, seq)
 		}
 	}

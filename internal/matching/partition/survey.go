@@ -90,7 +90,7 @@ func (c *Partition) surveyWorkers(s *Survey) {
 		if d := c.unheardOf(l); d > 0 {
 			a.Unheard.Add(lag.Unheard{Tasks: 1, For: d})
 		}
-		if len(present) < surveyedItems {
+		if len(present) < surveyedItems && !l.Restored() {
 			present[l.Identity] = true
 		}
 	}

@@ -121,7 +121,7 @@ func (c *Partition) applyPage(b *Batch, u *UpdateTasks) {
 			continue
 		}
 		// A sign of life may have come since the silent leases were listed.
-		if l := c.leases.bySeq[t.Seq]; u.Plan.Filter.Silent && (l == nil || c.silenceOf(l) == 0) {
+		if l := c.leases.bySeq[t.Seq]; u.Plan.Filter.Silent && (l == nil || !c.unattended(l)) {
 			u.Part.Examined++
 			continue
 		}

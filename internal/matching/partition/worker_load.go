@@ -41,6 +41,9 @@ func (c *Partition) describeLoads() []PollerInfo {
 		list = append(list, c.pollerInfo(identity, r, loads[identity]))
 	}
 	for _, l := range c.leases.heap {
+		if l.Restored() {
+			continue
+		}
 		w := loads[l.Identity]
 		if w == nil {
 			// Leases outlast the history, which begins anew when the partition is loaded.

@@ -51,6 +51,9 @@ func (c *Partition) Workers() Workers {
 			continue
 		}
 		w.Leased++
+		if l.Restored() {
+			continue
+		}
 		w.LongestRun = max(w.LongestRun, time.Duration(c.ranFor(l)))
 		if len(w.Identities) < c.limits.Pollers {
 			w.Identities[l.Identity] = struct{}{}

@@ -61,16 +61,21 @@ var (
 )
 
 var versionsOfBase = map[string]any{
-	"body 1, plain":        sample(plainBody),
-	"body 1, all options":  sample(plainBody, options),
-	"body 2":               sample(plainBody, options, share),
-	"body 3":               sample(plainBody, options, share, constrained),
-	"lease 3, plain":       sample(plainLease),
-	"lease 3, of a retry":  sample(plainLease, retried),
-	"lease 4":              sample(plainLease, constrainedLease),
-	"lease 5":              sample(plainLease, extended),
-	"lease 6":              sample(plainLease, heartbeat),
-	"lease with a poll":    sample(plainLease, func(l *Lease) { l.Extensions = l.Extensions.WithPoll(PollRef{PollIDOf("poll"), 45}) }),
+	"body 1, plain":       sample(plainBody),
+	"body 1, all options": sample(plainBody, options),
+	"body 2":              sample(plainBody, options, share),
+	"body 3":              sample(plainBody, options, share, constrained),
+	"lease 3, plain":      sample(plainLease),
+	"lease 3, of a retry": sample(plainLease, retried),
+	"lease 4":             sample(plainLease, constrainedLease),
+	"lease 5":             sample(plainLease, extended),
+	"lease 6":             sample(plainLease, heartbeat),
+	"lease with a poll":   sample(plainLease, func(l *Lease) { l.Extensions = l.Extensions.WithPoll(PollRef{PollIDOf("poll"), 45}) }),
+	"lease of a backup":   sample(plainLease, func(l *Lease) { l.Extensions = l.Extensions.With(tagRestored, []byte{1}) }),
+	"body, placeholder": sample(plainBody, func(b *Body) {
+		b.Payload = make([]byte, minLatePayload)
+		_ = b.Decode(Placeholder(b.Append(nil)))
+	}),
 	"lease 6, 5 and 4":     sample(plainLease, retried, constrainedLease, extended, heartbeat),
 	"meta 3":               sample(plainMeta),
 	"meta 4":               sample(plainMeta, sized),

@@ -26,7 +26,7 @@
 //	ids       uid task-id                 sequence number by task id; how the task ended
 //	ended     uid time nonce              ids of the tasks that one write ended
 //	kept      uid seq                     an ended task of which the result or the body is kept, see Kept
-//	kept bodies, results  uid seq         these
+//	kept bodies, results  uid seq         these; during a restore, a body may be a placeholder, see placeholder.go
 //	kept due  uid index time seq          when a row of kept has to be looked at again
 //	readers   uid seq token               a dependent for which a result stays
 //	checkpoints uid kind seq              the checkpoint of a task, and its size

@@ -266,7 +266,7 @@ func (c *checker) kept(key, _ []byte) {
 		k.ResultSize = 0
 	}
 	body := c.get(SpaceKeptBodies, key)
-	if k.BodySize = int64(len(body)); k.BodyUntil == 0 || new(Body).Decode(body) != nil {
+	if _, k.BodySize = placeholderOf(body); k.BodyUntil == 0 || new(Body).Decode(body) != nil {
 		k.BodyUntil, k.BodySize = 0, 0
 		r := k.Retention()
 		k.SetRetention(Retention{Ending: r.Ending, Flags: r.Flags & ExtraResult})

@@ -351,15 +351,24 @@ func decodeLate(row []byte) (l TimedLate, ok bool) {
 	return l, r.end("late") == nil
 }
 
+// Restored reports whether the lease is from a backup, so that no worker can end it.
+func (l *Lease) Restored() bool {
+	_, ok := l.Extensions.Get(tagRestored)
+	return ok
+}
+
 // WithNonce returns a row with another nonce, so that the token of its lease is no longer accepted. It returns nil for a
-// row that has none, or cannot be read.
-func WithNonce(space keyspace.Space, row []byte, nonce func() uint64) []byte {
+// row that has none, or cannot be read. mark makes the lease Restored, which needs feature.StagedRestores.
+func WithNonce(space keyspace.Space, row []byte, nonce func() uint64, mark bool) []byte {
 	switch space {
 	case SpaceLate:
 		return Late(nonce()).Append(nil)
 	case SpaceLeases, SpaceStopping:
 		if l := new(Lease); l.decode(row) == nil {
 			l.Nonce = nonce()
+			if mark {
+				l.Extensions = l.Extensions.With(tagRestored, []byte{1})
+			}
 			return l.Append(nil)
 		}
 	}

@@ -26,6 +26,8 @@ const (
 	tagRetention     Tag = 31 // in a kept task or a lease, like the next two; they need feature.History
 	tagName          Tag = 32
 	tagKind          Tag = 33
+	tagPlaceholder   Tag = 34 // in a kept body; it needs feature.StagedRestores, like the next
+	tagRestored      Tag = 35 // in a lease
 )
 
 // The tags of the meta row.

@@ -65,11 +65,15 @@ unaffected. It needs the admin right.`,
 func (p *place) create(ctx context.Context, ar *archive.Archive, full, newKey bool, rate int64) error {
 	a, began := p.a, time.Now()
 	// A wrong address or credential is reported before the location is touched.
-	if _, err := v1.NewBackupServiceClient(a.Admin()).DescribeBackups(ctx, &v1.DescribeBackupsRequest{}); err != nil {
+	state, err := v1.NewBackupServiceClient(a.Admin()).DescribeBackups(ctx, &v1.DescribeBackupsRequest{})
+	if err != nil {
 		if reason.Of(err) == reason.AccessDenied {
 			return cli.Exitf(cli.ExitRefused, "a backup needs the \"admin\" right, which this credential does not have")
 		}
 		return explain(a, err)
+	}
+	for _, id := range state.GetMissingHistory() {
+		ar.Notify(fmt.Sprintf("warning: the history of backup %s is not fully restored yet; keep that backup, because this one lacks some payloads of kept tasks", cli.Printable(id, 80)))
 	}
 	earlier, err := ar.List(ctx)
 	if err != nil && !errors.Is(err, archive.ErrNotFound) {

@@ -55,6 +55,9 @@ was open needs one of them afterwards.
 The whole backup is verified before anything is changed. If the restore is
 interrupted, the nodes refuse clients until you run it again or --abort it.
 
+The payloads of kept tasks come last, when the nodes already serve clients. If
+that part is interrupted, work goes on, and running it again brings the rest.
+
 With --queue, only the tasks of that queue are added, to a server or cluster
 that is in use. Running it twice adds nothing twice. See docs/restore.md.`,
 		Example: `  switchyard restore /var/backups/switchyard --frozen
@@ -106,7 +109,7 @@ func (o *restoreOptions) runE(c *cobra.Command, args []string) error {
 			return err
 		}
 		defer release()
-		s := &source{place: o.place, ar: ar, m: m, limit: backup.Throttle{BytesPerSecond: limit}}
+		s := &source{place: o.place, ar: ar, m: m, limit: backup.Throttle{BytesPerSecond: limit}, named: len(ids) > 0}
 		if o.salvage {
 			s.salvage = backup.NewSalvage(m.BucketCount, ar.Census(m))
 		}
@@ -169,6 +172,8 @@ type restoredView struct {
 	Lost   *backup.Loss `json:"lost,omitempty"`
 	// StillFrozen counts the queues that were frozen in the backup.
 	StillFrozen int `json:"still_frozen_queues"`
+	// HistoryOnly says that an earlier run had restored all but the payloads of kept tasks.
+	HistoryOnly bool `json:"history_only"`
 }
 
 func (s *source) restore(ctx context.Context, begin *v1.RestoreBackupRequest_Begin) (err error) {
@@ -176,11 +181,17 @@ func (s *source) restore(ctx context.Context, begin *v1.RestoreBackupRequest_Beg
 	begin.Id = m.ID
 	begin.CheckOnly = true
 	begin.AnyBucketCount = true
-	begin.Source = &v1.BackupSource{
-		Cluster: m.Cluster, BucketCount: m.BucketCount, FeatureLevel: m.FeatureLevel, Time: timestamppb.New(m.Time), Version: m.Version,
-	}
+	begin.Source = s.backupSource()
 	// The nodes refuse at once, and verifying takes long.
-	if err := talk(ctx, a, begin, func(*conversation) error { return nil }); reason.Of(err) == reason.UnknownMethod {
+	err = talk(ctx, a, begin, func(c *conversation) error {
+		if c.last.GetHistoryMayFollow() {
+			s.first = &firstStage{}
+		}
+		return nil
+	})
+	if reason.Of(err) == reason.RestoreRefused {
+		return s.unlessResumed(ctx, err)
+	} else if reason.Of(err) == reason.UnknownMethod {
 		return cli.Exitf(cli.ExitRefused, "the node at %s runs a version without restores, or a proxy reaches it over HTTP/1.1; upgrade it, or connect directly", a.Address)
 	} else if err != nil {
 		return unlessNoStore(ctx, a, err)
@@ -190,30 +201,66 @@ func (s *source) restore(ctx context.Context, begin *v1.RestoreBackupRequest_Beg
 	if begin.AnyBucketCount, err = s.verify(ctx); err != nil {
 		return s.unchanged(err)
 	}
-	var begun bool
+	var begun, open bool
+	var missing []string
 	begin.CheckOnly, begin.SequenceFloor = false, s.sequenceFloor(ctx)
+	begin.HistoryFollows = s.first != nil && s.first.Payloads > 0
+	// It is one call, because the backup's API keys may lock the caller out of a second.
 	err = talk(ctx, a, begin, func(c *conversation) error {
 		begun = true
-		return s.sendRows(ctx, c)
+		if err := s.sendRows(ctx, c); err != nil {
+			return err
+		}
+		missing = slices.DeleteFunc(c.last.GetMissingHistory(), func(id string) bool { return id == m.ID })
+		if !begin.GetHistoryFollows() {
+			return nil
+		}
+		open = true
+		s.ar.Notify(fmt.Sprintf("all live tasks are back, and the nodes serve clients; the payloads of %s follow", text.Plural(s.first.Payloads, "kept task")))
+		return s.sendHistory(ctx, c)
 	})
+	if err != nil && open {
+		return s.historyFailed(err)
+	}
 	if code, why := a.Explain(err); err != nil && begun {
 		return cli.Exitf(code, "%s; the restore did not finish: run it again, or give up with: %s", why, a.ServerCommand("restore --abort"))
 	} else if err != nil {
 		return err
 	}
+	s.warnOfMissingHistory(missing)
 	return s.printRestored(begin)
+}
+
+func (s *source) backupSource() *v1.BackupSource {
+	m := s.m
+	return &v1.BackupSource{Cluster: m.Cluster, BucketCount: m.BucketCount, FeatureLevel: m.FeatureLevel, Time: timestamppb.New(m.Time), Version: m.Version}
+}
+
+// send sends any part of the records.
+func (s *source) send(ctx context.Context, c *conversation, records []byte) error {
+	for some := range slices.Chunk(records, requestBytes) {
+		if err := cmp.Or(c.send(&v1.RestoreBackupRequest{Step: &v1.RestoreBackupRequest_Rows{Rows: some}}), s.limit.Wait(ctx, len(some))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func countRows(counts *v1.BackupCounts, records []byte) error {
+	return row.Each(records, func(row.Record) error {
+		counts.Rows++
+		return nil
+	})
 }
 
 func (s *source) sendRows(ctx context.Context, c *conversation) error {
 	sent := &v1.BackupCounts{}
-	err := s.read(ctx, "restoring", func(records []byte) error {
-		for some := range slices.Chunk(records, requestBytes) {
-			if err := cmp.Or(c.send(&v1.RestoreBackupRequest{Step: &v1.RestoreBackupRequest_Rows{Rows: some}}), s.limit.Wait(ctx, len(some))); err != nil {
-				return err
-			}
-		}
-		return row.Each(records, func(row.Record) error { sent.Rows++; return nil })
-	})
+	var err error
+	if s.first != nil {
+		err = s.sendFirstStage(ctx, c, sent)
+	} else {
+		err = s.read(ctx, "restoring", func(records []byte) error { return cmp.Or(countRows(sent, records), s.send(ctx, c, records)) })
+	}
 	if err != nil {
 		return err
 	}
@@ -257,7 +304,7 @@ func (s *source) printRestored(begin *v1.RestoreBackupRequest_Begin) error {
 	if a.JSON() {
 		fmt.Fprintln(a.Stderr, notes)
 	}
-	return a.Done(restoredView{viewOf(m), begin.GetPaused() || begin.GetFrozen(), begin.GetFrozen(), loss, s.census.Frozen}, "restored backup %s: %s\n%s", m.ID, contents(&left), notes)
+	return a.Done(restoredView{viewOf(m), begin.GetPaused() || begin.GetFrozen(), begin.GetFrozen(), loss, s.census.Frozen, false}, "restored backup %s: %s\n%s", m.ID, contents(&left), notes)
 }
 
 func abortRestore(ctx context.Context, a *cli.App) error {
@@ -270,6 +317,9 @@ func abortRestore(ctx context.Context, a *cli.App) error {
 			return err
 		case resp.GetWasWaiting():
 			return a.Done(v, "the nodes no longer wait for a restore, and begin without data")
+		case len(resp.GetAbandonedHistory()) > 0:
+			v["abandoned_history"] = strings.Join(resp.GetAbandonedHistory(), ",")
+			return a.Done(v, "the live tasks were back already, so nothing was deleted; kept tasks that lack their payloads stay so until they expire")
 		case resp.GetId() == "":
 			return a.Done(v, "no restore is in progress; nothing was changed")
 		default:

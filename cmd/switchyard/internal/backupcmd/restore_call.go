@@ -17,6 +17,8 @@ type conversation struct {
 	silence    *time.Timer
 	timeout    time.Duration
 	unanswered int
+	// last is the latest response.
+	last *v1.RestoreBackupResponse
 }
 
 // talk begins a restore, and calls fn once the node has accepted it.
@@ -55,7 +57,7 @@ func (c *conversation) exchange(req *v1.RestoreBackupRequest, mayRemain int) err
 		mayRemain = 0
 	}
 	for c.unanswered++; err == nil && c.unanswered > mayRemain; c.unanswered-- {
-		_, err = c.stream.Recv()
+		c.last, err = c.stream.Recv()
 	}
 	return err
 }

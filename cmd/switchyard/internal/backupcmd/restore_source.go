@@ -29,6 +29,10 @@ type source struct {
 	gaps    []archive.Gap
 	// census is set by verify.
 	census *backup.Census
+	// first is filled by verify, unless it is nil.
+	first *firstStage
+	// named says that the user has chosen the backup.
+	named bool
 }
 
 // verify reads the whole backup, and reports whether its rows fit any bucket_count.
@@ -39,6 +43,11 @@ func (s *source) verify(ctx context.Context) (movable bool, err error) {
 	look := func(records []byte) error {
 		if err := s.census.Add(records); err != nil {
 			return err
+		}
+		if s.first != nil {
+			if err := s.first.add(records); err != nil {
+				return err
+			}
 		}
 		return row.Each(records, func(r row.Record) error {
 			movable = movable && backup.Movable(r, s.m.BucketCount)

@@ -161,7 +161,8 @@ func (l losses) count(t *v1.Task) bool {
 	limited := handler.MaxAttempts != 0 || handler.Retry != nil || handler.Timeout != nil || handler.LeaseTime != nil
 	for what, lost := range map[string]bool{
 		"written without the limits of their failure handler":          limited,
-		"left out because they have ended":                             ended,
+		"left out because they have ended":                             ended && !t.GetPayloadMissing(),
+		"left out because their payloads are not restored yet":         t.GetPayloadMissing(),
 		"written without what they wait for":                           t.GetWaitingFor() != 0,
 		"written without the mode of their unique value":               t.GetUnique() != "" && !t.GetUniqueReplaces(),
 		"written as run-again, though they may be replace or debounce": t.GetUniqueReplaces(),

@@ -89,6 +89,8 @@ How a task ended is remembered for at least 10 minutes. The whole task stays for
 					defer fmt.Fprintln(a.Stderr, "It comes back when a dead dependency is redriven. If that is gone, run it with:", a.Command("queue redrive", args[0], t.GetId()))
 				}
 				switch {
+				case payload && resp.GetTask().GetPayloadMissing():
+					return cli.Exitf(cli.ExitUnavailable, "the payload of task %s has not been restored from the backup yet", args[1])
 				case payload && !whole(resp.GetTask()):
 					return cli.Exitf(cli.ExitNotFound, "task %s is %s, and its payload is no longer kept; --keep-completed keeps completed tasks whole",
 						args[1], cli.StateName(resp.GetTask().GetState()))

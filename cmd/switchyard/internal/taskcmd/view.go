@@ -43,6 +43,8 @@ type taskView struct {
 	Death         *deathView        `json:"death,omitempty"`
 	ExpiresAt     *time.Time        `json:"expires_at,omitempty"`
 
+	PayloadMissing bool `json:"payload_missing,omitempty"`
+
 	Priority       int32   `json:"priority,omitempty"`
 	FairnessKey    string  `json:"fairness_key,omitempty"`
 	FairnessWeight float32 `json:"fairness_weight,omitempty"`
@@ -150,6 +152,7 @@ func ViewTask(t *v1.Task) taskView {
 	if by := t.GetHeldBy(); by != v1.HoldReason_HOLD_REASON_UNSPECIFIED {
 		v.HeldBy = strings.ToLower(strings.TrimPrefix(by.String(), "HOLD_REASON_"))
 	}
+	v.PayloadMissing = t.GetPayloadMissing()
 	if !whole(t) {
 		return v // it has ended: only its end is known
 	}
@@ -290,7 +293,9 @@ func printTask(a *cli.App, task *v1.Task) error {
 	for _, name := range slices.Sorted(maps.Keys(v.Headers)) {
 		t.Field("Header", cli.Printable(name, 255)+": "+cli.Printable(v.Headers[name], 1000))
 	}
-	if mayBeHidden(a, task) {
+	if v.PayloadMissing {
+		t.Field("Payload", "not restored from the backup yet")
+	} else if mayBeHidden(a, task) {
 		t.Field("Payload", hiddenPayload)
 	} else if v.Payload != nil || v.PayloadBase64 != nil {
 		t.Field("Payload", dataText(task.GetPayload()))

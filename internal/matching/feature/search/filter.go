@@ -203,8 +203,7 @@ func (f *Filter) matchHead(e *rows.Entry, c Clock) (Verdict, error) {
 	if !ok || f.Payload == "" {
 		return verdictOf(ok), nil
 	}
-	payload, err := e.Payload()
-	return judgePayload(payload, f.inPayload), err
+	return judgePayload(e, f.inPayload)
 }
 
 func (f *Filter) inPayload(payload []byte) bool {

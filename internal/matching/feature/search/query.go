@@ -58,10 +58,9 @@ func (q *Query) matchText(e *rows.Entry) (Verdict, error) {
 	if q.payload == nil && (found || !q.readsPayloads) {
 		return verdictOf(found), nil
 	}
-	payload, err := e.Payload()
-	return judgePayload(payload, func(payload []byte) bool {
+	return judgePayload(e, func(payload []byte) bool {
 		return (found || q.text.InPayload(payload)) && (q.payload == nil || q.payload.InPayload(payload))
-	}), err
+	})
 }
 
 func (q *Query) inHead(e *rows.Entry) bool {

@@ -49,6 +49,14 @@ func EndedTask(f *rows.Found, id routing.Partition) *v1.Task {
 	if f.Body.Kind != "" {
 		Describe(&f.Body, t)
 	}
+	// Clients tell by these fields whether a task is whole, and must not take its payload for an empty one.
+	if f.Body.PayloadMissing() {
+		t.PayloadMissing = new(true)
+		t.KeptUntil = nil
+		t.MaxAttempts = 0
+		t.PayloadFormat = nil
+		t.JsonBytes = nil
+	}
 	return t
 }
 
