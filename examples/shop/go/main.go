@@ -3,8 +3,6 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"log"
@@ -62,21 +60,17 @@ func dial() (*switchyard.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	if os.Getenv("SWITCHYARD_CA")+os.Getenv("SWITCHYARD_API_KEY") == "" { // as with switchyard dev
-		return switchyard.Dial(os.Getenv("SWITCHYARD_ADDRESS"), switchyard.WithValueCodecs(codecs...))
+	options := []switchyard.DialOption{switchyard.WithValueCodecs(codecs...)}
+	// These files can be replaced while the shop runs. With switchyard dev there are none.
+	if ca := os.Getenv("SWITCHYARD_CA"); ca != "" {
+		options = append(options, switchyard.WithTLSFiles(switchyard.TLSFiles{CA: ca}))
 	}
-	ca, err := os.ReadFile(os.Getenv("SWITCHYARD_CA"))
-	if err != nil {
-		return nil, fmt.Errorf("SWITCHYARD_CA: %w", err)
+	if file := os.Getenv("SWITCHYARD_API_KEY_FILE"); file != "" {
+		options = append(options, switchyard.WithAPIKeyFile(file))
+	} else if key := os.Getenv("SWITCHYARD_API_KEY"); key != "" {
+		options = append(options, switchyard.WithAPIKey(key))
 	}
-	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(ca) {
-		return nil, errors.New("SWITCHYARD_CA has no certificate")
-	}
-	return switchyard.Dial(os.Getenv("SWITCHYARD_ADDRESS"),
-		switchyard.WithValueCodecs(codecs...),
-		switchyard.WithTLS(&tls.Config{RootCAs: roots}),
-		switchyard.WithAPIKey(os.Getenv("SWITCHYARD_API_KEY")))
+	return switchyard.Dial(os.Getenv("SWITCHYARD_ADDRESS"), options...)
 }
 
 // valueCodecs encrypts if there is a key file.

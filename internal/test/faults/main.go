@@ -35,7 +35,7 @@ func main() {
 				fmt.Fprintf(os.Stderr, "  %-10s   %s\n", "", strings.Join(s.variants, ", "))
 			}
 		}
-		fmt.Fprintln(os.Stderr, "faults -shop LANGUAGES [flags] [none|week|cluster|FAULT[,FAULT…]…]")
+		fmt.Fprintln(os.Stderr, "faults -shop LANGUAGES [flags] [none|calm|week|cluster|FAULT[,FAULT…]…]")
 		for _, f := range shopFaults {
 			fmt.Fprintf(os.Stderr, "  %-12s %s\n", f.name, f.what)
 		}

@@ -84,6 +84,13 @@ func (n *node) launch() error {
 	return nil
 }
 
+// setEnv sets variables for the next start.
+func (n *node) setEnv(variables ...string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.env = append(n.env, variables...) // The last value of a name counts.
+}
+
 // latest returns the process, or nil before the first start.
 func (n *node) latest() *harness.Process {
 	n.mu.Lock()

@@ -71,7 +71,7 @@ func (o options) runShops(ctx context.Context, out io.Writer, wanted []string) (
 		fmt.Fprintln(os.Stderr, "Building the server. The first time takes a few minutes.")
 	}
 	for i, p := range plans {
-		plans[i].program, err = b.build(p.has(slowSyncs), asItIs)
+		plans[i].program, err = b.build(p.steered(), asItIs)
 		if err != nil {
 			return false, err
 		}
@@ -121,8 +121,8 @@ func (o options) planShops(wanted []string) (plans []shopPlan, err error) {
 			if err != nil {
 				return nil, err
 			}
-			if p.release != "" && p.name == "week" { // No release has a push that decrypts.
-				p.faults = slices.DeleteFunc(p.faults, func(f shopFault) bool { return f.name == keyRotation })
+			if p.release != "" && (p.name == "week" || p.name == "cluster") {
+				p.faults = slices.DeleteFunc(p.faults, func(f shopFault) bool { return f.unreleased })
 			}
 			plans = append(plans, p)
 		}
@@ -136,6 +136,9 @@ const firstWithSteps = "229672a9"
 func (p shopPlan) has(name string) bool {
 	return slices.ContainsFunc(p.faults, func(f shopFault) bool { return f.name == name })
 }
+
+// steered reports whether the run needs a program whose clock and disk can be set wrong.
+func (p shopPlan) steered() bool { return p.has(slowSyncs) || p.has(wrongClock) }
 
 // shopNeedsMounts tells whether one of the wanted runs fills a volume.
 func (o options) shopNeedsMounts(wanted []string) bool {

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -21,13 +20,16 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/shop"
 )
 
-// The shop's cluster is the one of docs/deploy.md: `cluster init --secure` writes its configuration, and nothing changes that.
+// The shop's cluster is the one of docs/deploy.md: `cluster init --secure` writes its configuration. Only the receiver
+// of alerts, and the wires that a fault needs, are added to that.
 
 const (
 	// healthPort is where such a node answers /readyz without TLS.
 	healthPort = clientPort + 4
 	// clientFront is the wire that leads to clientPort.
 	clientFront = clientPort - 1
+	// nodePort is for other nodes, and nodeFront the wire that leads to it.
+	nodePort, nodeFront = clientPort + 1, clientPort - 2
 )
 
 // Beside its three first nodes, the cluster has these, which start only when a fault needs them.
@@ -39,7 +41,7 @@ func (r *shopRun) clusterFile(name ...string) string {
 }
 
 func (r *shopRun) startCluster() (shop.Cluster, error) {
-	c := shop.Cluster{Program: r.program, CA: r.clusterFile("ca.pem"), Operate: r.operate}
+	c := shop.Cluster{Program: r.program, CA: r.clusterFile("ca.pem"), Operate: r.operate, Released: r.plan.release != ""}
 	if err := r.prepareNodes(); err != nil {
 		return c, err
 	}
@@ -47,10 +49,18 @@ func (r *shopRun) startCluster() (shop.Cluster, error) {
 		return c, err
 	}
 	c.Addresses = addressesOf(r.serving, clientPort)
-	if r.plan.has(lostAnswers) {
+	if r.plan.has(lostAnswers) || r.plan.has(deafNode) {
 		c.Addresses = addressesOf(r.serving, clientFront)
 	}
-	if r.plan.has(slowSyncs) {
+	if r.plan.has(deafNode) {
+		if err := r.wireNodes(); err != nil {
+			return c, err
+		}
+	}
+	if r.plan.monitored() {
+		r.receiveWebhooks()
+	}
+	if r.plan.steered() {
 		if err := r.steerAll(); err != nil {
 			return c, err
 		}
@@ -61,7 +71,21 @@ func (r *shopRun) startCluster() (shop.Cluster, error) {
 		}
 	}
 	r.start(r.serving...)
-	return c, r.awaitHealthy()
+	if err := r.awaitHealthy(); err != nil || r.monitor == nil {
+		return c, err
+	}
+	return c, r.startPrometheus()
+}
+
+// wireNodes has the members of the first replica set call each other through wires.
+func (r *shopRun) wireNodes() error {
+	for _, n := range r.nodes[:4] {
+		if err := r.wires.frontNodes(n.name, n.at(nodeFront), n.at(nodePort)); err != nil {
+			return err
+		}
+		n.setEnv("SWITCHYARD_CLUSTER_ADVERTISE=" + n.at(nodeFront))
+	}
+	return nil
 }
 
 // prepareNodes finds a free loopback network. Its wires listen in any run, which keeps other runs from taking it.
@@ -122,9 +146,7 @@ func (r *shopRun) configureNodes() error {
 			}
 		}
 	}
-	key, err := os.ReadFile(r.clusterFile("root.key"))
-	r.rootKey = strings.TrimSpace(string(key))
-	return err
+	return r.readRootKey()
 }
 
 func addressesOf(nodes []*node, port int) (addresses []string) {

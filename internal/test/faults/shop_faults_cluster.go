@@ -3,12 +3,16 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/test/recorded"
 )
 
 // victim returns the master in most cases, and otherwise any member.
@@ -99,16 +103,29 @@ func (r *shopRun) fillVolume() error {
 	n.excuse(true)
 	defer n.excuse(false)
 	r.say("the volume of %s fills up", n.name)
-	piece := make([]byte, 8<<20)
-	for full := false; !full || r.more(); r.sleep(200 * time.Millisecond) {
-		_, err := ballast.Write(piece)
-		if err != nil && !full {
-			r.say("it is full: %v", err)
-			full = true
+	filling, stop := context.WithCancel(r.ctx)
+	full := make(chan struct{})
+	var filler sync.WaitGroup
+	filler.Go(func() { keepFull(filling, ballast, sync.OnceFunc(func() { close(full) })) })
+	<-full
+	r.say("it is full")
+	fault := lastingFault{fullVolume, n, []string{"disk_full", "disk_low"}, []string{"SwitchyardDiskFull", "SwitchyardDiskFilling"}}
+	return r.endure(fault, func() error {
+		stop()
+		filler.Wait()
+		r.say("%s has room again", n.name)
+		return errors.Join(ballast.Close(), os.Remove(ballast.Name()), r.awaitHealthy())
+	})
+}
+
+// keepFull lets a file take whatever space there is, until ctx ends.
+func keepFull(ctx context.Context, file *os.File, isFull func()) {
+	defer isFull()
+	for piece := make([]byte, 8<<20); recorded.Pause(ctx, 200*time.Millisecond); {
+		if _, err := file.Write(piece); err != nil {
+			isFull()
 		}
 	}
-	r.say("%s has room again", n.name)
-	return errors.Join(ballast.Close(), os.Remove(ballast.Name()), r.awaitHealthy())
 }
 
 // replaceMember spares the first node, which has the small volume. The shop keeps the addresses that it was started with.
@@ -118,7 +135,13 @@ func (r *shopRun) replaceMember() error {
 	r.say("%s is lost, and %s replaces it", old.name, next.name)
 	old.kill()
 	r.serving = without(r.serving, old)
-	r.sleep(r.between(1, 4))
+	r.end = time.Now().Add(r.between(1, 4))
+	return r.endure(lastingFault{lostMember, old, []string{"node_unreachable"}, []string{"SwitchyardNodeDown"}}, func() error {
+		return r.putInPlace(next, old)
+	})
+}
+
+func (r *shopRun) putInPlace(next, old *node) error {
 	r.start(next)
 	if r.engine == onRaft { // On PostgreSQL, members join and leave by starting and stopping.
 		if err := r.enter("switchyard shard add-member s1 "+next.name, "switchyard shard remove-member s1 "+old.name); err != nil {
@@ -126,7 +149,7 @@ func (r *shopRun) replaceMember() error {
 		}
 	}
 	r.serving = append(r.serving, next)
-	return nil
+	return r.scrape(r.serving)
 }
 
 // resize follows "Growing and shrinking" in docs/operations.md.

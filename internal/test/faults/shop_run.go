@@ -32,6 +32,7 @@ type shopRun struct {
 	serving []*node
 	rootKey string
 	broken  []audit.Period // see audit.Options
+	monitor *shopMonitor   // nil unless the alerts are audited
 }
 
 const (
@@ -61,7 +62,7 @@ func (o options) runShop(ctx context.Context, p shopPlan) (shopResult, error) {
 	}
 	defer file.Close()
 
-	limited, cancel := context.WithTimeout(ctx, time.Duration(len(p.faults)+1)*(o.lasts+runTime))
+	limited, cancel := context.WithTimeout(ctx, time.Duration(len(p.faults)+1)*(o.lasts+runTime+2*audit.AlertLimit))
 	defer cancel()
 	c := &cluster{dir: dir, program: p.program, wires: newWires(), engine: o.engine}
 	r := &shopRun{plan: p, run: &run{cluster: c, seed: p.seed, ctx: limited, began: time.Now(), log: file}}
@@ -143,6 +144,7 @@ func (r *shopRun) perform(each time.Duration) (report audit.Report, err error) {
 	if r.plan.has(keyRotation) {
 		err = r.searchCluster()
 	}
+	err = errors.Join(err, r.auditAlerts(&report))
 	return report, errors.Join(err, r.shop.Check(), r.save("ledger.json", ledger), r.save("told.json", r.customers.Told()))
 }
 
@@ -152,13 +154,20 @@ func (r *shopRun) working() error {
 	if err != nil {
 		return err
 	}
-	for _, effect := range []string{"email", "event", "charge", "pack", "ship", "refund", "invoice"} {
-		if !slices.ContainsFunc(ledger, func(e audit.Entry) bool { return e.Effect == effect }) {
-			return fmt.Errorf("the ledger has no %s", effect)
-		}
+	if err := hasEveryEffect(ledger); err != nil {
+		return err
 	}
 	if report := r.audit(ledger); min(report.Emails, report.Events, report.Orders) < leastRequests {
 		return fmt.Errorf("it has accepted too little: %v", report)
+	}
+	return nil
+}
+
+func hasEveryEffect(entries []audit.Entry) error {
+	for _, effect := range []string{"email", "event", "charge", "pack", "ship", "refund", "invoice"} {
+		if !slices.ContainsFunc(entries, func(e audit.Entry) bool { return e.Effect == effect }) {
+			return fmt.Errorf("the ledger has no %s", effect)
+		}
 	}
 	return nil
 }

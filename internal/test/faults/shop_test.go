@@ -24,7 +24,7 @@ func TestShopFaults_areChosenByName(t *testing.T) {
 	assert.Equal(t, names("week", onRaft, 2), names("week", onRaft, 2))
 	assert.NotEqual(t, names("week", onRaft, 2), names("week", onRaft, 4))
 	assert.NotContains(t, names("week", onRaft, 1), workerKills)
-	assert.ElementsMatch(t, []string{"pauses", lostAnswers, "kills", "replace", "resize"}, names("cluster", onPostgres, 1))
+	assert.ElementsMatch(t, []string{"pauses", lostAnswers, "kills", "replace", "resize", wrongClock, deafNode}, names("cluster", onPostgres, 1))
 
 	for _, name := range []string{"", "kill", "kills,", "replace,replace", fullVolume} {
 		_, err := chooseShopFaults(name, onPostgres, 1)

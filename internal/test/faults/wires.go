@@ -159,6 +159,14 @@ func (w *wires) frontClients(node, at, port string) error {
 	return w.listen(node, at, port, func(net.Conn) (string, error) { return clients, nil })
 }
 
+// otherNodes is the name of the far end of the wires that frontNodes makes.
+const otherNodes = "other nodes"
+
+// frontNodes is front for those who need not tell the callers apart, which takes a search.
+func (w *wires) frontNodes(node, at, port string) error {
+	return w.listen(node, at, port, func(net.Conn) (string, error) { return otherNodes, nil })
+}
+
 func (w *wires) listen(node, at, port string, caller func(net.Conn) (string, error)) error {
 	l, err := net.Listen("tcp", at)
 	if err != nil {

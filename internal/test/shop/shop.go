@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,8 +21,9 @@ type Cluster struct {
 	Program   string
 	Addresses []string
 	CA        string
-	// Operate runs the program with the root key, and returns its output.
-	Operate func(args ...string) (string, error)
+	Operate   Operator
+	// Released says that Program is of an earlier release, which cannot read its key from a file.
+	Released bool
 }
 
 // A Shop is the running application, set up as examples/shop/start.sh does it.
@@ -39,6 +39,7 @@ type Shop struct {
 	cluster  Cluster
 	dir      string
 	parts    []*Part // in the order in which they start
+	apiKeys  []APIKey
 	releases []func()
 }
 
@@ -137,24 +138,33 @@ func Nginx() (string, error) {
 // giveCredentials gives each part a key with only the rights that the manual asks for.
 func (s *Shop) giveCredentials() error {
 	secret := "whsec_" + base64.StdEncoding.EncodeToString([]byte(rand.Text()))
-	for p, rights := range map[*Part]string{
+	rights := map[*Part]string{
 		s.Web:      "add,read,payloads",
 		s.Endpoint: "add,read,payloads",
 		s.Worker:   "work,add,read,payloads",
 		s.Relay:    "add",
 		s.Push:     "work",
-	} {
-		key, err := s.cluster.Operate("access", "key", "add", "shop-"+p.Name, "--can", rights)
-		if err != nil {
-			return fmt.Errorf("creating a key: %w", err)
+	}
+	for _, p := range []*Part{s.Web, s.Endpoint, s.Worker, s.Relay, s.Push} {
+		key := APIKey{Name: "shop-" + p.Name, Rights: rights[p], File: filepath.Join(s.dir, p.Name+".key")}
+		if err := key.Issue(s.cluster.Operate); err != nil {
+			return err
 		}
+		s.apiKeys = append(s.apiKeys, key)
 		p.env = append(p.env,
 			"SWITCHYARD_ADDRESS="+strings.Join(s.cluster.Addresses, ","),
 			"SWITCHYARD_CA="+s.cluster.CA,
-			"SWITCHYARD_API_KEY="+key,
+			"SWITCHYARD_API_KEY_FILE="+key.File,
 			"SWITCHYARD_PUSH_SECRET="+secret,
 			"SWITCHYARD_OUTBOX_URL="+s.outboxURL(),
 			"DATABASE_URL="+s.Database.URL())
+		if s.cluster.Released && p.line[0] == s.cluster.Program {
+			text, err := os.ReadFile(key.File)
+			if err != nil {
+				return err
+			}
+			p.env = append(p.env, "SWITCHYARD_API_KEY="+string(text))
+		}
 	}
 	return nil
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A Harm is a way in which the shop can let a customer down.
+// A Harm is a way in which the shop can let a customer or its operator down.
 type Harm string
 
 // The harms, as the words for several of them.
@@ -30,6 +30,10 @@ const (
 	WrongResult        Harm = "customers with a wrong result"
 	WrongDetail        Harm = "effects with another customer or other items"
 	Unrequested        Harm = "effects that nobody asked for"
+	NotAnnounced       Harm = "lasting faults not announced in time"
+	NotResolved        Harm = "lasting faults whose end was not announced in time"
+	ResolvedEarly      Harm = "faults that were called over while they lasted"
+	FalseAlarm         Harm = "alerts without a fault"
 )
 
 // A Report is the outcome of an audit.
@@ -50,6 +54,8 @@ type Report struct {
 	LongestStall time.Duration
 	// LongestWait is the longest time from an accepted request to its first effect.
 	LongestWait time.Duration
+	// SlowestAlert and SlowestResolution are the longest times until a channel told that a lasting fault had begun, and had ended.
+	SlowestAlert, SlowestResolution time.Duration
 }
 
 func (r Report) String() string {
@@ -63,6 +69,9 @@ func (r Report) String() string {
 	}
 	if r.ExcusedEmails > 0 {
 		text += fmt.Sprintf("; emails not started while workers may be killed %d", r.ExcusedEmails)
+	}
+	if r.SlowestAlert > 0 {
+		text += fmt.Sprintf("; faults announced within %.0f s, and their ends within %.0f s", r.SlowestAlert.Seconds(), r.SlowestResolution.Seconds())
 	}
 	return text
 }
