@@ -72,7 +72,7 @@ func (s *Sender) checkOnce(host int) error {
 	if err != nil {
 		return err
 	}
-	response, err := s.transport.RoundTrip(request)
+	response, err := s.transport.Load().RoundTrip(request)
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"compress/gzip"
 	"encoding/base64"
 	"encoding/json"
+	"encoding/pem"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -21,6 +22,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/httpclient"
+	"github.com/switchyard-dev/switchyard/internal/base/certs"
 	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
 	"github.com/switchyard-dev/switchyard/internal/test/tier"
@@ -67,13 +69,53 @@ func TestJudge_followsTheStatusAndTheHeaders(t *testing.T) {
 		{503, "Retry-After", "0", Unavailable, time.Second},
 		{503, "Retry-After", "Fri, 01 Jan 2100 00:00:00 GMT", Unavailable, time.Hour},
 	} {
-		verdict, wait := Judge(sender(t, serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		a := sender(t, serve(t, func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set(c.header, c.value)
 			w.WriteHeader(c.status)
-		})).Post(t.Context(), job, 100))
+		})).Post(t.Context(), job, 100)
+		a.Took = 0 // also on a slow machine
+		verdict, wait := Judge(a)
 		assert.Equal(t, c.verdict, verdict, c)
 		assert.Equal(t, c.wait, wait, c)
 	}
+}
+
+func TestJudge_takesASlowGatewayErrorForAnUnknownOutcome(t *testing.T) {
+	for status, want := range map[int]Verdict{502: Unknown, 503: Unknown, 500: Failed} {
+		a := Answer{Sent: true, Status: status, Took: slowGatewayError}
+		verdict, _ := Judge(a)
+		assert.Equal(t, want, verdict, status)
+		assert.Equal(t, outcomeOf(Answer{Sent: true, Status: status}, time.Minute), outcomeOf(a, time.Minute), "it says the same of its URL")
+	}
+	verdict, _ := Judge(Answer{Sent: true, Status: 503, Took: time.Minute, RetryAfter: new(time.Second)})
+	assert.Equal(t, Unavailable, verdict)
+}
+
+func TestPost_measuresHowLongTheStatusTook(t *testing.T) {
+	const delay = 50 * time.Millisecond
+	a := sender(t, serve(t, func(http.ResponseWriter, *http.Request) { time.Sleep(delay) })).Post(t.Context(), job, 100)
+	assert.GreaterOrEqual(t, a.Took, delay)
+}
+
+func TestFollowRoots_takesOnlyWholeFiles(t *testing.T) {
+	app := httptest.NewTLSServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer app.Close()
+	s := sender(t, app.URL)
+	file := filepath.Join(t.TempDir(), "ca.pem")
+	right := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: app.Certificate().Raw}))
+	other, err := certs.NewAuthority("other", time.Now(), time.Hour)
+	require.NoError(t, err)
+	bubble.Test(t, func(t *testing.T) {
+		said := make(chan string)
+		go s.FollowRoots(t.Context(), file, func(line string) { said <- line })
+		for _, bad := range []string{"", string(other.Cert) + right[:100]} {
+			require.NoError(t, os.WriteFile(file, []byte(right), 0o600))
+			assert.Contains(t, <-said, "reloaded")
+			require.NoError(t, os.WriteFile(file, []byte(bad), 0o600))
+			assert.Contains(t, <-said, "keeping")
+		}
+	})
+	assert.Equal(t, http.StatusOK, s.Post(t.Context(), job, 100).Status)
 }
 
 func TestEnvelope_keepsThePayloadsBytes(t *testing.T) {

@@ -46,7 +46,9 @@ func (s *Sender) exchange(parent context.Context, host int, job *switchyard.Job,
 	}
 	a.token = strings.TrimPrefix(request.Header.Get("Authorization"), bearer)
 	// An http.Client would follow redirects, and put the URL into its errors.
-	response, err := s.transport.RoundTrip(request)
+	start := time.Now()
+	response, err := s.transport.Load().RoundTrip(request)
+	a.Took = time.Since(start)
 	a.Sent = connected.Load()
 	if err != nil {
 		a.Err = err

@@ -46,7 +46,7 @@ type Sender struct {
 	timeout    time.Duration
 	healthPath *url.URL
 	checkBody  func([]byte) error
-	transport  *http.Transport
+	transport  atomic.Pointer[http.Transport]
 	router     router
 	metrics    *metrics // nil unless they are registered
 	say        func(string)
@@ -80,11 +80,11 @@ func New(c Config) (_ *Sender, err error) {
 	}
 	s.router = router{origin: time.Now(), breaker: newBreaker(len(s.hosts), c.Concurrency, s.healthPath != nil)}
 	// This speaks only HTTP/1.1, where net/http repeats a POST only if it has written none of it.
-	s.transport = &http.Transport{
+	s.transport.Store(&http.Transport{
 		DialContext:     (&net.Dialer{Timeout: connectTimeout}).DialContext,
 		TLSClientConfig: &tls.Config{RootCAs: c.Roots}, TLSHandshakeTimeout: connectTimeout,
 		MaxIdleConnsPerHost: c.Concurrency, IdleConnTimeout: idleTimeout, MaxResponseHeaderBytes: maxHeaderBytes,
-	}
+	})
 	s.lifetime, s.stop = context.WithCancel(context.Background())
 	return s, nil
 }
@@ -95,7 +95,7 @@ func (s *Sender) LogTo(say func(string)) { s.say = say }
 // Close ends the health checks and closes the connections.
 func (s *Sender) Close() {
 	s.stop()
-	s.transport.CloseIdleConnections()
+	s.transport.Load().CloseIdleConnections()
 }
 
 // Available reports whether some URL is not failing.

@@ -26,6 +26,8 @@ type Answer struct {
 	Err    error
 	Status int
 	Header http.Header
+	// Took is the time until the status came.
+	Took time.Duration
 	// Body is decompressed. Cut says that it is only the beginning.
 	Body []byte
 	Cut  bool
@@ -70,16 +72,25 @@ func Judge(a Answer) (Verdict, time.Duration) {
 		return Unavailable, min(max(*a.RetryAfter, MinWait), maxWait)
 	case a.BadBody == nil && a.Status/100 == 2:
 		return Completed, 0
-	case a.Status == 0, proxyGaveUp(a.Status):
+	case a.Status == 0, proxyGaveUp(a):
 		return Unknown, 0
 	}
 	return Failed, 0
 }
 
-// proxyGaveUp reports whether a status says that a proxy has stopped waiting for the application. 524 is Cloudflare's, and others
-// use 598 and 599. A 502 means that the application is down or has crashed, so no work goes on.
-func proxyGaveUp(status int) bool {
-	return status == http.StatusGatewayTimeout || status == 524 || status == 598 || status == 599
+// slowGatewayError is the time after which a 502 or 503 may be a proxy's timeout. One that comes sooner means that the
+// application is down or has crashed, so no work goes on.
+const slowGatewayError = 2 * time.Second
+
+// proxyGaveUp reports whether a proxy may have stopped waiting for the application.
+func proxyGaveUp(a Answer) bool {
+	switch a.Status {
+	case http.StatusGatewayTimeout, 524, 598, 599: // 524 is Cloudflare's.
+		return true
+	case http.StatusBadGateway, http.StatusServiceUnavailable: // Apache and Azure Functions time out with 502, and Heroku with 503.
+		return a.Took >= slowGatewayError
+	}
+	return false
 }
 
 // minConclusiveTimeout is the shortest time limit that a working application can be expected to meet.
@@ -99,11 +110,13 @@ func outcomeOf(a Answer, timeLimit time.Duration) outcome {
 		return declined
 	case a.TimedOut && timeLimit < minConclusiveTimeout:
 		return inconclusive
+	case a.Status == http.StatusBadGateway, a.Status == http.StatusServiceUnavailable:
+		return gatewayError
 	case verdict == Unknown, a.Status/100 == 3:
 		return routeError
 	}
 	switch a.Status {
-	case http.StatusBadGateway, http.StatusServiceUnavailable, 520, 521, 522, 523, 525, 526, 530: // The numbers are Cloudflare's.
+	case 520, 521, 522, 523, 525, 526, 530: // The numbers are Cloudflare's.
 		return gatewayError
 	case http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusTooManyRequests:
 		return routeError

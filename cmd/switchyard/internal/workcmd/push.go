@@ -47,6 +47,9 @@ func startPusher(ctx context.Context, sender *push.Sender, f pushFlags, kept *re
 	if f.tokenFile != "" {
 		go sender.FollowToken(ctx, f.tokenFile, p.say)
 	}
+	if f.ca != "" {
+		go sender.FollowRoots(ctx, f.ca, p.say)
+	}
 	return p
 }
 

@@ -1,7 +1,6 @@
 package workcmd
 
 import (
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"strings"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/push"
-	"github.com/switchyard-dev/switchyard/internal/base/textfile"
 )
 
 const secretVariable = "SWITCHYARD_PUSH_SECRET"
@@ -24,8 +22,8 @@ signed according to Standard Webhooks with ` + secretVariable + ` or
 "Switchyard-Outcome: dead" makes it dead. A refused connection, and a 429 or 503
 with Retry-After, cost no attempt. Any other answer fails the attempt. A URL that
 fails for task after task gets only probes, while the other tasks wait. After a
-504, a broken connection or a stop, the application may still be working, so the
-task stays leased until the request's time limit is over.`
+504, a slow 502 or 503, a broken connection or a stop, the application may still
+be working, so the task stays leased until the request's time limit is over.`
 
 type pushFlags struct {
 	urls               []string
@@ -41,7 +39,7 @@ func (f *pushFlags) bind(c *cobra.Command) {
 	fs.StringArrayVar(&f.urls, "url", nil, "post each task to this `URL` instead of running a command; repeat it to balance over several hosts")
 	fs.StringVar(&f.secretFile, "secret-file", "", "with --url: `FILE` with the secrets that sign requests, reloaded when it changes (default: those in "+secretVariable+")")
 	fs.BoolVar(&f.unsigned, "unsigned", false, "with --url: do not sign requests")
-	fs.StringVar(&f.ca, "url-ca", "", "with --url: `FILE` with the CA certificates that verify the application (default: those of the system)")
+	fs.StringVar(&f.ca, "url-ca", "", "with --url: `FILE` with the CA certificates that verify the application, reloaded when it changes (default: those of the system)")
 	fs.StringVar(&f.tokenFile, "url-token-file", "", "with --url: `FILE` with a bearer token for the application, reloaded when it changes")
 	fs.StringVar(&f.healthPath, "url-health-path", "", "with --url: send a failing URL no task until a GET of this `PATH` on its host succeeds")
 	fs.StringVar(&f.metricsListen, "metrics-listen", "", "with --url: serve /metrics, /healthz and /readyz at this `HOST:PORT`, without credentials")
@@ -95,12 +93,8 @@ func (f *pushFlags) sender(a *cli.App, concurrency int, timeout time.Duration, r
 		}
 	}
 	if f.ca != "" {
-		pem, err := textfile.Read(f.ca)
-		if err != nil {
+		if c.Roots, err = push.ReadRoots(f.ca); err != nil {
 			return nil, fmt.Errorf("--url-ca: %w", err)
-		}
-		if c.Roots = x509.NewCertPool(); !c.Roots.AppendCertsFromPEM([]byte(pem)) {
-			return nil, fmt.Errorf("--url-ca: %s has no certificate in PEM", f.ca)
 		}
 	}
 	return push.New(c)
