@@ -103,7 +103,7 @@ func (w *CallWorker) Run(ctx context.Context) error {
 	slots := make(chan struct{}, w.opts.Concurrency)
 	var handlers sync.WaitGroup
 	defer handlers.Wait()
-	tries := w.client.rpc.Attempts("poll for calls of queue")
+	tries := w.client.rpc.UrgentAttempts("poll for calls of queue")
 	waits := polling.Wait{Wanted: w.opts.PollWait}
 	for {
 		n := takeSlots(ctx, slots)
@@ -201,7 +201,7 @@ func (w *CallWorker) serve(ctx context.Context, c *callWithDeadline) {
 	// The answer may still go out when the handler was cancelled because of a stop.
 	sendCtx, stop := context.WithDeadline(context.WithoutCancel(ctx), c.deadline)
 	defer stop()
-	tries := w.client.rpc.Attempts("answer call")
+	tries := w.client.rpc.UrgentAttempts("answer call")
 	for {
 		response, err := w.client.calls.AnswerCalls(sendCtx, &v1.AnswerCallsRequest{
 			Namespace: w.client.opts.namespace, Queue: w.queue, Identity: w.opts.Identity, Answers: []*v1.AnswerCallsRequest_Answer{answer},

@@ -47,11 +47,12 @@ type Client struct {
 // Dial returns a client for the server at target. The target is "host:port", a
 // comma-separated list of these, or any target that grpc-go supports
 // ("dns:///name:port", "unix:/path"). Calls are balanced over the addresses
-// of a list or of a "dns:///" target, and leave a silent connection within
-// 5 s if another node answers, or the same one on a new connection. Adds, polls
-// and completions go to the node that owns their queue; see WithoutHints.
+// of a list or of a "dns:///" target. Adds, polls and completions go to the node
+// that owns their queue; see WithoutHints. Also with one address, calls leave a
+// silent connection within 5 s if another node answers, or the same one on a
+// new connection.
 //
-// Dial does not wait for the connection. It only fails if an option is invalid.
+// Dial does not wait for the connection. It only fails if an option or its file is invalid.
 func Dial(target string, opts ...DialOption) (*Client, error) {
 	o := defaultDialOptions()
 	for _, opt := range opts {
@@ -63,6 +64,9 @@ func Dial(target string, opts ...DialOption) (*Client, error) {
 	o.sharing = o.sharing.withDefaults()
 	if o.logger == nil {
 		o.logger = slog.New(slog.DiscardHandler)
+	}
+	if err := o.openFiles(); err != nil {
+		return nil, err
 	}
 
 	creds := insecure.NewCredentials()
@@ -107,7 +111,7 @@ func Dial(target string, opts ...DialOption) (*Client, error) {
 		target = transport.ListScheme + ":///" + strings.Join(list, ",")
 		grpcOpts = append(grpcOpts, grpc.WithResolvers(transport.ListResolver{}))
 	}
-	if strings.HasPrefix(target, transport.ListScheme+":/") || strings.HasPrefix(target, "dns:/") {
+	if strings.HasPrefix(target, transport.ListScheme+":/") || strings.HasPrefix(target, "dns:/") || !strings.Contains(target, "/") {
 		grpcOpts = append(grpcOpts, grpc.WithDefaultServiceConfig(balanced))
 	}
 	// Ours come last, so that they see only what the transport returns.
@@ -139,8 +143,8 @@ func Dial(target string, opts ...DialOption) (*Client, error) {
 	return c, nil
 }
 
-// balanced is the service config for several addresses. It has pings, because gRPC's keepalive
-// cannot be shorter than 10 s and would cut off a lone server too.
+// balanced is the service config for TCP addresses. It has pings, because gRPC's keepalive
+// cannot be shorter than 10 s and would cut off a server that is only paused.
 const balanced = `{"loadBalancingConfig":[{"switchyard_p2c_least_loaded":{"ping":{"interval":"2s","timeout":"3s"}}}]}`
 
 // urlSchemes are what people put before an address by habit. Other schemes may

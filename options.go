@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/switchyard-dev/switchyard/balance"
 	"github.com/switchyard-dev/switchyard/internal/client/coalesce"
 	"github.com/switchyard-dev/switchyard/internal/client/rpc"
 	"github.com/switchyard-dev/switchyard/internal/client/transport"
@@ -64,6 +65,8 @@ type dialOptions struct {
 	identity   string
 	logger     *slog.Logger
 	tls        func() *tls.Config
+	tlsFiles   *TLSFiles // replaces tls in Dial
+	apiKeyFile *string   // replaces apiKey and renewal in Dial
 	apiKey     func(context.Context) (string, error)
 	apiKeyErr  error
 	renewal    transport.Renewal // nil for a key that does not change
@@ -75,6 +78,7 @@ type dialOptions struct {
 	direct     grpc.ClientConnInterface
 	backoff    retry.Backoff
 	budget     *retry.Budget
+	pacer      *rpc.Pacer // nil if the program has chosen a budget
 	observe    func(operation string) retry.Observer
 	grpc       []grpc.DialOption
 
@@ -86,7 +90,7 @@ type dialOptions struct {
 func (o *dialOptions) forCalls() rpc.Options {
 	return rpc.Options{
 		Namespace: o.namespace, Logger: o.logger, Timeout: o.timeout, MaxMessage: o.maxMessage, Backoff: o.backoff, Budget: o.budget,
-		Observe: o.observe, Codecs: o.codecs, FailOnOutage: o.failOnOutage, NoHints: o.noHints, Intercepted: len(o.grpc) > 0,
+		Pacer: o.pacer, Observe: o.observe, Codecs: o.codecs, FailOnOutage: o.failOnOutage, NoHints: o.noHints, Intercepted: len(o.grpc) > 0,
 	}
 }
 
@@ -102,6 +106,7 @@ func defaultDialOptions() dialOptions {
 		logger:     slog.Default(),
 		timeout:    DefaultTimeout,
 		maxMessage: DefaultMaxMessageSize,
+		pacer:      rpc.NewPacer(balance.SystemClock),
 		backoff: retry.Backoff{
 			Initial: 20 * time.Millisecond, Max: 2 * time.Second, Multiplier: 2, Jitter: 0.5,
 		},
@@ -146,7 +151,8 @@ func WithLogger(logger *slog.Logger) DialOption {
 }
 
 // WithTLS encrypts the connection with TLS. By default it is not encrypted. With a
-// nil config, the system's certificate authorities are trusted.
+// nil config, the system's certificate authorities are trusted. For certificates
+// in files, use WithTLSFiles.
 func WithTLS(config *tls.Config) DialOption {
 	if config == nil {
 		config = &tls.Config{}
@@ -158,7 +164,10 @@ func WithTLS(config *tls.Config) DialOption {
 // WithTLSSource is WithTLS for certificates and authorities that change. source
 // is called for every connection, from many goroutines.
 func WithTLSSource(source func() *tls.Config) DialOption {
-	return func(o *dialOptions) { o.tls = source }
+	return func(o *dialOptions) {
+		o.tls = source
+		o.tlsFiles = nil
+	}
 }
 
 // WithAPIKey sends an API key with every call. Use it with TLS, because otherwise
@@ -167,6 +176,7 @@ func WithAPIKey(key string) DialOption {
 	key, err := transport.CleanKey(key)
 	return func(o *dialOptions) {
 		o.apiKey, o.apiKeyErr, o.renewal = func(context.Context) (string, error) { return key, nil }, err, nil
+		o.apiKeyFile = nil
 	}
 }
 
@@ -177,6 +187,7 @@ func WithAPIKeySource(source func(context.Context) (string, error)) DialOption {
 	return func(o *dialOptions) {
 		o.apiKey = transport.CheckedSource(source)
 		o.apiKeyErr = nil
+		o.apiKeyFile = nil
 		o.renewal = transport.AwaitRenewal
 	}
 }
@@ -211,11 +222,18 @@ func WithBackoff(backoff retry.Backoff) DialOption {
 	return func(o *dialOptions) { o.backoff = backoff }
 }
 
-// WithRetryBudget makes retries draw on a budget, which can be shared with other
+// WithRetryBudget makes all retries draw on a budget, which can be shared with other
 // clients. While it is empty, retries wait for at least 0.5 to 1 s, or half of the
-// time that the call has left. It never ends a call. By default there is no budget.
+// time that the call has left. It never ends a call. With nil there is no budget.
+//
+// By default, a client has a retry.DefaultBudget of its own, for retries after an
+// overload. While that is empty, a call skips its retries, except the last before
+// its deadline. Failover and the calls of workers do not wait for it.
 func WithRetryBudget(budget *retry.Budget) DialOption {
-	return func(o *dialOptions) { o.budget = budget }
+	return func(o *dialOptions) {
+		o.budget = budget
+		o.pacer = nil
+	}
 }
 
 // WithObserver reports calls, attempts and retries, for example to the Method of a
@@ -260,6 +278,7 @@ func WithTokenSource(source TokenSource) DialOption {
 	return func(o *dialOptions) {
 		o.apiKey = transport.CheckedSource(cache.Get)
 		o.apiKeyErr = nil
+		o.apiKeyFile = nil
 		o.renewal = cache.AwaitRenewal
 	}
 }

@@ -21,8 +21,7 @@ func (c *Client) useLink(target string) (err error) {
 		options.Authorization = transport.APIKey(o.apiKey).Authorization
 	}
 	if transport.IsTCP(target) {
-		options.Dial = link.Secure(target, o.tls, dial(target))
-		one := link.NewClient(options)
+		one := transport.NewLoneLink(target, options, o.tls, dial(target))
 		c.link = one
 		c.rpc.Hot = &transport.LinkOrGRPC{Link: one, GRPC: c.rpc.Conn, Renewal: o.renewal}
 	} else if r, parsed := transport.ResolverOf(target); r != nil {

@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -50,6 +51,9 @@ type Attempts struct {
 	client *Client
 	op     string
 	call   pace.Call
+	urgent bool
+	// failures counts the tries that have failed, and skipped those that the Pacer has left out.
+	failures, skipped int
 }
 
 // Attempts begins a call.
@@ -59,6 +63,13 @@ func (c *Client) Attempts(op string) Attempts {
 		a.call.Retrier = c.retrier(op)
 		a.call.Start()
 	}
+	return a
+}
+
+// UrgentAttempts begins a call that the Pacer never holds up: a lease depends on it, or it takes load off the server.
+func (c *Client) UrgentAttempts(op string) Attempts {
+	a := c.Attempts(op)
+	a.urgent = true
 	return a
 }
 
@@ -75,8 +86,14 @@ func (a *Attempts) AgainBefore(ctx context.Context, deadline time.Time, err erro
 	if errclass.RefusedForNow(err) {
 		outcome.Class = retry.Requeueable
 	}
+	a.failures++
+	if a.skipped > 0 {
+		outcome.Wait = a.pause(err)
+	}
+	paced := a.client.Pacer != nil && !a.urgent && a.client.Pacer.failed(err, a.failures)
 	a.call.Retrier = a.client.retrier(a.op)
-	if d := a.call.Done(outcome, deadline); d.Again() && pace.Sleep(ctx, d.Wait) {
+	d := a.call.Done(outcome, deadline)
+	if d.Again() && pace.Sleep(ctx, d.Wait) && (!paced || a.awaitBudget(ctx, deadline, err)) {
 		a.call.Resume()
 		return true
 	}
@@ -87,8 +104,34 @@ func (a *Attempts) AgainBefore(ctx context.Context, deadline time.Time, err erro
 	return false
 }
 
+// pause returns how long the call would wait now if it had made the tries that it has skipped.
+func (a *Attempts) pause(err error) time.Duration {
+	d, _, _ := backoffRule{a.client.Backoff, a.failures + a.skipped - 1}.Next(err, rand.Float64)
+	return d
+}
+
+// awaitBudget skips retries until the Pacer allows one, or the last is due. It returns false if ctx ends first.
+func (a *Attempts) awaitBudget(ctx context.Context, deadline time.Time, err error) bool {
+	for !a.client.Pacer.allows() {
+		a.skipped++
+		pause := max(a.pause(err), time.Millisecond)
+		if !deadline.IsZero() && time.Until(deadline) < pause+lastTryTime {
+			a.skipped--
+			return true
+		}
+		a.call.Retrier.Observer().Count(retry.CountThrottled)
+		if !pace.Sleep(ctx, pause) {
+			return false
+		}
+	}
+	return true
+}
+
 // End records the last attempt, unless the call has ended already.
 func (a *Attempts) End(err error) {
+	if err == nil && a.client.Pacer != nil && !a.call.Ended() {
+		a.client.Pacer.succeeded()
+	}
 	if status.Code(err) == codes.Canceled {
 		a.call.EndAs(retry.Ignored, err)
 	} else {
@@ -109,7 +152,9 @@ func (a *Attempts) Polled(ctx context.Context, err error, cutShort bool) bool {
 // NextPoll starts a new call, unless the poll is the retry of one that failed.
 func (a *Attempts) NextPoll() {
 	if a.call.Ended() {
+		urgent := a.urgent
 		*a = a.client.Attempts(a.op)
+		a.urgent = urgent
 	}
 }
 

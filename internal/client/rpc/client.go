@@ -39,6 +39,7 @@ type Options struct {
 	MaxMessage   int
 	Backoff      retry.Backoff
 	Budget       *retry.Budget
+	Pacer        *Pacer // nil with a Budget, or if retries are not limited
 	Observe      func(operation string) retry.Observer
 	Codecs       valuecodec.Chain
 	FailOnOutage bool
@@ -76,10 +77,18 @@ func (c *Client) Bounded(ctx context.Context) (context.Context, context.CancelFu
 
 // Do makes a call and Repeats it after transient errors. repeated is true from
 // the second try on: the first one may have taken effect.
-func (c *Client) Do(ctx context.Context, op, what string, call func(ctx context.Context, repeated bool) error) (err error) {
+func (c *Client) Do(ctx context.Context, op, what string, call func(ctx context.Context, repeated bool) error) error {
+	return c.do(ctx, c.Attempts(op), what, call)
+}
+
+// DoUrgently is Do with UrgentAttempts.
+func (c *Client) DoUrgently(ctx context.Context, op, what string, call func(ctx context.Context, repeated bool) error) error {
+	return c.do(ctx, c.UrgentAttempts(op), what, call)
+}
+
+func (c *Client) do(ctx context.Context, tries Attempts, what string, call func(ctx context.Context, repeated bool) error) (err error) {
 	ctx, cancel := c.Bounded(ctx)
 	defer cancel()
-	tries := c.Attempts(op)
 	defer func() { tries.End(err) }()
 	var past errclass.PastTries
 	for try := 1; ; try++ {
@@ -91,7 +100,7 @@ func (c *Client) Do(ctx context.Context, op, what string, call func(ctx context.
 			return ErrClosed
 		}
 		if !c.Repeats(err, try) || !tries.Again(ctx, err) {
-			return CallError(ctx, op, what, past.Explain(err))
+			return CallError(ctx, tries.op, what, past.Explain(err))
 		}
 		past.Note(err)
 	}

@@ -151,10 +151,7 @@ func (e *endpoint) watch(conn link.Connection) {
 func (e *endpoint) answersAnew() bool {
 	ctx, cancel := context.WithTimeout(e.nodes.life, watchEvery)
 	defer cancel()
-	trial := link.NewClient(e.options)
-	defer trial.Close()
-	_, err := trial.Connect(ctx)
-	return err == nil
+	return connects(ctx, e.options)
 }
 
 func (e *endpoint) setSilent(silent bool) {

@@ -19,13 +19,13 @@ func (r Renewal) invoke(ctx context.Context, c *link.Client, method string, args
 // LinkOrGRPC makes calls over link, and over gRPC while whoever answers at the
 // server's address does not speak link: an older server, or a proxy.
 type LinkOrGRPC struct {
-	Link    *link.Client
+	Link    *LoneLink
 	GRPC    *grpc.ClientConn
 	Renewal Renewal // can be nil; gRPC has it as an interceptor
 }
 
 func (l *LinkOrGRPC) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
-	err := l.Renewal.invoke(ctx, l.Link, method, args, reply, opts)
+	err := l.Link.invoke(ctx, l.Renewal, method, args, reply, opts)
 	// Without a connection, gRPC waits for the server until the call's deadline.
 	if link.NotSent(err) {
 		return l.GRPC.Invoke(ctx, method, args, reply, opts...)

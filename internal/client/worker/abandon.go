@@ -81,7 +81,7 @@ func (l *lostPolls) remove(ids []string) bool {
 // sendLostPolls tries until the server has taken the polls or refused them for good, as an older one does. It returns them.
 func (s *source) sendLostPolls() []string {
 	w := s.worker
-	tries := w.client.Attempts("abandon polls")
+	tries := w.client.UrgentAttempts("abandon polls")
 	for try := 1; ; try++ {
 		// Each try has the newest ones too: while one partition is down, the others still release their tasks.
 		ids := s.lostPolls.list()

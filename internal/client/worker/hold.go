@@ -26,7 +26,7 @@ func (w *Worker) hold(job *Job, h taskerr.Hold) {
 	waiting := w.jobs.remove(covered)
 	ctx, cancel := context.WithTimeout(w.results.ctx, untilExtension(job.lease))
 	defer cancel()
-	err := c.Do(ctx, "hold queue", strconv.Quote(request.Queue), func(ctx context.Context, _ bool) error {
+	err := c.DoUrgently(ctx, "hold queue", strconv.Quote(request.Queue), func(ctx context.Context, _ bool) error {
 		_, err := c.Queues.HoldQueue(ctx, request)
 		return err
 	})

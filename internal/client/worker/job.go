@@ -186,7 +186,7 @@ func (s *source) storeCheckpoint(ctx context.Context, job *Job, checkpoint value
 		}
 		return reason.FromItem(response.Results[0].GetError())
 	}
-	return c.Do(ctx, "store a checkpoint of task", job.ID(), func(try context.Context, _ bool) error {
+	return c.DoUrgently(ctx, "store a checkpoint of task", job.ID(), func(try context.Context, _ bool) error {
 		err := send(try)
 		if !errclass.FullDisk(err) {
 			return err

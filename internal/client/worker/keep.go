@@ -73,7 +73,7 @@ func (j *jobLease) expireAt(end time.Time) {
 			break
 		}
 	}
-	err := c.Do(ctx, "extend the lease of task", j.ID(), func(ctx context.Context, _ bool) error {
+	err := c.DoUrgently(ctx, "extend the lease of task", j.ID(), func(ctx context.Context, _ bool) error {
 		left := max(time.Until(end), shortestLease)
 		if server := c.PeekFacts(); server != nil && server.Limits.GetMaxLeaseTime() != nil {
 			left = max(left, server.Limits.GetMinLeaseTime().AsDuration())

@@ -20,7 +20,7 @@ import (
 // poll fetches tasks until the worker stops. Several of these run at once. l is nil unless the worker has several queues.
 func (s *source) poll(ctx context.Context, l *polling.Subscription) {
 	w := s.worker
-	tries := w.client.Attempts("poll queue")
+	tries := w.client.UrgentAttempts("poll queue")
 	waits := polling.Wait{Wanted: w.opts.PollWait}
 	for {
 		o := w.jobs.reserveFor(l)

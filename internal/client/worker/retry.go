@@ -27,7 +27,7 @@ func partitionOf(token []byte) (key partitionKey) {
 
 // send carries a batch to the server. acks belongs to the batcher, so it is neither changed nor kept.
 func (r *results) send(q *resultQueue, acks []ack) {
-	tries := r.worker.client.Attempts(q.op)
+	tries := r.worker.client.UrgentAttempts(q.op)
 	left, err := r.try(q, acks, 1)
 	// A server that is busy must not get more requests.
 	if err == nil || len(left) == 0 || left[0].ordered || status.Code(err) == codes.ResourceExhausted {
@@ -46,7 +46,7 @@ func (r *results) retryByPartition(q *resultQueue, acks []ack, first rpc.Attempt
 	for key, part := range parts {
 		tries := first
 		if key != partitionOf(acks[0].token) {
-			tries = r.worker.client.Attempts(q.op)
+			tries = r.worker.client.UrgentAttempts(q.op)
 		}
 		r.running.Add(1)
 		go func() {

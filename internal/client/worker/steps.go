@@ -150,7 +150,7 @@ func (r *recorder) call(ctx context.Context, method string, request, response pr
 			return err
 		}
 	}
-	tries := c.Attempts("record")
+	tries := c.UrgentAttempts("record")
 	defer func() { tries.End(err) }()
 	for {
 		// What a step has done is worth one try even after the handler was told to stop.
@@ -216,7 +216,7 @@ func (r *recorder) RequireParallel(what string) error {
 
 func (r *recorder) Resume(linger time.Duration) {
 	request := &v1.ResumeTaskRequest{Namespace: r.worker.client.Namespace, Queue: r.queue, LeaseToken: r.job.token, Linger: durationpb.New(linger)}
-	err := r.worker.client.Do(context.WithoutCancel(r.ctx), "resume task", r.job.ID(), func(ctx context.Context, _ bool) error {
+	err := r.worker.client.DoUrgently(context.WithoutCancel(r.ctx), "resume task", r.job.ID(), func(ctx context.Context, _ bool) error {
 		return r.worker.client.Hot.Invoke(ctx, v1.StepService_ResumeTask_FullMethodName, request, &v1.ResumeTaskResponse{})
 	})
 	if err != nil {
