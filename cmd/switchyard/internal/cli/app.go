@@ -31,6 +31,7 @@ type App struct {
 	Cert       string // the file of the client certificate
 	ca, key    string
 	APIKey     string
+	keyFile    string // empty if APIKey is set
 	Profile    string
 	profileTLS bool // Only the TLS settings of the current profile apply.
 
@@ -64,6 +65,7 @@ func (a *App) Bind(root *cobra.Command) {
 	f.StringVar(&a.ca, "ca", a.Getenv("SWITCHYARD_CA"), "`FILE` with the CA certificates that verify the server; implies TLS (env SWITCHYARD_CA)")
 	f.StringVar(&a.Cert, "client-cert", a.Getenv("SWITCHYARD_CLIENT_CERT"), "`FILE` with the client certificate (env SWITCHYARD_CLIENT_CERT)")
 	f.StringVar(&a.key, "client-key", a.Getenv("SWITCHYARD_CLIENT_KEY"), "`FILE` with the private key of --client-cert (env SWITCHYARD_CLIENT_KEY)")
+	f.StringVar(&a.keyFile, keyFileFlag, a.Getenv("SWITCHYARD_API_KEY_FILE"), "`FILE` with the API key or token, reloaded when it changes (env SWITCHYARD_API_KEY_FILE)")
 	f.StringVar(&a.valueKeys, "value-keys", a.Getenv("SWITCHYARD_VALUE_KEYS_FILE"), "`FILE` with the keys that encrypt and decrypt payloads and other values (env SWITCHYARD_VALUE_KEYS_FILE)")
 	f.BoolVar(&a.refusePlain, "refuse-plain-values", false, "with --value-keys, treat values that are not encrypted as invalid")
 	f.StringVarP(&a.Namespace, "namespace", "n", cmp.Or(a.Getenv("SWITCHYARD_NAMESPACE"), switchyard.DefaultNamespace), "namespace of the queue (env SWITCHYARD_NAMESPACE)")
@@ -78,6 +80,7 @@ func (a *App) Bind(root *cobra.Command) {
 		if err := a.applyProfile(c); err != nil {
 			return err
 		}
+		a.preferKeyFile()
 		if err := a.expandFiles(); err != nil {
 			return err
 		}
@@ -103,7 +106,7 @@ func (a *App) warnOfTimeout(flags *pflag.FlagSet) {
 
 // expandFiles expands ~ in the names of files that come from the environment.
 func (a *App) expandFiles() (err error) {
-	for _, file := range []*string{&a.ca, &a.Cert, &a.key, &a.valueKeys} {
+	for _, file := range []*string{&a.ca, &a.Cert, &a.key, &a.keyFile, &a.valueKeys} {
 		if *file, err = textfile.ExpandHome(*file); err != nil {
 			return &ExitError{Code: ExitUsage, Err: err}
 		}

@@ -38,9 +38,7 @@ func (a *App) dialAt(address string, opts ...switchyard.DialOption) (*switchyard
 		}
 		opts = append(opts, switchyard.WithTLSSource(source))
 	}
-	if a.APIKey != "" {
-		opts = append(opts, switchyard.WithAPIKey(a.APIKey))
-	}
+	opts = append(opts, a.keyOptions()...)
 	if a.encryption != nil {
 		opts = append(opts, switchyard.WithValueCodecs(a.encryption))
 	}

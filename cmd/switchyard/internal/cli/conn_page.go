@@ -47,8 +47,12 @@ func (a *App) GetPage(ctx context.Context, from Endpoint, path string) ([]byte, 
 	if err != nil {
 		return nil, err
 	}
-	if a.APIKey != "" {
-		req.Header.Set("Authorization", "Bearer "+strings.TrimSpace(a.APIKey))
+	key, err := a.currentKey()
+	if err != nil {
+		return nil, err
+	}
+	if key != "" {
+		req.Header.Set("Authorization", "Bearer "+strings.TrimSpace(key))
 	}
 	resp, err := transport.RoundTrip(req)
 	if err != nil {

@@ -29,7 +29,7 @@ type profiles struct {
 }
 
 var (
-	profileFiles = []string{"ca", "client-cert", "client-key"}
+	profileFiles = []string{"ca", "client-cert", "client-key", keyFileFlag}
 	profileFlags = append([]string{"address", "admin-address", "namespace"}, profileFiles...)
 )
 
@@ -173,8 +173,9 @@ func (a *App) applyProfile(c *cobra.Command) error {
 		}
 	}
 	// A key from the environment would override the profile's certificate at the server.
-	if applies(profileKey) && (saved[profileKey] != "" || saved["client-cert"] != "") {
+	if applies(profileKey) && applies(keyFileFlag) && cmp.Or(saved[profileKey], saved[keyFileFlag], saved["client-cert"]) != "" {
 		a.APIKey = saved[profileKey]
+		a.keyFile = saved[keyFileFlag]
 	}
 	return p.check(a.Profile)
 }

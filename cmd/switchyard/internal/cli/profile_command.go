@@ -68,6 +68,7 @@ func (a *App) connectionSettings(c *cobra.Command) (_ map[string]string, err err
 	if err := a.expandFiles(); err != nil {
 		return nil, err
 	}
+	a.preferKeyFile()
 	settings := map[string]string{profileKey: a.APIKey}
 	for _, name := range profileFlags {
 		settings[name] = c.Root().PersistentFlags().Lookup(name).Value.String()
@@ -76,6 +77,9 @@ func (a *App) connectionSettings(c *cobra.Command) (_ map[string]string, err err
 				return nil, err
 			}
 		}
+	}
+	if settings[keyFileFlag] == "" {
+		delete(settings, keyFileFlag) // Older releases warn of a setting that they do not know.
 	}
 	return settings, nil
 }

@@ -11,7 +11,7 @@ import (
 // of the command that printed it.
 
 // connectionFlags are the global flags that decide which server is called, and as whom.
-var connectionFlags = []string{"profile", "address", "admin-address", "ca", "client-cert", "client-key"}
+var connectionFlags = []string{"profile", "address", "admin-address", "ca", "client-cert", "client-key", keyFileFlag}
 
 // Command returns the line for a command that acts in the namespace. args are its arguments, followed by its flags.
 func (a *App) Command(name string, args ...string) string {

@@ -216,7 +216,7 @@ const hiddenPayload = `empty, or hidden because you lack the "payloads" right`
 
 // mayBeHidden reports whether the server may have left out the payload of a task. It does not say so.
 func mayBeHidden(a *cli.App, task *v1.Task) bool {
-	return (a.APIKey != "" || a.Cert != "") && whole(task) && len(task.GetPayload()) == 0 && len(task.GetHeaders()) == 0
+	return (a.HasKey() || a.Cert != "") && whole(task) && len(task.GetPayload()) == 0 && len(task.GetHeaders()) == 0
 }
 
 var absentResults = map[v1.ResultState]string{
