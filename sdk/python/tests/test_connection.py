@@ -104,6 +104,17 @@ def test_a_key_file_is_read_again_when_its_key_is_refused(secure, tmp_path):
     assert list(app.queues.list()) == []
 
 
+def test_a_forked_process_keeps_the_credentials_while_their_files_are_broken(secure, tmp_path):
+    settings, key = secure
+    (file := tmp_path / "key").write_text(key)
+    app = App(**settings, api_key_file=file)
+    assert list(app.queues.list()) == []
+    for broken in file, settings["ca"]:
+        broken.write_text("")
+    app.client.pid = 0  # as after a fork
+    assert list(app.queues.list()) == []
+
+
 def test_importing_loads_neither_http_nor_asyncio():
     code = "import sys, switchyard_sdk; print({'asyncio', 'ssl', 'http.client'} & set(sys.modules))"
     assert subprocess.check_output([sys.executable, "-c", code], text=True) == "set()\n"

@@ -17,6 +17,7 @@ from .errors import ServerError, _Forgotten
 if TYPE_CHECKING:
     from ._transport._http import Transport
 
+_FIRST_WAIT = 2
 _LONG_WAIT = 20
 # From so many polls on, they are short, and take the newcomers along when they start again.
 _LONG_POLLS = 32
@@ -30,6 +31,11 @@ class Awaited(_wire.Message):
     id: str
     key: str = ""
     progress_after: str | None = None
+
+
+def _poll_wait(waited: float) -> float:
+    """Only its timeout ends a poll whose connection has silently died. So polls grow with the time already waited."""
+    return min(max(waited, _FIRST_WAIT), _LONG_WAIT)
 
 
 def _unrelayed(task: Awaited, error: ServerError) -> bool:
@@ -60,9 +66,10 @@ class Awaits:
         known = [_wire.Item()] * len(tasks)
         rest = list(range(len(tasks)))
         missed: dict[int, float] = {}
+        began = time.monotonic()
         while rest:
             pause = 0.0
-            wait = min(max(until - time.monotonic(), 0), _LONG_WAIT)
+            wait = min(max(until - time.monotonic(), 0), _poll_wait(time.monotonic() - began))
             some = rest[:MAX_TASKS]
             rest = rest[MAX_TASKS:]
             ended = False
@@ -113,9 +120,12 @@ class Awaits:
 
     def _serve(self) -> None:
         mine: list[tuple[Awaited, asyncio.Future[_wire.Item]]] = []
+        joined_at = time.monotonic()
         while True:
             with self._lock:
                 short = self._polls >= _LONG_POLLS
+                if self._waiting:
+                    joined_at = time.monotonic()
                 while self._waiting and len(mine) < MAX_TASKS:
                     mine.append(self._waiting.popleft())
                 mine = [(task, w) for task, w in mine if not w.done() and not w.get_loop().is_closed()]
@@ -127,7 +137,7 @@ class Awaits:
             if crowded:
                 _threads.start(self._serve)
             if mine:
-                mine = self._step(mine, _SHORT_WAIT if short else _LONG_WAIT)
+                mine = self._step(mine, _SHORT_WAIT if short else _poll_wait(time.monotonic() - joined_at))
 
     def _step(
         self, waits: list[tuple[Awaited, asyncio.Future[_wire.Item]]], wait: float

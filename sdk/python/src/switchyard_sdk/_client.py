@@ -23,12 +23,14 @@ _FEATURE_CHECK_SECONDS = 1
 class Client:
     """It belongs to one process: after a fork its connections are shared, and its locks may be held for ever."""
 
-    def __init__(self, settings: Settings, token: Callable[[], str] | None) -> None:
+    def __init__(self, settings: Settings, token: Callable[[], str] | None, previous: Client | None = None) -> None:
         from ._transport._http import Transport  # A program that only declares tasks need not import it.
 
         self.pid = os.getpid()
         self.override = override
-        self.transport = Transport(override) if override else Transport(settings.completed(), token)
+        settings = override or settings.completed()
+        parent = previous.transport if previous and previous.transport.settings == settings else None
+        self.transport: Transport = Transport(settings, None if override else token, parent)
         self._token = None if override else token
         self._shared_adds = functools.lru_cache(_QUEUES)(self._adds)
         self._shared_records = functools.lru_cache(_QUEUES)(self._records)

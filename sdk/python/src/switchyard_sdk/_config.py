@@ -20,6 +20,7 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     api_key_file: str = ""
     """A file with a key or token. It is read again every second, so it can be rotated."""
     ca: str = ""
+    """This and the next two are PEM files. They are read again for a new connection if they have changed."""
     client_cert: str = ""
     client_key: str = ""
     request_timeout: float = 10

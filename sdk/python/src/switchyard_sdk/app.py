@@ -161,7 +161,7 @@ class App:
         """For the integrations of this package."""
         if self._client is None or not self._client.current():
             self.close()
-            self._client = Client(self.settings, self.token)
+            self._client = Client(self.settings, self.token, self._client)
         return self._client
 
     def close(self) -> None:

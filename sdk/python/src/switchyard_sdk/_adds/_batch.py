@@ -1,12 +1,11 @@
 """An explicit batch of adds, in which each task gets the outcome of its own partition."""
 
-import time
 from collections.abc import Callable, Sequence
 
 import msgspec
 
 from .. import _reasons, _wire
-from .._transport._http import MAYBE_ONE_ITEM, Transport, backoff, retryable
+from .._transport._http import MAYBE_ONE_ITEM, Transport, retryable
 from ..errors import ServerError
 from ._sizes import Answer, fitting
 
@@ -73,18 +72,15 @@ class BatchAdd:
     def _send(self, tasks: list[int]) -> dict[int, ServerError]:
         """Retry until the deadline, and return the errors of the tasks that are still unavailable."""
         deadline = self._transport.deadline()
-        failures = 0
+        retries = self._transport.retries(self._path, deadline)
         while tasks:
             errors = {}
             for i, answer in zip(tasks, self._try(tasks, deadline), strict=True):
                 self._note(i, answer)
                 if isinstance(answer, ServerError) and retryable(answer):
                     errors[i] = answer
-            pause = max((error.retry_after or backoff(failures) for error in errors.values()), default=0)
-            if time.monotonic() + pause >= deadline:
+            if errors and not retries.wait(errors.values()):
                 return errors
-            time.sleep(pause)
-            failures += 1
             tasks = list(errors)
         return {}
 

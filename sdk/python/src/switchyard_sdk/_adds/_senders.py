@@ -167,7 +167,8 @@ class Adds:
         return self._transport.batch(self._path, specs, self._body)
 
     def _send_once(self, spec: bytes, timeout: float) -> Outcome:
-        from .._transport._http import Interrupt, _decode_items, item_error
+        from .._transport._http import _decode_items, item_error
+        from .._transport._pool import Interrupt
 
         try:
             deadline = time.monotonic() + timeout

@@ -3,16 +3,21 @@
 from __future__ import annotations
 
 import contextlib
+import io
 import socket
 from typing import TYPE_CHECKING, NamedTuple
 lazy import ssl
 
 if TYPE_CHECKING:
+    from collections.abc import Buffer
+
     from .._config import Address
 
 _MAX_LINE = 16 << 10
 _MAX_HEADERS = 200
 _MAX_BODY = 256 << 20
+_KEEPALIVE = {"TCP_KEEPIDLE": 5, "TCP_KEEPALIVE": 5, "TCP_KEEPINTVL": 1, "TCP_KEEPCNT": 6}
+"""A long poll learns within 11 s that its peer is gone. Each system has some of these options."""
 
 
 class Response(NamedTuple):
@@ -23,14 +28,32 @@ class Response(NamedTuple):
     reusable: bool
 
 
+class _Input(io.RawIOBase):
+    """Unlike the file of `socket.makefile`, it can be read again after a timeout."""
+
+    def __init__(self, sock: socket.socket) -> None:
+        self._socket = sock
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Buffer) -> int:
+        return self._socket.recv_into(buffer)
+
+
 class Connection:
     """Every failure is an OSError, after which the connection must be closed."""
 
     def __init__(self, address: Address, tls: ssl.SSLContext | None, timeout: float) -> None:
         sock = socket.create_connection((address.host, address.port), timeout)
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        for name, value in _KEEPALIVE.items():
+            with contextlib.suppress(AttributeError, OSError):
+                sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
         self.socket = tls.wrap_socket(sock, server_hostname=address.host) if tls else sock
-        self._input = self.socket.makefile("rb", 64 << 10)
+        self._input = io.BufferedReader(_Input(self.socket), 64 << 10)
+        self._failure: OSError | None = None
 
     def close(self) -> None:
         self._input.close()
@@ -47,7 +70,22 @@ class Connection:
             with contextlib.suppress(OSError):
                 socket.socket.shutdown(self.socket, socket.SHUT_WR)
 
-    def receive(self) -> Response:
+    def answers_within(self, timeout: float) -> bool:
+        """Report whether the answer has begun, or `receive` will fail."""
+        self.socket.settimeout(timeout)
+        try:
+            self._input.peek(1)
+        except OSError as error:
+            if isinstance(error, TimeoutError) and error.errno is None:  # With a number, it is that of TCP.
+                return False
+            self._failure = self._failure or error
+        return True
+
+    def receive(self, timeout: float | None = None) -> Response:
+        if self._failure:
+            raise self._failure
+        if timeout:
+            self.socket.settimeout(timeout)
         try:
             status = 100
             while status < 200:

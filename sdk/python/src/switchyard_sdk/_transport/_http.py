@@ -6,20 +6,23 @@ import logging
 import math
 import random
 import re
-import socket
 import time
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 from urllib.parse import quote
-lazy import ssl
 
 import msgspec
 
 from .. import _features, _reasons, _threads, _wire
 from .._config import Address, Settings, addresses
-from ..errors import InvalidArguments, ServerError, ServerTooOld, SwitchyardError, Unavailable, _seconds
-from ._connection import Connection, Response
+from ..errors import InvalidArguments, ServerError, ServerTooOld, Unavailable, _seconds
+from . import _calls
+from ._budget import Budget
+from ._connection import Response
+from ._credentials import Certificates, KeyFile
+from ._pool import MAX_BACKUP_BYTES, Interrupt, Pool
+from ._retries import Retries
 from ._routes import Routes
 
 log = logging.getLogger("switchyard")
@@ -28,9 +31,8 @@ RETRYABLE = _reasons.REFUSED | _reasons.INTERRUPTED | {"UNAVAILABLE"}
 _MAYBE_TOO_OLD = ("INVALID_REQUEST", "UNKNOWN_METHOD", "FEATURE_NOT_ENABLED")
 # One item can make the server refuse the whole request for these reasons.
 MAYBE_ONE_ITEM = ("INVALID_REQUEST", "REQUEST_TOO_LARGE", "BATCH_TOO_LARGE", "FEATURE_NOT_ENABLED", "UNKNOWN_FEATURE")
-_FAILOVER_SECONDS = 4
+FAILOVER_SECONDS = 4
 _IDENTIFY_SECONDS = 1
-_IDLE_CONNECTIONS = 64
 _TASK_CALL = re.compile(r"/v1/namespaces/[^/]+/queues/([^/]+)/tasks(.*)")
 
 _decode_items = msgspec.json.Decoder(_wire.Items).decode
@@ -46,40 +48,34 @@ def retryable_soon(error: ServerError) -> bool:
     return retryable(error) and error.reason != "DISK_FULL"
 
 
-def backoff(failures: int) -> float:
-    return min(0.02 * 2.0 ** min(failures, 10), 2) * random.uniform(0.5, 1)
+def _for_free() -> bool:
+    return True
 
 
 def item_error(error: _wire.ItemError) -> ServerError:
     return ServerError(error.reason, error.message, retry_after=_wire.seconds(error.retry_after))
 
 
-class Interrupt:
-    """Ends waiting requests. It closes only the sending side, so an answer that is on its way still arrives."""
-
-    def __init__(self) -> None:
-        self.fired = False
-        self.sockets: set[socket.socket] = set()
-
-    def fire(self) -> None:
-        self.fired = True
-        for sock in list(self.sockets):
-            with contextlib.suppress(OSError):
-                socket.socket.shutdown(sock, socket.SHUT_WR)  # That of SSLSocket would stop decrypting.
-
-
 class Transport:
     """The connections of one process. All methods block, and any thread can call them."""
 
-    def __init__(self, settings: Settings, token: Callable[[], str] | None = None) -> None:
+    def __init__(
+        self, settings: Settings, token: Callable[[], str] | None = None, parent: Transport | None = None
+    ) -> None:
+        """`parent` had the same settings before a fork."""
         self.settings = settings
         self._addresses = addresses(settings)
         self._routes = Routes(len(self._addresses), random.getrandbits(30))
         self._follows_hints = settings.follow_hints and len(self._addresses) > 1
-        self._idle: list[list[Connection]] = [[] for _ in self._addresses]
-        self._tls = _tls_context(settings) if any(a.tls for a in self._addresses) else None
+        self._certificates: Certificates | None = None
+        if any(a.tls for a in self._addresses):
+            self._certificates = Certificates(settings, parent._certificates if parent else None)
+        self._pools = [Pool(a, self._certificates if a.tls else None) for a in self._addresses]
+        self._budget = Budget()
         self._token = token
-        self._key_file = (-math.inf, "")
+        self._key_file: KeyFile | None = None
+        if settings.api_key_file:
+            self._key_file = KeyFile(settings.api_key_file, parent._key_file if parent else None)
         self.reached_at = -math.inf
         self.root = "/v1/namespaces/" + quote(settings.namespace, safe="")
 
@@ -117,43 +113,41 @@ class Transport:
         deadline: float | None = None,
         interrupt: Interrupt | None = None,
         once: bool = False,
+        retries: Retries | None = None,
     ) -> bytes:
         """Repeat a request until it succeeds, is refused for good, or the deadline passes.
 
         The server may take `wait` seconds longer than usual. A request that can be interrupted is sent only once.
         """
         deadline = deadline or self.deadline(wait)
-        failures = 0
         call = self._follows_hints and _TASK_CALL.match(path)
         queue, action = call.groups() if call else ("", "")
         while True:
             at = self._routes.choose(queue, body if action == ":add" else None, time.monotonic())
             limit = deadline - time.monotonic()
             if len(self._addresses) > 1:
-                limit = min(limit, wait + _FAILOVER_SECONDS)
+                limit = min(limit, wait + FAILOVER_SECONDS)
             try:
                 data = self._exchange(at, method, path, body, max(limit, 0.1), interrupt)
                 if action in (":add", ":poll") and b'"hint"' in data:
                     self._follow(at, queue, data)
                 return data
             except ServerError as error:
-                if error.reason == "UNAUTHENTICATED" and (used := self._key_file[1]):
-                    self._key_file = -math.inf, used
-                    if self.credential() != used:  # It has just been rotated.
-                        continue
                 if error.reason in _MAYBE_TOO_OLD and path != "/v1/server":
                     self.server_info(deadline, _features.needed(path, body))
                 if error.reason == "UNAVAILABLE" or error.reason in _reasons.OTHER_ADDRESS:
                     self._routes.leave(at, time.monotonic())
                 if not retryable(error) or interrupt or once:
                     raise
-                # The first failure is often an idle connection that the server has closed.
-                pause = error.retry_after or (backoff(failures) if failures else 0)
-                failures += 1
-                if time.monotonic() + pause >= deadline:
+                retries = retries or self.retries(path, deadline)
+                if not retries.wait([error]):
                     raise
-                log.debug("retrying %s %s in %.2f s: %s", method, path, pause, error)
-                time.sleep(pause)
+
+    def retries(self, path: str, deadline: float, to_the_end: bool = False) -> Retries:
+        return Retries(None if _calls.urgent(path) else self._budget, deadline, to_the_end)
+
+    def _pay(self) -> bool:
+        return self._budget.withdraw(time.monotonic())
 
     def batch[T](
         self,
@@ -167,30 +161,27 @@ class Transport:
     ) -> list[_wire.Item | ServerError]:
         """Send items until each has an answer that a retry would not change. No item fails because of another."""
         deadline = deadline or self.deadline(wait)
-        answers = self._batch(path, items, body, wait, deadline)
-        failures = 0
+        retries = self.retries(path, deadline, to_the_end=True)
+        post = partial(self.request, "POST", path, wait=wait, deadline=deadline, retries=retries)
+        answers = self._batch(items, body, post)
         while again := [(i, a) for i, a in enumerate(answers) if isinstance(a, ServerError) and repeats(a)]:
-            pause = max(error.retry_after or backoff(failures) for _, error in again)
-            if time.monotonic() + pause >= deadline:
+            if not retries.wait([error for _, error in again]):
                 break
-            time.sleep(pause)
-            failures += 1
-            repeated = self._batch(path, [items[i] for i, _ in again], body, wait, deadline)
+            repeated = self._batch([items[i] for i, _ in again], body, post)
             for (i, _), answer in zip(again, repeated, strict=True):
                 answers[i] = answer
         return answers
 
     def _batch[T](
-        self, path: str, items: Sequence[T], body: Callable[[Sequence[T]], bytes], wait: float, deadline: float
+        self, items: Sequence[T], body: Callable[[Sequence[T]], bytes], post: Callable[[bytes], bytes]
     ) -> list[_wire.Item | ServerError]:
         try:
-            data = self.request("POST", path, body(items), wait=wait, deadline=deadline)
-            return self.answers(data, len(items))
+            return self.answers(post(body(items)), len(items))
         except ServerError as error:
             if len(items) == 1 or error.reason not in MAYBE_ONE_ITEM:
                 return [error] * len(items)
             half = len(items) // 2
-            return [a for part in (items[:half], items[half:]) for a in self._batch(path, part, body, wait, deadline)]
+            return [a for part in (items[:half], items[half:]) for a in self._batch(part, body, post)]
 
     def answers(self, data: bytes, count: int) -> list[_wire.Item | ServerError]:
         """Parse the answer to a batch of so many items."""
@@ -222,19 +213,11 @@ class Transport:
     def credential(self) -> str:
         if self._token:
             return self._token()
-        if not self.settings.api_key_file:
-            return self.settings.api_key
-        if time.monotonic() - self._key_file[0] > 1:
-            try:
-                with open(self.settings.api_key_file, encoding="utf-8-sig") as file:
-                    self._key_file = time.monotonic(), file.read(64 << 10).strip()
-            except (OSError, UnicodeError) as error:
-                raise ServerError("UNAUTHENTICATED", f"cannot read api_key_file: {error}") from None
-        return self._key_file[1]
+        return self._key_file.key() if self._key_file else self.settings.api_key
 
     def close(self) -> None:
-        for at in range(len(self._idle)):
-            self._close_idle(at)
+        for pool in self._pools:
+            pool.close()
 
     def _follow(self, at: int, queue: str, answer: bytes) -> None:
         # The call has succeeded, even if its hint is unreadable, or the interpreter is exiting and starts no thread.
@@ -252,53 +235,36 @@ class Transport:
             self._routes.place(at, "")
             log.debug("cannot tell which node %s is: %s", self._addresses[at], error)
 
-    def _close_idle(self, at: int) -> None:
-        with contextlib.suppress(IndexError):
-            while True:
-                self._idle[at].pop().close()
-
     def _exchange(
         self, at: int, method: str, path: str, body: bytes | None, limit: float, interrupt: Interrupt | None
     ) -> bytes:
         address = self._addresses[at]
-        idle = self._idle[at]
-        request = self._head(address, method, path, len(body or b"")) + (body or b"")
-        connection = None
-        try:
-            with contextlib.suppress(IndexError):
-                connection = idle.pop()
-            connection = connection or Connection(
-                address, self._tls if address.tls else None, min(limit, _FAILOVER_SECONDS)
-            )
-            connection.send(request, limit)
-            if interrupt:
-                interrupt.sockets.add(connection.socket)
-                if interrupt.fired:
-                    interrupt.fire()
-            response = connection.receive()
-        except BaseException as error:
-            if connection:
-                connection.close()
-            if not isinstance(error, OSError):
-                raise
-            self._close_idle(at)
-            raise self._unreachable(address, error) from error
-        finally:
-            if interrupt and connection:
-                interrupt.sockets.discard(connection.socket)
-        if response.reusable and len(idle) < _IDLE_CONNECTIONS and not (interrupt and interrupt.fired):
-            idle.append(connection)
-        else:
-            connection.close()
+        body = body or b""
+        backup = None
+        if not interrupt and len(body) <= MAX_BACKUP_BYTES and _calls.can_back_up(method, path):
+            backup = _for_free if _calls.urgent(path) else self._pay
+        key_file = None if self._token else self._key_file
+        for _ in range(2):
+            key = self.credential()
+            request = self._head(address, method, path, len(body), key) + body
+            try:
+                response = self._pools[at].exchange(request, limit, interrupt, backup)
+            except OSError as error:
+                raise self._unreachable(address, error) from error
+            if response.status != 401 or not key_file or not key_file.replace(key):
+                break
         if response.status != 200:
             raise _refusal(address, response)
         self.reached_at = time.monotonic()
+        self._budget.succeeded(self.reached_at)
+        if key_file:
+            key_file.accepted(key)
         return response.body
 
-    def _head(self, address: Address, method: str, path: str, length: int) -> bytes:
+    def _head(self, address: Address, method: str, path: str, length: int, key: str) -> bytes:
         """Every part of `path` that comes from a user is quoted."""
         head = f"{method} {address.prefix}{path} HTTP/1.1\r\nHost: {address}\r\nUser-Agent: switchyard-python\r\n"
-        if key := self.credential():
+        if key:
             if not (key.isascii() and key.isprintable()):
                 raise ServerError("UNAUTHENTICATED", "the API key has characters that no key has")
             head += f"Authorization: Bearer {key}\r\n"
@@ -338,14 +304,3 @@ def _refusal(address: Address, response: Response) -> ServerError:
         return error
     reasons = {401: "UNAUTHENTICATED", 403: "ACCESS_DENIED", 413: "REQUEST_TOO_LARGE"}
     return ServerError(reasons.get(status, "HTTP_ERROR"), problem)
-
-
-def _tls_context(settings: Settings) -> ssl.SSLContext:
-    try:
-        context = ssl.create_default_context(cafile=settings.ca or None)
-        if settings.client_cert:
-            context.load_cert_chain(settings.client_cert, settings.client_key or None)
-    except OSError as error:
-        files = ", ".join(filter(None, [settings.ca, settings.client_cert, settings.client_key]))
-        raise SwitchyardError(f"cannot load the certificates in {files}: {error}") from None
-    return context

@@ -13,7 +13,9 @@ from dataclasses import dataclass
 
 from .. import _wire
 from .._execution.report import Outcome
-from .._transport._http import Interrupt, Transport, backoff, retryable
+from .._transport._http import Transport, retryable
+from .._transport._pool import Interrupt
+from .._transport._retries import backoff
 from ..errors import ServerError
 from ..worker.poll_sender import FLUSH_SECONDS, PollSender
 from ..worker.renewer import Renewer

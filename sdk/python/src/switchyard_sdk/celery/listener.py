@@ -10,7 +10,9 @@ from collections.abc import Callable
 
 from .. import _wire
 from .._execution.report import Outcome
-from .._transport._http import Interrupt, backoff, retryable
+from .._transport._http import retryable
+from .._transport._pool import Interrupt
+from .._transport._retries import backoff
 from ..errors import ServerError
 from . import messages
 from .broadcast import LIFETIME, Binding, Broadcast

@@ -5,7 +5,7 @@ import logging
 import time
 from collections.abc import Callable
 
-from .._transport._http import backoff
+from .._transport._retries import backoff
 from ..task import Pool
 from . import messages
 from .leases import Lease

@@ -11,7 +11,8 @@ import msgspec
 from .. import _reasons, _threads, _wire
 from .._execution.execute import log_outcome
 from .._execution.report import Outcome
-from .._transport._http import Interrupt, Transport, retryable
+from .._transport._http import Transport, retryable
+from .._transport._pool import Interrupt
 from .._wire import partition_of
 from ..errors import CancelReason, ServerError
 from ..task import Pool

@@ -11,7 +11,9 @@ from collections.abc import Mapping
 from functools import partial
 
 from .. import _threads, _wire
-from .._transport._http import Interrupt, Transport, backoff, retryable
+from .._transport._http import FAILOVER_SECONDS, Transport, retryable
+from .._transport._pool import Interrupt
+from .._transport._retries import backoff
 from ..errors import ServerError
 from .reports import try_timeout
 
@@ -29,6 +31,8 @@ _MAX_PROMISE = 3600
 # Only its timeout ends a poll at a node that has fallen silent. So polls are short while their queue has had tasks.
 _BUSY_WAIT = 2
 _BUSY_SECONDS = 60
+_SLOW_SECONDS = 60
+"""For how long polls get all of their grace after one was late."""
 
 
 class PollSender:
@@ -42,6 +46,7 @@ class PollSender:
         timeout = transport.settings.request_timeout
         self._grace = min(timeout, max(timeout / 3, _GRACE_SECONDS))
         """How long after its wait a poll is given up."""
+        self._slow_until = -math.inf
         self._prefix = os.urandom(8).hex()
         self._numbers = itertools.count()
         self._busy_until: dict[str, float] = {}
@@ -56,17 +61,22 @@ class PollSender:
         if time.monotonic() < self._busy_until.get(queue, 0):
             wait = min(wait, _BUSY_WAIT)
         if not self.has_feature(_FEATURE):
-            return self._post(queue, request, wait, interrupt)
+            return self._post(queue, request, wait, self._grace, interrupt)
         poll_id = f"{self._prefix}{next(self._numbers):x}"
         promise = min(wait + self._grace + _ABANDON_SECONDS, _MAX_PROMISE)
         request = {**request, "pollId": poll_id, "abandonSeconds": math.ceil(promise)}
         self._open[poll_id] = queue, interrupt
         lost = True
+        # A late poll has probably lost its connection, and is cheap to abandon. If the server is slow, the next waits.
+        start = time.monotonic()
+        grace = self._grace if start < self._slow_until else min(self._grace, FAILOVER_SECONDS)
         try:
-            polled = self._post(queue, request, wait, interrupt)
+            polled = self._post(queue, request, wait, grace, interrupt)
             lost = polled.abandon
             return polled
         finally:
+            if time.monotonic() > start + wait + FAILOVER_SECONDS / 2:
+                self._slow_until = time.monotonic() + _SLOW_SECONDS
             with self._changed:
                 if self._open.pop(poll_id, None) and lost:
                     self._abandon(queue, poll_id)
@@ -108,11 +118,13 @@ class PollSender:
                 log.warning("cannot abandon the last polls; if they were given tasks, these lose an attempt")
                 self._lost.clear()
 
-    def _post(self, queue: str, request: Mapping[str, object], wait: float, interrupt: Interrupt) -> _wire.Polled:
+    def _post(
+        self, queue: str, request: Mapping[str, object], wait: float, grace: float, interrupt: Interrupt
+    ) -> _wire.Polled:
         transport = self._transport
         body = _wire.encode({**request, "wait": _wire.duration(wait)})
         path = transport.path(queue, "/tasks:poll")
-        deadline = time.monotonic() + wait + self._grace
+        deadline = time.monotonic() + wait + grace
         data = transport.request("POST", path, body, wait=wait, deadline=deadline, interrupt=interrupt)
         polled = transport.parse(data, _wire.decode_polled)
         if polled.tasks:

@@ -10,7 +10,9 @@ from collections.abc import Callable
 from msgspec import Raw
 
 from .. import _features, _reasons, _threads, _wire
-from .._transport._http import Interrupt, Transport, backoff, retryable
+from .._transport._http import Transport, retryable
+from .._transport._pool import Interrupt
+from .._transport._retries import backoff
 from ..errors import ServerError
 from .demand import Poll, Subscription
 from .leases import HEARTBEAT

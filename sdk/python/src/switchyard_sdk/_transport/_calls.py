@@ -1,0 +1,16 @@
+"""What the transport has to know about each call of the HTTP API."""
+
+_REPORTS = {"tasks:complete", "tasks:fail", "tasks:release", "tasks:extend", "tasks:record", "tasks:journal"}
+_URGENT = _REPORTS | {"tasks:watch", "tasks:progress", "tasks:resume", "polls:abandon"}
+_IDEMPOTENT = _REPORTS | {"tasks:add"}
+
+
+def urgent(path: str) -> bool:
+    """A lease depends on the call, so it never waits for the retry budget."""
+    return path.rpartition("/")[2] in _URGENT
+
+
+def can_back_up(method: str, path: str) -> bool:
+    """The server answers as soon as it can, and getting the request twice does no harm."""
+    call = path.rpartition("/")[2]
+    return call in _IDEMPOTENT or (method == "GET" and not call.startswith("log?"))
