@@ -1,9 +1,11 @@
 // Waits for tasks share long polls, so thousands of them need few connections.
 import { ServerError } from "./errors.js";
 import { seconds } from "./rules.js";
-import { type Answer, MAX_ITEMS, now, own, retryable, type Transport } from "./transport.js";
+import { now } from "./retries.js";
+import { type Answer, MAX_ITEMS, own, retryable, type Transport } from "./transport.js";
 import type * as wire from "./wire.js";
 
+const FIRST_WAIT = 2000;
 export const LONG_WAIT = 20_000;
 /** From so many polls on, they are short, and take the newcomers along when they start again. */
 const LONG_POLLS = 32;
@@ -19,6 +21,7 @@ export interface Awaited {
 
 interface Waiter {
   task: Awaited;
+  since: number;
   /** It is gone once the caller has an answer or has given up. */
   settle: ((answer: wire.Item | Error) => void) | undefined;
   /** Tells its poll that the caller has given up. */
@@ -66,6 +69,7 @@ export class Awaits {
       };
       const waiter: Waiter = {
         task,
+        since: now(),
         settle: (answer) => {
           waiter.settle = undefined;
           for (const signal of signals) listen(signal, abort, false);
@@ -124,7 +128,10 @@ export class Awaits {
         left--;
         if (!left) controller.abort();
       };
-    const wait = this.#shared && this.#polls >= LONG_POLLS ? SHORT_WAIT : LONG_WAIT;
+    // Only its timeout ends a poll whose connection has silently died. So polls grow with the time already waited.
+    const waited = Math.round(now() - (waiters.at(-1) as Waiter).since);
+    const crowded = this.#shared && this.#polls >= LONG_POLLS;
+    const wait = crowded ? SHORT_WAIT : Math.min(Math.max(waited, FIRST_WAIT), LONG_WAIT);
     let answers: Answer[];
     try {
       answers = await this.#transport.batch(

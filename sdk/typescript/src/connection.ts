@@ -6,6 +6,7 @@ import { type ConnectionOptions, type Settings, strictByDefault } from "./settin
 import type { Prepared } from "./task.js";
 import type { TaskHandle } from "./handle.js";
 import { Transport } from "./transport.js";
+import { report } from "./warnings.js";
 
 export class Connection {
   readonly transport: Transport;
@@ -18,8 +19,8 @@ export class Connection {
   readonly #awaiters = new Map<string, Awaits>();
 
   constructor(settings: Settings, { fetch, token }: ConnectionOptions = {}) {
-    const send = isNode() && !fetch ? nodeSender(settings, builtin) : fetchSender(settings, fetch);
-    this.transport = new Transport(settings, send, builtin, token);
+    const send = isNode() && !fetch ? nodeSender(settings, builtin, report) : fetchSender(settings, fetch);
+    this.transport = new Transport(settings, send, builtin, report, token);
   }
 
   /** Only callers with the same `token` share requests. */

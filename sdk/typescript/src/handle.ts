@@ -8,7 +8,8 @@ import type { TaskRef } from "./options.js";
 import * as r from "./rules.js";
 import { checksNothing, read, type Schema, UNCHECKED } from "./schema.js";
 import { newId } from "./task.js";
-import { type Call, sleep } from "./transport.js";
+import { sleep } from "./retries.js";
+import type { Call } from "./transport.js";
 import * as wire from "./wire.js";
 
 export interface WaitOptions {

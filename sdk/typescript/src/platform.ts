@@ -1,8 +1,9 @@
 // What differs between runtimes. Nothing here imports a module, so the producer can be bundled for any of them.
-import type * as fs from "node:fs";
 import type * as http from "node:http";
 import type * as https from "node:https";
-import { InvalidInput, messageOf, ServerError } from "./errors.js";
+import { Certificates, type Load, type Warn } from "./credentials.js";
+import { InvalidInput, ServerError } from "./errors.js";
+import { now } from "./retries.js";
 import type { Settings } from "./settings.js";
 
 export interface Request {
@@ -14,6 +15,12 @@ export interface Request {
   signal?: AbortSignal;
   /** The process may exit without the answer. `fetch` has no way to allow that. */
   unref?: boolean;
+  /** It takes no connection that has been idle for so long. `fetch` chooses by itself. */
+  maxIdle?: number;
+  /** Gets a function that ends the request, unless it is over. */
+  started?: (end: () => void) => void;
+  /** Is called when the answer begins. */
+  answering?: () => void;
 }
 
 export interface Response {
@@ -23,9 +30,6 @@ export interface Response {
 }
 
 export type Send = (url: string, request: Request) => Promise<Response>;
-
-/** Loads a module of Node.js, where there are any. */
-export type Load = (name: string) => unknown;
 
 const runtime = globalThis as { navigator?: { userAgent?: string }; process?: { getBuiltinModule?: Load } };
 
@@ -41,28 +45,19 @@ export function canShare(): boolean {
   return isNode() || "Bun" in globalThis || "Deno" in globalThis;
 }
 
-export function readFile(load: Load, setting: string, path: string): string {
-  const files = load("node:fs") as typeof fs | undefined;
-  if (!files) throw new InvalidInput(`this runtime cannot read the file of ${setting}`);
-  try {
-    if (files.statSync(path).size > 1 << 20) throw new Error(`${path} has more than 1 MiB`);
-    const text = files.readFileSync(path, "utf8").trim();
-    if (!text) throw new Error(`${path} is empty`);
-    return text;
-  } catch (error) {
-    throw new InvalidInput(`cannot read the file of ${setting}: ${messageOf(error)}`);
-  }
-}
-
 export function fetchSender(settings: Settings, custom: typeof fetch | undefined): Send {
   if (settings.ca || settings.clientCert) {
     throw new InvalidInput("ca and clientCert need Node.js; elsewhere, pass a fetch that has them");
   }
-  return async (url, { method, headers, body, limit, signal }) => {
+  return async (url, { method, headers, body, limit, signal, started, answering }) => {
     const controller = new AbortController();
     const abort = (): void => controller.abort(new Error("it has not answered in time"));
     const timer = setTimeout(abort, limit);
     signal?.addEventListener("abort", abort);
+    let over = false;
+    started?.(() => {
+      if (!over) abort();
+    });
     try {
       const response = await (custom ?? fetch)(url, {
         method,
@@ -71,8 +66,10 @@ export function fetchSender(settings: Settings, custom: typeof fetch | undefined
         redirect: "manual",
         signal: controller.signal,
       });
+      answering?.();
       return { status: response.status, text: await response.text(), retryAfter: response.headers.get("retry-after") };
     } finally {
+      over = true;
       clearTimeout(timer);
       signal?.removeEventListener("abort", abort);
     }
@@ -88,21 +85,23 @@ const BAD_CERTIFICATE = /CERT|^UNABLE_TO_VERIFY|^ERR_SSL_TLSV1_ALERT_UNKNOWN_CA$
 export function nodeSender(
   settings: Settings,
   load: Load,
+  warn: Warn,
   cancel?: (request: http.ClientRequest, end: () => void) => void,
 ): Send {
-  const pem = (name: "ca" | "clientCert" | "clientKey"): string | undefined =>
-    !settings[name] || settings[name].includes("-----")
-      ? settings[name] || undefined
-      : readFile(load, name, settings[name]);
-  const tls = { ca: pem("ca"), cert: pem("clientCert"), key: pem("clientKey") };
-  if (tls.cert) tls.key ??= tls.cert;
+  const certificates = settings.ca || settings.clientCert ? new Certificates(settings, load, warn) : undefined;
   const agents: Record<string, { module: typeof https; agent: http.Agent } | undefined> = {};
 
-  return (url, { method, headers, body, limit, signal, unref }) =>
+  return (url, { method, headers, body, limit, signal, unref, maxIdle, started, answering }) =>
     new Promise((resolve, reject) => {
       const scheme = url.startsWith("https") ? "node:https" : "node:http";
-      const { module, agent } = (agents[scheme] ??= connect(load(scheme) as typeof https, tls));
+      const { module, agent } = (agents[scheme] ??= connect(
+        load(scheme) as typeof https,
+        scheme === "node:https" ? certificates : undefined,
+      ));
+      if (maxIdle !== undefined) closeIdle(agent, url, maxIdle);
+      let over = false;
       const request = module.request(url, { method, headers, agent }, (response) => {
+        answering?.();
         const chunks: Buffer[] = [];
         response.on("data", (chunk: Buffer) => chunks.push(chunk));
         response.on("error", fail);
@@ -114,12 +113,19 @@ export function nodeSender(
       });
       const end = (): void => void request.destroy(new Error("it has not answered in time"));
       const abort = (): void => (cancel ? cancel(request, end) : end());
-      const timer = setTimeout(end, limit);
+      const timer = setTimeout(() => {
+        closeIdle(agent, url, 0); // Whatever has silenced this connection may have silenced the others.
+        end();
+      }, limit);
+      started?.(() => {
+        if (!over) end();
+      });
       if (unref) {
         timer.unref();
         request.on("socket", (socket) => socket.unref());
       }
       function done(): void {
+        over = true;
         clearTimeout(timer);
         signal?.removeEventListener("abort", abort);
       }
@@ -136,6 +142,27 @@ export function nodeSender(
     });
 }
 
-function connect(module: typeof https, tls: https.AgentOptions): { module: typeof https; agent: http.Agent } {
-  return { module, agent: new module.Agent({ keepAlive: true, maxFreeSockets: 64, ...tls }) };
+/** When each connection last became idle. */
+const idleSince = new WeakMap<object, number>();
+
+function connect(module: typeof https, certificates?: Certificates): { module: typeof https; agent: http.Agent } {
+  // A resumed TLS session would go on with the certificates that it began with.
+  const agent = new module.Agent({ keepAlive: true, maxFreeSockets: 64, maxCachedSessions: certificates && 0 });
+  agent.on("free", (socket: object) => idleSince.set(socket, now()));
+  if (certificates) {
+    const create = agent.createConnection.bind(agent);
+    agent.createConnection = (options, done) => create({ ...options, ...certificates.current() }, done);
+  }
+  return { module, agent };
+}
+
+/** Makes the next request to `url` take a new connection, unless one has been idle for less than `maxIdle`. */
+function closeIdle(agent: http.Agent, url: string, maxIdle: number): void {
+  const { hostname, port, protocol } = new URL(url);
+  const name = `${hostname.replace(/^\[|\]$/g, "")}:${port || (protocol === "https:" ? 443 : 80)}:`;
+  for (const [key, sockets = []] of Object.entries(agent.freeSockets)) {
+    const latest = sockets.findLast((socket) => !socket.destroyed);
+    if (!key.startsWith(name) || !latest || now() - (idleSince.get(latest) ?? 0) < maxIdle) continue;
+    for (const socket of [...sockets]) socket.destroy();
+  }
 }

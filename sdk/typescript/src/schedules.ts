@@ -4,7 +4,7 @@ import type { TaskHandle } from "./handle.js";
 import { DEFAULTS, type TaskDefaults } from "./options.js";
 import * as r from "./rules.js";
 import { newId, Prepared, type Task } from "./task.js";
-import { backoff, now, sleep } from "./transport.js";
+import { backoff, now, sleep } from "./retries.js";
 
 /** When a schedule fires. It needs `cron` or `every`. */
 export interface ScheduleOptions {

@@ -12,7 +12,7 @@ export interface ConnectionOptions {
   apiKeyFile?: string;
   /** Returns a token for each call and request, in the caller's context, so it should cache. A worker calls it every second. */
   token?: () => string | Promise<string>;
-  /** For TLS on Node.js, each as PEM or as the path of a file. */
+  /** For TLS on Node.js, each as PEM or as the path of a file. Files are read again for each new connection. */
   ca?: string;
   clientCert?: string;
   clientKey?: string;

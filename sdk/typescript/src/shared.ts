@@ -2,7 +2,8 @@
 // does. So while it is slow or being retried, its tasks are also sent apart, and a caller whose task gets through waits
 // no longer. IDs make that safe.
 import { hasReason, ServerError } from "./errors.js";
-import { type Answer, type Call, MAX_ITEMS, MAX_REQUEST, now, sleep } from "./transport.js";
+import { now, sleep } from "./retries.js";
+import { type Answer, type Call, MAX_ITEMS, MAX_REQUEST } from "./transport.js";
 
 const MAX_APART = 16;
 const GRACE = 50;

@@ -1,8 +1,13 @@
 // Requests to the server: failover and retries.
+import { Backups, MAX_BACKUP } from "./backups.js";
+import { Budget } from "./budget.js";
+import { idempotent, urgent } from "./calls.js";
+import { isKey, KeyFile, type Load, type Warn } from "./credentials.js";
 import { hasReason, messageOf, ServerError, ServerTooOld, SwitchyardError, Unavailable } from "./errors.js";
 import { FEATURES, featuresOf } from "./features.js";
-import { type Load, readFile, type Response, type Send } from "./platform.js";
+import type { Response, Send } from "./platform.js";
 import { INTERRUPTED, OTHER_ADDRESS, REFUSED } from "./reasons.js";
+import { now, Retries } from "./retries.js";
 import { Routes } from "./routes.js";
 import { MAX_TIMER, queueName, retryAfter as readRetryAfter } from "./rules.js";
 import type { Settings } from "./settings.js";
@@ -27,7 +32,9 @@ const PROXY_REASONS: Record<number, string> = {
   403: "ACCESS_DENIED",
   413: "REQUEST_TOO_LARGE",
 };
-const FAILOVER = 4000;
+export const FAILOVER = 4000;
+/** A request that can have no backup avoids connections that have been idle for longer, since they may be dead. */
+const FRESH = 1000;
 const SHORTEST_TRY = 500;
 const IDENTIFY = 1000;
 const TASK_CALL = /^\/queues\/([^/]+)\/tasks/;
@@ -35,17 +42,6 @@ const TASK_CALL = /^\/queues\/([^/]+)\/tasks/;
 export const MAX_ITEMS = 1000;
 /** In characters, each of which takes at most three bytes. */
 export const MAX_REQUEST = 1 << 20;
-
-export const now = (): number => performance.now();
-export const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
-export const backoff = (failures: number): number => Math.min(20 * 2 ** failures, 2000) * (0.5 + Math.random() / 2);
-
-/**
- * There is always a second try, at once: the first may have met a connection that the server had closed, or have run
- * out of time while the event loop was blocked.
- */
-const pauseAfter = (error: ServerError, failures: number): number =>
-  error.retryAfter ?? (failures && backoff(failures));
 
 export function retryable(error: unknown): error is ServerError {
   if (!(error instanceof ServerError)) return false;
@@ -58,6 +54,8 @@ export interface Call {
   deadline?: number;
   signal?: AbortSignal;
   once?: boolean;
+  /** The server must not get it twice, although calls to its path usually allow that. */
+  single?: boolean;
   /** Which items of a batch are sent again; by default all that are retryable. */
   repeats?: (answer: Answer | undefined) => boolean;
   /** The features that its path belongs to. */
@@ -84,18 +82,21 @@ export class Transport {
   itemErrors = false;
   readonly root: string;
   readonly #send: Send;
-  readonly #load: Load;
+  readonly #backups: Backups;
+  readonly #budget = new Budget();
   readonly #routes: Routes;
-  #keyFile = { key: "", readAt: -Infinity };
+  readonly #keyFile: KeyFile | undefined;
 
   constructor(
     readonly settings: Settings,
     send: Send,
     load: Load,
+    warn: Warn,
     readonly token?: () => string | Promise<string>,
   ) {
     this.#send = send;
-    this.#load = load;
+    this.#backups = new Backups(send);
+    this.#keyFile = settings.apiKeyFile && !token ? new KeyFile(settings.apiKeyFile, load, warn) : undefined;
     this.root = `/v1/namespaces/${settings.namespace}`;
     this.#routes = new Routes(settings.urls.length, Math.floor(Math.random() * 1e9));
   }
@@ -110,31 +111,40 @@ export class Transport {
     const text = typeof body === "object" ? JSON.stringify(body) : body;
     const { urls, followHints } = this.settings;
     const queue = (followHints && urls.length > 1 && TASK_CALL.exec(path.slice(this.root.length))?.[1]) || "";
-    for (let failures = 0; ; failures++) {
+    let pay: (() => boolean) | undefined;
+    if (!wait && !call.single && (text?.length ?? 0) <= MAX_BACKUP && idempotent(method, path)) {
+      pay = () => urgent(path) || this.#budget.withdraw(now());
+    }
+    let retries: Retries | undefined;
+    for (let replaced = false; ;) {
       const key = await this.credential();
       signal?.throwIfAborted();
       const at = this.#routes.choose(queue, call.spec, now());
       const limit = Math.min(Math.max(deadline - now(), SHORTEST_TRY), urls.length > 1 ? wait + FAILOVER : MAX_TIMER);
       try {
-        const answer = await this.#exchange<T>(urls[at] as string, path, { method, body: text, limit, signal }, key);
+        const request = { method, body: text, limit, signal, maxIdle: pay ? undefined : FRESH };
+        const answer = await this.#exchange<T>(urls[at] as string, path, request, key, pay);
         if (queue && this.#routes.hinted(at, queue, (answer as wire.Hinted).hint?.owners, now())) this.#identify(key);
         return answer;
       } catch (error) {
         signal?.throwIfAborted();
         if (!(error instanceof ServerError)) throw error;
-        if (error.reason === "UNAUTHENTICATED" && this.#keyFile.key) {
-          this.#keyFile.readAt = -Infinity;
-          if ((await this.credential()) !== key) continue; // It has just been rotated.
-        }
+        const another = error.reason === "UNAUTHENTICATED" && !!this.#keyFile?.replace(key);
+        replaced = another && !replaced;
+        if (replaced) continue;
         if (MAYBE_TOO_OLD.includes(error.reason) && path !== "/v1/server") {
           await this.serverInfo(deadline, call.needs ?? featuresOf(text));
         }
         if (ANOTHER_ADDRESS.includes(error.reason)) this.#routes.leave(at, now());
-        const pause = pauseAfter(error, failures);
-        if (!retryable(error) || call.once || (pause && now() + pause >= deadline)) throw error;
-        if (pause) await sleep(pause);
+        if (!retryable(error) || call.once) throw error;
+        retries ??= this.#retries(path, deadline, signal);
+        if (!(await retries.wait([error]))) throw error;
       }
     }
+  }
+
+  #retries(path: string, deadline: number, signal?: AbortSignal): Retries {
+    return new Retries(urgent(path) ? undefined : this.#budget, deadline, signal);
   }
 
   /** Sends items until each has an answer that a retry would not change. No item fails because of another. */
@@ -158,20 +168,20 @@ export class Transport {
     };
     const answers: Answer[] = [];
     const { repeats = retryable } = call;
-    for (let failures = 0, open = [...items.keys()]; ; failures++) {
+    const retries = this.#retries(path, deadline, call.signal);
+    for (let open = [...items.keys()]; ;) {
       const latest = await send(open.map((i) => items[i] as T));
-      let pause = 0;
+      const errors: ServerError[] = [];
       open = open.filter((i, n) => {
         const answer = latest[n] as Answer;
         const again = repeats(answer);
-        if (again) pause = Math.max(pause, pauseAfter(answer as ServerError, failures));
+        if (again) errors.push(answer as ServerError);
         // A refusal of this try does not tell whether an earlier one has taken effect.
         const refused = (again && !hasReason(answer, ...INTERRUPTED)) || hasReason(answer, ...NOT_LOOKED_AT);
         if (!refused || !hasReason(answers[i], ...(again ? UNCERTAIN : INTERRUPTED))) answers[i] = answer;
         return again;
       });
-      if (!open.length || call.once || (pause && now() + pause >= deadline)) return answers;
-      if (pause) await sleep(pause);
+      if (!open.length || call.once || !(await retries.wait(errors))) return answers;
     }
   }
 
@@ -211,13 +221,11 @@ export class Transport {
   }
 
   async credential(): Promise<string> {
-    const { apiKey, apiKeyFile } = this.settings;
     try {
-      if (!this.token && apiKeyFile && now() > this.#keyFile.readAt + 1000) {
-        this.#keyFile = { key: readFile(this.#load, "apiKeyFile", apiKeyFile), readAt: now() };
-      }
-      const key: unknown = this.token ? await this.#askForToken(this.token) : apiKeyFile ? this.#keyFile.key : apiKey;
-      if (typeof key === "string" && /^[ -~]*$/.test(key)) return key;
+      const key: unknown = this.token
+        ? await this.#askForToken(this.token)
+        : (this.#keyFile?.key() ?? this.settings.apiKey);
+      if (isKey(key)) return key;
     } catch (cause) {
       throw Object.assign(new ServerError("UNAUTHENTICATED", `there is no key: ${messageOf(cause)}`), { cause });
     }
@@ -248,12 +256,14 @@ export class Transport {
     path: string,
     request: Omit<Parameters<Send>[1], "headers">,
     key: string,
+    pay?: () => boolean,
   ): Promise<T> {
     const headers: Record<string, string> = { "content-type": "application/json" };
     if (key) headers.authorization = `Bearer ${key}`;
     let response: Response;
     try {
-      response = await this.#send(url + path, { ...request, headers });
+      const whole = { ...request, headers };
+      response = await (pay ? this.#backups.send(url + path, whole, pay) : this.#send(url + path, whole));
     } catch (error) {
       if (error instanceof SwitchyardError) throw error;
       const cause = (error as Error | undefined)?.cause ?? error;
@@ -272,6 +282,8 @@ export class Transport {
     if (answer?.metadata?.item_errors) this.itemErrors = true;
     if (response.status !== 200 || typeof answer !== "object" || !answer) throw refusal(url, response, answer);
     this.reachedAt = now();
+    this.#budget.succeeded(this.reachedAt);
+    this.#keyFile?.accepted(key);
     return answer as T;
   }
 }

@@ -6,6 +6,10 @@ const given = new Set<string>();
 export function warn(text: string): void {
   if (given.has(text) || given.size >= MAX_WARNINGS) return;
   given.add(text);
+  report(text);
+}
+
+export function report(text: string): void {
   ((globalThis.process as Partial<NodeJS.Process> | undefined)?.emitWarning ?? console.warn)(`switchyard: ${text}`);
 }
 

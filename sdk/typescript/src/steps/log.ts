@@ -2,7 +2,7 @@
 import { LONG_WAIT, OUTAGE } from "../awaits.js";
 import type { TaskHandle } from "../handle.js";
 import * as r from "../rules.js";
-import { now } from "../transport.js";
+import { now } from "../retries.js";
 import type * as wire from "../wire.js";
 import { get } from "./call.js";
 

@@ -3,7 +3,8 @@
 import { clearTimeout, setTimeout } from "node:timers";
 import { hasReason } from "../errors.js";
 import { STEPS } from "../steps/call.js";
-import { type Answer, fitting, MAX_ITEMS, MAX_REQUEST, now, retryable, type Transport } from "../transport.js";
+import { now } from "../retries.js";
+import { type Answer, fitting, MAX_ITEMS, MAX_REQUEST, retryable, type Transport } from "../transport.js";
 import { afterMicrotasks } from "./turns.js";
 
 /** The answer to more records may be long, so their request is not routed like a lone add. */

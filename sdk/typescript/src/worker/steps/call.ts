@@ -1,5 +1,5 @@
 // One call of `job.steps`, from its start until the handler has its outcome.
-import { now } from "../../transport.js";
+import { now } from "../../retries.js";
 import type * as wire from "../../wire.js";
 import { ignore, StepPromise } from "./promise.js";
 

@@ -6,7 +6,7 @@ import { attempts, retry } from "../../options.js";
 import * as r from "../../rules.js";
 import { checksNothing, type Schema } from "../../schema.js";
 import type { StepContext, StepOptions } from "../../steps/types.js";
-import { now } from "../../transport.js";
+import { now } from "../../retries.js";
 import { isValueError } from "../../values/errors.js";
 import { NotRetryable, RetryAfter, Snooze, TaskAborted } from "../../verdicts.js";
 import * as wire from "../../wire.js";

@@ -2,7 +2,7 @@
 // leaves a marker, and a replay holds back the later outcomes until the handler has made that call again.
 import { clearTimeout, setTimeout } from "node:timers";
 import { about } from "../../steps/errors.js";
-import { now } from "../../transport.js";
+import { now } from "../../retries.js";
 import { soon } from "../turns.js";
 import type { Call } from "./call.js";
 import { type Marker, timeoutFor } from "./late-markers.js";

@@ -1,7 +1,7 @@
 // Starts steps and waits, after what the server has to know first.
 import { seconds } from "../../rules.js";
 import { about, Suspended } from "../../steps/errors.js";
-import { now } from "../../transport.js";
+import { now } from "../../retries.js";
 import type * as wire from "../../wire.js";
 import { afterMicrotasks } from "../turns.js";
 import type { Call, Store } from "./call.js";

@@ -1,7 +1,7 @@
 // Suspends an idle handler, and takes that back if one of its branches turns out to have been busy outside of its steps.
 import { messageOf } from "../../errors.js";
 import { about, Suspended } from "../../steps/errors.js";
-import { now } from "../../transport.js";
+import { now } from "../../retries.js";
 import { afterMicrotasks } from "../turns.js";
 import type { Run } from "./run.js";
 

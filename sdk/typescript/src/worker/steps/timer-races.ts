@@ -3,7 +3,7 @@
 // Unlike late-calls.ts, this covers a handler that calls its next step only after the loser has ended.
 import { setTimeout as sleep } from "node:timers/promises";
 import { about } from "../../steps/errors.js";
-import { now } from "../../transport.js";
+import { now } from "../../retries.js";
 import * as wire from "../../wire.js";
 import { afterMicrotasks, soon } from "../turns.js";
 import type { Call } from "./call.js";

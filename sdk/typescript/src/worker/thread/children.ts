@@ -1,7 +1,7 @@
 // The child processes of a worker with process isolation.
 import { type ChildProcess, spawn } from "node:child_process";
 import type { Duplex } from "node:stream";
-import { now } from "../../transport.js";
+import { now } from "../../retries.js";
 import type * as wire from "../../wire.js";
 import type { ChildReport, Isolation, Order, Outcome } from "../messages.js";
 import { type Events, Host, type Hosts } from "./host.js";

@@ -1,6 +1,7 @@
 // Holds back a queue or a fairness key for a handler that was told to back off.
 import { messageOf } from "../../errors.js";
-import { now, type Transport } from "../../transport.js";
+import { now } from "../../retries.js";
+import type { Transport } from "../../transport.js";
 import type { Hold, Outcome } from "../messages.js";
 import { covers, holdBody } from "../requests.js";
 import type { LeaseManager } from "./lease-manager.js";

@@ -1,6 +1,6 @@
 // The supervisor's side of an executor.
 import type { MessagePort } from "node:worker_threads";
-import { now } from "../../transport.js";
+import { now } from "../../retries.js";
 import type * as wire from "../../wire.js";
 import { MAX_BATCHED, type SlotTable } from "../slot-table.js";
 import { timeoutRestart } from "../disk-full.js";

@@ -2,7 +2,8 @@
 import { ServerError } from "../../errors.js";
 import { LEASE_OVER } from "../../reasons.js";
 import { seconds } from "../../rules.js";
-import { type Answer, now, type Transport } from "../../transport.js";
+import { now } from "../../retries.js";
+import type { Answer, Transport } from "../../transport.js";
 import type { AbortCode } from "../../verdicts.js";
 import type * as wire from "../../wire.js";
 import type { Outcome } from "../messages.js";
@@ -74,7 +75,7 @@ export class LeaseManager {
     const path = this.transport.path(lease.subscription.queue, "/tasks:extend");
     const body = { extensions: [{ leaseToken: lease.task.leaseToken, begin: true }] };
     const answer = await this.transport
-      .request<{ results?: wire.Item[] }>("POST", path, body, { once: true })
+      .request<{ results?: wire.Item[] }>("POST", path, body, { once: true, single: true })
       .catch(() => undefined);
     lease.began = now();
     return !!answer?.results?.[0] && !answer.results[0].error;

@@ -1,5 +1,6 @@
 // Tells Sentry about attempts that no worker has reported on. That alone is no crash: a handler may have outlasted its timeout.
-import { now, type Transport } from "../../transport.js";
+import { now } from "../../retries.js";
+import type { Transport } from "../../transport.js";
 import type * as wire from "../../wire.js";
 import type { Outcome } from "../messages.js";
 import type { Lease } from "./leases.js";

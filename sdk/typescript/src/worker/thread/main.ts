@@ -1,9 +1,11 @@
 // The worker's thread. The build bundles this file into a string.
 import type { ClientRequest } from "node:http";
 import { parentPort, workerData } from "node:worker_threads";
+import type { Load } from "../../credentials.js";
 import { ServerError, SwitchyardError } from "../../errors.js";
-import { type Load, nodeSender } from "../../platform.js";
-import { now, retryable, Transport } from "../../transport.js";
+import { nodeSender } from "../../platform.js";
+import { now } from "../../retries.js";
+import { retryable, Transport } from "../../transport.js";
 import type * as wire from "../../wire.js";
 import { SlotTable } from "../slot-table.js";
 import type { Plan, Problem, ToThread } from "../messages.js";
@@ -38,7 +40,14 @@ async function supervise(plan: Plan): Promise<Problem | undefined> {
   });
   const { settings, isolation, killAfter } = plan;
   const currentToken = token === undefined ? undefined : (): string => token as string;
-  const transport = new Transport(settings, nodeSender(settings, require, halfClose), require, currentToken);
+  const warn = (message: string): void => log("warn", message);
+  const transport = new Transport(
+    settings,
+    nodeSender(settings, require, warn, halfClose),
+    require,
+    warn,
+    currentToken,
+  );
 
   const stopped = new Promise<undefined>((resolve) =>
     stop.controller.signal.addEventListener("abort", () => resolve(undefined)),

@@ -2,7 +2,8 @@
 import { randomUUID } from "node:crypto";
 import { hasReason } from "../../errors.js";
 import { seconds } from "../../rules.js";
-import { backoff, now, retryable, sleep, type Transport } from "../../transport.js";
+import { backoff, now, sleep } from "../../retries.js";
+import { FAILOVER, retryable, type Transport } from "../../transport.js";
 import type * as wire from "../../wire.js";
 import { stepSupport } from "../requests.js";
 import { tryTimeout } from "./reports.js";
@@ -16,6 +17,8 @@ const MAX_PROMISE = 3_600_000;
 /** Only its timeout ends a poll at a node that has fallen silent. So polls are short while their queue has had tasks. */
 const BUSY_WAIT = 2000;
 const BUSY_FOR = 60_000;
+/** For how long polls get all of their grace after one was late. */
+const SLOW_FOR = 60_000;
 
 export interface PollCall {
   wait: number;
@@ -27,6 +30,7 @@ export interface PollCall {
 export class PollSender {
   /** How long after its wait a poll is given up. */
   private readonly grace: number;
+  private slowUntil = -Infinity;
   private checkedAt = now();
   private readonly busyUntil = new Map<string, number>();
   /** The queue of each poll that is under way. */
@@ -52,16 +56,25 @@ export class PollSender {
   async send(queue: string, request: object, call: PollCall): Promise<wire.Polled> {
     if (now() < (this.busyUntil.get(queue) ?? 0)) call = { ...call, wait: Math.min(call.wait, BUSY_WAIT) };
     this.refreshFeatures();
-    if (!this.features.includes(FEATURE)) return this.post(queue, request, call);
+    if (!this.features.includes(FEATURE)) return this.post(queue, request, call, this.grace);
     const pollId = randomUUID();
     const promise = Math.min(call.wait + this.grace + ABANDON_TIME, MAX_PROMISE);
     this.open.set(pollId, queue);
     let lost = true;
+    // A late poll has probably lost its connection, and is cheap to abandon. If the server is slow, the next waits.
+    const start = now();
+    const grace = start < this.slowUntil ? this.grace : Math.min(this.grace, FAILOVER);
     try {
-      const polled = await this.post(queue, { ...request, pollId, abandonSeconds: Math.ceil(promise / 1000) }, call);
+      const polled = await this.post(
+        queue,
+        { ...request, pollId, abandonSeconds: Math.ceil(promise / 1000) },
+        call,
+        grace,
+      );
       lost = !!polled.abandon;
       return polled;
     } finally {
+      if (now() > start + call.wait + FAILOVER / 2) this.slowUntil = now() + SLOW_FOR;
       if (this.open.delete(pollId) && lost) this.abandon(queue, pollId);
     }
   }
@@ -72,12 +85,17 @@ export class PollSender {
     this.open.clear();
   }
 
-  private async post(queue: string, request: object, { wait, complete, signal }: PollCall): Promise<wire.Polled> {
+  private async post(
+    queue: string,
+    request: object,
+    { wait, complete, signal }: PollCall,
+    grace: number,
+  ): Promise<wire.Polled> {
     const path = this.transport.path(queue, "/tasks:poll");
     const rest = complete ? `,"complete":${complete}` : "";
     const { journalVersion, missingFeatures } = stepSupport(this.features);
     const body = `${JSON.stringify({ ...request, journalVersion }).slice(0, -1)},"wait":"${seconds(wait)}"${rest}}`;
-    const deadline = now() + wait + this.grace;
+    const deadline = now() + wait + grace;
     const polled = await this.transport.request<wire.Polled>("POST", path, body, {
       wait,
       deadline,

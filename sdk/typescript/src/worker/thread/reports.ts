@@ -2,7 +2,8 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { ServerError } from "../../errors.js";
 import { ATTEMPT_OVER, MENDABLE } from "../../reasons.js";
-import { type Answer, answerOf, fitting, now, retryable, sleep, type Transport } from "../../transport.js";
+import { now, sleep } from "../../retries.js";
+import { type Answer, answerOf, fitting, retryable, type Transport } from "../../transport.js";
 import type * as wire from "../../wire.js";
 import { diskFull, FULL_DISK_PAUSE, retryableSoon } from "../disk-full.js";
 import type { Outcome, Plan, Stored as Entry } from "../messages.js";
