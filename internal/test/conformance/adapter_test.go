@@ -25,6 +25,8 @@ type settings struct {
 	timeout, slots, stopTimeout, killAfter int
 	// These set its value codecs.
 	valueKeys, store, refusePlain string
+	// env overrides its environment.
+	env []string
 }
 
 type task struct {
@@ -70,7 +72,7 @@ func (s *scene) adapter(with settings) *adapter {
 		"CONFORMANCE_STORE=" + with.store,
 		"CONFORMANCE_REFUSE_PLAIN=" + with.refusePlain,
 		fmt.Sprint("CONFORMANCE_TIMEOUT=", cmp.Or(with.timeout, int(await.Limit.Seconds()))),
-	})
+	}, with.env)
 	in, err := cmd.StdinPipe()
 	require.NoError(s, err)
 	out, theirs, err := os.Pipe()

@@ -19,6 +19,8 @@ const (
 	forks capability = "forking"
 	works capability = "a worker"
 	hints capability = "hints behind an HTTP proxy"
+
+	choosesConnections capability = "connections of its own"
 )
 
 type language struct {
@@ -40,6 +42,7 @@ var languages []language
 
 func allLanguages(root, goAdapter string) []language {
 	const noFork, needsNode = "a child process starts afresh", "it needs Node.js"
+	const usesFetch = "fetch has the connections"
 	script := filepath.Join(root, "sdk", "typescript", "conformance", "main.js")
 	return []language{
 		{
@@ -62,7 +65,7 @@ func allLanguages(root, goAdapter string) []language {
 		{
 			name: "typescript-process", runtime: "SWITCHYARD_NODE", args: []string{script}, crashType: "WorkerCrashed",
 			env:   []string{"CONFORMANCE_ISOLATION=process", "CONFORMANCE_FETCH=1"},
-			lacks: map[capability]string{forks: noFork}, variant: true,
+			lacks: map[capability]string{forks: noFork, choosesConnections: usesFetch}, variant: true,
 		},
 		{
 			name: "bun", runtime: "SWITCHYARD_BUN", args: []string{"--no-install", script}, env: []string{"DO_NOT_TRACK=1"},

@@ -49,6 +49,13 @@ func main() {
 	if key := os.Getenv("SWITCHYARD_API_KEY"); key != "" {
 		options = append(options, switchyard.WithAPIKey(key))
 	}
+	if file := os.Getenv("SWITCHYARD_API_KEY_FILE"); file != "" {
+		options = append(options, switchyard.WithAPIKeyFile(file))
+	}
+	if ca := os.Getenv("SWITCHYARD_CA"); ca != "" {
+		files := switchyard.TLSFiles{CA: ca, Cert: os.Getenv("SWITCHYARD_CLIENT_CERT"), Key: os.Getenv("SWITCHYARD_CLIENT_KEY")}
+		options = append(options, switchyard.WithTLSFiles(files))
+	}
 	if keys := os.Getenv("CONFORMANCE_KEYS"); keys != "" {
 		encryption, err := values.Encryption(keys, values.EncryptionOptions{RefusePlain: os.Getenv("CONFORMANCE_REFUSE_PLAIN") != ""})
 		check(err)
