@@ -189,3 +189,16 @@ func awaitStoreAlert(t *testing.T, at *testNode, code, text string) {
 		})
 	})
 }
+
+// BenchmarkAlertFacts has what a round of alerts asks of a node and its store, whatever the number of queues is.
+func BenchmarkAlertFacts(b *testing.B) {
+	s, stop := startReal(b, nil)
+	defer stop()
+	n := watchedNode{s: s}
+	for b.Loop() {
+		n.Report(b.Context())
+		_, err := n.DescribeStore(b.Context())
+		require.NoError(b, err)
+	}
+	b.ReportMetric(100*b.Elapsed().Seconds()/float64(b.N)/10, "%core")
+}

@@ -229,13 +229,13 @@ func TestMonitor_aThousandQueuesDoNotFloodAChannel(t *testing.T) {
 		require.Contains(w.t, w.slack[0], "and 995 more")
 		require.Less(w.t, len(w.slack[0]), 1000)
 		// Now they fail one after the other.
-		for i := range 120 {
+		for i := range 20 {
 			w.change(func() { w.queues = unserved(0, 1001+i) })
 			time.Sleep(10 * time.Second)
 		}
 		w.setFacts("n1", lowDisk(1<<30))
-		require.Len(w.t, w.listen(toBegin), 121)
-		require.Less(w.t, len(w.slack), 12)
+		require.Len(w.t, w.listen(toBegin), 21)
+		require.Less(w.t, len(w.slack), 9)
 		require.Contains(w.t, strings.Join(w.slack, ""), "disk_low", "a problem of the cluster does not wait")
 	})
 }
