@@ -44,6 +44,9 @@ func (f Facts) classify(a Alert, found *Finding) {
 		found.is(BrokenLink).secondaryIf(f.member(a.Member).Gone)
 	case a.Code == CodeNodeNotReady:
 		found.is(NodeNotReady).secondaryIf(f.member(a.Member).Gone)
+	case a.has(shard.DiskFull) && !a.Mild:
+		full := func(m Member) bool { return m.Node.Disk != nil && m.Node.Disk.Full }
+		found.is(DiskFull).in(a.ReplicaSet).secondaryIf(slices.ContainsFunc(f.answered(), full))
 	case a.has(shard.DiskFull):
 		found.is(DiskLow).secondaryIf(f.member(a.Member).Node != nil)
 	case a.Mild && a.has(shard.SuboptimalReplica, shard.SplitIsInProgress, shard.BucketIsLocked, shard.UnknownBuckets):
