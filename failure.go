@@ -88,6 +88,7 @@ const (
 	FailureInvalidPayload   = api.ErrorInvalidPayload
 	FailureTimeout          = api.ErrorTimeout
 	FailureWorkerCrashed    = api.ErrorWorkerCrashed
+	FailureLostInRestore    = api.ErrorLostInRestore
 	FailureResultTooLarge   = api.ErrorResultTooLarge
 	FailureInvalidResult    = api.ErrorInvalidResult
 	FailureInvalidStep      = api.ErrorInvalidStep

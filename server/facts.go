@@ -88,6 +88,7 @@ func (s *Server) facts(gate gateway.Gate) doctor.Node {
 	if backups := s.core.Backups(); backups != nil {
 		last, _ := backups.Last()
 		n.Unrestored = last.GetUnrestored()
+		n.HistoryMissing = metric["switchyard_restore_history_missing"] > 0
 		n.AwaitsRestore = backups.AwaitsRestore()
 	}
 	for _, setting := range slices.Sorted(maps.Keys(s.expiry)) {

@@ -196,7 +196,8 @@ func openMember(ctx context.Context, p Prepared, reg prometheus.Registerer) (_ C
 	}
 	n.keys.follow()
 	n.backups = backup.New(backup.Options{
-		Router: n.Router, Queues: n.Queues, Cluster: c.ClusterID, Level: &n.level, Migrating: n.upgrades.Ready, Restored: n.restored, Logger: logger,
+		Router: n.Router, Queues: n.Queues, Cluster: c.ClusterID, Level: &n.level, Migrating: n.upgrades.Ready, Restored: n.restored,
+		Clock: c.Clock, Logger: logger,
 	})
 	if n.Storage != nil {
 		if err := n.rebalance(reg); err != nil {

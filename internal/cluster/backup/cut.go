@@ -86,7 +86,7 @@ func (s *Service) tryCut(ctx context.Context, c *cut, hold time.Duration) error 
 	ctx, cancel := context.WithTimeout(ctx, 2*hold)
 	defer cancel()
 	var mu sync.Mutex
-	c.time = time.Now()
+	c.time = s.o.Clock.Now()
 	err := each(names, func(name string) error {
 		return s.o.Router.OnMaster(ctx, name, func(ctx context.Context, master v1.StorageServiceClient) error {
 			resp, err := master.BeginCut(ctx, &v1.BeginCutRequest{Id: c.id, HoldMilliseconds: uint32(hold.Milliseconds())})

@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/codes"
@@ -66,7 +65,7 @@ type loader struct {
 func (s *Service) newLoader(ctx context.Context, attempt uint64, begin *v1.RestoreBackupRequest_Begin, own []*v1.StoredQueue) *loader {
 	l := &loader{s: s, attempt: attempt, begin: begin, own: map[string]*v1.StoredQueue{}}
 	l.in.buckets = begin.GetSource().GetBucketCount()
-	l.change = fanout.Restore{Backup: begin.GetSource().GetTime().AsTime(), Now: time.Now(), Frozen: begin.GetFrozen(),
+	l.change = fanout.Restore{Backup: begin.GetSource().GetTime().AsTime(), Now: s.o.Clock.Now(), Frozen: begin.GetFrozen(),
 		Floor: begin.GetSequenceFloor(), Jump: s.o.Level.Level() >= feature.Fourth}
 	if begin.GetFrozen() {
 		l.change.PausedBy = frozenBy

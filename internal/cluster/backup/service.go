@@ -14,6 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/cadence"
+	"github.com/switchyard-dev/switchyard/internal/base/clustertime"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/cluster/admin"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
@@ -43,7 +44,9 @@ type Options struct {
 	Migrating func() error
 	// Restored is called when the store has rows that no node has written.
 	Restored func()
-	Logger   *slog.Logger
+	// Clock dates backups and restores; nil for the machine's.
+	Clock  *clustertime.Clock
+	Logger *slog.Logger
 }
 
 // Service implements v1.BackupServiceServer and prometheus.Collector. It is safe for concurrent use.
@@ -196,15 +199,19 @@ func invalid(format string, args ...any) error {
 var (
 	lastTime = prometheus.NewDesc("switchyard_backup_last_success_timestamp_seconds",
 		"Time of the rows in the last backup that was stored, or 0 if there was none. Absent while the node cannot know.", nil, nil)
-	lastBytes = prometheus.NewDesc("switchyard_backup_last_size_bytes", "Size of the rows in the last backup that was stored.", nil, nil)
+	lastBytes      = prometheus.NewDesc("switchyard_backup_last_size_bytes", "Size of the rows in the last backup that was stored.", nil, nil)
+	historyMissing = prometheus.NewDesc("switchyard_restore_history_missing",
+		"1 while a restore has yet to bring back the payloads of kept tasks, and otherwise 0.", nil, nil)
 )
 
 func (s *Service) Describe(ch chan<- *prometheus.Desc) {
 	ch <- lastTime
 	ch <- lastBytes
+	ch <- historyMissing
 }
 
 func (s *Service) Collect(ch chan<- prometheus.Metric) {
+	ch <- prometheus.MustNewConstMetric(historyMissing, prometheus.GaugeValue, float64(min(len(s.missingHistory()), 1)))
 	if last, known := s.Last(); known {
 		ch <- prometheus.MustNewConstMetric(lastTime, prometheus.GaugeValue, float64(last.GetTime().GetSeconds()))
 		ch <- prometheus.MustNewConstMetric(lastBytes, prometheus.GaugeValue, float64(last.GetBytes()))

@@ -92,6 +92,10 @@ func judgeBackup(r *report, f Facts) string {
 			last, unrestored = *at, m.Node.Unrestored // A node may not have heard of the newest one yet.
 		}
 	}
+	if slices.ContainsFunc(f.answered(), func(m Member) bool { return m.Node.HistoryMissing }) {
+		r.add(Warning, "", "if switchyard restore is not running, run it again; see docs/restore.md",
+			"a restore has not brought back the payloads of all kept tasks yet")
+	}
 	if unrestored != "" {
 		r.add(Warning, "", "restore it (see docs/restore.md), or prune that store's backups and make a new one",
 			"this store has replaced another, whose backup %s has not been restored", unrestored)

@@ -84,6 +84,7 @@ func TestJudge_findsEachProblemAndNoOther(t *testing.T) {
 		{Warning, "backup", "", "never", func(f *Facts, _ *Member, _ *Node) { *f.Members[0].Node.LastBackup = 0 }},
 		{Warning, "backup", "", "27h00m old", func(f *Facts, _ *Member, _ *Node) { *f.Members[0].Node.LastBackup -= 7200 }},
 		{Warning, "backup", "", "backup B has not been restored", func(f *Facts, _ *Member, _ *Node) { f.Members[0].Node.Unrestored = "B" }},
+		{Warning, "backup", "", "payloads of all kept tasks", func(_ *Facts, _ *Member, n *Node) { n.HistoryMissing = true }},
 		{Warning, "backup", "", "no node knows", func(f *Facts, _ *Member, _ *Node) { f.Members[0].Node.LastBackup = nil }},
 	} {
 		t.Run(c.check+" "+c.fact, func(t *testing.T) {

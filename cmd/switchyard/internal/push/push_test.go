@@ -23,6 +23,7 @@ import (
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/httpclient"
 	"github.com/switchyard-dev/switchyard/internal/base/certs"
+	"github.com/switchyard-dev/switchyard/internal/base/webhook"
 	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
 	"github.com/switchyard-dev/switchyard/internal/test/tier"
@@ -41,7 +42,7 @@ func serve(t *testing.T, h http.HandlerFunc) string {
 }
 
 func sender(t *testing.T, urls ...string) *Sender {
-	secrets, err := ParseSecrets(secret("a") + " " + secret("b"))
+	secrets, err := webhook.ParseSecrets(secret("a") + " " + secret("b"))
 	require.NoError(t, err)
 	s, err := New(Config{URLs: urls, Secrets: secrets})
 	require.NoError(t, err)
@@ -199,7 +200,7 @@ func TestFollowSecrets_takesOnlyValidFiles(t *testing.T) {
 			line := <-said
 			assert.Contains(t, line, "keeping")
 			assert.NotContains(t, line, "hunter2")
-			assert.Equal(t, Secrets{strings.Repeat("c", 32)}, *s.secrets.Load())
+			assert.Equal(t, webhook.Secrets{strings.Repeat("c", 32)}, *s.secrets.Load())
 		}
 	})
 }

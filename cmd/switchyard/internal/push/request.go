@@ -107,7 +107,7 @@ func (s *Sender) taskRequest(ctx context.Context, host int, job *switchyard.Job)
 	r.Header.Set("Webhook-Id", job.ID)
 	r.Header.Set("Webhook-Timestamp", timestamp)
 	if secrets := *s.secrets.Load(); secrets != nil {
-		r.Header.Set("Webhook-Signature", secrets.sign(job.ID, timestamp, body))
+		r.Header.Set("Webhook-Signature", secrets.Sign(job.ID, timestamp, body))
 	}
 	propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(r.Header))
 	r.Header.Del("Tracestate") // It is text that the producer has chosen.

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard"
+
+	"github.com/switchyard-dev/switchyard/internal/base/webhook"
 )
 
 const (
@@ -29,9 +31,9 @@ const (
 type Config struct {
 	URLs        []string
 	Namespace   string
-	Secrets     Secrets        // nil for unsigned requests
-	Token       string         // a bearer token, or empty
-	Roots       *x509.CertPool // nil for those of the system
+	Secrets     webhook.Secrets // nil for unsigned requests
+	Token       string          // a bearer token, or empty
+	Roots       *x509.CertPool  // nil for those of the system
 	Concurrency int
 	Timeout     time.Duration // 0 for the task's own, or else the default
 	HealthPath  string        // empty for no health checks
@@ -53,7 +55,7 @@ type Sender struct {
 	lifetime   context.Context // ends with Close
 	stop       context.CancelFunc
 
-	secrets atomic.Pointer[Secrets]
+	secrets atomic.Pointer[webhook.Secrets]
 	token   atomic.Pointer[string]
 	// healthPathWorks is set once a check has passed.
 	healthPathWorks atomic.Bool

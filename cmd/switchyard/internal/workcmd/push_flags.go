@@ -10,6 +10,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/push"
+	"github.com/switchyard-dev/switchyard/internal/base/webhook"
 )
 
 const secretVariable = "SWITCHYARD_PUSH_SECRET"
@@ -82,13 +83,13 @@ func (f *pushFlags) sender(a *cli.App, concurrency int, timeout time.Duration, r
 	switch {
 	case f.unsigned:
 	case f.secretFile != "":
-		if c.Secrets, err = push.ReadSecrets(f.secretFile); err != nil {
+		if c.Secrets, err = webhook.ReadSecrets(f.secretFile); err != nil {
 			return nil, fmt.Errorf("--secret-file: %w", err)
 		}
 	case a.Getenv(secretVariable) == "":
-		return nil, fmt.Errorf("--url needs --unsigned, or a secret in %s or --secret-file; %s", secretVariable, push.HowToMakeSecret)
+		return nil, fmt.Errorf("--url needs --unsigned, or a secret in %s or --secret-file; %s", secretVariable, webhook.HowToMakeSecret)
 	default:
-		if c.Secrets, err = push.ParseSecrets(a.Getenv(secretVariable)); err != nil {
+		if c.Secrets, err = webhook.ParseSecrets(a.Getenv(secretVariable)); err != nil {
 			return nil, fmt.Errorf("%s: %w", secretVariable, err)
 		}
 	}
