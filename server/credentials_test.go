@@ -40,8 +40,8 @@ func TestCredentials_callsWithAnExpiredKeyAreNoticed(t *testing.T) {
 	await.True(t, "the key has expired", func() bool { return time.Now().After(made.GetKey().GetExpireTime().AsTime()) })
 	call(made.GetSecret()[:len(made.GetSecret())-1] + "!")
 	require.False(t, expired(), "the ID of a key is no secret")
-	await.True(t, "the key is refused", func() bool { return call(made.GetSecret()) == http.StatusUnauthorized })
-	require.True(t, expired())
+	// A call during which the node drops the key is refused later on its way, and not noted.
+	await.True(t, "a refusal of the key is noticed", func() bool { return call(made.GetSecret()) == http.StatusUnauthorized && expired() })
 	require.Positive(t, firstValues(s.registry.(prometheus.Gatherer))["switchyard_credential_refusals_total"])
 	h.await(t, "firing credential_expired ")
 
