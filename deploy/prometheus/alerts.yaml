@@ -304,8 +304,8 @@ groups:
         expr: switchyard_store_disk_full > 0
         labels: {severity: critical}
         annotations:
-          summary: The disk of {{ $labels.instance }} is full, and adds are refused.
-          description: See "The disk is full" in docs/recovery.md.
+          summary: The disk of {{ $labels.instance }} is full.
+          description: Adds are refused unless other members with room take over. See "The disk is full" in docs/recovery.md.
           runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#disk-full
 
       - alert: SwitchyardDiskStalled

@@ -64,7 +64,7 @@ func judgeDisk(r *report, f Facts) string {
 		switch {
 		case d == nil:
 		case d.Full:
-			r.add(Error, m.Name, advice, "adds are refused, with %s free", size(d.FreeBytes)).is(DiskFull)
+			r.add(Error, m.Name, advice, "its disk is full, with %s free; adds are refused unless other members with room take over", size(d.FreeBytes)).is(DiskFull)
 		case d.Bytes == 0:
 		case d.Low, d.FreeBytes < lowDiskBytes && d.FreeBytes*100 < d.Bytes*lowDiskPercent:
 			r.add(Warning, m.Name, advice, "only %s of %s are free", size(d.FreeBytes), size(d.Bytes)).is(DiskLow)

@@ -109,7 +109,8 @@ func (r *shopRun) perform(each time.Duration) (report audit.Report, err error) {
 		return report, fmt.Errorf("nothing was tested: %w", err)
 	}
 	defer r.shop.Close()
-	r.customers = shop.StartCustomers(r.ctx, r.shop.URL, r.seed)
+	// A dead task is rightly announced.
+	r.customers = shop.StartCustomers(r.ctx, r.shop.URL, r.seed, !r.plan.has(calm.name))
 	defer r.customers.Leave()
 	if err := await.Poll(r.ctx, await.Limit, time.Second, r.working); err != nil {
 		return report, errors.Join(fmt.Errorf("the shop does not work even without faults: %w", err), r.shop.Check())

@@ -36,9 +36,10 @@ const (
 
 // Customers use a shop over HTTP, and note what they are told.
 type Customers struct {
-	url     string
-	client  *http.Client
-	lookups chan struct{}
+	url        string
+	client     *http.Client
+	lookups    chan struct{}
+	unpackable bool
 
 	// present ends when the customers leave, and open when they stop making new requests.
 	present, open context.Context
@@ -50,13 +51,15 @@ type Customers struct {
 	told audit.Told
 }
 
-// StartCustomers starts the traffic, whose content depends only on the seed. The caller must call Leave.
-func StartCustomers(ctx context.Context, url string, seed uint64) *Customers {
+// StartCustomers starts the traffic, whose content depends only on the seed. With unpackable, some orders have an item whose task
+// dies. The caller must call Leave.
+func StartCustomers(ctx context.Context, url string, seed uint64, unpackable bool) *Customers {
 	c := &Customers{
-		url:     url,
-		client:  &http.Client{Timeout: time.Minute, Transport: &http.Transport{MaxIdleConnsPerHost: 64}},
-		lookups: make(chan struct{}, maxLookups),
-		told:    audit.Told{Opened: time.Now()},
+		url:        url,
+		unpackable: unpackable,
+		client:     &http.Client{Timeout: time.Minute, Transport: &http.Transport{MaxIdleConnsPerHost: 64}},
+		lookups:    make(chan struct{}, maxLookups),
+		told:       audit.Told{Opened: time.Now()},
 	}
 	c.present, c.leave = context.WithCancel(ctx)
 	c.open, c.close = context.WithCancel(c.present)
@@ -137,7 +140,7 @@ func (c *Customers) placeOrder(rnd *rand.Rand, loop, number int) {
 	for _, i := range rnd.Perm(len(goods))[:1+rnd.IntN(3)] {
 		order.Items = append(order.Items, goods[i])
 	}
-	if rnd.IntN(8) == 0 {
+	if rnd.IntN(8) == 0 && c.unpackable {
 		order.Items = append(order.Items, audit.Unpackable)
 	}
 	order.Request = c.postUntilAccepted("/orders", object{"id": order.ID, "customer": order.Customer, "items": order.Items})
