@@ -281,7 +281,7 @@ func (c *Client) Tasks(ctx context.Context, queue string, filter TaskFilter, opt
 			return page.Tasks, page.Next, nil
 		})(yield)
 		if unreadable > 0 {
-			c.opts.logger.WarnContext(ctx, "the filter could not read encrypted or offloaded values, and left out their tasks", "queue", queue, "tasks", unreadable)
+			c.opts.logger.WarnContext(ctx, "the filter could not read encrypted, offloaded or unrestored values, and left out their tasks", "queue", queue, "tasks", unreadable)
 		}
 	}
 }

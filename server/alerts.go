@@ -103,7 +103,10 @@ type watchedNode struct {
 // queueJudge is a core with queues.
 type queueJudge interface {
 	QueueProblems(ctx context.Context, lateAfter time.Duration) *lag.QueueProblems
+	LastEviction() time.Time
 }
+
+var _, _ queueJudge = (*node.Single)(nil), (*node.Member)(nil)
 
 func (n watchedNode) Report(ctx context.Context) alerts.Report {
 	r := alerts.Report{Node: n.s.facts(n.gate)}

@@ -187,20 +187,8 @@ func (k *configCheck) checkAccess() {
 			}
 		}
 	}
-	if file := c.Access.AuditFile; file != "" {
-		info, err := os.Stat(file)
-		switch {
-		case errors.Is(err, fs.ErrNotExist):
-			err = writable(filepath.Dir(file))
-		case err == nil && info.IsDir():
-			err = fmt.Errorf("%s is a directory", file)
-		case err == nil:
-			err = writable(file)
-		}
-		if err != nil {
-			k.failf("access.audit_file: %w", err)
-		}
-	}
+	k.checkOutputFile("access.audit_file", c.Access.AuditFile)
+	k.checkOutputFile("alerts.state_file", c.Alerts.StateFile)
 	if c.Access.RootKeyFile != "" || len(c.Access.Rules) > 0 {
 		return
 	}
@@ -268,5 +256,24 @@ func (k *configCheck) checkPostgres(ctx context.Context) {
 	}
 	for _, w := range report.Warnings {
 		k.warnf("postgres: %s", w)
+	}
+}
+
+// checkOutputFile checks that the node could write a file, unless its name is empty.
+func (k *configCheck) checkOutputFile(setting, file string) {
+	if file == "" {
+		return
+	}
+	info, err := os.Stat(file)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		err = writable(filepath.Dir(file))
+	case err == nil && info.IsDir():
+		err = fmt.Errorf("%s is a directory", file)
+	case err == nil:
+		err = writable(file)
+	}
+	if err != nil {
+		k.failf("%s: %w", setting, err)
 	}
 }

@@ -68,8 +68,8 @@ func TestCheckConfig_reportsEveryMistakeOnce(t *testing.T) {
 		"a foreign address": {"memory: true\nlisten: 192.0.2.1:7480\naccess: {allow_anonymous: true}", "", []string{"cannot listen on 192.0.2.1"}},
 		"no credentials":    {"memory: true\nlisten: 0.0.0.0:7480", "", []string{"there are no credentials"}},
 		"missing files": {
-			"memory: true\ntls: {cert: /no/c, key: /no/k}\naccess: {root_key_file: /no/r, audit_file: /no/a}", "",
-			[]string{"tls.cert", "tls.key", "access.root_key_file", "access.audit_file"},
+			"memory: true\ntls: {cert: /no/c, key: /no/k}\naccess: {root_key_file: /no/r, audit_file: /no/a}\nalerts: {state_file: /no/s}", "",
+			[]string{"tls.cert", "tls.key", "access.root_key_file", "access.audit_file", "alerts.state_file"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) { requireEach(t, checked(t, c.text, time.Now(), c.env).Errors, c.want...) })

@@ -82,6 +82,9 @@ func (s *Server) facts(gate gateway.Gate) doctor.Node {
 	if at, ok := metric["switchyard_backup_last_success_timestamp_seconds"]; ok {
 		n.LastBackup = new(int64(at))
 	}
+	if queues, ok := s.core.(queueJudge); ok {
+		n.HistoryEvicted = queues.LastEviction()
+	}
 	if err := s.Ready(); err != nil {
 		n.NotReady = err.Error()
 	}

@@ -16,13 +16,14 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/node"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 )
 
 // reloadable reports whether a setting can change while the node runs.
 func reloadable(name string) bool {
 	switch name {
-	case "log.level", "shutdown_timeout", "auto_create_queues",
+	case "log.level", "shutdown_timeout", "auto_create_queues", "cluster.seeds",
 		"storage.min_free_bytes", "storage.copy_bytes_per_second", "storage.compare_bytes_per_second":
 		return true
 	case "limits.request_bytes", "limits.batch_items", "limits.header_count", "limits.payload_bytes", "limits.name_bytes", "limits.identity_bytes":
@@ -142,6 +143,9 @@ func (s *Server) reload() ([]Change, error) {
 	}
 	s.frontend.SetLimits(next.Limits)
 	s.core.Reconfigure(next.nodeSettings())
+	if member, ok := s.core.(*node.Member); ok {
+		member.Members.SetSeeds(next.Cluster.Seeds)
+	}
 	s.current.Store(&next)
 	s.alerts.Configure(next.Alerts.settings())
 	return changes, nil

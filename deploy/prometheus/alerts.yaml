@@ -518,6 +518,15 @@ groups:
           description: The job that makes backups has failed, or has not run.
           runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#backup-old
 
+      - alert: SwitchyardRestoreUnfinished
+        expr: max by (job) (switchyard_restore_history_missing) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: A restore of {{ $labels.job }} has not brought back the payloads of all kept tasks.
+          description: If `switchyard restore` is not running, run it again.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#restore-unfinished
+
       # 0 stands for never. Remove this rule if yours needs no backups.
       - alert: SwitchyardNoBackup
         expr: max by (job) (switchyard_backup_last_success_timestamp_seconds) == 0

@@ -22,7 +22,7 @@ func TestTasks_searchesAndChangesSayHowManyValuesTheyCouldNotRead(t *testing.T) 
 	}
 	_, err := n.Tasks.AddTasks(t.Context(), &v1.AddTasksRequest{Queue: "mail", Tasks: tasks})
 	require.NoError(t, err)
-	const all = "Could not read 30 encrypted or offloaded values"
+	const all = "Could not read 30 encrypted, offloaded or unrestored values"
 	b := n.Browser()
 
 	require.Contains(t, b.Get("tasks?text=nothing").Text(), all)

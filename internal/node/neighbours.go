@@ -220,3 +220,11 @@ func (n *Member) QueueProblems(ctx context.Context, lateAfter time.Duration) *la
 	}
 	return n.engine.QueueProblems(ctx, lateAfter)
 }
+
+// LastEviction is that of the node's partitions, or zero.
+func (n *Member) LastEviction() time.Time {
+	if n.engine == nil {
+		return time.Time{}
+	}
+	return n.engine.LastEviction()
+}

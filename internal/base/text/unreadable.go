@@ -25,7 +25,7 @@ func (u Unreadable) Sentence() string {
 	case u.N == 0:
 		return ""
 	case u.N == 1:
-		return "Could not read 1 encrypted or offloaded value, so its task was left out."
+		return "Could not read 1 encrypted, offloaded or unrestored value, so its task was left out."
 	}
-	return "Could not read " + Count(u.N) + " encrypted or offloaded values, so their tasks were left out."
+	return "Could not read " + Count(u.N) + " encrypted, offloaded or unrestored values, so their tasks were left out."
 }

@@ -14,6 +14,7 @@
 //	problems.go   the kinds of problems, and what identifies one
 //	evaluate.go   from the reports of nodes to findings, and what could not be judged
 //	ledger.go     from findings to incidents
+//	restarts.go   how often nodes have restarted
 //	standing.go   which node is the sender
 //	monitor.go    the rounds
 //	exchange.go   the calls between nodes

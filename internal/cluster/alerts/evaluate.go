@@ -123,6 +123,8 @@ func (s survey) hides(k Key, storeWorks bool) bool {
 		return s.storeErr != nil
 	case doctor.StoreTrouble, doctor.BrokenLink:
 		return !storeWorks || some(func(n surveyed) bool { return n.name == k.Node && n.unreachable })
+	case doctor.RestoreUnfinished:
+		return !storeWorks
 	case doctor.BackupOld, doctor.NoBackup:
 		return !some(func(n surveyed) bool { return n.report != nil && n.report.Node.LastBackup != nil })
 	case doctor.CredentialExpiring, doctor.CredentialExpired:

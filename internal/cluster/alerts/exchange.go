@@ -18,9 +18,8 @@ import (
 const (
 	// callTime bounds a call of another node.
 	callTime = 3 * time.Second
-	// maxPeers limits the nodes that are remembered, and maxRestarts the restarts of each.
-	maxPeers    = 4096
-	maxRestarts = 100
+	// maxPeers limits the nodes that are remembered.
+	maxPeers = 4096
 )
 
 // message goes both ways in a call between nodes. Fields may only be added.
@@ -28,6 +27,7 @@ type message struct {
 	Standing standing `json:"standing"`
 	// Incidents is the whole ledger, unless the other node is known to have the same.
 	Incidents []incident `json:"incidents,omitempty"`
+	Restarts  []restart  `json:"restarts,omitempty"`
 	// Timers come from the sender.
 	Timers     []timer `json:"timers,omitempty"`
 	WantReport bool    `json:"want_report,omitempty"`
@@ -40,7 +40,6 @@ type peer struct {
 	// answers says that the last call of it has succeeded. called is when it last called, and heard when it did either.
 	answers       bool
 	called, heard time.Time
-	restarts      []time.Time
 }
 
 // present reports whether its standing is current. Calls in one direction are enough for that.
@@ -96,12 +95,8 @@ func (m *Monitor) call(ctx context.Context, name string, wantReport bool) survey
 	}
 	if p := m.peers[name]; p != nil {
 		p.answers = err == nil
-		for _, at := range p.restarts {
-			if ago := time.Since(at); ago <= doctor.RestartPeriod {
-				n.restarts = append(n.restarts, ago)
-			}
-		}
 	}
+	n.restarts = m.restarts.of(name, time.Now())
 	return n
 }
 
@@ -125,7 +120,7 @@ func (m *Monitor) Answer(ctx context.Context, body []byte) ([]byte, error) {
 
 // messageFor needs mu.
 func (m *Monitor) messageFor(other standing) message {
-	msg := message{Standing: m.standing()}
+	msg := message{Standing: m.standing(), Restarts: m.restarts.all(time.Now())}
 	if other.Active && other.Digest != msg.Standing.Digest {
 		msg.Incidents = m.ledger.all()
 	}
@@ -147,7 +142,10 @@ func (m *Monitor) hear(msg message) *peer {
 		m.peers[s.Node] = p
 	}
 	if p.standing.Run != s.Run {
-		p.restarts = append(p.restarts[max(len(p.restarts)-maxRestarts+1, 0):], time.Now())
+		m.restarts.note(restart{run: run{s.Node, s.Run}}, time.Now())
+	}
+	for _, r := range msg.Restarts {
+		m.restarts.note(r, time.Now())
 	}
 	p.standing = s
 	p.heard = time.Now()

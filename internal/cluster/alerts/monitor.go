@@ -68,6 +68,7 @@ type Monitor struct {
 	own      standing
 	stopping bool
 	peers    map[string]*peer
+	restarts restarts
 	outlets  map[string]*outlet // by the IDs of receivers
 	// lastBeat is when the last heartbeat began, and beating says that it has not ended.
 	lastBeat            time.Time
@@ -81,6 +82,7 @@ func New(o Options, s Settings) *Monitor {
 		o: o, client: newClient(o.Network), metrics: newMetrics(),
 		configured: make(chan struct{}, 1), news: make(chan struct{}, 1), unsaved: make(chan struct{}, 1),
 		ledger: newLedger(newID), own: standing{Node: o.Name, Run: newID()}, peers: map[string]*peer{}, outlets: map[string]*outlet{},
+		restarts: restarts{},
 	}
 	m.Configure(s)
 	m.load()
@@ -218,6 +220,7 @@ func (m *Monitor) elect(others []surveyed) standing {
 	defer m.mu.Unlock()
 	m.own.Missed = missed
 	m.own.Isolated = isolated
+	m.own.Restarted = slices.ContainsFunc(m.restarts.of(m.o.Name, time.Now()), func(ago time.Duration) bool { return ago < settledAfter })
 	m.own.ClockWrong = clockWrong
 	m.own.Sends = m.best()
 	return m.own
@@ -256,7 +259,9 @@ func (m *Monitor) best() bool {
 func (m *Monitor) sendsNow() bool { return m.own.Sends && m.best() }
 
 func (m *Monitor) survey(ctx context.Context, others []surveyed, isolated bool) survey {
-	self := surveyed{name: m.o.Name}
+	m.mu.Lock()
+	self := surveyed{name: m.o.Name, restarts: m.restarts.of(m.o.Name, time.Now())}
+	m.mu.Unlock()
 	s := survey{isolated: isolated}
 	if !isolated {
 		ctx, cancel := context.WithTimeout(ctx, storeTime)

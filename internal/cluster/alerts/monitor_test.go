@@ -106,6 +106,35 @@ func TestMonitor_announcesTheFaultsOfTheSenderItself(t *testing.T) {
 	}
 }
 
+func TestMonitor_announcesASenderThatKeepsRestarting(t *testing.T) {
+	inWorld(t, 3, func(w *world) {
+		s := w.sender()
+		var heard []string
+		for range 10 {
+			w.kill(s)
+			w.start(s)
+			heard = append(heard, w.listen(45*time.Second)...)
+		}
+		require.Equal(w.t, []string{"firing node_restarting " + s}, heard)
+		w.expect(long, "resolved node_restarting "+s)
+	})
+}
+
+func TestMonitor_aNodeThatHasJustRestartedLeavesTheSendingToOthersThatFail(t *testing.T) {
+	inWorld(t, 3, func(w *world) {
+		w.change(func() { w.status = http.StatusBadGateway })
+		w.setFacts("n2", lowDisk(1<<30))
+		w.expect(long)
+		s := w.sender()
+		for range 3 {
+			w.kill(s)
+			w.start(s)
+			w.expect(25 * time.Second)
+			require.NotEqual(w.t, s, w.sender())
+		}
+	})
+}
+
 func TestMonitor_aNodeThatIsCutOffBlamesNobodyElse(t *testing.T) {
 	inWorld(t, 3, func(w *world) {
 		s := w.sender()

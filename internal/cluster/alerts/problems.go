@@ -37,6 +37,8 @@ var kinds = map[Problem]kind{
 	doctor.DiskStalled:         {critical: true},
 	doctor.DiskLow:             {},
 	doctor.DiskFull:            {critical: true, worsens: doctor.DiskLow},
+	doctor.HistoryEvicted:      {},
+	doctor.RestoreUnfinished:   {wait: 30 * time.Minute},
 	doctor.ClockWrong:          {},
 	doctor.FilesHigh:           {},
 	doctor.MemoryHigh:          {},

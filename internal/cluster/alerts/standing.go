@@ -12,6 +12,8 @@ type standing struct {
 	Webhooks bool `json:"webhooks,omitempty"`
 	// Isolated says that it is not ready, and reaches fewer than half of the nodes.
 	Isolated bool `json:"isolated,omitempty"`
+	// Restarted says that it has just done so. It may crash again before it has found out anything, such as that it is Failing.
+	Restarted bool `json:"restarted,omitempty"`
 	// Failing says that its requests to a receiver keep failing. Those of another node may get through.
 	Failing bool `json:"failing,omitempty"`
 	// ClockWrong matters because the certificates of receivers are checked by the machine's clock.
@@ -31,6 +33,7 @@ func (a standing) outranks(b standing) bool {
 		compareBools(!a.Active, !b.Active),
 		compareBools(!a.Webhooks, !b.Webhooks),
 		compareBools(a.Isolated, b.Isolated),
+		compareBools(a.Restarted, b.Restarted),
 		compareBools(a.Failing, b.Failing),
 		cmp.Compare(len(a.Missed)+a.MissedBy, len(b.Missed)+b.MissedBy),
 		cmp.Compare(a.MissedBy, b.MissedBy),

@@ -94,7 +94,7 @@ func judgeBackup(r *report, f Facts) string {
 	}
 	if slices.ContainsFunc(f.answered(), func(m Member) bool { return m.Node.HistoryMissing }) {
 		r.add(Warning, "", "if switchyard restore is not running, run it again; see docs/restore.md",
-			"a restore has not brought back the payloads of all kept tasks yet")
+			"a restore has not brought back the payloads of all kept tasks yet").is(RestoreUnfinished)
 	}
 	if unrestored != "" {
 		r.add(Warning, "", "restore it (see docs/restore.md), or prune that store's backups and make a new one",

@@ -46,6 +46,8 @@ type Node struct {
 	LastBackup *int64 `json:"last_backup_timestamp_seconds,omitempty"`
 	// Unrestored is the ID of the last backup of a store that this one has replaced without being restored from it.
 	Unrestored string `json:"unrestored_backup,omitempty"`
+	// HistoryEvicted is when it last removed history because disks were low on space, or zero.
+	HistoryEvicted time.Time `json:"history_evicted,omitzero"`
 	// HistoryMissing says that a restore has yet to bring back the payloads of kept tasks.
 	HistoryMissing bool `json:"history_missing,omitempty"`
 	// AwaitsRestore says that restore.wait keeps it closed.

@@ -63,6 +63,7 @@ func TestJudge_findsEachProblemAndNoOther(t *testing.T) {
 		{Warning, "sync", "n2", "power failure", func(_ *Facts, _ *Member, n *Node) { n.Durability = "interval" }},
 		{Warning, "sync", "n2", "loses all", func(_ *Facts, _ *Member, n *Node) { n.Durability, n.Disk = "memory", nil }},
 		{Warning, "disk", "n2", "only 10.0 GiB of 100.0 GiB", func(_ *Facts, _ *Member, n *Node) { n.Disk.FreeBytes = 10 << 30 }},
+		{Warning, "disk", "n2", "removed history early", func(_ *Facts, _ *Member, n *Node) { n.HistoryEvicted = now.Add(-time.Minute) }},
 		{Error, "disk", "n2", "full, with 5 MiB", func(_ *Facts, _ *Member, n *Node) { n.Disk.FreeBytes, n.Disk.Full = 5<<20, true }},
 		{Warning, "clock", "n2", "1m0s behind the cluster's", func(_ *Facts, _ *Member, n *Node) { n.ClockAheadSeconds, n.Time = -60, now.Add(-time.Minute) }},
 		{Warning, "clock", "", "1m0s ahead of this machine's", func(f *Facts, _ *Member, n *Node) {

@@ -44,6 +44,7 @@ func judgeSync(r *report, f Facts) string {
 		switch d := m.Node.Disk; {
 		case m.Node.Durability == "memory":
 			r.add(Warning, m.Name, "set data_dir instead of memory", "it loses all its data when it stops")
+		case d != nil && d.Full: // Its writes wait for space, which judgeDisk reports.
 		case d != nil && seconds(d.WaitingSeconds) > stalledWrite:
 			r.add(Error, m.Name, advice, "a write has been waiting for the disk for %s", text.Age(seconds(d.WaitingSeconds))).is(DiskStalled)
 		case d != nil && d.Stalls > 0:
@@ -56,10 +57,17 @@ func judgeSync(r *report, f Facts) string {
 	return when(slowest > 0, "the slowest disk syncs in %s", text.Duration(slowest))
 }
 
+// evictionNews is for how long an eviction of history is reported. It has to outlast the usual alerts.after.
+const evictionNews = 15 * time.Minute
+
 func judgeDisk(r *report, f Facts) string {
 	var fullest *Disk
 	for _, m := range f.answered() {
 		const advice = `free space or enlarge the disk; see "The disk is full" in docs/recovery.md`
+		if at := m.Node.HistoryEvicted; !at.IsZero() && f.Now.Sub(at) < evictionNews {
+			r.add(Warning, m.Name, "its log names the queues; enlarge the disks, or keep less",
+				"it has removed history early, because disks were low on space").is(HistoryEvicted)
+		}
 		d := m.Node.Disk
 		switch {
 		case d == nil:

@@ -17,6 +17,8 @@ const (
 	DiskStalled         Problem = "disk_stalled"
 	DiskLow             Problem = "disk_low"
 	DiskFull            Problem = "disk_full"
+	HistoryEvicted      Problem = "history_evicted"
+	RestoreUnfinished   Problem = "restore_unfinished"
 	ClockWrong          Problem = "clock_wrong"
 	FilesHigh           Problem = "files_high"
 	MemoryHigh          Problem = "memory_high"

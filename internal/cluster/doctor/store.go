@@ -45,15 +45,14 @@ func (f Facts) classify(a Alert, found *Finding) {
 	case a.Code == CodeNodeNotReady:
 		found.is(NodeNotReady).secondaryIf(f.member(a.Member).Gone)
 	case a.has(shard.DiskFull) && !a.Mild:
-		full := func(m Member) bool { return m.Node.Disk != nil && m.Node.Disk.Full }
-		found.is(DiskFull).in(a.ReplicaSet).secondaryIf(slices.ContainsFunc(f.answered(), full))
+		found.is(DiskFull).in(a.ReplicaSet).secondaryIf(slices.ContainsFunc(f.Members, Member.full))
 	case a.has(shard.DiskFull):
 		found.is(DiskLow).secondaryIf(f.member(a.Member).Node != nil)
 	case a.Mild && a.has(shard.SuboptimalReplica, shard.SplitIsInProgress, shard.BucketIsLocked, shard.UnknownBuckets):
 		// These are intended, or do no harm.
 	default:
 		follows := a.has(shard.LowRedundancy, shard.UnknownBuckets, shard.HighReplicationLag)
-		found.is(StoreTrouble).in(a.ReplicaSet).about(a.Code).secondaryIf(follows && f.degraded())
+		found.is(StoreTrouble).in(a.ReplicaSet).about(a.Code).secondaryIf((follows && f.degraded()) || f.member(a.Member).full())
 	}
 }
 
@@ -75,6 +74,9 @@ func (f Facts) degraded() bool {
 	unreachable := func(a Alert) bool { return a.has(shard.UnreachableReplica) }
 	return f.LacksMaster() || slices.ContainsFunc(f.Members, Member.troubled) || slices.ContainsFunc(f.Alerts, unreachable)
 }
+
+// full reports whether its disk is, which explains that it lags or cannot write.
+func (m Member) full() bool { return m.Node != nil && m.Node.Disk != nil && m.Node.Disk.Full }
 
 // member returns the zero value for a name that no member has.
 func (f Facts) member(name string) Member {

@@ -47,6 +47,13 @@ func TestNode_waits_for_a_seed_that_comes_later(t *testing.T) {
 	<-a.Joined()
 }
 
+func TestNode_joins_by_seeds_that_it_is_given_later(t *testing.T) {
+	a := mustStart(t, "a", nil, func(o *Options) { o.Seeds = []string{ports.Address(t)} })
+	b := mustStart(t, "b", nil)
+	a.SetSeeds([]string{b.Address()})
+	sees(t, a, "a", "b")
+}
+
 func TestNode_that_leaves_is_gone_and_not_looked_for(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()

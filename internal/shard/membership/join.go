@@ -131,6 +131,15 @@ func (g *gossip) joinOnce(ctx context.Context) error {
 	return nil
 }
 
+// SetSeeds replaces Options.Seeds.
+func (m *Membership) SetSeeds(seeds []string) {
+	if g := m.gossip; g != nil {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.seeds = seeds[:min(len(seeds), maxSeeds)]
+	}
+}
+
 // resolveSeeds returns the IP addresses of the seeds. Given a name, memberlist would hide the refusals of all its
 // addresses behind a single success, even that of this node itself.
 func (g *gossip) resolveSeeds(ctx context.Context) ([]string, error) {

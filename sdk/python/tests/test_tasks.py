@@ -353,7 +353,7 @@ def test_a_search_says_how_many_payloads_it_could_not_read(app, caplog):
     assert len(list(app.queues.tasks("mail", payload_contains="ibm", on_unreadable=counts.append))) == 1
     assert (counts, caplog.text) == ([2], "")
     assert len(list(app.queues.tasks("mail", payload_contains="ibm"))) == 1
-    assert "could not read 2 encrypted or offloaded values in mail" in caplog.text
+    assert "could not read 2 encrypted, offloaded or unrestored values in mail" in caplog.text
 
 
 def test_a_search_claims_no_count_if_a_page_has_none(app, monkeypatch):

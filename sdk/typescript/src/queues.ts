@@ -241,7 +241,8 @@ export class Queues {
       if (counts.length && filter.payloadContains) {
         const sum = counts.reduce<number>((total, n) => total + Number(n ?? 0), 0);
         if (options.onUnreadable) options.onUnreadable(counts.includes(undefined) ? undefined : sum);
-        else if (sum) warn(`the search could not read ${String(sum)} encrypted or offloaded values in ${queue}`);
+        else if (sum)
+          warn(`the search could not read ${String(sum)} encrypted, offloaded or unrestored values in ${queue}`);
       }
     }
   }

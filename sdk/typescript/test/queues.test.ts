@@ -99,7 +99,9 @@ test("a search says how many payloads it could not read", async ({ client }) => 
 
   const warned = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
   await all(client.queues.tasks("q", { payloadContains: "ibm" }));
-  expect(warned).toHaveBeenCalledWith(expect.stringContaining("could not read 2 encrypted or offloaded values"));
+  expect(warned).toHaveBeenCalledWith(
+    expect.stringContaining("could not read 2 encrypted, offloaded or unrestored values"),
+  );
   warned.mockRestore();
 });
 

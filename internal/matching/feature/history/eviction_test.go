@@ -35,6 +35,7 @@ func TestEvictHistory_removesTheOldestExtrasAndNothingElse(t *testing.T) {
 		for range 10 {
 			cancelled = append(cancelled, end(cancel))
 		}
+		require.Zero(f, f.LastEviction())
 		require.InDelta(f, 4*size, evict(6*size+size/2), size/10)
 		require.Zero(f, evict(6*size+size/2), "a repeated call")
 		cancelled = append(cancelled, end(cancel))
@@ -44,5 +45,6 @@ func TestEvictHistory_removesTheOldestExtrasAndNothingElse(t *testing.T) {
 
 		require.InDelta(f, 7*size, evict(0), size/10)
 		require.True(f, isKept(completed))
+		require.NotZero(f, f.LastEviction())
 	})
 }

@@ -336,11 +336,12 @@ func (b *book) enter(end time.Time, reports activities) {
 		e := lag.Explain(state, minutes, lag.Options{})
 		r.cause, r.wanted, r.rate = e.Cause, pack(int64(e.Wanted)), float32(e.AddRate+e.CompleteRate)
 		r.harm = pack(lag.Harm(&state, &e))
+		state.Unhandled = Unhandled(a) // Only now, because the verdict would need counts that a report lacks.
 		b.noteSymptoms(name, lag.Symptoms(&state, &e))
 		if n := state.Silent.Tasks; n > 0 {
 			b.silent[name] = int32(min(n, math.MaxInt32))
 		}
-		for _, k := range Unhandled(a) {
+		for _, k := range state.Unhandled {
 			b.unhandled[name] = int32(min(int64(b.unhandled[name])+k.Tasks, math.MaxInt32))
 		}
 		r.inUse = e.Wanted > 0 || state.Workers > 0 || c.hasWork() || c.Delayed || c.Dead

@@ -25,6 +25,7 @@ func TestProblems_areThoseThatNeedSomebody(t *testing.T) {
 	counts := map[Name]Count{}
 	for queue, c := range map[string]Count{
 		"unserved": waiting(time.Hour), "slow": waiting(time.Hour), "busy": waiting(time.Minute), "paused": paused, "letters": letters, "failing": uncounted,
+		"unhandled": waiting(time.Hour),
 	} {
 		counts[Name{"default", queue}] = c
 	}
@@ -35,6 +36,8 @@ func TestProblems_areThoseThatNeedSomebody(t *testing.T) {
 			reports.add(&v1.QueueActivity{Namespace: "default", Queue: queue, Completed: 50, Leased: 1, Workers: []uint32{1}})
 		}
 		reports.add(&v1.QueueActivity{Namespace: "default", Queue: "failing", Completed: 10, Failed: 50, Leased: 1, Workers: []uint32{1}})
+		kinds := &v1.KindActivity{Taken: []uint64{KindID("old")}, Waiting: map[string]int64{"new": 5}}
+		reports.add(&v1.QueueActivity{Namespace: "default", Queue: "unhandled", Workers: []uint32{1}, Kinds: kinds})
 		end := noon.Add(time.Duration(i+1) * tick)
 		b.setCounts(end, maps.All(counts))
 		b.enter(end, reports)
@@ -47,6 +50,7 @@ func TestProblems_areThoseThatNeedSomebody(t *testing.T) {
 	}
 	require.Equal(t, map[string][]lag.Problem{
 		"unserved": {lag.ProblemNoWorkers}, "slow": {lag.ProblemBehind}, "failing": {lag.ProblemFailing}, "letters": {lag.ProblemDeadTasks},
+		"unhandled": {lag.ProblemUnhandledKind},
 	}, found)
 }
 

@@ -106,7 +106,8 @@ func (e *Engine) decideRoom() {
 		refuse = true
 	}
 	e.noRoom.Store(refuse)
-	r.shortage.Store(r.shortages.observe(r.lacks.Load(), others, refuse, r.pressing, time.Now()))
+	sample := diskSample{lacks: r.lacks.Load(), others: others, refuses: refuse, written: r.written.Load(), margin: r.margin}
+	r.shortage.Store(r.shortages.observe(sample, time.Now()))
 }
 
 // otherDisks returns those of the voters. A commit does not wait for the disk of another member.

@@ -126,7 +126,7 @@ type room struct {
 
 	// The following fields belong to watchRoom.
 
-	pressing   bool // less than half of the way from a scarce disk to a full one is left
+	margin     int64 // see diskSample
 	shortages  shortageWatch
 	told       roomLevel // the level that was last logged
 	toldAt     time.Time
@@ -244,7 +244,7 @@ func (r *room) look(atMost uint64, owed func() uint64) roomLevel {
 	usable := left - min(left, limits.aboveWatermark(r.level0.Load()+needed))
 	now := limits.level(r.now(), usable)
 	r.lacks.Store(limits.lacks(now, usable))
-	r.pressing = usable < (limits.refuse+limits.scarce)/2
+	r.margin = int64(limits.scarce - limits.refuse)
 	r.low.Store(left < limits.scarce+min(1<<30, disk.TotalBytes/5))
 	r.level.Store(int32(now))
 	// Only with space to spare: creating the reserve must not be what fills the disk.

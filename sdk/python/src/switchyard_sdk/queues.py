@@ -283,7 +283,9 @@ def _report_unreadable(queue: str, counts: list[str | None], report: Callable[[i
         report(None if None in counts else counted)
     elif counted:
         logging.getLogger("switchyard").warning(
-            "the search could not read %d encrypted or offloaded values in %s, and left out their tasks", counted, queue
+            "the search could not read %d encrypted, offloaded or unrestored values in %s, and left out their tasks",
+            counted,
+            queue,
         )
 
 

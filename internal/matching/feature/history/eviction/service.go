@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -35,6 +36,8 @@ const (
 type Service struct {
 	*background.Node
 	evicted prometheus.Counter
+	// last is when this node last evicted anything, or nil.
+	last atomic.Pointer[time.Time]
 }
 
 // New returns the service of a node.
@@ -43,6 +46,14 @@ func New(n *background.Node) *Service {
 		Name: "switchyard_matching_history_evicted_bytes_total",
 		Help: "Bytes of history that were removed before their time, because disks were low on space.",
 	}))}
+}
+
+// LastEviction returns when a partition of this node last lost history to low space, or zero.
+func (svc *Service) LastEviction() time.Time {
+	if at := svc.last.Load(); at != nil {
+		return *at
+	}
+	return time.Time{}
 }
 
 // WatchShortages evicts history until ctx ends, whenever this node is the chosen one.
@@ -78,9 +89,9 @@ func (svc *Service) makeRoom(ctx context.Context, set string, shortage int64, l 
 	if err != nil {
 		return err
 	}
-	if futile(sizes, owed) {
+	if futile(sizes, shortage) {
 		if len(sizes) > 0 {
-			svc.Log.Warn("disks are low on space, but the history of tasks stays: it is too small to help", "replica_set", set, "lacking_bytes", owed)
+			svc.Log.Warn("disks are low on space, but the history of tasks stays: it is too small to help", "replica_set", set, "lacking_bytes", shortage)
 		}
 		l.note(owed, time.Now())
 		return nil
@@ -148,8 +159,11 @@ func (svc *Service) EvictHistory(ctx context.Context, req *v1.EvictHistoryReques
 			if err := p.Do(ctx, next); err != nil {
 				return err
 			}
-			resp.EvictedBytes += next.Evicted - last.Evicted
-			svc.evicted.Add(float64(next.Evicted - last.Evicted))
+			if gone := next.Evicted - last.Evicted; gone > 0 {
+				resp.EvictedBytes += gone
+				svc.evicted.Add(float64(gone))
+				svc.last.Store(new(time.Unix(0, svc.Now()).UTC()))
+			}
 			last = next
 		}
 		return nil
