@@ -34,8 +34,8 @@ class Server:
                     status = 503 if number in self.refusing else 200
                     peer.sendall(b"HTTP/1.1 %d X\r\nContent-Length: 2\r\n\r\n%2d" % (status, number))
 
-    def ask(self, backup=None):
-        return int(self.pool.exchange(b"?", 120, None, backup).body)
+    def ask(self, backup=None, ping=b""):
+        return int(self.pool.exchange(b"?", 120, None, backup, ping).body)
 
 
 @pytest.fixture
@@ -68,3 +68,17 @@ def test_a_backup_waits_for_the_retry_budget(server):
     server.before_answer = lambda _: asked.wait()
     assert server.ask(lambda: asked.set() or False) == 0
     assert server.requests == [0]
+
+
+def test_a_request_without_a_backup_is_not_sent_on_a_dead_connection(server):
+    server.silent = {server.ask()}
+    assert server.ask(ping=b"?") == 1
+    assert server.requests.count(1) == 1
+
+
+def test_a_connection_that_answers_its_ping_is_used_again(server, monkeypatch):
+    for name in "_FRESH_SECONDS", "_PING_SECONDS":
+        monkeypatch.setattr(_pool, name, 120)
+    server.refusing = {0}
+    assert [server.ask(ping=b"?"), server.ask(ping=b"?")] == [0, 0]
+    assert server.requests == [0, 0, 0]

@@ -4,7 +4,9 @@ import contextlib
 
 import pytest
 
-from switchyard_sdk import ServerError, Settings
+from switchyard_sdk import ServerError, Settings, Unavailable, _threads
+from switchyard_sdk._adds._batch import BatchAdd
+from switchyard_sdk._adds._shared import Shared
 from switchyard_sdk._transport import _http, _retries
 from switchyard_sdk._transport._budget import Budget
 
@@ -85,3 +87,57 @@ def test_the_budget_has_ten_retries_a_second_and_a_fifth_of_recent_successes():
         for _ in range(100):
             budget.succeeded(max(now - 10, 6))
         assert balance(now) == expected
+
+
+def test_tasks_that_are_sent_apart_need_the_budget_only_during_an_overload():
+    def sent_apart(outcome):
+        sent = []
+        callers = [(b"{}", _threads.Blocked()) for _ in range(60)]
+        Shared(callers, lambda *_: sent.append(1) or outcome, lambda: budget.allows_hedge(0)).send_apart(1)
+        return len(sent)
+
+    budget = Budget()
+    assert sent_apart(Unavailable("502")) == 60
+    budget.failed(OVERLOADED, 1, 0)
+    assert [sent_apart(Unavailable("502")), sent_apart(OVERLOADED)] == [10, 0]
+
+
+NOT_READY = ServerError("NOT_READY", "no master")
+NO_MAJORITY = ServerError("NO_MAJORITY", "alone")
+SILENT = Unavailable("no answer from c; check SWITCHYARD_ADDRESS")
+DOWN = Unavailable("no answer from c; check SWITCHYARD_ADDRESS")
+DOWN.__cause__ = ConnectionRefusedError()
+
+
+@pytest.mark.parametrize("how", ["request", "batch", "add_many"])
+@pytest.mark.parametrize(
+    ("first", "later", "reasons"),
+    [
+        (NOT_READY, DOWN, ["UNAVAILABLE", "UNAVAILABLE"]),
+        (NO_MAJORITY, DOWN, ["UNAVAILABLE", "UNAVAILABLE"]),
+        (DOWN, NOT_READY, ["NOT_READY", "UNAVAILABLE"]),
+        (SILENT, NOT_READY, ["OUTCOME_UNKNOWN", "UNAVAILABLE"]),
+        (NO_MAJORITY, NOT_READY, ["NO_MAJORITY", "NO_MAJORITY"]),
+    ],
+)
+def test_an_error_tells_of_all_tries(monkeypatch, how, first, later, reasons):
+    class Changing(Storm):
+        def _exchange(self, *_):
+            self.tries.append(self.now)
+            raise first if len(self.tries) == 1 else later
+
+    storm = Changing(None, 0)
+    for module in _http, _retries:
+        monkeypatch.setattr(module, "time", storm)
+    if how == "request":
+        with pytest.raises(ServerError) as raised:
+            storm.request("POST", "/q:pause")
+        error = raised.value
+    elif how == "batch":
+        [error] = storm.batch("/tasks:add", [1], lambda _: b"{}")
+    else:
+        [error] = BatchAdd(storm, "/tasks:add", lambda _: b"{}", [b"{}"]).run()
+    assert error.reason == reasons[how == "add_many"]
+    assert isinstance(error, Unavailable) == (error.reason == "UNAVAILABLE")
+    assert error.message.startswith(("no master", "alone"))
+    assert "SWITCHYARD_ADDRESS" not in error.message

@@ -62,7 +62,7 @@ export class Adds {
     const waiting = this.#shared ? this.#waiting : this.#waiting.splice(0);
     while (waiting.length && this.#hasRoom()) {
       const count = fitting(waiting, ({ spec }) => spec.length);
-      const request = new Shared(waiting.splice(0, count), this.#send, this.#start);
+      const request = new Shared(waiting.splice(0, count), this.#send, this.#transport.budget, this.#start);
       this.#requests.add(request);
       const last = await request.run(this.#slowAfter);
       this.#requests.delete(request);

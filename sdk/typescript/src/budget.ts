@@ -40,6 +40,11 @@ export class Budget {
     return this.withdraw(now) || now >= this.#overloadEnds;
   }
 
+  /** Reports whether a task of a shared request may be sent apart. That costs a retry only during an overload. */
+  allowsHedge(now: number): boolean {
+    return now >= this.#overloadEnds || this.withdraw(now);
+  }
+
   withdraw(now: number): boolean {
     this.#expire(now);
     const seconds = Math.max(now - this.#refilledAt, 0) / 1000;

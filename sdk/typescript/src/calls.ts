@@ -9,4 +9,5 @@ const callOf = (path: string): string => path.slice(path.lastIndexOf("/") + 1);
 export const urgent = (path: string): boolean => URGENT.has(callOf(path));
 
 /** Getting the request twice does no harm. */
-export const idempotent = (method: string, path: string): boolean => method === "GET" || IDEMPOTENT.has(callOf(path));
+export const idempotent = (method: string, path: string): boolean =>
+  method === "GET" || IDEMPOTENT.has(callOf(path)) || /\/tasks\/[^/]+:(cancel|signal)$/.test(path);

@@ -17,6 +17,8 @@ export interface Request {
   unref?: boolean;
   /** It takes no connection that has been idle for so long. `fetch` chooses by itself. */
   maxIdle?: number;
+  /** A connection that has been used before must first answer a GET of this URL, with a limit of its own. */
+  ping?: string;
   /** Gets a function that ends the request, unless it is over. */
   started?: (end: () => void) => void;
   /** Is called when the answer begins. */
@@ -76,6 +78,7 @@ export function fetchSender(settings: Settings, custom: typeof fetch | undefined
   };
 }
 
+const PING_LIMIT = 1000;
 const BAD_CERTIFICATE = /CERT|^UNABLE_TO_VERIFY|^ERR_SSL_TLSV1_ALERT_UNKNOWN_CA$/;
 
 /**
@@ -91,14 +94,21 @@ export function nodeSender(
   const certificates = settings.ca || settings.clientCert ? new Certificates(settings, load, warn) : undefined;
   const agents: Record<string, { module: typeof https; agent: http.Agent } | undefined> = {};
 
-  return (url, { method, headers, body, limit, signal, unref, maxIdle, started, answering }) =>
+  const send: Send = (url, options) =>
     new Promise((resolve, reject) => {
+      const { method, headers, body, limit, signal, unref, maxIdle, ping, started, answering } = options;
+      signal?.throwIfAborted();
       const scheme = url.startsWith("https") ? "node:https" : "node:http";
       const { module, agent } = (agents[scheme] ??= connect(
         load(scheme) as typeof https,
         scheme === "node:https" ? certificates : undefined,
       ));
-      if (maxIdle !== undefined) closeIdle(agent, url, maxIdle);
+      if (maxIdle !== undefined && closeIdle(agent, url, maxIdle) && ping) {
+        // Any status will do. The agent hands out the connection that was answered last, and silence closes all.
+        const pinged = send(ping, { method: "GET", headers, limit: Math.min(PING_LIMIT, limit / 4), signal });
+        const next = (): Promise<Response> => send(url, { ...options, ping: undefined });
+        return resolve(pinged.then(next, next));
+      }
       let over = false;
       const request = module.request(url, { method, headers, agent }, (response) => {
         answering?.();
@@ -140,6 +150,7 @@ export function nodeSender(
       signal?.addEventListener("abort", abort);
       request.on("error", fail).end(body);
     });
+  return send;
 }
 
 /** When each connection last became idle. */
@@ -156,13 +167,15 @@ function connect(module: typeof https, certificates?: Certificates): { module: t
   return { module, agent };
 }
 
-/** Makes the next request to `url` take a new connection, unless one has been idle for less than `maxIdle`. */
-function closeIdle(agent: http.Agent, url: string, maxIdle: number): void {
+/** Closes the idle connections to `url`, unless one has been idle for less than `maxIdle`, and reports that. */
+function closeIdle(agent: http.Agent, url: string, maxIdle: number): boolean {
   const { hostname, port, protocol } = new URL(url);
   const name = `${hostname.replace(/^\[|\]$/g, "")}:${port || (protocol === "https:" ? 443 : 80)}:`;
   for (const [key, sockets = []] of Object.entries(agent.freeSockets)) {
     const latest = sockets.findLast((socket) => !socket.destroyed);
-    if (!key.startsWith(name) || !latest || now() - (idleSince.get(latest) ?? 0) < maxIdle) continue;
+    if (!key.startsWith(name) || !latest) continue;
+    if (now() - (idleSince.get(latest) ?? 0) < maxIdle) return true;
     for (const socket of [...sockets]) socket.destroy();
   }
+  return false;
 }

@@ -1,6 +1,7 @@
 // A request that several adds share. It is answered when all its partitions have answered, and fails if one of them
 // does. So while it is slow or being retried, its tasks are also sent apart, and a caller whose task gets through waits
 // no longer. IDs make that safe.
+import type { Budget } from "./budget.js";
 import { hasReason, ServerError } from "./errors.js";
 import { now, sleep } from "./retries.js";
 import { type Answer, type Call, MAX_ITEMS, MAX_REQUEST } from "./transport.js";
@@ -25,6 +26,7 @@ export class Shared {
   load = 1;
   readonly #waiters: Waiter[];
   readonly #send: Send;
+  readonly #budget: Budget;
   readonly #lighter: () => void;
   #unanswered?: Set<Waiter>;
   #apart?: Promise<unknown>;
@@ -32,9 +34,10 @@ export class Shared {
   #over = false;
 
   /** `lighter` is called when the load has fallen. */
-  constructor(waiters: Waiter[], send: Send, lighter: () => void) {
+  constructor(waiters: Waiter[], send: Send, budget: Budget, lighter: () => void) {
     this.#waiters = waiters;
     this.#send = send;
+    this.#budget = budget;
     this.#lighter = lighter;
   }
 
@@ -86,11 +89,13 @@ export class Shared {
     const next = unanswered.values();
     const sendEach = async (): Promise<void> => {
       let grace: Promise<void> | undefined;
+      let succeeded = false;
       for (const waiter of next) {
-        if (this.#over) return;
+        if (this.#over || !(succeeded || this.#budget.allowsHedge(now()))) return;
         const [answer] = await this.#send([waiter.spec], { once: true, deadline: now() + timeout });
         if (hasReason(answer, "OVERLOADED") || hasReason(answer, "QUOTA_EXCEEDED")) return;
-        if (answer instanceof ServerError) continue;
+        succeeded = !(answer instanceof ServerError);
+        if (!succeeded) continue;
         // A server that is merely slow answers the request now too, and only that tells whether a task was new.
         await (grace ??= sleep(GRACE));
         unanswered.delete(waiter);

@@ -5,6 +5,7 @@ import { idempotent, urgent } from "./calls.js";
 import { isKey, KeyFile, type Load, type Warn } from "./credentials.js";
 import { hasReason, messageOf, ServerError, ServerTooOld, SwitchyardError, Unavailable } from "./errors.js";
 import { FEATURES, featuresOf } from "./features.js";
+import { explain } from "./history.js";
 import type { Response, Send } from "./platform.js";
 import { INTERRUPTED, OTHER_ADDRESS, REFUSED } from "./reasons.js";
 import { now, Retries } from "./retries.js";
@@ -81,9 +82,9 @@ export class Transport {
   /** The server has offered to tell the outcome of each task of an add. An older one refuses to be asked. */
   itemErrors = false;
   readonly root: string;
+  readonly budget = new Budget();
   readonly #send: Send;
   readonly #backups: Backups;
-  readonly #budget = new Budget();
   readonly #routes: Routes;
   readonly #keyFile: KeyFile | undefined;
 
@@ -113,16 +114,19 @@ export class Transport {
     const queue = (followHints && urls.length > 1 && TASK_CALL.exec(path.slice(this.root.length))?.[1]) || "";
     let pay: (() => boolean) | undefined;
     if (!wait && !call.single && (text?.length ?? 0) <= MAX_BACKUP && idempotent(method, path)) {
-      pay = () => urgent(path) || this.#budget.withdraw(now());
+      pay = () => urgent(path) || this.budget.withdraw(now());
     }
     let retries: Retries | undefined;
+    const errors: ServerError[] = [];
     for (let replaced = false; ;) {
       const key = await this.credential();
       signal?.throwIfAborted();
       const at = this.#routes.choose(queue, call.spec, now());
       const limit = Math.min(Math.max(deadline - now(), SHORTEST_TRY), urls.length > 1 ? wait + FAILOVER : MAX_TIMER);
       try {
-        const request = { method, body: text, limit, signal, maxIdle: pay ? undefined : FRESH };
+        // A long poll has its own way past a dead connection.
+        const ping = pay || wait || call.single || path.endsWith(":poll") ? undefined : `${urls[at]}/v1/server`;
+        const request = { method, body: text, limit, signal, ping, maxIdle: pay ? undefined : FRESH };
         const answer = await this.#exchange<T>(urls[at] as string, path, request, key, pay);
         if (queue && this.#routes.hinted(at, queue, (answer as wire.Hinted).hint?.owners, now())) this.#identify(key);
         return answer;
@@ -138,13 +142,15 @@ export class Transport {
         if (ANOTHER_ADDRESS.includes(error.reason)) this.#routes.leave(at, now());
         if (!retryable(error) || call.once) throw error;
         retries ??= this.#retries(path, deadline, signal);
-        if (!(await retries.wait([error]))) throw error;
+        errors.push(error);
+        // A worker repeats its own calls, and needs their refusals as they are.
+        if (!(await retries.wait([error]))) throw urgent(path) ? error : explain(error, errors);
       }
     }
   }
 
   #retries(path: string, deadline: number, signal?: AbortSignal): Retries {
-    return new Retries(urgent(path) ? undefined : this.#budget, deadline, signal);
+    return new Retries(urgent(path) ? undefined : this.budget, deadline, signal);
   }
 
   /** Sends items until each has an answer that a retry would not change. No item fails because of another. */
@@ -167,21 +173,24 @@ export class Transport {
       }
     };
     const answers: Answer[] = [];
+    const history: ServerError[][] = [];
     const { repeats = retryable } = call;
     const retries = this.#retries(path, deadline, call.signal);
     for (let open = [...items.keys()]; ;) {
       const latest = await send(open.map((i) => items[i] as T));
-      const errors: ServerError[] = [];
       open = open.filter((i, n) => {
         const answer = latest[n] as Answer;
         const again = repeats(answer);
-        if (again) errors.push(answer as ServerError);
+        if (again) (history[i] ??= []).push(answer as ServerError);
         // A refusal of this try does not tell whether an earlier one has taken effect.
         const refused = (again && !hasReason(answer, ...INTERRUPTED)) || hasReason(answer, ...NOT_LOOKED_AT);
         if (!refused || !hasReason(answers[i], ...(again ? UNCERTAIN : INTERRUPTED))) answers[i] = answer;
         return again;
       });
-      if (!open.length || call.once || !(await retries.wait(errors))) return answers;
+      const errors = latest.filter(repeats) as ServerError[];
+      if (open.length && !call.once && (await retries.wait(errors))) continue;
+      for (const i of open) answers[i] = explain(answers[i] as ServerError, history[i] as ServerError[]);
+      return answers;
     }
   }
 
@@ -271,7 +280,7 @@ export class Transport {
       const advice = url.startsWith("https:")
         ? "check SWITCHYARD_ADDRESS, and that the server runs and uses TLS"
         : "start one with `switchyard dev`, or check SWITCHYARD_ADDRESS and whether it needs https://";
-      throw unavailable(`no answer from a Switchyard server at ${url} (${why}); ${advice}`);
+      throw Object.assign(unavailable(`no answer from a Switchyard server at ${url} (${why}); ${advice}`), { cause });
     }
     let answer: Refusal | null = null;
     try {
@@ -282,7 +291,7 @@ export class Transport {
     if (answer?.metadata?.item_errors) this.itemErrors = true;
     if (response.status !== 200 || typeof answer !== "object" || !answer) throw refusal(url, response, answer);
     this.reachedAt = now();
-    this.#budget.succeeded(this.reachedAt);
+    this.budget.succeeded(this.reachedAt);
     this.#keyFile?.accepted(key);
     return answer as T;
   }

@@ -25,3 +25,25 @@ test("a pool of dead connections costs one try", async () => {
   await transport.request("GET", "/second");
   expect(lost).toBe(1);
 });
+
+test.for([
+  { path: "/tasks:add", size: 100_000, most: 1 },
+  { path: "/tasks/1:cancel", size: 2, most: 2 },
+  { path: "/q:purge", size: 2, most: 1 },
+])("$path gets past a connection that has just died", async ({ path, size, most }) => {
+  const dead = new Set<Socket>();
+  let received = 0;
+  const server = createServer((request, response) => {
+    if (request.url === path) received++;
+    if (!dead.has(request.socket)) request.resume().on("end", () => response.end("{}"));
+    dead.add(request.socket);
+  }).listen(0, "127.0.0.1");
+  onTestFinished(() => server.close().closeAllConnections());
+  await once(server, "listening");
+  const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const { transport } = new Client({ address, requestTimeout: "1h" }).connection;
+
+  await transport.request("POST", "/first");
+  expect(await transport.request("POST", path, "x".repeat(size))).toEqual({});
+  expect(received).toBeLessThanOrEqual(most);
+});

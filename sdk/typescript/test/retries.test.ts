@@ -1,5 +1,5 @@
 // The retry budget and backup requests, on a fake clock.
-import { Client, defineTask } from "@switchyard/sdk";
+import { Client, defineTask, ServerError, Unavailable } from "@switchyard/sdk";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 
 const CALLERS = 200;
@@ -76,4 +76,46 @@ test("a call that is not idempotent gets no backup", async () => {
   await vi.advanceTimersByTimeAsync(9000);
   await paused;
   expect(sent).toHaveLength(1);
+});
+
+test("the tasks of a shared add are sent apart within the budget", async () => {
+  const seconds = Array<number>(10).fill(0);
+  const start = performance.now();
+  const fetch = async () => {
+    seconds[Math.floor((performance.now() - start) / 1000)]++;
+    return Response.json({ reason: "OVERLOADED" }, { status: 429 });
+  };
+  const client = new Client({ fetch });
+  const task = defineTask({ kind: "task" });
+  const adds = Promise.allSettled(Array.from({ length: 60 }, () => client.add(task)));
+  await vi.advanceTimersByTimeAsync(30_000);
+  await adds;
+  expect(Math.max(...seconds.slice(2, 8))).toBeLessThanOrEqual(12);
+});
+
+test.for([
+  ["NOT_READY", "ECONNREFUSED", "UNAVAILABLE", "UNAVAILABLE"],
+  ["NO_MAJORITY", "ECONNREFUSED", "UNAVAILABLE", "NO_MAJORITY"],
+  ["ECONNREFUSED", "NOT_READY", "NOT_READY", "UNAVAILABLE"],
+  ["ECONNRESET", "NOT_READY", "OUTCOME_UNKNOWN", "UNAVAILABLE"],
+  ["NO_MAJORITY", "NOT_READY", "NO_MAJORITY", "NO_MAJORITY"],
+])("an error tells of %s and then %s", async ([first, later, ofPause, ofAdd]) => {
+  const failure = async (call: (client: Client) => Promise<unknown>) => {
+    let tries = 0;
+    const fetch = async () => {
+      const code = tries++ ? later : first;
+      if (code.startsWith("ECONN")) throw Object.assign(new Error(code), { code });
+      return Response.json({ reason: code, message: "no master" }, { status: 503 });
+    };
+    const failed = call(new Client({ fetch })).catch((error: unknown) => error);
+    await vi.advanceTimersByTimeAsync(10_000);
+    const error = (await failed) as ServerError;
+    expect(error).toBeInstanceOf(ServerError);
+    expect(error instanceof Unavailable).toBe(error.reason === "UNAVAILABLE");
+    expect(error.message).toMatch(/^no master \((NOT_READY|NO_MAJORITY)\)/);
+    expect(error.message).not.toContain("SWITCHYARD_ADDRESS");
+    return error.reason;
+  };
+  expect(await failure((client) => client.queues.pause("q"))).toBe(ofPause);
+  expect(await failure((client) => client.add(defineTask({ kind: "task" })))).toBe(ofAdd);
 });

@@ -1,10 +1,12 @@
 """An explicit batch of adds, in which each task gets the outcome of its own partition."""
 
+from collections import defaultdict
 from collections.abc import Callable, Sequence
 
 import msgspec
 
 from .. import _reasons, _wire
+from .._transport._history import History
 from .._transport._http import MAYBE_ONE_ITEM, Transport, retryable
 from ..errors import ServerError
 from ._sizes import Answer, fitting
@@ -73,13 +75,18 @@ class BatchAdd:
         """Retry until the deadline, and return the errors of the tasks that are still unavailable."""
         deadline = self._transport.deadline()
         retries = self._transport.retries(self._path, deadline)
+        histories: defaultdict[int, History] = defaultdict(History)
         while tasks:
             errors = {}
             for i, answer in zip(tasks, self._try(tasks, deadline), strict=True):
                 self._note(i, answer)
                 if isinstance(answer, ServerError) and retryable(answer):
                     errors[i] = answer
+                    histories[i].note(answer)
             if errors and not retries.wait(errors.values()):
+                for i in errors:
+                    if isinstance(kept := self._answers[i], ServerError):
+                        self._answers[i] = histories[i].explain(kept)
                 return errors
             tasks = list(errors)
         return {}

@@ -141,7 +141,7 @@ class Adds:
                 if not taken:
                     self._senders -= 1
                     return
-                shared = Shared(taken, self._send_once)
+                shared = Shared(taken, self._send_once, self._transport.may_hedge)
                 request = _Request([spec for spec, _ in taken])
                 if self._hedges and not self._sticky and len(taken) > 1:  # A sticky queue has one partition.
                     request.shared = shared

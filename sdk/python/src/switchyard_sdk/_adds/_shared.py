@@ -22,7 +22,11 @@ Outcome = _wire.Item | Exception
 
 
 class Shared:
-    def __init__(self, callers: Sequence[Caller], send_once: Callable[[bytes, float], Outcome]) -> None:
+    def __init__(
+        self, callers: Sequence[Caller], send_once: Callable[[bytes, float], Outcome], pay: Callable[[], bool]
+    ) -> None:
+        """`pay` asks the retry budget for a task that is sent apart. The one after a success is free."""
+        self._pay = pay
         self._unanswered = dict(enumerate(callers))
         self._send_once = send_once
         self._over = threading.Event()
@@ -60,13 +64,15 @@ class Shared:
 
     def _send_each(self, tasks: deque[tuple[int, Caller]], timeout: float, ended: threading.Semaphore) -> None:
         grace = _GRACE_SECONDS
-        while not self._over.is_set():
+        succeeded = False
+        while tasks and not self._over.is_set() and (succeeded or self._pay()):
             try:
                 i, (spec, _) = tasks.popleft()
             except IndexError:
                 break
             outcome = self._send_once(spec, timeout)
-            if not isinstance(outcome, Exception):
+            succeeded = not isinstance(outcome, Exception)
+            if succeeded:
                 # A server that is merely slow answers the request now too, and only that tells whether a task was new.
                 self._over.wait(grace)
                 grace = 0
@@ -78,7 +84,13 @@ class Shared:
     def _answer(self, outcomes: Iterable[tuple[int, Outcome]]) -> None:
         # Each caller gets an exception of its own, to which it adds its task's ID.
         _threads.resolve(
-            (caller[1], copy.copy(outcome) if isinstance(outcome, ServerError) else outcome)
+            (caller[1], _own(outcome) if isinstance(outcome, ServerError) else outcome)
             for i, outcome in outcomes
             if (caller := self._unanswered.pop(i, None))
         )
+
+
+def _own(error: ServerError) -> ServerError:
+    other = copy.copy(error)
+    other.__cause__ = error.__cause__
+    return other

@@ -46,6 +46,10 @@ class Budget:
         """Report whether a retry may be made, and pay for it."""
         return self.withdraw(now) or now >= self._overload_ends
 
+    def allows_hedge(self, now: float) -> bool:
+        """Report whether a task of a shared request may be sent apart. That costs a retry only during an overload."""
+        return now >= self._overload_ends or self.withdraw(now)
+
     def withdraw(self, now: float) -> bool:
         with self._lock:
             self._expire(now)

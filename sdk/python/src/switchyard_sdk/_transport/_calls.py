@@ -1,8 +1,11 @@
 """What the transport has to know about each call of the HTTP API."""
 
+import re
+
 _REPORTS = {"tasks:complete", "tasks:fail", "tasks:release", "tasks:extend", "tasks:record", "tasks:journal"}
 _URGENT = _REPORTS | {"tasks:watch", "tasks:progress", "tasks:resume", "polls:abandon"}
 _IDEMPOTENT = _REPORTS | {"tasks:add"}
+_IDEMPOTENT_ON_TASK = re.compile(r"/tasks/[^/]+:(cancel|signal)$")
 
 
 def urgent(path: str) -> bool:
@@ -13,4 +16,6 @@ def urgent(path: str) -> bool:
 def can_back_up(method: str, path: str) -> bool:
     """The server answers as soon as it can, and getting the request twice does no harm."""
     call = path.rpartition("/")[2]
-    return call in _IDEMPOTENT or (method == "GET" and not call.startswith("log?"))
+    if method == "GET":
+        return not call.startswith("log?")
+    return call in _IDEMPOTENT or bool(_IDEMPOTENT_ON_TASK.search(path))

@@ -7,6 +7,7 @@ import math
 import random
 import re
 import time
+from collections import defaultdict
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
@@ -21,6 +22,7 @@ from . import _calls
 from ._budget import Budget
 from ._connection import Response
 from ._credentials import Certificates, KeyFile
+from ._history import History
 from ._pool import MAX_BACKUP_BYTES, Interrupt, Pool
 from ._retries import Retries
 from ._routes import Routes
@@ -114,6 +116,7 @@ class Transport:
         interrupt: Interrupt | None = None,
         once: bool = False,
         retries: Retries | None = None,
+        history: History | None = None,
     ) -> bytes:
         """Repeat a request until it succeeds, is refused for good, or the deadline passes.
 
@@ -128,7 +131,7 @@ class Transport:
             if len(self._addresses) > 1:
                 limit = min(limit, wait + FAILOVER_SECONDS)
             try:
-                data = self._exchange(at, method, path, body, max(limit, 0.1), interrupt)
+                data = self._exchange(at, method, path, body, max(limit, 0.1), interrupt, wait)
                 if action in (":add", ":poll") and b'"hint"' in data:
                     self._follow(at, queue, data)
                 return data
@@ -140,11 +143,17 @@ class Transport:
                 if not retryable(error) or interrupt or once:
                     raise
                 retries = retries or self.retries(path, deadline)
+                history = history or History()
+                history.note(error)
                 if not retries.wait([error]):
-                    raise
+                    last = _explain(path, history, error)
+                    raise last from last.__cause__
 
     def retries(self, path: str, deadline: float, to_the_end: bool = False) -> Retries:
         return Retries(None if _calls.urgent(path) else self._budget, deadline, to_the_end)
+
+    def may_hedge(self) -> bool:
+        return self._budget.allows_hedge(time.monotonic())
 
     def _pay(self) -> bool:
         return self._budget.withdraw(time.monotonic())
@@ -162,11 +171,17 @@ class Transport:
         """Send items until each has an answer that a retry would not change. No item fails because of another."""
         deadline = deadline or self.deadline(wait)
         retries = self.retries(path, deadline, to_the_end=True)
-        post = partial(self.request, "POST", path, wait=wait, deadline=deadline, retries=retries)
+        history = History()
+        post = partial(self.request, "POST", path, wait=wait, deadline=deadline, retries=retries, history=history)
+        item_errors: defaultdict[int, list[ServerError]] = defaultdict(list)
         answers = self._batch(items, body, post)
         while again := [(i, a) for i, a in enumerate(answers) if isinstance(a, ServerError) and repeats(a)]:
             if not retries.wait([error for _, error in again]):
+                for i, error in again:
+                    answers[i] = _explain(path, history.with_errors(item_errors[i]), error)
                 break
+            for i, error in again:
+                item_errors[i].append(error)
             repeated = self._batch([items[i] for i, _ in again], body, post)
             for (i, _), answer in zip(again, repeated, strict=True):
                 answers[i] = answer
@@ -236,7 +251,14 @@ class Transport:
             log.debug("cannot tell which node %s is: %s", self._addresses[at], error)
 
     def _exchange(
-        self, at: int, method: str, path: str, body: bytes | None, limit: float, interrupt: Interrupt | None
+        self,
+        at: int,
+        method: str,
+        path: str,
+        body: bytes | None,
+        limit: float,
+        interrupt: Interrupt | None,
+        wait: float = 0,
     ) -> bytes:
         address = self._addresses[at]
         body = body or b""
@@ -247,8 +269,10 @@ class Transport:
         for _ in range(2):
             key = self.credential()
             request = self._head(address, method, path, len(body), key) + body
+            # A long poll has its own way past a dead connection.
+            ping = b"" if backup or interrupt or wait else self._head(address, "GET", "/v1/server", 0, key)
             try:
-                response = self._pools[at].exchange(request, limit, interrupt, backup)
+                response = self._pools[at].exchange(request, limit, interrupt, backup, ping)
             except OSError as error:
                 raise self._unreachable(address, error) from error
             if response.status != 401 or not key_file or not key_file.replace(key):
@@ -282,6 +306,11 @@ class Transport:
         if address.tls:
             advice = "check SWITCHYARD_ADDRESS, and that the server runs and uses TLS"
         return Unavailable(f"no answer from a Switchyard server at {address} ({error}); {advice}")
+
+
+def _explain(path: str, history: History, last: ServerError) -> ServerError:
+    """A worker repeats its own calls, and needs their refusals as they are."""
+    return last if _calls.urgent(path) else history.explain(last)
 
 
 def _refusal(address: Address, response: Response) -> ServerError:

@@ -1,7 +1,7 @@
 """The connections to one address, and how a request gets past those that have silently died.
 
-HTTP/1.1 has no ping, so a dead connection looks like a slow server. A request is therefore never given up early. If it
-is idempotent, a backup request joins it on a new connection. Otherwise it avoids connections that have been idle.
+A dead connection looks like a slow server, so a request is never given up early. If it is small and idempotent, a
+backup request joins it on a new connection. Otherwise it avoids idle connections, and can ping a recent one first.
 """
 
 import contextlib
@@ -21,6 +21,7 @@ _BACKUP_SECONDS = 2
 MAX_BACKUP_BYTES = 64 << 10
 """A larger request may be silent because it is still on its way."""
 _FRESH_SECONDS = 1
+_PING_SECONDS = 1
 _BUDGET_SECONDS = 0.25
 """How often a backup request asks for the retry budget."""
 _TURN_SECONDS = 0.01
@@ -59,13 +60,25 @@ class Pool:
                 self._idle.pop()[0].close()
 
     def exchange(
-        self, request: bytes, limit: float, interrupt: Interrupt | None, backup: Callable[[], bool] | None
+        self,
+        request: bytes,
+        limit: float,
+        interrupt: Interrupt | None,
+        backup: Callable[[], bool] | None,
+        ping: bytes = b"",
     ) -> Response:
-        """`backup` pays for sending the request a second time. It is None if that is not safe."""
-        end = time.monotonic() + limit
-        connection = None
+        """`backup` pays for sending the request a second time. It is None if that is not safe.
+
+        A connection that has been used before must first answer `ping`, which does not count towards `limit`.
+        """
+        connection = self._take(fresh=not backup)
         try:
-            connection = self._take(fresh=not backup) or self._connect(min(limit, _CONNECT_SECONDS))
+            if connection and ping and not _answers(connection, ping, min(_PING_SECONDS, limit / 4)):
+                connection.close()
+                connection = None
+                self.close()
+            end = time.monotonic() + limit
+            connection = connection or self._connect(min(limit, _CONNECT_SECONDS))
             connection.send(request, limit)
             if interrupt:
                 interrupt.sockets.add(connection.socket)
@@ -144,3 +157,12 @@ class Pool:
                 self._keep(second, response.reusable)
                 return response
         return None
+
+
+def _answers(connection: Connection, ping: bytes, timeout: float) -> bool:
+    """Any status will do, also that of a proxy."""
+    try:
+        connection.send(ping, timeout)
+        return connection.receive().reusable
+    except OSError:
+        return False
