@@ -154,10 +154,12 @@ func (n *node) thaw()   { n.signal(syscall.SIGCONT) }
 const stopTime = 12 * time.Second
 
 // stop tells the process to stop. It returns its exit code, and an error when it had to be killed.
-func (n *node) stop() (code int, err error) {
+func (n *node) stop() (code int, err error) { return n.stopWithin(stopTime) }
+
+func (n *node) stopWithin(limit time.Duration) (code int, err error) {
 	n.unsupervise()
 	if p := n.latest(); p != nil {
-		return p.Stop(syscall.SIGTERM, stopTime)
+		return p.Stop(syscall.SIGTERM, limit)
 	}
 	return 0, nil
 }

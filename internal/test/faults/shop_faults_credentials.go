@@ -65,7 +65,8 @@ func (r *shopRun) rollingRestart() error {
 		if err := r.enter(health + " --can-stop --reserve"); err != nil {
 			return err
 		}
-		if _, err := n.stop(); err != nil {
+		// A busy node may use its shutdown_timeout for its calls, and again for its store.
+		if _, err := n.stopWithin(waitLimit); err != nil {
 			return err
 		}
 		r.start(n)
