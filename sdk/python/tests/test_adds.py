@@ -23,7 +23,7 @@ class PartlyDown(Transport):
         self.fault = fault
         self.mended = threading.Event()
 
-    def _exchange(self, at, method, path, body, limit, interrupt, wait):
+    def _exchange(self, at, method, path, body, limit, interrupt, wait, history=None):
         tasks = json.loads(body)["tasks"]
         if "down" in tasks and not self.mended.wait(limit if self.fault == "DEADLINE_EXCEEDED" else 0):
             raise ServerError(self.fault, "a partition is down")
@@ -67,7 +67,7 @@ class Partitioned(Transport):
         self.refuses_from = refuses_from
         self.requests = []
 
-    def _exchange(self, at, method, path, body, limit, interrupt, wait):
+    def _exchange(self, at, method, path, body, limit, interrupt, wait, history=None):
         request = json.loads(body)
         ids = [task["id"] for task in request["tasks"]]
         self.requests.append(ids)

@@ -9,6 +9,7 @@ from switchyard_sdk._adds._batch import BatchAdd
 from switchyard_sdk._adds._shared import Shared
 from switchyard_sdk._transport import _http, _retries
 from switchyard_sdk._transport._budget import Budget
+from switchyard_sdk._transport._connection import Response
 
 OVERLOADED = ServerError("OVERLOADED", "busy")
 
@@ -141,3 +142,34 @@ def test_an_error_tells_of_all_tries(monkeypatch, how, first, later, reasons):
     assert isinstance(error, Unavailable) == (error.reason == "UNAVAILABLE")
     assert error.message.startswith(("no master", "alone"))
     assert "SWITCHYARD_ADDRESS" not in error.message
+
+
+@pytest.mark.parametrize("how", ["request", "batch", "add_many"])
+def test_a_refusal_does_not_hide_a_backup_request(monkeypatch, how):
+    class Refusing(Storm):
+        _exchange = _http.Transport._exchange
+
+    def exchange(*_):
+        storm.tries.append(storm.now)
+        return Response(503, {}, b'{"reason": "NOT_READY"}', True, backed_up=len(storm.tries) == 1)
+
+    storm = Refusing(None, 0)
+    monkeypatch.setattr(storm._pools[0], "exchange", exchange)
+    for module in _http, _retries:
+        monkeypatch.setattr(module, "time", storm)
+    if how == "request":
+        with pytest.raises(ServerError) as raised:
+            storm.request("POST", "/tasks/1:cancel")
+        error = raised.value
+    elif how == "batch":
+        [error] = storm.batch("/tasks:add", [1], lambda _: b"{}")
+    else:
+        [error] = BatchAdd(storm, "/tasks:add", lambda _: b"{}", [b"{}"]).run()
+    assert error.reason == "OUTCOME_UNKNOWN"
+
+
+def test_a_refusal_does_not_hide_a_task_that_was_sent_apart():
+    paid = iter([True])
+    shared = Shared([(b"{}", None), (b"{}", None)], lambda *_: SILENT, lambda: next(paid, False))
+    shared.send_apart(1)
+    assert sorted(shared._explain(i, NOT_READY).reason for i in range(2)) == ["NOT_READY", "OUTCOME_UNKNOWN"]

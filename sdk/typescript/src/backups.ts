@@ -20,8 +20,8 @@ export class Backups {
     this.#send = send;
   }
 
-  /** Returns the answer to the request, or to its backup if that comes earlier. `pay` pays for a backup. */
-  send(url: string, request: Request, pay: () => boolean): Promise<Response> {
+  /** Returns the answer to the request, or to its backup if that comes earlier. `pay` pays for one; `sent` hears of it. */
+  send(url: string, request: Request, pay: () => boolean, sent: () => void): Promise<Response> {
     const start = now();
     const enders: (() => void)[] = [];
     let timer: ReturnType<typeof setTimeout> | undefined;
@@ -37,6 +37,7 @@ export class Backups {
         if (firstAnswers || limit <= 0) return;
         // Once one connection has proved dead, the silence of others is no sign of an overload.
         if (this.#lostAt < start && !pay()) return after(ASK_EVERY, backUp);
+        sent();
         this.#send(url, { ...request, limit, maxIdle: 0, started }).then(
           (response) => {
             if ([408, 429].includes(response.status) || response.status >= 500) return after(BACKUP_AFTER, backUp);

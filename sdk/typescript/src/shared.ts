@@ -3,8 +3,9 @@
 // no longer. IDs make that safe.
 import type { Budget } from "./budget.js";
 import { hasReason, ServerError } from "./errors.js";
+import { explain } from "./history.js";
 import { now, sleep } from "./retries.js";
-import { type Answer, type Call, MAX_ITEMS, MAX_REQUEST } from "./transport.js";
+import { type Answer, type Call, MAX_ITEMS, MAX_REQUEST, retryable } from "./transport.js";
 
 const MAX_APART = 16;
 const GRACE = 50;
@@ -17,6 +18,8 @@ export interface Waiter {
   deadline: number;
   resolve: (answer: Answer) => void;
   reject: (error: unknown) => void;
+  /** Those of its tries apart. */
+  errors?: ServerError[];
 }
 
 type Send = (specs: string[], call?: Call) => Promise<Answer[]>;
@@ -51,7 +54,10 @@ export class Shared {
       this.#over = true;
       // A task that is on its way may yet be added.
       if (this.#apart && answers.some((answer) => answer instanceof ServerError)) await this.#apart;
-      this.#waiters.forEach(({ resolve }, i) => resolve(answers[i] as Answer));
+      this.#waiters.forEach(({ resolve, errors }, i) => {
+        const answer = answers[i] as ServerError;
+        resolve(errors && retryable(answer) ? explain(answer, [...errors, answer]) : answer);
+      });
       return answers.at(-1);
     } catch (error) {
       this.#over = true;
@@ -95,7 +101,10 @@ export class Shared {
         const [answer] = await this.#send([waiter.spec], { once: true, deadline: now() + timeout });
         if (hasReason(answer, "OVERLOADED") || hasReason(answer, "QUOTA_EXCEEDED")) return;
         succeeded = !(answer instanceof ServerError);
-        if (!succeeded) continue;
+        if (!succeeded) {
+          (waiter.errors ??= []).push(answer as ServerError);
+          continue;
+        }
         // A server that is merely slow answers the request now too, and only that tells whether a task was new.
         await (grace ??= sleep(GRACE));
         unanswered.delete(waiter);

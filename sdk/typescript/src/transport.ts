@@ -63,6 +63,8 @@ export interface Call {
   needs?: string[];
   /** The JSON of a task that is added alone. */
   spec?: string;
+  /** Gets the errors of its tries, and one for each backup request, whose outcome a refusal does not tell. */
+  errors?: ServerError[];
 }
 
 interface Refusal {
@@ -117,7 +119,7 @@ export class Transport {
       pay = () => urgent(path) || this.budget.withdraw(now());
     }
     let retries: Retries | undefined;
-    const errors: ServerError[] = [];
+    const { errors = [] } = call;
     for (let replaced = false; ;) {
       const key = await this.credential();
       signal?.throwIfAborted();
@@ -127,7 +129,7 @@ export class Transport {
         // A long poll has its own way past a dead connection.
         const ping = pay || wait || call.single || path.endsWith(":poll") ? undefined : `${urls[at]}/v1/server`;
         const request = { method, body: text, limit, signal, ping, maxIdle: pay ? undefined : FRESH };
-        const answer = await this.#exchange<T>(urls[at] as string, path, request, key, pay);
+        const answer = await this.#exchange<T>(urls[at] as string, path, request, key, errors, pay);
         if (queue && this.#routes.hinted(at, queue, (answer as wire.Hinted).hint?.owners, now())) this.#identify(key);
         return answer;
       } catch (error) {
@@ -156,12 +158,14 @@ export class Transport {
   /** Sends items until each has an answer that a retry would not change. No item fails because of another. */
   async batch<T>(path: string, items: T[], body: (items: T[]) => string | object, call: Call = {}): Promise<Answer[]> {
     const deadline = call.deadline ?? this.deadline(call.wait);
+    const backups: ServerError[] = [];
     const send = async (some: T[]): Promise<Answer[]> => {
       try {
         const { results } = await this.request<{ results?: wire.Item[] }>("POST", path, body(some), {
           ...call,
           deadline,
           once: true,
+          errors: backups,
         });
         if (results?.length !== some.length) throw unavailable("the answer is not that of a Switchyard server");
         return results.map(answerOf);
@@ -189,7 +193,8 @@ export class Transport {
       });
       const errors = latest.filter(repeats) as ServerError[];
       if (open.length && !call.once && (await retries.wait(errors))) continue;
-      for (const i of open) answers[i] = explain(answers[i] as ServerError, history[i] as ServerError[]);
+      for (const i of open)
+        answers[i] = explain(answers[i] as ServerError, backups.concat(history[i] as ServerError[]));
       return answers;
     }
   }
@@ -265,6 +270,7 @@ export class Transport {
     path: string,
     request: Omit<Parameters<Send>[1], "headers">,
     key: string,
+    errors: ServerError[] = [],
     pay?: () => boolean,
   ): Promise<T> {
     const headers: Record<string, string> = { "content-type": "application/json" };
@@ -272,7 +278,8 @@ export class Transport {
     let response: Response;
     try {
       const whole = { ...request, headers };
-      response = await (pay ? this.#backups.send(url + path, whole, pay) : this.#send(url + path, whole));
+      const sent = (): void => void errors.push(unavailable(url));
+      response = await (pay ? this.#backups.send(url + path, whole, pay, sent) : this.#send(url + path, whole));
     } catch (error) {
       if (error instanceof SwitchyardError) throw error;
       const cause = (error as Error | undefined)?.cause ?? error;

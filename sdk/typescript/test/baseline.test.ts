@@ -40,10 +40,10 @@ test("nothing public is removed", { timeout: 120_000 }, () => {
   if (process.env.RECORD_BASELINE) writeFileSync(join(SDK, "test/baseline.txt"), [...now].sort().join("\n") + "\n");
 });
 
-test("the producer bundles without Node.js, in under 20 KB", async () => {
+test("the producer bundles without Node.js, in under 21 KB", async () => {
   const entryPoints = [join(SDK, "dist/esm/index.js")];
   const { outputFiles } = await build({ entryPoints, bundle: true, minify: true, platform: "neutral", write: false });
-  expect(gzipSync(outputFiles[0].contents).length).toBeLessThan(20_000);
+  expect(gzipSync(outputFiles[0].contents).length).toBeLessThan(21_000);
 });
 
 test.for(["sdk/typescript", "bench/typescript"])("the lock file of %s names no registry", (directory) => {

@@ -119,3 +119,31 @@ test.for([
   expect(await failure((client) => client.queues.pause("q"))).toBe(ofPause);
   expect(await failure((client) => client.add(defineTask({ kind: "task" })))).toBe(ofAdd);
 });
+
+test("a refusal does not hide a backup request", async () => {
+  let tries = 0;
+  const fetch = async () => {
+    const pause = [2500, 60_000][tries++];
+    if (pause) await new Promise((resolve) => setTimeout(resolve, pause));
+    return Response.json({ reason: "NOT_READY" }, { status: 503 });
+  };
+  const failed = new Client({ fetch }).add(defineTask({ kind: "task" })).catch((error: unknown) => error);
+  await vi.advanceTimersByTimeAsync(15_000);
+  expect(await failed).toMatchObject({ reason: "OUTCOME_UNKNOWN" });
+});
+
+test("a refusal does not hide a task that was sent apart", async () => {
+  const lost = new Set<string>();
+  const fetch = async (_: unknown, init?: RequestInit) => {
+    const { tasks } = JSON.parse(init?.body as string) as { tasks: { id: string }[] };
+    if (tasks.length > 1) return Response.json({ reason: "NOT_READY" }, { status: 503 });
+    lost.add(tasks[0].id);
+    throw Object.assign(new Error("reset"), { code: "ECONNRESET" });
+  };
+  const client = new Client({ fetch });
+  const task = defineTask({ kind: "task" });
+  const adds = Array.from({ length: 20 }, () => client.add(task).catch((error: unknown) => error as ServerError));
+  await vi.advanceTimersByTimeAsync(30_000);
+  expect(lost.size).toBe(20);
+  for (const error of await Promise.all(adds)) expect(error).not.toMatchObject({ reason: "NOT_READY" });
+});

@@ -42,6 +42,8 @@ class BatchAdd:
         self._specs = specs
         self._answers: dict[int, Answer] = {}
         self._item_errors = False
+        self._history = History()
+        """That of the request in progress, without the errors of single tasks."""
         self._unavailable: dict[tuple[str, object], ServerError] = {}
         """The IDs, keys and unique values of tasks that later ones must not overtake."""
 
@@ -75,18 +77,19 @@ class BatchAdd:
         """Retry until the deadline, and return the errors of the tasks that are still unavailable."""
         deadline = self._transport.deadline()
         retries = self._transport.retries(self._path, deadline)
-        histories: defaultdict[int, History] = defaultdict(History)
+        self._history = History()
+        task_errors: defaultdict[int, list[ServerError]] = defaultdict(list)
         while tasks:
             errors = {}
             for i, answer in zip(tasks, self._try(tasks, deadline), strict=True):
                 self._note(i, answer)
                 if isinstance(answer, ServerError) and retryable(answer):
                     errors[i] = answer
-                    histories[i].note(answer)
+                    task_errors[i].append(answer)
             if errors and not retries.wait(errors.values()):
                 for i in errors:
                     if isinstance(kept := self._answers[i], ServerError):
-                        self._answers[i] = histories[i].explain(kept)
+                        self._answers[i] = self._history.with_errors(task_errors[i]).explain(kept)
                 return errors
             tasks = list(errors)
         return {}
@@ -96,7 +99,9 @@ class BatchAdd:
         if self._item_errors:
             body = b'{"itemErrors":true,' + body[1:]
         try:
-            data = self._transport.request("POST", self._path, body, deadline=deadline, once=True)
+            data = self._transport.request(
+                "POST", self._path, body, deadline=deadline, once=True, history=self._history
+            )
             answers = self._transport.answers(data, len(tasks))
         except ServerError as error:
             return self._failed(tasks, deadline, error)

@@ -6,11 +6,13 @@ retried, its tasks are also sent apart, and a caller whose task gets through wai
 
 import copy
 import threading
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 
 from .. import _threads, _wire
+from .._transport._history import History
+from .._transport._http import retryable
 from ..errors import ServerError
 
 _MAX_APART = 16
@@ -28,6 +30,8 @@ class Shared:
         """`pay` asks the retry budget for a task that is sent apart. The one after a success is free."""
         self._pay = pay
         self._unanswered = dict(enumerate(callers))
+        self._apart: defaultdict[int, History] = defaultdict(History)
+        """The failed tries of the tasks that were sent apart."""
         self._send_once = send_once
         self._over = threading.Event()
         self._sending_apart = threading.Lock()
@@ -60,7 +64,12 @@ class Shared:
         self._over.set()
         if self._unanswered:
             with self._sending_apart:  # A task that is on its way may yet be added.
-                self._answer(enumerate(outcomes))
+                self._answer((i, self._explain(i, outcome)) for i, outcome in enumerate(outcomes))
+
+    def _explain(self, i: int, outcome: Outcome) -> Outcome:
+        if isinstance(outcome, ServerError) and retryable(outcome) and i in self._apart:
+            return self._apart[i].explain(outcome)
+        return outcome
 
     def _send_each(self, tasks: deque[tuple[int, Caller]], timeout: float, ended: threading.Semaphore) -> None:
         grace = _GRACE_SECONDS
@@ -77,8 +86,10 @@ class Shared:
                 self._over.wait(grace)
                 grace = 0
                 self._answer([(i, outcome)])
-            elif isinstance(outcome, ServerError) and outcome.reason in _BUSY:
-                tasks.clear()
+            elif isinstance(outcome, ServerError):
+                self._apart[i].note(outcome)
+                if outcome.reason in _BUSY:
+                    tasks.clear()
         ended.release()
 
     def _answer(self, outcomes: Iterable[tuple[int, Outcome]]) -> None:

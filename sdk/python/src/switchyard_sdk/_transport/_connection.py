@@ -26,6 +26,8 @@ class Response(NamedTuple):
     """By their names in lower case."""
     body: bytes
     reusable: bool
+    backed_up: bool = False
+    """A backup of the request may have taken effect, whatever this answer says."""
 
 
 class _Input(io.RawIOBase):

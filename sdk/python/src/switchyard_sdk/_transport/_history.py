@@ -24,6 +24,10 @@ class History:
         elif error.reason == "UNAVAILABLE" and not isinstance(error.__cause__, ConnectionRefusedError):
             self._uncertain = self._uncertain or error
 
+    def note_backup(self) -> None:
+        """A second copy of a try was sent, and its outcome is unknown."""
+        self.note(Unavailable("a backup request got no answer"))
+
     def with_errors(self, errors: Iterable[ServerError]) -> History:
         """Return the history of one item of this call, which has had `errors` of its own."""
         other = copy.copy(self)

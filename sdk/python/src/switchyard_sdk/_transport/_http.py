@@ -125,13 +125,14 @@ class Transport:
         deadline = deadline or self.deadline(wait)
         call = self._follows_hints and _TASK_CALL.match(path)
         queue, action = call.groups() if call else ("", "")
+        history = history or History()
         while True:
             at = self._routes.choose(queue, body if action == ":add" else None, time.monotonic())
             limit = deadline - time.monotonic()
             if len(self._addresses) > 1:
                 limit = min(limit, wait + FAILOVER_SECONDS)
             try:
-                data = self._exchange(at, method, path, body, max(limit, 0.1), interrupt, wait)
+                data = self._exchange(at, method, path, body, max(limit, 0.1), interrupt, wait, history)
                 if action in (":add", ":poll") and b'"hint"' in data:
                     self._follow(at, queue, data)
                 return data
@@ -143,7 +144,6 @@ class Transport:
                 if not retryable(error) or interrupt or once:
                     raise
                 retries = retries or self.retries(path, deadline)
-                history = history or History()
                 history.note(error)
                 if not retries.wait([error]):
                     last = _explain(path, history, error)
@@ -259,6 +259,7 @@ class Transport:
         limit: float,
         interrupt: Interrupt | None,
         wait: float = 0,
+        history: History | None = None,
     ) -> bytes:
         address = self._addresses[at]
         body = body or b""
@@ -275,6 +276,8 @@ class Transport:
                 response = self._pools[at].exchange(request, limit, interrupt, backup, ping)
             except OSError as error:
                 raise self._unreachable(address, error) from error
+            if response.backed_up and history:
+                history.note_backup()
             if response.status != 401 or not key_file or not key_file.replace(key):
                 break
         if response.status != 200:

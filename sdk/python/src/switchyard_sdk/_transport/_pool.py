@@ -123,6 +123,7 @@ class Pool:
         """Return the answer of `first`, or that of a new connection if it comes earlier."""
         silent_since = time.monotonic() - _BACKUP_SECONDS
         self.close()
+        backed_up = False
         while (left := end - time.monotonic()) > 0:
             pause = _BUDGET_SECONDS
             # Once one connection has proved dead, the silence of others is no sign of an overload.
@@ -131,12 +132,13 @@ class Pool:
                     first.close()
                     self._lost_at = time.monotonic()
                     return response
+                backed_up = True
                 pause = _BACKUP_SECONDS
                 left = end - time.monotonic()
             if first.answers_within(max(min(pause, left), _TURN_SECONDS)):
                 response = first.receive(max(left, _BACKUP_SECONDS))
                 self._keep(first, response.reusable)
-                return response
+                return response._replace(backed_up=backed_up)
         raise TimeoutError("timed out")
 
     def _race(self, first: Connection, request: bytes, end: float) -> Response | None:
