@@ -32,7 +32,7 @@ func TestFilter_saysHowManyPayloadsItCouldNotRead(t *testing.T) {
 	for _, err := range client.Tasks(t.Context(), "q", filter, switchyard.ListOptions{ScanLimit: 1}) {
 		require.NoError(t, err)
 	}
-	require.Regexp(t, "encrypted or offloaded values.* tasks=2", log.String())
+	require.Regexp(t, "encrypted, offloaded or unrestored values.* tasks=2", log.String())
 
 	op, err := client.Queues().UpdateTasks(t.Context(), "q", switchyard.TaskUpdate{Filter: filter, Action: switchyard.ActionCancel})
 	require.NoError(t, err)

@@ -225,6 +225,15 @@ tests:
           - {labels: '{alertname="SwitchyardBackupOld",job="stopped"}', value: 1}
           - {labels: '{alertname="SwitchyardNoBackup",job="never"}', value: 1}
 
+  - name: a restore that ends, and one that was interrupted
+    interval: 5m
+    input_series:
+      - {series: 'switchyard_restore_history_missing{job="ends"}', values: 1x3 0x10}
+      - {series: 'switchyard_restore_history_missing{job="interrupted"}', values: 1x14}
+    promql_expr_test:
+      - {expr: *jobs, eval_time: 25m}
+      - {expr: *jobs, eval_time: 35m, exp_samples: [{labels: '{alertname="SwitchyardRestoreUnfinished",job="interrupted"}', value: 1}]}
+
   - name: a certificate that nobody renews, and one that lasts only hours
     interval: 5m
     input_series:

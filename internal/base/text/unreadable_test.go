@@ -11,7 +11,7 @@ func TestUnreadable_namesNoNumberOnceAnAnswerHadNone(t *testing.T) {
 	u.Add(new(int64(0)))
 	require.Empty(t, u.Sentence())
 	u.Add(new(int64(1200)))
-	require.Contains(t, u.Sentence(), "1,200 encrypted or offloaded values")
+	require.Contains(t, u.Sentence(), "1,200 encrypted, offloaded or unrestored values")
 	u.Add(nil)
 	u.Add(new(int64(1)))
 	require.Contains(t, u.Sentence(), "encrypted or offloaded values, if there are any")
