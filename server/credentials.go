@@ -104,10 +104,28 @@ func (w *credentialWatch) sawRefusal(ctx context.Context) {
 
 // sawHandshake also covers the clients that never reach the frontend, such as Prometheus. It refuses nobody.
 func (w *credentialWatch) sawHandshake(s tls.ConnectionState) error {
-	if len(s.VerifiedChains) > 0 {
-		w.sawCertificate(s.PeerCertificates[0])
+	if len(s.VerifiedChains) == 0 {
+		return nil
+	}
+	c := s.PeerCertificates[0]
+	w.sawCertificate(c)
+	limit := limitingCertificate(s.VerifiedChains)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if seen := w.certificates[string(c.Signature)]; seen != nil {
+		seen.Created, seen.Expires = limit.NotBefore, limit.NotAfter
 	}
 	return nil
+}
+
+// limitingCertificate returns the certificate whose expiry locks a client out: the first to expire in the chain that lasts longest.
+func limitingCertificate(chains [][]*x509.Certificate) *x509.Certificate {
+	byExpiry := func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }
+	var limits []*x509.Certificate
+	for _, chain := range chains {
+		limits = append(limits, slices.MinFunc(chain, byExpiry))
+	}
+	return slices.MaxFunc(limits, byExpiry)
 }
 
 func (w *credentialWatch) sawCertificate(c *x509.Certificate) {

@@ -2,6 +2,7 @@ package server
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"net/http"
 	"os"
@@ -86,4 +87,28 @@ func TestCredentials_aClientCertificateInUseWarnsBeforeItExpires(t *testing.T) {
 	}
 	require.Contains(t, strings.Join(warnings, ""), `the client certificate "shop"`)
 	require.Equal(t, 1.0, firstValues(s.registry.(prometheus.Gatherer))["switchyard_credential_expiring"])
+}
+
+func TestCredentials_aClientCertificateEndsWithItsIssuer(t *testing.T) {
+	now := time.Now()
+	lasting := func(days int) *x509.Certificate {
+		return &x509.Certificate{Signature: []byte{byte(days)}, NotBefore: now.AddDate(-1, 0, 0), NotAfter: now.AddDate(0, 0, days)}
+	}
+	leaf := lasting(100)
+	w := newCredentialWatch(nil)
+	for _, tt := range []struct {
+		name   string
+		chains [][]*x509.Certificate
+		days   int
+	}{
+		{"a lasting CA", [][]*x509.Certificate{{leaf, lasting(200)}}, 100},
+		{"an intermediate that expires first", [][]*x509.Certificate{{leaf, lasting(2), lasting(200)}}, 2},
+		{"a CA that expires first", [][]*x509.Certificate{{leaf, lasting(200), lasting(3)}}, 3},
+		{"a renewed CA beside the old one", [][]*x509.Certificate{{leaf, lasting(3)}, {leaf, lasting(200)}}, 100},
+	} {
+		require.NoError(t, w.sawHandshake(tls.ConnectionState{PeerCertificates: []*x509.Certificate{leaf}, VerifiedChains: tt.chains}))
+		all, _ := w.list()
+		require.Len(t, all, 1, tt.name)
+		require.Equal(t, now.AddDate(0, 0, tt.days), all[0].Expires, tt.name)
+	}
 }

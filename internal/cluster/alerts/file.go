@@ -1,6 +1,7 @@
 package alerts
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"io/fs"
@@ -19,15 +20,25 @@ func (m *Monitor) load() {
 	if m.o.File == "" {
 		return
 	}
-	var saved savedLedger
 	data, err := os.ReadFile(m.o.File)
+	if errors.Is(err, fs.ErrNotExist) || err == nil && len(bytes.TrimSpace(data)) == 0 {
+		return
+	}
+	var saved savedLedger
 	if err == nil {
 		err = json.Unmarshal(data, &saved)
 	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		m.o.Logger.Warn("cannot read which alerts have been sent; some may be repeated", "file", m.o.File, "err", err)
+	if err == nil && !bytes.Contains(data, []byte(`"incidents"`)) {
+		err = errors.New("it is no record of alerts")
 	}
-	if err != nil || saved.Cluster != m.o.Cluster {
+	if err != nil {
+		// The setting may name somebody else's file by mistake, so it is not replaced.
+		m.o.Logger.Warn("cannot read which alerts have been sent, so restarts may repeat some; remove the file or change alerts.state_file",
+			"file", m.o.File, "err", err)
+		m.o.File = ""
+		return
+	}
+	if saved.Cluster != m.o.Cluster {
 		return
 	}
 	for _, i := range saved.Incidents {

@@ -104,12 +104,19 @@ func (r *Recorder) Run(ctx context.Context) {
 	for {
 		// All nodes follow the wall clock, so that their reports cover the same seconds.
 		end := r.o.Clock.Now().Truncate(tick).Add(tick)
+		// After a pause of the process, the steps keep their distance, or the tick would be entered before its reports arrive.
+		start := end
 		for _, step := range [...]struct {
 			after time.Duration
 			do    func(context.Context, time.Time)
 		}{{0, r.ask}, {sendAfter, r.send}, {enterAfter, r.enter}, {copyAfter, r.follow}, {copyAfter, r.keepUnhandled}} {
-			if wait := min(end.Add(step.after).Sub(r.o.Clock.Now()), tick); wait > 0 && !pace.Sleep(ctx, wait) || ctx.Err() != nil {
+			due := start.Add(step.after)
+			wait := min(due.Sub(r.o.Clock.Now()), tick)
+			if wait > 0 && !pace.Sleep(ctx, wait) || ctx.Err() != nil {
 				return
+			}
+			if late := r.o.Clock.Now().Sub(due); wait > 0 && late > 0 {
+				start = start.Add(late)
 			}
 			step.do(ctx, end)
 		}
