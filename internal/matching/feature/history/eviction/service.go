@@ -168,5 +168,10 @@ func (svc *Service) EvictHistory(ctx context.Context, req *v1.EvictHistoryReques
 		}
 		return nil
 	})
+	// The node that plans the round may be another one, and it is this one that doctor and the alerts name.
+	if resp.EvictedBytes > 0 {
+		svc.Log.Warn("removed history early, because disks are low on space",
+			"namespace", id.Namespace, "queue", id.Queue, "partition", id.Number, "evicted_bytes", resp.EvictedBytes)
+	}
 	return resp, err
 }
