@@ -18,6 +18,7 @@ test("a pool of dead connections costs one try", async () => {
   onTestFinished(() => server.close().closeAllConnections());
   await once(server, "listening");
   const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  // @ts-expect-error The declarations leave out what is internal.
   const { transport } = new Client({ address, requestTimeout: "1h" }).connection;
 
   await Promise.all(Array.from({ length: 5 }, () => transport.request("POST", "/open")));
@@ -41,6 +42,7 @@ test.for([
   onTestFinished(() => server.close().closeAllConnections());
   await once(server, "listening");
   const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  // @ts-expect-error The declarations leave out what is internal.
   const { transport } = new Client({ address, requestTimeout: "1h" }).connection;
 
   await transport.request("POST", "/first");

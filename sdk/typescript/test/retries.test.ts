@@ -19,6 +19,7 @@ async function storm(reason: string, lasts: number, call = ":pause") {
     tries++;
     return performance.now() < start + lasts ? Response.json({ reason }, { status: 429 }) : Response.json({});
   };
+  // @ts-expect-error The declarations leave out what is internal.
   const { transport } = new Client({ fetch }).connection;
   const ends: number[] = [];
   const calls = Array.from({ length: CALLERS }, () =>
