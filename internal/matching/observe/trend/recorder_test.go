@@ -5,16 +5,16 @@ import (
 	"log/slog"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/internal/base/clustertime"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 func TestRecorder_waitsForTheReportsOfATickAfterAPause(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		var paused atomic.Int64
