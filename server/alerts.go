@@ -135,6 +135,8 @@ func (n watchedNode) Peers() []string {
 	return n.neighbours.Names()
 }
 
+func (n watchedNode) HasData(peer string) bool { return n.neighbours.HasData(peer) }
+
 func (n watchedNode) Call(ctx context.Context, peer string, message []byte) ([]byte, error) {
 	return n.neighbours.Exchange(ctx, peer, message)
 }

@@ -100,9 +100,13 @@ func (s *Server) facts(gate gateway.Gate) doctor.Node {
 			Setting: setting, Name: first.Subject.CommonName, RenewAt: doctor.RenewAt(first.NotBefore, first.NotAfter), Expires: first.NotAfter,
 		})
 	}
-	if !c.has(RoleStorage) {
-		return n
+	if c.has(RoleStorage) {
+		s.addStorageFacts(&n, c, metric)
 	}
+	return n
+}
+
+func (s *Server) addStorageFacts(n *doctor.Node, c Config, metric map[string]float64) {
 	if m, ok := s.core.(*node.Member); ok && m.Storage != nil {
 		status := m.Storage.Status()
 		n.ReplicaSet = c.Cluster.ReplicaSet
@@ -120,13 +124,20 @@ func (s *Server) facts(gate gateway.Gate) doctor.Node {
 	case c.onPostgres():
 		n.Durability = "postgres"
 	default:
-		usage, _ := vfs.Default.GetDiskUsage(c.DataDir) // Zeros stand for unknown.
-		n.Durability, n.Disk = c.Durability, &doctor.Disk{
-			Bytes: usage.TotalBytes, FreeBytes: usage.AvailBytes, Full: metric["switchyard_store_disk_full"] > 0, Low: metric["switchyard_store_disk_low"] > 0,
-			WaitingSeconds: metric["switchyard_store_disk_waiting_seconds"], Stalls: int(metric["switchyard_store_disk_hangs_total"]),
-		}
+		n.Durability = c.Durability
+		n.Disk = diskFacts(c.DataDir, metric)
 	}
-	return n
+}
+
+func diskFacts(dir string, metric map[string]float64) *doctor.Disk {
+	usage, _ := vfs.Default.GetDiskUsage(dir) // Zeros stand for unknown.
+	low := metric["switchyard_store_disk_low"] > 0
+	return &doctor.Disk{
+		Bytes: usage.TotalBytes, FreeBytes: usage.AvailBytes, Low: low,
+		// A master with room also refuses tasks, if the disks of its replicas are full.
+		Full:           low && metric["switchyard_store_disk_full"] > 0,
+		WaitingSeconds: metric["switchyard_store_disk_waiting_seconds"], Stalls: int(metric["switchyard_store_disk_hangs_total"]),
+	}
 }
 
 // clockAhead is 0 for a single node.

@@ -58,8 +58,7 @@ func (b *Neighbours) Attach(a Answerer) { b.answerer.Store(&a) }
 func (b *Neighbours) Names() []string {
 	n := b.n
 	known := map[string]membership.Node{}
-	holdRows := n.config.Postgres.URL == ""
-	if n.Storage != nil && holdRows {
+	if n.Storage != nil && n.config.Postgres.URL == "" {
 		for _, m := range n.Storage.Status().Members {
 			known[m.ID] = membership.Node{InternalAddress: m.Address, Roles: membership.Storage}
 		}
@@ -68,7 +67,7 @@ func (b *Neighbours) Names() []string {
 	defer b.mu.Unlock()
 	for name, was := range b.known {
 		// A member of a replica set is no longer missed once it has been removed.
-		if !(holdRows && was.Roles.Has(membership.Storage)) && n.Members.Vanished(name) {
+		if !b.hasData(was) && n.Members.Vanished(name) {
 			known[name] = was
 		}
 	}
@@ -87,6 +86,17 @@ func (b *Neighbours) Names() []string {
 		}
 	}
 	return slices.Sorted(maps.Keys(known))
+}
+
+// HasData reports whether one of Names keeps rows on a disk of its own.
+func (b *Neighbours) HasData(name string) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.hasData(b.known[name])
+}
+
+func (b *Neighbours) hasData(other membership.Node) bool {
+	return b.n.config.Postgres.URL == "" && other.Roles.Has(membership.Storage)
 }
 
 // call runs fn with the service of one of Names.

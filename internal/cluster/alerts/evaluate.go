@@ -34,6 +34,7 @@ type survey struct {
 type surveyed struct {
 	name        string
 	unreachable bool
+	hasData     bool
 	// report is nil if it is unreachable, or of an older release.
 	report   *Report
 	restarts []time.Duration
@@ -44,6 +45,8 @@ type evaluation struct {
 	findings map[Key]finding
 	// unknown reports whether a problem that was not found could have been missed.
 	unknown func(Key) bool
+	// nodes has the names of those that were called.
+	nodes map[string]bool
 }
 
 // add lets the last finding of a problem describe it, since doctor returns the worst last.
@@ -62,11 +65,16 @@ func evaluate(s survey) evaluation {
 		return evaluateIsolated(s)
 	}
 	facts := s.facts()
-	e := evaluation{findings: map[Key]finding{}}
+	e := evaluation{findings: map[Key]finding{}, nodes: map[string]bool{}}
+	unlisted := map[Key]bool{}
+	for _, n := range s.nodes {
+		e.nodes[n.name] = true
+		unlisted[unreachable(n.name)] = !n.hasData
+	}
 	for _, f := range doctor.Judge(facts) {
 		if f.Problem != "" {
 			k := Key{Problem: f.Problem, Node: f.Node, ReplicaSet: f.ReplicaSet, Subject: f.Subject}
-			e.add(k, finding{summary: f.Fact, advice: f.Advice, critical: f.Level == doctor.Error, secondary: f.Secondary})
+			e.add(k, finding{summary: f.Fact, advice: f.Advice, critical: f.Level == doctor.Error, secondary: f.Secondary, unlisted: unlisted[k]})
 		}
 	}
 	// Without its store, a queue is judged by old counts, and seems to have no workers.
@@ -84,8 +92,11 @@ func evaluate(s survey) evaluation {
 	}
 	e.unknown = func(k Key) bool {
 		_, known := kinds[k.Problem]
+		_, down := e.findings[unreachable(k.Node)]
 		switch {
 		case !known: // A later release has begun it.
+			return true
+		case k.Node != "" && (down || !e.nodes[k.Node] && s.storeErr != nil): // Only the store may know of it.
 			return true
 		case k.Queue != "":
 			return queues == nil || slices.Contains(queues.Partial, lag.Problem(k.Problem))
@@ -94,6 +105,8 @@ func evaluate(s survey) evaluation {
 	}
 	return e
 }
+
+func unreachable(node string) Key { return Key{Problem: doctor.NodeUnreachable, Node: node} }
 
 // evaluateIsolated blames nobody, since the other nodes may be fine, and have a sender of their own.
 func evaluateIsolated(s survey) evaluation {
@@ -118,12 +131,10 @@ func (s survey) hides(k Key, storeWorks bool) bool {
 	silent := some(func(n surveyed) bool { return n.name == k.Node && n.report == nil })
 	switch k.Problem {
 	case NodeIsolated, doctor.NodeRestarting:
-		return some(func(n surveyed) bool { return n.name == k.Node && n.unreachable })
+		return false
 	case doctor.NodeUnreachable, doctor.NoMaster:
 		return s.storeErr != nil
-	case doctor.StoreTrouble, doctor.BrokenLink:
-		return !storeWorks || some(func(n surveyed) bool { return n.name == k.Node && n.unreachable })
-	case doctor.RestoreUnfinished:
+	case doctor.StoreTrouble, doctor.BrokenLink, doctor.RestoreUnfinished:
 		return !storeWorks
 	case doctor.BackupOld, doctor.NoBackup:
 		return !some(func(n surveyed) bool { return n.report != nil && n.report.Node.LastBackup != nil })

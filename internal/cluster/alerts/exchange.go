@@ -82,7 +82,7 @@ func (m *Monitor) call(ctx context.Context, name string, wantReport bool) survey
 	if err == nil {
 		body, err = m.o.Node.Call(ctx, name, body)
 	}
-	n := surveyed{name: name, unreachable: err != nil && status.Code(err) != codes.Unimplemented}
+	n := surveyed{name: name, unreachable: err != nil && status.Code(err) != codes.Unimplemented, hasData: m.o.Node.HasData(name)}
 	if err == nil {
 		err = json.Unmarshal(body, &response)
 	}

@@ -30,6 +30,7 @@ type jsonAlert struct {
 	URL       string    `json:"url,omitempty"`
 	StartedAt time.Time `json:"started_at"`
 	EndedAt   time.Time `json:"ended_at,omitzero"`
+	Lapse     lapse     `json:"end_reason,omitempty"`
 }
 
 func (e event) status() string {
@@ -104,6 +105,7 @@ func (s source) json(events []event, now time.Time) []byte {
 		}
 		if e.stage == ended {
 			a.EndedAt = e.Ended.Truncate(time.Second)
+			a.Lapse = e.Lapse
 		}
 		alerts = append(alerts, a)
 	}
@@ -128,11 +130,15 @@ func (s source) slack(events []event) []byte {
 	type heading struct {
 		problem Problem
 		stage   stage
+		lapse   lapse
 	}
 	var order []heading
 	groups := map[heading][]event{}
 	for _, e := range events {
-		h := heading{e.Problem, e.stage}
+		h := heading{problem: e.Problem, stage: e.stage}
+		if e.stage == ended {
+			h.lapse = e.Lapse
+		}
 		if groups[h] == nil {
 			order = append(order, h)
 		}
@@ -149,15 +155,23 @@ func (s source) slack(events []event) []byte {
 	return encode(map[string]any{"text": strings.TrimSpace(b.String()), "parse": "none", "link_names": false, "unfurl_links": false, "unfurl_media": false})
 }
 
+func (e event) slackTitle() string {
+	switch {
+	case e.stage == begun && e.Critical:
+		return ":red_circle: *Critical*"
+	case e.stage == begun:
+		return ":warning: *Warning*"
+	case e.Lapse == ignored:
+		return ":no_bell: *Ignored from now on*"
+	case e.Lapse == nodeGone:
+		return ":no_bell: *Closed, since the node is gone*"
+	}
+	return ":white_check_mark: *Resolved*"
+}
+
 func (s source) writeParagraph(b *strings.Builder, place string, events []event) {
 	first := events[0]
-	title := ":warning: *Warning*"
-	if first.stage == ended {
-		title = ":white_check_mark: *Resolved*"
-	} else if first.Critical {
-		title = ":red_circle: *Critical*"
-	}
-	fmt.Fprintf(b, "%s in %s: %s\n", title, place, literal(string(first.Problem)))
+	fmt.Fprintf(b, "%s in %s: %s\n", first.slackTitle(), place, literal(string(first.Problem)))
 	for _, e := range events[:min(len(events), slackLines)] {
 		b.WriteString("• " + literal(e.summary()))
 		if e.stage == ended {

@@ -17,6 +17,8 @@ const (
 	maxIncidents = 5000
 	// keepEnded is how long the end of an incident is retried, and then remembered for nodes that were away.
 	keepEnded = 24 * time.Hour
+	// missUnlisted is how long a node without data is missed. Nothing removes one from the cluster, and most never return.
+	missUnlisted = 24 * time.Hour
 	// sharedTimers limits the problems that are about to begin, and that the next sender takes over.
 	sharedTimers = 200
 	maxSummary   = 1000
@@ -30,6 +32,15 @@ const (
 	ended
 )
 
+// lapse is why an incident has ended although its problem was not seen to end. The values are part of the API.
+type lapse string
+
+const (
+	ignored lapse = "ignored"
+	// nodeGone says that its node has left the cluster, or has been given up.
+	nodeGone lapse = "node_gone"
+)
+
 // incident is one problem from its beginning to its end. Nodes send and store it, so fields may only be added.
 type incident struct {
 	ID string `json:"id"`
@@ -39,6 +50,9 @@ type incident struct {
 	Advice   string    `json:"advice,omitempty"`
 	Began    time.Time `json:"began,omitzero"`
 	Ended    time.Time `json:"ended,omitzero"`
+	Lapse    lapse     `json:"lapse,omitempty"`
+	// Unlisted says that its node is unreachable and has no data. Only nodes that have seen it vanish miss it.
+	Unlisted bool `json:"unlisted,omitempty"`
 	// Told is by the IDs of receivers.
 	Told map[string]stage `json:"told,omitempty"`
 	// Done says that nothing is left to send. Only the ID is kept then.
@@ -98,13 +112,14 @@ func (l *ledger) observe(e evaluation, s Settings, now time.Time, elapsed time.D
 			continue
 		}
 		open[i.Key] = true
-		_, present := e.findings[i.Key]
-		if !s.ignores(i.Key) && (present || e.unknown(i.Key)) {
+		over, why := i.over(e, s, now)
+		if !over {
 			continue
 		}
 		falling[i.Key] = advance(l.falling, i.Key, elapsed)
 		if falling[i.Key] >= s.settle()-s.round()/2 {
 			i.Ended = now
+			i.Lapse = why
 			l.version++
 		}
 	}
@@ -127,11 +142,27 @@ func (l *ledger) observe(e evaluation, s Settings, now time.Time, elapsed time.D
 			continue
 		}
 		id := l.newID()
-		l.incidents[id] = &incident{ID: id, Key: k, Critical: f.critical, Summary: tidy(f.summary), Advice: f.advice, Began: now.Add(-d)}
+		l.incidents[id] = &incident{
+			ID: id, Key: k, Critical: f.critical, Summary: tidy(f.summary), Advice: f.advice, Began: now.Add(-d), Unlisted: f.unlisted,
+		}
 		l.version++
 		live++
 	}
 	l.rising = rising
+}
+
+// over reports whether a round has seen an open incident end or lapse.
+func (i *incident) over(e evaluation, s Settings, now time.Time) (bool, lapse) {
+	_, present := e.findings[i.Key]
+	switch {
+	case s.ignores(i.Key):
+		return true, ignored
+	case present || e.unknown(i.Key):
+		return false, ""
+	case i.Node == "" || e.nodes[i.Node]:
+		return true, ""
+	}
+	return !i.Unlisted || now.Sub(i.Began) >= missUnlisted, nodeGone
 }
 
 // advance returns the next value of a timer, which begins at 0.
@@ -256,6 +287,7 @@ func (l *ledger) merge(theirs []incident) {
 		default:
 			if i.Ended.IsZero() && !t.Ended.IsZero() {
 				i.Ended = t.Ended
+				i.Lapse = t.Lapse
 				l.version++
 			}
 			for receiver, s := range t.Told {

@@ -33,6 +33,8 @@ type Node interface {
 	DescribeStore(context.Context) (*v1.DescribeStoreResponse, error)
 	// Peers returns the names of the other nodes that should be running.
 	Peers() []string
+	// HasData reports whether one of them is a member of a replica set with a disk of its own.
+	HasData(peer string) bool
 	// Call passes a message to Monitor.Answer on one of them. The code Unimplemented stands for an older release.
 	Call(ctx context.Context, peer string, message []byte) ([]byte, error)
 }

@@ -228,6 +228,46 @@ func TestMonitor_whatCannotBeJudgedHasNotEnded(t *testing.T) {
 	})
 }
 
+func TestMonitor_aNodeThatNobodyCallsAnyMoreHasNotRecovered(t *testing.T) {
+	lose := func(w *world) {
+		w.setFacts("n3", lowDisk(1<<30))
+		w.expect(toBegin, "firing disk_low n3")
+		w.kill("n3")
+		w.expect(long, "firing node_unreachable n3")
+		w.change(func() { w.forgotten = "n3" })
+	}
+	t.Run("the store misses it until it is removed", func(t *testing.T) {
+		inWorld(t, 3, func(w *world) {
+			lose(w)
+			w.change(func() {
+				w.store = []*v1.StoreAlert{{Level: "yellow", Code: shard.UnreachableReplica.String(), ReplicaSet: "s2", Member: "n3"}}
+			})
+			w.expect(long)
+			w.change(func() { w.store = nil })
+			w.expect(toEnd, "node_gone disk_low n3", "node_gone node_unreachable n3")
+		})
+	})
+	t.Run("without data it is missed for a day", func(t *testing.T) {
+		inWorld(t, 3, func(w *world) {
+			w.change(func() { w.dataless = "n3" })
+			lose(w)
+			w.expect(missUnlisted-2*long, "node_gone disk_low n3")
+			w.expect(2*long, "node_gone node_unreachable n3")
+		})
+	})
+	t.Run("without data it may return", func(t *testing.T) {
+		inWorld(t, 3, func(w *world) {
+			w.change(func() { w.dataless = "n3" })
+			lose(w)
+			w.expect(long, "node_gone disk_low n3")
+			w.setFacts("n3", doctor.Node{})
+			w.start("n3")
+			w.change(func() { w.forgotten = "" })
+			w.expect(toEnd, "resolved node_unreachable n3")
+		})
+	})
+}
+
 func TestMonitor_noticesACrashLoop(t *testing.T) {
 	inWorld(t, 3, func(w *world) {
 		for range 15 {
@@ -306,7 +346,7 @@ func TestMonitor_appliesNewSettings(t *testing.T) {
 		require.NoError(w.t, err)
 		s.Ignore = []Pattern{pattern}
 		w.nodes["n1"].Configure(s)
-		w.expect(long, "resolved queue_no_workers q10")
+		w.expect(long, "ignored queue_no_workers q10")
 		s.Receivers = append(s.Receivers, Receiver{"new", "https://hooks.test/new", JSON})
 		w.nodes["n1"].Configure(s)
 		w.expect(long, "firing queue_no_workers q9")

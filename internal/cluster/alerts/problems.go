@@ -78,4 +78,6 @@ type finding struct {
 	critical        bool
 	// secondary keeps an incident open, but begins none.
 	secondary bool
+	// unlisted becomes incident.Unlisted.
+	unlisted bool
 }

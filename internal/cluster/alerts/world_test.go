@@ -1,6 +1,7 @@
 package alerts
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -50,6 +51,8 @@ type world struct {
 	queues   *lag.QueueProblems
 	store    []*v1.StoreAlert
 	older    string
+	// forgotten is a node that no other calls, and dataless one that has no data.
+	forgotten, dataless string
 	// cut reports whether calls fail. The receivers are called "hooks".
 	cut    func(from, to string) bool
 	status int
@@ -175,8 +178,16 @@ func (n *testNode) DescribeStore(context.Context) (resp *v1.DescribeStoreRespons
 	return resp, nil
 }
 
-func (n *testNode) Peers() []string {
-	return slices.DeleteFunc(slices.Clone(n.w.names), func(name string) bool { return name == n.name })
+func (n *testNode) Peers() (names []string) {
+	n.w.change(func() {
+		names = slices.DeleteFunc(slices.Clone(n.w.names), func(name string) bool { return name == n.name || name == n.w.forgotten })
+	})
+	return names
+}
+
+func (n *testNode) HasData(name string) (has bool) {
+	n.w.change(func() { has = name != n.w.dataless })
+	return has
 }
 
 func (n *testNode) Call(ctx context.Context, name string, message []byte) ([]byte, error) {
@@ -221,7 +232,7 @@ func (n *testNode) RoundTrip(r *http.Request) (*http.Response, error) {
 		w.slack = append(w.slack, body.Text)
 	}
 	for _, a := range body.Data.Alerts {
-		w.heard = append(w.heard, a.Status+" "+string(a.Problem)+" "+a.Node+a.ReplicaSet+a.Queue)
+		w.heard = append(w.heard, cmp.Or(string(a.Lapse), a.Status)+" "+string(a.Problem)+" "+a.Node+a.ReplicaSet+a.Queue)
 		w.senders = append(w.senders, n.name)
 	}
 	return resp, nil

@@ -72,7 +72,7 @@ type Usage struct {
 type Disk struct {
 	Bytes     uint64 `json:"bytes"`
 	FreeBytes uint64 `json:"free_bytes"`
-	// Full says that adds are refused, and Low that they soon will be.
+	// Full says that it takes no new tasks, and Low that it is full or soon will be.
 	Full bool `json:"full"`
 	Low  bool `json:"low,omitempty"`
 	// WaitingSeconds is the age of the write in progress, and Stalls counts those since the start that took too long.

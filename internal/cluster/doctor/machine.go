@@ -2,9 +2,11 @@ package doctor
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/base/text"
+	"github.com/switchyard-dev/switchyard/internal/shard"
 )
 
 const (
@@ -48,7 +50,7 @@ func judgeSync(r *report, f Facts) string {
 		case d != nil && seconds(d.WaitingSeconds) > stalledWrite:
 			r.add(Error, m.Name, advice, "a write has been waiting for the disk for %s", text.Age(seconds(d.WaitingSeconds))).is(DiskStalled)
 		case d != nil && d.Stalls > 0:
-			r.add(Warning, m.Name, advice, "its disk has stalled %s since it started", text.Plural(d.Stalls, "time"))
+			r.add(Warning, m.Name, "unless the disk was full, "+advice, "writes have stalled %s since it started", text.Plural(d.Stalls, "time"))
 		}
 		if m.Node.Durability == "interval" {
 			r.add(Warning, m.Name, "set durability to fsync, unless that is acceptable", "a power failure can undo acknowledged writes")
@@ -72,7 +74,7 @@ func judgeDisk(r *report, f Facts) string {
 		switch {
 		case d == nil:
 		case d.Full:
-			r.add(Error, m.Name, advice, "its disk is full, with %s free; adds are refused unless other members with room take over", size(d.FreeBytes)).is(DiskFull)
+			r.add(Error, m.Name, advice, "its disk is nearly full, with %s free%s", size(d.FreeBytes), f.effectOfFullDisk(m)).is(DiskFull)
 		case d.Bytes == 0:
 		case d.Low, d.FreeBytes < lowDiskBytes && d.FreeBytes*100 < d.Bytes*lowDiskPercent:
 			r.add(Warning, m.Name, advice, "only %s of %s are free", size(d.FreeBytes), size(d.Bytes)).is(DiskLow)
@@ -84,6 +86,19 @@ func judgeDisk(r *report, f Facts) string {
 		return ""
 	}
 	return "at least " + size(fullest.FreeBytes) + " are free"
+}
+
+// effectOfFullDisk returns a clause that says whether adds are refused, or nothing if that is unknown.
+func (f Facts) effectOfFullDisk(m Member) string {
+	set := m.Node.ReplicaSet
+	refuses := func(a Alert) bool { return a.ReplicaSet == set && a.has(shard.DiskFull) && !a.Mild }
+	switch {
+	case set == "" || slices.ContainsFunc(f.Alerts, refuses):
+		return "; adds are refused"
+	case f.StoreError != "" || f.LacksMaster():
+		return ""
+	}
+	return "; its replica set still accepts adds"
 }
 
 func judgeClocks(r *report, f Facts) string {
