@@ -19,6 +19,7 @@ http:
     - {selector: switchyard.v1.TaskService.RescheduleTask, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}:reschedule", body: "*"}
     - {selector: switchyard.v1.TaskService.SearchTasks, get: "/v1/namespaces/{namespace}/tasks:search"}
     - {selector: switchyard.v1.TaskService.FindTasks, get: "/v1/namespaces/{namespace}/tasks:find"}
+    - {selector: switchyard.v1.TaskService.CancelUnique, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:cancelUnique", body: "*"}
     - {selector: switchyard.v1.TaskService.GetTask, get: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}"}
     - {selector: switchyard.v1.TaskService.ListTasks, get: "/v1/namespaces/{namespace}/queues/{queue}/tasks"}
     - {selector: switchyard.v1.TaskService.ExplainTask, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}:explain", body: "*"}

@@ -78,6 +78,8 @@ const (
 	SignalExists = "SIGNAL_EXISTS"
 	// TooManyMessages: the task has as many unread messages as it can have.
 	TooManyMessages = "TOO_MANY_MESSAGES"
+	// TaskFinishing: the handler has read its last message, and is about to return.
+	TaskFinishing = "TASK_FINISHING"
 	// TaskNotDead: only a dead or retrying task can be redriven from a step.
 	TaskNotDead = "TASK_NOT_DEAD"
 	// TaskNotKept: the task is not a completed one that is kept whole.
@@ -295,6 +297,7 @@ var table = []struct {
 	{StepNotFound, codes.NotFound},
 	{SignalExists, codes.AlreadyExists},
 	{TooManyMessages, codes.FailedPrecondition},
+	{TaskFinishing, codes.FailedPrecondition},
 	{TaskNotDead, codes.FailedPrecondition},
 	{TaskNotKept, codes.FailedPrecondition},
 	{TaskLeased, codes.FailedPrecondition},

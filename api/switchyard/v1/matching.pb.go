@@ -459,6 +459,8 @@ type PartitionPollTasksResponse struct {
 	Completed []bool `protobuf:"varint,6,rep,packed,name=completed,proto3" json:"completed,omitempty"`
 	// Some of those others may be completed too.
 	CompletedUnsure bool `protobuf:"varint,7,opt,name=completed_unsure,json=completedUnsure,proto3" json:"completed_unsure,omitempty"`
+	// Empty, or ItemResult.unread_messages for each token.
+	CompletedUnread []int32 `protobuf:"varint,8,rep,packed,name=completed_unread,json=completedUnread,proto3" json:"completed_unread,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -540,6 +542,13 @@ func (x *PartitionPollTasksResponse) GetCompletedUnsure() bool {
 		return x.CompletedUnsure
 	}
 	return false
+}
+
+func (x *PartitionPollTasksResponse) GetCompletedUnread() []int32 {
+	if x != nil {
+		return x.CompletedUnread
+	}
+	return nil
 }
 
 type PartitionCompleteTasksRequest struct {
@@ -9045,7 +9054,7 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\arequest\x18\x02 \x01(\v2\x1f.switchyard.v1.PollTasksRequestR\arequest\x12\x17\n" +
 	"\apoll_id\x18\x03 \x01(\tR\x06pollId\x12\x16\n" +
 	"\x06waited\x18\x04 \x01(\x03R\x06waited\x12?\n" +
-	"\bcomplete\x18\x05 \x01(\v2#.switchyard.v1.CompleteTasksRequestR\bcomplete\"\xb7\x02\n" +
+	"\bcomplete\x18\x05 \x01(\v2#.switchyard.v1.CompleteTasksRequestR\bcomplete\"\xe2\x02\n" +
 	"\x1aPartitionPollTasksResponse\x12<\n" +
 	"\bresponse\x18\x01 \x01(\v2 .switchyard.v1.PollTasksResponseR\bresponse\x126\n" +
 	"\x06counts\x18\x02 \x01(\v2\x1e.switchyard.v1.PartitionCountsR\x06counts\x12\x14\n" +
@@ -9054,7 +9063,8 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"taskWaited\x12#\n" +
 	"\rtask_priority\x18\x05 \x01(\x05R\ftaskPriority\x12\x1c\n" +
 	"\tcompleted\x18\x06 \x03(\bR\tcompleted\x12)\n" +
-	"\x10completed_unsure\x18\a \x01(\bR\x0fcompletedUnsure\"\x96\x01\n" +
+	"\x10completed_unsure\x18\a \x01(\bR\x0fcompletedUnsure\x12)\n" +
+	"\x10completed_unread\x18\b \x03(\x05R\x0fcompletedUnread\"\x96\x01\n" +
 	"\x1dPartitionCompleteTasksRequest\x126\n" +
 	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x12=\n" +
 	"\arequest\x18\x02 \x01(\v2#.switchyard.v1.CompleteTasksRequestR\arequest\"b\n" +

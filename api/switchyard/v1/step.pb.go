@@ -396,10 +396,14 @@ type SignalTaskRequest struct {
 	Id        string                 `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
 	// The task's key, if it has one. Optional; it saves a search in all partitions.
 	Key string `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
-	// Like the name of a step.
+	// Like the name of a step. Empty if there is an address.
 	Name string `protobuf:"bytes,5,opt,name=name,proto3" json:"name,omitempty"`
 	// Optional; within the limit of a result.
-	Value         *Value `protobuf:"bytes,6,opt,name=value,proto3" json:"value,omitempty"`
+	Value *Value `protobuf:"bytes,6,opt,name=value,proto3" json:"value,omitempty"`
+	// The address of one wait, as the handler has got it from its SDK. The signal reaches that wait or none, and each
+	// wait takes one. If the wait is over, or the task has continued or ended, it is late and is not kept. Needs the
+	// feature "wait_addresses".
+	Address       string `protobuf:"bytes,7,opt,name=address,proto3" json:"address,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -476,16 +480,27 @@ func (x *SignalTaskRequest) GetValue() *Value {
 	return nil
 }
 
+func (x *SignalTaskRequest) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
 type SignalTaskResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// State of the task before the signal.
 	State TaskState `protobuf:"varint,1,opt,name=state,proto3,enum=switchyard.v1.TaskState" json:"state,omitempty"`
 	// An earlier request has sent this value.
 	AlreadySent bool `protobuf:"varint,2,opt,name=already_sent,json=alreadySent,proto3" json:"already_sent,omitempty"`
-	// The signal has ended a wait.
+	// The signal has ended a wait. If it is neither received nor late, it is kept for a wait that has not begun.
 	Received bool `protobuf:"varint,3,opt,name=received,proto3" json:"received,omitempty"`
-	// The wait of that name has timed out. The signal is kept, but only another wait can receive it.
-	Late          bool `protobuf:"varint,4,opt,name=late,proto3" json:"late,omitempty"`
+	// The waits for it have timed out or lost a race. Without an address, it is kept until the task continues as new,
+	// but only another wait can receive it.
+	Late bool `protobuf:"varint,4,opt,name=late,proto3" json:"late,omitempty"`
+	// It is received, but another wait had ended first, and the handler may not have seen that yet. If its own code
+	// races the two, the signal has lost. Send it again later, and it is late if the handler has abandoned the wait.
+	Contested     *bool `protobuf:"varint,5,opt,name=contested,proto3,oneof" json:"contested,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -544,6 +559,13 @@ func (x *SignalTaskResponse) GetReceived() bool {
 func (x *SignalTaskResponse) GetLate() bool {
 	if x != nil {
 		return x.Late
+	}
+	return false
+}
+
+func (x *SignalTaskResponse) GetContested() bool {
+	if x != nil && x.Contested != nil {
+		return *x.Contested
 	}
 	return false
 }
@@ -1360,7 +1382,7 @@ type RecordStepsRequest_Record struct {
 	LeaseToken []byte                 `protobuf:"bytes,1,opt,name=lease_token,json=leaseToken,proto3" json:"lease_token,omitempty"`
 	// 1 to 255 bytes of UTF-8, without control characters.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// RUN, which is the default, SLEEP, RECEIVE, GATHER, ADD, NEXT_MESSAGE or CONTINUE.
+	// RUN, which is the default, SLEEP, RECEIVE, GATHER, ADD, NEXT_MESSAGE, FINISH or CONTINUE.
 	Type StepType `protobuf:"varint,3,opt,name=type,proto3,enum=switchyard.v1.StepType" json:"type,omitempty"`
 	// For RUN: what it has returned, within the limit of a result.
 	Value *Value `protobuf:"bytes,4,opt,name=value,proto3" json:"value,omitempty"`
@@ -1377,7 +1399,8 @@ type RecordStepsRequest_Record struct {
 	// For RECEIVE and NEXT_MESSAGE: up to 100 names, of which the first to arrive ends the wait. Empty: the
 	// name of the step.
 	Signals []string `protobuf:"bytes,10,rep,name=signals,proto3" json:"signals,omitempty"`
-	// Up to 1000 for GATHER, and one for ADD. CONTINUE can have one, whose payload and headers the task takes on.
+	// One for ADD. CONTINUE can have one, whose payload and headers the task takes on. A GATHER has up to 1000, or
+	// with the feature "large_gathers" as many as the journal has room for.
 	Children []*RecordStepsRequest_Child `protobuf:"bytes,11,rep,name=children,proto3" json:"children,omitempty"`
 	// A GATHER is COMPLETED even if children have failed.
 	IgnoreFailures bool `protobuf:"varint,12,opt,name=ignore_failures,json=ignoreFailures,proto3" json:"ignore_failures,omitempty"`
@@ -1397,7 +1420,20 @@ type RecordStepsRequest_Record struct {
 	Attempt     int32        `protobuf:"varint,17,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	Retry       *RetryPolicy `protobuf:"bytes,18,opt,name=retry,proto3" json:"retry,omitempty"`
 	// The function has run, but its value cannot be recorded. This stores no step; see Run.unrecorded_step.
-	Unrecorded    bool `protobuf:"varint,19,opt,name=unrecorded,proto3" json:"unrecorded,omitempty"`
+	Unrecorded bool `protobuf:"varint,19,opt,name=unrecorded,proto3" json:"unrecorded,omitempty"`
+	// For RECEIVE and NEXT_MESSAGE: up to 100 other steps. Once one of them has ended, the handler will abandon this
+	// wait, so nothing that is sent later reaches it. Needs the feature "wait_addresses".
+	Rivals []string `protobuf:"bytes,20,rep,name=rivals,proto3" json:"rivals,omitempty"`
+	// The name that the step has in earlier code; see Step.former_name. Needs the feature "renamed_steps".
+	FormerName string `protobuf:"bytes,21,opt,name=former_name,json=formerName,proto3" json:"former_name,omitempty"`
+	// For a GATHER that is recorded in parts: the number of all its children, and the position of the first one of
+	// this record. Parts must come in order, and can be repeated. The step is RETRYING until the last has come. Needs
+	// the feature "large_gathers".
+	ChildrenTotal  int32 `protobuf:"varint,22,opt,name=children_total,json=childrenTotal,proto3" json:"children_total,omitempty"`
+	ChildrenOffset int32 `protobuf:"varint,23,opt,name=children_offset,json=childrenOffset,proto3" json:"children_offset,omitempty"`
+	// For Run.worker_warnings, in a record without a name. Each is cut to 500 bytes, and must not quote a value.
+	// Needs the feature "run_warnings".
+	Warnings      []string `protobuf:"bytes,24,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1565,6 +1601,41 @@ func (x *RecordStepsRequest_Record) GetUnrecorded() bool {
 	return false
 }
 
+func (x *RecordStepsRequest_Record) GetRivals() []string {
+	if x != nil {
+		return x.Rivals
+	}
+	return nil
+}
+
+func (x *RecordStepsRequest_Record) GetFormerName() string {
+	if x != nil {
+		return x.FormerName
+	}
+	return ""
+}
+
+func (x *RecordStepsRequest_Record) GetChildrenTotal() int32 {
+	if x != nil {
+		return x.ChildrenTotal
+	}
+	return 0
+}
+
+func (x *RecordStepsRequest_Record) GetChildrenOffset() int32 {
+	if x != nil {
+		return x.ChildrenOffset
+	}
+	return 0
+}
+
+func (x *RecordStepsRequest_Record) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 // Child is a task to add. That needs the right "add" on its queue, and gathering it also "payloads".
 type RecordStepsRequest_Child struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1640,7 +1711,7 @@ type RecordStepsResponse_Result struct {
 	Attempt int32 `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	// With journal_version 2: the highest order that a step has now. If step is left out, it is that of the RUN.
 	Order *int32 `protobuf:"varint,4,opt,name=order,proto3,oneof" json:"order,omitempty"`
-	// For the worker's log: the journal has come near one of its limits.
+	// For the worker's log: the journal has come near one of its limits, or signals were discarded.
 	Warning       *string `protobuf:"bytes,5,opt,name=warning,proto3,oneof" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1795,11 +1866,11 @@ var File_switchyard_v1_step_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_step_proto_rawDesc = "" +
 	"\n" +
-	"\x18switchyard/v1/step.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/task.proto\"\x81\b\n" +
+	"\x18switchyard/v1/step.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/task.proto\"\xa6\t\n" +
 	"\x12RecordStepsRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12B\n" +
-	"\arecords\x18\x03 \x03(\v2(.switchyard.v1.RecordStepsRequest.RecordR\arecords\x1a\x8e\x06\n" +
+	"\arecords\x18\x03 \x03(\v2(.switchyard.v1.RecordStepsRequest.RecordR\arecords\x1a\xb3\a\n" +
 	"\x06Record\x12\x1f\n" +
 	"\vlease_token\x18\x01 \x01(\fR\n" +
 	"leaseToken\x12\x12\n" +
@@ -1823,7 +1894,13 @@ const file_switchyard_v1_step_proto_rawDesc = "" +
 	"\x05retry\x18\x12 \x01(\v2\x1a.switchyard.v1.RetryPolicyR\x05retry\x12\x1e\n" +
 	"\n" +
 	"unrecorded\x18\x13 \x01(\bR\n" +
-	"unrecordedB\x10\n" +
+	"unrecorded\x12\x16\n" +
+	"\x06rivals\x18\x14 \x03(\tR\x06rivals\x12\x1f\n" +
+	"\vformer_name\x18\x15 \x01(\tR\n" +
+	"formerName\x12%\n" +
+	"\x0echildren_total\x18\x16 \x01(\x05R\rchildrenTotal\x12'\n" +
+	"\x0fchildren_offset\x18\x17 \x01(\x05R\x0echildrenOffset\x12\x1a\n" +
+	"\bwarnings\x18\x18 \x03(\tR\bwarningsB\x10\n" +
 	"\x0e_suspend_after\x1ab\n" +
 	"\x05Child\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12+\n" +
@@ -1861,19 +1938,23 @@ const file_switchyard_v1_step_proto_rawDesc = "" +
 	"\x0fmax_value_bytes\x18\x06 \x01(\x05R\rmaxValueBytes\"f\n" +
 	"\x11ListStepsResponse\x12)\n" +
 	"\x05steps\x18\x01 \x03(\v2\x13.switchyard.v1.StepR\x05steps\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xa9\x01\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xc3\x01\n" +
 	"\x11SignalTaskRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x10\n" +
 	"\x03key\x18\x04 \x01(\tR\x03key\x12\x12\n" +
 	"\x04name\x18\x05 \x01(\tR\x04name\x12*\n" +
-	"\x05value\x18\x06 \x01(\v2\x14.switchyard.v1.ValueR\x05value\"\x97\x01\n" +
+	"\x05value\x18\x06 \x01(\v2\x14.switchyard.v1.ValueR\x05value\x12\x18\n" +
+	"\aaddress\x18\a \x01(\tR\aaddress\"\xc8\x01\n" +
 	"\x12SignalTaskResponse\x12.\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x18.switchyard.v1.TaskStateR\x05state\x12!\n" +
 	"\falready_sent\x18\x02 \x01(\bR\valreadySent\x12\x1a\n" +
 	"\breceived\x18\x03 \x01(\bR\breceived\x12\x12\n" +
-	"\x04late\x18\x04 \x01(\bR\x04late\"\xc9\x01\n" +
+	"\x04late\x18\x04 \x01(\bR\x04late\x12!\n" +
+	"\tcontested\x18\x05 \x01(\bH\x00R\tcontested\x88\x01\x01B\f\n" +
+	"\n" +
+	"_contested\"\xc9\x01\n" +
 	"\x12SendMessageRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x0e\n" +
@@ -2067,6 +2148,7 @@ func file_switchyard_v1_step_proto_init() {
 	}
 	file_switchyard_v1_task_proto_init()
 	file_switchyard_v1_step_proto_msgTypes[2].OneofWrappers = []any{}
+	file_switchyard_v1_step_proto_msgTypes[7].OneofWrappers = []any{}
 	file_switchyard_v1_step_proto_msgTypes[14].OneofWrappers = []any{}
 	file_switchyard_v1_step_proto_msgTypes[19].OneofWrappers = []any{}
 	file_switchyard_v1_step_proto_msgTypes[21].OneofWrappers = []any{}

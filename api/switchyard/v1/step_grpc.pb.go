@@ -48,11 +48,12 @@ type StepServiceClient interface {
 	ListSteps(ctx context.Context, in *ListStepsRequest, opts ...grpc.CallOption) (*ListStepsResponse, error)
 	// SignalTask sends a task a named value, which is kept until the task asks for it. Each name holds one
 	// value. Sending it again has no effect, and another one is refused with SIGNAL_EXISTS. A dead task keeps
-	// signals for its redrive, and one that has ended refuses new ones.
+	// signals for its redrive, and one that has ended refuses new ones. With an address, only one wait can receive it.
 	SignalTask(ctx context.Context, in *SignalTaskRequest, opts ...grpc.CallOption) (*SignalTaskResponse, error)
 	// SendMessage sends a task a value that queues up behind the others of its name. Each wait consumes one.
 	// A dead task keeps messages for its redrive, and one that has ended refuses them. Beyond 1000 unread
-	// messages or 8 MiB, the call fails with TOO_MANY_MESSAGES. Needs the feature "messages".
+	// messages or 8 MiB, the call fails with TOO_MANY_MESSAGES, and after a FINISH with TASK_FINISHING. Needs the
+	// feature "messages".
 	SendMessage(ctx context.Context, in *SendMessageRequest, opts ...grpc.CallOption) (*SendMessageResponse, error)
 	// ResumeTask takes back a suspension, because a branch of the handler was still busy outside of its steps. It
 	// has no effect if another lease has suspended the task since. Needs the feature "parallel_waits".
@@ -184,11 +185,12 @@ type StepServiceServer interface {
 	ListSteps(context.Context, *ListStepsRequest) (*ListStepsResponse, error)
 	// SignalTask sends a task a named value, which is kept until the task asks for it. Each name holds one
 	// value. Sending it again has no effect, and another one is refused with SIGNAL_EXISTS. A dead task keeps
-	// signals for its redrive, and one that has ended refuses new ones.
+	// signals for its redrive, and one that has ended refuses new ones. With an address, only one wait can receive it.
 	SignalTask(context.Context, *SignalTaskRequest) (*SignalTaskResponse, error)
 	// SendMessage sends a task a value that queues up behind the others of its name. Each wait consumes one.
 	// A dead task keeps messages for its redrive, and one that has ended refuses them. Beyond 1000 unread
-	// messages or 8 MiB, the call fails with TOO_MANY_MESSAGES. Needs the feature "messages".
+	// messages or 8 MiB, the call fails with TOO_MANY_MESSAGES, and after a FINISH with TASK_FINISHING. Needs the
+	// feature "messages".
 	SendMessage(context.Context, *SendMessageRequest) (*SendMessageResponse, error)
 	// ResumeTask takes back a suspension, because a branch of the handler was still busy outside of its steps. It
 	// has no effect if another lease has suspended the task since. Needs the feature "parallel_waits".

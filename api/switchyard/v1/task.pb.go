@@ -102,6 +102,10 @@ const (
 	StepType_STEP_TYPE_MESSAGE StepType = 9
 	// Only in RecordSteps: empties the journal.
 	StepType_STEP_TYPE_CONTINUE StepType = 10
+	// The handler wants to finish, unless a message is unread. It is COMPLETED at once, with the name of the oldest
+	// unread message as its signal. Without one, the task refuses messages until it waits for one or continues. Needs
+	// the feature "finish_steps".
+	StepType_STEP_TYPE_FINISH StepType = 11
 )
 
 // Enum value maps for StepType.
@@ -118,6 +122,7 @@ var (
 		8:  "STEP_TYPE_NEXT_MESSAGE",
 		9:  "STEP_TYPE_MESSAGE",
 		10: "STEP_TYPE_CONTINUE",
+		11: "STEP_TYPE_FINISH",
 	}
 	StepType_value = map[string]int32{
 		"STEP_TYPE_UNSPECIFIED":  0,
@@ -131,6 +136,7 @@ var (
 		"STEP_TYPE_NEXT_MESSAGE": 8,
 		"STEP_TYPE_MESSAGE":      9,
 		"STEP_TYPE_CONTINUE":     10,
+		"STEP_TYPE_FINISH":       11,
 	}
 )
 
@@ -2468,7 +2474,9 @@ type Step struct {
 	// For a RUN with attempts of its own: how many have failed.
 	Failures *int32 `protobuf:"varint,12,opt,name=failures,proto3,oneof" json:"failures,omitempty"`
 	// For ABANDONED: how long the handler had waited for it.
-	Elapsed       *durationpb.Duration `protobuf:"bytes,13,opt,name=elapsed,proto3,oneof" json:"elapsed,omitempty"`
+	Elapsed *durationpb.Duration `protobuf:"bytes,13,opt,name=elapsed,proto3,oneof" json:"elapsed,omitempty"`
+	// The name that it has in earlier code, which finds it by that. It takes the place of name in the idempotency key.
+	FormerName    *string `protobuf:"bytes,14,opt,name=former_name,json=formerName,proto3,oneof" json:"former_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2594,6 +2602,13 @@ func (x *Step) GetElapsed() *durationpb.Duration {
 	return nil
 }
 
+func (x *Step) GetFormerName() string {
+	if x != nil && x.FormerName != nil {
+		return *x.FormerName
+	}
+	return ""
+}
+
 // StepDetails is what people want to know about a step.
 type StepDetails struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -2615,7 +2630,9 @@ type StepDetails struct {
 	ChildrenEnded  int32 `protobuf:"varint,10,opt,name=children_ended,json=childrenEnded,proto3" json:"children_ended,omitempty"`
 	ChildrenFailed int32 `protobuf:"varint,11,opt,name=children_failed,json=childrenFailed,proto3" json:"children_failed,omitempty"`
 	// The kind of the step's task.
-	Kind          string `protobuf:"bytes,12,opt,name=kind,proto3" json:"kind,omitempty"`
+	Kind string `protobuf:"bytes,12,opt,name=kind,proto3" json:"kind,omitempty"`
+	// For a SIGNAL that was sent to an address: the name of that wait.
+	Addressee     *string `protobuf:"bytes,13,opt,name=addressee,proto3,oneof" json:"addressee,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2734,6 +2751,13 @@ func (x *StepDetails) GetKind() string {
 	return ""
 }
 
+func (x *StepDetails) GetAddressee() string {
+	if x != nil && x.Addressee != nil {
+		return *x.Addressee
+	}
+	return ""
+}
+
 // Run summarises the journal and the log of a task.
 type Run struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2759,8 +2783,10 @@ type Run struct {
 	// For a task that has died of an error of its handler's own: the first failed step that a redrive would not try again.
 	// The handler has caught that failure, and its error may or may not come from it.
 	CaughtFailure *string `protobuf:"bytes,11,opt,name=caught_failure,json=caughtFailure,proto3,oneof" json:"caught_failure,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The last 10 warnings about the run, such as a stored field that the code no longer reads. They outlast continuations.
+	WorkerWarnings []string `protobuf:"bytes,12,rep,name=worker_warnings,json=workerWarnings,proto3" json:"worker_warnings,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Run) Reset() {
@@ -2868,6 +2894,13 @@ func (x *Run) GetCaughtFailure() string {
 		return *x.CaughtFailure
 	}
 	return ""
+}
+
+func (x *Run) GetWorkerWarnings() []string {
+	if x != nil {
+		return x.WorkerWarnings
+	}
+	return nil
 }
 
 type PollTasksResponse struct {
@@ -3068,10 +3101,12 @@ func (x *AbandonPollsResponse) GetReleased() int32 {
 
 // ItemResult is the result of an item. It has an error if the item failed.
 type ItemResult struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Error         *ItemError             `protobuf:"bytes,1,opt,name=error,proto3" json:"error,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Error *ItemError             `protobuf:"bytes,1,opt,name=error,proto3" json:"error,omitempty"`
+	// For a completion: the task has left so many messages unread. Its worker should log a warning.
+	UnreadMessages *int32 `protobuf:"varint,2,opt,name=unread_messages,json=unreadMessages,proto3,oneof" json:"unread_messages,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ItemResult) Reset() {
@@ -3109,6 +3144,13 @@ func (x *ItemResult) GetError() *ItemError {
 		return x.Error
 	}
 	return nil
+}
+
+func (x *ItemResult) GetUnreadMessages() int32 {
+	if x != nil && x.UnreadMessages != nil {
+		return *x.UnreadMessages
+	}
+	return 0
 }
 
 type CompleteTasksRequest struct {
@@ -5645,6 +5687,156 @@ func (x *SearchTasksResponse) GetUnreadablePayloads() int64 {
 	return 0
 }
 
+type CancelUniqueRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Unique    string                 `protobuf:"bytes,3,opt,name=unique,proto3" json:"unique,omitempty"`
+	// The tasks' key, if they have one. A unique value holds within its key.
+	Key string `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
+	// Passes over tasks of other kinds, unless it is empty.
+	Kind string `protobuf:"bytes,5,opt,name=kind,proto3" json:"kind,omitempty"`
+	// Only lists the tasks.
+	DryRun        bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CancelUniqueRequest) Reset() {
+	*x = CancelUniqueRequest{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[52]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CancelUniqueRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CancelUniqueRequest) ProtoMessage() {}
+
+func (x *CancelUniqueRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[52]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CancelUniqueRequest.ProtoReflect.Descriptor instead.
+func (*CancelUniqueRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{52}
+}
+
+func (x *CancelUniqueRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *CancelUniqueRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *CancelUniqueRequest) GetUnique() string {
+	if x != nil {
+		return x.Unique
+	}
+	return ""
+}
+
+func (x *CancelUniqueRequest) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *CancelUniqueRequest) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *CancelUniqueRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+type CancelUniqueResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Those that were cancelled, or would be; at most 100. A task that an earlier try of the call has cancelled is not listed.
+	Tasks []*CancelUniqueResponse_Item `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
+	// There are further tasks; call it again.
+	More bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
+	// The dead-letter queue, if it was not searched to its end: the caller may not cancel tasks there, or it is too long.
+	UnsearchedQueue string `protobuf:"bytes,3,opt,name=unsearched_queue,json=unsearchedQueue,proto3" json:"unsearched_queue,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *CancelUniqueResponse) Reset() {
+	*x = CancelUniqueResponse{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[53]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CancelUniqueResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CancelUniqueResponse) ProtoMessage() {}
+
+func (x *CancelUniqueResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[53]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CancelUniqueResponse.ProtoReflect.Descriptor instead.
+func (*CancelUniqueResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{53}
+}
+
+func (x *CancelUniqueResponse) GetTasks() []*CancelUniqueResponse_Item {
+	if x != nil {
+		return x.Tasks
+	}
+	return nil
+}
+
+func (x *CancelUniqueResponse) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
+func (x *CancelUniqueResponse) GetUnsearchedQueue() string {
+	if x != nil {
+		return x.UnsearchedQueue
+	}
+	return ""
+}
+
 type FindTasksRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -5666,7 +5858,7 @@ type FindTasksRequest struct {
 
 func (x *FindTasksRequest) Reset() {
 	*x = FindTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[52]
+	mi := &file_switchyard_v1_task_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5678,7 +5870,7 @@ func (x *FindTasksRequest) String() string {
 func (*FindTasksRequest) ProtoMessage() {}
 
 func (x *FindTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[52]
+	mi := &file_switchyard_v1_task_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5691,7 +5883,7 @@ func (x *FindTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindTasksRequest.ProtoReflect.Descriptor instead.
 func (*FindTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{52}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *FindTasksRequest) GetNamespace() string {
@@ -5748,7 +5940,7 @@ type FindTasksResponse struct {
 
 func (x *FindTasksResponse) Reset() {
 	*x = FindTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[53]
+	mi := &file_switchyard_v1_task_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5760,7 +5952,7 @@ func (x *FindTasksResponse) String() string {
 func (*FindTasksResponse) ProtoMessage() {}
 
 func (x *FindTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[53]
+	mi := &file_switchyard_v1_task_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5773,7 +5965,7 @@ func (x *FindTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindTasksResponse.ProtoReflect.Descriptor instead.
 func (*FindTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{53}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *FindTasksResponse) GetTasks() []*TaskRef {
@@ -5814,7 +6006,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[54]
+	mi := &file_switchyard_v1_task_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5826,7 +6018,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[54]
+	mi := &file_switchyard_v1_task_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5839,7 +6031,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{54}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ListTasksRequest) GetNamespace() string {
@@ -5920,7 +6112,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[55]
+	mi := &file_switchyard_v1_task_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5932,7 +6124,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[55]
+	mi := &file_switchyard_v1_task_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5945,7 +6137,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{55}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -6005,7 +6197,7 @@ type ExplainTaskRequest struct {
 
 func (x *ExplainTaskRequest) Reset() {
 	*x = ExplainTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[56]
+	mi := &file_switchyard_v1_task_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6017,7 +6209,7 @@ func (x *ExplainTaskRequest) String() string {
 func (*ExplainTaskRequest) ProtoMessage() {}
 
 func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[56]
+	mi := &file_switchyard_v1_task_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6030,7 +6222,7 @@ func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskRequest.ProtoReflect.Descriptor instead.
 func (*ExplainTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{56}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ExplainTaskRequest) GetNamespace() string {
@@ -6089,7 +6281,7 @@ type ExplainTaskResponse struct {
 
 func (x *ExplainTaskResponse) Reset() {
 	*x = ExplainTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[57]
+	mi := &file_switchyard_v1_task_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6101,7 +6293,7 @@ func (x *ExplainTaskResponse) String() string {
 func (*ExplainTaskResponse) ProtoMessage() {}
 
 func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[57]
+	mi := &file_switchyard_v1_task_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6114,7 +6306,7 @@ func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskResponse.ProtoReflect.Descriptor instead.
 func (*ExplainTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{57}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ExplainTaskResponse) GetState() TaskState {
@@ -6182,7 +6374,7 @@ type RescheduleTaskRequest struct {
 
 func (x *RescheduleTaskRequest) Reset() {
 	*x = RescheduleTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[58]
+	mi := &file_switchyard_v1_task_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6194,7 +6386,7 @@ func (x *RescheduleTaskRequest) String() string {
 func (*RescheduleTaskRequest) ProtoMessage() {}
 
 func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[58]
+	mi := &file_switchyard_v1_task_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6207,7 +6399,7 @@ func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskRequest.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{58}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *RescheduleTaskRequest) GetNamespace() string {
@@ -6262,7 +6454,7 @@ type RescheduleTaskResponse struct {
 
 func (x *RescheduleTaskResponse) Reset() {
 	*x = RescheduleTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[59]
+	mi := &file_switchyard_v1_task_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6274,7 +6466,7 @@ func (x *RescheduleTaskResponse) String() string {
 func (*RescheduleTaskResponse) ProtoMessage() {}
 
 func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[59]
+	mi := &file_switchyard_v1_task_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6287,7 +6479,7 @@ func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskResponse.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{59}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RescheduleTaskResponse) GetState() TaskState {
@@ -6310,7 +6502,7 @@ type CancelTaskRequest struct {
 
 func (x *CancelTaskRequest) Reset() {
 	*x = CancelTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[60]
+	mi := &file_switchyard_v1_task_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6322,7 +6514,7 @@ func (x *CancelTaskRequest) String() string {
 func (*CancelTaskRequest) ProtoMessage() {}
 
 func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[60]
+	mi := &file_switchyard_v1_task_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6335,7 +6527,7 @@ func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*CancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{60}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *CancelTaskRequest) GetNamespace() string {
@@ -6376,7 +6568,7 @@ type CancelTaskResponse struct {
 
 func (x *CancelTaskResponse) Reset() {
 	*x = CancelTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[61]
+	mi := &file_switchyard_v1_task_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6388,7 +6580,7 @@ func (x *CancelTaskResponse) String() string {
 func (*CancelTaskResponse) ProtoMessage() {}
 
 func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[61]
+	mi := &file_switchyard_v1_task_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6401,7 +6593,7 @@ func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*CancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{61}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *CancelTaskResponse) GetState() TaskState {
@@ -6426,7 +6618,7 @@ type CloseBatchRequest struct {
 
 func (x *CloseBatchRequest) Reset() {
 	*x = CloseBatchRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[62]
+	mi := &file_switchyard_v1_task_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6438,7 +6630,7 @@ func (x *CloseBatchRequest) String() string {
 func (*CloseBatchRequest) ProtoMessage() {}
 
 func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[62]
+	mi := &file_switchyard_v1_task_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6451,7 +6643,7 @@ func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchRequest.ProtoReflect.Descriptor instead.
 func (*CloseBatchRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{62}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *CloseBatchRequest) GetNamespace() string {
@@ -6497,7 +6689,7 @@ type CloseBatchResponse struct {
 
 func (x *CloseBatchResponse) Reset() {
 	*x = CloseBatchResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[63]
+	mi := &file_switchyard_v1_task_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6509,7 +6701,7 @@ func (x *CloseBatchResponse) String() string {
 func (*CloseBatchResponse) ProtoMessage() {}
 
 func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[63]
+	mi := &file_switchyard_v1_task_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6522,7 +6714,7 @@ func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchResponse.ProtoReflect.Descriptor instead.
 func (*CloseBatchResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{63}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{65}
 }
 
 type AddTasksResponse_Result struct {
@@ -6545,7 +6737,7 @@ type AddTasksResponse_Result struct {
 
 func (x *AddTasksResponse_Result) Reset() {
 	*x = AddTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[65]
+	mi := &file_switchyard_v1_task_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6557,7 +6749,7 @@ func (x *AddTasksResponse_Result) String() string {
 func (*AddTasksResponse_Result) ProtoMessage() {}
 
 func (x *AddTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[65]
+	mi := &file_switchyard_v1_task_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6636,7 +6828,7 @@ type FailTasksRequest_Failure struct {
 
 func (x *FailTasksRequest_Failure) Reset() {
 	*x = FailTasksRequest_Failure{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[67]
+	mi := &file_switchyard_v1_task_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6648,7 +6840,7 @@ func (x *FailTasksRequest_Failure) String() string {
 func (*FailTasksRequest_Failure) ProtoMessage() {}
 
 func (x *FailTasksRequest_Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[67]
+	mi := &file_switchyard_v1_task_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6719,7 +6911,7 @@ type FailTasksResponse_Result struct {
 
 func (x *FailTasksResponse_Result) Reset() {
 	*x = FailTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[68]
+	mi := &file_switchyard_v1_task_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6731,7 +6923,7 @@ func (x *FailTasksResponse_Result) String() string {
 func (*FailTasksResponse_Result) ProtoMessage() {}
 
 func (x *FailTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[68]
+	mi := &file_switchyard_v1_task_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6784,7 +6976,7 @@ type ExtendLeasesRequest_Extension struct {
 
 func (x *ExtendLeasesRequest_Extension) Reset() {
 	*x = ExtendLeasesRequest_Extension{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[69]
+	mi := &file_switchyard_v1_task_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6796,7 +6988,7 @@ func (x *ExtendLeasesRequest_Extension) String() string {
 func (*ExtendLeasesRequest_Extension) ProtoMessage() {}
 
 func (x *ExtendLeasesRequest_Extension) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[69]
+	mi := &file_switchyard_v1_task_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6850,7 +7042,7 @@ type ExtendLeasesResponse_Result struct {
 
 func (x *ExtendLeasesResponse_Result) Reset() {
 	*x = ExtendLeasesResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[70]
+	mi := &file_switchyard_v1_task_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6862,7 +7054,7 @@ func (x *ExtendLeasesResponse_Result) String() string {
 func (*ExtendLeasesResponse_Result) ProtoMessage() {}
 
 func (x *ExtendLeasesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[70]
+	mi := &file_switchyard_v1_task_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6906,7 +7098,7 @@ type ReportProgressRequest_Report struct {
 
 func (x *ReportProgressRequest_Report) Reset() {
 	*x = ReportProgressRequest_Report{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[71]
+	mi := &file_switchyard_v1_task_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6918,7 +7110,7 @@ func (x *ReportProgressRequest_Report) String() string {
 func (*ReportProgressRequest_Report) ProtoMessage() {}
 
 func (x *ReportProgressRequest_Report) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[71]
+	mi := &file_switchyard_v1_task_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6968,7 +7160,7 @@ type AwaitTasksRequest_Item struct {
 
 func (x *AwaitTasksRequest_Item) Reset() {
 	*x = AwaitTasksRequest_Item{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[72]
+	mi := &file_switchyard_v1_task_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6980,7 +7172,7 @@ func (x *AwaitTasksRequest_Item) String() string {
 func (*AwaitTasksRequest_Item) ProtoMessage() {}
 
 func (x *AwaitTasksRequest_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[72]
+	mi := &file_switchyard_v1_task_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7033,7 +7225,7 @@ type AwaitTasksResponse_Result struct {
 
 func (x *AwaitTasksResponse_Result) Reset() {
 	*x = AwaitTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[73]
+	mi := &file_switchyard_v1_task_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7045,7 +7237,7 @@ func (x *AwaitTasksResponse_Result) String() string {
 func (*AwaitTasksResponse_Result) ProtoMessage() {}
 
 func (x *AwaitTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[73]
+	mi := &file_switchyard_v1_task_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7093,7 +7285,7 @@ type EarlierAttempts_Redrive struct {
 
 func (x *EarlierAttempts_Redrive) Reset() {
 	*x = EarlierAttempts_Redrive{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[75]
+	mi := &file_switchyard_v1_task_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7105,7 +7297,7 @@ func (x *EarlierAttempts_Redrive) String() string {
 func (*EarlierAttempts_Redrive) ProtoMessage() {}
 
 func (x *EarlierAttempts_Redrive) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[75]
+	mi := &file_switchyard_v1_task_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7133,6 +7325,59 @@ func (x *EarlierAttempts_Redrive) GetAttempts() int32 {
 		return x.Attempts
 	}
 	return 0
+}
+
+type CancelUniqueResponse_Item struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Task  *TaskRef               `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	// Its state before the call. That of a dead letter which waits in the dead-letter queue is DEAD.
+	State         TaskState `protobuf:"varint,2,opt,name=state,proto3,enum=switchyard.v1.TaskState" json:"state,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CancelUniqueResponse_Item) Reset() {
+	*x = CancelUniqueResponse_Item{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[79]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CancelUniqueResponse_Item) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CancelUniqueResponse_Item) ProtoMessage() {}
+
+func (x *CancelUniqueResponse_Item) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[79]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CancelUniqueResponse_Item.ProtoReflect.Descriptor instead.
+func (*CancelUniqueResponse_Item) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{53, 0}
+}
+
+func (x *CancelUniqueResponse_Item) GetTask() *TaskRef {
+	if x != nil {
+		return x.Task
+	}
+	return nil
+}
+
+func (x *CancelUniqueResponse_Item) GetState() TaskState {
+	if x != nil {
+		return x.State
+	}
+	return TaskState_TASK_STATE_UNSPECIFIED
 }
 
 var File_switchyard_v1_task_proto protoreflect.FileDescriptor
@@ -7364,7 +7609,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x05order\x18\x04 \x01(\x05H\x00R\x05order\x88\x01\x01\x126\n" +
 	"\x06linger\x18\x05 \x01(\v2\x19.google.protobuf.DurationH\x01R\x06linger\x88\x01\x01B\b\n" +
 	"\x06_orderB\t\n" +
-	"\a_linger\"\xa4\x04\n" +
+	"\a_linger\"\xda\x04\n" +
 	"\x04Step\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12+\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x17.switchyard.v1.StepTypeR\x04type\x12.\n" +
@@ -7379,12 +7624,15 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	" \x01(\x05H\x00R\x05order\x88\x01\x01\x12\x1b\n" +
 	"\x06digest\x18\v \x01(\tH\x01R\x06digest\x88\x01\x01\x12\x1f\n" +
 	"\bfailures\x18\f \x01(\x05H\x02R\bfailures\x88\x01\x01\x128\n" +
-	"\aelapsed\x18\r \x01(\v2\x19.google.protobuf.DurationH\x03R\aelapsed\x88\x01\x01B\b\n" +
+	"\aelapsed\x18\r \x01(\v2\x19.google.protobuf.DurationH\x03R\aelapsed\x88\x01\x01\x12$\n" +
+	"\vformer_name\x18\x0e \x01(\tH\x04R\n" +
+	"formerName\x88\x01\x01B\b\n" +
 	"\x06_orderB\t\n" +
 	"\a_digestB\v\n" +
 	"\t_failuresB\n" +
 	"\n" +
-	"\b_elapsed\"\xde\x03\n" +
+	"\b_elapsedB\x0e\n" +
+	"\f_former_name\"\x8f\x04\n" +
 	"\vStepDetails\x129\n" +
 	"\n" +
 	"started_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x125\n" +
@@ -7400,7 +7648,10 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x0echildren_ended\x18\n" +
 	" \x01(\x05R\rchildrenEnded\x12'\n" +
 	"\x0fchildren_failed\x18\v \x01(\x05R\x0echildrenFailed\x12\x12\n" +
-	"\x04kind\x18\f \x01(\tR\x04kind\"\xa6\x04\n" +
+	"\x04kind\x18\f \x01(\tR\x04kind\x12!\n" +
+	"\taddressee\x18\r \x01(\tH\x00R\taddressee\x88\x01\x01B\f\n" +
+	"\n" +
+	"_addressee\"\xcf\x04\n" +
 	"\x03Run\x12\x14\n" +
 	"\x05steps\x18\x01 \x01(\x05R\x05steps\x12\x1b\n" +
 	"\tlog_lines\x18\x02 \x01(\x03R\blogLines\x12-\n" +
@@ -7413,7 +7664,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x10standing_failure\x18\t \x01(\tH\x05R\x0fstandingFailure\x88\x01\x01\x12,\n" +
 	"\x0fjournal_version\x18\n" +
 	" \x01(\x05H\x06R\x0ejournalVersion\x88\x01\x01\x12*\n" +
-	"\x0ecaught_failure\x18\v \x01(\tH\aR\rcaughtFailure\x88\x01\x01B\b\n" +
+	"\x0ecaught_failure\x18\v \x01(\tH\aR\rcaughtFailure\x88\x01\x01\x12'\n" +
+	"\x0fworker_warnings\x18\f \x03(\tR\x0eworkerWarningsB\b\n" +
 	"\x06_waitsB\b\n" +
 	"\x06_bytesB\x12\n" +
 	"\x10_unread_messagesB\n" +
@@ -7441,10 +7693,12 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\bpoll_ids\x18\x03 \x03(\tR\apollIds\x12#\n" +
 	"\rsticky_worker\x18\x04 \x01(\tR\fstickyWorker\"2\n" +
 	"\x14AbandonPollsResponse\x12\x1a\n" +
-	"\breleased\x18\x01 \x01(\x05R\breleased\"<\n" +
+	"\breleased\x18\x01 \x01(\x05R\breleased\"~\n" +
 	"\n" +
 	"ItemResult\x12.\n" +
-	"\x05error\x18\x01 \x01(\v2\x18.switchyard.v1.ItemErrorR\x05error\"\xc4\x01\n" +
+	"\x05error\x18\x01 \x01(\v2\x18.switchyard.v1.ItemErrorR\x05error\x12,\n" +
+	"\x0funread_messages\x18\x02 \x01(\x05H\x00R\x0eunreadMessages\x88\x01\x01B\x12\n" +
+	"\x10_unread_messages\"\xc4\x01\n" +
 	"\x14CompleteTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12!\n" +
@@ -7759,7 +8013,21 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x11payloads_withheld\x18\t \x01(\bR\x10payloadsWithheld\x124\n" +
 	"\x13unreadable_payloads\x18\n" +
 	" \x01(\x03H\x00R\x12unreadablePayloads\x88\x01\x01B\x16\n" +
-	"\x14_unreadable_payloads\"\x94\x01\n" +
+	"\x14_unreadable_payloads\"\xa0\x01\n" +
+	"\x13CancelUniqueRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x16\n" +
+	"\x06unique\x18\x03 \x01(\tR\x06unique\x12\x10\n" +
+	"\x03key\x18\x04 \x01(\tR\x03key\x12\x12\n" +
+	"\x04kind\x18\x05 \x01(\tR\x04kind\x12\x17\n" +
+	"\adry_run\x18\x06 \x01(\bR\x06dryRun\"\xf9\x01\n" +
+	"\x14CancelUniqueResponse\x12>\n" +
+	"\x05tasks\x18\x01 \x03(\v2(.switchyard.v1.CancelUniqueResponse.ItemR\x05tasks\x12\x12\n" +
+	"\x04more\x18\x02 \x01(\bR\x04more\x12)\n" +
+	"\x10unsearched_queue\x18\x03 \x01(\tR\x0funsearchedQueue\x1ab\n" +
+	"\x04Item\x12*\n" +
+	"\x04task\x18\x01 \x01(\v2\x16.switchyard.v1.TaskRefR\x04task\x12.\n" +
+	"\x05state\x18\x02 \x01(\x0e2\x18.switchyard.v1.TaskStateR\x05state\"\x94\x01\n" +
 	"\x10FindTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x16\n" +
@@ -7831,7 +8099,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\rPayloadFormat\x12\x1e\n" +
 	"\x1aPAYLOAD_FORMAT_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13PAYLOAD_FORMAT_TEXT\x10\x01\x12\x17\n" +
-	"\x13PAYLOAD_FORMAT_JSON\x10\x02*\x83\x02\n" +
+	"\x13PAYLOAD_FORMAT_JSON\x10\x02*\x99\x02\n" +
 	"\bStepType\x12\x19\n" +
 	"\x15STEP_TYPE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rSTEP_TYPE_RUN\x10\x01\x12\x13\n" +
@@ -7844,7 +8112,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x16STEP_TYPE_NEXT_MESSAGE\x10\b\x12\x15\n" +
 	"\x11STEP_TYPE_MESSAGE\x10\t\x12\x16\n" +
 	"\x12STEP_TYPE_CONTINUE\x10\n" +
-	"*\xa3\x01\n" +
+	"\x12\x14\n" +
+	"\x10STEP_TYPE_FINISH\x10\v*\xa3\x01\n" +
 	"\tStepState\x12\x1a\n" +
 	"\x16STEP_STATE_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14STEP_STATE_COMPLETED\x10\x01\x12\x15\n" +
@@ -7884,7 +8153,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"DeathCause\x12\x1b\n" +
 	"\x17DEATH_CAUSE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12DEATH_CAUSE_FAILED\x10\x01\x12!\n" +
-	"\x1dDEATH_CAUSE_DEPENDENCY_FAILED\x10\x022\xaa\r\n" +
+	"\x1dDEATH_CAUSE_DEPENDENCY_FAILED\x10\x022\x83\x0e\n" +
 	"\vTaskService\x12K\n" +
 	"\bAddTasks\x12\x1e.switchyard.v1.AddTasksRequest\x1a\x1f.switchyard.v1.AddTasksResponse\x12N\n" +
 	"\tPollTasks\x12\x1f.switchyard.v1.PollTasksRequest\x1a .switchyard.v1.PollTasksResponse\x12Z\n" +
@@ -7902,7 +8171,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\aGetTask\x12\x1d.switchyard.v1.GetTaskRequest\x1a\x1e.switchyard.v1.GetTaskResponse\x12N\n" +
 	"\tListTasks\x12\x1f.switchyard.v1.ListTasksRequest\x1a .switchyard.v1.ListTasksResponse\x12T\n" +
 	"\vSearchTasks\x12!.switchyard.v1.SearchTasksRequest\x1a\".switchyard.v1.SearchTasksResponse\x12N\n" +
-	"\tFindTasks\x12\x1f.switchyard.v1.FindTasksRequest\x1a .switchyard.v1.FindTasksResponse\x12T\n" +
+	"\tFindTasks\x12\x1f.switchyard.v1.FindTasksRequest\x1a .switchyard.v1.FindTasksResponse\x12W\n" +
+	"\fCancelUnique\x12\".switchyard.v1.CancelUniqueRequest\x1a#.switchyard.v1.CancelUniqueResponse\x12T\n" +
 	"\vExplainTask\x12!.switchyard.v1.ExplainTaskRequest\x1a\".switchyard.v1.ExplainTaskResponse\x12]\n" +
 	"\x0eRescheduleTask\x12$.switchyard.v1.RescheduleTaskRequest\x1a%.switchyard.v1.RescheduleTaskResponse\x12Q\n" +
 	"\n" +
@@ -7923,7 +8193,7 @@ func file_switchyard_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 77)
+var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 80)
 var file_switchyard_v1_task_proto_goTypes = []any{
 	(PayloadFormat)(0),                    // 0: switchyard.v1.PayloadFormat
 	(StepType)(0),                         // 1: switchyard.v1.StepType
@@ -7986,160 +8256,163 @@ var file_switchyard_v1_task_proto_goTypes = []any{
 	(*TaskFilter)(nil),                    // 58: switchyard.v1.TaskFilter
 	(*SearchTasksRequest)(nil),            // 59: switchyard.v1.SearchTasksRequest
 	(*SearchTasksResponse)(nil),           // 60: switchyard.v1.SearchTasksResponse
-	(*FindTasksRequest)(nil),              // 61: switchyard.v1.FindTasksRequest
-	(*FindTasksResponse)(nil),             // 62: switchyard.v1.FindTasksResponse
-	(*ListTasksRequest)(nil),              // 63: switchyard.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),             // 64: switchyard.v1.ListTasksResponse
-	(*ExplainTaskRequest)(nil),            // 65: switchyard.v1.ExplainTaskRequest
-	(*ExplainTaskResponse)(nil),           // 66: switchyard.v1.ExplainTaskResponse
-	(*RescheduleTaskRequest)(nil),         // 67: switchyard.v1.RescheduleTaskRequest
-	(*RescheduleTaskResponse)(nil),        // 68: switchyard.v1.RescheduleTaskResponse
-	(*CancelTaskRequest)(nil),             // 69: switchyard.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),            // 70: switchyard.v1.CancelTaskResponse
-	(*CloseBatchRequest)(nil),             // 71: switchyard.v1.CloseBatchRequest
-	(*CloseBatchResponse)(nil),            // 72: switchyard.v1.CloseBatchResponse
-	nil,                                   // 73: switchyard.v1.TaskSpec.HeadersEntry
-	(*AddTasksResponse_Result)(nil),       // 74: switchyard.v1.AddTasksResponse.Result
-	nil,                                   // 75: switchyard.v1.LeasedTask.HeadersEntry
-	(*FailTasksRequest_Failure)(nil),      // 76: switchyard.v1.FailTasksRequest.Failure
-	(*FailTasksResponse_Result)(nil),      // 77: switchyard.v1.FailTasksResponse.Result
-	(*ExtendLeasesRequest_Extension)(nil), // 78: switchyard.v1.ExtendLeasesRequest.Extension
-	(*ExtendLeasesResponse_Result)(nil),   // 79: switchyard.v1.ExtendLeasesResponse.Result
-	(*ReportProgressRequest_Report)(nil),  // 80: switchyard.v1.ReportProgressRequest.Report
-	(*AwaitTasksRequest_Item)(nil),        // 81: switchyard.v1.AwaitTasksRequest.Item
-	(*AwaitTasksResponse_Result)(nil),     // 82: switchyard.v1.AwaitTasksResponse.Result
-	nil,                                   // 83: switchyard.v1.Task.HeadersEntry
-	(*EarlierAttempts_Redrive)(nil),       // 84: switchyard.v1.EarlierAttempts.Redrive
-	nil,                                   // 85: switchyard.v1.TaskFilter.HeadersEntry
-	(*durationpb.Duration)(nil),           // 86: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 87: google.protobuf.Timestamp
-	(*WhatIf)(nil),                        // 88: switchyard.v1.WhatIf
-	(*WaitReason)(nil),                    // 89: switchyard.v1.WaitReason
-	(*Estimate)(nil),                      // 90: switchyard.v1.Estimate
-	(*ForecastBasis)(nil),                 // 91: switchyard.v1.ForecastBasis
+	(*CancelUniqueRequest)(nil),           // 61: switchyard.v1.CancelUniqueRequest
+	(*CancelUniqueResponse)(nil),          // 62: switchyard.v1.CancelUniqueResponse
+	(*FindTasksRequest)(nil),              // 63: switchyard.v1.FindTasksRequest
+	(*FindTasksResponse)(nil),             // 64: switchyard.v1.FindTasksResponse
+	(*ListTasksRequest)(nil),              // 65: switchyard.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),             // 66: switchyard.v1.ListTasksResponse
+	(*ExplainTaskRequest)(nil),            // 67: switchyard.v1.ExplainTaskRequest
+	(*ExplainTaskResponse)(nil),           // 68: switchyard.v1.ExplainTaskResponse
+	(*RescheduleTaskRequest)(nil),         // 69: switchyard.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),        // 70: switchyard.v1.RescheduleTaskResponse
+	(*CancelTaskRequest)(nil),             // 71: switchyard.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),            // 72: switchyard.v1.CancelTaskResponse
+	(*CloseBatchRequest)(nil),             // 73: switchyard.v1.CloseBatchRequest
+	(*CloseBatchResponse)(nil),            // 74: switchyard.v1.CloseBatchResponse
+	nil,                                   // 75: switchyard.v1.TaskSpec.HeadersEntry
+	(*AddTasksResponse_Result)(nil),       // 76: switchyard.v1.AddTasksResponse.Result
+	nil,                                   // 77: switchyard.v1.LeasedTask.HeadersEntry
+	(*FailTasksRequest_Failure)(nil),      // 78: switchyard.v1.FailTasksRequest.Failure
+	(*FailTasksResponse_Result)(nil),      // 79: switchyard.v1.FailTasksResponse.Result
+	(*ExtendLeasesRequest_Extension)(nil), // 80: switchyard.v1.ExtendLeasesRequest.Extension
+	(*ExtendLeasesResponse_Result)(nil),   // 81: switchyard.v1.ExtendLeasesResponse.Result
+	(*ReportProgressRequest_Report)(nil),  // 82: switchyard.v1.ReportProgressRequest.Report
+	(*AwaitTasksRequest_Item)(nil),        // 83: switchyard.v1.AwaitTasksRequest.Item
+	(*AwaitTasksResponse_Result)(nil),     // 84: switchyard.v1.AwaitTasksResponse.Result
+	nil,                                   // 85: switchyard.v1.Task.HeadersEntry
+	(*EarlierAttempts_Redrive)(nil),       // 86: switchyard.v1.EarlierAttempts.Redrive
+	nil,                                   // 87: switchyard.v1.TaskFilter.HeadersEntry
+	(*CancelUniqueResponse_Item)(nil),     // 88: switchyard.v1.CancelUniqueResponse.Item
+	(*durationpb.Duration)(nil),           // 89: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 90: google.protobuf.Timestamp
+	(*WhatIf)(nil),                        // 91: switchyard.v1.WhatIf
+	(*WaitReason)(nil),                    // 92: switchyard.v1.WaitReason
+	(*Estimate)(nil),                      // 93: switchyard.v1.Estimate
+	(*ForecastBasis)(nil),                 // 94: switchyard.v1.ForecastBasis
 }
 var file_switchyard_v1_task_proto_depIdxs = []int32{
-	86,  // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
-	86,  // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
+	89,  // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
+	89,  // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
 	0,   // 2: switchyard.v1.Value.payload_format:type_name -> switchyard.v1.PayloadFormat
-	87,  // 3: switchyard.v1.Progress.updated_at:type_name -> google.protobuf.Timestamp
+	90,  // 3: switchyard.v1.Progress.updated_at:type_name -> google.protobuf.Timestamp
 	10,  // 4: switchyard.v1.TaskError.details:type_name -> switchyard.v1.Value
-	73,  // 5: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
-	87,  // 6: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
-	86,  // 7: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
+	75,  // 5: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
+	90,  // 6: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
+	89,  // 7: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
 	9,   // 8: switchyard.v1.TaskSpec.retry:type_name -> switchyard.v1.RetryPolicy
-	86,  // 9: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
+	89,  // 9: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
 	0,   // 10: switchyard.v1.TaskSpec.payload_format:type_name -> switchyard.v1.PayloadFormat
-	86,  // 11: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
+	89,  // 11: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
 	18,  // 12: switchyard.v1.TaskSpec.unique:type_name -> switchyard.v1.Unique
 	17,  // 13: switchyard.v1.TaskSpec.after:type_name -> switchyard.v1.TaskRef
 	17,  // 14: switchyard.v1.TaskSpec.batch:type_name -> switchyard.v1.TaskRef
-	86,  // 15: switchyard.v1.TaskSpec.timeout:type_name -> google.protobuf.Duration
-	86,  // 16: switchyard.v1.TaskSpec.keep_result:type_name -> google.protobuf.Duration
-	86,  // 17: switchyard.v1.TaskSpec.keep_completed:type_name -> google.protobuf.Duration
+	89,  // 15: switchyard.v1.TaskSpec.timeout:type_name -> google.protobuf.Duration
+	89,  // 16: switchyard.v1.TaskSpec.keep_result:type_name -> google.protobuf.Duration
+	89,  // 17: switchyard.v1.TaskSpec.keep_completed:type_name -> google.protobuf.Duration
 	15,  // 18: switchyard.v1.TaskSpec.on_failure:type_name -> switchyard.v1.FailureHandler
 	25,  // 19: switchyard.v1.TaskSpec.journal:type_name -> switchyard.v1.Journal
 	14,  // 20: switchyard.v1.TaskSpec.relayed:type_name -> switchyard.v1.Relayed
-	86,  // 21: switchyard.v1.Relayed.age:type_name -> google.protobuf.Duration
-	86,  // 22: switchyard.v1.Relayed.content_age:type_name -> google.protobuf.Duration
+	89,  // 21: switchyard.v1.Relayed.age:type_name -> google.protobuf.Duration
+	89,  // 22: switchyard.v1.Relayed.content_age:type_name -> google.protobuf.Duration
 	9,   // 23: switchyard.v1.FailureHandler.retry:type_name -> switchyard.v1.RetryPolicy
-	86,  // 24: switchyard.v1.FailureHandler.timeout:type_name -> google.protobuf.Duration
-	86,  // 25: switchyard.v1.FailureHandler.lease_time:type_name -> google.protobuf.Duration
+	89,  // 24: switchyard.v1.FailureHandler.timeout:type_name -> google.protobuf.Duration
+	89,  // 25: switchyard.v1.FailureHandler.lease_time:type_name -> google.protobuf.Duration
 	17,  // 26: switchyard.v1.FailedTask.dependency:type_name -> switchyard.v1.TaskRef
 	7,   // 27: switchyard.v1.Unique.mode:type_name -> switchyard.v1.Unique.Mode
-	86,  // 28: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
-	86,  // 29: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
-	86,  // 30: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
-	86,  // 31: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
+	89,  // 28: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
+	89,  // 29: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
+	89,  // 30: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
+	89,  // 31: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
 	13,  // 32: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
-	74,  // 33: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
+	76,  // 33: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
 	22,  // 34: switchyard.v1.AddTasksResponse.hint:type_name -> switchyard.v1.NodeHint
-	86,  // 35: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
-	86,  // 36: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
+	89,  // 35: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
+	89,  // 36: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
 	33,  // 37: switchyard.v1.PollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
-	75,  // 38: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
-	87,  // 39: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
-	87,  // 40: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
+	77,  // 38: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
+	90,  // 39: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
+	90,  // 40: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
 	0,   // 41: switchyard.v1.LeasedTask.payload_format:type_name -> switchyard.v1.PayloadFormat
-	86,  // 42: switchyard.v1.LeasedTask.timeout:type_name -> google.protobuf.Duration
+	89,  // 42: switchyard.v1.LeasedTask.timeout:type_name -> google.protobuf.Duration
 	10,  // 43: switchyard.v1.LeasedTask.checkpoint:type_name -> switchyard.v1.Value
 	17,  // 44: switchyard.v1.LeasedTask.after:type_name -> switchyard.v1.TaskRef
 	25,  // 45: switchyard.v1.LeasedTask.journal:type_name -> switchyard.v1.Journal
 	26,  // 46: switchyard.v1.Journal.steps:type_name -> switchyard.v1.Step
-	86,  // 47: switchyard.v1.Journal.linger:type_name -> google.protobuf.Duration
+	89,  // 47: switchyard.v1.Journal.linger:type_name -> google.protobuf.Duration
 	1,   // 48: switchyard.v1.Step.type:type_name -> switchyard.v1.StepType
 	2,   // 49: switchyard.v1.Step.state:type_name -> switchyard.v1.StepState
 	10,  // 50: switchyard.v1.Step.value:type_name -> switchyard.v1.Value
 	12,  // 51: switchyard.v1.Step.error:type_name -> switchyard.v1.TaskError
 	17,  // 52: switchyard.v1.Step.task:type_name -> switchyard.v1.TaskRef
 	27,  // 53: switchyard.v1.Step.details:type_name -> switchyard.v1.StepDetails
-	86,  // 54: switchyard.v1.Step.elapsed:type_name -> google.protobuf.Duration
-	87,  // 55: switchyard.v1.StepDetails.started_at:type_name -> google.protobuf.Timestamp
-	87,  // 56: switchyard.v1.StepDetails.ended_at:type_name -> google.protobuf.Timestamp
-	87,  // 57: switchyard.v1.StepDetails.deadline:type_name -> google.protobuf.Timestamp
+	89,  // 54: switchyard.v1.Step.elapsed:type_name -> google.protobuf.Duration
+	90,  // 55: switchyard.v1.StepDetails.started_at:type_name -> google.protobuf.Timestamp
+	90,  // 56: switchyard.v1.StepDetails.ended_at:type_name -> google.protobuf.Timestamp
+	90,  // 57: switchyard.v1.StepDetails.deadline:type_name -> google.protobuf.Timestamp
 	26,  // 58: switchyard.v1.Run.waiting:type_name -> switchyard.v1.Step
 	24,  // 59: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
-	87,  // 60: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
+	90,  // 60: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
 	34,  // 61: switchyard.v1.PollTasksResponse.completed:type_name -> switchyard.v1.CompleteTasksResponse
 	22,  // 62: switchyard.v1.PollTasksResponse.hint:type_name -> switchyard.v1.NodeHint
 	19,  // 63: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
 	10,  // 64: switchyard.v1.CompleteTasksRequest.results:type_name -> switchyard.v1.Value
 	32,  // 65: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	76,  // 66: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
-	77,  // 67: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
-	78,  // 68: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
-	79,  // 69: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
-	86,  // 70: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
+	78,  // 66: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
+	79,  // 67: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
+	80,  // 68: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
+	81,  // 69: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
+	89,  // 70: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
 	32,  // 71: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	80,  // 72: switchyard.v1.ReportProgressRequest.reports:type_name -> switchyard.v1.ReportProgressRequest.Report
+	82,  // 72: switchyard.v1.ReportProgressRequest.reports:type_name -> switchyard.v1.ReportProgressRequest.Report
 	32,  // 73: switchyard.v1.ReportProgressResponse.results:type_name -> switchyard.v1.ItemResult
-	86,  // 74: switchyard.v1.WatchLeasesRequest.wait:type_name -> google.protobuf.Duration
+	89,  // 74: switchyard.v1.WatchLeasesRequest.wait:type_name -> google.protobuf.Duration
 	32,  // 75: switchyard.v1.WatchLeasesResponse.results:type_name -> switchyard.v1.ItemResult
-	81,  // 76: switchyard.v1.AwaitTasksRequest.tasks:type_name -> switchyard.v1.AwaitTasksRequest.Item
-	86,  // 77: switchyard.v1.AwaitTasksRequest.wait:type_name -> google.protobuf.Duration
-	82,  // 78: switchyard.v1.AwaitTasksResponse.results:type_name -> switchyard.v1.AwaitTasksResponse.Result
+	83,  // 76: switchyard.v1.AwaitTasksRequest.tasks:type_name -> switchyard.v1.AwaitTasksRequest.Item
+	89,  // 77: switchyard.v1.AwaitTasksRequest.wait:type_name -> google.protobuf.Duration
+	84,  // 78: switchyard.v1.AwaitTasksResponse.results:type_name -> switchyard.v1.AwaitTasksResponse.Result
 	13,  // 79: switchyard.v1.AddAndAwaitRequest.task:type_name -> switchyard.v1.TaskSpec
-	86,  // 80: switchyard.v1.AddAndAwaitRequest.wait:type_name -> google.protobuf.Duration
+	89,  // 80: switchyard.v1.AddAndAwaitRequest.wait:type_name -> google.protobuf.Duration
 	52,  // 81: switchyard.v1.AddAndAwaitResponse.task:type_name -> switchyard.v1.Task
-	87,  // 82: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	87,  // 83: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
+	90,  // 82: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	90,  // 83: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
 	8,   // 84: switchyard.v1.Attempt.outcome:type_name -> switchyard.v1.Attempt.Outcome
-	83,  // 85: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
+	85,  // 85: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
 	4,   // 86: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
-	87,  // 87: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
-	87,  // 88: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	87,  // 89: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
-	87,  // 90: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
-	87,  // 91: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
+	90,  // 87: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
+	90,  // 88: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	90,  // 89: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
+	90,  // 90: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
+	90,  // 91: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
 	0,   // 92: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
 	5,   // 93: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
 	51,  // 94: switchyard.v1.Task.attempts:type_name -> switchyard.v1.Attempt
-	86,  // 95: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
+	89,  // 95: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
 	9,   // 96: switchyard.v1.Task.retry:type_name -> switchyard.v1.RetryPolicy
-	87,  // 97: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
-	87,  // 98: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
+	90,  // 97: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
+	90,  // 98: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
 	54,  // 99: switchyard.v1.Task.death:type_name -> switchyard.v1.Death
 	10,  // 100: switchyard.v1.Task.result:type_name -> switchyard.v1.Value
 	3,   // 101: switchyard.v1.Task.result_state:type_name -> switchyard.v1.ResultState
-	87,  // 102: switchyard.v1.Task.completed_at:type_name -> google.protobuf.Timestamp
-	87,  // 103: switchyard.v1.Task.result_kept_until:type_name -> google.protobuf.Timestamp
-	87,  // 104: switchyard.v1.Task.kept_until:type_name -> google.protobuf.Timestamp
+	90,  // 102: switchyard.v1.Task.completed_at:type_name -> google.protobuf.Timestamp
+	90,  // 103: switchyard.v1.Task.result_kept_until:type_name -> google.protobuf.Timestamp
+	90,  // 104: switchyard.v1.Task.kept_until:type_name -> google.protobuf.Timestamp
 	11,  // 105: switchyard.v1.Task.progress:type_name -> switchyard.v1.Progress
 	10,  // 106: switchyard.v1.Task.checkpoint:type_name -> switchyard.v1.Value
 	12,  // 107: switchyard.v1.Task.error_parts:type_name -> switchyard.v1.TaskError
-	86,  // 108: switchyard.v1.Task.timeout:type_name -> google.protobuf.Duration
-	86,  // 109: switchyard.v1.Task.keep_result:type_name -> google.protobuf.Duration
-	86,  // 110: switchyard.v1.Task.keep_completed:type_name -> google.protobuf.Duration
+	89,  // 108: switchyard.v1.Task.timeout:type_name -> google.protobuf.Duration
+	89,  // 109: switchyard.v1.Task.keep_result:type_name -> google.protobuf.Duration
+	89,  // 110: switchyard.v1.Task.keep_completed:type_name -> google.protobuf.Duration
 	15,  // 111: switchyard.v1.Task.on_failure:type_name -> switchyard.v1.FailureHandler
 	28,  // 112: switchyard.v1.Task.run:type_name -> switchyard.v1.Run
 	17,  // 113: switchyard.v1.Task.caller:type_name -> switchyard.v1.TaskRef
 	17,  // 114: switchyard.v1.Task.failure_handler:type_name -> switchyard.v1.TaskRef
 	17,  // 115: switchyard.v1.Task.failed_task:type_name -> switchyard.v1.TaskRef
-	87,  // 116: switchyard.v1.Task.ended_at:type_name -> google.protobuf.Timestamp
+	90,  // 116: switchyard.v1.Task.ended_at:type_name -> google.protobuf.Timestamp
 	53,  // 117: switchyard.v1.Task.earlier:type_name -> switchyard.v1.EarlierAttempts
-	86,  // 118: switchyard.v1.Task.run_time:type_name -> google.protobuf.Duration
+	89,  // 118: switchyard.v1.Task.run_time:type_name -> google.protobuf.Duration
 	51,  // 119: switchyard.v1.EarlierAttempts.attempts:type_name -> switchyard.v1.Attempt
-	84,  // 120: switchyard.v1.EarlierAttempts.redrives:type_name -> switchyard.v1.EarlierAttempts.Redrive
+	86,  // 120: switchyard.v1.EarlierAttempts.redrives:type_name -> switchyard.v1.EarlierAttempts.Redrive
 	6,   // 121: switchyard.v1.Death.cause:type_name -> switchyard.v1.DeathCause
 	17,  // 122: switchyard.v1.Death.dependency:type_name -> switchyard.v1.TaskRef
 	52,  // 123: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
@@ -8148,86 +8421,91 @@ var file_switchyard_v1_task_proto_depIdxs = []int32{
 	17,  // 126: switchyard.v1.Relatives.members:type_name -> switchyard.v1.TaskRef
 	17,  // 127: switchyard.v1.Relatives.dependents:type_name -> switchyard.v1.TaskRef
 	4,   // 128: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
-	85,  // 129: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
-	87,  // 130: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
-	87,  // 131: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
-	86,  // 132: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
+	87,  // 129: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
+	90,  // 130: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
+	90,  // 131: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
+	89,  // 132: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
 	58,  // 133: switchyard.v1.SearchTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
 	52,  // 134: switchyard.v1.SearchTasksResponse.tasks:type_name -> switchyard.v1.Task
-	87,  // 135: switchyard.v1.SearchTasksResponse.reached:type_name -> google.protobuf.Timestamp
-	17,  // 136: switchyard.v1.FindTasksResponse.tasks:type_name -> switchyard.v1.TaskRef
-	58,  // 137: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
-	52,  // 138: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
-	88,  // 139: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
-	4,   // 140: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
-	89,  // 141: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
-	90,  // 142: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
-	90,  // 143: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
-	91,  // 144: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
-	87,  // 145: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
-	86,  // 146: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
-	4,   // 147: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
-	4,   // 148: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
-	19,  // 149: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	86,  // 150: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
-	12,  // 151: switchyard.v1.FailTasksRequest.Failure.error_parts:type_name -> switchyard.v1.TaskError
-	4,   // 152: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
-	87,  // 153: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
-	19,  // 154: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	86,  // 155: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
-	87,  // 156: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
-	19,  // 157: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
-	11,  // 158: switchyard.v1.ReportProgressRequest.Report.progress:type_name -> switchyard.v1.Progress
-	10,  // 159: switchyard.v1.ReportProgressRequest.Report.checkpoint:type_name -> switchyard.v1.Value
-	87,  // 160: switchyard.v1.AwaitTasksRequest.Item.progress_after:type_name -> google.protobuf.Timestamp
-	52,  // 161: switchyard.v1.AwaitTasksResponse.Result.task:type_name -> switchyard.v1.Task
-	19,  // 162: switchyard.v1.AwaitTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	87,  // 163: switchyard.v1.EarlierAttempts.Redrive.redriven_at:type_name -> google.protobuf.Timestamp
-	20,  // 164: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
-	23,  // 165: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
-	33,  // 166: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
-	35,  // 167: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
-	37,  // 168: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
-	39,  // 169: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
-	30,  // 170: switchyard.v1.TaskService.AbandonPolls:input_type -> switchyard.v1.AbandonPollsRequest
-	41,  // 171: switchyard.v1.TaskService.ReportProgress:input_type -> switchyard.v1.ReportProgressRequest
-	43,  // 172: switchyard.v1.TaskService.WatchLeases:input_type -> switchyard.v1.WatchLeasesRequest
-	45,  // 173: switchyard.v1.TaskService.AwaitTasks:input_type -> switchyard.v1.AwaitTasksRequest
-	47,  // 174: switchyard.v1.TaskService.AddAndAwait:input_type -> switchyard.v1.AddAndAwaitRequest
-	49,  // 175: switchyard.v1.TaskService.RerunTask:input_type -> switchyard.v1.RerunTaskRequest
-	55,  // 176: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
-	63,  // 177: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
-	59,  // 178: switchyard.v1.TaskService.SearchTasks:input_type -> switchyard.v1.SearchTasksRequest
-	61,  // 179: switchyard.v1.TaskService.FindTasks:input_type -> switchyard.v1.FindTasksRequest
-	65,  // 180: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
-	67,  // 181: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
-	69,  // 182: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
-	71,  // 183: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
-	21,  // 184: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
-	29,  // 185: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
-	34,  // 186: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
-	36,  // 187: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
-	38,  // 188: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
-	40,  // 189: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
-	31,  // 190: switchyard.v1.TaskService.AbandonPolls:output_type -> switchyard.v1.AbandonPollsResponse
-	42,  // 191: switchyard.v1.TaskService.ReportProgress:output_type -> switchyard.v1.ReportProgressResponse
-	44,  // 192: switchyard.v1.TaskService.WatchLeases:output_type -> switchyard.v1.WatchLeasesResponse
-	46,  // 193: switchyard.v1.TaskService.AwaitTasks:output_type -> switchyard.v1.AwaitTasksResponse
-	48,  // 194: switchyard.v1.TaskService.AddAndAwait:output_type -> switchyard.v1.AddAndAwaitResponse
-	50,  // 195: switchyard.v1.TaskService.RerunTask:output_type -> switchyard.v1.RerunTaskResponse
-	56,  // 196: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
-	64,  // 197: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
-	60,  // 198: switchyard.v1.TaskService.SearchTasks:output_type -> switchyard.v1.SearchTasksResponse
-	62,  // 199: switchyard.v1.TaskService.FindTasks:output_type -> switchyard.v1.FindTasksResponse
-	66,  // 200: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
-	68,  // 201: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
-	70,  // 202: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
-	72,  // 203: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
-	184, // [184:204] is the sub-list for method output_type
-	164, // [164:184] is the sub-list for method input_type
-	164, // [164:164] is the sub-list for extension type_name
-	164, // [164:164] is the sub-list for extension extendee
-	0,   // [0:164] is the sub-list for field type_name
+	90,  // 135: switchyard.v1.SearchTasksResponse.reached:type_name -> google.protobuf.Timestamp
+	88,  // 136: switchyard.v1.CancelUniqueResponse.tasks:type_name -> switchyard.v1.CancelUniqueResponse.Item
+	17,  // 137: switchyard.v1.FindTasksResponse.tasks:type_name -> switchyard.v1.TaskRef
+	58,  // 138: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
+	52,  // 139: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
+	91,  // 140: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
+	4,   // 141: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
+	92,  // 142: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
+	93,  // 143: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
+	93,  // 144: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
+	94,  // 145: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
+	90,  // 146: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	89,  // 147: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	4,   // 148: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
+	4,   // 149: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
+	19,  // 150: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	89,  // 151: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
+	12,  // 152: switchyard.v1.FailTasksRequest.Failure.error_parts:type_name -> switchyard.v1.TaskError
+	4,   // 153: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
+	90,  // 154: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
+	19,  // 155: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	89,  // 156: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
+	90,  // 157: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
+	19,  // 158: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
+	11,  // 159: switchyard.v1.ReportProgressRequest.Report.progress:type_name -> switchyard.v1.Progress
+	10,  // 160: switchyard.v1.ReportProgressRequest.Report.checkpoint:type_name -> switchyard.v1.Value
+	90,  // 161: switchyard.v1.AwaitTasksRequest.Item.progress_after:type_name -> google.protobuf.Timestamp
+	52,  // 162: switchyard.v1.AwaitTasksResponse.Result.task:type_name -> switchyard.v1.Task
+	19,  // 163: switchyard.v1.AwaitTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	90,  // 164: switchyard.v1.EarlierAttempts.Redrive.redriven_at:type_name -> google.protobuf.Timestamp
+	17,  // 165: switchyard.v1.CancelUniqueResponse.Item.task:type_name -> switchyard.v1.TaskRef
+	4,   // 166: switchyard.v1.CancelUniqueResponse.Item.state:type_name -> switchyard.v1.TaskState
+	20,  // 167: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
+	23,  // 168: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
+	33,  // 169: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
+	35,  // 170: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
+	37,  // 171: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
+	39,  // 172: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
+	30,  // 173: switchyard.v1.TaskService.AbandonPolls:input_type -> switchyard.v1.AbandonPollsRequest
+	41,  // 174: switchyard.v1.TaskService.ReportProgress:input_type -> switchyard.v1.ReportProgressRequest
+	43,  // 175: switchyard.v1.TaskService.WatchLeases:input_type -> switchyard.v1.WatchLeasesRequest
+	45,  // 176: switchyard.v1.TaskService.AwaitTasks:input_type -> switchyard.v1.AwaitTasksRequest
+	47,  // 177: switchyard.v1.TaskService.AddAndAwait:input_type -> switchyard.v1.AddAndAwaitRequest
+	49,  // 178: switchyard.v1.TaskService.RerunTask:input_type -> switchyard.v1.RerunTaskRequest
+	55,  // 179: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
+	65,  // 180: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
+	59,  // 181: switchyard.v1.TaskService.SearchTasks:input_type -> switchyard.v1.SearchTasksRequest
+	63,  // 182: switchyard.v1.TaskService.FindTasks:input_type -> switchyard.v1.FindTasksRequest
+	61,  // 183: switchyard.v1.TaskService.CancelUnique:input_type -> switchyard.v1.CancelUniqueRequest
+	67,  // 184: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
+	69,  // 185: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
+	71,  // 186: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
+	73,  // 187: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
+	21,  // 188: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
+	29,  // 189: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
+	34,  // 190: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
+	36,  // 191: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
+	38,  // 192: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
+	40,  // 193: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
+	31,  // 194: switchyard.v1.TaskService.AbandonPolls:output_type -> switchyard.v1.AbandonPollsResponse
+	42,  // 195: switchyard.v1.TaskService.ReportProgress:output_type -> switchyard.v1.ReportProgressResponse
+	44,  // 196: switchyard.v1.TaskService.WatchLeases:output_type -> switchyard.v1.WatchLeasesResponse
+	46,  // 197: switchyard.v1.TaskService.AwaitTasks:output_type -> switchyard.v1.AwaitTasksResponse
+	48,  // 198: switchyard.v1.TaskService.AddAndAwait:output_type -> switchyard.v1.AddAndAwaitResponse
+	50,  // 199: switchyard.v1.TaskService.RerunTask:output_type -> switchyard.v1.RerunTaskResponse
+	56,  // 200: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
+	66,  // 201: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
+	60,  // 202: switchyard.v1.TaskService.SearchTasks:output_type -> switchyard.v1.SearchTasksResponse
+	64,  // 203: switchyard.v1.TaskService.FindTasks:output_type -> switchyard.v1.FindTasksResponse
+	62,  // 204: switchyard.v1.TaskService.CancelUnique:output_type -> switchyard.v1.CancelUniqueResponse
+	68,  // 205: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
+	70,  // 206: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
+	72,  // 207: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
+	74,  // 208: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
+	188, // [188:209] is the sub-list for method output_type
+	167, // [167:188] is the sub-list for method input_type
+	167, // [167:167] is the sub-list for extension type_name
+	167, // [167:167] is the sub-list for extension extendee
+	0,   // [0:167] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_task_proto_init() }
@@ -8246,23 +8524,25 @@ func file_switchyard_v1_task_proto_init() {
 	file_switchyard_v1_task_proto_msgTypes[15].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[16].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[17].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[18].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[19].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[20].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[23].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[39].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[43].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[47].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[49].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[51].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[55].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[65].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[57].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[67].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[69].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_task_proto_rawDesc), len(file_switchyard_v1_task_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   77,
+			NumMessages:   80,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

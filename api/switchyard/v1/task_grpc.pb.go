@@ -35,6 +35,7 @@ const (
 	TaskService_ListTasks_FullMethodName      = "/switchyard.v1.TaskService/ListTasks"
 	TaskService_SearchTasks_FullMethodName    = "/switchyard.v1.TaskService/SearchTasks"
 	TaskService_FindTasks_FullMethodName      = "/switchyard.v1.TaskService/FindTasks"
+	TaskService_CancelUnique_FullMethodName   = "/switchyard.v1.TaskService/CancelUnique"
 	TaskService_ExplainTask_FullMethodName    = "/switchyard.v1.TaskService/ExplainTask"
 	TaskService_RescheduleTask_FullMethodName = "/switchyard.v1.TaskService/RescheduleTask"
 	TaskService_CancelTask_FullMethodName     = "/switchyard.v1.TaskService/CancelTask"
@@ -102,6 +103,9 @@ type TaskServiceClient interface {
 	// FindTasks returns the task that a unique value or an ID stands for, in one queue or in each. Needs
 	// the feature "history".
 	FindTasks(ctx context.Context, in *FindTasksRequest, opts ...grpc.CallOption) (*FindTasksResponse, error)
+	// CancelUnique cancels every unfinished task that has a unique value: those that wait, run or are dead, and their
+	// dead letters. Needs the feature "cancel_unique".
+	CancelUnique(ctx context.Context, in *CancelUniqueRequest, opts ...grpc.CallOption) (*CancelUniqueResponse, error)
 	// ExplainTask says what keeps a task from starting, when it will start at the present rates, and
 	// what would change that. It changes nothing.
 	ExplainTask(ctx context.Context, in *ExplainTaskRequest, opts ...grpc.CallOption) (*ExplainTaskResponse, error)
@@ -285,6 +289,16 @@ func (c *taskServiceClient) FindTasks(ctx context.Context, in *FindTasksRequest,
 	return out, nil
 }
 
+func (c *taskServiceClient) CancelUnique(ctx context.Context, in *CancelUniqueRequest, opts ...grpc.CallOption) (*CancelUniqueResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CancelUniqueResponse)
+	err := c.cc.Invoke(ctx, TaskService_CancelUnique_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *taskServiceClient) ExplainTask(ctx context.Context, in *ExplainTaskRequest, opts ...grpc.CallOption) (*ExplainTaskResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ExplainTaskResponse)
@@ -386,6 +400,9 @@ type TaskServiceServer interface {
 	// FindTasks returns the task that a unique value or an ID stands for, in one queue or in each. Needs
 	// the feature "history".
 	FindTasks(context.Context, *FindTasksRequest) (*FindTasksResponse, error)
+	// CancelUnique cancels every unfinished task that has a unique value: those that wait, run or are dead, and their
+	// dead letters. Needs the feature "cancel_unique".
+	CancelUnique(context.Context, *CancelUniqueRequest) (*CancelUniqueResponse, error)
 	// ExplainTask says what keeps a task from starting, when it will start at the present rates, and
 	// what would change that. It changes nothing.
 	ExplainTask(context.Context, *ExplainTaskRequest) (*ExplainTaskResponse, error)
@@ -456,6 +473,9 @@ func (UnimplementedTaskServiceServer) SearchTasks(context.Context, *SearchTasksR
 }
 func (UnimplementedTaskServiceServer) FindTasks(context.Context, *FindTasksRequest) (*FindTasksResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FindTasks not implemented")
+}
+func (UnimplementedTaskServiceServer) CancelUnique(context.Context, *CancelUniqueRequest) (*CancelUniqueResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CancelUnique not implemented")
 }
 func (UnimplementedTaskServiceServer) ExplainTask(context.Context, *ExplainTaskRequest) (*ExplainTaskResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ExplainTask not implemented")
@@ -778,6 +798,24 @@ func _TaskService_FindTasks_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _TaskService_CancelUnique_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CancelUniqueRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TaskServiceServer).CancelUnique(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TaskService_CancelUnique_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TaskServiceServer).CancelUnique(ctx, req.(*CancelUniqueRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _TaskService_ExplainTask_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ExplainTaskRequest)
 	if err := dec(in); err != nil {
@@ -920,6 +958,10 @@ var TaskService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "FindTasks",
 			Handler:    _TaskService_FindTasks_Handler,
+		},
+		{
+			MethodName: "CancelUnique",
+			Handler:    _TaskService_CancelUnique_Handler,
 		},
 		{
 			MethodName: "ExplainTask",

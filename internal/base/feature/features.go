@@ -61,6 +61,9 @@ const StagedRestores = "staged_restores"
 // AbandonedPolls is the feature that stores the polls which were abandoned last, so that a partition's next owner refuses them too.
 const AbandonedPolls = "abandoned_polls"
 
+// CancelUnique is the feature that cancels all unfinished tasks with a unique value.
+const CancelUnique = "cancel_unique"
+
 // The features that build on Steps.
 const (
 	// ParallelWaits is version 2 of journals: waits run together, and steps end in a recorded order.
@@ -71,6 +74,16 @@ const (
 	HandledFailures = "handled_failures"
 	// StepOperations filters, redrives and reruns tasks by their steps.
 	StepOperations = "step_operations"
+	// WaitAddresses sends a signal to one particular wait, and knows which waits race.
+	WaitAddresses = "wait_addresses"
+	// FinishSteps lets a handler finish on condition that no message is unread.
+	FinishSteps = "finish_steps"
+	// RenamedSteps stores the former names of steps.
+	RenamedSteps = "renamed_steps"
+	// RunWarnings keeps the warnings of workers with a task.
+	RunWarnings = "run_warnings"
+	// LargeGathers records the children of a gather in parts.
+	LargeGathers = "large_gathers"
 )
 
 // The features of a task's way back to its producer, and of its worker's deploys.
@@ -179,6 +192,12 @@ var All = []Feature{
 	{FailedSteps, Sixth},
 	{AbandonedPolls, Sixth},
 	{StagedRestores, Sixth},
+	{WaitAddresses, Sixth},
+	{FinishSteps, Sixth},
+	{RenamedSteps, Sixth},
+	{RunWarnings, Sixth},
+	{LargeGathers, Sixth},
+	{CancelUnique, Sixth},
 }
 
 // Named returns the feature of a name, if this program has it.
