@@ -10,6 +10,7 @@ import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -377,7 +378,9 @@ type Finding struct {
 	// What to do about a finding of a queue, best first. Their start is unset.
 	Remedies []*WaitReason_Remedy `protobuf:"bytes,7,rep,name=remedies,proto3" json:"remedies,omitempty"`
 	// The number of keys in text, if it has one.
-	Keys          *int64 `protobuf:"varint,8,opt,name=keys,proto3,oneof" json:"keys,omitempty"`
+	Keys *int64 `protobuf:"varint,8,opt,name=keys,proto3,oneof" json:"keys,omitempty"`
+	// The end of a hold, if text has one.
+	Until         *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=until,proto3,oneof" json:"until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -466,6 +469,13 @@ func (x *Finding) GetKeys() int64 {
 		return *x.Keys
 	}
 	return 0
+}
+
+func (x *Finding) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
+	}
+	return nil
 }
 
 // ForecastBasis has the measurements behind a forecast.
@@ -753,7 +763,7 @@ var File_switchyard_v1_forecast_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_forecast_proto_rawDesc = "" +
 	"\n" +
-	"\x1cswitchyard/v1/forecast.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\"\xad\x01\n" +
+	"\x1cswitchyard/v1/forecast.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xad\x01\n" +
 	"\x06WhatIf\x12\x1d\n" +
 	"\aworkers\x18\x01 \x01(\x05H\x00R\aworkers\x88\x01\x01\x12!\n" +
 	"\fmore_workers\x18\x02 \x01(\x05R\vmoreWorkers\x12\"\n" +
@@ -779,7 +789,7 @@ const file_switchyard_v1_forecast_proto_rawDesc = "" +
 	"\acommand\x18\x02 \x01(\tR\acommand\x12-\n" +
 	"\x05start\x18\x03 \x01(\v2\x17.switchyard.v1.EstimateR\x05start\x12\x16\n" +
 	"\x06action\x18\x04 \x01(\tR\x06action\x12\x18\n" +
-	"\acaution\x18\x05 \x01(\tR\acaution\"\x8e\x02\n" +
+	"\acaution\x18\x05 \x01(\tR\acaution\"\xcf\x02\n" +
 	"\aFinding\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x14\n" +
@@ -788,8 +798,10 @@ const file_switchyard_v1_forecast_proto_rawDesc = "" +
 	"\x04rate\x18\x05 \x01(\x01R\x04rate\x125\n" +
 	"\bduration\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\bduration\x12<\n" +
 	"\bremedies\x18\a \x03(\v2 .switchyard.v1.WaitReason.RemedyR\bremedies\x12\x17\n" +
-	"\x04keys\x18\b \x01(\x03H\x00R\x04keys\x88\x01\x01B\a\n" +
-	"\x05_keys\"\x96\x01\n" +
+	"\x04keys\x18\b \x01(\x03H\x00R\x04keys\x88\x01\x01\x125\n" +
+	"\x05until\x18\t \x01(\v2\x1a.google.protobuf.TimestampH\x01R\x05until\x88\x01\x01B\a\n" +
+	"\x05_keysB\b\n" +
+	"\x06_until\"\x96\x01\n" +
 	"\rForecastBasis\x12\x18\n" +
 	"\aworkers\x18\x01 \x01(\x05R\aworkers\x12\x1a\n" +
 	"\bcapacity\x18\x02 \x01(\x03R\bcapacity\x124\n" +
@@ -853,6 +865,7 @@ var file_switchyard_v1_forecast_proto_goTypes = []any{
 	(*WaitReason_Remedy)(nil),     // 7: switchyard.v1.WaitReason.Remedy
 	(*QueueForecast_Outcome)(nil), // 8: switchyard.v1.QueueForecast.Outcome
 	(*durationpb.Duration)(nil),   // 9: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 10: google.protobuf.Timestamp
 }
 var file_switchyard_v1_forecast_proto_depIdxs = []int32{
 	9,  // 0: switchyard.v1.Estimate.wait:type_name -> google.protobuf.Duration
@@ -862,18 +875,19 @@ var file_switchyard_v1_forecast_proto_depIdxs = []int32{
 	4,  // 4: switchyard.v1.WaitReason.findings:type_name -> switchyard.v1.Finding
 	9,  // 5: switchyard.v1.Finding.duration:type_name -> google.protobuf.Duration
 	7,  // 6: switchyard.v1.Finding.remedies:type_name -> switchyard.v1.WaitReason.Remedy
-	9,  // 7: switchyard.v1.ForecastBasis.run_time:type_name -> google.protobuf.Duration
-	8,  // 8: switchyard.v1.QueueForecast.present:type_name -> switchyard.v1.QueueForecast.Outcome
-	8,  // 9: switchyard.v1.QueueForecast.changed:type_name -> switchyard.v1.QueueForecast.Outcome
-	5,  // 10: switchyard.v1.QueueForecast.basis:type_name -> switchyard.v1.ForecastBasis
-	2,  // 11: switchyard.v1.WaitReason.Remedy.start:type_name -> switchyard.v1.Estimate
-	2,  // 12: switchyard.v1.QueueForecast.Outcome.caught_up:type_name -> switchyard.v1.Estimate
-	0,  // 13: switchyard.v1.QueueForecast.Outcome.limited_by:type_name -> switchyard.v1.WaitCause
-	14, // [14:14] is the sub-list for method output_type
-	14, // [14:14] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	10, // 7: switchyard.v1.Finding.until:type_name -> google.protobuf.Timestamp
+	9,  // 8: switchyard.v1.ForecastBasis.run_time:type_name -> google.protobuf.Duration
+	8,  // 9: switchyard.v1.QueueForecast.present:type_name -> switchyard.v1.QueueForecast.Outcome
+	8,  // 10: switchyard.v1.QueueForecast.changed:type_name -> switchyard.v1.QueueForecast.Outcome
+	5,  // 11: switchyard.v1.QueueForecast.basis:type_name -> switchyard.v1.ForecastBasis
+	2,  // 12: switchyard.v1.WaitReason.Remedy.start:type_name -> switchyard.v1.Estimate
+	2,  // 13: switchyard.v1.QueueForecast.Outcome.caught_up:type_name -> switchyard.v1.Estimate
+	0,  // 14: switchyard.v1.QueueForecast.Outcome.limited_by:type_name -> switchyard.v1.WaitCause
+	15, // [15:15] is the sub-list for method output_type
+	15, // [15:15] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_forecast_proto_init() }

@@ -5733,7 +5733,12 @@ type QueueActivity struct {
 	ThrottledRate    float64 `protobuf:"fixed64,25,opt,name=throttled_rate,json=throttledRate,proto3" json:"throttled_rate,omitempty"`
 	ThrottledForGood bool    `protobuf:"varint,26,opt,name=throttled_for_good,json=throttledForGood,proto3" json:"throttled_for_good,omitempty"`
 	// Unset if one of the workers may take every kind, and by earlier releases.
-	Kinds         *KindActivity `protobuf:"bytes,27,opt,name=kinds,proto3" json:"kinds,omitempty"`
+	Kinds *KindActivity `protobuf:"bytes,27,opt,name=kinds,proto3" json:"kinds,omitempty"`
+	// When the hold of the whole queue ends, how many fairness keys have holds, and when the last of those
+	// ends. The times are in unix nanoseconds. They need the feature "reported_holds". Not set in DescribePartition.
+	HeldUntil     int64 `protobuf:"varint,28,opt,name=held_until,json=heldUntil,proto3" json:"held_until,omitempty"`
+	HeldKeys      int32 `protobuf:"varint,29,opt,name=held_keys,json=heldKeys,proto3" json:"held_keys,omitempty"`
+	KeysHeldUntil int64 `protobuf:"varint,30,opt,name=keys_held_until,json=keysHeldUntil,proto3" json:"keys_held_until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5913,6 +5918,27 @@ func (x *QueueActivity) GetKinds() *KindActivity {
 		return x.Kinds
 	}
 	return nil
+}
+
+func (x *QueueActivity) GetHeldUntil() int64 {
+	if x != nil {
+		return x.HeldUntil
+	}
+	return 0
+}
+
+func (x *QueueActivity) GetHeldKeys() int32 {
+	if x != nil {
+		return x.HeldKeys
+	}
+	return 0
+}
+
+func (x *QueueActivity) GetKeysHeldUntil() int64 {
+	if x != nil {
+		return x.KeysHeldUntil
+	}
+	return 0
 }
 
 // KindActivity compares the kinds that wait with those that workers take.
@@ -9430,7 +9456,7 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\fdead_letters\x18\x1f \x01(\bR\vdeadLetters\x12\x16\n" +
 	"\x06worked\x18  \x01(\bR\x06worked\x12\x16\n" +
 	"\x06movers\x182 \x03(\tR\x06movers\x12#\n" +
-	"\rsilent_leases\x18< \x03(\x04R\fsilentLeases\"\x87\x06\n" +
+	"\rsilent_leases\x18< \x03(\x04R\fsilentLeases\"\xeb\x06\n" +
 	"\rQueueActivity\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x14\n" +
@@ -9453,7 +9479,11 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\vunthrottled\x18\x18 \x01(\x03R\vunthrottled\x12%\n" +
 	"\x0ethrottled_rate\x18\x19 \x01(\x01R\rthrottledRate\x12,\n" +
 	"\x12throttled_for_good\x18\x1a \x01(\bR\x10throttledForGood\x121\n" +
-	"\x05kinds\x18\x1b \x01(\v2\x1b.switchyard.v1.KindActivityR\x05kindsB\x10\n" +
+	"\x05kinds\x18\x1b \x01(\v2\x1b.switchyard.v1.KindActivityR\x05kinds\x12\x1d\n" +
+	"\n" +
+	"held_until\x18\x1c \x01(\x03R\theldUntil\x12\x1b\n" +
+	"\theld_keys\x18\x1d \x01(\x05R\bheldKeys\x12&\n" +
+	"\x0fkeys_held_until\x18\x1e \x01(\x03R\rkeysHeldUntilB\x10\n" +
 	"\x0e_quiet_seconds\"\xa4\x01\n" +
 	"\fKindActivity\x12\x14\n" +
 	"\x05taken\x18\x01 \x03(\x06R\x05taken\x12B\n" +

@@ -4462,8 +4462,18 @@ type Task struct {
 	PayloadExcerpt *string `protobuf:"bytes,63,opt,name=payload_excerpt,json=payloadExcerpt,proto3,oneof" json:"payload_excerpt,omitempty"`
 	// The task is kept whole, but a restore has not brought back its payload yet. kept_until is absent until it has.
 	PayloadMissing *bool `protobuf:"varint,64,opt,name=payload_missing,json=payloadMissing,proto3,oneof" json:"payload_missing,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The time from its first start to its end, its death or now, with all retries, waits and continuations.
+	// If the first start is no longer known, it counts from the add. Only SearchTasks sets it and the next
+	// three, with the feature "full_search".
+	TotalTime *durationpb.Duration `protobuf:"bytes,65,opt,name=total_time,json=totalTime,proto3,oneof" json:"total_time,omitempty"`
+	// Where the request's text was found, and its failed_with.
+	TextMatch  *SearchMatch `protobuf:"bytes,66,opt,name=text_match,json=textMatch,proto3,oneof" json:"text_match,omitempty"`
+	ErrorMatch *SearchMatch `protobuf:"bytes,67,opt,name=error_match,json=errorMatch,proto3,oneof" json:"error_match,omitempty"`
+	// About 160 bytes of its headers as NAME=VALUE, without those of Switchyard and of tracing. It may have
+	// control characters. It needs the right "payloads".
+	HeaderExcerpt *string `protobuf:"bytes,68,opt,name=header_excerpt,json=headerExcerpt,proto3,oneof" json:"header_excerpt,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
@@ -4944,6 +4954,99 @@ func (x *Task) GetPayloadMissing() bool {
 	return false
 }
 
+func (x *Task) GetTotalTime() *durationpb.Duration {
+	if x != nil {
+		return x.TotalTime
+	}
+	return nil
+}
+
+func (x *Task) GetTextMatch() *SearchMatch {
+	if x != nil {
+		return x.TextMatch
+	}
+	return nil
+}
+
+func (x *Task) GetErrorMatch() *SearchMatch {
+	if x != nil {
+		return x.ErrorMatch
+	}
+	return nil
+}
+
+func (x *Task) GetHeaderExcerpt() string {
+	if x != nil && x.HeaderExcerpt != nil {
+		return *x.HeaderExcerpt
+	}
+	return ""
+}
+
+// SearchMatch is the first place in a task that has a text.
+type SearchMatch struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// "id", "kind", "key", "unique", "fairness_key", "last_error", "header", "payload", "result",
+	// "earlier_error" or "step_error". Values never change; new ones may be added.
+	Place string `protobuf:"bytes,1,opt,name=place,proto3" json:"place,omitempty"`
+	// The name of the header or the step.
+	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// About 160 bytes around the text, for a header, a result or an error. It may have control characters.
+	Excerpt       string `protobuf:"bytes,3,opt,name=excerpt,proto3" json:"excerpt,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SearchMatch) Reset() {
+	*x = SearchMatch{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SearchMatch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SearchMatch) ProtoMessage() {}
+
+func (x *SearchMatch) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SearchMatch.ProtoReflect.Descriptor instead.
+func (*SearchMatch) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *SearchMatch) GetPlace() string {
+	if x != nil {
+		return x.Place
+	}
+	return ""
+}
+
+func (x *SearchMatch) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SearchMatch) GetExcerpt() string {
+	if x != nil {
+		return x.Excerpt
+	}
+	return ""
+}
+
 // EarlierAttempts has the last 100 attempts and redrives, together, that Task.attempts no longer lists.
 // Attempts count anew at a redrive and after a step. Both lists begin with the oldest.
 type EarlierAttempts struct {
@@ -4956,7 +5059,7 @@ type EarlierAttempts struct {
 
 func (x *EarlierAttempts) Reset() {
 	*x = EarlierAttempts{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[44]
+	mi := &file_switchyard_v1_task_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4968,7 +5071,7 @@ func (x *EarlierAttempts) String() string {
 func (*EarlierAttempts) ProtoMessage() {}
 
 func (x *EarlierAttempts) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[44]
+	mi := &file_switchyard_v1_task_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4981,7 +5084,7 @@ func (x *EarlierAttempts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlierAttempts.ProtoReflect.Descriptor instead.
 func (*EarlierAttempts) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{44}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *EarlierAttempts) GetAttempts() []*Attempt {
@@ -5016,7 +5119,7 @@ type Death struct {
 
 func (x *Death) Reset() {
 	*x = Death{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[45]
+	mi := &file_switchyard_v1_task_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5028,7 +5131,7 @@ func (x *Death) String() string {
 func (*Death) ProtoMessage() {}
 
 func (x *Death) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[45]
+	mi := &file_switchyard_v1_task_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5041,7 +5144,7 @@ func (x *Death) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Death.ProtoReflect.Descriptor instead.
 func (*Death) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{45}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Death) GetQueue() string {
@@ -5094,7 +5197,7 @@ type GetTaskRequest struct {
 
 func (x *GetTaskRequest) Reset() {
 	*x = GetTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[46]
+	mi := &file_switchyard_v1_task_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5106,7 +5209,7 @@ func (x *GetTaskRequest) String() string {
 func (*GetTaskRequest) ProtoMessage() {}
 
 func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[46]
+	mi := &file_switchyard_v1_task_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5119,7 +5222,7 @@ func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskRequest.ProtoReflect.Descriptor instead.
 func (*GetTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{46}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *GetTaskRequest) GetNamespace() string {
@@ -5167,7 +5270,7 @@ type GetTaskResponse struct {
 
 func (x *GetTaskResponse) Reset() {
 	*x = GetTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[47]
+	mi := &file_switchyard_v1_task_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5179,7 +5282,7 @@ func (x *GetTaskResponse) String() string {
 func (*GetTaskResponse) ProtoMessage() {}
 
 func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[47]
+	mi := &file_switchyard_v1_task_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5192,7 +5295,7 @@ func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskResponse.ProtoReflect.Descriptor instead.
 func (*GetTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{47}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *GetTaskResponse) GetTask() *Task {
@@ -5226,7 +5329,7 @@ type Relatives struct {
 
 func (x *Relatives) Reset() {
 	*x = Relatives{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[48]
+	mi := &file_switchyard_v1_task_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5238,7 +5341,7 @@ func (x *Relatives) String() string {
 func (*Relatives) ProtoMessage() {}
 
 func (x *Relatives) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[48]
+	mi := &file_switchyard_v1_task_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5251,7 +5354,7 @@ func (x *Relatives) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Relatives.ProtoReflect.Descriptor instead.
 func (*Relatives) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{48}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Relatives) GetParents() []*TaskRef {
@@ -5321,14 +5424,16 @@ type TaskFilter struct {
 	PayloadContains string `protobuf:"bytes,15,opt,name=payload_contains,json=payloadContains,proto3" json:"payload_contains,omitempty"`
 	// The task waits at a step with this name, or has last failed there. A * at the end stands for any text.
 	// Needs the feature "step_operations".
-	Step          *string `protobuf:"bytes,16,opt,name=step,proto3,oneof" json:"step,omitempty"`
+	Step *string `protobuf:"bytes,16,opt,name=step,proto3,oneof" json:"step,omitempty"`
+	// The task is not a child: no step has started it, so it has no caller. Needs the feature "full_search".
+	NoChildren    *bool `protobuf:"varint,17,opt,name=no_children,json=noChildren,proto3,oneof" json:"no_children,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TaskFilter) Reset() {
 	*x = TaskFilter{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[49]
+	mi := &file_switchyard_v1_task_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5340,7 +5445,7 @@ func (x *TaskFilter) String() string {
 func (*TaskFilter) ProtoMessage() {}
 
 func (x *TaskFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[49]
+	mi := &file_switchyard_v1_task_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5353,7 +5458,7 @@ func (x *TaskFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskFilter.ProtoReflect.Descriptor instead.
 func (*TaskFilter) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{49}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *TaskFilter) GetStates() []TaskState {
@@ -5468,6 +5573,13 @@ func (x *TaskFilter) GetStep() string {
 	return ""
 }
 
+func (x *TaskFilter) GetNoChildren() bool {
+	if x != nil && x.NoChildren != nil {
+		return *x.NoChildren
+	}
+	return false
+}
+
 type SearchTasksRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -5477,19 +5589,24 @@ type SearchTasksRequest struct {
 	Filter *TaskFilter `protobuf:"bytes,3,opt,name=filter,proto3" json:"filter,omitempty"`
 	// The task has this text, in upper or lower case, at the start of its ID, or in its kind, key, unique
 	// value, fairness key or last error. With the right "payloads", it may also be in the payload,
-	// whatever the spacing of JSON. At most 1024 bytes.
+	// whatever the spacing of JSON. With the feature "full_search", it may also be in the errors that
+	// failed_with covers, and with the right "payloads" in a header or the result. At most 1024 bytes.
 	Text string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
 	// Maximum number of tasks to return. 0 means 100; at most 1000.
 	PageSize int32 `protobuf:"varint,5,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// A token from an earlier response. The queue, the filter and the text must be the same as then.
-	PageToken     string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// A token from an earlier response. The queue, the filter and the texts must be the same as then.
+	PageToken string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// The task has had an error with this text, in upper or lower case, even if it has succeeded since.
+	// It covers the attempts and steps that are kept. "*" stands for any error. At most 1024 bytes.
+	// Needs the feature "full_search".
+	FailedWith    *string `protobuf:"bytes,7,opt,name=failed_with,json=failedWith,proto3,oneof" json:"failed_with,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SearchTasksRequest) Reset() {
 	*x = SearchTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[50]
+	mi := &file_switchyard_v1_task_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5501,7 +5618,7 @@ func (x *SearchTasksRequest) String() string {
 func (*SearchTasksRequest) ProtoMessage() {}
 
 func (x *SearchTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[50]
+	mi := &file_switchyard_v1_task_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5514,7 +5631,7 @@ func (x *SearchTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTasksRequest.ProtoReflect.Descriptor instead.
 func (*SearchTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{50}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SearchTasksRequest) GetNamespace() string {
@@ -5559,6 +5676,13 @@ func (x *SearchTasksRequest) GetPageToken() string {
 	return ""
 }
 
+func (x *SearchTasksRequest) GetFailedWith() string {
+	if x != nil && x.FailedWith != nil {
+		return *x.FailedWith
+	}
+	return ""
+}
+
 type SearchTasksResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// By added_at, without payloads and headers. Where more than 2000 tasks or 8 MiB of one partition
@@ -5579,17 +5703,20 @@ type SearchTasksResponse struct {
 	QueuesKeepingNothing []string `protobuf:"bytes,8,rep,name=queues_keeping_nothing,json=queuesKeepingNothing,proto3" json:"queues_keeping_nothing,omitempty"`
 	// The caller may not read the payloads of some searched queues.
 	PayloadsWithheld bool `protobuf:"varint,9,opt,name=payloads_withheld,json=payloadsWithheld,proto3" json:"payloads_withheld,omitempty"`
-	// Number of tasks that this page leaves out because their payloads are encrypted or offloaded. They meet
-	// the other conditions, and may have the text. The pages add up. Unset if the request looks for nothing in
-	// payloads, or if they could not be counted, as without the feature "unreadable_payloads".
+	// Number of tasks that this page leaves out because their payloads or results are encrypted or offloaded.
+	// They meet the other conditions, and may have the text. The pages add up. Unset if the request looks for
+	// nothing in payloads, or if they could not be counted, as without the feature "unreadable_payloads".
 	UnreadablePayloads *int64 `protobuf:"varint,10,opt,name=unreadable_payloads,json=unreadablePayloads,proto3,oneof" json:"unreadable_payloads,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// The text was also looked for in earlier errors, and in headers and results unless payloads_withheld.
+	// Unset without a text, and without the feature "full_search".
+	FullSearch    *bool `protobuf:"varint,11,opt,name=full_search,json=fullSearch,proto3,oneof" json:"full_search,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SearchTasksResponse) Reset() {
 	*x = SearchTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[51]
+	mi := &file_switchyard_v1_task_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5601,7 +5728,7 @@ func (x *SearchTasksResponse) String() string {
 func (*SearchTasksResponse) ProtoMessage() {}
 
 func (x *SearchTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[51]
+	mi := &file_switchyard_v1_task_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5614,7 +5741,7 @@ func (x *SearchTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTasksResponse.ProtoReflect.Descriptor instead.
 func (*SearchTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{51}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SearchTasksResponse) GetTasks() []*Task {
@@ -5687,6 +5814,13 @@ func (x *SearchTasksResponse) GetUnreadablePayloads() int64 {
 	return 0
 }
 
+func (x *SearchTasksResponse) GetFullSearch() bool {
+	if x != nil && x.FullSearch != nil {
+		return *x.FullSearch
+	}
+	return false
+}
+
 type CancelUniqueRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -5704,7 +5838,7 @@ type CancelUniqueRequest struct {
 
 func (x *CancelUniqueRequest) Reset() {
 	*x = CancelUniqueRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[52]
+	mi := &file_switchyard_v1_task_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5716,7 +5850,7 @@ func (x *CancelUniqueRequest) String() string {
 func (*CancelUniqueRequest) ProtoMessage() {}
 
 func (x *CancelUniqueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[52]
+	mi := &file_switchyard_v1_task_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5729,7 +5863,7 @@ func (x *CancelUniqueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelUniqueRequest.ProtoReflect.Descriptor instead.
 func (*CancelUniqueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{52}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *CancelUniqueRequest) GetNamespace() string {
@@ -5788,7 +5922,7 @@ type CancelUniqueResponse struct {
 
 func (x *CancelUniqueResponse) Reset() {
 	*x = CancelUniqueResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[53]
+	mi := &file_switchyard_v1_task_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5800,7 +5934,7 @@ func (x *CancelUniqueResponse) String() string {
 func (*CancelUniqueResponse) ProtoMessage() {}
 
 func (x *CancelUniqueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[53]
+	mi := &file_switchyard_v1_task_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5813,7 +5947,7 @@ func (x *CancelUniqueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelUniqueResponse.ProtoReflect.Descriptor instead.
 func (*CancelUniqueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{53}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *CancelUniqueResponse) GetTasks() []*CancelUniqueResponse_Item {
@@ -5858,7 +5992,7 @@ type FindTasksRequest struct {
 
 func (x *FindTasksRequest) Reset() {
 	*x = FindTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[54]
+	mi := &file_switchyard_v1_task_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5870,7 +6004,7 @@ func (x *FindTasksRequest) String() string {
 func (*FindTasksRequest) ProtoMessage() {}
 
 func (x *FindTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[54]
+	mi := &file_switchyard_v1_task_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5883,7 +6017,7 @@ func (x *FindTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindTasksRequest.ProtoReflect.Descriptor instead.
 func (*FindTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{54}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *FindTasksRequest) GetNamespace() string {
@@ -5940,7 +6074,7 @@ type FindTasksResponse struct {
 
 func (x *FindTasksResponse) Reset() {
 	*x = FindTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[55]
+	mi := &file_switchyard_v1_task_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5952,7 +6086,7 @@ func (x *FindTasksResponse) String() string {
 func (*FindTasksResponse) ProtoMessage() {}
 
 func (x *FindTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[55]
+	mi := &file_switchyard_v1_task_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5965,7 +6099,7 @@ func (x *FindTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindTasksResponse.ProtoReflect.Descriptor instead.
 func (*FindTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{55}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *FindTasksResponse) GetTasks() []*TaskRef {
@@ -6006,7 +6140,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[56]
+	mi := &file_switchyard_v1_task_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6018,7 +6152,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[56]
+	mi := &file_switchyard_v1_task_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6031,7 +6165,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{56}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ListTasksRequest) GetNamespace() string {
@@ -6112,7 +6246,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[57]
+	mi := &file_switchyard_v1_task_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6124,7 +6258,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[57]
+	mi := &file_switchyard_v1_task_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6137,7 +6271,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{57}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -6197,7 +6331,7 @@ type ExplainTaskRequest struct {
 
 func (x *ExplainTaskRequest) Reset() {
 	*x = ExplainTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[58]
+	mi := &file_switchyard_v1_task_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6209,7 +6343,7 @@ func (x *ExplainTaskRequest) String() string {
 func (*ExplainTaskRequest) ProtoMessage() {}
 
 func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[58]
+	mi := &file_switchyard_v1_task_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6222,7 +6356,7 @@ func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskRequest.ProtoReflect.Descriptor instead.
 func (*ExplainTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{58}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ExplainTaskRequest) GetNamespace() string {
@@ -6281,7 +6415,7 @@ type ExplainTaskResponse struct {
 
 func (x *ExplainTaskResponse) Reset() {
 	*x = ExplainTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[59]
+	mi := &file_switchyard_v1_task_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6293,7 +6427,7 @@ func (x *ExplainTaskResponse) String() string {
 func (*ExplainTaskResponse) ProtoMessage() {}
 
 func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[59]
+	mi := &file_switchyard_v1_task_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6306,7 +6440,7 @@ func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskResponse.ProtoReflect.Descriptor instead.
 func (*ExplainTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{59}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ExplainTaskResponse) GetState() TaskState {
@@ -6374,7 +6508,7 @@ type RescheduleTaskRequest struct {
 
 func (x *RescheduleTaskRequest) Reset() {
 	*x = RescheduleTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[60]
+	mi := &file_switchyard_v1_task_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6386,7 +6520,7 @@ func (x *RescheduleTaskRequest) String() string {
 func (*RescheduleTaskRequest) ProtoMessage() {}
 
 func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[60]
+	mi := &file_switchyard_v1_task_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6399,7 +6533,7 @@ func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskRequest.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{60}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RescheduleTaskRequest) GetNamespace() string {
@@ -6454,7 +6588,7 @@ type RescheduleTaskResponse struct {
 
 func (x *RescheduleTaskResponse) Reset() {
 	*x = RescheduleTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[61]
+	mi := &file_switchyard_v1_task_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6466,7 +6600,7 @@ func (x *RescheduleTaskResponse) String() string {
 func (*RescheduleTaskResponse) ProtoMessage() {}
 
 func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[61]
+	mi := &file_switchyard_v1_task_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6479,7 +6613,7 @@ func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskResponse.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{61}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *RescheduleTaskResponse) GetState() TaskState {
@@ -6502,7 +6636,7 @@ type CancelTaskRequest struct {
 
 func (x *CancelTaskRequest) Reset() {
 	*x = CancelTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[62]
+	mi := &file_switchyard_v1_task_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6514,7 +6648,7 @@ func (x *CancelTaskRequest) String() string {
 func (*CancelTaskRequest) ProtoMessage() {}
 
 func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[62]
+	mi := &file_switchyard_v1_task_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6527,7 +6661,7 @@ func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*CancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{62}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *CancelTaskRequest) GetNamespace() string {
@@ -6568,7 +6702,7 @@ type CancelTaskResponse struct {
 
 func (x *CancelTaskResponse) Reset() {
 	*x = CancelTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[63]
+	mi := &file_switchyard_v1_task_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6580,7 +6714,7 @@ func (x *CancelTaskResponse) String() string {
 func (*CancelTaskResponse) ProtoMessage() {}
 
 func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[63]
+	mi := &file_switchyard_v1_task_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6593,7 +6727,7 @@ func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*CancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{63}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *CancelTaskResponse) GetState() TaskState {
@@ -6618,7 +6752,7 @@ type CloseBatchRequest struct {
 
 func (x *CloseBatchRequest) Reset() {
 	*x = CloseBatchRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[64]
+	mi := &file_switchyard_v1_task_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6630,7 +6764,7 @@ func (x *CloseBatchRequest) String() string {
 func (*CloseBatchRequest) ProtoMessage() {}
 
 func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[64]
+	mi := &file_switchyard_v1_task_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6643,7 +6777,7 @@ func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchRequest.ProtoReflect.Descriptor instead.
 func (*CloseBatchRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{64}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *CloseBatchRequest) GetNamespace() string {
@@ -6689,7 +6823,7 @@ type CloseBatchResponse struct {
 
 func (x *CloseBatchResponse) Reset() {
 	*x = CloseBatchResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[65]
+	mi := &file_switchyard_v1_task_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6701,7 +6835,7 @@ func (x *CloseBatchResponse) String() string {
 func (*CloseBatchResponse) ProtoMessage() {}
 
 func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[65]
+	mi := &file_switchyard_v1_task_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6714,7 +6848,7 @@ func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchResponse.ProtoReflect.Descriptor instead.
 func (*CloseBatchResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{65}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{66}
 }
 
 type AddTasksResponse_Result struct {
@@ -6737,7 +6871,7 @@ type AddTasksResponse_Result struct {
 
 func (x *AddTasksResponse_Result) Reset() {
 	*x = AddTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[67]
+	mi := &file_switchyard_v1_task_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6749,7 +6883,7 @@ func (x *AddTasksResponse_Result) String() string {
 func (*AddTasksResponse_Result) ProtoMessage() {}
 
 func (x *AddTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[67]
+	mi := &file_switchyard_v1_task_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6828,7 +6962,7 @@ type FailTasksRequest_Failure struct {
 
 func (x *FailTasksRequest_Failure) Reset() {
 	*x = FailTasksRequest_Failure{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[69]
+	mi := &file_switchyard_v1_task_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6840,7 +6974,7 @@ func (x *FailTasksRequest_Failure) String() string {
 func (*FailTasksRequest_Failure) ProtoMessage() {}
 
 func (x *FailTasksRequest_Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[69]
+	mi := &file_switchyard_v1_task_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6911,7 +7045,7 @@ type FailTasksResponse_Result struct {
 
 func (x *FailTasksResponse_Result) Reset() {
 	*x = FailTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[70]
+	mi := &file_switchyard_v1_task_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6923,7 +7057,7 @@ func (x *FailTasksResponse_Result) String() string {
 func (*FailTasksResponse_Result) ProtoMessage() {}
 
 func (x *FailTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[70]
+	mi := &file_switchyard_v1_task_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6976,7 +7110,7 @@ type ExtendLeasesRequest_Extension struct {
 
 func (x *ExtendLeasesRequest_Extension) Reset() {
 	*x = ExtendLeasesRequest_Extension{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[71]
+	mi := &file_switchyard_v1_task_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6988,7 +7122,7 @@ func (x *ExtendLeasesRequest_Extension) String() string {
 func (*ExtendLeasesRequest_Extension) ProtoMessage() {}
 
 func (x *ExtendLeasesRequest_Extension) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[71]
+	mi := &file_switchyard_v1_task_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7042,7 +7176,7 @@ type ExtendLeasesResponse_Result struct {
 
 func (x *ExtendLeasesResponse_Result) Reset() {
 	*x = ExtendLeasesResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[72]
+	mi := &file_switchyard_v1_task_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7054,7 +7188,7 @@ func (x *ExtendLeasesResponse_Result) String() string {
 func (*ExtendLeasesResponse_Result) ProtoMessage() {}
 
 func (x *ExtendLeasesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[72]
+	mi := &file_switchyard_v1_task_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7098,7 +7232,7 @@ type ReportProgressRequest_Report struct {
 
 func (x *ReportProgressRequest_Report) Reset() {
 	*x = ReportProgressRequest_Report{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[73]
+	mi := &file_switchyard_v1_task_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7110,7 +7244,7 @@ func (x *ReportProgressRequest_Report) String() string {
 func (*ReportProgressRequest_Report) ProtoMessage() {}
 
 func (x *ReportProgressRequest_Report) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[73]
+	mi := &file_switchyard_v1_task_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7160,7 +7294,7 @@ type AwaitTasksRequest_Item struct {
 
 func (x *AwaitTasksRequest_Item) Reset() {
 	*x = AwaitTasksRequest_Item{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[74]
+	mi := &file_switchyard_v1_task_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7172,7 +7306,7 @@ func (x *AwaitTasksRequest_Item) String() string {
 func (*AwaitTasksRequest_Item) ProtoMessage() {}
 
 func (x *AwaitTasksRequest_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[74]
+	mi := &file_switchyard_v1_task_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7225,7 +7359,7 @@ type AwaitTasksResponse_Result struct {
 
 func (x *AwaitTasksResponse_Result) Reset() {
 	*x = AwaitTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[75]
+	mi := &file_switchyard_v1_task_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7237,7 +7371,7 @@ func (x *AwaitTasksResponse_Result) String() string {
 func (*AwaitTasksResponse_Result) ProtoMessage() {}
 
 func (x *AwaitTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[75]
+	mi := &file_switchyard_v1_task_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7285,7 +7419,7 @@ type EarlierAttempts_Redrive struct {
 
 func (x *EarlierAttempts_Redrive) Reset() {
 	*x = EarlierAttempts_Redrive{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[77]
+	mi := &file_switchyard_v1_task_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7297,7 +7431,7 @@ func (x *EarlierAttempts_Redrive) String() string {
 func (*EarlierAttempts_Redrive) ProtoMessage() {}
 
 func (x *EarlierAttempts_Redrive) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[77]
+	mi := &file_switchyard_v1_task_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7310,7 +7444,7 @@ func (x *EarlierAttempts_Redrive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlierAttempts_Redrive.ProtoReflect.Descriptor instead.
 func (*EarlierAttempts_Redrive) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{44, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{45, 0}
 }
 
 func (x *EarlierAttempts_Redrive) GetRedrivenAt() *timestamppb.Timestamp {
@@ -7338,7 +7472,7 @@ type CancelUniqueResponse_Item struct {
 
 func (x *CancelUniqueResponse_Item) Reset() {
 	*x = CancelUniqueResponse_Item{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[79]
+	mi := &file_switchyard_v1_task_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7350,7 +7484,7 @@ func (x *CancelUniqueResponse_Item) String() string {
 func (*CancelUniqueResponse_Item) ProtoMessage() {}
 
 func (x *CancelUniqueResponse_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[79]
+	mi := &file_switchyard_v1_task_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7363,7 +7497,7 @@ func (x *CancelUniqueResponse_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelUniqueResponse_Item.ProtoReflect.Descriptor instead.
 func (*CancelUniqueResponse_Item) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{53, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{54, 0}
 }
 
 func (x *CancelUniqueResponse_Item) GetTask() *TaskRef {
@@ -7831,7 +7965,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x0eOUTCOME_FAILED\x10\x02\x12\x19\n" +
 	"\x15OUTCOME_LEASE_EXPIRED\x10\x03\x12\x15\n" +
 	"\x11OUTCOME_COMPLETED\x10\x04\x12\x15\n" +
-	"\x11OUTCOME_CANCELLED\x10\x05\"\xcb\x19\n" +
+	"\x11OUTCOME_CANCELLED\x10\x05\"\xf9\x1b\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -7912,7 +8046,14 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\aearlier\x18= \x01(\v2\x1e.switchyard.v1.EarlierAttemptsH\vR\aearlier\x88\x01\x01\x129\n" +
 	"\brun_time\x18> \x01(\v2\x19.google.protobuf.DurationH\fR\arunTime\x88\x01\x01\x12,\n" +
 	"\x0fpayload_excerpt\x18? \x01(\tH\rR\x0epayloadExcerpt\x88\x01\x01\x12,\n" +
-	"\x0fpayload_missing\x18@ \x01(\bH\x0eR\x0epayloadMissing\x88\x01\x01\x1a:\n" +
+	"\x0fpayload_missing\x18@ \x01(\bH\x0eR\x0epayloadMissing\x88\x01\x01\x12=\n" +
+	"\n" +
+	"total_time\x18A \x01(\v2\x19.google.protobuf.DurationH\x0fR\ttotalTime\x88\x01\x01\x12>\n" +
+	"\n" +
+	"text_match\x18B \x01(\v2\x1a.switchyard.v1.SearchMatchH\x10R\ttextMatch\x88\x01\x01\x12@\n" +
+	"\verror_match\x18C \x01(\v2\x1a.switchyard.v1.SearchMatchH\x11R\n" +
+	"errorMatch\x88\x01\x01\x12*\n" +
+	"\x0eheader_excerpt\x18D \x01(\tH\x12R\rheaderExcerpt\x88\x01\x01\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
@@ -7931,7 +8072,15 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\b_earlierB\v\n" +
 	"\t_run_timeB\x12\n" +
 	"\x10_payload_excerptB\x12\n" +
-	"\x10_payload_missing\"\xed\x01\n" +
+	"\x10_payload_missingB\r\n" +
+	"\v_total_timeB\r\n" +
+	"\v_text_matchB\x0e\n" +
+	"\f_error_matchB\x11\n" +
+	"\x0f_header_excerpt\"Q\n" +
+	"\vSearchMatch\x12\x14\n" +
+	"\x05place\x18\x01 \x01(\tR\x05place\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
+	"\aexcerpt\x18\x03 \x01(\tR\aexcerpt\"\xed\x01\n" +
 	"\x0fEarlierAttempts\x122\n" +
 	"\battempts\x18\x01 \x03(\v2\x16.switchyard.v1.AttemptR\battempts\x12B\n" +
 	"\bredrives\x18\x02 \x03(\v2&.switchyard.v1.EarlierAttempts.RedriveR\bredrives\x1ab\n" +
@@ -7964,7 +8113,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"dependents\x18\x03 \x03(\v2\x16.switchyard.v1.TaskRefR\n" +
 	"dependents\x12\x12\n" +
-	"\x04more\x18\x04 \x01(\bR\x04more\"\xe0\x05\n" +
+	"\x04more\x18\x04 \x01(\bR\x04more\"\x96\x06\n" +
 	"\n" +
 	"TaskFilter\x120\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x18.switchyard.v1.TaskStateR\x06states\x12\x14\n" +
@@ -7986,12 +8135,15 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"silent_for\x18\r \x01(\v2\x19.google.protobuf.DurationR\tsilentFor\x12\x16\n" +
 	"\x06silent\x18\x0e \x01(\bR\x06silent\x12)\n" +
 	"\x10payload_contains\x18\x0f \x01(\tR\x0fpayloadContains\x12\x17\n" +
-	"\x04step\x18\x10 \x01(\tH\x01R\x04step\x88\x01\x01\x1a:\n" +
+	"\x04step\x18\x10 \x01(\tH\x01R\x04step\x88\x01\x01\x12$\n" +
+	"\vno_children\x18\x11 \x01(\bH\x02R\n" +
+	"noChildren\x88\x01\x01\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
 	"\r_max_attemptsB\a\n" +
-	"\x05_step\"\xcb\x01\n" +
+	"\x05_stepB\x0e\n" +
+	"\f_no_children\"\x81\x02\n" +
 	"\x12SearchTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x121\n" +
@@ -7999,7 +8151,10 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x04text\x18\x04 \x01(\tR\x04text\x12\x1b\n" +
 	"\tpage_size\x18\x05 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x06 \x01(\tR\tpageToken\"\xc5\x03\n" +
+	"page_token\x18\x06 \x01(\tR\tpageToken\x12$\n" +
+	"\vfailed_with\x18\a \x01(\tH\x00R\n" +
+	"failedWith\x88\x01\x01B\x0e\n" +
+	"\f_failed_with\"\xfb\x03\n" +
 	"\x13SearchTasksResponse\x12)\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x13.switchyard.v1.TaskR\x05tasks\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x18\n" +
@@ -8012,8 +8167,11 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x16queues_keeping_nothing\x18\b \x03(\tR\x14queuesKeepingNothing\x12+\n" +
 	"\x11payloads_withheld\x18\t \x01(\bR\x10payloadsWithheld\x124\n" +
 	"\x13unreadable_payloads\x18\n" +
-	" \x01(\x03H\x00R\x12unreadablePayloads\x88\x01\x01B\x16\n" +
-	"\x14_unreadable_payloads\"\xa0\x01\n" +
+	" \x01(\x03H\x00R\x12unreadablePayloads\x88\x01\x01\x12$\n" +
+	"\vfull_search\x18\v \x01(\bH\x01R\n" +
+	"fullSearch\x88\x01\x01B\x16\n" +
+	"\x14_unreadable_payloadsB\x0e\n" +
+	"\f_full_search\"\xa0\x01\n" +
 	"\x13CancelUniqueRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x16\n" +
@@ -8193,7 +8351,7 @@ func file_switchyard_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 80)
+var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 81)
 var file_switchyard_v1_task_proto_goTypes = []any{
 	(PayloadFormat)(0),                    // 0: switchyard.v1.PayloadFormat
 	(StepType)(0),                         // 1: switchyard.v1.StepType
@@ -8248,264 +8406,268 @@ var file_switchyard_v1_task_proto_goTypes = []any{
 	(*RerunTaskResponse)(nil),             // 50: switchyard.v1.RerunTaskResponse
 	(*Attempt)(nil),                       // 51: switchyard.v1.Attempt
 	(*Task)(nil),                          // 52: switchyard.v1.Task
-	(*EarlierAttempts)(nil),               // 53: switchyard.v1.EarlierAttempts
-	(*Death)(nil),                         // 54: switchyard.v1.Death
-	(*GetTaskRequest)(nil),                // 55: switchyard.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),               // 56: switchyard.v1.GetTaskResponse
-	(*Relatives)(nil),                     // 57: switchyard.v1.Relatives
-	(*TaskFilter)(nil),                    // 58: switchyard.v1.TaskFilter
-	(*SearchTasksRequest)(nil),            // 59: switchyard.v1.SearchTasksRequest
-	(*SearchTasksResponse)(nil),           // 60: switchyard.v1.SearchTasksResponse
-	(*CancelUniqueRequest)(nil),           // 61: switchyard.v1.CancelUniqueRequest
-	(*CancelUniqueResponse)(nil),          // 62: switchyard.v1.CancelUniqueResponse
-	(*FindTasksRequest)(nil),              // 63: switchyard.v1.FindTasksRequest
-	(*FindTasksResponse)(nil),             // 64: switchyard.v1.FindTasksResponse
-	(*ListTasksRequest)(nil),              // 65: switchyard.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),             // 66: switchyard.v1.ListTasksResponse
-	(*ExplainTaskRequest)(nil),            // 67: switchyard.v1.ExplainTaskRequest
-	(*ExplainTaskResponse)(nil),           // 68: switchyard.v1.ExplainTaskResponse
-	(*RescheduleTaskRequest)(nil),         // 69: switchyard.v1.RescheduleTaskRequest
-	(*RescheduleTaskResponse)(nil),        // 70: switchyard.v1.RescheduleTaskResponse
-	(*CancelTaskRequest)(nil),             // 71: switchyard.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),            // 72: switchyard.v1.CancelTaskResponse
-	(*CloseBatchRequest)(nil),             // 73: switchyard.v1.CloseBatchRequest
-	(*CloseBatchResponse)(nil),            // 74: switchyard.v1.CloseBatchResponse
-	nil,                                   // 75: switchyard.v1.TaskSpec.HeadersEntry
-	(*AddTasksResponse_Result)(nil),       // 76: switchyard.v1.AddTasksResponse.Result
-	nil,                                   // 77: switchyard.v1.LeasedTask.HeadersEntry
-	(*FailTasksRequest_Failure)(nil),      // 78: switchyard.v1.FailTasksRequest.Failure
-	(*FailTasksResponse_Result)(nil),      // 79: switchyard.v1.FailTasksResponse.Result
-	(*ExtendLeasesRequest_Extension)(nil), // 80: switchyard.v1.ExtendLeasesRequest.Extension
-	(*ExtendLeasesResponse_Result)(nil),   // 81: switchyard.v1.ExtendLeasesResponse.Result
-	(*ReportProgressRequest_Report)(nil),  // 82: switchyard.v1.ReportProgressRequest.Report
-	(*AwaitTasksRequest_Item)(nil),        // 83: switchyard.v1.AwaitTasksRequest.Item
-	(*AwaitTasksResponse_Result)(nil),     // 84: switchyard.v1.AwaitTasksResponse.Result
-	nil,                                   // 85: switchyard.v1.Task.HeadersEntry
-	(*EarlierAttempts_Redrive)(nil),       // 86: switchyard.v1.EarlierAttempts.Redrive
-	nil,                                   // 87: switchyard.v1.TaskFilter.HeadersEntry
-	(*CancelUniqueResponse_Item)(nil),     // 88: switchyard.v1.CancelUniqueResponse.Item
-	(*durationpb.Duration)(nil),           // 89: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 90: google.protobuf.Timestamp
-	(*WhatIf)(nil),                        // 91: switchyard.v1.WhatIf
-	(*WaitReason)(nil),                    // 92: switchyard.v1.WaitReason
-	(*Estimate)(nil),                      // 93: switchyard.v1.Estimate
-	(*ForecastBasis)(nil),                 // 94: switchyard.v1.ForecastBasis
+	(*SearchMatch)(nil),                   // 53: switchyard.v1.SearchMatch
+	(*EarlierAttempts)(nil),               // 54: switchyard.v1.EarlierAttempts
+	(*Death)(nil),                         // 55: switchyard.v1.Death
+	(*GetTaskRequest)(nil),                // 56: switchyard.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),               // 57: switchyard.v1.GetTaskResponse
+	(*Relatives)(nil),                     // 58: switchyard.v1.Relatives
+	(*TaskFilter)(nil),                    // 59: switchyard.v1.TaskFilter
+	(*SearchTasksRequest)(nil),            // 60: switchyard.v1.SearchTasksRequest
+	(*SearchTasksResponse)(nil),           // 61: switchyard.v1.SearchTasksResponse
+	(*CancelUniqueRequest)(nil),           // 62: switchyard.v1.CancelUniqueRequest
+	(*CancelUniqueResponse)(nil),          // 63: switchyard.v1.CancelUniqueResponse
+	(*FindTasksRequest)(nil),              // 64: switchyard.v1.FindTasksRequest
+	(*FindTasksResponse)(nil),             // 65: switchyard.v1.FindTasksResponse
+	(*ListTasksRequest)(nil),              // 66: switchyard.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),             // 67: switchyard.v1.ListTasksResponse
+	(*ExplainTaskRequest)(nil),            // 68: switchyard.v1.ExplainTaskRequest
+	(*ExplainTaskResponse)(nil),           // 69: switchyard.v1.ExplainTaskResponse
+	(*RescheduleTaskRequest)(nil),         // 70: switchyard.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),        // 71: switchyard.v1.RescheduleTaskResponse
+	(*CancelTaskRequest)(nil),             // 72: switchyard.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),            // 73: switchyard.v1.CancelTaskResponse
+	(*CloseBatchRequest)(nil),             // 74: switchyard.v1.CloseBatchRequest
+	(*CloseBatchResponse)(nil),            // 75: switchyard.v1.CloseBatchResponse
+	nil,                                   // 76: switchyard.v1.TaskSpec.HeadersEntry
+	(*AddTasksResponse_Result)(nil),       // 77: switchyard.v1.AddTasksResponse.Result
+	nil,                                   // 78: switchyard.v1.LeasedTask.HeadersEntry
+	(*FailTasksRequest_Failure)(nil),      // 79: switchyard.v1.FailTasksRequest.Failure
+	(*FailTasksResponse_Result)(nil),      // 80: switchyard.v1.FailTasksResponse.Result
+	(*ExtendLeasesRequest_Extension)(nil), // 81: switchyard.v1.ExtendLeasesRequest.Extension
+	(*ExtendLeasesResponse_Result)(nil),   // 82: switchyard.v1.ExtendLeasesResponse.Result
+	(*ReportProgressRequest_Report)(nil),  // 83: switchyard.v1.ReportProgressRequest.Report
+	(*AwaitTasksRequest_Item)(nil),        // 84: switchyard.v1.AwaitTasksRequest.Item
+	(*AwaitTasksResponse_Result)(nil),     // 85: switchyard.v1.AwaitTasksResponse.Result
+	nil,                                   // 86: switchyard.v1.Task.HeadersEntry
+	(*EarlierAttempts_Redrive)(nil),       // 87: switchyard.v1.EarlierAttempts.Redrive
+	nil,                                   // 88: switchyard.v1.TaskFilter.HeadersEntry
+	(*CancelUniqueResponse_Item)(nil),     // 89: switchyard.v1.CancelUniqueResponse.Item
+	(*durationpb.Duration)(nil),           // 90: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 91: google.protobuf.Timestamp
+	(*WhatIf)(nil),                        // 92: switchyard.v1.WhatIf
+	(*WaitReason)(nil),                    // 93: switchyard.v1.WaitReason
+	(*Estimate)(nil),                      // 94: switchyard.v1.Estimate
+	(*ForecastBasis)(nil),                 // 95: switchyard.v1.ForecastBasis
 }
 var file_switchyard_v1_task_proto_depIdxs = []int32{
-	89,  // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
-	89,  // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
+	90,  // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
+	90,  // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
 	0,   // 2: switchyard.v1.Value.payload_format:type_name -> switchyard.v1.PayloadFormat
-	90,  // 3: switchyard.v1.Progress.updated_at:type_name -> google.protobuf.Timestamp
+	91,  // 3: switchyard.v1.Progress.updated_at:type_name -> google.protobuf.Timestamp
 	10,  // 4: switchyard.v1.TaskError.details:type_name -> switchyard.v1.Value
-	75,  // 5: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
-	90,  // 6: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
-	89,  // 7: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
+	76,  // 5: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
+	91,  // 6: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
+	90,  // 7: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
 	9,   // 8: switchyard.v1.TaskSpec.retry:type_name -> switchyard.v1.RetryPolicy
-	89,  // 9: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
+	90,  // 9: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
 	0,   // 10: switchyard.v1.TaskSpec.payload_format:type_name -> switchyard.v1.PayloadFormat
-	89,  // 11: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
+	90,  // 11: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
 	18,  // 12: switchyard.v1.TaskSpec.unique:type_name -> switchyard.v1.Unique
 	17,  // 13: switchyard.v1.TaskSpec.after:type_name -> switchyard.v1.TaskRef
 	17,  // 14: switchyard.v1.TaskSpec.batch:type_name -> switchyard.v1.TaskRef
-	89,  // 15: switchyard.v1.TaskSpec.timeout:type_name -> google.protobuf.Duration
-	89,  // 16: switchyard.v1.TaskSpec.keep_result:type_name -> google.protobuf.Duration
-	89,  // 17: switchyard.v1.TaskSpec.keep_completed:type_name -> google.protobuf.Duration
+	90,  // 15: switchyard.v1.TaskSpec.timeout:type_name -> google.protobuf.Duration
+	90,  // 16: switchyard.v1.TaskSpec.keep_result:type_name -> google.protobuf.Duration
+	90,  // 17: switchyard.v1.TaskSpec.keep_completed:type_name -> google.protobuf.Duration
 	15,  // 18: switchyard.v1.TaskSpec.on_failure:type_name -> switchyard.v1.FailureHandler
 	25,  // 19: switchyard.v1.TaskSpec.journal:type_name -> switchyard.v1.Journal
 	14,  // 20: switchyard.v1.TaskSpec.relayed:type_name -> switchyard.v1.Relayed
-	89,  // 21: switchyard.v1.Relayed.age:type_name -> google.protobuf.Duration
-	89,  // 22: switchyard.v1.Relayed.content_age:type_name -> google.protobuf.Duration
+	90,  // 21: switchyard.v1.Relayed.age:type_name -> google.protobuf.Duration
+	90,  // 22: switchyard.v1.Relayed.content_age:type_name -> google.protobuf.Duration
 	9,   // 23: switchyard.v1.FailureHandler.retry:type_name -> switchyard.v1.RetryPolicy
-	89,  // 24: switchyard.v1.FailureHandler.timeout:type_name -> google.protobuf.Duration
-	89,  // 25: switchyard.v1.FailureHandler.lease_time:type_name -> google.protobuf.Duration
+	90,  // 24: switchyard.v1.FailureHandler.timeout:type_name -> google.protobuf.Duration
+	90,  // 25: switchyard.v1.FailureHandler.lease_time:type_name -> google.protobuf.Duration
 	17,  // 26: switchyard.v1.FailedTask.dependency:type_name -> switchyard.v1.TaskRef
 	7,   // 27: switchyard.v1.Unique.mode:type_name -> switchyard.v1.Unique.Mode
-	89,  // 28: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
-	89,  // 29: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
-	89,  // 30: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
-	89,  // 31: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
+	90,  // 28: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
+	90,  // 29: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
+	90,  // 30: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
+	90,  // 31: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
 	13,  // 32: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
-	76,  // 33: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
+	77,  // 33: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
 	22,  // 34: switchyard.v1.AddTasksResponse.hint:type_name -> switchyard.v1.NodeHint
-	89,  // 35: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
-	89,  // 36: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
+	90,  // 35: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
+	90,  // 36: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
 	33,  // 37: switchyard.v1.PollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
-	77,  // 38: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
-	90,  // 39: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
-	90,  // 40: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
+	78,  // 38: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
+	91,  // 39: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
+	91,  // 40: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
 	0,   // 41: switchyard.v1.LeasedTask.payload_format:type_name -> switchyard.v1.PayloadFormat
-	89,  // 42: switchyard.v1.LeasedTask.timeout:type_name -> google.protobuf.Duration
+	90,  // 42: switchyard.v1.LeasedTask.timeout:type_name -> google.protobuf.Duration
 	10,  // 43: switchyard.v1.LeasedTask.checkpoint:type_name -> switchyard.v1.Value
 	17,  // 44: switchyard.v1.LeasedTask.after:type_name -> switchyard.v1.TaskRef
 	25,  // 45: switchyard.v1.LeasedTask.journal:type_name -> switchyard.v1.Journal
 	26,  // 46: switchyard.v1.Journal.steps:type_name -> switchyard.v1.Step
-	89,  // 47: switchyard.v1.Journal.linger:type_name -> google.protobuf.Duration
+	90,  // 47: switchyard.v1.Journal.linger:type_name -> google.protobuf.Duration
 	1,   // 48: switchyard.v1.Step.type:type_name -> switchyard.v1.StepType
 	2,   // 49: switchyard.v1.Step.state:type_name -> switchyard.v1.StepState
 	10,  // 50: switchyard.v1.Step.value:type_name -> switchyard.v1.Value
 	12,  // 51: switchyard.v1.Step.error:type_name -> switchyard.v1.TaskError
 	17,  // 52: switchyard.v1.Step.task:type_name -> switchyard.v1.TaskRef
 	27,  // 53: switchyard.v1.Step.details:type_name -> switchyard.v1.StepDetails
-	89,  // 54: switchyard.v1.Step.elapsed:type_name -> google.protobuf.Duration
-	90,  // 55: switchyard.v1.StepDetails.started_at:type_name -> google.protobuf.Timestamp
-	90,  // 56: switchyard.v1.StepDetails.ended_at:type_name -> google.protobuf.Timestamp
-	90,  // 57: switchyard.v1.StepDetails.deadline:type_name -> google.protobuf.Timestamp
+	90,  // 54: switchyard.v1.Step.elapsed:type_name -> google.protobuf.Duration
+	91,  // 55: switchyard.v1.StepDetails.started_at:type_name -> google.protobuf.Timestamp
+	91,  // 56: switchyard.v1.StepDetails.ended_at:type_name -> google.protobuf.Timestamp
+	91,  // 57: switchyard.v1.StepDetails.deadline:type_name -> google.protobuf.Timestamp
 	26,  // 58: switchyard.v1.Run.waiting:type_name -> switchyard.v1.Step
 	24,  // 59: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
-	90,  // 60: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
+	91,  // 60: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
 	34,  // 61: switchyard.v1.PollTasksResponse.completed:type_name -> switchyard.v1.CompleteTasksResponse
 	22,  // 62: switchyard.v1.PollTasksResponse.hint:type_name -> switchyard.v1.NodeHint
 	19,  // 63: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
 	10,  // 64: switchyard.v1.CompleteTasksRequest.results:type_name -> switchyard.v1.Value
 	32,  // 65: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	78,  // 66: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
-	79,  // 67: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
-	80,  // 68: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
-	81,  // 69: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
-	89,  // 70: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
+	79,  // 66: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
+	80,  // 67: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
+	81,  // 68: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
+	82,  // 69: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
+	90,  // 70: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
 	32,  // 71: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	82,  // 72: switchyard.v1.ReportProgressRequest.reports:type_name -> switchyard.v1.ReportProgressRequest.Report
+	83,  // 72: switchyard.v1.ReportProgressRequest.reports:type_name -> switchyard.v1.ReportProgressRequest.Report
 	32,  // 73: switchyard.v1.ReportProgressResponse.results:type_name -> switchyard.v1.ItemResult
-	89,  // 74: switchyard.v1.WatchLeasesRequest.wait:type_name -> google.protobuf.Duration
+	90,  // 74: switchyard.v1.WatchLeasesRequest.wait:type_name -> google.protobuf.Duration
 	32,  // 75: switchyard.v1.WatchLeasesResponse.results:type_name -> switchyard.v1.ItemResult
-	83,  // 76: switchyard.v1.AwaitTasksRequest.tasks:type_name -> switchyard.v1.AwaitTasksRequest.Item
-	89,  // 77: switchyard.v1.AwaitTasksRequest.wait:type_name -> google.protobuf.Duration
-	84,  // 78: switchyard.v1.AwaitTasksResponse.results:type_name -> switchyard.v1.AwaitTasksResponse.Result
+	84,  // 76: switchyard.v1.AwaitTasksRequest.tasks:type_name -> switchyard.v1.AwaitTasksRequest.Item
+	90,  // 77: switchyard.v1.AwaitTasksRequest.wait:type_name -> google.protobuf.Duration
+	85,  // 78: switchyard.v1.AwaitTasksResponse.results:type_name -> switchyard.v1.AwaitTasksResponse.Result
 	13,  // 79: switchyard.v1.AddAndAwaitRequest.task:type_name -> switchyard.v1.TaskSpec
-	89,  // 80: switchyard.v1.AddAndAwaitRequest.wait:type_name -> google.protobuf.Duration
+	90,  // 80: switchyard.v1.AddAndAwaitRequest.wait:type_name -> google.protobuf.Duration
 	52,  // 81: switchyard.v1.AddAndAwaitResponse.task:type_name -> switchyard.v1.Task
-	90,  // 82: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	90,  // 83: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
+	91,  // 82: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	91,  // 83: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
 	8,   // 84: switchyard.v1.Attempt.outcome:type_name -> switchyard.v1.Attempt.Outcome
-	85,  // 85: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
+	86,  // 85: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
 	4,   // 86: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
-	90,  // 87: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
-	90,  // 88: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	90,  // 89: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
-	90,  // 90: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
-	90,  // 91: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
+	91,  // 87: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
+	91,  // 88: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	91,  // 89: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
+	91,  // 90: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
+	91,  // 91: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
 	0,   // 92: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
 	5,   // 93: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
 	51,  // 94: switchyard.v1.Task.attempts:type_name -> switchyard.v1.Attempt
-	89,  // 95: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
+	90,  // 95: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
 	9,   // 96: switchyard.v1.Task.retry:type_name -> switchyard.v1.RetryPolicy
-	90,  // 97: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
-	90,  // 98: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
-	54,  // 99: switchyard.v1.Task.death:type_name -> switchyard.v1.Death
+	91,  // 97: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
+	91,  // 98: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
+	55,  // 99: switchyard.v1.Task.death:type_name -> switchyard.v1.Death
 	10,  // 100: switchyard.v1.Task.result:type_name -> switchyard.v1.Value
 	3,   // 101: switchyard.v1.Task.result_state:type_name -> switchyard.v1.ResultState
-	90,  // 102: switchyard.v1.Task.completed_at:type_name -> google.protobuf.Timestamp
-	90,  // 103: switchyard.v1.Task.result_kept_until:type_name -> google.protobuf.Timestamp
-	90,  // 104: switchyard.v1.Task.kept_until:type_name -> google.protobuf.Timestamp
+	91,  // 102: switchyard.v1.Task.completed_at:type_name -> google.protobuf.Timestamp
+	91,  // 103: switchyard.v1.Task.result_kept_until:type_name -> google.protobuf.Timestamp
+	91,  // 104: switchyard.v1.Task.kept_until:type_name -> google.protobuf.Timestamp
 	11,  // 105: switchyard.v1.Task.progress:type_name -> switchyard.v1.Progress
 	10,  // 106: switchyard.v1.Task.checkpoint:type_name -> switchyard.v1.Value
 	12,  // 107: switchyard.v1.Task.error_parts:type_name -> switchyard.v1.TaskError
-	89,  // 108: switchyard.v1.Task.timeout:type_name -> google.protobuf.Duration
-	89,  // 109: switchyard.v1.Task.keep_result:type_name -> google.protobuf.Duration
-	89,  // 110: switchyard.v1.Task.keep_completed:type_name -> google.protobuf.Duration
+	90,  // 108: switchyard.v1.Task.timeout:type_name -> google.protobuf.Duration
+	90,  // 109: switchyard.v1.Task.keep_result:type_name -> google.protobuf.Duration
+	90,  // 110: switchyard.v1.Task.keep_completed:type_name -> google.protobuf.Duration
 	15,  // 111: switchyard.v1.Task.on_failure:type_name -> switchyard.v1.FailureHandler
 	28,  // 112: switchyard.v1.Task.run:type_name -> switchyard.v1.Run
 	17,  // 113: switchyard.v1.Task.caller:type_name -> switchyard.v1.TaskRef
 	17,  // 114: switchyard.v1.Task.failure_handler:type_name -> switchyard.v1.TaskRef
 	17,  // 115: switchyard.v1.Task.failed_task:type_name -> switchyard.v1.TaskRef
-	90,  // 116: switchyard.v1.Task.ended_at:type_name -> google.protobuf.Timestamp
-	53,  // 117: switchyard.v1.Task.earlier:type_name -> switchyard.v1.EarlierAttempts
-	89,  // 118: switchyard.v1.Task.run_time:type_name -> google.protobuf.Duration
-	51,  // 119: switchyard.v1.EarlierAttempts.attempts:type_name -> switchyard.v1.Attempt
-	86,  // 120: switchyard.v1.EarlierAttempts.redrives:type_name -> switchyard.v1.EarlierAttempts.Redrive
-	6,   // 121: switchyard.v1.Death.cause:type_name -> switchyard.v1.DeathCause
-	17,  // 122: switchyard.v1.Death.dependency:type_name -> switchyard.v1.TaskRef
-	52,  // 123: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
-	57,  // 124: switchyard.v1.GetTaskResponse.relatives:type_name -> switchyard.v1.Relatives
-	17,  // 125: switchyard.v1.Relatives.parents:type_name -> switchyard.v1.TaskRef
-	17,  // 126: switchyard.v1.Relatives.members:type_name -> switchyard.v1.TaskRef
-	17,  // 127: switchyard.v1.Relatives.dependents:type_name -> switchyard.v1.TaskRef
-	4,   // 128: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
-	87,  // 129: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
-	90,  // 130: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
-	90,  // 131: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
-	89,  // 132: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
-	58,  // 133: switchyard.v1.SearchTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
-	52,  // 134: switchyard.v1.SearchTasksResponse.tasks:type_name -> switchyard.v1.Task
-	90,  // 135: switchyard.v1.SearchTasksResponse.reached:type_name -> google.protobuf.Timestamp
-	88,  // 136: switchyard.v1.CancelUniqueResponse.tasks:type_name -> switchyard.v1.CancelUniqueResponse.Item
-	17,  // 137: switchyard.v1.FindTasksResponse.tasks:type_name -> switchyard.v1.TaskRef
-	58,  // 138: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
-	52,  // 139: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
-	91,  // 140: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
-	4,   // 141: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
-	92,  // 142: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
-	93,  // 143: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
-	93,  // 144: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
-	94,  // 145: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
-	90,  // 146: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
-	89,  // 147: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
-	4,   // 148: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
-	4,   // 149: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
-	19,  // 150: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	89,  // 151: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
-	12,  // 152: switchyard.v1.FailTasksRequest.Failure.error_parts:type_name -> switchyard.v1.TaskError
-	4,   // 153: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
-	90,  // 154: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
-	19,  // 155: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	89,  // 156: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
-	90,  // 157: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
-	19,  // 158: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
-	11,  // 159: switchyard.v1.ReportProgressRequest.Report.progress:type_name -> switchyard.v1.Progress
-	10,  // 160: switchyard.v1.ReportProgressRequest.Report.checkpoint:type_name -> switchyard.v1.Value
-	90,  // 161: switchyard.v1.AwaitTasksRequest.Item.progress_after:type_name -> google.protobuf.Timestamp
-	52,  // 162: switchyard.v1.AwaitTasksResponse.Result.task:type_name -> switchyard.v1.Task
-	19,  // 163: switchyard.v1.AwaitTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	90,  // 164: switchyard.v1.EarlierAttempts.Redrive.redriven_at:type_name -> google.protobuf.Timestamp
-	17,  // 165: switchyard.v1.CancelUniqueResponse.Item.task:type_name -> switchyard.v1.TaskRef
-	4,   // 166: switchyard.v1.CancelUniqueResponse.Item.state:type_name -> switchyard.v1.TaskState
-	20,  // 167: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
-	23,  // 168: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
-	33,  // 169: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
-	35,  // 170: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
-	37,  // 171: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
-	39,  // 172: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
-	30,  // 173: switchyard.v1.TaskService.AbandonPolls:input_type -> switchyard.v1.AbandonPollsRequest
-	41,  // 174: switchyard.v1.TaskService.ReportProgress:input_type -> switchyard.v1.ReportProgressRequest
-	43,  // 175: switchyard.v1.TaskService.WatchLeases:input_type -> switchyard.v1.WatchLeasesRequest
-	45,  // 176: switchyard.v1.TaskService.AwaitTasks:input_type -> switchyard.v1.AwaitTasksRequest
-	47,  // 177: switchyard.v1.TaskService.AddAndAwait:input_type -> switchyard.v1.AddAndAwaitRequest
-	49,  // 178: switchyard.v1.TaskService.RerunTask:input_type -> switchyard.v1.RerunTaskRequest
-	55,  // 179: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
-	65,  // 180: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
-	59,  // 181: switchyard.v1.TaskService.SearchTasks:input_type -> switchyard.v1.SearchTasksRequest
-	63,  // 182: switchyard.v1.TaskService.FindTasks:input_type -> switchyard.v1.FindTasksRequest
-	61,  // 183: switchyard.v1.TaskService.CancelUnique:input_type -> switchyard.v1.CancelUniqueRequest
-	67,  // 184: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
-	69,  // 185: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
-	71,  // 186: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
-	73,  // 187: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
-	21,  // 188: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
-	29,  // 189: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
-	34,  // 190: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
-	36,  // 191: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
-	38,  // 192: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
-	40,  // 193: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
-	31,  // 194: switchyard.v1.TaskService.AbandonPolls:output_type -> switchyard.v1.AbandonPollsResponse
-	42,  // 195: switchyard.v1.TaskService.ReportProgress:output_type -> switchyard.v1.ReportProgressResponse
-	44,  // 196: switchyard.v1.TaskService.WatchLeases:output_type -> switchyard.v1.WatchLeasesResponse
-	46,  // 197: switchyard.v1.TaskService.AwaitTasks:output_type -> switchyard.v1.AwaitTasksResponse
-	48,  // 198: switchyard.v1.TaskService.AddAndAwait:output_type -> switchyard.v1.AddAndAwaitResponse
-	50,  // 199: switchyard.v1.TaskService.RerunTask:output_type -> switchyard.v1.RerunTaskResponse
-	56,  // 200: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
-	66,  // 201: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
-	60,  // 202: switchyard.v1.TaskService.SearchTasks:output_type -> switchyard.v1.SearchTasksResponse
-	64,  // 203: switchyard.v1.TaskService.FindTasks:output_type -> switchyard.v1.FindTasksResponse
-	62,  // 204: switchyard.v1.TaskService.CancelUnique:output_type -> switchyard.v1.CancelUniqueResponse
-	68,  // 205: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
-	70,  // 206: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
-	72,  // 207: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
-	74,  // 208: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
-	188, // [188:209] is the sub-list for method output_type
-	167, // [167:188] is the sub-list for method input_type
-	167, // [167:167] is the sub-list for extension type_name
-	167, // [167:167] is the sub-list for extension extendee
-	0,   // [0:167] is the sub-list for field type_name
+	91,  // 116: switchyard.v1.Task.ended_at:type_name -> google.protobuf.Timestamp
+	54,  // 117: switchyard.v1.Task.earlier:type_name -> switchyard.v1.EarlierAttempts
+	90,  // 118: switchyard.v1.Task.run_time:type_name -> google.protobuf.Duration
+	90,  // 119: switchyard.v1.Task.total_time:type_name -> google.protobuf.Duration
+	53,  // 120: switchyard.v1.Task.text_match:type_name -> switchyard.v1.SearchMatch
+	53,  // 121: switchyard.v1.Task.error_match:type_name -> switchyard.v1.SearchMatch
+	51,  // 122: switchyard.v1.EarlierAttempts.attempts:type_name -> switchyard.v1.Attempt
+	87,  // 123: switchyard.v1.EarlierAttempts.redrives:type_name -> switchyard.v1.EarlierAttempts.Redrive
+	6,   // 124: switchyard.v1.Death.cause:type_name -> switchyard.v1.DeathCause
+	17,  // 125: switchyard.v1.Death.dependency:type_name -> switchyard.v1.TaskRef
+	52,  // 126: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
+	58,  // 127: switchyard.v1.GetTaskResponse.relatives:type_name -> switchyard.v1.Relatives
+	17,  // 128: switchyard.v1.Relatives.parents:type_name -> switchyard.v1.TaskRef
+	17,  // 129: switchyard.v1.Relatives.members:type_name -> switchyard.v1.TaskRef
+	17,  // 130: switchyard.v1.Relatives.dependents:type_name -> switchyard.v1.TaskRef
+	4,   // 131: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
+	88,  // 132: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
+	91,  // 133: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
+	91,  // 134: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
+	90,  // 135: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
+	59,  // 136: switchyard.v1.SearchTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
+	52,  // 137: switchyard.v1.SearchTasksResponse.tasks:type_name -> switchyard.v1.Task
+	91,  // 138: switchyard.v1.SearchTasksResponse.reached:type_name -> google.protobuf.Timestamp
+	89,  // 139: switchyard.v1.CancelUniqueResponse.tasks:type_name -> switchyard.v1.CancelUniqueResponse.Item
+	17,  // 140: switchyard.v1.FindTasksResponse.tasks:type_name -> switchyard.v1.TaskRef
+	59,  // 141: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
+	52,  // 142: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
+	92,  // 143: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
+	4,   // 144: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
+	93,  // 145: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
+	94,  // 146: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
+	94,  // 147: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
+	95,  // 148: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
+	91,  // 149: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	90,  // 150: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	4,   // 151: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
+	4,   // 152: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
+	19,  // 153: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	90,  // 154: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
+	12,  // 155: switchyard.v1.FailTasksRequest.Failure.error_parts:type_name -> switchyard.v1.TaskError
+	4,   // 156: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
+	91,  // 157: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
+	19,  // 158: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	90,  // 159: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
+	91,  // 160: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
+	19,  // 161: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
+	11,  // 162: switchyard.v1.ReportProgressRequest.Report.progress:type_name -> switchyard.v1.Progress
+	10,  // 163: switchyard.v1.ReportProgressRequest.Report.checkpoint:type_name -> switchyard.v1.Value
+	91,  // 164: switchyard.v1.AwaitTasksRequest.Item.progress_after:type_name -> google.protobuf.Timestamp
+	52,  // 165: switchyard.v1.AwaitTasksResponse.Result.task:type_name -> switchyard.v1.Task
+	19,  // 166: switchyard.v1.AwaitTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	91,  // 167: switchyard.v1.EarlierAttempts.Redrive.redriven_at:type_name -> google.protobuf.Timestamp
+	17,  // 168: switchyard.v1.CancelUniqueResponse.Item.task:type_name -> switchyard.v1.TaskRef
+	4,   // 169: switchyard.v1.CancelUniqueResponse.Item.state:type_name -> switchyard.v1.TaskState
+	20,  // 170: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
+	23,  // 171: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
+	33,  // 172: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
+	35,  // 173: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
+	37,  // 174: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
+	39,  // 175: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
+	30,  // 176: switchyard.v1.TaskService.AbandonPolls:input_type -> switchyard.v1.AbandonPollsRequest
+	41,  // 177: switchyard.v1.TaskService.ReportProgress:input_type -> switchyard.v1.ReportProgressRequest
+	43,  // 178: switchyard.v1.TaskService.WatchLeases:input_type -> switchyard.v1.WatchLeasesRequest
+	45,  // 179: switchyard.v1.TaskService.AwaitTasks:input_type -> switchyard.v1.AwaitTasksRequest
+	47,  // 180: switchyard.v1.TaskService.AddAndAwait:input_type -> switchyard.v1.AddAndAwaitRequest
+	49,  // 181: switchyard.v1.TaskService.RerunTask:input_type -> switchyard.v1.RerunTaskRequest
+	56,  // 182: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
+	66,  // 183: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
+	60,  // 184: switchyard.v1.TaskService.SearchTasks:input_type -> switchyard.v1.SearchTasksRequest
+	64,  // 185: switchyard.v1.TaskService.FindTasks:input_type -> switchyard.v1.FindTasksRequest
+	62,  // 186: switchyard.v1.TaskService.CancelUnique:input_type -> switchyard.v1.CancelUniqueRequest
+	68,  // 187: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
+	70,  // 188: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
+	72,  // 189: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
+	74,  // 190: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
+	21,  // 191: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
+	29,  // 192: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
+	34,  // 193: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
+	36,  // 194: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
+	38,  // 195: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
+	40,  // 196: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
+	31,  // 197: switchyard.v1.TaskService.AbandonPolls:output_type -> switchyard.v1.AbandonPollsResponse
+	42,  // 198: switchyard.v1.TaskService.ReportProgress:output_type -> switchyard.v1.ReportProgressResponse
+	44,  // 199: switchyard.v1.TaskService.WatchLeases:output_type -> switchyard.v1.WatchLeasesResponse
+	46,  // 200: switchyard.v1.TaskService.AwaitTasks:output_type -> switchyard.v1.AwaitTasksResponse
+	48,  // 201: switchyard.v1.TaskService.AddAndAwait:output_type -> switchyard.v1.AddAndAwaitResponse
+	50,  // 202: switchyard.v1.TaskService.RerunTask:output_type -> switchyard.v1.RerunTaskResponse
+	57,  // 203: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
+	67,  // 204: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
+	61,  // 205: switchyard.v1.TaskService.SearchTasks:output_type -> switchyard.v1.SearchTasksResponse
+	65,  // 206: switchyard.v1.TaskService.FindTasks:output_type -> switchyard.v1.FindTasksResponse
+	63,  // 207: switchyard.v1.TaskService.CancelUnique:output_type -> switchyard.v1.CancelUniqueResponse
+	69,  // 208: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
+	71,  // 209: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
+	73,  // 210: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
+	75,  // 211: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
+	191, // [191:212] is the sub-list for method output_type
+	170, // [170:191] is the sub-list for method input_type
+	170, // [170:170] is the sub-list for extension type_name
+	170, // [170:170] is the sub-list for extension extendee
+	0,   // [0:170] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_task_proto_init() }
@@ -8530,19 +8692,20 @@ func file_switchyard_v1_task_proto_init() {
 	file_switchyard_v1_task_proto_msgTypes[23].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[39].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[43].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[47].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[49].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[48].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[50].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[51].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[57].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[67].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[69].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[52].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[58].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[68].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[70].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_task_proto_rawDesc), len(file_switchyard_v1_task_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   80,
+			NumMessages:   81,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

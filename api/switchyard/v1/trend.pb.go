@@ -62,6 +62,10 @@ const (
 	QueueExplanation_CAUSE_EXPIRED QueueExplanation_Cause = 16
 	// Workers wait beside the tasks, most of which are of kinds that none of them takes.
 	QueueExplanation_CAUSE_NO_WORKER_OF_KIND QueueExplanation_Cause = 17
+	// A hold keeps back the queue, or the fairness keys of most ready tasks. It ends by itself.
+	QueueExplanation_CAUSE_BACKING_OFF QueueExplanation_Cause = 18
+	// No other cause applies, but many tasks wait for a retry.
+	QueueExplanation_CAUSE_RETRYING QueueExplanation_Cause = 19
 )
 
 // Enum value maps for QueueExplanation_Cause.
@@ -85,6 +89,8 @@ var (
 		15: "CAUSE_DEAD_LETTERS",
 		16: "CAUSE_EXPIRED",
 		17: "CAUSE_NO_WORKER_OF_KIND",
+		18: "CAUSE_BACKING_OFF",
+		19: "CAUSE_RETRYING",
 	}
 	QueueExplanation_Cause_value = map[string]int32{
 		"CAUSE_UNSPECIFIED":       0,
@@ -105,6 +111,8 @@ var (
 		"CAUSE_DEAD_LETTERS":      15,
 		"CAUSE_EXPIRED":           16,
 		"CAUSE_NO_WORKER_OF_KIND": 17,
+		"CAUSE_BACKING_OFF":       18,
+		"CAUSE_RETRYING":          19,
 	}
 )
 
@@ -607,8 +615,8 @@ type WorkerDemand struct {
 	// Unset while no pace is known.
 	ToKeepUp       *int32 `protobuf:"varint,4,opt,name=to_keep_up,json=toKeepUp,proto3,oneof" json:"to_keep_up,omitempty"`
 	ToFinishInHour *int32 `protobuf:"varint,5,opt,name=to_finish_in_hour,json=toFinishInHour,proto3,oneof" json:"to_finish_in_hour,omitempty"`
-	// Why no more workers are wanted: CAUSE_PAUSED, CAUSE_RATE_LIMIT, CAUSE_CONCURRENCY_LIMIT,
-	// CAUSE_FAILURES or CAUSE_STALLED. Otherwise CAUSE_NONE.
+	// Why no more workers are wanted: CAUSE_PAUSED, CAUSE_BACKING_OFF, CAUSE_RATE_LIMIT,
+	// CAUSE_CONCURRENCY_LIMIT, CAUSE_FAILURES or CAUSE_STALLED. Otherwise CAUSE_NONE.
 	CappedBy QueueExplanation_Cause `protobuf:"varint,6,opt,name=capped_by,json=cappedBy,proto3,enum=switchyard.v1.QueueExplanation_Cause" json:"capped_by,omitempty"`
 	// More workers would not help: the queue is paused or limited, or nearly all attempts fail or are
 	// released.
@@ -1124,7 +1132,7 @@ const file_switchyard_v1_trend_proto_rawDesc = "" +
 	"\x14ExplainQueueResponse\x12A\n" +
 	"\vexplanation\x18\x01 \x01(\v2\x1f.switchyard.v1.QueueExplanationR\vexplanation\x128\n" +
 	"\bforecast\x18\n" +
-	" \x01(\v2\x1c.switchyard.v1.QueueForecastR\bforecast\"\xc4\t\n" +
+	" \x01(\v2\x1c.switchyard.v1.QueueForecastR\bforecast\"\xef\t\n" +
 	"\x10QueueExplanation\x12\x16\n" +
 	"\x06behind\x18\x01 \x01(\bR\x06behind\x12;\n" +
 	"\x05cause\x18\x02 \x01(\x0e2%.switchyard.v1.QueueExplanation.CauseR\x05cause\x12\x18\n" +
@@ -1149,7 +1157,7 @@ const file_switchyard_v1_trend_proto_rawDesc = "" +
 	"\frelease_rate\x18\x15 \x01(\x01R\vreleaseRate\x12\x1a\n" +
 	"\boutgoing\x18\x16 \x01(\x03R\boutgoing\x123\n" +
 	"\x06silent\x18\x17 \x01(\v2\x1b.switchyard.v1.SilentLeasesR\x06silent\x122\n" +
-	"\bfindings\x18\x18 \x03(\v2\x16.switchyard.v1.FindingR\bfindings\"\x8f\x03\n" +
+	"\bfindings\x18\x18 \x03(\v2\x16.switchyard.v1.FindingR\bfindings\"\xba\x03\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -1171,7 +1179,9 @@ const file_switchyard_v1_trend_proto_rawDesc = "" +
 	"\rCAUSE_BLOCKED\x10\x0e\x12\x16\n" +
 	"\x12CAUSE_DEAD_LETTERS\x10\x0f\x12\x11\n" +
 	"\rCAUSE_EXPIRED\x10\x10\x12\x1b\n" +
-	"\x17CAUSE_NO_WORKER_OF_KIND\x10\x11\"\xf6\x01\n" +
+	"\x17CAUSE_NO_WORKER_OF_KIND\x10\x11\x12\x15\n" +
+	"\x11CAUSE_BACKING_OFF\x10\x12\x12\x12\n" +
+	"\x0eCAUSE_RETRYING\x10\x13\"\xf6\x01\n" +
 	"\fSilentLeases\x12\x14\n" +
 	"\x05tasks\x18\x01 \x01(\x03R\x05tasks\x12!\n" +
 	"\fworker_count\x18\x02 \x01(\x05R\vworkerCount\x12\x18\n" +
