@@ -33,6 +33,7 @@ python-lint: $(VENV)/installed
 	@$(IN_SDK) mypy
 	@$(IN_SDK) lint-imports --no-cache
 	@cd examples/shop/django && $(VENV)/bin/mypy --strict --cache-dir $(abspath sdk/python/.mypy_cache) shop manage.py gunicorn.conf.py
+	@cd examples/assistant && $(VENV)/bin/mypy --strict --cache-dir $(abspath sdk/python/.mypy_cache) .
 
 # make ci runs these instead of make test: Celery, seeded programs, the manual's examples, and workers that crash or hang.
 PYTHON_LONG := $(addprefix tests/,test_celery.py test_celery_control.py test_differential.py test_docs.py test_failures.py test_full_disk.py)

@@ -164,4 +164,4 @@ lint: ## staticcheck with the settings of staticcheck.conf
 
 .PHONY: shell-lint
 shell-lint:
-	@shellcheck --severity warning scripts/*.sh .ci/* examples/shop/start.sh
+	@shellcheck --severity warning scripts/*.sh .ci/* examples/shop/start.sh examples/assistant/start.sh
