@@ -22,6 +22,8 @@ function refused(error) {
 
 const added = (result) => (result instanceof Error ? refused(result) : { id: result.id });
 
+const signaled = ({ received, late }) => ({ received, late });
+
 const commands = {
   add: ({ tasks: [task] }) => client.add(tasks[task.kind], ...argumentsOf(task)).then(added),
   async add_many(command) {
@@ -46,7 +48,8 @@ const commands = {
     await handleOf(id).cancel();
     return {};
   },
-  signal: ({ id, name, value }) => handleOf(id).signal(name, value),
+  signal: ({ id, name, value }) => handleOf(id).signal(name, value).then(signaled),
+  answer: ({ id, address, value }) => handleOf(id).answer(address, value).then(signaled),
   async send({ id, name, value, message_id }) {
     await handleOf(id).send(name, value, { id: message_id });
   },

@@ -36,6 +36,10 @@ export function script({ dir }, { steps, log, signal }) {
     receive: (operation) => (operation.signals ? waits.receive(operation).then(pairOf) : waits.receive(operation)),
     message: (operation) => waits.message(operation).then(pairOf),
     gather: waits.gather,
+    address: ({ name, signals }) =>
+      appendFileSync(join(dir, "trace"), `address ${steps.address(name, { signal: signals?.[0] })}\n`),
+    renamed: ({ name, value }) => steps.renamed(name, { was: value }),
+    finish: ({ name }) => steps.tryFinish(name),
     first: async ({ ops }) => (await steps.first(ops.map((wait) => waits[wait.op](wait)))).index,
     continue: ({ value }) => steps.continueAsNew({ dir: value }),
     add: async ({ name, children: [child] }) => (await steps.add(name, childOf(child))).id,

@@ -3,7 +3,7 @@ import { Connection, overrides } from "./connection.js";
 import { BatchError, InvalidInput, ServerError } from "./errors.js";
 import { TaskHandle } from "./handle.js";
 import { around, type Middleware } from "./middleware.js";
-import type { AddOptions, TaskRef } from "./options.js";
+import { type AddOptions, type DroppedFields, droppedFields, type TaskRef } from "./options.js";
 import { Queues } from "./queues.js";
 import * as r from "./rules.js";
 import { Schedules } from "./schedules.js";
@@ -11,6 +11,7 @@ import type { OutputOf, Schema } from "./schema.js";
 import { CONNECTION, type ConnectionOptions, settingsOf } from "./settings.js";
 import { type Arguments, defined, type Prepared, type Task } from "./task.js";
 import { type Answer, MAX_ITEMS, own } from "./transport.js";
+import { type Cancelled, cancelUnique, foundBy, queryOf } from "./unique.js";
 import type { ValueCodecs } from "./values/value-codecs.js";
 
 /** Runs around each call that adds tasks, and can change their `headers`. */
@@ -20,6 +21,8 @@ export interface ClientOptions extends ConnectionOptions {
   middleware?: readonly AddMiddleware[];
   /** Prevents what is otherwise only a warning, also in workers with this client. By default it is SWITCHYARD_STRICT. */
   strict?: boolean;
+  /** For workers with this client, and tasks whose definitions do not say. */
+  droppedFields?: DroppedFields;
   /** Encrypts or offloads all stored values, also in workers with this client. See "@switchyard/sdk/values". */
   values?: ValueCodecs;
 }
@@ -56,6 +59,7 @@ export class Client {
     this.#options = r.render(options, {
       ...CONNECTION,
       strict: r.flag,
+      droppedFields,
       middleware: r.list(r.callable),
       values: codecs,
     });
@@ -80,6 +84,11 @@ export class Client {
   /** @internal */
   get strict(): boolean {
     return (this.#options.strict as boolean | undefined) ?? this.connection.strict;
+  }
+
+  /** @internal */
+  get droppedFields(): DroppedFields | undefined {
+    return this.#options.droppedFields as DroppedFields | undefined;
   }
 
   /** @internal Runs an action that adds tasks within the middleware. */
@@ -154,18 +163,27 @@ export class Client {
     unique: string,
     options: { queue?: string; key?: string } = {},
   ): Promise<TaskHandle<OutputOf<O>>> {
-    r.object(task);
-    const { queue, kind, defaults } = task as Partial<Task>;
-    const rules = { queue: r.queueName, key: r.text, kind: r.text, unique: r.text };
-    const query = r.render({ queue, kind, key: defaults?.key, ...options, unique }, rules) as Record<string, string>;
-    if (!query.unique || !query.queue) throw new InvalidInput("find needs a task and a unique value");
+    const query = queryOf("find", task, unique, options);
     const { transport } = this.connection;
     const path = `${transport.root}/tasks:find?${new URLSearchParams(query).toString()}`;
     const { tasks } = await transport.request<{ tasks: TaskRef[] }>("GET", path, undefined, { needs: ["history"] });
     const [found] = tasks;
-    if (found) return this.handleOf(task, found.id, { queue: found.queue, key: found.key });
+    if (found) {
+      const handle = this.handleOf(task, found.id, { queue: found.queue, key: found.key });
+      foundBy.set(handle, query);
+      return handle;
+    }
     const advice = query.key ? "" : "; if it has a key, pass that too";
     throw new ServerError("TASK_NOT_FOUND", `no task has ${JSON.stringify(query)}${advice}`);
+  }
+
+  /** Cancels every task with a unique value that waits, runs or is dead, and its dead letters. The arguments are those of `find`. */
+  async cancelUnique(
+    task: Task | { queue: string },
+    unique: string,
+    options: { queue?: string; key?: string } = {},
+  ): Promise<Cancelled> {
+    return cancelUnique(this.connection.transport, queryOf("cancelUnique", task, unique, options));
   }
 
   /** `more` gives a task further fields. The tasks from `barrier` on are sent only if all before them were added. */

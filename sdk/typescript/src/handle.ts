@@ -10,6 +10,8 @@ import { checksNothing, read, type Schema, UNCHECKED } from "./schema.js";
 import { newId } from "./task.js";
 import { sleep } from "./retries.js";
 import type { Call } from "./transport.js";
+import { warnOfOthers } from "./unique.js";
+import { report } from "./warnings.js";
 import * as wire from "./wire.js";
 
 export interface WaitOptions {
@@ -36,9 +38,24 @@ export interface Sent {
   readonly unread: number;
 }
 
+/** What has become of a signal. If it is neither received nor late, it is kept for a wait that has not begun. */
+export interface Signaled {
+  /** That of the task, before the signal. */
+  readonly state: TaskState;
+  /** An earlier request had the same value. */
+  readonly alreadySent: boolean;
+  /** It has ended a wait. */
+  readonly received: boolean;
+  /** Its wait is over. An answer is then discarded. A named signal is kept for another wait until the task continues as new. */
+  readonly late: boolean;
+  /** It is received, but another wait had ended first. If the handler races the two, the signal has lost. */
+  readonly contested: boolean;
+}
+
 const WAIT: r.Rules<WaitOptions> = { signal: r.signal, timeout: r.span };
 /** Pauses that grow by 4 ms up to this one give a task from an outbox a minute to arrive. */
 const LAST_PAUSE = 700;
+const ADDRESS = /^[\da-f-]{14}5[\da-f-]{21}(\.[\w-]+){1,2}$/;
 const ENDED_OTHERWISE = ["TASK_ALREADY_COMPLETED", "TASK_EXPIRED", "TASK_MOVED", "TASK_SUPERSEDED"];
 
 /** Names a task on the server. To get one in another process, pass its `id` to `client.handleOf`. */
@@ -125,18 +142,32 @@ export class TaskHandle<Result = unknown> implements TaskRef {
 
   /** Cancels the task, and aborts the signal of its handler. It returns false if the task had ended in another way. */
   async cancel(): Promise<boolean> {
+    let cancelled = true;
     try {
       await this.call(":cancel", {});
     } catch (error) {
-      if (hasReason(error, ...ENDED_OTHERWISE)) return false;
-      if (!hasReason(error, "TASK_CANCELLED")) throw error;
+      cancelled = hasReason(error, "TASK_CANCELLED");
+      if (!cancelled && !hasReason(error, ...ENDED_OTHERWISE)) throw error;
     }
-    return true;
+    await warnOfOthers(this.#client.connection.transport, this);
+    return cancelled;
   }
 
   /** Sends a JSON value for `steps.receive`, which is kept until the task asks for it. Each name holds one value. */
-  async signal(name: string, value: unknown = null): Promise<void> {
-    await this.call(":signal", await this.#namedValue("signal", name, value), { needs: ["steps"] });
+  signal<Outcome extends Signaled & void>(name: string, value?: unknown): Promise<Outcome>;
+  // These signatures let programs use and fake it as a Promise<void> too.
+  signal(name: string, value?: unknown): Promise<void>;
+  async signal(name: string, value: unknown = null): Promise<unknown> {
+    const signaled = await this.#signal(await this.#namedValue("signal", name, value), "steps");
+    const subject = `the signal ${JSON.stringify(name)} for task ${this.id}`;
+    if (signaled.late) report(`${subject} is late: its wait is over, and only another one can receive it`);
+    else if (!signaled.received && ADDRESS.test(name)) report(`${subject} looks like an address; use handle.answer`);
+    return signaled;
+  }
+
+  /** Sends a JSON value to the one wait that `steps.address` has named. If that is over, the answer is `late`. */
+  async answer(address: string, value: unknown = null): Promise<Signaled> {
+    return this.#signal({ ...(await this.#namedValue("signal", address, value)), name: "", address }, "wait_addresses");
   }
 
   /** Sends a JSON value for `steps.nextMessage`, behind the others of its name. It rejects if the task has ended. */
@@ -180,6 +211,11 @@ export class TaskHandle<Result = unknown> implements TaskRef {
     const { transport } = this.#client.connection;
     const path = transport.path(this.queue, `/tasks/${this.id}${rest}`);
     return transport.request(body ? "POST" : "GET", path, body && { key: this.key, ...body }, call);
+  }
+
+  async #signal(body: r.Fields, feature: string): Promise<Signaled> {
+    const signaled = await this.call<Signaled>(":signal", body, { needs: [feature] });
+    return { ...signaled, state: stateOf(signaled), contested: !!signaled.contested };
   }
 
   async #namedValue(what: "signal" | "message", name: string, value: unknown): Promise<r.Fields> {

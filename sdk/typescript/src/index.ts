@@ -25,10 +25,10 @@ export {
   Unavailable,
   WaitTimeout,
 } from "./errors.js";
-export type { SendOptions, Sent, TaskHandle, WaitOptions } from "./handle.js";
+export type { SendOptions, Sent, Signaled, TaskHandle, WaitOptions } from "./handle.js";
 export type { Failure, Progress, TaskInfo, TaskState } from "./info.js";
-export type { DurableJob, FailedTask, Job, LogLevel, TaskLog, WorkflowJob } from "./job.js";
-export type { AddOptions, Retry, TaskDefaults, TaskRef, Unique } from "./options.js";
+export type { DurableJob, FailedTask, HandlerJob, Job, LogLevel, TaskLog, WorkflowJob } from "./job.js";
+export type { AddOptions, DroppedFields, Retry, TaskDefaults, TaskRef, Unique } from "./options.js";
 export type { QueueInfo, Queues, QueueSettings, TaskFilter, TaskListOptions } from "./queues.js";
 export type { Duration } from "./rules.js";
 export type { Schedule, ScheduleInfo, ScheduleOptions, Schedules } from "./schedules.js";
@@ -41,6 +41,7 @@ export {
   type Task,
   type TaskDefinition,
 } from "./task.js";
+export type { Cancelled } from "./unique.js";
 export {
   type AbortCode,
   type Delay,

@@ -61,7 +61,7 @@ export interface TaskInfo {
 
 export const date = (time: string | undefined): Date | undefined => (time ? new Date(time) : undefined);
 
-export const stateOf = ({ state }: { state: string }): TaskState =>
+export const stateOf = ({ state = "" }: { state?: string }): TaskState =>
   state.replace("TASK_STATE_", "").toLowerCase() as TaskState;
 
 export const progressOf = ({ fraction, text = "" }: wire.Progress): Progress => ({ fraction, text });

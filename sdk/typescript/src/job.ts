@@ -3,7 +3,7 @@ import type { TaskHandle } from "./handle.js";
 import type { Failure } from "./info.js";
 import type { TaskRef } from "./options.js";
 import type { OutputOf, Schema } from "./schema.js";
-import type { Steps, WorkflowSteps } from "./steps/types.js";
+import type { HandlerSteps, Steps, WorkflowSteps } from "./steps/types.js";
 import type { Task } from "./task.js";
 
 /** The task that a failure handler was added for. */
@@ -70,7 +70,12 @@ export interface DurableJob extends Job {
   readonly log: TaskLog;
 }
 
-/** What every handler gets. `Input` is that of its task. */
+/** A job whose steps also have races, messages and continuations. `Input` is that of its task. */
 export interface WorkflowJob<Input = unknown> extends DurableJob {
   readonly steps: WorkflowSteps<Input>;
+}
+
+/** What every handler gets. */
+export interface HandlerJob<Input = unknown> extends WorkflowJob<Input> {
+  readonly steps: HandlerSteps<Input>;
 }

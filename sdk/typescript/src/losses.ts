@@ -10,7 +10,7 @@ const probed = new WeakMap<Schema, Set<string>>();
 
 const isObject = (value: unknown): value is Record<string, unknown> => typeof value === "object" && !!value;
 /** An instance of a class may keep its data out of sight. */
-const isPlain = (value: unknown): value is Record<string, unknown> =>
+export const isPlain = (value: unknown): value is Record<string, unknown> =>
   Array.isArray(value) || (isObject(value) && value.constructor?.name === "Object");
 
 /** All items of a list go by one name. */
@@ -94,10 +94,12 @@ export async function check(
   original: unknown,
   subject: string,
   strict: boolean,
+  onRead?: (value: unknown, output: unknown) => void,
 ): Promise<string> {
   if (checksNothing(schema) && !(schema === UNCHECKED && mayFlatten(original))) return json;
   const value: unknown = JSON.parse(json);
   const output = await read(schema, value, subject, { value: original });
+  onRead?.(value, output);
   const [date] = DATE.test(json) ? find(original, output, isFlattenedDate) : [];
   if (date) {
     const issues = [{ path: fieldName(date), message: "a Date arrives as a string, unless the schema takes a Date" }];

@@ -84,6 +84,14 @@ export interface AddOptions extends TaskDefaults {
   transaction?: Transaction;
 }
 
+/**
+ * What a worker does when a schema drops a stored field, as after a deploy that has renamed it. By default it warns.
+ * "fail" fails the attempt before the handler gets the value, so that a rollback can mend it.
+ */
+export type DroppedFields = "warn" | "fail" | "ignore";
+
+export const droppedFields: r.Rule = (value) => r.choice(["warn", "fail", "ignore"])(value);
+
 export const attempts: r.Rule = (value) => {
   const wanted = "1 or more, counting the first attempt, or -1 for no limit";
   r.expect(value !== 0, wanted, value);

@@ -49,7 +49,7 @@ export function unchecked<T>(): Schema<T, Travelled<T>> {
   return ONLY_TYPED as Schema<T, Travelled<T>>;
 }
 
-const pathOf = (issue: SchemaIssue): Path =>
+export const pathOf = (issue: SchemaIssue): Path =>
   Array.from(issue.path ?? [], (step) => (typeof step === "object" ? step.key : step));
 
 export const at = (value: unknown, path: Path): unknown =>
@@ -71,7 +71,7 @@ const isAboutValue = (error: unknown): boolean =>
   [TypeError, SyntaxError, RangeError, URIError].some((type) => error instanceof type && !error.cause);
 
 /** With `maybeNothing`, the value may stand for undefined. */
-async function validate(schema: Schema, value: unknown, maybeNothing = true): Promise<Validation<unknown>> {
+export async function validate(schema: Schema, value: unknown, maybeNothing = true): Promise<Validation<unknown>> {
   try {
     const outcome = await apply(schema, value);
     if (!outcome.issues || !maybeNothing) return outcome;

@@ -1,9 +1,18 @@
 // Definitions of tasks, which producers and workers share.
 import type { BatchFunction, BatchOptions } from "./batch-handler.js";
 import { InvalidInput } from "./errors.js";
-import type { Job, WorkflowJob } from "./job.js";
+import type { HandlerJob, Job } from "./job.js";
 import { stringify } from "./json.js";
-import { ADD, type AddOptions, DEFAULTS, headers, type TaskDefaults, type TaskRef } from "./options.js";
+import {
+  ADD,
+  type AddOptions,
+  DEFAULTS,
+  type DroppedFields,
+  droppedFields,
+  headers,
+  type TaskDefaults,
+  type TaskRef,
+} from "./options.js";
 import type { Transaction } from "./outbox/transaction.js";
 import * as r from "./rules.js";
 import { declare, type Schedule, type ScheduleOptions } from "./schedules.js";
@@ -17,6 +26,8 @@ export interface TaskDefinition<I extends Schema, O extends Schema> extends Task
   input?: I;
   /** Checks the result, when the handler returns it and before a caller gets it. */
   output?: O;
+  /** For its input and all that its steps read. By default it is that of the worker's client. */
+  droppedFields?: DroppedFields;
 }
 
 /** The input can be left out if it may be undefined or empty. */
@@ -71,21 +82,30 @@ export class Task<I extends Schema = Schema, O extends Schema = Schema> {
   readonly output: O;
   /** @internal */
   readonly defaults: r.Fields;
+  /** @internal */
+  readonly droppedFields: DroppedFields | undefined;
 
   constructor(definition: TaskDefinition<I, O>) {
-    const rules = { kind: r.text, input: schema, output: schema, ...DEFAULTS };
-    const { kind, input = UNCHECKED, output = UNCHECKED, ...defaults } = r.render(definition, rules);
+    const rules = { kind: r.text, input: schema, output: schema, droppedFields, ...DEFAULTS };
+    const {
+      kind,
+      input = UNCHECKED,
+      output = UNCHECKED,
+      droppedFields: dropped,
+      ...defaults
+    } = r.render(definition, rules);
     if (!kind) throw new InvalidInput('a task needs a kind, as in defineTask({ kind: "charge" })');
     this.kind = kind as string;
     this.queue = (defaults.queue ??= "default") as string;
     this.input = input as I;
     this.output = output as O;
     this.defaults = defaults;
+    this.droppedFields = dropped as DroppedFields | undefined;
   }
 
   /** Gives the task its code. */
   handle(
-    run: (input: OutputOf<I>, job: WorkflowJob<InputOf<I>>) => InputOf<O> | PromiseLike<InputOf<O>>,
+    run: (input: OutputOf<I>, job: HandlerJob<InputOf<I>>) => InputOf<O> | PromiseLike<InputOf<O>>,
     options: HandlerOptions = {},
   ): Handler {
     r.callable(run);

@@ -81,6 +81,8 @@ export interface Run {
   standingFailure?: string;
   caughtFailure?: string;
   journalVersion?: number;
+  /** The last 10 warnings of workers, such as a stored field that the code no longer reads. */
+  workerWarnings?: string[];
 }
 
 export interface Leased extends Common {
@@ -112,8 +114,9 @@ export interface Step {
   failures?: number;
   elapsed?: string;
   signal?: string;
+  formerName?: string;
   task?: Required<Ref>;
-  details?: { startedAt?: string; endedAt?: string; deadline?: string };
+  details?: { startedAt?: string; endedAt?: string; deadline?: string; addressee?: string };
 }
 
 export interface Journal {
@@ -156,6 +159,7 @@ export interface Item {
   step?: Step;
   attempt?: number;
   order?: number;
+  unreadMessages?: number;
 }
 
 export interface ServerInfo {

@@ -1,10 +1,11 @@
 import { execFile } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import type { Client, Job, TaskAborted } from "@switchyard/sdk";
+import { type Client, defineTask, type Job, type TaskAborted } from "@switchyard/sdk";
+import type { HandlerSteps } from "@switchyard/sdk/steps";
 import { startTestServer, type TestServer } from "@switchyard/sdk/testing";
 import { Worker, type WorkerOptions } from "@switchyard/sdk/worker";
-import { test as base } from "vitest";
+import { test as base, onTestFinished, vi } from "vitest";
 
 /** They run when the test ends, while its server is still there. */
 export const cleanups: (() => Promise<unknown>)[] = [];
@@ -23,6 +24,19 @@ export const test = base.extend<{ takeOver: boolean; yard: TestServer; client: C
 export const exec = promisify(execFile);
 export const file = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
 export const quiet = { info() {}, warn() {}, error() {} };
+
+export const flow = defineTask({ kind: "flow", maxAttempts: 1 });
+
+/** Returns the handlers for a `flow` that only needs its steps. */
+export const using = (run: (steps: HandlerSteps) => unknown) => [flow.handle((_, { steps }) => run(steps))];
+
+/** Collects the warnings of clients and of `drain` until the test ends. */
+export function warnings(): string[] {
+  const texts: string[] = [];
+  const spy = vi.spyOn(process, "emitWarning").mockImplementation((text) => void texts.push(String(text)));
+  onTestFinished(() => spy.mockRestore());
+  return texts;
+}
 
 /** Runs a worker until the test ends. */
 export function work(client: Client, options: WorkerOptions) {

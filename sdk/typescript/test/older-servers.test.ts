@@ -7,21 +7,38 @@ import { Client, defineTask } from "@switchyard/sdk";
 import { listSteps } from "@switchyard/sdk/steps";
 import type { TestServer } from "@switchyard/sdk/testing";
 import { expect, onTestFinished, vi } from "vitest";
-import { test, work } from "./helpers.js";
+import { test, using, warnings, work } from "./helpers.js";
 
 test.override({ takeOver: false });
 
 const flow = defineTask({ kind: "flow", maxAttempts: 1 });
 
-/** Returns a client from which these features and the order of steps are hidden, and the bodies of its requests. */
+const NEEDS: Record<string, RegExp> = {
+  wait_addresses: /"address"|"rivals"/,
+  finish_steps: /STEP_TYPE_FINISH/,
+  renamed_steps: /"formerName"/,
+  run_warnings: /"warnings"/,
+  large_gathers: /"childrenTotal"/,
+  cancel_unique: /:cancelUnique/,
+};
+
+/** Returns a client from which these features are hidden, and the bodies of its requests. */
 async function without({ address }: TestServer, ...features: string[]) {
   const bodies: string[] = [];
   const hide = (key: string, value: string[]) =>
-    key === "order" ? undefined : key === "features" ? value.filter((name) => !features.includes(name)) : value;
+    key === "order" && features.includes("parallel_waits")
+      ? undefined
+      : key === "features"
+        ? value.filter((name) => !features.includes(name))
+        : value;
   const proxy = createServer(async (request, response) => {
     try {
       const body = await text(request);
       bodies.push(body);
+      // Such a server refuses the paths and fields of these features.
+      if (features.some((name) => NEEDS[name]?.test(`${request.url} ${body}`))) {
+        return void response.writeHead(400).end('{"reason":"INVALID_REQUEST","message":"unknown"}');
+      }
       const init = { method: request.method, body: body || undefined, headers: { "content-type": "application/json" } };
       const answer = await fetch(`http://${address}${request.url}`, init);
       response.writeHead(answer.status).end(JSON.stringify(await answer.json(), hide));
@@ -71,4 +88,47 @@ test("without failed_steps, a failure does not name its step", async ({ yard }) 
   work(client, { handlers: [flow.handle((_, { steps }) => steps.run("charge", decline))] });
   await expect((await client.add(flow)).result()).rejects.toThrow("declined");
   expect(bodies.join()).not.toContain("failedStep");
+});
+
+test("without wait_addresses, an answer is refused and a race still works", async ({ yard }) => {
+  const { client } = await without(yard, "wait_addresses");
+  work(client, { handlers: using((steps) => steps.first(steps.receive("yes"), steps.sleep("limit", "1h"))) });
+  const handle = await client.add(flow);
+  await expect(handle.answer("any.eWVz", true)).rejects.toThrow("(wait_addresses)");
+  await handle.signal("yes", 1);
+  expect(await handle.result()).toEqual({ index: 0, value: 1 });
+});
+
+test("without finish_steps, tryFinish fails", async ({ yard }) => {
+  const { client } = await without(yard, "finish_steps");
+  work(client, { handlers: using((steps) => steps.tryFinish("end")) });
+  await expect((await client.add(flow)).result()).rejects.toThrow("(finish_steps)");
+});
+
+test("without renamed_steps, a step is recorded under its former name", async ({ yard }) => {
+  const { client } = await without(yard, "renamed_steps");
+  const handlers = using((steps) => {
+    steps.renamed("pay", { was: "charge" });
+    return steps.run("pay", () => 1);
+  });
+  work(client, { handlers });
+  const handle = await client.add(flow);
+  await handle.result();
+  expect(await listSteps(handle)).toMatchObject([{ name: "charge" }]);
+});
+
+test("without large_gathers, the error names the limit", async ({ yard }) => {
+  const { client } = await without(yard, "large_gathers");
+  const children = Array.from({ length: 1001 }, () => flow.prepare());
+  work(client, { handlers: using((steps) => steps.gather("all", children)) });
+  await expect((await client.add(flow)).result()).rejects.toThrow("it has 1001 children, but this server allows 1,000");
+});
+
+test("without cancel_unique, only cancelUnique fails", async ({ yard }) => {
+  const { client } = await without(yard, "cancel_unique");
+  const said = warnings();
+  await client.add(flow, {}, { unique: "user-7" });
+  await expect(client.cancelUnique(flow, "user-7")).rejects.toThrow("(cancel_unique)");
+  expect(await (await client.find(flow, "user-7")).cancel()).toBe(true);
+  expect(said).toEqual([]);
 });

@@ -3,18 +3,20 @@ import {
   Client,
   defineTask,
   type DurableJob,
+  type HandlerJob,
   type Job,
+  type Signaled,
   type TaskHandle,
   unchecked,
   type WorkflowJob,
 } from "@switchyard/sdk";
 import { Handles } from "@switchyard/sdk/nestjs";
-import type { Settled, Steps } from "@switchyard/sdk/steps";
+import type { Settled, Steps, WorkflowSteps } from "@switchyard/sdk/steps";
 import type { TestServer } from "@switchyard/sdk/testing";
 import { Worker } from "@switchyard/sdk/worker";
 import { type } from "arktype";
 import * as v from "valibot";
-import { expectTypeOf } from "vitest";
+import { expectTypeOf, vi } from "vitest";
 import { z } from "zod";
 
 declare const client: Client;
@@ -123,7 +125,27 @@ parse.handle(async (_, { steps: { run, sleep, nextMessage, first, continueAsNew 
   return continueAsNew({ n: "1" });
 });
 
+declare const releasedWorkflow: Pick<WorkflowSteps, keyof Steps | "nextMessage" | "first" | "continueAsNew">;
+expectTypeOf(releasedWorkflow).toExtend<WorkflowJob["steps"]>();
+
+// A signal has a result, and still passes for a Promise<void>.
+declare const handle: TaskHandle;
+const signaled = await handle.signal("a", 1);
+const { late } = await handle.signal("a");
+expectTypeOf([late, signaled.received]).toEqualTypeOf<boolean[]>();
+const sending = handle.signal("a");
+export const results: Promise<Signaled>[] = [sending, handle.signal("a"), handle.answer("a")];
+export const voids: Promise<void>[] = [sending, handle.signal("a")];
+export const approve = async (): Promise<void> => handle.signal("a");
+export const fakeHandle: Pick<TaskHandle, "signal"> = { signal: async () => {} };
+vi.spyOn(handle, "signal").mockResolvedValue(undefined);
+
 export class Provider {
+  @Handles(bare)
+  finishes(_: unknown, { steps }: HandlerJob) {
+    return steps.tryFinish("end");
+  }
+
   @Handles(parse)
   continues(_: unknown, { steps }: WorkflowJob) {
     return steps.continueAsNew();

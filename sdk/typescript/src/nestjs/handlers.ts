@@ -2,7 +2,7 @@
 import { Inject, Injectable } from "@nestjs/common";
 import { ContextIdFactory, ModuleRef, ModulesContainer } from "@nestjs/core";
 import type { BatchFunction, BatchOptions } from "../batch-handler.js";
-import type { WorkflowJob } from "../job.js";
+import type { HandlerJob } from "../job.js";
 import * as r from "../rules.js";
 import type { InputOf, OutputOf, Schema } from "../schema.js";
 import { defined, type Handler, type HandlerOptions, type Task } from "../task.js";
@@ -18,7 +18,7 @@ type Provider = Record<string | symbol, (input: unknown, job: unknown) => unknow
 export function Handles<I extends Schema, O extends Schema>(
   task: Task<I, O>,
   options: HandlerOptions = {},
-): <Method extends (input: OutputOf<I>, job: WorkflowJob<InputOf<I>>) => InputOf<O> | PromiseLike<InputOf<O>>>(
+): <Method extends (input: OutputOf<I>, job: HandlerJob<InputOf<I>>) => InputOf<O> | PromiseLike<InputOf<O>>>(
   prototype: object,
   method: string | symbol,
   descriptor: TypedPropertyDescriptor<Method>,

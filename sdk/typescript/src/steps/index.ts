@@ -9,6 +9,7 @@ export { listSteps, redriveFromStep, type StepInfo } from "./journal.js";
 export { followLog, type FollowOptions, type LogLine } from "./log.js";
 export type {
   First,
+  HandlerSteps,
   Message,
   Received,
   Recorded,

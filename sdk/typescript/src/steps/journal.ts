@@ -8,8 +8,11 @@ import { get, handleOf, STEPS } from "./call.js";
 
 export interface StepInfo {
   readonly name: string;
+  /** What earlier code calls it, if it was renamed before it began. */
+  readonly formerName?: string;
   /** The children of a gather follow it, with the same name. */
-  readonly type: "run" | "sleep" | "receive" | "gather" | "add" | "child" | "signal" | "next_message" | "message";
+  readonly type:
+    "run" | "sleep" | "receive" | "gather" | "add" | "child" | "signal" | "next_message" | "message" | "finish";
   readonly state: "completed" | "failed" | "retrying" | "waiting" | "abandoned";
   /** Steps are numbered from 1 as they end. */
   readonly order?: number;
@@ -23,6 +26,8 @@ export interface StepInfo {
   readonly error?: Failure;
   /** The signal or message that has ended a wait. */
   readonly signal?: string;
+  /** For a signal that was sent to an address: the name of that wait. */
+  readonly addressee?: string;
   readonly task?: TaskRef;
   readonly startedAt?: Date;
   readonly endedAt?: Date;
@@ -36,11 +41,13 @@ function stepOf(step: wire.Step): StepInfo {
   const { name, type, state, value, error, signal, task, details, order, failures } = step;
   const info = {
     name,
+    formerName: step.formerName,
     type: type.replace("STEP_TYPE_", "").toLowerCase(),
     state: state.replace("STEP_STATE_", "").toLowerCase(),
     value: wire.decode(value),
     error: error && failureOf(error),
     signal: signal || undefined,
+    addressee: details?.addressee,
     task,
     order,
     failures,

@@ -68,7 +68,7 @@ export interface Steps {
       options?: StepWaitOptions,
     ): Promise<Received<Signals> | undefined>;
   };
-  /** Adds up to 1,000 children exactly once, and waits for all. If one fails or is late, it rejects with StepFailed. */
+  /** Adds up to 9,999 children exactly once, and waits for all. If one fails or is late, it rejects with StepFailed. */
   readonly gather: <const T extends readonly Prepared[]>(
     name: string,
     children: T,
@@ -115,7 +115,7 @@ export type First<Waits extends readonly unknown[]> = {
   [N in keyof Waits]: { index: N extends `${infer Index extends number}` ? Index : number; value: Awaited<Waits[N]> };
 }[number];
 
-/** All calls of `job.steps`. Code that needs only those of Steps can take that type, which is easier to fake. */
+/** Steps with options, races, messages and continuations. */
 export interface WorkflowSteps<Input = unknown> extends Steps {
   /** Runs a function, and records its value as JSON. With options, the function gets a signal. */
   readonly run: {
@@ -153,4 +153,20 @@ export interface WorkflowSteps<Input = unknown> extends Steps {
   };
   /** Starts the handler again with an empty journal, by default with the same input. The ID and unread messages stay. */
   continueAsNew(this: void, input?: Input): Promise<never>;
+}
+
+/** All calls of `job.steps`. Code that needs fewer can take Steps or WorkflowSteps, which are easier to fake. */
+export interface HandlerSteps<Input = unknown> extends WorkflowSteps<Input> {
+  /**
+   * Returns the URL-safe address of a `receive`, before or after it begins. `handle.answer` sends to that wait alone.
+   * For a `receiveAny`, name one of its signals.
+   */
+  readonly address: (name: string, options?: { signal?: string }) => string;
+  /**
+   * Returns true if no message is unread. The task then refuses messages, so the handler should return. With false,
+   * read them or continue as new. It abandons the open waits for messages.
+   */
+  readonly tryFinish: (name: string) => Promise<boolean>;
+  /** Declares that a step had another name in earlier code. Call it before either name is used. */
+  readonly renamed: (name: string, options: { was: string }) => void;
 }

@@ -9,7 +9,7 @@ import type { Job, LogLevel } from "../job.js";
 import * as r from "../rules.js";
 import type { Handler } from "../task.js";
 import { NotRetryable } from "../verdicts.js";
-import { advise, warn } from "../warnings.js";
+import { advise, report, warn } from "../warnings.js";
 import * as wire from "../wire.js";
 import { BatchCall } from "../worker/batch-call.js";
 import type { Origin } from "../worker/context.js";
@@ -29,6 +29,7 @@ import {
   reportBody,
   stepSupport,
   timedOut,
+  unreadWarning,
 } from "../worker/requests.js";
 import type { Clock } from "./clock.js";
 
@@ -281,6 +282,8 @@ export class Drain {
     const { transport } = this.client.connection;
     if (outcome.hold) await transport.request("POST", transport.path(queue, ":hold"), holdBody(outcome));
     const [answer] = await transport.batch(transport.path(queue, `/tasks:${actionOf(outcome)}`), [attempt], reportBody);
+    if (!(answer instanceof ServerError) && answer?.unreadMessages)
+      report(unreadWarning(attempt.task, answer.unreadMessages));
     // After a timeout, the server may have failed the attempt by itself.
     if (!(answer instanceof ServerError) || outcome.imposed) await callHook(this.options, attempt, this.client.values);
     else if (answer.reason !== "TASK_CANCELLED") throw answer;

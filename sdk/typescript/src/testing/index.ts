@@ -4,11 +4,11 @@
  * @module @switchyard/sdk/testing
  */
 
-import { Client, codecs } from "../client.js";
+import { Client, type ClientOptions, codecs } from "../client.js";
 import { Connection, overrides } from "../connection.js";
 import { InvalidInput } from "../errors.js";
 import type { TaskHandle } from "../handle.js";
-import { transaction as checked } from "../options.js";
+import { transaction as checked, type DroppedFields, droppedFields } from "../options.js";
 import type { Transaction } from "../outbox/transaction.js";
 import * as r from "../rules.js";
 import type { InputOf, OutputOf, Schema } from "../schema.js";
@@ -40,6 +40,8 @@ export interface TestServerOptions {
   takeOver?: boolean;
   /** Strict mode, for `drain` and for clients that do not say. By default it is SWITCHYARD_STRICT. */
   strict?: boolean;
+  /** For `drain`, as for a worker's client. */
+  droppedFields?: DroppedFields;
   /** The codecs of `client` and `drain`. Other clients keep their own. */
   values?: ValueCodecs;
 }
@@ -50,14 +52,15 @@ export async function startTestServer(options: TestServerOptions = {}): Promise<
     program = "switchyard",
     takeOver = true,
     strict,
-    values,
+    ...ofClient
   } = r.render(options, {
     program: r.text,
     takeOver: r.flag,
     strict: r.flag,
+    droppedFields,
     values: codecs,
   }) as typeof options;
-  return new TestServer(await startServer(program), takeOver, strict, values);
+  return new TestServer(await startServer(program), takeOver, strict, ofClient);
 }
 
 class TestServer {
@@ -70,14 +73,14 @@ class TestServer {
   readonly #origin = new Origin();
 
   /** @internal */
-  constructor(process: ServerProcess, takeOver: boolean, strict?: boolean, values?: ValueCodecs) {
+  constructor(process: ServerProcess, takeOver: boolean, strict: boolean | undefined, options: ClientOptions) {
     this.address = process.address;
     this.#process = process;
     const connection = new Connection(settingsOf({ address: this.address, requestTimeout: 60_000 }, () => undefined));
     connection.added = ({ task, input, headers }, handle) =>
       this.#added.push({ kind: task.kind, input, headers, handle });
     connection.strict = strict ?? connection.strict;
-    this.client = Client.on(connection, { values });
+    this.client = Client.on(connection, options);
     this.#clock = new Clock(this.client);
     if (takeOver) overrides().push(connection);
   }

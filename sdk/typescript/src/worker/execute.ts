@@ -1,24 +1,22 @@
 // One call of a handler: from a payload to an outcome.
-import { InvalidInput } from "../errors.js";
 import type { Job } from "../job.js";
 import { stringify } from "../json.js";
-import { check, fieldName, unknownFields } from "../losses.js";
+import { check } from "../losses.js";
 import { around, type Middleware } from "../middleware.js";
-import { checksNothing, read } from "../schema.js";
+import { checksNothing } from "../schema.js";
 import { Suspended } from "../steps/errors.js";
 import type { Handler, Task } from "../task.js";
 import { within } from "../values/concurrency.js";
-import { envelopeIn } from "../values/envelope.js";
 import { InvalidEnvelope, ValueUnavailable } from "../values/errors.js";
 import type { ValueCodecs } from "../values/value-codecs.js";
 import { HoldFairnessKey, HoldQueue, NotRetryable, RetryAfter, Snooze } from "../verdicts.js";
-import { advise, warn } from "../warnings.js";
-import * as wire from "../wire.js";
+import type * as wire from "../wire.js";
 import { BatchCall } from "./batch-call.js";
 import { failedStepOf, partsOf } from "./failure.js";
+import { inputOf } from "./input.js";
 import type { RunningJob } from "./job.js";
 import type { Outcome } from "./messages.js";
-import { redact } from "./redact.js";
+import { misfit, redact } from "./redact.js";
 
 /** Runs around each handler. It can see or replace the handler's error, but not swallow it. */
 export type JobMiddleware = Middleware<Job>;
@@ -73,7 +71,9 @@ export async function execute(call: Call, thrown?: (error: unknown) => void): Pr
     const permanent = error instanceof NotRetryable || error instanceof InvalidEnvelope;
     const verdict = job.noticed ? "stopped" : permanent ? "dead" : "failed";
     const delay = error instanceof RetryAfter ? error.delay : undefined;
-    return { verdict, error: partsOf(error), failedStep: failedStepOf(error), delay };
+    const step = failedStepOf(error);
+    const failedStep = step && job.run ? job.run.names.resolve(step).recorded : step;
+    return { verdict, error: partsOf(error), failedStep, delay };
   } finally {
     job.end();
     call.batch?.stopExpecting(job);
@@ -105,15 +105,8 @@ function waitsForValue({ job, handler, started }: Call, error: ValueUnavailable)
 async function run(call: Call, payload: wire.Value): Promise<Outcome> {
   const { handler, job, batch, resultBytes } = call;
   const { task } = handler;
-  let input: unknown;
-  try {
-    input = wire.parse(payload, {});
-  } catch {
-    throw new NotRetryable(`the input of ${task.kind} is not JSON`, { type: "InvalidPayload" });
-  }
-  if (!job.client.values && Array.isArray(input) && envelopeIn(payload))
-    input = await undecodedInputOf(task, input, job);
-  else if (!checksNothing(task.input)) input = await inputOf(task, input, job);
+  const read = inputOf(task, payload, job);
+  const input = read instanceof Promise ? await read : read.ready;
   call.started = true;
   let value: unknown;
   try {
@@ -134,13 +127,13 @@ async function completion(task: Task, value: unknown, resultBytes: number, job: 
   try {
     result = await check(task.output, stringify(value ?? null, subject), value, subject, strict);
   } catch (error) {
-    throw misfit(job, error, "InvalidResult");
+    throw misfit(job.client, error, "InvalidResult");
   }
   if (values && value !== undefined) {
     try {
       result = await job.retryEncoding(() => values.encode(result));
     } catch (error) {
-      throw misfit(job, error, "ResultTooLarge");
+      throw misfit(job.client, error, "ResultTooLarge");
     }
   }
   const size = Buffer.byteLength(result);
@@ -149,34 +142,4 @@ async function completion(task: Task, value: unknown, resultBytes: number, job: 
     throw new NotRetryable(problem, { type: "ResultTooLarge" });
   }
   return value === undefined ? COMPLETED : { verdict: "completed", result };
-}
-
-/** A value that does not fit never will. A check that has failed to run may pass later. */
-function misfit({ client }: RunningJob, error: unknown, type: string): unknown {
-  if (!(error instanceof InvalidInput)) return error;
-  return new NotRetryable(redact(client, error).message, client.values ? { type, cause: error } : { type });
-}
-
-/** A worker without codecs passes an envelope on. If the schema refuses that, another worker may have them. */
-function undecodedInputOf(task: Task, envelope: unknown, job: RunningJob): Promise<unknown> {
-  const owner = job.inTest ? "startTestServer" : "the worker's client";
-  const problem = `the input of ${task.kind} is encoded, but ${owner} has no option values; see docs/guides/values.md`;
-  warn(problem);
-  return inputOf(task, envelope, job).catch((error: unknown) => {
-    throw error instanceof NotRetryable ? new ValueUnavailable(problem) : error;
-  });
-}
-
-/** A newer producer may have sent fields that this worker would do without. */
-async function inputOf({ kind, input: schema }: Task, value: unknown, job: RunningJob): Promise<unknown> {
-  const input = await read(schema, value, `the input of ${kind}`).catch((error: unknown) => {
-    throw misfit(job, error, "InvalidPayload");
-  });
-  const [unknown] = job.failed ? [] : await unknownFields(schema, value, input, job.client.strict);
-  if (!unknown) return input;
-  const field = job.client.values ? "a field" : `the field ${fieldName(unknown)}`;
-  const problem = `the input of ${kind} has ${field}, which this worker does not know`;
-  if (job.client.strict) throw Object.assign(new Error(problem), { name: "UnknownField" });
-  advise(`${problem}, so the task runs without it`);
-  return input;
 }

@@ -1,11 +1,12 @@
 import type { Client } from "../client.js";
 import { ServerError } from "../errors.js";
 import { TaskHandle } from "../handle.js";
-import type { FailedTask, LogLevel, TaskLog, WorkflowJob } from "../job.js";
+import type { FailedTask, HandlerJob, LogLevel, TaskLog } from "../job.js";
 import { stringify } from "../json.js";
+import type { DroppedFields } from "../options.js";
 import { expect } from "../rules.js";
 import { checksNothing, type OutputOf, type Schema } from "../schema.js";
-import type { WorkflowSteps } from "../steps/types.js";
+import type { HandlerSteps } from "../steps/types.js";
 import type { Handler, Task } from "../task.js";
 import { backoff, now, sleep } from "../retries.js";
 import type { Answer } from "../transport.js";
@@ -46,7 +47,7 @@ export interface JobRuntime {
 const MAX_PROGRESS_TEXT = 1024;
 const ENCODE_TIMEOUT = 60_000;
 
-export class RunningJob implements WorkflowJob {
+export class RunningJob implements HandlerJob {
   readonly id: string;
   readonly kind: string;
   readonly key: string;
@@ -59,7 +60,7 @@ export class RunningJob implements WorkflowJob {
   readonly #task: wire.Leased;
   #controller: AbortController | undefined;
   #run: Run | undefined;
-  #steps: WorkflowSteps | undefined;
+  #steps: HandlerSteps | undefined;
   #log: TaskLog | undefined;
   /** The task has it as it is stored, and this is decoded. */
   #checkpoint: wire.Value | undefined;
@@ -104,7 +105,7 @@ export class RunningJob implements WorkflowJob {
     return this.#controller.signal;
   }
 
-  get steps(): WorkflowSteps {
+  get steps(): HandlerSteps {
     return (this.#steps ??= stepsOf(this.openRun()));
   }
 
@@ -240,14 +241,23 @@ export class RunningJob implements WorkflowJob {
     return wire.ms(this.#task.timeout) || wire.ms(defined) || defaultTimeout || Infinity;
   }
 
+  /** It is undefined unless the program has chosen. */
+  get droppedFields(): DroppedFields | undefined {
+    return this.#runtime.handlers.get(this.kind)?.task.droppedFields ?? this.client.droppedFields;
+  }
+
   get ended(): boolean {
     return this.#ended;
   }
 
   /** Writes to the worker's log, and to that of the task if it is kept. */
   warn(message: string): void {
-    this.#runtime.warn(`${this.kind} ${this.id}: ${message}`);
+    this.warnWorker(message);
     if (this.#runtime.taskLogs) this.log.warn(message);
+  }
+
+  warnWorker(message: string): void {
+    this.#runtime.warn(`${this.kind} ${this.id}: ${message}`);
   }
 
   /** Attempts count from the last step that has succeeded. */

@@ -12,7 +12,17 @@ export const JOURNAL_VERSION = 2;
 /** A request fails as a whole if one of its partitions is down. The tokens of one partition begin alike. */
 export const partitionOf = (leaseToken: string): string => leaseToken.slice(0, 8);
 
-const STEP_FEATURES = ["steps", "parallel_waits", "messages", "failed_steps"];
+const STEP_FEATURES = [
+  "steps",
+  "parallel_waits",
+  "messages",
+  "failed_steps",
+  "wait_addresses",
+  "finish_steps",
+  "renamed_steps",
+  "run_warnings",
+  "large_gathers",
+];
 
 /** Returns what a poll says to a server with these features, and what the steps of its tasks have to do without. */
 export function stepSupport(features: string[]): { journalVersion?: number; missingFeatures?: string[] } {
@@ -49,6 +59,9 @@ export function timedOut(timeout: number, { verdict, returned, error }: Outcome)
   const message = `took longer than its timeout of ${timeout / 1000}s${late}`;
   return { verdict: "failed", imposed: true, error: { type: "Timeout", message, stack: error?.stack } };
 }
+
+export const unreadWarning = ({ kind, id }: wire.Leased, count: number): string =>
+  `${kind} ${id} has completed with ${count} unread ${count === 1 ? "message" : "messages"}; end it with steps.tryFinish`;
 
 export const isLast = (task: wire.Leased, { verdict }: Outcome): boolean =>
   verdict === "dead" || (verdict === "failed" && task.attempt === task.maxAttempts);

@@ -1,18 +1,28 @@
 // One call of `job.steps`, from its start until the handler has its outcome.
 import { now } from "../../retries.js";
 import type * as wire from "../../wire.js";
+import type { StepName } from "./names.js";
 import { ignore, StepPromise } from "./promise.js";
 
-/** Stores a step, whose `fields` are JSON without braces. `returned` is set for a function that has succeeded. */
-export type Store = (fields: string | Promise<string>, returned?: { value?: wire.Value }) => Promise<wire.Step>;
+export interface StoreOptions {
+  /** It is set for a function that has succeeded. */
+  returned?: { value?: wire.Value };
+  /** Further parts of the gather follow. */
+  partial?: boolean;
+}
+
+/** Stores a step, whose `fields` are JSON without braces. */
+export type Store = (fields: string | Promise<string>, options?: StoreOptions) => Promise<wire.Step>;
 
 /** What a call does. */
 export interface Plan<T = unknown> {
-  type: "RUN" | "SLEEP" | "RECEIVE" | "NEXT_MESSAGE" | "GATHER" | "ADD";
+  type: "RUN" | "SLEEP" | "RECEIVE" | "NEXT_MESSAGE" | "GATHER" | "ADD" | "FINISH";
   /** The features that it needs besides "steps". */
   needs?: string[];
   /** How many it gathers. */
   children?: number;
+  /** The names of the signals that it waits for. */
+  signals?: string[];
   /** The names of the messages that it waits for. */
   messages?: string[];
   /** Carries out a step that the journal does not have, or has to be tried again. */
@@ -22,6 +32,8 @@ export interface Plan<T = unknown> {
 }
 
 export class Call<T = unknown> {
+  /** That of its entry. */
+  readonly name: string;
   readonly promise: StepPromise<T>;
   readonly startedAt = now();
   /** It settles when the call's own record has been answered. */
@@ -29,18 +41,23 @@ export class Call<T = unknown> {
   /** How many outcomes the handler had got before this one. */
   turn = Infinity;
   abandoned = false;
+  /** The other waits of its `first`. */
+  rivals: string[] | undefined;
+  /** Its own record is on its way, or has arrived. */
+  sent = false;
   private settle!: { resolve(value: T): void; reject(error: unknown): void };
   private withheld: { value: T } | undefined;
   private resolved = false;
   private resume = ignore;
 
   constructor(
-    readonly name: string,
+    readonly names: StepName,
     readonly plan: Plan<T>,
     /** How many outcomes the handler had got when it made the call. */
     readonly turnsAtStart: number,
     used: (call: Call) => void,
   ) {
+    this.name = names.recorded;
     this.promise = new StepPromise(
       (resolve, reject) => (this.settle = { resolve, reject }),
       () => {
@@ -51,7 +68,8 @@ export class Call<T = unknown> {
   }
 
   get isWait(): boolean {
-    return this.plan.type !== "RUN" && this.plan.type !== "ADD";
+    const { type } = this.plan;
+    return type !== "RUN" && type !== "ADD" && type !== "FINISH";
   }
 
   /** It is a function or a record, or a wait that something awaits. */

@@ -1,12 +1,16 @@
 // The calls of `job.steps`. They check their arguments within the step, so that a mistake ends the run and names it.
 import { prepared } from "../../client.js";
+import { InvalidInput } from "../../errors.js";
 import * as r from "../../rules.js";
 import { type Schema, UNCHECKED } from "../../schema.js";
-import type { WorkflowSteps } from "../../steps/types.js";
+import type { HandlerSteps } from "../../steps/types.js";
 import { type Handler, isSchema, schema } from "../../task.js";
+import { adding, gathering } from "./children.js";
 import { FunctionPlan } from "./function.js";
-import { adding, gathering, receiving, recordContinuation, sleeping } from "./plans.js";
+import { checkName } from "./names.js";
+import { FINISHING, receiving, recordContinuation, sleeping } from "./plans.js";
 import type { Run } from "./run.js";
+import { currentStep } from "./scope.js";
 
 /** Reads arguments of which the first, a schema, can be left out. */
 const withSchema = ([first, second]: unknown[]): [Schema, unknown] =>
@@ -48,29 +52,62 @@ function continueAsNew(run: Run, args: unknown[]): Promise<never> {
   });
 }
 
+/** Like `run.admit`, for a call that returns no promise. */
+function atOnce<T>(run: Run, name: string, call: () => T): T {
+  try {
+    return call();
+  } catch (error) {
+    throw run.fail(name, error);
+  }
+}
+
+function rename(run: Run, name: string, options: unknown): void {
+  if (currentStep(run)) throw new InvalidInput("renamed is inside a step, which a replay leaves out");
+  r.expect(typeof options === "object" && !!options, 'its former name, as in { was: "old" }', options);
+  run.names.declare(checkName(name), checkName(r.render(options, { was: r.text }).was));
+}
+
+function addressOf(run: Run, name: string, options: unknown = {}): string {
+  const { signal } = r.render(options, { signal: checkName });
+  return run.addresses.make(run.names.resolve(checkName(name)), signal as string | undefined);
+}
+
+function tryFinish(run: Run, name: string): Promise<boolean> {
+  return run.step(name, () => {
+    run.hiddenLosers.checkEnd();
+    run.races.putBackMessages();
+    return FINISHING;
+  });
+}
+
 const named = (name: string, value: unknown): unknown => ({ name, value });
 
-export function stepsOf(run: Run): WorkflowSteps {
+export function stepsOf(run: Run): HandlerSteps {
   const { test } = run.runtime;
   const gather = (settled: boolean) => (name: string, children: unknown, options: unknown) =>
-    run.step(name, () => gathering(run, name, r.list(prepared)(children), options, settled)) as never;
+    run.step(name, (names) => gathering(run, names, r.list(prepared)(children), options, settled)) as never;
   return {
-    run: (name: string, ...rest: unknown[]) => run.step(name, () => running(run, name, rest)) as never,
+    run: (name: string, ...rest: unknown[]) => run.step(name, ({ recorded }) => running(run, recorded, rest)) as never,
     sleep: (name, time) => run.step(name, () => sleeping(time, test?.skipped ?? 0)),
     receive: (name: string, ...rest: unknown[]) =>
-      run.step(name, () => {
+      run.step(name, ({ recorded, identity }) => {
         const [output, options] = withSchema(rest);
-        return receiving("signal", new Map([[name, output]]), options, (_, value) => value);
+        // Senders may know a renamed wait by any of its names.
+        const signals = new Map([name, recorded, identity].map((signal) => [signal, output]));
+        return receiving(run, "signal", signals, options, (_, value) => value);
       }),
     receiveAny: (step: string, signals: unknown, options: unknown) =>
-      run.step(step, () => receiving("signal", signalsOf(signals), options, named)) as never,
+      run.step(step, () => receiving(run, "signal", signalsOf(signals), options, named)) as never,
     nextMessage: (step: string, names: unknown, ...rest: unknown[]) =>
-      run.step(step, () => receiving("message", ...messagesOf(names, rest), named)) as never,
+      run.step(step, () => receiving(run, "message", ...messagesOf(names, rest), named)) as never,
     first: (...waits: unknown[]) => run.admit("first", () => run.races.first(waits.flat())) as never,
     gather: gather(false),
     gatherSettled: gather(true),
-    add: (name, child) => run.step(name, () => adding(run, name, prepared(child))),
+    add: (name, child) => run.step(name, (names) => adding(run, names, prepared(child))),
     continueAsNew: (...args) => continueAsNew(run, args),
-    key: (name) => run.journal.key(r.text(name)),
+    tryFinish: (name) => tryFinish(run, name),
+    key: (name) => run.journal.key(run.names.resolve(r.text(name))),
+    address: (name, options) => atOnce(run, name, () => addressOf(run, name, options)),
+    renamed: (name, options) => atOnce(run, name, () => rename(run, name, options)),
   };
 }

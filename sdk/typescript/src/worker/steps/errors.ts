@@ -7,7 +7,10 @@ import type * as wire from "../../wire.js";
 
 export const MAX_NAME = 255;
 
-export const failureIn = ({ name, error = { type: "", message: "" }, task }: wire.Step): StepFailed =>
+export const OFFLOAD_ADVICE = "to offload large values, see docs/guides/values.md";
+
+/** `name` is what the handler calls the step. */
+export const failureIn = ({ error = { type: "", message: "" }, task }: wire.Step, name: string): StepFailed =>
   new StepFailed(name, failureOf(error), task);
 
 /** The journal does not fit this code. The attempt fails, since another deploy may mend that. */
@@ -21,7 +24,7 @@ export function verdictOf(name: unknown, error: unknown): unknown {
   const reason = error instanceof ServerError ? error.reason : undefined;
   if (reason === "INVALID_STEP") return invalid((error as ServerError).detail); // It names the step.
   if (reason !== "REQUEST_TOO_LARGE" && !(error instanceof InvalidInput)) return error;
-  const advice = reason ? "; to offload large values, see docs/guides/values.md" : "";
+  const advice = reason ? `; ${OFFLOAD_ADVICE}` : "";
   return invalid(about(typeof name === "string" ? name.slice(0, MAX_NAME) : "", messageOf(error) + advice));
 }
 

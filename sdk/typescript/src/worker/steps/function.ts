@@ -1,7 +1,6 @@
 // A step that runs a function, perhaps with a timeout and attempts of its own.
 import { clearTimeout, setTimeout } from "node:timers";
 import { stringify } from "../../json.js";
-import { check } from "../../losses.js";
 import { attempts, retry } from "../../options.js";
 import * as r from "../../rules.js";
 import { checksNothing, type Schema } from "../../schema.js";
@@ -13,11 +12,12 @@ import * as wire from "../../wire.js";
 import { partsOf } from "../failure.js";
 import { redact } from "../redact.js";
 import type { Plan, Store } from "./call.js";
+import { fieldsOf } from "./fields.js";
 import { isFinished } from "./journal.js";
-import { fieldsOf, valueOf } from "./plans.js";
 import { ignore } from "./promise.js";
 import type { Run } from "./run.js";
 import { inStep } from "./scope.js";
+import { checkReturned, valueOf } from "./values.js";
 
 const OPTIONS: r.Rules<StepOptions> = { maxAttempts: attempts, timeout: r.positiveSpan, retry };
 
@@ -28,6 +28,8 @@ export class FunctionPlan implements Plan {
   /** It is set if the step has attempts of its own. */
   private readonly policy: r.Fields | undefined;
   private startedAt = 0;
+  /** The function has returned in this run. */
+  private returned = false;
 
   constructor(
     private readonly run: Run,
@@ -54,7 +56,8 @@ export class FunctionPlan implements Plan {
     if (run.job.noticed) run.job.throwIfAborted(); // The function may have left its work undone.
     try {
       let json = stringify(value ?? null, "its value");
-      if (!checksNothing(schema)) json = await check(schema, json, value, "its value", run.job.client.strict);
+      if (!checksNothing(schema)) json = await checkReturned(run, name, schema, value, json);
+      this.returned = true;
       await this.storeValue(store, value === undefined ? undefined : json);
     } catch (error) {
       run.fail(name, error);
@@ -64,7 +67,8 @@ export class FunctionPlan implements Plan {
   }
 
   read(step: wire.Step): unknown {
-    return checksNothing(this.schema) ? wire.decode(step.value) : valueOf(this.schema, step, "its recorded value");
+    if (checksNothing(this.schema)) return wire.decode(step.value);
+    return valueOf(this.run, this.schema, step, "its recorded value", this.returned);
   }
 
   private get attempt(): number | undefined {
@@ -98,13 +102,13 @@ export class FunctionPlan implements Plan {
   }
 
   private storeValue(store: Store, json: string | undefined): Promise<unknown> {
-    if (json === undefined) return store(this.commonFields(), {});
+    if (json === undefined) return store(this.commonFields(), { returned: {} });
     const { job } = this.run;
     const { values } = job.client;
     const common = this.commonFields();
     const fieldsWith = (stored: string): string => `"value":{"json":${stored}},${common}`;
     const fields = values ? job.retryEncoding(() => values.encode(json)).then(fieldsWith) : fieldsWith(json);
-    return store(fields, { value: { json: JSON.parse(json) } });
+    return store(fields, { returned: { value: { json: JSON.parse(json) } } });
   }
 
   private async storeError(store: Store, error: unknown): Promise<void> {

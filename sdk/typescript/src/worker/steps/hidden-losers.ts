@@ -55,10 +55,16 @@ export class HiddenLosers {
     this.roots.delete(call);
   }
 
-  /** Throws if emptying the journal may lose a message. */
-  checkContinuation(): void {
+  /** Throws if emptying the journal or finishing may lose a message. */
+  checkEnd(): void {
     const [loser] = this.unanswered.keys();
     if (loser) throw invalid(about(loser.name, PROBLEM));
+  }
+
+  /** Follows the completion of the handler. The server counts such a message as read. */
+  warnOfUnread(): void {
+    const [loser] = this.unanswered.keys();
+    if (loser) this.run.job.warnWorker(about(loser.name, "it has lost a race, so its message is probably unread"));
   }
 
   private async check(call: Call): Promise<void> {

@@ -1,6 +1,7 @@
 // What a run knows of its task's journal. It does no I/O.
 import { createHash } from "node:crypto";
 import type * as wire from "../../wire.js";
+import type { StepName } from "./names.js";
 
 export interface Entry {
   step: wire.Step;
@@ -11,6 +12,7 @@ export interface Entry {
 export const hasFailed = ({ state }: wire.Step): boolean => state === "STEP_STATE_FAILED";
 export const isFinished = (step: wire.Step): boolean => step.state === "STEP_STATE_COMPLETED" || hasFailed(step);
 export const isWaiting = (step?: wire.Step): boolean => step?.state === "STEP_STATE_WAITING";
+export const isRetrying = (step?: wire.Step): boolean => step?.state === "STEP_STATE_RETRYING";
 export const isAbandoned = (step?: wire.Step): boolean => step?.state === "STEP_STATE_ABANDONED";
 
 export class Journal {
@@ -24,6 +26,8 @@ export class Journal {
   /** The highest order that the server has mentioned. */
   private highest = 0;
   private readonly byOrder = new Map<number, wire.Step>();
+  /** The name of the entry that has each former name. */
+  private readonly renamed = new Map<string, string>();
 
   constructor(private readonly taskId: string) {}
 
@@ -65,6 +69,12 @@ export class Journal {
     return this.entries.get(name)?.step;
   }
 
+  /** Returns the step that has this former name. */
+  formerly(formerName: string): wire.Step | undefined {
+    const name = this.renamed.get(formerName);
+    return name === undefined ? undefined : this.step(name);
+  }
+
   /** Returns the name of the step that has completed or failed with this order, if any. */
   finishedAt(order: number): string | undefined {
     const step = this.byOrder.get(order);
@@ -80,9 +90,12 @@ export class Journal {
   }
 
   /** Returns a UUID of version 5. */
-  key(name: string): string {
-    const epoch = this.epochOf(name);
-    const hash = createHash("sha1").update(this.taskId.replaceAll("-", ""), "hex").update(`${epoch}:${name}`).digest();
+  key({ recorded, identity }: StepName): string {
+    const epoch = this.epochOf(recorded);
+    const hash = createHash("sha1")
+      .update(this.taskId.replaceAll("-", ""), "hex")
+      .update(`${epoch}:${identity}`)
+      .digest();
     hash[6] = (hash.readUInt8(6) & 0x0f) | 0x50;
     hash[8] = (hash.readUInt8(8) & 0x3f) | 0x80;
     return hash.toString("hex", 0, 16).replace(/(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
@@ -96,6 +109,7 @@ export class Journal {
   private put(step: wire.Step): void {
     const position = this.entries.get(step.name)?.position ?? this.entries.size;
     this.entries.set(step.name, { step, position, children: [] });
+    if (step.formerName) this.renamed.set(step.formerName, step.name);
     if (!step.order) return;
     this.byOrder.set(step.order, step);
     this.highest = Math.max(this.highest, step.order);

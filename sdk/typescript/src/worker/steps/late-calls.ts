@@ -31,16 +31,16 @@ export class LateCalls {
   }
 
   /** Precedes the start of a call. */
-  enter({ name }: Call): void {
+  enter({ name, names: { identity } }: Call): void {
     const { journal, lateMarkers, recorder, starter } = this.run;
     if (!recorder.parallel) return;
     const burst = this.burst ?? this.beginBurst(this.run.openCalls().at(-1));
-    if (lateMarkers.has(name)) {
-      this.release(name);
+    if (lateMarkers.has(identity)) {
+      this.release(identity);
       burst.rival = undefined;
     }
     if (!burst.rival || journal.step(name)) return;
-    const marker = lateMarkers.add(name, this.given);
+    const marker = lateMarkers.add(identity, this.given);
     if (marker) starter.mark(marker, "SLEEP", now() - burst.rival.startedAt);
     burst.rival = undefined;
   }

@@ -4,8 +4,11 @@ import * as r from "../../rules.js";
 import { about } from "../../steps/errors.js";
 import type { Call } from "./call.js";
 import { invalid } from "./errors.js";
+import { isWaiting } from "./journal.js";
 import { ignore, StepPromise } from "./promise.js";
 import type { Run } from "./run.js";
+
+const MAX_RIVALS = 100;
 
 export class Races {
   private readonly waits = new Map<unknown, Call>();
@@ -33,9 +36,20 @@ export class Races {
     }
   }
 
+  /** Returns the waits for messages that may hold one which the handler has not seen. */
+  unseenReaders(): Call[] {
+    return [...this.waits.values()].filter(({ plan, seen, abandoned }) => plan.messages && !seen && !abandoned);
+  }
+
+  /** Like `abandonReaders`, for messages only. */
+  putBackMessages(): void {
+    for (const call of this.unseenReaders()) this.abandon(call, "tryFinish has abandoned it");
+  }
+
   first(promises: unknown[]): Promise<{ index: number; value: unknown }> {
     if (!promises.length) throw new InvalidInput("name at least one wait");
     const calls = promises.map((promise) => this.callOf(promise));
+    if (this.run.serverHas("wait_addresses")) this.nameRivals(calls);
     const decide = async (): Promise<{ index: number; value: unknown }> => {
       const checked = this.run.require(["parallel_waits"]);
       if (checked) await this.run.scheduler.work("first", () => checked);
@@ -51,6 +65,22 @@ export class Races {
     }, ignore);
     result.silence();
     return result;
+  }
+
+  /** Lets the server refuse what is sent to a loser while no worker runs. */
+  private nameRivals(calls: Call[]): void {
+    const { journal, starter } = this.run;
+    const names = calls.slice(0, MAX_RIVALS + 1).map(({ name }) => name);
+    // Otherwise an earlier run has made this call too.
+    const isNew = calls.some(({ name, sent }) => sent || !journal.step(name));
+    for (const call of calls) {
+      if (!call.plan.signals && !call.plan.messages) continue;
+      const rivals = new Set([...(call.rivals ?? []), ...names]);
+      rivals.delete(call.name);
+      if (!rivals.size) continue;
+      call.rivals = [...rivals].slice(0, MAX_RIVALS);
+      if (call.sent || (isNew && isWaiting(journal.step(call.name)))) starter.repeat(call);
+    }
   }
 
   private callOf(promise: unknown): Call {
@@ -83,11 +113,11 @@ export class Races {
     this.run.job.warn(about(next.name, `${problem}; if it has lost a race, use steps.first or a timeout`));
   }
 
-  private abandon(call: Call): void {
+  private abandon(call: Call, why?: string): void {
     const { run } = this;
     if (call.abandoned) return;
     call.abandoned = true;
-    call.reject(run.ending?.error ?? abandonment(call));
+    call.reject(run.ending?.error ?? abandonment(call, why));
     call.wake();
     run.journal.ahead.delete(call.name);
     run.scheduler.order.drop(call.name);
@@ -95,5 +125,5 @@ export class Races {
   }
 }
 
-const abandonment = ({ name }: Call): Error =>
-  invalid(about(name, "it has lost to another wait and was abandoned, so it cannot be awaited again"));
+const abandonment = ({ name }: Call, why = "it has lost to another wait and was abandoned"): Error =>
+  invalid(about(name, `${why}, so it cannot be awaited again`));

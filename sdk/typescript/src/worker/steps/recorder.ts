@@ -23,6 +23,8 @@ let recorders = 0;
 
 export interface StepRecord {
   name?: string;
+  formerName?: string;
+  rivals?: string[];
   /** JSON without its braces. While codecs are at work it is a promise, and the record keeps its place in the order. */
   fields?: string | Promise<string>;
   afterFailure?: boolean;
@@ -189,9 +191,12 @@ export class Recorder {
     resolve(answer);
   }
 
-  private encode({ record: { name, afterFailure }, fields }: Waiter, suspendAfter: number | undefined): string {
+  private encode({ record, fields }: Waiter, suspendAfter: number | undefined): string {
+    const { name, formerName, rivals, afterFailure } = record;
     let json = `{"leaseToken":"${this.task.leaseToken}"`;
     if (name) json += `,"name":${JSON.stringify(name)}`;
+    if (formerName) json += `,"formerName":${JSON.stringify(formerName)}`;
+    if (rivals) json += `,"rivals":${JSON.stringify(rivals)}`;
     if (fields) json += `,${fields}`;
     if (afterFailure) json += ',"afterFailure":true';
     if (this.parallel) json += `,"journalVersion":${JOURNAL_VERSION}`;

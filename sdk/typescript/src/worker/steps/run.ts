@@ -5,19 +5,20 @@
 // - Every function and record runs inside `scheduler.work`, so the run is neither suspended nor reported meanwhile.
 // - Once `ending` is set, no step begins, and only an error of a higher rank replaces it.
 import { InvalidInput, messageOf } from "../../errors.js";
-import * as r from "../../rules.js";
 import { about, Suspended } from "../../steps/errors.js";
 import { isValueError } from "../../values/errors.js";
 import { Snooze } from "../../verdicts.js";
 import * as wire from "../../wire.js";
 import type { RunningJob, JobRuntime } from "../job.js";
 import { redact } from "../redact.js";
+import { Addresses } from "./addresses.js";
 import { Call, type Plan } from "./call.js";
-import { failureIn, MAX_NAME, misfit, rank, verdictOf } from "./errors.js";
+import { failureIn, misfit, rank, verdictOf } from "./errors.js";
 import { HiddenLosers } from "./hidden-losers.js";
-import { type Entry, hasFailed, isAbandoned, isFinished, isWaiting, Journal } from "./journal.js";
+import { type Entry, hasFailed, isAbandoned, isFinished, isRetrying, isWaiting, Journal } from "./journal.js";
 import { LateCalls } from "./late-calls.js";
 import { LateMarkers } from "./late-markers.js";
+import { Names, type StepName } from "./names.js";
 import { ignore } from "./promise.js";
 import { Races } from "./races.js";
 import { Recorder, type StepRecord } from "./recorder.js";
@@ -26,6 +27,7 @@ import { currentStep } from "./scope.js";
 import { Starter } from "./starter.js";
 import { Suspension } from "./suspension.js";
 import { TimerRaces } from "./timer-races.js";
+import { Warnings } from "./warnings.js";
 
 /** How long a task pauses whose worker has yet to learn that the server was upgraded. */
 const UPGRADE_PAUSE = 2000;
@@ -41,6 +43,8 @@ function rejected(error: unknown): Promise<never> {
 
 export class Run {
   readonly journal: Journal;
+  readonly names: Names;
+  readonly addresses: Addresses;
   readonly lateMarkers: LateMarkers;
   readonly recorder: Recorder;
   readonly scheduler: Scheduler;
@@ -49,7 +53,8 @@ export class Run {
   readonly races: Races = new Races(this);
   readonly lateCalls: LateCalls = new LateCalls(this);
   readonly timerRaces: TimerRaces = new TimerRaces(this);
-  private readonly hiddenLosers: HiddenLosers = new HiddenLosers(this);
+  readonly warnings: Warnings = new Warnings(this);
+  readonly hiddenLosers: HiddenLosers = new HiddenLosers(this);
   /** Those that have yet to get their outcome. */
   readonly calls = new Map<string, Call>();
   /** What has ended the run. It takes the place of whatever the handler returns or throws. */
@@ -63,6 +68,8 @@ export class Run {
     readonly runtime: JobRuntime,
   ) {
     this.journal = new Journal(task.id);
+    this.names = new Names(this.journal, this.serverHas("renamed_steps"));
+    this.addresses = new Addresses(this.journal);
     this.lateMarkers = new LateMarkers(this.journal);
     this.scheduler = new Scheduler(this);
     this.recorder = new Recorder(job, task, !runtime.test, (records) =>
@@ -73,6 +80,15 @@ export class Run {
   /** The run or its handler has ended. */
   get over(): boolean {
     return this.closed || !!this.ending;
+  }
+
+  get hasJournal(): boolean {
+    return !!this.task.journal || this.journal.entries.size > 0;
+  }
+
+  /** Whether the server had a feature at the time of the poll. Those that it is asked for build on "parallel_waits". */
+  serverHas(feature: string): boolean {
+    return !this.task.missingFeatures?.some((name) => name === feature || name === "parallel_waits");
   }
 
   /** Returns the calls to which a branch of the handler may yet react, the oldest first. */
@@ -108,13 +124,14 @@ export class Run {
     }
   }
 
-  step<T>(name: string, plan: () => Plan<T>): Promise<T> {
+  step<T>(name: string, plan: (names: StepName) => Plan<T>): Promise<T> {
     return this.admit(name, () => {
-      this.checkName(name);
-      const call = new Call(name, plan(), this.scheduler.turns, this.awaited);
+      const names = this.names.take(name);
+      const call = new Call(names, plan(names), this.scheduler.turns, this.awaited);
       this.checkEntry(call);
+      this.addresses.enter(names, call.plan.signals);
       this.lateCalls.enter(call);
-      this.calls.set(name, call);
+      this.calls.set(call.name, call);
       this.races.enter(call);
       this.scheduler.enter(call);
       void this.perform(call);
@@ -124,7 +141,7 @@ export class Run {
 
   /** Ends the run, and calls `record` when the running steps have finished, unless one of them fails. */
   continueAsNew(name: string, record: () => Promise<unknown>): Promise<never> {
-    this.hiddenLosers.checkContinuation();
+    this.hiddenLosers.checkEnd();
     const suspended = this.end(new Suspended(name));
     this.races.abandonReaders();
     const afterOthers = async (action: () => unknown): Promise<void> => {
@@ -164,11 +181,16 @@ export class Run {
 
   /** Like `close`, for a handler that has returned. */
   async complete(): Promise<void> {
-    if (!this.ending) this.starter.recordAbandoned();
+    if (!this.ending) {
+      // A message that such a wait has consumed then counts as unread.
+      for (const call of this.races.unseenReaders()) this.starter.abandon(call);
+      this.starter.recordAbandoned();
+    }
     // An open branch may have been on its way to the step.
     const leftOut = !this.openCalls().length && this.journal.completedBesides(this.scheduler.order.called);
     await this.close();
-    if (leftOut) this.job.warn(about(leftOut, LEFT_OUT));
+    this.hiddenLosers.warnOfUnread();
+    if (leftOut) await this.warnings.changed(about(leftOut, LEFT_OUT));
   }
 
   /** Takes no more steps, lets the running ones finish, and throws what has ended the run. */
@@ -234,12 +256,12 @@ export class Run {
     }
   }
 
-  private outcomeOf({ name, plan }: Call, { step, children }: Entry): unknown {
+  private outcomeOf({ name, names, plan }: Call, { step, children }: Entry): unknown {
     this.journal.ahead.delete(name);
     if (hasFailed(step)) {
       this.starter.failures++;
       this.lateCalls.giving(step.order);
-      throw failureIn(step);
+      throw failureIn(step, names.given);
     }
     const refuse = (error: unknown): never => {
       throw this.end(isValueError(error) ? error : misfit(name, messageOf(redact(this.job.client, error))));
@@ -252,20 +274,13 @@ export class Run {
     }
   }
 
-  /** The server checks names too, but only after the function has run. */
-  private checkName(name: string): void {
-    const valid = /^\P{Cc}+$/u.test(r.text(name)) && Buffer.byteLength(name) <= MAX_NAME;
-    r.expect(valid, `a name of 1 to ${MAX_NAME} bytes without control characters`, name);
-    if (this.scheduler.order.called.has(name))
-      throw new InvalidInput("the name is used twice; in a loop, put an index into it");
-  }
-
   private checkEntry({ name, plan: { type, children = 0 } }: Call): void {
     const entry = this.journal.entries.get(name);
     if (!entry) return;
     const was = entry.step.type.replace("STEP_TYPE_", "");
     if (was !== type) throw misfit(name, `it is recorded as ${was}, not as ${type}; give it another name`);
-    if (entry.children.length !== children && !isAbandoned(entry.step)) {
+    const inParts = isRetrying(entry.step) && entry.children.length < children && this.serverHas("large_gathers");
+    if (entry.children.length !== children && !isAbandoned(entry.step) && !inParts) {
       throw misfit(name, `it had ${entry.children.length} children, and now has ${children}`);
     }
   }

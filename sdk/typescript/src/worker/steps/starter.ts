@@ -4,7 +4,7 @@ import { about, Suspended } from "../../steps/errors.js";
 import { now } from "../../retries.js";
 import type * as wire from "../../wire.js";
 import { afterMicrotasks } from "../turns.js";
-import type { Call, Store } from "./call.js";
+import type { Call, Store, StoreOptions } from "./call.js";
 import { hasFailed, isAbandoned, isFinished, isWaiting } from "./journal.js";
 import { ignore } from "./promise.js";
 import type { Run } from "./run.js";
@@ -32,7 +32,7 @@ export class Starter {
     return this.abandoned.length + this.markers.length > 0;
   }
 
-  /** The server notify of it only if the handler goes on. */
+  /** The server is told of it only if the handler goes on. */
   abandon(call: Call): void {
     if (!isAbandoned(this.run.journal.step(call.name))) this.abandoned.push({ call, elapsed: now() - call.startedAt });
   }
@@ -57,6 +57,17 @@ export class Starter {
     }
   }
 
+  /** Records a wait once more, since it has got rivals after it began. */
+  repeat(call: Call): void {
+    const { run } = this;
+    void run.scheduler.work(call.name, async () => {
+      await call.begun;
+      if (run.over || call.abandoned || !isWaiting(run.journal.step(call.name))) return;
+      await call.plan.begin((fields) => this.store(call, false, fields));
+      if (run.scheduler.open.has(call) && !isWaiting(run.journal.step(call.name))) call.wake();
+    });
+  }
+
   /** On a server without "parallel_waits", lets the next wait take its turn. */
   nextWait(): void {
     this.turn();
@@ -67,7 +78,7 @@ export class Starter {
     if (this.run.journal.ahead.size) this.run.journal.ahead.clear();
     this.run.timerRaces.review();
     if (this.abandons) this.recordAbandoned();
-    const store: Store = (fields, returned) => this.store(call, afterFailure, fields, returned);
+    const store: Store = (fields, options) => this.store(call, afterFailure, fields, options);
     if (call.isWait) return this.startWait(call, store);
     if (call.plan.type === "RUN") this.announceFunction(call.name, afterFailure);
     return this.barrier ? this.barrier.then(() => this.begin(call, store)) : this.begin(call, store);
@@ -83,9 +94,9 @@ export class Starter {
       await before;
       if (!run.recorder.parallel && !run.over) await this.takeTurn();
       if (run.over) return;
-      await this.begin(call, (fields) => {
+      await this.begin(call, (fields, options) => {
         if (run.recorder.parallel) next();
-        return store(fields);
+        return store(fields, options);
       });
     } finally {
       next();
@@ -131,22 +142,34 @@ export class Starter {
     call: Call,
     afterFailure: boolean,
     fields: Parameters<Store>[0],
-    returned: Parameters<Store>[1],
+    { returned, partial }: StoreOptions = {},
   ): Promise<wire.Step> {
     const { journal, recorder } = this.run;
-    const { name, plan, isWait } = call;
+    const { name, names, plan, isWait, rivals } = call;
+    const formerName = names.identity === name ? undefined : names.identity;
+    call.sent = true;
     const answer = await recorder.record({
       name,
+      formerName,
+      rivals,
       fields,
       afterFailure,
       short: !!returned,
-      waits: isWait,
+      waits: isWait && !partial,
     });
     const { order } = answer;
     let { step } = answer;
     if (!step && !returned) throw new Error(about(name, "the server's answer lacks it"));
     const epoch = journal.epochOf(name);
-    step ??= { name, type: "STEP_TYPE_RUN", state: "STEP_STATE_COMPLETED", value: returned?.value, epoch, order };
+    step ??= {
+      name,
+      formerName,
+      type: "STEP_TYPE_RUN",
+      state: "STEP_STATE_COMPLETED",
+      value: returned?.value,
+      epoch,
+      order,
+    };
     // A gather stays open until the results of its children have been read.
     const unread = plan.children && isFinished(step) && !hasFailed(step);
     journal.answered({ order, step: unread ? { ...step, state: "STEP_STATE_WAITING", order: undefined } : step });

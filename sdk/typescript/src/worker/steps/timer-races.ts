@@ -100,8 +100,8 @@ export class TimerRaces {
   }
 
   /** The key changes when a redrive discards the step. */
-  private markerName({ name }: Call): string {
-    return `${MARKER}${Array.from(name).slice(0, MAX_QUOTED).join("")} ${this.run.journal.key(name)}`;
+  private markerName({ names }: Call): string {
+    return `${MARKER}${Array.from(names.identity).slice(0, MAX_QUOTED).join("")} ${this.run.journal.key(names)}`;
   }
 
   private warn({ name }: Call, problem: string): void {

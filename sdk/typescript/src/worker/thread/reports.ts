@@ -7,7 +7,7 @@ import { type Answer, answerOf, fitting, retryable, type Transport } from "../..
 import type * as wire from "../../wire.js";
 import { diskFull, FULL_DISK_PAUSE, retryableSoon } from "../disk-full.js";
 import type { Outcome, Plan, Stored as Entry } from "../messages.js";
-import { actionOf, completionBody, partitionOf, reportBody } from "../requests.js";
+import { actionOf, completionBody, partitionOf, reportBody, unreadWarning } from "../requests.js";
 import { log, post } from "./log.js";
 
 const MAX_REQUESTS = 2;
@@ -124,6 +124,7 @@ export class Reports {
     const again = entries.filter((entry, i) => {
       const answer = answers[i];
       if (answer instanceof ServerError) return this.refused(entry, answer);
+      if (answer?.unreadMessages) log("warn", unreadWarning(entry.task, answer.unreadMessages));
       this.stored(action, entry);
       return false;
     });
