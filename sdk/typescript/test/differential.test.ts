@@ -6,8 +6,8 @@ import { listSteps } from "@switchyard/sdk/steps";
 import type { TestServer } from "@switchyard/sdk/testing";
 import { expect } from "vitest";
 import { type Effects, part, programOf, randomOf } from "./differential/program.js";
-import { type Event, StandIn } from "./differential/stand-in.js";
-import { all, test } from "./helpers.js";
+import { type Event, type Signal, StandIn } from "./differential/stand-in.js";
+import { all, test, warnings } from "./helpers.js";
 
 const AT_ONCE = 50;
 const { DIFFERENTIAL_PROGRAMS = AT_ONCE, DIFFERENTIAL_RELEASED } = process.env;
@@ -18,19 +18,24 @@ const firstSeeds = Array.from(
 
 const flow = defineTask({ kind: "flow", maxAttempts: -1, retry: { initial: 0 } });
 
-async function prepare({ client }: TestServer, seed: number, index: number) {
+async function prepare({ client }: TestServer, seed: number) {
   const id = randomUUID();
   const random = randomOf(seed);
   const program = programOf(random, !!DIFFERENTIAL_RELEASED);
-  const standIn = new StandIn(id, random);
+  const standIn = new StandIn(id, random, !!DIFFERENTIAL_RELEASED);
   const wanted = { result: await standIn.execute(program), effects: standIn.effects };
-  const handle = await client.add(flow, index, { id });
+  const handle = await client.add(flow, [], { id });
   return { seed, program, wanted, handle, events: standIn.events, effects: {} as Effects, starts: 0 };
 }
 
 async function apply(yard: TestServer, handle: TaskHandle, event: Event): Promise<unknown> {
   if (event.type === "timeOut") return yard.timeOut(handle);
-  if (event.type !== "children") return handle[event.type](event.name, event.value);
+  if (event.type === "send") return handle.send(event.name, event.value);
+  if (event.type !== "children") {
+    const { name, value, late } = event;
+    const signaled = await (event.type === "signal" ? handle.signal(name, value) : handle.answer(name, value));
+    return expect(signaled, name).toMatchObject({ late, received: !late });
+  }
   const children = await all(yard.client.queues.tasks(part.queue, { key: event.key }));
   return Promise.all(children.map(({ id, key }) => yard.client.handleOf(part, id, { key }).reschedule()));
 }
@@ -46,19 +51,25 @@ test.for(cases)(
   "programs from seed $from agree with an uninterrupted run (restarts: $restarts)",
   { timeout: 600_000 },
   async ({ from, restarts }, { yard }) => {
-    const runs = await Promise.all(Array.from({ length: AT_ONCE }, (_, i) => prepare(yard, from + i, i)));
+    warnings(); // Late signals and unread messages cause them.
+    const runs = await Promise.all(Array.from({ length: AT_ONCE }, (_, i) => prepare(yard, from + i)));
     const handlers = [
       part.handle((input) => input),
-      flow.handle((index, { steps }) => {
-        const run = runs[index as number];
+      flow.handle((input, { id, steps }) => {
+        const run = runs.find(({ handle }) => handle.id === id)!;
+        const earlier = input as string[];
         const ended = (name: string) => recorded(run.handle, name);
-        return run.program({ steps, effects: run.effects, starts: run.starts++, passed: [], ended });
+        return run.program({ steps, effects: run.effects, earlier, starts: run.starts++, passed: [], ended });
       }),
     ];
     const drain = () => yard.drain(handlers, { skipDelays: false, restartAfterSteps: restarts, allowDead: true });
     for (await drain(); runs.some(({ events }) => events.length); await drain()) {
       for (const { seed, handle, events } of runs.filter(({ events }) => events.length)) {
-        await apply(yard, handle, events.shift()!).catch((error) => expect.soft(error, `seed ${seed}`).toBeUndefined());
+        do {
+          await apply(yard, handle, events.shift()!).catch((error) =>
+            expect.soft(error, `seed ${seed}`).toBeUndefined(),
+          );
+        } while ((events[0] as Signal | undefined)?.hasty);
       }
     }
     for (const { seed, handle, effects, wanted } of runs) {

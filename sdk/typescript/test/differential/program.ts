@@ -18,6 +18,8 @@ export const part = defineTask({ kind: "part" });
 export type Effects = Record<string, string[]>;
 
 export interface World {
+  /** What the program has made of each journal that it has continued from. */
+  earlier: string[];
   steps: WorkflowSteps;
   effects: Effects;
   /** How often the handler has started before. */
@@ -54,6 +56,8 @@ class Generator {
   constructor(
     private readonly random: Random,
     private readonly onlyReleasedCalls: boolean,
+    /** A continuation refuses losers that go on and may consume a message. */
+    private readonly continues: boolean,
   ) {}
 
   block(depth: number, least = 1): Operation {
@@ -71,7 +75,8 @@ class Generator {
   private operation(depth: number): Operation {
     const simple = [this.step, this.step, this.gate, this.raceOfSteps];
     if (!this.onlyReleasedCalls) simple.push(this.message, this.first, this.ownAttempts);
-    const nested = [this.race, this.race, this.parallel, this.loop, this.saga];
+    if (this.continues) simple.push(this.approval, this.approval);
+    const nested = [...(this.continues ? [] : [this.race, this.race]), this.parallel, this.loop, this.saga];
     return depth && this.random(3) ? this.pick(nested).call(this, depth - 1) : this.pick(simple).call(this);
   }
 
@@ -123,6 +128,14 @@ class Generator {
       world.passed.push(name);
       return value;
     };
+  }
+
+  /** It often leaves a wait that a late signal can be sent for. */
+  private approval(): Operation {
+    return this.pick<Operation>([
+      ({ steps }, name) => steps.receive(name, { timeout: this.timeOf(name) }),
+      ({ steps }, name) => steps.first([steps.receive(`${name}.yes`), steps.receive(`${name}.no`)]),
+    ]);
   }
 
   private message(): Operation {
@@ -213,9 +226,11 @@ const gatherInAnyOrder: Operation = async ({ steps, starts }, name) => {
 };
 
 export function programOf(random: Random, onlyReleasedCalls: boolean): Program {
-  const main = new Generator(random, onlyReleasedCalls).block(2, 2);
+  const continuations = onlyReleasedCalls || random(3) ? 0 : 1 + random(2);
+  const main = new Generator(random, onlyReleasedCalls, continuations > 0).block(2, 2);
   return async (world) => {
     const values = await main(world, "s", { inbox: "s", last: null }).catch(typeOf);
-    return JSON.stringify({ values, passed: world.passed });
+    const outcomes = [...world.earlier, JSON.stringify({ values, passed: world.passed })];
+    return outcomes.length > continuations ? outcomes : world.steps.continueAsNew(outcomes);
   };
 }

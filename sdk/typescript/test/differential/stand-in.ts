@@ -5,12 +5,29 @@ import { NotRetryable, type Prepared } from "@switchyard/sdk";
 import { StepFailed } from "@switchyard/sdk/steps";
 import type { Effects, Program, Random } from "./program.js";
 
+/** With "answer", the name is an address. One that is `hasty` follows the event before it while no worker runs. */
+export interface Signal {
+  type: "signal" | "answer";
+  name: string;
+  value: number;
+  late: boolean;
+  hasty?: boolean;
+}
+
 export type Event =
-  { type: "timeOut" } | { type: "signal" | "send"; name: string; value: number } | { type: "children"; key: string };
+  Signal | { type: "timeOut" } | { type: "send"; name: string; value: number } | { type: "children"; key: string };
+
+class Continuation {
+  constructor(readonly earlier: string[]) {}
+}
 
 interface Wait {
   timeout: number;
   signal?: string;
+  address?: string;
+  epoch: number;
+  /** A signal has been sent for it. */
+  signaled?: boolean;
   inbox?: string;
   children?: readonly Prepared[];
   /** The message that it has consumed. */
@@ -24,27 +41,41 @@ export class StandIn {
   private readonly waits = new Map<Promise<unknown>, Wait>();
   private readonly open = new Set<Wait>();
   private unread: { name: string; value: number }[] = [];
+  private epoch = 0;
+  /** The waits that the last event has found open, if the server alone can tell which it has ended. */
+  private justOpen: Wait[] = [];
 
   constructor(
     private readonly taskId: string,
     private readonly random: Random,
+    private readonly onlyReleasedCalls: boolean,
   ) {}
 
-  async execute(program: Program): Promise<unknown> {
+  async execute(program: Program, earlier: string[] = []): Promise<unknown> {
     let running = 0;
     let over = false;
     const ended = () => {
       running++;
       return turn().then(() => running--);
     };
-    const result = program({ steps: this as never, effects: this.effects, starts: 0, passed: [], ended });
+    const result = program({ steps: this as never, effects: this.effects, earlier, starts: 0, passed: [], ended });
     void result.finally(() => (over = true));
-    for (await turn(); !over; await turn()) if (!running) this.happen();
-    return result;
+    for (await turn(); !over; await turn()) if (!running && !this.sendLate()) this.happen();
+    const outcome = await result;
+    if (!(outcome instanceof Continuation)) return outcome;
+    this.epoch++;
+    return this.execute(program, outcome.earlier);
+  }
+
+  continueAsNew(earlier: string[]) {
+    return new Continuation(earlier);
   }
 
   key(name: string): string {
-    const hash = createHash("sha1").update(this.taskId.replaceAll("-", ""), "hex").update(`0:${name}`).digest();
+    const hash = createHash("sha1")
+      .update(this.taskId.replaceAll("-", ""), "hex")
+      .update(`${this.epoch}:${name}`)
+      .digest();
     hash[6] = (hash[6] & 0x0f) | 0x50;
     hash[8] = (hash[8] & 0x3f) | 0x80;
     return hash.toString("hex", 0, 16).replace(/(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
@@ -67,7 +98,11 @@ export class StandIn {
   }
 
   receive(signal: string, options?: { timeout: number }) {
-    return this.wait({ signal, ...options });
+    return this.wait({
+      signal,
+      address: `${this.key(signal)}.${Buffer.from(signal).toString("base64url")}`,
+      ...options,
+    });
   }
 
   nextMessage(_: string, inbox: string, options?: { timeout: number }) {
@@ -90,7 +125,7 @@ export class StandIn {
   }
 
   private wait(fields: Partial<Wait>): Promise<unknown> {
-    const wait = { timeout: Infinity, ...fields } as Wait;
+    const wait = { timeout: Infinity, epoch: this.epoch, ...fields } as Wait;
     const promise = new Promise((resolve) => {
       wait.end = (value) => {
         this.open.delete(wait);
@@ -113,6 +148,25 @@ export class StandIn {
     }
   }
 
+  /** Perhaps sends a signal for a wait that is over, which must change nothing. */
+  private sendLate(): boolean {
+    if (this.onlyReleasedCalls || this.random(2)) return false;
+    const over = [...this.waits.values()].filter((wait) => wait.signal && !wait.signaled && !this.open.has(wait));
+    const wait = over.find((one) => this.justOpen.includes(one)) ?? over[this.random(over.length)];
+    if (!wait) return false;
+    const hasty = this.justOpen.includes(wait);
+    if (!hasty) this.justOpen = [];
+    // After a continuation, the name belongs to a new wait.
+    this.signal(wait, (hasty || wait.epoch === this.epoch) && !!this.random(3), { late: true, hasty });
+    return true;
+  }
+
+  private signal(wait: Wait, named: boolean, fate: Pick<Signal, "late" | "hasty">): void {
+    const name = named ? wait.signal! : wait.address!;
+    this.events.push({ type: named ? "signal" : "answer", name, value: this.events.length, ...fate });
+    wait.signaled = true;
+  }
+
   private happen(): void {
     const open = [...this.open];
     const wait = open[this.random(open.length)];
@@ -121,15 +175,17 @@ export class StandIn {
     // Some messages come before their wait.
     const inboxes = [...this.waits.values()].flatMap(({ inbox }) => inbox ?? []);
     const inbox = this.random(3) ? wait.inbox : inboxes[this.random(inboxes.length)];
+    this.justOpen = open;
     if (inbox && !timesOut) {
       this.events.push({ type: "send", name: inbox, value });
       this.unread.push({ name: inbox, value });
       this.deliver();
     } else if (wait.signal && !timesOut) {
-      this.events.push({ type: "signal", name: wait.signal, value });
+      this.signal(wait, this.onlyReleasedCalls || !this.random(2), { late: false });
       wait.end(value);
     } else if (wait.children) {
       this.events.push({ type: "children", key: wait.children[0].key });
+      this.justOpen = [];
       wait.end(wait.children.map(({ input }) => input));
     } else {
       this.events.push({ type: "timeOut" });
