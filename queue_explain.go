@@ -31,6 +31,8 @@ const (
 	QueueHoldsDeadLetters   QueueCause = "dead_letters"
 	QueueHasExpiredTasks    QueueCause = "expired"
 	QueueHasNoWorkerOfKind  QueueCause = "no_worker_of_kind"
+	QueueIsBackingOff       QueueCause = "backing_off"
+	QueueHasRetryingTasks   QueueCause = "retrying"
 	QueueIsBlocked          QueueCause = "blocked"
 )
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/lag"
 	"github.com/switchyard-dev/switchyard/internal/matching/observe/depth"
 	"github.com/switchyard-dev/switchyard/internal/matching/observe/trend"
@@ -75,9 +76,17 @@ func (h *host) report(c *partition.Partition, leaving bool) {
 	if !leaving {
 		r = workersProto(c.Workers())
 	}
+	if h.e.Level.Level() >= feature.Sixth {
+		holding := c.Holding()
+		r.HeldUntil = holding.Until
+		r.HeldKeys = int32(holding.Keys)
+		r.KeysHeldUntil = holding.KeysUntil
+	}
 	// Tasks that nobody takes cause no turns, but have to be in every report.
 	untaken := len(r.GetKinds().GetWaiting()) > 0
-	a.turned.Store(untaken)
+	// So do holds.
+	standing := untaken || r.HeldUntil != 0 || r.HeldKeys > 0
+	a.turned.Store(standing)
 	seen := c.Observe()
 	r.LongestWaitSeconds, seen.Measures.LongestWait = time.Duration(seen.Measures.LongestWait).Seconds(), 0
 	events := seen.Events
@@ -96,7 +105,7 @@ func (h *host) report(c *partition.Partition, leaving bool) {
 	a.reportedAt = a.at
 	released := events[partition.StatSnoozed] + events[partition.StatReleased]
 	r.Released, a.released = released-a.released, released
-	if r.Added+r.Completed+r.Failed+r.Released > 0 || r.LeaseSeconds > 0 || len(r.Workers) > 0 || r.Silent != nil || r.Throttled > 0 || untaken {
+	if r.Added+r.Completed+r.Failed+r.Released > 0 || r.LeaseSeconds > 0 || len(r.Workers) > 0 || r.Silent != nil || r.Throttled > 0 || standing {
 		h.e.trends.Add(r, leaving)
 	}
 }
@@ -146,6 +155,7 @@ func trendCount(c depth.Count) trend.Count {
 	return trend.Count{
 		Ready: c.Ready, Leased: int32(min(c.Leased, math.MaxInt32)), Age: c.Age, Paused: c.Paused, RateLimit: c.RateLimit, Concurrency: c.Concurrency,
 		Held: c.Held > 0, Delayed: c.Delayed > 0, Dead: c.Dead > 0, DeadLetters: c.DeadLetters,
+		Retrying: uint16(min(c.Retrying, math.MaxUint16)),
 	}
 }
 

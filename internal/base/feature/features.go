@@ -49,6 +49,12 @@ const DecimalSpellings = "decimal_spellings"
 // UnreadablePayloads is the feature that counts the encrypted or offloaded payloads that a filter could not read.
 const UnreadablePayloads = "unreadable_payloads"
 
+// FullSearch is the feature that searches headers, results and earlier errors, leaves out children, and knows when a run first started.
+const FullSearch = "full_search"
+
+// ReportedHolds is the feature by which partitions tell the history owner of their holds.
+const ReportedHolds = "reported_holds"
+
 // BrokenLinks is the feature that gossips which nodes cannot call each other, and keeps partitions away from them.
 const BrokenLinks = "broken_links"
 
@@ -188,6 +194,8 @@ var All = []Feature{
 	{RemoteHandlers, Fifth},
 
 	{UnreadablePayloads, Sixth},
+	{FullSearch, Sixth},
+	{ReportedHolds, Sixth},
 	{BrokenLinks, Sixth},
 	{FailedSteps, Sixth},
 	{AbandonedPolls, Sixth},

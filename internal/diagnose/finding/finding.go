@@ -17,6 +17,8 @@ type Finding struct {
 	Rate, Baseline, Share float64
 	// Time is a duration, and Usual is the duration that it is compared with.
 	Time, Usual time.Duration
+	// Until is when Time ends, if it is that of a hold.
+	Until time.Time
 	// Attempt is the number of an attempt, and Partitions the number of partitions of the queue.
 	Attempt, Partitions int
 	// Queue is empty in a queue's findings about itself. Name is a key, a kind or a step.
@@ -34,6 +36,8 @@ type Cause string
 // Causes that apply to both queues and tasks.
 const (
 	Paused           Cause = "paused"
+	BackingOff       Cause = "backing_off"
+	KeysBackingOff   Cause = "keys_backing_off"
 	NoWorkers        Cause = "no_workers"
 	RateLimit        Cause = "rate_limit"
 	ConcurrencyLimit Cause = "concurrency_limit"
@@ -65,6 +69,7 @@ const (
 	KeysStopped       Cause = "keys_stopped"
 	KeysNotMoved      Cause = "keys_not_moved"
 	TasksDelayed      Cause = "tasks_delayed"
+	TasksRetrying     Cause = "tasks_retrying"
 	TasksSuspended    Cause = "tasks_suspended"
 	TasksDead         Cause = "tasks_dead"
 	RecentFailures    Cause = "recent_failures"

@@ -33,10 +33,11 @@ func (f Finding) Text() string {
 	pace := when(f.Rate > 0, " at %s/s", number(f.Rate))
 	switch f.Cause {
 	case Paused:
-		if f.Time > 0 {
-			return queueIs + "held back by a worker for another " + span(f.Time)
-		}
 		return queueIs + "paused"
+	case BackingOff:
+		return queueIs + f.backingOff()
+	case KeysBackingOff:
+		return f.heldKeys() + when(f.Queue != "", " of queue %q", f.Queue) + cmp.Or(when(f.Name != "" || f.Keys == 1, " is "), " are ") + f.backingOff()
 	case NoWorkers:
 		return "no workers are polling" + when(f.Queue != "", " queue %q", f.Queue)
 	case RateLimit:
@@ -87,7 +88,9 @@ func (f Finding) Text() string {
 	case KeysStopped:
 		return tasksAre + " held because key concurrency is 0"
 	case TasksDelayed:
-		return tasksAre + " delayed or retrying"
+		return tasksAre + " delayed"
+	case TasksRetrying:
+		return f.count("task waits", "tasks wait") + " for a retry"
 	case TasksSuspended:
 		return tasksAre + " sleeping or waiting for signals or children"
 	case TasksDead:
@@ -221,11 +224,28 @@ func (f Finding) Text() string {
 
 // IsState reports whether the text of a queue's finding completes "the queue is".
 func (c Cause) IsState() bool {
-	return slices.Contains([]Cause{Idle, KeepingUp, Paused, RateLimit, ConcurrencyLimit, Throttled, Draining}, c)
+	return slices.Contains([]Cause{Idle, KeepingUp, Paused, BackingOff, RateLimit, ConcurrencyLimit, Throttled, Draining}, c)
 }
 
 func (f Finding) count(one, many string) string {
 	return cmp.Or(when(f.About, "about "), when(f.AtLeast, "at least ")) + text.Counted(f.Tasks, one, many)
+}
+
+// backingOff names the zone, because the server does not know that of the reader.
+func (f Finding) backingOff() string {
+	layout := cmp.Or(when(f.Time > 12*time.Hour, "Jan 2 15:04"), time.TimeOnly)
+	return "backing off until " + f.Until.UTC().Format(layout) + " UTC" + when(f.Time > 0, " (another %s)", span(f.Time)) + ", as a worker has asked"
+}
+
+// heldKeys names the only key, or else counts them. Without a name or a count, it is the empty key.
+func (f Finding) heldKeys() string {
+	switch {
+	case f.Name != "":
+		return fmt.Sprintf("fairness key %q", f.Name)
+	case f.Keys > 0:
+		return text.Plural(f.Keys, "fairness key")
+	}
+	return "tasks without a fairness key"
 }
 
 func (f Finding) workersGone() string {

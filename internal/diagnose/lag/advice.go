@@ -26,6 +26,8 @@ func (q *queue) advise() {
 	if q.Silent.Tasks > 0 && !q.stranded() {
 		q.report(q.Silent.Finding())
 	}
+	q.judgeHolds()
+	q.judgeRetries()
 	q.judgeKinds()
 	q.judgeExpiry()
 	if u := q.Unheard; u.Tasks > 0 {
@@ -47,7 +49,7 @@ func (q *queue) advise() {
 	if share := q.FailRate / (q.FailRate + q.CompleteRate); share >= notableShare && q.Cause != Failures && !q.Paused {
 		q.report(finding.Finding{Cause: finding.AttemptsFailing, Share: share}, finding.Remedy{Action: finding.ShowErrors})
 	}
-	quiet := q.Cause == None || q.Cause == Held || q.Cause == Blocked || q.Cause == Expired
+	quiet := q.Cause == None || q.Cause == Held || q.Cause == Blocked || q.Cause == Expired || q.Cause == Retrying
 	if q.Suspended > 0 && quiet && !finding.Has(q.Findings, finding.TasksSuspended) {
 		q.report(q.suspended())
 	}
@@ -129,7 +131,7 @@ func (q *queue) remedies(first finding.Cause) []finding.Remedy {
 		return all
 	case q.Cause == Expired:
 		return do(finding.ListExpired, 0)
-	case first == finding.TasksDead, q.Cause == Held && q.Dead+q.Retrying > 0:
+	case first == finding.TasksDead, first == finding.TasksRetrying, q.Cause == Held && q.Dead+q.Retrying > 0:
 		// A failed task keeps its key, and holds up its dependents.
 		return do(finding.ShowErrors, 0)
 	case q.Cause == Held:

@@ -15,7 +15,7 @@ const timeToAct = 10 * time.Second
 func (q *queue) judgeExpiry() {
 	if q.Expired > 0 {
 		lost := finding.Finding{Cause: finding.TasksExpired, Tasks: q.Expired}
-		if q.Cause != None {
+		if q.Cause != None && q.Cause != Retrying {
 			q.report(lost)
 		} else {
 			// A queue that lost its backlog to expiry has not kept up.

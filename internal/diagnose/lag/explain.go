@@ -30,6 +30,8 @@ const (
 	DeadLetters                       // the tasks have died in other queues, and wait for a person
 	Expired                           // nothing else applies, but tasks have recently expired before they started
 	NoWorkerOfKind                    // workers wait beside tasks of kinds that they do not take
+	BackingOff                        // a hold keeps back the queue, or the fairness keys of most ready tasks
+	Retrying                          // nothing else applies, but many tasks wait for a retry
 )
 
 // Defaults of Options.
@@ -112,7 +114,7 @@ func Explain(s State, minutes []Minute, o Options) Explanation {
 	q.findRates()
 	q.findGrowth()
 	q.Behind = s.Ready > 0 && s.Age > o.LateAfter && !s.Paused
-	if gain := q.CompleteRate - q.AddRate; q.waiting && gain > 0 && q.growth == 0 && s.Workers > 0 && !q.stopped() && !q.stalled && !s.Throttle.ForGood {
+	if gain := q.CompleteRate - q.AddRate; q.waiting && gain > 0 && q.growth == 0 && s.Workers > 0 && !q.stopped() && !s.Hold.whole() && !q.stalled && !s.Throttle.ForGood {
 		q.DoneIn = time.Duration(min(max(q.backlog()/gain, q.throttledSeconds(), 1), maxSeconds)) * time.Second
 	}
 	q.findSince()
@@ -229,6 +231,8 @@ func (q *queue) limit() Cause {
 	switch {
 	case q.Paused:
 		return Paused
+	case q.Hold.whole():
+		return BackingOff
 	case q.RateLimit == 0 && q.Ready > 0:
 		return RateLimit
 	case q.Concurrency == 0 && q.Ready > 0:
@@ -260,7 +264,11 @@ func (q *queue) findCause() (Cause, finding.Finding) {
 	case q.stranded():
 		return Stalled, q.Silent.Finding()
 	case limit == Paused:
-		return limit, finding.Finding{Cause: finding.Paused, Time: q.HeldFor}
+		return limit, finding.Finding{Cause: finding.Paused}
+	case limit == BackingOff:
+		return limit, q.queueHold()
+	case q.keysBackOff(limit):
+		return BackingOff, q.keyHolds()
 	case limit == RateLimit && q.RateLimit >= 0 && q.CompleteRate+q.FailRate >= q.RateLimit/2:
 		return limit, finding.Finding{Cause: finding.RateLimit, Rate: q.RateLimit}
 	case limit == RateLimit:
@@ -302,8 +310,12 @@ func (q *queue) findCause() (Cause, finding.Finding) {
 		return q.compareRates()
 	case q.Held > 0:
 		return Held, counted(finding.TasksHeld, q.Held)
+	case q.manyRetry():
+		return Retrying, q.retries()
 	case q.Silent.Tasks > 0 && q.Recent.Completed == 0:
 		return None, finding.Finding{Cause: finding.NoCompletions}
+	case q.Retrying > 0:
+		return None, q.retries()
 	case q.Leased+q.Ready > 0 && q.CompleteRate == 0 && q.seen.Completed == 0:
 		// Nothing has been measured yet, because the server or the queue is new.
 		return None, finding.Finding{Cause: finding.NoRatesYet}

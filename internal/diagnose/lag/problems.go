@@ -36,6 +36,8 @@ func Symptoms(s *State, e *Explanation) (all []Symptom) {
 		all = append(all, Symptom{ProblemNoWorkers, finding.Finding{Cause: finding.NoWorkers}})
 	}
 	switch t := e.Trouble; {
+	case e.Cause == BackingOff && e.PutBack:
+		// A worker releases the task that makes it back off. If that goes on for long, the queue is behind.
 	case t != nil && (t.Cause == finding.AttemptsFailing || t.Cause == finding.AttemptsReleased):
 		all = append(all, Symptom{ProblemFailing, *t})
 	case t != nil:

@@ -37,6 +37,10 @@ func Harm(s *State, e *Explanation) int64 {
 	switch {
 	case e.Behind:
 		harm = float64(max(s.Ready+s.Held, 1)) * (1 + math.Log10(max(s.Age.Minutes(), 1)))
+	case e.Cause == BackingOff:
+		harm = float64(max(s.Ready, 1))
+	case e.Cause == Retrying:
+		harm = float64(s.Retrying)
 	case e.Cause == Stalled, e.Cause == Blocked, e.Cause == Expired:
 		harm = float64(max(s.Ready+s.Leased+s.Held+s.Expired, 1))
 	}

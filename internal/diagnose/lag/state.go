@@ -14,8 +14,7 @@ const NoLimit = -1
 type State struct {
 	Now    time.Time
 	Paused bool
-	// HeldFor is how long that will last, if it is only because of a hold.
-	HeldFor time.Duration
+	Hold   Hold
 	// RateLimit is in tasks per second, and Concurrency in leases. Each is NoLimit if it is not set; 0 stops the queue.
 	RateLimit   float64
 	Concurrency int64

@@ -83,6 +83,9 @@ func (q *queue) findDemand() {
 	switch {
 	case missing:
 		q.Wanted = q.mostWorkers(q.Now.Add(-min(q.Age+time.Minute, memory)))
+	case q.CappedBy == BackingOff && !q.stopped():
+		// The workers are needed again in a moment.
+		q.Wanted = q.Workers
 	case q.stopped():
 		// An autoscaler cannot choose which workers it stops, so all stay until the last task is done.
 		if q.Leased > 0 {

@@ -51,3 +51,27 @@ func (c *Partition) holdWake() int64 {
 	}
 	return min(max(c.holds.next-c.wall, 0), int64(maxSleep))
 }
+
+// Holding sums up the holds that are in force. Its times are like Hold.Until, or 0.
+type Holding struct {
+	// Until is the end of the hold of the whole queue.
+	Until int64
+	// Keys is the number of fairness keys with holds, of which the last ends at KeysUntil.
+	Keys      int
+	KeysUntil int64
+}
+
+// Holding returns the holds that are in force now.
+func (c *Partition) Holding() (h Holding) {
+	for _, hold := range c.queue.Holds {
+		switch {
+		case hold.Until <= c.wall:
+		case hold.FairKey == nil:
+			h.Until = hold.Until
+		default:
+			h.Keys++
+			h.KeysUntil = max(h.KeysUntil, hold.Until)
+		}
+	}
+	return h
+}

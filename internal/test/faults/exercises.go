@@ -86,6 +86,8 @@ var exercises = map[string][]exercise{
 	feature.ResumedSnapshots: {{omitted: "no call asks for it; the tests of the Raft engine interrupt copies"}},
 
 	feature.UnreadablePayloads: {{begin: (*exerciser).unreadablePayloads, tooEarly: (*exerciser).unreadablePayloadsAreNotCounted}},
+	feature.FullSearch:         {{begin: (*exerciser).fullSearch}},
+	feature.ReportedHolds:      {{omitted: "no call asks for it; the tests of package trend judge reports with and without holds"}},
 	feature.BrokenLinks:        {{omitted: "no call asks for it; the tests of package node break links at both levels"}},
 	feature.FailedSteps:        {{omitted: "nothing is refused without it; the tests of package frontend send the name at both levels"}},
 	feature.StagedRestores:     {{omitted: "a restore needs an empty store; the tests of package backup restore at both levels"}},

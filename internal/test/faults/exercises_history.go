@@ -14,3 +14,13 @@ func (x *exerciser) history() (check func()) {
 		x.expect(x.call("QueueService/ListKindStats", `"kind":"charge"`), `"kinds":[{"total":{"completed":"1"}}]`)
 	}
 }
+
+func (x *exerciser) fullSearch() (check func()) {
+	x.create(`"keepCompleted":` + anHour)
+	x.call("TaskService/ListTasks", `"filter":{"noChildren":true}`)
+	x.complete(x.leased(`"kind":"ingest","headers":{"doc":"q3-report.pdf"}`))
+	return func() {
+		found := x.call("TaskService/SearchTasks", `"text":"q3-report","filter":{"noChildren":true}`)
+		x.expect(found, `"fullSearch":true,"tasks":[{"kind":"ingest","textMatch":{"place":"header","name":"doc"}}]`)
+	}
+}

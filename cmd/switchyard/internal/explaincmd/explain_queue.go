@@ -65,12 +65,17 @@ func verdict(queue string, e *v1.QueueExplanation, now time.Time) string {
 	switch {
 	case e.GetBehind():
 		return queue + " has been behind since " + sinceText(e, now) + ": " + e.GetSummary()
-	case trouble(e) != "":
+	case trouble(e) != "" && !waitsByItself(e):
 		return queue + " is " + trouble(e) + ": " + e.GetSummary()
 	case len(e.GetFindings()) > 0 && finding.Cause(e.GetFindings()[0].GetCause()).IsState():
 		return queue + " is " + e.GetSummary()
 	}
 	return queue + ": " + e.GetSummary()
+}
+
+// waitsByItself reports whether the queue waits for a hold or for retries. Its summary then has the word of trouble already.
+func waitsByItself(e *v1.QueueExplanation) bool {
+	return e.GetCause() == v1.QueueExplanation_CAUSE_BACKING_OFF || e.GetCause() == v1.QueueExplanation_CAUSE_RETRYING
 }
 
 // printWorkers adds the rows about the workers that a queue has and needs.
@@ -150,7 +155,7 @@ func printQueueExplanation(a *cli.App, queue string, resp *v1.ExplainQueueRespon
 		// The forecast is more accurate, since it accounts for keys and partitions that run empty.
 	case e.GetDoneIn() != nil:
 		t.Field("Done", "in "+cli.SpanText(e.GetDoneIn())+" at these rates")
-	case e.GetBehind():
+	case e.GetBehind() && e.GetCause() != v1.QueueExplanation_CAUSE_BACKING_OFF:
 		t.Field("Done", "never at these rates")
 	}
 	printWorkers(t, e.GetWorkers())
@@ -176,6 +181,10 @@ func trouble(e *v1.QueueExplanation) string {
 		return "blocked"
 	case v1.QueueExplanation_CAUSE_EXPIRED:
 		return "losing tasks"
+	case v1.QueueExplanation_CAUSE_BACKING_OFF:
+		return "backing off"
+	case v1.QueueExplanation_CAUSE_RETRYING:
+		return "retrying"
 	}
 	for _, f := range e.GetFindings() {
 		if f.GetCause() == string(finding.RecentFailures) {

@@ -139,7 +139,7 @@ func headline(list *v1.ListQueueHistoriesResponse) string {
 	if troubled[""] == 0 && behind > 0 && list.GetMore() {
 		line = "At least " + line
 	}
-	for _, word := range []string{"failing", "stalled", "blocked", "losing tasks"} {
+	for _, word := range []string{"failing", "stalled", "blocked", "losing tasks", "backing off", "retrying"} {
 		if n := troubled[word]; n > 0 {
 			line += fmt.Sprintf(", %d %s", n, word)
 		}

@@ -164,7 +164,7 @@ func changeFields(t *cli.Table, d *v1.DescribeQueueResponse) {
 		if h.FairnessKey != nil {
 			what = fmt.Sprintf("fairness key %q", *h.FairnessKey)
 		}
-		t.Field("Held back", what+" until "+cli.TimeText(&h.Until))
+		t.Field("Backing off", "until "+cli.TimeText(&h.Until)+", for "+what)
 	}
 	if q := d.GetQueue(); q.GetPausedAt() != nil {
 		t.Field("Paused", cli.TimeText(cli.ViewTime(q.GetPausedAt()))+by(q.GetPausedBy()))

@@ -102,6 +102,9 @@ func queueState(q *v1.Queue) string {
 	if q.GetPaused() {
 		return "paused"
 	}
+	if slices.ContainsFunc(q.GetHolds(), func(h *v1.QueueHold) bool { return h.FairnessKey == nil }) {
+		return "backing off"
+	}
 	return "running"
 }
 

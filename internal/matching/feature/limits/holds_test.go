@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching"
 	"github.com/switchyard-dev/switchyard/internal/matching/matchingtest"
 )
 
@@ -33,7 +34,9 @@ func TestHold_keepsTasksBackInAllPartitionsUntilItEnds(t *testing.T) {
 					require.NoError(t, err)
 				}
 				f.UnloadAll("q", 2)
-				require.Contains(t, f.Explain(held, nil).String(), "held back by a worker")
+				why := f.Explain(held, nil).String()
+				require.Contains(t, why, "backing off until")
+				require.NotContains(t, why, "resume")
 				early := 0
 				for n := 0; n < 40; {
 					tasks := f.Poll("q", 10, 25*time.Second, time.Hour)
@@ -46,6 +49,27 @@ func TestHold_keepsTasksBackInAllPartitionsUntilItEnds(t *testing.T) {
 				require.Equal(t, c.passed, early)
 				require.Empty(t, f.Describe("q").GetQueue().GetHolds())
 			})
+		})
+	}
+}
+
+func TestHold_isWhatExplanationsAndAlertsName(t *testing.T) {
+	for _, key := range []*string{nil, new("acme")} {
+		matchingtest.WithGauges(t, matching.Options{}, func(t *testing.T, r *matchingtest.GaugeRig) {
+			r.CreateWith("q", &v1.QueueConfig{Partitions: 1})
+			r.Add("q", matchingtest.SharedSpecs(30, "acme", 0)...)
+			_, err := r.HoldQueue(r.Ctx, &v1.HoldQueueRequest{Namespace: "default", Queue: "q", FairnessKey: key, Duration: durationpb.New(10 * time.Minute)})
+			require.NoError(t, err)
+			for range 8 {
+				require.Empty(t, r.Poll("q", 10, 25*time.Second, time.Hour))
+			}
+			e := r.QueueExplanation("q")
+			require.Equal(t, v1.QueueExplanation_CAUSE_BACKING_OFF, e.GetCause())
+			require.Empty(t, e.GetNextStep())
+			require.False(t, r.Describe("q").GetStats().GetRateLimited())
+			problems := r.QueueProblems(r.Ctx, time.Minute).Found
+			require.Len(t, problems, 1)
+			require.Contains(t, problems[0].Summary, "backing off until")
 		})
 	}
 }

@@ -15,7 +15,7 @@ import (
 type Count struct {
 	Namespace, Queue string
 	// Delayed includes the tasks that wait for a retry.
-	Ready, Leased, Held, Delayed, Dead int64
+	Ready, Leased, Held, Delayed, Retrying, Dead int64
 	// Age is how long the oldest ready task had waited when the measurement began.
 	Age    time.Duration
 	Paused bool
@@ -69,6 +69,7 @@ func (c Counts) Of(namespace, name string) (Count, bool) {
 
 func (c Counts) count(q *queue) Count {
 	n := Count{Namespace: q.namespace, Queue: q.name, Ready: q.ready, Leased: q.leased, Held: q.held, Delayed: q.delayed + q.retrying, Dead: q.dead, Paused: q.paused, Limits: q.limits}
+	n.Retrying = q.retrying
 	n.DeadLetters = q.use.OnlyLetters()
 	if q.oldest != 0 {
 		n.Age = time.Duration(max(c.Began.UnixNano()-q.oldest, 0))

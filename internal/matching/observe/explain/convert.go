@@ -52,6 +52,9 @@ func findingsProto(row *v1.StoredQueue, all []finding.Finding) (out []*v1.Findin
 		if f.Keys > 0 {
 			p.Keys = new(f.Keys)
 		}
+		if !f.Until.IsZero() {
+			p.Until = timestamppb.New(f.Until)
+		}
 		if f.Time > 0 {
 			p.Duration = durationpb.New(f.Time)
 		}

@@ -25,7 +25,7 @@ func (x *Explainer) judge(row *v1.StoredQueue, s *lag.State, minutes []lag.Minut
 // reportFullDisk adds the finding. It is the cause if workers wait beside ready tasks, and no setting explains that.
 func reportFullDisk(s *lag.State, e *lag.Explanation) {
 	full := finding.Finding{Cause: finding.DiskFull}
-	settings := []lag.Cause{lag.Paused, lag.RateLimit, lag.ConcurrencyLimit, lag.NoWorkerOfKind}
+	settings := []lag.Cause{lag.Paused, lag.BackingOff, lag.RateLimit, lag.ConcurrencyLimit, lag.NoWorkerOfKind}
 	if !s.Waiting() || s.Free == 0 || slices.Contains(settings, e.Cause) {
 		e.Findings = append(e.Findings, full)
 		return

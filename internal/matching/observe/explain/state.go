@@ -27,10 +27,7 @@ const (
 // stateOf asks all partitions of a queue for their present state.
 func (x *Explainer) stateOf(ctx context.Context, row *v1.StoredQueue) (lag.State, error) {
 	s := lag.State{Paused: row.GetPaused(), RateLimit: lag.NoLimit, Concurrency: lag.NoLimit, Recent: lag.Work{Seconds: rateSeconds}}
-	if !s.Paused {
-		s.HeldFor = queuerow.HeldFor(row, nil, x.queues.Now())
-		s.Paused = s.HeldFor > 0
-	}
+	s.Hold = holdOf(row, time.Unix(0, x.queues.Now()))
 	if c := row.GetConfig(); c != nil && c.RateLimit != nil {
 		s.RateLimit = c.GetRateLimit()
 	}
@@ -89,6 +86,24 @@ func (x *Explainer) stateOf(ctx context.Context, row *v1.StoredQueue) (lag.State
 	s.DeadLetters = use.OnlyLetters()
 	s.Now = time.Unix(0, x.queues.Now())
 	return s, err
+}
+
+// holdOf sums up the holds that are in force at a time.
+func holdOf(row *v1.StoredQueue, now time.Time) (h lag.Hold) {
+	for _, hold := range row.GetHolds() {
+		switch until := hold.GetUntil().AsTime(); {
+		case !until.After(now):
+		case hold.FairnessKey == nil:
+			h.Until = until
+		default:
+			h.Keys++
+			if until.After(h.KeysUntil) {
+				h.Key = hold.FairnessKey
+				h.KeysUntil = until
+			}
+		}
+	}
+	return h
 }
 
 // addDetails adds the parts of a state that only a queue's explanation needs. An error only costs a finding.

@@ -112,10 +112,8 @@ func (x *Explainer) taskScene(ctx context.Context, row *v1.StoredQueue, id, key 
 	if err != nil {
 		return nil, nil, err
 	}
-	if t, held := survey.Task, queuerow.HeldFor(row, &task.FairnessKey, x.queues.Now()).Seconds(); held > max(t.Due, 0) && !t.Leased {
-		t.Due = held
-		t.Ready = false
-		sc.HeldBack = true
+	if t := survey.Task; !t.Leased {
+		noteHold(sc, t, row, task.GetFairnessKey(), x.queues.Now())
 	}
 	sc.Wait = waitOf(task, survey.Task)
 	sc.Count(survey)
@@ -154,6 +152,21 @@ func (x *Explainer) taskScene(ctx context.Context, row *v1.StoredQueue, id, key 
 	}
 	x.surveyHandler(ctx, task, sc, parents)
 	return sc, task, x.surveyHead(ctx, row, sc, parents)
+}
+
+// noteHold lets a task wait for the end of a hold, if that comes after its own time.
+func noteHold(sc *forecast.Scene, t *forecast.Task, row *v1.StoredQueue, key string, now int64) {
+	held := queuerow.HeldFor(row, &key, now)
+	if held.Seconds() <= max(t.Due, 0) {
+		return
+	}
+	t.Due = held.Seconds()
+	t.Ready = false
+	sc.Hold = &finding.Finding{Cause: finding.BackingOff, Queue: sc.Queue, Time: held, Until: time.Unix(0, now).Add(held)}
+	if held > queuerow.HeldFor(row, nil, now) {
+		sc.Hold.Cause = finding.KeysBackingOff
+		sc.Hold.Name = key
+	}
 }
 
 // surveyHead adds the scene of the first task of the group, if that waits for tasks outside it, or for a worker of its kind.

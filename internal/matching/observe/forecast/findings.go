@@ -45,9 +45,8 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 	removed := change{without: causeSet(0).with(cause)}
 	switch cause {
 	case Time:
-		if sc.HeldBack {
-			r.report(finding.Finding{Cause: finding.Paused, Time: Duration(t.Due)})
-			try(finding.Remedy{Action: finding.Resume}, removed)
+		if sc.Hold != nil {
+			r.report(*sc.Hold)
 			break
 		}
 		if t.Attempts > 0 {

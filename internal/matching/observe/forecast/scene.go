@@ -112,8 +112,8 @@ type Scene struct {
 	Letter *Letter
 	// Move is the ID of an operation that moves tasks out of the queue. It is needed only for a pause or a dead letter.
 	Move string
-	// HeldBack says that the time for which the task waits is the end of a hold.
-	HeldBack bool
+	// Hold is set if the time for which the task waits is the end of a hold.
+	Hold *finding.Finding
 
 	surveys []*Survey
 	task    *Task // of the first survey

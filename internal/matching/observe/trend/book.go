@@ -141,6 +141,8 @@ type Count struct {
 	Held, Delayed, Dead bool
 	// DeadLetters is as in lag.State.
 	DeadLetters bool
+	// Retrying is the number of tasks that wait for a retry, as far as it fits.
+	Retrying uint16
 }
 
 // uncounted stands in for the count of a queue that is newer than the last one.
@@ -307,7 +309,8 @@ func (b *book) enter(end time.Time, reports activities) {
 		}
 		state := lag.State{Now: end, Paused: c.Paused, RateLimit: c.RateLimit, Concurrency: int64(c.Concurrency), Ready: c.Ready, Leased: int64(c.Leased), Age: c.Age}
 		state.Held, state.Delayed, state.Dead = one(c.Held), one(c.Delayed), one(c.Dead)
-		state.Retrying = state.Delayed // A count does not tell them apart.
+		state.Retrying = max(state.Delayed, int64(c.Retrying))
+		state.Delayed = state.Retrying
 		state.DeadLetters = c.DeadLetters
 		// Two ticks are the 30 s over which partitions measure the rates for a call.
 		a := reports[name]
@@ -320,6 +323,7 @@ func (b *book) enter(end time.Time, reports activities) {
 		r.added, r.completed, r.failed, r.released = pack(a.GetAdded()), pack(a.GetCompleted()), pack(a.GetFailed()), pack(a.GetReleased())
 		if a != nil {
 			SetWorkers(&state, a)
+			state.Hold = holdOf(a)
 			// A report is newer than the count, but lacks the partitions that have no owner at the moment.
 			state.Leased = max(a.GetLeased(), int64(min(c.Leased, 1))-state.Silent.Tasks)
 			// A backlog is oldest just before workers get to it, which is rarely the moment of a count.

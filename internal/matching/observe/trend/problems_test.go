@@ -81,3 +81,18 @@ func BenchmarkProblems(b *testing.B) {
 	}
 	b.ReportMetric(100*b.Elapsed().Seconds()/float64(b.N)/10, "%core")
 }
+
+func TestProblems_sayThatALateQueueIsBackingOff(t *testing.T) {
+	b := newBook(100)
+	for i := range 4 {
+		end := noon.Add(time.Duration(i+1) * tick)
+		reports := activities{}
+		reports.add(&v1.QueueActivity{Namespace: "default", Queue: "q", Released: 50, Free: 1, Workers: []uint32{1}, HeldUntil: end.Add(time.Minute).UnixNano()})
+		b.setCounts(end, maps.All(map[Name]Count{{"default", "q"}: waiting(time.Hour)}))
+		b.enter(end, reports)
+	}
+	found := b.problems(5*time.Minute, nil).Found
+	require.Len(t, found, 1)
+	require.Equal(t, lag.ProblemBehind, found[0].Problem)
+	require.Contains(t, found[0].Summary, "backing off until")
+}

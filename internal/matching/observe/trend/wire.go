@@ -34,6 +34,9 @@ func Merge(sum, a *v1.QueueActivity) {
 	sum.Unthrottled += a.GetUnthrottled()
 	sum.ThrottledRate += a.GetThrottledRate()
 	sum.ThrottledForGood = sum.ThrottledForGood || a.GetThrottledForGood()
+	sum.HeldUntil = max(sum.HeldUntil, a.GetHeldUntil())
+	sum.HeldKeys = max(sum.HeldKeys, a.GetHeldKeys()) // Every partition has all holds.
+	sum.KeysHeldUntil = max(sum.KeysHeldUntil, a.GetKeysHeldUntil())
 	sum.Kinds = mergeKinds(sum, a) // This needs the workers of both as they were.
 	if len(a.GetWorkers()) > 0 {
 		// Most workers are known to several partitions.
@@ -73,6 +76,17 @@ func SetWorkers(s *lag.State, a *v1.QueueActivity) {
 		Tasks: silent.GetTasks(), Workers: len(silent.GetWorkers()), Names: silent.GetNames(),
 		For: time.Duration(silent.GetSilentSeconds() * float64(time.Second)), Left: time.Duration(silent.GetLeftSeconds() * float64(time.Second)),
 	}
+}
+
+// holdOf returns the holds in a report. They count even if they have ended since, because the other numbers are from their time.
+func holdOf(a *v1.QueueActivity) (h lag.Hold) {
+	if until := a.GetHeldUntil(); until != 0 {
+		h.Until = time.Unix(0, until)
+	}
+	if h.Keys = int64(a.GetHeldKeys()); h.Keys > 0 {
+		h.KeysUntil = time.Unix(0, a.GetKeysHeldUntil())
+	}
+	return h
 }
 
 // busyIn returns the lag.Work.Busy of a tick.

@@ -14,6 +14,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/protocol/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -94,6 +95,14 @@ func (q *Queues) DescribeQueue(ctx context.Context, req *v1.DescribeQueueRequest
 	resp.Settings = inForce(resp.GetQueue().GetConfig())
 	if d := q.keepCompletedOf(resp.Settings); d > 0 {
 		resp.Settings.KeepCompleted = durationpb.New(d)
+		// A result stays as long as its task, unless the queue says otherwise; see rows.ResultFollowsBody.
+		if row.GetConfig().GetKeepResult().AsDuration() == 0 && q.level.Level() >= feature.Fifth {
+			resp.Settings.KeepResult = durationpb.New(max(d, partition.DefaultSettings().KeepResult))
+		}
+	}
+	// To a partition, the hold of a fairness key is a rate limit of 0.
+	if resp.Stats != nil && !hasRateLimit(row.GetConfig()) {
+		resp.Stats.RateLimited = false
 	}
 	resp.Settings.Partitions = resp.GetQueue().GetWritePartitions()
 	resp.LastChange = row.GetLastChange()
@@ -131,6 +140,11 @@ func (q *Queues) replicaSetOf(id routing.Partition) *string {
 		return nil
 	}
 	return &name
+}
+
+func hasRateLimit(c *v1.QueueConfig) bool {
+	limited := func(k *v1.FairnessKey) bool { return k.RateLimit != nil }
+	return c != nil && (c.RateLimit != nil || c.KeyRateLimit != nil || slices.ContainsFunc(c.FairnessKeys, limited))
 }
 
 // keepCompletedOf returns for how long a queue keeps its ended tasks.
