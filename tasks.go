@@ -147,12 +147,15 @@ type TaskFilter struct {
 	// Step selects tasks that wait at this step, or have last failed there. A * at
 	// the end stands for any text.
 	Step string
+	// NoChildren leaves out the tasks that a step has started.
+	NoChildren bool
 }
 
 func (f *TaskFilter) proto() *v1.TaskFilter {
 	p := &v1.TaskFilter{Kinds: f.Kinds, Headers: f.Headers, Key: f.Key, FairnessKey: f.FairnessKey,
 		MinAttempts: saturate(f.MinAttempts), ErrorContains: f.ErrorContains, ErrorGroup: f.ErrorGroup,
 		Workers: f.Workers, Silent: f.Silent, SilentFor: wire.Duration(f.SilentFor), PayloadContains: f.PayloadContains, Step: unlessZero(f.Step)}
+	p.NoChildren = unlessZero(f.NoChildren)
 	for _, s := range f.States {
 		p.States = append(p.States, v1.TaskState(saturate(int(s))))
 	}
@@ -171,6 +174,9 @@ func (f *TaskFilter) proto() *v1.TaskFilter {
 
 // requireForFilter keeps an older server from ignoring a condition, and selecting too many tasks.
 func (c *Client) requireForFilter(ctx context.Context, f *TaskFilter) error {
+	if f.NoChildren {
+		return c.rpc.Require(ctx, rpc.FeatureFullSearch, "NoChildren")
+	}
 	if f.Step != "" {
 		return c.rpc.Require(ctx, rpc.FeatureStepOperations, "Step")
 	}

@@ -3,6 +3,7 @@ package frontend
 import (
 	"cmp"
 	"context"
+	"strings"
 
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -16,8 +17,20 @@ func (f *Frontend) SearchTasks(ctx context.Context, req *v1.SearchTasksRequest) 
 			return tooLarge(reason.InvalidFilter, "text", api.MaxFilterErrorBytes, "text has %d bytes, but at most %d are allowed", len(req.Text), api.MaxFilterErrorBytes)
 		}
 		l := f.limits.Load()
-		return cmp.Or(f.checkHistory(&req.Namespace, req.Queue), l.checkFilter(req.Filter), l.page(&req.PageSize, req.PageToken))
+		return cmp.Or(f.checkHistory(&req.Namespace, req.Queue), f.checkFailedWith(req.FailedWith), l.checkFilter(req.Filter), l.page(&req.PageSize, req.PageToken))
 	})
+}
+
+func (f *Frontend) checkFailedWith(text *string) error {
+	switch {
+	case text == nil:
+		return nil
+	case strings.TrimSpace(*text) == "":
+		return invalid(reason.InvalidFilter, "failed_with", "failed_with is empty; leave it out, or use * for any error")
+	case len(*text) > api.MaxFilterErrorBytes:
+		return tooLarge(reason.InvalidFilter, "failed_with", api.MaxFilterErrorBytes, "failed_with has %d bytes, but at most %d are allowed", len(*text), api.MaxFilterErrorBytes)
+	}
+	return f.require(feature.FullSearch)
 }
 
 func (f *Frontend) FindTasks(ctx context.Context, req *v1.FindTasksRequest) (*v1.FindTasksResponse, error) {

@@ -104,6 +104,11 @@ func (l *limits) checkFilter(f *v1.TaskFilter) error {
 			return err
 		}
 	}
+	if f.GetNoChildren() {
+		if err := Require(l.level, feature.FullSearch); err != nil {
+			return err
+		}
+	}
 	if f.PayloadContains != "" {
 		if err := Require(l.level, feature.KeepCompleted); err != nil {
 			return err

@@ -29,6 +29,7 @@ const (
 	FeatureParallelWaits   = "parallel_waits"
 	FeatureMessages        = "messages"
 	FeatureStepOperations  = "step_operations"
+	FeatureFullSearch      = "full_search"
 	FeatureRateBurst       = "rate_burst"
 	FeatureOnlyKinds       = "only_kinds"
 	FeatureHandledFailures = "handled_failures"

@@ -3,6 +3,7 @@ package method
 import (
 	"slices"
 
+	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
 )
@@ -61,6 +62,10 @@ var foundContent = &Redaction{func(id *access.Identity, namespace, _ string, res
 
 func hideContent(t *v1.Task) {
 	t.PayloadExcerpt = nil
+	t.HeaderExcerpt = nil
+	if slices.Contains([]string{api.PlaceHeader, api.PlacePayload, api.PlaceResult}, t.GetTextMatch().GetPlace()) {
+		t.TextMatch = nil
+	}
 	t.Payload, t.PayloadFormat, t.JsonBytes, t.Headers, t.Result, t.Checkpoint = nil, nil, nil, nil, nil, nil
 	if t.ResultState == v1.ResultState_RESULT_STATE_KEPT {
 		t.ResultState = v1.ResultState_RESULT_STATE_WITHHELD

@@ -45,6 +45,10 @@ func (r *ApplyEdits) step(c *Partition) {
 
 func (c stepper) apply(b *Batch, e *rows.JournalEdit) {
 	t := &e.Task
+	if t.State == rows.StoredLeased && e.FirstAttempt && c.notesFirstStarts {
+		l := c.leases.bySeq[t.Seq]
+		e.NoteFirstStart(c.m.UID, c.wall-(c.now-l.StartedAt), l.Constraints.Has(rows.FlagSteps))
+	}
 	for _, change := range e.Changes {
 		b.Change(change)
 	}

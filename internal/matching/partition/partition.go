@@ -41,6 +41,8 @@ type Partition struct {
 	// expiredAt is when a lease of each worker last expired, on the monotonic clock; see stale_polls.go.
 	expiredAt      map[string]int64
 	abandonedPolls abandonedPolls
+	// notesFirstStarts says that the level has feature.FullSearch.
+	notesFirstStarts bool
 	// limit is nil until the queue has a limit for the first time. limitStored is what the store had then.
 	limit       *queueLimit
 	limitStored rows.Allowances
@@ -205,6 +207,7 @@ func (c *Partition) UseLevel(level feature.Level) {
 	c.keepsHistory = level >= feature.Fifth && c.id.Sticky == ""
 	c.unique.datesContent = level >= feature.Fifth
 	c.abandonedPolls.stored = level >= feature.Sixth
+	c.notesFirstStarts = level >= feature.Sixth
 	// From this level on, every root can lend.
 	if level >= feature.ExtensibleRows {
 		_, hasParent := c.id.Parent()

@@ -54,6 +54,7 @@ const (
 	journalTagRun    Tag = 1
 	journalTagWaits  Tag = 2
 	journalTagUnread Tag = 3
+	journalTagStart  Tag = 10 // needs feature.FullSearch
 )
 
 // The tags of a step.

@@ -31,7 +31,7 @@ type FilterFlags struct {
 	minAttempts, maxAttempts    int32
 	errorGroup, payload, step   string
 	workers                     []string
-	silent                      bool
+	silent, noChildren          bool
 	silentFor                   time.Duration
 }
 
@@ -61,6 +61,7 @@ func (f *FilterFlags) Add(c *cobra.Command) {
 	fs.StringVar(&f.errorGroup, "error-group", "", "only tasks whose last error is in this `GROUP`, as shown by \"queue errors\"")
 	fs.StringVar(&f.payload, "payload-contains", "", "only tasks whose payload contains this `TEXT`, ignoring case; never an encrypted or offloaded one; needs the \"payloads\" right")
 	fs.StringVar(&f.step, "step", "", "only tasks that wait at this `STEP` or have last failed there; it can end in *")
+	fs.BoolVar(&f.noChildren, "no-children", false, "leave out the tasks that a step has started")
 	fs.StringArrayVar(&f.workers, "worker", nil, "only tasks leased to the worker with this `IDENTITY`; can be repeated")
 	fs.BoolVar(&f.silent, "silent", false, `only tasks held by workers that "explain" reports as silent`)
 	fs.DurationVar(&f.silentFor, "silent-for", 0, "only leased tasks whose lease was last granted or extended at least this long ago, even if the worker is alive")
@@ -96,6 +97,9 @@ func (f *FilterFlags) Given() (given bool) {
 
 // Require fails if the server would ignore one of the flags, and so select too many tasks.
 func (f *FilterFlags) Require(ctx context.Context, a *cli.App) error {
+	if f.noChildren {
+		return a.Require(ctx, feature.FullSearch, "--no-children")
+	}
 	if f.step != "" {
 		return a.Require(ctx, feature.StepOperations, "--step")
 	}
@@ -131,6 +135,8 @@ func (f *FilterFlags) Filter(now time.Time) (*v1.TaskFilter, error) {
 		return nil, err
 	case f.set.Changed("silent") && !f.silent:
 		return nil, errors.New("--silent=false has no effect; leave it out")
+	case f.set.Changed("no-children") && !f.noChildren:
+		return nil, errors.New("--no-children=false has no effect; leave it out")
 	case f.minAttempts < 0 || f.maxAttempts < 0:
 		return nil, errors.New("--min-attempts and --max-attempts must not be negative")
 	}
@@ -141,6 +147,9 @@ func (f *FilterFlags) Filter(now time.Time) (*v1.TaskFilter, error) {
 	}
 	if f.step != "" {
 		filter.Step = &f.step
+	}
+	if f.noChildren {
+		filter.NoChildren = &f.noChildren
 	}
 	if f.set.Changed("max-attempts") {
 		filter.MaxAttempts = &f.maxAttempts
@@ -217,6 +226,11 @@ func (f *FilterFlags) bound(ageFlag string, age time.Duration, timeFlag, text st
 // Words returns the given flags as arguments for a suggested command, except for the origin header.
 func (f *FilterFlags) Words() (words []string) {
 	f.set.VisitAll(func(flag *pflag.Flag) {
+		// A switch would take its value for an argument.
+		if flag.Changed && flag.NoOptDefVal != "" {
+			words = append(words, "--"+flag.Name)
+			return
+		}
 		values := []string{flag.Value.String()}
 		if list, ok := flag.Value.(pflag.SliceValue); ok {
 			values = list.GetSlice()

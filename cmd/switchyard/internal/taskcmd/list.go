@@ -33,6 +33,7 @@ type taskList struct {
 	// The progress line reads these from its own goroutine.
 	matched, scanned atomic.Int64
 	widths           []int // of the columns so far
+	fairnessKeys     bool  // they have a column
 	unreadable       text.Unreadable
 }
 
@@ -130,7 +131,7 @@ func (l *taskList) run(ctx context.Context, a *cli.App, conn *cli.Conn, req *v1.
 		}
 		if !a.JSON() {
 			failed = failed || slices.ContainsFunc(tasks, func(t *v1.Task) bool { return t.GetLastError() != "" })
-			return l.printRows(out, listColumns, cli.Map(tasks, l.cells))
+			return l.printTasks(out, listColumns, tasks, l.cells)
 		}
 		return l.addViews(array, tasks)
 	})
@@ -149,6 +150,7 @@ func (l *taskList) run(ctx context.Context, a *cli.App, conn *cli.Conn, req *v1.
 	}
 	if err == nil && l.matched.Load() == 0 {
 		hintRetrying(a, req.GetFilter())
+		hintEarlierErrors(a, req.GetFilter())
 	}
 	// Otherwise "has this batch run?" would always read as no.
 	if err == nil && l.filter.missesEnded() {
@@ -211,6 +213,13 @@ func hintRetrying(a *cli.App, f *v1.TaskFilter) {
 	}
 }
 
+// hintEarlierErrors explains why a filter for an error does not select the tasks that have recovered from it.
+func hintEarlierErrors(a *cli.App, f *v1.TaskFilter) {
+	if typed := f.GetErrorContains(); typed != "" {
+		fmt.Fprintln(a.Stderr, "--error looks only at the last errors of unfinished tasks. For earlier ones:", a.Command("task search"), "--failed-with", text.ShellWord(typed))
+	}
+}
+
 // eachPage follows the tokens until the limit is reached, and leaves the last one in req.
 func (l *taskList) eachPage(ctx context.Context, a *cli.App, conn *cli.Conn, req *v1.ListTasksRequest, fn func([]*v1.Task) error) error {
 	for {
@@ -233,6 +242,23 @@ func (l *taskList) eachPage(ctx context.Context, a *cli.App, conn *cli.Conn, req
 			return nil
 		}
 	}
+}
+
+// printTasks prints a page of tasks. From the first page that has a fairness key on, those have a column before the details.
+func (l *taskList) printTasks(out io.Writer, columns []string, tasks []*v1.Task, cells func(*v1.Task) []string) error {
+	rows := cli.Map(tasks, cells)
+	if !l.fairnessKeys && !l.quiet && slices.ContainsFunc(tasks, func(t *v1.Task) bool { return t.GetFairnessKey() != "" }) {
+		l.fairnessKeys = true
+		l.widths = nil
+	}
+	if l.fairnessKeys {
+		at := slices.Index(columns, "DETAIL")
+		columns = slices.Insert(slices.Clone(columns), at, "FAIRNESS KEY")
+		for i, t := range tasks {
+			rows[i] = slices.Insert(rows[i], at, cell(t.GetFairnessKey(), 40))
+		}
+	}
+	return l.printRows(out, columns, rows)
 }
 
 // printRows prints a page of the table. Pages can be seconds apart, so unlike a table it remembers the widths of its

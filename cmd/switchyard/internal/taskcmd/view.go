@@ -89,8 +89,12 @@ type taskView struct {
 	EndedAt         *time.Time    `json:"ended_at,omitempty"`
 
 	// Only a search sets these.
-	RunTime        *float64 `json:"run_time_seconds,omitempty"`
-	PayloadExcerpt string   `json:"payload_excerpt,omitempty"`
+	RunTime        *float64   `json:"run_time_seconds,omitempty"`
+	PayloadExcerpt string     `json:"payload_excerpt,omitempty"`
+	TotalTime      *float64   `json:"total_time_seconds,omitempty"`
+	HeaderExcerpt  string     `json:"header_excerpt,omitempty"`
+	TextMatch      *matchView `json:"text_match,omitempty"`
+	ErrorMatch     *matchView `json:"error_match,omitempty"`
 }
 
 type deathView struct {
@@ -138,6 +142,8 @@ func ViewTask(t *v1.Task) taskView {
 		CompletedAt: cli.ViewTime(t.GetCompletedAt()), ResultKeptUntil: cli.ViewTime(t.GetResultKeptUntil()), KeptUntil: cli.ViewTime(t.GetKeptUntil()),
 		EarlierAttempts: viewAttempts(t.GetEarlier().GetAttempts()), Redrives: cli.Map(t.GetEarlier().GetRedrives(), viewRedrive),
 		EndedAt: cli.ViewTime(t.GetEndedAt()), RunTime: cli.ViewSeconds(t.GetRunTime()), PayloadExcerpt: t.GetPayloadExcerpt(),
+		TotalTime: cli.ViewSeconds(t.GetTotalTime()), HeaderExcerpt: t.GetHeaderExcerpt(),
+		TextMatch: viewMatch(t.GetTextMatch()), ErrorMatch: viewMatch(t.GetErrorMatch()),
 	}
 	if state := t.GetResultState(); state != v1.ResultState_RESULT_STATE_UNSPECIFIED {
 		v.ResultState = strings.ToLower(strings.TrimPrefix(state.String(), "RESULT_STATE_"))

@@ -29,6 +29,8 @@ type Filter struct {
 	Payload string
 	// Step is the name of one of rows.Found.Steps, or its beginning and a *.
 	Step string
+	// NoChildren leaves out the tasks that have a caller.
+	NoChildren bool
 	// Verbatim compares Error and Payload only with the stored bytes: without the error's type, and without decoding JSON.
 	Verbatim bool
 	// ErrorGroup is the ID of the group or the broad group of the last error.
@@ -67,7 +69,8 @@ func (f *Filter) needsPast() bool { return f.AttemptsFrom > 0 || f.needsError() 
 
 // needsTask reports whether the filter asks for something that is forgotten when a task ends, unless it is kept.
 func (f *Filter) needsTask() bool {
-	return f.needsPast() || f.needsError() || f.AttemptsBelow > 0 || len(f.Kinds)+len(f.Headers) > 0 || f.Key != "" || f.FairKey != "" || f.Payload != "" || f.Step != ""
+	return f.needsPast() || f.needsError() || f.AttemptsBelow > 0 || len(f.Kinds)+len(f.Headers) > 0 || f.Key != "" || f.FairKey != "" || f.Payload != "" || f.Step != "" ||
+		f.NoChildren
 }
 
 // sources returns where matches can be, which lets a search for failing tasks ignore a backlog of millions.
@@ -197,6 +200,7 @@ func (f *Filter) matchHead(e *rows.Entry, c Clock) (Verdict, error) {
 		}
 	}
 	ok := f.matchAdded(e.AddedAt) &&
+		(!f.NoChildren || !e.IsChild()) &&
 		(f.Key == "" || f.Key == string(h.Key)) &&
 		(f.FairKey == "" || f.FairKey == string(h.FairKey)) &&
 		(len(f.Kinds) == 0 || slices.ContainsFunc(f.Kinds, func(kind string) bool { return kind == string(h.Kind) }))

@@ -54,7 +54,7 @@ func (q *Query) Judge(e *rows.Entry, c Clock) (Verdict, error) {
 }
 
 func (q *Query) matchText(e *rows.Entry) (Verdict, error) {
-	found := q.text == nil || q.inHead(e)
+	found := q.text == nil || q.placeInHead(e) != ""
 	if q.payload == nil && (found || !q.readsPayloads) {
 		return verdictOf(found), nil
 	}
@@ -63,24 +63,47 @@ func (q *Query) matchText(e *rows.Entry) (Verdict, error) {
 	})
 }
 
-func (q *Query) inHead(e *rows.Entry) bool {
+// placeInHead returns where the text is among the fields that need no right and no further read, or "".
+func (q *Query) placeInHead(e *rows.Entry) string {
 	t := q.text
 	h := &e.Head
-	if t.In(h.Kind) || t.In(h.Key) || t.In(e.Unique()) || t.In(h.FairKey) || t.In([]byte(e.LastError)) {
-		return true
+	switch {
+	case t.In(h.Kind):
+		return api.PlaceKind
+	case t.In(h.Key):
+		return api.PlaceKey
+	case t.In(e.Unique()), t.In(originUnique(h)):
+		return api.PlaceUnique
+	case t.In(h.FairKey):
+		return api.PlaceFairnessKey
+	case t.In([]byte(e.LastError)), t.In([]byte(q.letterError(h))):
+		return api.PlaceLastError
+	case t.mayBeID() && strings.HasPrefix(e.ID.String(), string(t.folded)):
+		return api.PlaceID
 	}
-	if q.filter.DeadLetters {
-		if death, ok := h.Letter(); ok && t.In([]byte(death.Error)) {
-			return true
-		}
+	return ""
+}
+
+// originUnique returns the unique value that a moved task has had.
+func originUnique(h *rows.Head) []byte {
+	origin, ok := h.Header(api.HeaderOriginUnique)
+	if !ok {
+		return nil
 	}
-	if origin, ok := h.Header(api.HeaderOriginUnique); ok {
-		// The value comes after two numbers.
-		if parts := bytes.SplitN(origin, []byte(" "), 3); t.In(parts[len(parts)-1]) {
-			return true
-		}
+	// The value comes after two numbers.
+	parts := bytes.SplitN(origin, []byte(" "), 3)
+	return parts[len(parts)-1]
+}
+
+// letterError returns the error of which a dead letter has died, or "".
+func (q *Query) letterError(h *rows.Head) string {
+	if !q.filter.DeadLetters {
+		return ""
 	}
-	return t.mayBeID() && strings.HasPrefix(e.ID.String(), string(t.folded))
+	if death, ok := h.Letter(); ok {
+		return death.Error
+	}
+	return ""
 }
 
 // Excerpt returns the excerpt of a match, or "".

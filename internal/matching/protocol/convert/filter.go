@@ -18,6 +18,7 @@ func FilterOf(p *v1.TaskFilter) search.Filter {
 	f.ErrorGroup = p.GetErrorGroup()
 	f.Payload = strings.ToLower(p.GetPayloadContains())
 	f.Step = p.GetStep()
+	f.NoChildren = p.GetNoChildren()
 	f.Workers = p.GetWorkers()
 	f.SilentFor = int64(p.GetSilentFor().AsDuration())
 	f.Silent = p.GetSilent()

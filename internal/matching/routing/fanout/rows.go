@@ -267,7 +267,7 @@ func RegisterFunctions(reg *storage.Registry, written func(key []byte)) {
 	reg.RegisterRead(fnScanText, scanText)
 	reg.RegisterRead(fnScanCounting, scanCounting)
 	reg.RegisterRead(fnSearch, searchRows)
-	reg.RegisterRead(fnSearchCounting, searchCounting)
+	reg.RegisterRead(fnSearchFull, searchFully)
 }
 
 // Queue rows. Arguments: version | hash 4 | key length 2 | key | row.

@@ -17,14 +17,16 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows/views"
+	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
 // fnSearch is the read function of the store that takes one step of SearchTasks.
 const fnSearch = "matching.search"
 
-// fnSearchCounting is fnSearch with an item for each task that is search.Unreadable. It needs feature.UnreadablePayloads.
-const fnSearchCounting = "matching.search_counting"
+// fnSearchFull is fnSearch with a search.FullQuery, and with an item for each task that is search.Unreadable. It needs
+// feature.FullSearch and feature.UnreadablePayloads.
+const fnSearchFull = "matching.search_full"
 
 // partFront stands for the fresh tasks that rows.PartTail leaves out. They are walked as they are stored.
 const partFront = rows.Parts
@@ -45,11 +47,19 @@ type searchArgs struct {
 	notAfter                int64  // as in search.Source
 	cursor                  string // in partFront
 	matches                 int32  // at most
+
+	// full selects the form of fnSearchFull, which alone has failedWith.
+	full       bool
+	failedWith string
 }
 
 func (a *searchArgs) Fields() []any {
-	return []any{&a.partition, &a.filter, &a.text, &a.silent, &a.readsPayloads, &a.maxAttempts, &a.now, &a.uid, (*uint8)(&a.part),
+	fields := []any{&a.partition, &a.filter, &a.text, &a.silent, &a.readsPayloads, &a.maxAttempts, &a.now, &a.uid, (*uint8)(&a.part),
 		&a.before, &a.notAfter, &a.cursor, &a.matches}
+	if a.full {
+		return append(fields, &a.failedWith)
+	}
+	return fields
 }
 
 // searchResult is the result of fnSearch.
@@ -64,7 +74,7 @@ func (r *searchResult) Fields() []any {
 	return []any{&r.done, &r.scanned, &r.effort, &r.cursor, &r.items}
 }
 
-// countingItem is the form in which fnSearchCounting returns an item.
+// countingItem is the form in which fnSearchFull returns an item.
 type countingItem struct{ *search.Item }
 
 func (it countingItem) Fields() []any { return append(it.Item.Fields(), &it.Unreadable) }
@@ -76,23 +86,22 @@ func itemRecord(item *search.Item, counting bool) rows.Record {
 	return item
 }
 
-// callSearch takes a step. counted says that the items include the unreadable tasks, which it tries only with count.
-func (q *Queues) callSearch(ctx context.Context, id routing.Partition, args *searchArgs, count bool) (res searchResult, items []search.Item, counted bool, err error) {
-	fns := []string{fnSearch}
-	if count {
-		fns = []string{fnSearchCounting, fnSearch}
+// callSearch takes a step.
+func (q *Queues) callSearch(ctx context.Context, id routing.Partition, args *searchArgs) (res searchResult, items []search.Item, err error) {
+	fn := fnSearch
+	if args.full {
+		fn = fnSearchFull
 	}
-	answer, fn, err := q.callFirstKnown(ctx, id, fns, rows.Encode(args))
-	counted = fn == fnSearchCounting
+	answer, err := q.router.Call(ctx, q.BucketOf(id), router.CallMR, fn, rows.Encode(args))
 	if err == nil {
 		err = rows.Decode(answer, &res)
 	}
 	for r := (rows.Reader{Rest: []byte(res.items)}); len(r.Rest) > 0 && err == nil; {
 		var item search.Item
-		err = rows.Decode(r.Bytes(int(r.U32())), itemRecord(&item, counted))
+		err = rows.Decode(r.Bytes(int(r.U32())), itemRecord(&item, args.full))
 		items = append(items, item)
 	}
-	return res, items, counted, q.StoreError(err)
+	return res, items, q.StoreError(err)
 }
 
 // searchStep is a call of fnSearch in the store.
@@ -101,23 +110,21 @@ type searchStep struct {
 	v         rows.View
 	id        routing.Partition
 	query     *search.Query
+	fullQuery *search.FullQuery // nil in fnSearch
 	clock     search.Clock
 	addedFrom int64
-	counting  bool // the call is of fnSearchCounting
 
 	items  []byte
 	last   search.Item // the last task that was looked at, unless it is among the items
 	tooOld bool        // all further tasks were added before addedFrom
 }
 
-// searchRows is fnSearch, and searchCounting is fnSearchCounting.
-func searchRows(v *storage.View, args []byte) ([]byte, error) { return runSearchStep(v, args, false) }
-func searchCounting(v *storage.View, args []byte) ([]byte, error) {
-	return runSearchStep(v, args, true)
-}
+// searchRows is fnSearch, and searchFully is fnSearchFull.
+func searchRows(v *storage.View, args []byte) ([]byte, error)  { return runSearchStep(v, args, false) }
+func searchFully(v *storage.View, args []byte) ([]byte, error) { return runSearchStep(v, args, true) }
 
-func runSearchStep(v *storage.View, encoded []byte, counting bool) ([]byte, error) {
-	s := searchStep{v: v, counting: counting}
+func runSearchStep(v *storage.View, encoded []byte, full bool) ([]byte, error) {
+	s := searchStep{v: v, searchArgs: searchArgs{full: full}}
 	var filter v1.TaskFilter
 	if err := errors.Join(rows.Decode(encoded, &s.searchArgs), proto.Unmarshal([]byte(s.filter), &filter)); err != nil {
 		return nil, err
@@ -134,6 +141,9 @@ func runSearchStep(v *storage.View, encoded []byte, counting bool) ([]byte, erro
 	f.SilentLeases = decodeSeqs(s.silent)
 	s.addedFrom = f.AddedFrom
 	s.query = search.NewQuery(f, s.text, s.readsPayloads, m)
+	if full {
+		s.fullQuery = search.NewFullQuery(s.query, s.failedWith)
+	}
 	if s.clock, err = ClockOf(v, m, s.now); err != nil {
 		return nil, err
 	}
@@ -178,8 +188,8 @@ func (s *searchStep) visit(e *rows.Entry) (bool, error) {
 	if s.part == partFront && e.AddedAt > s.notAfter {
 		return true, nil
 	}
-	verdict, err := s.query.Judge(e, s.clock)
-	if verdict == search.Unreadable && s.counting {
+	verdict, err := s.judge(e)
+	if verdict == search.Unreadable && s.full {
 		s.last.Unreadable = true
 		s.appendLast()
 	}
@@ -197,8 +207,15 @@ func (s *searchStep) visit(e *rows.Entry) (bool, error) {
 	return true, err
 }
 
+func (s *searchStep) judge(e *rows.Entry) (search.Verdict, error) {
+	if s.full {
+		return s.fullQuery.Judge(e, s.clock)
+	}
+	return s.query.Judge(e, s.clock)
+}
+
 func (s *searchStep) appendLast() {
-	item := rows.Encode(itemRecord(&s.last, s.counting))
+	item := rows.Encode(itemRecord(&s.last, s.full))
 	s.items = append(binary.BigEndian.AppendUint32(s.items, uint32(len(item))), item...)
 	s.last = search.Item{}
 }
@@ -229,7 +246,38 @@ func (s *searchStep) describe(e *rows.Entry) (*v1.Task, error) {
 		task.PayloadExcerpt = &excerpt
 	}
 	task.RunTime, err = s.runTime(f)
+	if err != nil || !s.full {
+		return task, err
+	}
+	task.TextMatch = matchProto(s.fullQuery.TextHit)
+	task.ErrorMatch = matchProto(s.fullQuery.ErrorHit)
+	if headers := s.fullQuery.HeaderExcerpt(e); headers != "" {
+		task.HeaderExcerpt = &headers
+	}
+	task.TotalTime, err = s.totalTime(e)
 	return task, err
+}
+
+func matchProto(hit search.Hit) *v1.SearchMatch {
+	if hit.Place == "" {
+		return nil
+	}
+	return &v1.SearchMatch{Place: hit.Place, Name: convert.ValidText(hit.Name), Excerpt: hit.Excerpt}
+}
+
+// totalTime returns the time from the first start to the end, the death or now, or nil if the task has not started.
+func (s *searchStep) totalTime(e *rows.Entry) (*durationpb.Duration, error) {
+	start, err := e.FirstStart(s.clock.Drift)
+	if start == 0 || err != nil {
+		return nil, err
+	}
+	end := s.clock.Now
+	if e.Gone {
+		end = e.Kept.CompletedAt
+	} else if e.State == rows.StoredDead {
+		end = e.DeadAt
+	}
+	return durationpb.New(time.Duration(max(end-start, 0))), nil
 }
 
 // runTime returns how long the last attempt has taken, or nil.

@@ -14,6 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/search"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/protocol/convert"
@@ -54,6 +55,7 @@ type taskSearch struct {
 	filter     string // encoded
 	until      time.Time
 	unreadable UnreadableCount
+	full       bool // the level has feature.FullSearch
 
 	mu         sync.Mutex // for the rest, while the partitions are opened
 	token      searchToken
@@ -72,6 +74,11 @@ func (q *Queues) SearchTasks(ctx context.Context, req *v1.SearchTasksRequest) (*
 	s := &taskSearch{q: q, req: req, filter: string(filter), resp: &v1.SearchTasksResponse{}, partitions: map[uint64]*searchedPartition{}}
 	s.token.At = cmp.Or(convert.BoundOf(req.GetFilter().GetAddedBefore()), rows.Never)
 	list := fmt.Sprintf("newest tasks of %s %q %q %s", req.GetNamespace(), req.GetQueue(), req.GetText(), filter)
+	if req.FailedWith != nil {
+		list = fmt.Sprintf("failed with %q, %s", req.GetFailedWith(), list)
+	}
+	// The frontend has refused these if the level is too low. Ignoring them would list other tasks.
+	s.full = q.level.Level() >= feature.Sixth || req.FailedWith != nil || req.GetFilter().GetNoChildren()
 	if b, err := readPageToken(req.GetPageToken(), list); err != nil || (b != nil && rows.Decode(b, &s.token) != nil) {
 		return nil, errPageToken
 	}
@@ -91,6 +98,9 @@ func (q *Queues) SearchTasks(ctx context.Context, req *v1.SearchTasksRequest) (*
 		return nil, err
 	}
 	s.resp.UnreadablePayloads = s.unreadable.Proto()
+	if s.full && req.GetText() != "" {
+		s.resp.FullSearch = new(true)
+	}
 	if s.token.At != rows.Never {
 		s.resp.Reached = convert.Timestamp(s.token.At)
 	}
@@ -129,6 +139,7 @@ func (s *taskSearch) openPartition(ctx context.Context, row *v1.StoredQueue, id 
 	p := &searchedPartition{id: id, hasFresh: sources.Count(&m, rows.PartTail) > 0, args: searchArgs{
 		partition: id.Key(), uid: m.UID, filter: s.filter, text: s.req.GetText(), readsPayloads: readsPayloads(ctx, row), matches: firstMatches,
 		maxAttempts: cmp.Or(row.GetConfig().GetMaxAttempts(), partition.DefaultSettings().MaxAttempts), now: cmp.Or(row.GetFrozenAt(), s.q.now()),
+		full: s.full, failedWith: s.req.GetFailedWith(),
 	}}
 	if s.req.GetFilter().GetSilent() && m.Counts.Leased > 0 {
 		if p.args.silent, err = s.q.silentLeases(ctx, id); err != nil {
@@ -244,8 +255,8 @@ func (s *taskSearch) listFronts(ctx context.Context) (bool, error) {
 
 func (s *taskSearch) step(ctx context.Context, p *searchedPartition) (searchResult, []search.Item, error) {
 	began := time.Now()
-	res, items, counted, err := s.q.callSearch(ctx, p.id, &p.args, s.unreadable.known)
-	s.unreadable.known = counted
+	res, items, err := s.q.callSearch(ctx, p.id, &p.args)
+	s.unreadable.Add(0, s.full)
 	s.resp.Scanned += res.scanned
 	// A step among small envelopes ends early for lack of room, and its items are as much work as its rows.
 	if res.effort+int64(len(items)) >= search.StepEffort/2 {
