@@ -134,7 +134,7 @@ func (o *overview) judge() {
 	o.Heading = capital(o.Heading)
 	// Smaller problems are mentioned too.
 	if !o.Unreached {
-		for _, trouble := range []string{"behind", "stuck", "failing", "losing tasks"} {
+		for _, trouble := range []string{"behind", "stuck", "failing", "losing tasks", "backing off", "retrying"} {
 			if also := having(func(q queueRow) bool { return q.trouble() == trouble }); len(also) > 0 && found[0].trouble() != trouble {
 				o.Heading += ", " + word(len(also)) + map[bool]string{true: " is ", false: " are "}[len(also) == 1] + trouble
 			}
@@ -161,7 +161,7 @@ func (q queueRow) trouble() string {
 	switch {
 	case q.Level() == "":
 		return ""
-	case q.Behind() && !q.MostlyFailing():
+	case q.Behind() && !q.MostlyFailing() && !q.BackingOff():
 		return "behind"
 	}
 	return strings.ToLower(q.State())

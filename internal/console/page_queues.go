@@ -76,7 +76,7 @@ var queueColumns = []struct {
 	{"-", "History", "sp c2", nil},
 	{"ready", "Ready", "num c1", func(q queueRow) float64 { return float64(q.Counts.GetReady()) }},
 	{"delayed", "Delayed", "num c3", func(q queueRow) float64 { return float64(q.Counts.GetDelayed()) }},
-	{"retrying", "Retrying", "num c3", func(q queueRow) float64 { return float64(q.Counts.GetRetrying()) }},
+	{"retrying", "Retrying", "num c1", func(q queueRow) float64 { return float64(q.Counts.GetRetrying()) }},
 	{"leased", "Leased", "num c3", func(q queueRow) float64 { return float64(q.Counts.GetLeased()) }},
 	{"dead", "Dead", "num", func(q queueRow) float64 { return float64(q.Counts.GetDead()) }},
 	{"added", "Added/s", "num c2", func(q queueRow) float64 { return q.Explanation.GetAddRate() }},
@@ -290,6 +290,15 @@ func (q queueRow) Behind() bool     { return q.Explanation.GetBehind() }
 func (q queueRow) Paused() bool     { return q.because(v1.QueueExplanation_CAUSE_PAUSED) }
 func (q queueRow) Unattended() bool { return q.because(v1.QueueExplanation_CAUSE_NO_WORKERS) }
 
+// BackingOff and Retrying say that tasks are late for a reason that ends by itself: a hold, or the waits between attempts.
+func (q queueRow) BackingOff() bool { return q.because(v1.QueueExplanation_CAUSE_BACKING_OFF) }
+func (q queueRow) Retrying() bool   { return q.because(v1.QueueExplanation_CAUSE_RETRYING) }
+
+// Hindered reports whether that is so for any task, even if the queue as a whole is on time.
+func (q queueRow) Hindered() bool {
+	return q.found(diagnosis.TasksRetrying) || q.found(diagnosis.KeysBackingOff)
+}
+
 // Stuck reports whether tasks cannot end or start without somebody's help. Such a queue need not be behind, because only
 // ready tasks count for that.
 func (q queueRow) Stuck() bool {
@@ -331,7 +340,7 @@ func (q queueRow) Level() string {
 		return "red"
 	case q.Behind() && q.Age() > show.VeryLate, q.MostlyFailing():
 		return "orange"
-	case q.Behind(), q.Failing(), q.Stuck(), q.Losing():
+	case q.Behind(), q.Failing(), q.Stuck(), q.Losing(), q.BackingOff(), q.Retrying():
 		return "yellow"
 	}
 	return ""
@@ -344,6 +353,8 @@ func (q queueRow) State() string {
 		return "Unreachable"
 	case q.Paused():
 		return "Paused"
+	case q.BackingOff():
+		return "Backing off"
 	case q.MostlyFailing():
 		return "Failing"
 	case q.Behind() && q.because(v1.QueueExplanation_CAUSE_RATE_LIMIT):
@@ -356,6 +367,8 @@ func (q queueRow) State() string {
 		return "Failing"
 	case q.Losing():
 		return "Losing tasks"
+	case q.Retrying():
+		return "Retrying"
 	case q.Unattended():
 		return "No workers"
 	case q.because(v1.QueueExplanation_CAUSE_DEAD_LETTERS):
@@ -383,6 +396,8 @@ func (q queueRow) onset() string {
 		return "add rate rises"
 	case v1.QueueExplanation_CAUSE_FAILURES:
 		return "attempts fail"
+	case v1.QueueExplanation_CAUSE_BACKING_OFF:
+		return "backs off"
 	}
 	return "falls behind"
 }

@@ -76,6 +76,8 @@ type taskDetail struct {
 	Command string
 	// Defaults has the settings of its queue. It is nil in a refresh, and if the queue is unreachable.
 	Defaults *v1.QueueConfig
+	// ResultFollowsTask says that neither the task nor its queue says how long the result is kept.
+	ResultFollowsTask bool
 }
 
 // shownValue is a payload or a similar value, with links to its other forms.
@@ -129,6 +131,7 @@ func taskPage(r *request) (*view, error) {
 		defer cancel()
 		queue, _ := r.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: r.Namespace, Queue: t.GetQueue()}, lately)
 		d.Defaults = queue.GetSettings()
+		d.ResultFollowsTask = queue != nil && t.GetKeepResult() == nil && queue.GetQueue().GetConfig().GetKeepResult().AsDuration() == 0
 	}
 	if !d.Status.Ended() {
 		// The page says what the task is even if no forecast can be made.
@@ -199,7 +202,11 @@ func (d *taskDetail) Backoff() string {
 func (d *taskDetail) Reasons() (reasons []*v1.WaitReason) {
 	for _, reason := range d.Why.GetReasons() {
 		switch reason.GetCause() {
-		case v1.WaitCause_WAIT_CAUSE_TIME, v1.WaitCause_WAIT_CAUSE_DEAD, v1.WaitCause_WAIT_CAUSE_SLEEP, v1.WaitCause_WAIT_CAUSE_SIGNAL:
+		case v1.WaitCause_WAIT_CAUSE_TIME:
+			if slices.ContainsFunc(reason.GetFindings(), func(f *v1.Finding) bool { return f.GetUntil() != nil }) {
+				reasons = append(reasons, reason) // It is the time of a hold, not the task's own.
+			}
+		case v1.WaitCause_WAIT_CAUSE_DEAD, v1.WaitCause_WAIT_CAUSE_SLEEP, v1.WaitCause_WAIT_CAUSE_SIGNAL:
 		case v1.WaitCause_WAIT_CAUSE_CHILDREN:
 			// Further findings say what holds up a child.
 			if len(reason.GetFindings()) > 1 {

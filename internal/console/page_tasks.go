@@ -128,7 +128,7 @@ func tasksPage(r *request) (*view, error) {
 		}
 	}
 	// A condition that is wrong must leave the page in place, so that it can be removed.
-	if e := reason.From(err); e != nil && (e.Code() == codes.InvalidArgument || e.Code() == codes.NotFound) {
+	if e := reason.From(err); e != nil && (e.Code() == codes.InvalidArgument || e.Code() == codes.NotFound || reason.Of(err) == reason.FeatureNotEnabled) {
 		return rejected(v, invalid("%s", e.Message()))
 	}
 	var newest int64
@@ -150,7 +150,7 @@ func (l *taskList) timeOf(t *v1.Task) int64 {
 // countNewer searches for the first page again, and counts its tasks that are newer than all that are shown.
 func (r *request) countNewer(list *taskList) error {
 	filter, err := list.Query.Filter()
-	if err != nil || r.Query.Has("page") || r.Query.Has("from") || r.Query.Has("after") || list.Query.Get("text") != "" {
+	if err != nil || r.Query.Has("page") || r.Query.Has("from") || r.Query.Has("after") || list.Query.HasText() {
 		return nil
 	}
 	queue := list.Query.Get("queue")
@@ -221,6 +221,9 @@ func (r *request) findTasks(list *taskList) error {
 	began := time.Now()
 	list.Queue = list.Query.Get("queue")
 	err = r.searchHistory(list, filter)
+	if err == nil && list.History == nil && list.Query.Get("failed-with") != "" {
+		return invalid(`"failed with" cannot select tasks for a change, or go around unreachable queues; name a queue, or use "error TEXT"`)
+	}
 	if err == nil && list.History == nil {
 		err = r.listByQueue(list, filter)
 	}
@@ -234,6 +237,10 @@ func (r *request) findTasks(list *taskList) error {
 
 	// A search that fits on one page has counted already.
 	list.Match = tally{N: int64(len(list.Rows)), AtLeast: list.First != "" || list.Next != "" || list.incomplete()}
+	if list.History != nil && list.History.Keys != nil {
+		list.Match = list.History.Keys.Total
+		list.Scanned += list.History.Keys.scanned
+	}
 	if list.Queue != "" && list.Changeable && list.Match.AtLeast && len(list.Rows) > 0 {
 		if list.Match, err = r.countTasks(list.queues[0], filter); err != nil {
 			return err

@@ -85,7 +85,7 @@ func (r *request) taskChange() (c taskChange, err error) {
 	if c.query.Get("id") != "" || r.Query.Has("select") && c.query.Get("queue") == "" {
 		return c, invalid("to change the tasks that match, the search must name a queue and no ID")
 	}
-	if c.query.Get("text") != "" && r.Query.Has("select") {
+	if c.query.HasText() && r.Query.Has("select") {
 		return c, invalid(`to change the tasks that match, replace the text by a condition such as "error TEXT" or "payload TEXT"`)
 	}
 	// Ticked tasks may have matched with other spacing, which a filter would not accept.
@@ -130,7 +130,12 @@ func byQueue(ticked []string) map[string][]string {
 }
 
 // errNoTasks is the error of a change without selected tasks.
-var errNoTasks = invalid("select some tasks first, or all that match")
+var errNoTasks error = noTasksError{invalid("select some tasks first, or all that match")}
+
+// noTasksError tells it from other invalid requests, all of which are the same to errors.Is.
+type noTasksError struct{ error }
+
+func (e noTasksError) Unwrap() error { return e.error }
 
 // taskChangeRoute is the route of changes to many tasks. A button that has nothing to change leads back to its list.
 func taskChangeRoute() route {
@@ -138,8 +143,8 @@ func taskChangeRoute() route {
 	ask := change.get
 	change.get = func(r *request) (*view, error) {
 		v, err := ask(r)
-		switch {
-		case !errors.Is(err, errNoTasks):
+		switch _, none := errors.AsType[noTasksError](err); {
+		case !none:
 			return v, err
 		case r.Query.Has("select"):
 			return r.done(r.backFromChange(), "No tasks match any more."), nil

@@ -18,7 +18,14 @@ type history struct {
 	Named []*v1.TaskRef
 	// InErrors is the address of a search for the text in errors alone. It is empty if there is no text.
 	InErrors string
+	// Narrow says that the text was not looked for in headers, results and earlier errors.
+	Narrow bool
+	// Keys counts all matches by fairness key. It is set on the first page of a search for failures.
+	Keys *keyTally
 }
+
+// NarrowNote goes with Narrow.
+func (*history) NarrowNote() string { return text.NarrowSearch }
 
 // shownUnkept is how many queues a page names that keep nothing.
 const shownUnkept = 5
@@ -36,6 +43,9 @@ func (r *request) searchHistory(list *taskList, filter *v1.TaskFilter) error {
 		return nil
 	}
 	req := &v1.SearchTasksRequest{Namespace: r.Namespace, Queue: list.Queue, Filter: filter, Text: list.Query.Get("text"), PageToken: r.Query.Get("after")}
+	if typed := list.Query.Get("failed-with"); typed != "" {
+		req.FailedWith = &typed
+	}
 	h := &history{}
 	if req.PageToken != "" {
 		list.First = r.searchURL("tasks", list.Query)
@@ -46,7 +56,7 @@ func (r *request) searchHistory(list *taskList, filter *v1.TaskFilter) error {
 	for more := true; more; more = req.PageToken != "" && len(list.tasks) < listedTasks && time.Since(began) < searchTime {
 		req.PageSize = int32(listedTasks - len(list.tasks))
 		resp, err := r.tasks.SearchTasks(r.ctx, req)
-		if reason.Of(err) == reason.FeatureNotEnabled {
+		if reason.Of(err) == reason.FeatureNotEnabled && req.FailedWith == nil {
 			return nil
 		}
 		if err != nil {
@@ -54,6 +64,7 @@ func (r *request) searchHistory(list *taskList, filter *v1.TaskFilter) error {
 		}
 		h.SearchTasksResponse = resp
 		list.tasks = append(list.tasks, resp.GetTasks()...)
+		h.Narrow = h.Narrow || (req.Text != "" && !resp.GetFullSearch())
 		list.Scanned += resp.GetScanned()
 		if req.Text != "" || filter.GetPayloadContains() != "" {
 			list.Unreadable.Add(resp.UnreadablePayloads)
@@ -73,10 +84,13 @@ func (r *request) searchHistory(list *taskList, filter *v1.TaskFilter) error {
 		h.QueuesKeepingNothing = nil
 	}
 	hasEnded := matchesEnded(filter) && (len(h.QueuesKeepingNothing) == 0 || slices.ContainsFunc(list.tasks, func(t *v1.Task) bool { return t.GetKeptUntil() != nil }))
-	list.Changeable = req.Text == "" && filter.GetPayloadContains() == "" && !hasEnded
+	list.Changeable = !list.Query.HasText() && filter.GetPayloadContains() == "" && !hasEnded
 	list.History = h
 	list.Partial = h.GetMoreQueues()
 	list.AmongCompleted = ""
+	if req.FailedWith != nil && list.First == "" {
+		h.Keys = r.tallyKeys(list, req)
+	}
 	return nil
 }
 

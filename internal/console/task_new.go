@@ -169,7 +169,7 @@ func askNewTask(r *request) (*entry, error) {
 		{Name: "fairness-weight", Label: "Fairness weight", Value: weight, Hint: "The share of its fairness key. Default: 1"},
 		{Name: "delay", Label: "Delay", Hint: "Such as 90s or 2h. Default: none"},
 		{Name: "timeout", Label: "Timeout", Value: durationField(like.GetTimeout()), Hint: "Limits each attempt. Default: the queue’s"},
-		{Name: "keep-result", Label: "Keep the result for", Value: durationField(like.GetKeepResult()), Hint: "Default: the queue’s, usually 1h"},
+		{Name: "keep-result", Label: "Keep the result for", Value: durationField(like.GetKeepResult()), Hint: "Default: the queue’s, usually as long as the task and at least 1h"},
 		{Name: "keep-completed", Label: "Keep the completed task for", Value: durationField(like.GetKeepCompleted()), Hint: "0s keeps nothing. Default: the queue’s"},
 	})
 	return e, nil

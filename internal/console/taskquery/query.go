@@ -25,9 +25,12 @@ type Query []Condition
 
 // names has the conditions in the order in which they are shown.
 var names = []string{
-	"queue", "id", "text", "state", "kind", "header", "payload", "step", "key", "fairness-key", "added-after", "added-before",
+	"queue", "id", "text", "failed-with", "state", "kind", "children", "header", "payload", "step", "key", "fairness-key", "added-after", "added-before",
 	"min-attempts", "max-attempts", "error", "error-group", "worker", "workers", "silent-for",
 }
+
+// NoChildren is the condition that leaves out the tasks that a step has started.
+var NoChildren = Condition{"children", "hidden"}
 
 // maxValues limits how often a condition can be repeated.
 const maxValues = 100
@@ -92,7 +95,7 @@ func (q Query) Without(c Condition) Query {
 var (
 	uuid   = regexp.MustCompile(`^[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}$`)
 	header = regexp.MustCompile(`^[\w.-]+=\S*$`)
-	named  = regexp.MustCompile(`(?i)^(text|queue|state|kind|header|fairness[ -]key|key|added[ -](?:after|before)|(?:older|newer)[ -]than|m(?:in|ax)[ -]attempts|workers?|silent[ -]for|error[ -]group|error has|error|at step|payload has|payload)(?::\s*|\s+)(.+)$`)
+	named  = regexp.MustCompile(`(?i)^(text|queue|state|kind|header|fairness[ -]key|key|added[ -](?:after|before)|(?:older|newer)[ -]than|m(?:in|ax)[ -]attempts|workers?|silent[ -]for|failed[ -]with|error[ -]group|error has|error|at step|payload has|payload)(?::\s*|\s+)(.+)$`)
 )
 
 // Read returns the condition that a person means by a text such as "kind email.send", "older than 2h", "dead" or
@@ -117,6 +120,8 @@ func Read(text string, now time.Time) (c Condition, guessed bool) {
 		return Condition{"id", strings.ToLower(text)}, false
 	case state(text) != 0:
 		return Condition{"state", stateWord(state(text))}, false
+	case strings.EqualFold(text, "no children"):
+		return NoChildren, false
 	case strings.EqualFold(text, "silent"):
 		return Condition{"workers", "silent"}, false
 	case header.MatchString(text):
@@ -147,7 +152,10 @@ func stateWord(s v1.TaskState) string {
 	return strings.ToLower(strings.TrimPrefix(s.String(), "TASK_STATE_"))
 }
 
-// Filter returns all conditions but the queue, the ID and the text as a filter. The error is a sentence for the person who typed them.
+// HasText reports whether the query has a condition that only SearchTasks knows. No change can select its tasks.
+func (q Query) HasText() bool { return q.Get("text") != "" || q.Get("failed-with") != "" }
+
+// Filter returns all conditions but the queue, the ID and those of HasText as a filter. The error is a sentence for the person who typed them.
 func (q Query) Filter() (*v1.TaskFilter, error) {
 	f := &v1.TaskFilter{}
 	for _, c := range q {
@@ -173,6 +181,11 @@ func (q Query) Filter() (*v1.TaskFilter, error) {
 			f.Headers[name] = value
 		case "payload":
 			f.PayloadContains = c.Value
+		case "children":
+			if c != NoChildren {
+				return nil, fmt.Errorf(`%q says nothing about children; try "no children"`, c.Value)
+			}
+			f.NoChildren = new(true)
 		case "step":
 			f.Step = &c.Value
 		case "key":
@@ -234,6 +247,9 @@ func Of(f *v1.TaskFilter) Query {
 	}
 	if f.GetSilent() {
 		q = q.With("workers", "silent")
+	}
+	if f.GetNoChildren() {
+		q = q.With(NoChildren.Name, NoChildren.Value)
 	}
 	if d := f.GetSilentFor(); d != nil {
 		q = q.With("silent-for", d.AsDuration().String())
@@ -297,6 +313,12 @@ func (q Query) TextAsError() Query {
 	return q.Without(Condition{"text", typed}).With("error", typed)
 }
 
+// AsFailedWith looks for the value of a condition in all errors that tasks have had, instead of where that condition does.
+func (q Query) AsFailedWith(name string) Query {
+	typed := q.Get(name)
+	return q.Without(Condition{name, typed}).With("failed-with", typed)
+}
+
 func (q Query) flags(namespace string) (command string) {
 	if namespace != "default" {
 		command += " --namespace " + text.ShellWord(namespace)
@@ -304,6 +326,8 @@ func (q Query) flags(namespace string) (command string) {
 	for _, c := range q {
 		switch c.Name {
 		case "queue", "id", "text":
+		case "children":
+			command += " --no-children"
 		case "payload":
 			command += " --payload-contains " + text.ShellWord(c.Value)
 		default:

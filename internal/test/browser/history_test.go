@@ -102,7 +102,7 @@ func (s *shop) week() {
 	s.day(6, 2)
 }
 
-func (s *shop) expectRows(with string, want int) {
+func (s *scene) expectRows(with string, want int) {
 	s.t.Helper()
 	got := s.Eval(fmt.Sprintf(`String([...document.querySelectorAll(".tasks tbody tr")].filter(row => new RegExp(%q, "s").test(row.innerText)).length)`, with))
 	if got != fmt.Sprint(want) || want == 0 {
