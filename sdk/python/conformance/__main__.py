@@ -9,7 +9,16 @@ from typing import Any
 
 import msgspec
 
-from switchyard_sdk import BatchError, Handle, InvalidEnvelope, Prepared, ServerError, TaskFailed, ValueUnavailable
+from switchyard_sdk import (
+    BatchError,
+    Handle,
+    InvalidEnvelope,
+    Prepared,
+    ServerError,
+    Signaled,
+    TaskFailed,
+    ValueUnavailable,
+)
 from switchyard_sdk.worker import cli
 
 from .handlers import Record, app
@@ -33,6 +42,10 @@ def refused(error: ServerError) -> Message:
     return {"reason": error.reason, "error": str(error)}
 
 
+def signaled(result: Signaled) -> Message:
+    return {"received": result.received, "late": result.late}
+
+
 def answer(command: Message) -> Message:
     match command["op"]:
         case "add":
@@ -51,7 +64,9 @@ def answer(command: Message) -> Message:
         case "cancel":
             app.handle("default", command["id"]).cancel()
         case "signal":
-            app.handle("default", command["id"]).signal(command["name"], command.get("value"))
+            return signaled(app.handle("default", command["id"]).signal(command["name"], command.get("value")))
+        case "answer":
+            return signaled(app.handle("default", command["id"]).answer(command["address"], command.get("value")))
         case "send":
             handle = app.handle("default", command["id"])
             handle.send(command["name"], command.get("value"), id=command.get("message_id"))

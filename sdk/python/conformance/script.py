@@ -77,6 +77,14 @@ class Script:
                 waits = [getattr(self.steps.waits, m)(*args, **kwargs) for m, args, kwargs in map(wait_of, op["ops"])]
                 name, _ = await self.call("first", *waits)
                 return [wait["name"] for wait in op["ops"]].index(name)
+            case "address":
+                address = self.steps.address(op["name"], *op.get("signals") or ())
+                with (self.dir / "trace").open("a") as trace:
+                    trace.write(f"address {address}\n")
+            case "renamed":
+                self.steps.renamed(op["name"], was=op["value"])
+            case "finish":
+                return await self.call("try_finish", op.get("name", ""))
             case "continue":
                 await self.call("continue_as_new", op["value"])
             case "add":

@@ -4,6 +4,8 @@ import time
 import pytest
 
 from switchyard_sdk import App
+from switchyard_sdk._transport._http import Transport
+from switchyard_sdk.values import Encryption
 
 
 def pytest_configure():
@@ -16,6 +18,27 @@ def pytest_configure():
 @pytest.fixture
 def app(yard):
     return App()
+
+
+@pytest.fixture(params=["plain", "encrypted"])
+def codecs(request):
+    return [Encryption("test:" + "A" * 43 + "=")] if request.param == "encrypted" else []
+
+
+@pytest.fixture
+def hide_feature(monkeypatch):
+    """Let the server look like an older one to the apps that have not asked it yet."""
+    describe = Transport.server_info
+
+    def hide(feature):
+        def without(*args):
+            info = describe(*args)
+            info.features.remove(feature)
+            return info
+
+        monkeypatch.setattr(Transport, "server_info", without)
+
+    return hide
 
 
 @pytest.fixture

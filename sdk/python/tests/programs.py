@@ -4,6 +4,7 @@ Each branch of a race begins with a wait, and the driver ends one wait at a time
 """
 
 import asyncio
+import base64
 import itertools
 import random
 import uuid
@@ -60,9 +61,10 @@ class World:
 class Handler:
     """One run of a program."""
 
-    def __init__(self, steps, world):
+    def __init__(self, steps, world, epoch):
         self.steps = steps
         self.world = world
+        self.epoch = epoch
         self.seen = []
         """The order in which waits have ended, across all branches."""
 
@@ -71,6 +73,9 @@ class Handler:
 
     async def block(self, name, ops):
         return [await getattr(self, op[0])(f"{name}.{i}", *op[1:]) for i, op in enumerate(ops)]
+
+    def length(self, name):
+        return self.world.length((self.epoch, name))
 
     def effect(self, name):
         effects = self.world.effects[self.steps.key(name)]
@@ -95,13 +100,13 @@ class Handler:
             return await self.step(name + " undo")
 
     async def sleep(self, name):
-        return self.saw(name, await self.steps.sleep_async(name, self.world.length(name)))
+        return self.saw(name, await self.steps.sleep_async(name, self.length(name)))
 
     async def signal(self, name):
         return self.saw(name, await self.steps.receive_async(name))
 
     async def timed_signal(self, name):
-        return self.saw(name, await self.steps.receive_async(name, timeout=self.world.length(name)))
+        return self.saw(name, await self.steps.receive_async(name, timeout=self.length(name)))
 
     async def message(self, name):
         return self.saw(name, await self.steps.next_message_async(name, name))
@@ -113,13 +118,13 @@ class Handler:
         return self.saw(winner, message)
 
     async def first(self, name):
-        nap = self.steps.waits.sleep(name + " nap", self.world.length(name))
+        nap = self.steps.waits.sleep(name + " nap", self.length(name))
         return self.saw(*await self.steps.first_async(nap, self.steps.waits.next_message(name, name)))
 
     async def gather(self, name):
         numbers = [1, 2, 3]
         self.world.shuffle(numbers)
-        results = await self.steps.gather_async(name, [self.world.child(n, self.world.length(name)) for n in numbers])
+        results = await self.steps.gather_async(name, [self.world.child(n, self.length(name)) for n in numbers])
         return self.saw(name, sorted(map(list, zip(numbers, results, strict=True))))
 
     async def loop(self, name, ops):
@@ -140,12 +145,12 @@ class Handler:
 
     async def abandon(self, name):
         async def slow():
-            if name not in self.world.given_up:
+            if (self.epoch, name) not in self.world.given_up:
                 await asyncio.Event().wait()
             self.effect(name + " slow")
 
         winners = await race([self.steps.run_async(name + " slow", slow), self.step(name)], asyncio.Task.cancel)
-        await self.steps.run_async(name + " fallback", self.world.given_up.add, name)
+        await self.steps.run_async(name + " fallback", self.world.given_up.add, (self.epoch, name))
         return winners
 
     async def attempt(self, name, ops, fails):
@@ -189,6 +194,9 @@ class StandIn:
         self._deadlines = set()
         self._open = []
         self._unread = defaultdict(deque)
+        self._epoch = 0
+        self._receivers = []
+        """The waits for signals that have begun, in any journal."""
 
     def length(self, name):
         """No two waits end in the same hour."""
@@ -199,7 +207,18 @@ class StandIn:
         return self.lengths[name]
 
     def key(self, name):
-        return str(uuid.uuid5(self._id, f"0:{name}"))
+        return str(uuid.uuid5(self._id, f"{self._epoch}:{name}"))
+
+    def address(self, name):
+        return f"{self.key(name)}.{base64.urlsafe_b64encode(name.encode()).decode().rstrip('=')}"
+
+    async def run_journals(self, program, world, count):
+        """Run a program several times, with the same names, as if it continued as new."""
+        results = []
+        for epoch in range(count):
+            self._epoch = epoch
+            results.append(await Handler(self, world, epoch).run(program))
+        return results
 
     def using(self, max_attempts, retry):
         async def run_async(name, fn):
@@ -227,7 +246,7 @@ class StandIn:
         return (await self.first_async((name, ("send", channel), None)))[1]
 
     async def gather_async(self, name, children):
-        await self.sleep_async(name, self.lengths[name])
+        await self.sleep_async(name, self.lengths[self._epoch, name])
         return children
 
     async def first_async(self, *waits):
@@ -235,9 +254,11 @@ class StandIn:
         for name, source, length in waits:
             if self._unread[source]:
                 return name, self._unread[source].popleft()
-            self._open.append(
-                SimpleNamespace(name=name, source=source, end=length and self._now + length, future=future)
-            )
+            wait = SimpleNamespace(name=name, source=source, end=length and self._now + length, future=future)
+            self._open.append(wait)
+            if source and source[0] == "signal":
+                vars(wait).update(epoch=self._epoch, address=self.address(name), sent=None)
+                self._receivers.append(wait)
         return await future
 
     async def drive(self, handler, new_calls):
@@ -250,11 +271,32 @@ class StandIn:
             if task.done():
                 return task.result()
             self._open = [wait for wait in self._open if not wait.future.done()]
+            if new_calls:
+                self._send_late_signals()
             wait = self._random.choice(sorted(self._open, key=lambda wait: wait.name))
-            if wait.source and not (wait.end and self._random.random() < 0.5):
+            if not wait.source or (wait.end and self._random.random() < 0.5):
+                self._advance()
+            elif wait.source[0] == "send":
                 self._send(wait.source)
             else:
-                self._advance()
+                self._signal(wait, addressed=new_calls and self._random.random() < 0.5)
+
+    def _signal(self, wait, addressed):
+        wait.sent = len(self.events)
+        self.events.append(("answer", wait.address, wait.sent) if addressed else ("signal", wait.name, wait.sent))
+        wait.future.set_result((wait.name, (wait.name, wait.sent)))
+
+    def _send_late_signals(self):
+        """They change nothing here. A name is late only within its journal, and an address for ever."""
+        for wait in self._receivers:
+            is_current = wait.epoch == self._epoch
+            if not wait.future.done() or (is_current and wait.sent is not None) or self._random.random() < 0.7:
+                continue
+            if is_current and self._random.random() < 0.5:
+                wait.sent = "late"
+                self.events.append(("late", "signal", wait.name, "late"))
+            else:
+                self.events.append(("late", "answer", wait.address, "late"))
 
     def _send(self, source):
         message = source[1], len(self.events)

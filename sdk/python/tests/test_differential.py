@@ -1,6 +1,7 @@
 """However often a run is restarted, it does what the same function does in one uninterrupted process."""
 
 import asyncio
+import random
 import uuid
 
 import pytest
@@ -14,21 +15,31 @@ def compare(yard, seed, new_calls):
     id = uuid.uuid4()
     stand_in = StandIn(seed, id)
     model = World(stand_in.length, lambda n, delay: n * n)
-    expected = asyncio.run(stand_in.drive(Handler(stand_in, model).run(program), new_calls))
+    journals = random.Random(seed).choice([1, 2, 2, 3]) if new_calls else 1
+    expected = asyncio.run(stand_in.drive(stand_in.run_journals(program, model, journals), new_calls))
 
     app = App(strict=True)
     square = app.task(kind="square")(lambda n: n * n)
     world = World(stand_in.lengths.get, lambda n, delay: square.using(delay=delay).prepare(n))
 
     @app.task(id=id, max_attempts=1)
-    async def run():
-        return await Handler(current_job().steps, world).run(program)
+    async def run(earlier):
+        steps = current_job().steps
+        results = [*earlier, await Handler(steps, world, len(earlier)).run(program)]
+        if len(results) < journals:
+            await steps.continue_as_new_async(results)
+        return results
 
     print(f"seed {seed}: {program}")
-    handle = run.add()
+    handle = run.add([])
     yard.drain(app, skip_delays=False, restart_after_steps=True)
     for action, *arguments in stand_in.events:
-        getattr(yard if action == "advance" else handle, action)(*arguments)
+        if action == "late":
+            assert getattr(handle, arguments[0])(*arguments[1:]).late, arguments
+        elif action in ("signal", "answer"):
+            assert getattr(handle, action)(*arguments).received, arguments
+        else:
+            getattr(yard if action == "advance" else handle, action)(*arguments)
         yard.drain(app, skip_delays=False, restart_after_steps=True)
     assert handle.result(0) == expected
     assert world.effects == model.effects

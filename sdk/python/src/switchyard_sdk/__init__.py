@@ -5,7 +5,8 @@ Declare tasks with `App.task`, add them with `Task.add`, and run them with `swit
 
 from ._config import Settings
 from ._outbox import first_time, first_time_async
-from ._wire import Progress, Sent, TaskInfo
+from ._unique import CancelledTask, CancelledTasks
+from ._wire import Progress, Sent, Signaled, TaskInfo
 from .app import App, Resource
 from .batching import BatchItem
 from .errors import (
@@ -45,6 +46,8 @@ __all__ = [
     "BatchError",
     "BatchItem",
     "Cancelled",
+    "CancelledTask",
+    "CancelledTasks",
     "FailedTask",
     "Handle",
     "HoldFairnessKey",
@@ -70,6 +73,7 @@ __all__ = [
     "ServerError",
     "ServerTooOld",
     "Settings",
+    "Signaled",
     "Snooze",
     "StepFailed",
     "StepInfo",

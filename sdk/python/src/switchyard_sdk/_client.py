@@ -42,7 +42,7 @@ class Client:
         """Return the last description, unless an upgrade may have changed what steps can do."""
         info = self._server
         fresh = time.monotonic() < self._described_at + _FEATURE_CHECK_SECONDS
-        return info if info and (fresh or _features.PARALLEL_WAITS in info.features) else None
+        return info if info and (fresh or _features.OF_STEPS.issubset(info.features)) else None
 
     def describe_server(self) -> _wire.ServerInfo:
         self._server = info = self.transport.server_info()

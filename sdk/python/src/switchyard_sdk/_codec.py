@@ -1,6 +1,7 @@
 """Values as JSON, checked against their annotations. Pydantic checks those that use it, and msgspec the rest."""
 
 import collections
+import functools
 import os
 import re
 from collections.abc import Callable, Iterable, Mapping
@@ -9,8 +10,9 @@ from typing import Any, NotRequired
 
 import msgspec
 
-from . import _strict
-from ._json import _annotations, _changes, _values
+from . import _strict, _wire
+from ._json import _annotations, _changes, _dropped, _values
+from ._json._declared import Declared
 
 # Outside strict mode, so many values of a codec are searched for something to warn of.
 _SEARCHED = 100
@@ -49,7 +51,7 @@ class Codec:
             self._load = msgspec.json.Decoder(self._annotation, dec_hook=_annotations.read).decode
         try:
             self.takes_none = self._load(b"null") is None
-        except ValueError, msgspec.DecodeError:
+        except Exception:  # A validator can raise anything.
             self.takes_none = False
 
     def encode(self, value: object) -> bytes:
@@ -61,8 +63,12 @@ class Codec:
         try:
             received = self._load(data)
         except Exception as error:  # A validator can raise anything.
+            if isinstance(value, _wire.Signaled) and self.takes_none:  # Code from when `signal` returned None.
+                return b"null"
             plain = msgspec.json.decode(data)
-            raise Mismatch(_values.loss(value, plain, "$", "numbers") or _describe(error), _redact(error)) from None
+            raise Mismatch(
+                _values.loss(value, plain, "$", "numbers") or _describe(error), _redact(error, self.declared)
+            ) from None
         if received != value:
             if (moved := _values.with_whole_offsets(value)) is not value:
                 return self.encode(moved)
@@ -98,11 +104,19 @@ class Codec:
             return self._load(data)
         except (ValueError, RecursionError, msgspec.DecodeError) as error:
             problem = _describe(error)
-            redacted = _redact(error)
+            redacted = _redact(error, self.declared)
         try:
             return self._load(dump(_annotations.adapt(msgspec.json.decode(data), self._annotation)))
         except ValueError, RecursionError, msgspec.DecodeError:
             raise Mismatch(problem, redacted) from None
+
+    @functools.cached_property
+    def declared(self) -> Declared:
+        return Declared(self._annotation)
+
+    def dropped(self, data: bytes | msgspec.Raw) -> list[str]:
+        """Return the paths of the fields that `decode` ignores, in data that it accepts."""
+        return _dropped.find(data, self.declared, self.decode, self._dump) if self.declared.records else []
 
     def _unwritable(self, value: object, path: str, depth: int) -> str:
         """Return the path of the part that cannot be written."""
@@ -211,7 +225,8 @@ def _describe(error: Exception) -> str:
     return str(error)
 
 
-def _redact(error: Exception) -> str:
+def _redact(error: Exception, declared: Declared) -> str:
     if errors := getattr(error, "errors", None):
-        return "pydantic reports " + ", ".join(e["type"] for e in errors()[:5])
+        places = (f"{e['type']} - at `{'.'.join(['$', *declared.path(e['loc'])])}`" for e in errors()[:5])
+        return "pydantic reports " + ", ".join(places)
     return str(error) if _QUOTES_NO_DATA.fullmatch(str(error)) else ""

@@ -49,7 +49,7 @@ def error_parts(error: BaseException) -> _wire.ErrorParts:
 
 def failed_step(error: BaseException) -> str:
     """Return the name of the nearest step whose failure has led to the error, or ""."""
-    return next((one.step for one in _family(error) if isinstance(one, StepFailed)), "")
+    return next((one._entry_name for one in _family(error) if isinstance(one, StepFailed)), "")
 
 
 def _family(error: BaseException) -> list[BaseException]:

@@ -400,6 +400,7 @@ class Drain:
         # After a timeout, the server may have failed the attempt by itself.
         if isinstance(answer, ServerError) and answer.reason != "TASK_CANCELLED" and not run.stop_reason(job):
             raise answer
+        reports.warn_of_unread(job._task, answer)
         contextvars.copy_context().run(hooks.call, job, *hooks.stored(job._task, outcome, answer))
 
 

@@ -10,6 +10,12 @@ ALWAYS = ("results", "progress", "watch_leases", "timeouts", "error_parts", "onl
 _STEP_CALL = r":(record|journal|log|signal|redriveFromStep)$|/tasks/[^/]+/(steps|log)\?"
 PARALLEL_WAITS = "parallel_waits"
 FAILED_STEPS = "failed_steps"
+WAIT_ADDRESSES = "wait_addresses"
+FINISH_STEPS = "finish_steps"
+RENAMED_STEPS = "renamed_steps"
+LARGE_GATHERS = "large_gathers"
+RUN_WARNINGS = "run_warnings"
+OF_STEPS = frozenset({PARALLEL_WAITS, WAIT_ADDRESSES, FINISH_STEPS, RENAMED_STEPS, LARGE_GATHERS, RUN_WARNINGS})
 JOURNAL_VERSION = 2
 OF_ORDERED_JOURNALS = ("steps", PARALLEL_WAITS, "messages")
 _OF_FIELD = {"on_failure": "failure_handlers", "rate_burst": "rate_burst", "children_inherit": PARALLEL_WAITS}
@@ -23,6 +29,10 @@ def needed(path: str, body: bytes | None) -> list[str]:
         return ["holds"]
     if path.endswith(":send"):
         return ["messages"]
+    if path.endswith(":cancelUnique"):
+        return ["cancel_unique"]
+    if path.endswith(":signal") and "address" in msgspec.json.decode(body or b"{}", type=dict[str, msgspec.Raw]):
+        return [WAIT_ADDRESSES]
     if "/tasks:find?" in path:
         return ["history"]
     if "filter.step=" in path:

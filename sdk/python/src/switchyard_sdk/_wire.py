@@ -168,6 +168,8 @@ class RunInfo(Message):
     """The step of whose failure the task has died, if a redrive would not try it again."""
     caught_failure: str = ""
     """The first failed step that a redrive would not try again, if the task has died of its handler's own error."""
+    worker_warnings: list[str] = []
+    """The last 10, such as of a stored field that the code no longer reads."""
 
 
 class Sent(Message):
@@ -182,6 +184,30 @@ class Sent(Message):
 
     def __post_init__(self) -> None:
         self.state = self.state.removeprefix("TASK_STATE_").lower()
+
+
+class Signaled(Message):
+    """What has become of a signal. It is false if it is late."""
+
+    state: str = ""
+    """That of the task before the signal."""
+    already_sent: bool = False
+    received: bool = False
+    """It has ended a wait. If it is neither received nor late, it is kept for a wait that has not begun."""
+    late: bool = False
+    """Its wait has timed out or lost a race. For an address, also: the task has continued or ended."""
+    contested: bool = False
+    """It is received, but another wait had ended first. If the handler's own code races the two, it has lost."""
+
+    def __post_init__(self) -> None:
+        self.state = self.state.removeprefix("TASK_STATE_").lower()
+
+    def __bool__(self) -> bool:
+        return not self.late
+
+    def __iter__(self) -> Iterator[tuple[str, Any]]:
+        """Let `dict(signaled)` work. FastAPI relies on that."""
+        return iter(msgspec.structs.asdict(self).items())
 
 
 class TaskInfo(Value, kw_only=True):
@@ -264,6 +290,7 @@ class StepDetails(Message):
     started_at: datetime | None = None
     ended_at: datetime | None = None
     deadline: datetime | None = None
+    addressee: str = ""
 
 
 class Step(Message):
@@ -280,6 +307,7 @@ class Step(Message):
     digest: str = ""
     failures: int = 0
     elapsed: str | None = None
+    former_name: str = ""
 
 
 class Journal(Message):
@@ -318,6 +346,11 @@ class Record(Message):
     attempt: int = 0
     retry: dict[str, Any] | None = None
     unrecorded: bool = False
+    rivals: list[str] | None = None
+    former_name: str = ""
+    children_total: int = 0
+    children_offset: int = 0
+    warnings: list[str] | None = None
 
 
 class Line(Message):
@@ -342,6 +375,7 @@ class Item(Message):
     step: Step | None = None
     order: int = 0
     attempt: int = 0
+    unread_messages: int = 0
 
 
 class Items(Message):

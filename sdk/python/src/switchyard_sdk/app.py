@@ -13,7 +13,7 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Protocol, Unpack, overload
 from uuid import UUID
 
-from . import _find, _outbox, _strict, _threads, _wire, batching, schedules
+from . import _dropped_fields, _find, _outbox, _strict, _threads, _unique, _wire, batching, schedules
 from ._client import Client
 from ._config import Settings
 from .batching import BatchItem
@@ -93,6 +93,7 @@ class App:
     come from the environment; see `Settings`. `token` is called for each request instead of using `api_key`.
     `strict` corrects or refuses what otherwise gets only a warning; the default is SWITCHYARD_STRICT.
     `value_codecs` encrypt or offload the values that the server stores; see `switchyard_sdk.values`.
+    `dropped_fields` is for stored fields that their type no longer reads: "warn", "fail" or "ignore".
     """
 
     def __init__(
@@ -111,11 +112,13 @@ class App:
         follow_hints: bool = True,
         strict: bool | None = None,
         value_codecs: Sequence[ValueCodec] = (),
+        dropped_fields: _dropped_fields.Policy = "warn",
     ) -> None:
         if ":" in name:
             raise InvalidArguments("the first argument of App is its name; pass the server as address=...")
         self.name = name
         self.strict = _strict.by_default() if strict is None else bool(strict)
+        self.dropped_fields = _dropped_fields.checked(dropped_fields)
         self.settings = Settings(
             address=address if isinstance(address, str) else ",".join(address or ()),
             namespace=namespace or "",
@@ -175,7 +178,14 @@ class App:
     def task[**P, R](self, fn: Callable[P, R], /) -> Task[P, R]: ...
     @overload
     def task(
-        self, /, *, kind: str = "", pool: Pool | None = None, at_most_once: bool = False, **options: Unpack[Options]
+        self,
+        /,
+        *,
+        kind: str = "",
+        pool: Pool | None = None,
+        at_most_once: bool = False,
+        dropped_fields: _dropped_fields.Policy | None = None,
+        **options: Unpack[Options],
     ) -> Decorator: ...
     def task(
         self,
@@ -185,6 +195,7 @@ class App:
         kind: str = "",
         pool: Pool | None = None,
         at_most_once: bool = False,
+        dropped_fields: _dropped_fields.Policy | None = None,
         **options: Unpack[Options],
     ) -> Any:
         """Declare a task. Its kind is the name of its function by default, so it can move to another module.
@@ -192,6 +203,7 @@ class App:
         Coroutines run in the pool "async" and other functions in "thread". In "process", each runs alone.
         With `at_most_once`, a task that has started never runs again: if it fails or is interrupted, it is dead.
         Its pool is then "process" by default, so that no neighbour can interrupt it.
+        `dropped_fields` overrides that of the app.
         """
         if at_most_once and options.setdefault("max_attempts", 1) != 1:
             raise InvalidArguments("`at_most_once` allows only one attempt")
@@ -207,7 +219,7 @@ class App:
                 self, fn, kind or fn.__name__, pool or ("process" if at_most_once else usual), options
             )
             task.at_most_once = bool(at_most_once)
-            return self._register(task, shared=bool(kind))
+            return self._register(task, bool(kind), dropped_fields)
 
         return decorate if fn is None else decorate(fn)
 
@@ -215,10 +227,25 @@ class App:
     def batch_task[T](self, fn: Callable[[Sequence[BatchItem[T]]], object], /) -> Task[[T], Any]: ...
     @overload
     def batch_task(
-        self, /, *, kind: str = "", size: int = 100, wait: Duration = 0.1, **options: Unpack[Options]
+        self,
+        /,
+        *,
+        kind: str = "",
+        size: int = 100,
+        wait: Duration = 0.1,
+        dropped_fields: _dropped_fields.Policy | None = None,
+        **options: Unpack[Options],
     ) -> BatchDecorator: ...
     def batch_task(
-        self, fn: Any = None, /, *, kind: str = "", size: int = 100, wait: Duration = 0.1, **options: Unpack[Options]
+        self,
+        fn: Any = None,
+        /,
+        *,
+        kind: str = "",
+        size: int = 100,
+        wait: Duration = 0.1,
+        dropped_fields: _dropped_fields.Policy | None = None,
+        **options: Unpack[Options],
     ) -> Any:
         """Declare a task whose function gets up to `size` tasks in one call, as a tuple of `BatchItem`.
 
@@ -234,7 +261,7 @@ class App:
         def decorate(fn: Callable[..., Any]) -> Task[..., Any]:
             batch = batching.declare(fn, size, wait)
             pool: Pool = "async" if inspect.iscoroutinefunction(fn) else "thread"
-            return self._register(Task(self, fn, kind or fn.__name__, pool, options, batch), shared=bool(kind))
+            return self._register(Task(self, fn, kind or fn.__name__, pool, options, batch), bool(kind), dropped_fields)
 
         return decorate if fn is None else decorate(fn)
 
@@ -248,7 +275,11 @@ class App:
 
         return LocalRun(job)
 
-    def _register(self, task: Task[..., Any], shared: bool) -> Task[..., Any]:
+    def _register(
+        self, task: Task[..., Any], shared: bool, dropped_fields: _dropped_fields.Policy | None
+    ) -> Task[..., Any]:
+        if dropped_fields is not None:
+            task._dropped_fields = _dropped_fields.checked(dropped_fields)
         if other := self.tasks.get(task.kind):
             where = f"{other.fn.__module__}.{other.fn.__qualname__}"
             raise InvalidArguments(f"the kind {task.kind!r} is taken by {where}; give one of them another `kind`")
@@ -313,11 +344,21 @@ class App:
 
     def find(self, queue: str, unique: str, *, key: str = "") -> Handle[Any]:
         """Like `Task.find`, for a task of any kind. Its result is plain JSON."""
-        return self.handle(queue, _find.task_id(self, queue, unique, key), key)
+        handle = self.handle(queue, _find.task_id(self, queue, unique, key), key)
+        handle._found_by = _unique.Name(queue, unique, key)
+        return handle
 
     async def find_async(self, queue: str, unique: str, *, key: str = "") -> Handle[Any]:
         """The asynchronous form of `find`."""
         return await _threads.call(lambda: self.find(queue, unique, key=key))
+
+    def cancel_unique(self, queue: str, unique: str, *, key: str = "") -> _unique.CancelledTasks:
+        """Like `Task.cancel_unique`, for tasks of any kind."""
+        return _unique.cancel(self, _unique.Name(queue, unique, key))
+
+    async def cancel_unique_async(self, queue: str, unique: str, *, key: str = "") -> _unique.CancelledTasks:
+        """The asynchronous form of `cancel_unique`."""
+        return await _threads.call(lambda: self.cancel_unique(queue, unique, key=key))
 
     def add_many[R](self, tasks: Iterable[Prepared[R]]) -> list[Handle[R]]:
         """Add tasks in their order and in few requests. If any is refused, raise BatchError; the others are added."""

@@ -126,7 +126,7 @@ class StepFailed(SwitchyardError, NotRetryable):
     def __init__(self, app: App, entry: Step) -> None:
         error = entry.error
         ref = entry.task
-        self.step = entry.name
+        self.step = self._entry_name = entry.name
         self.message, self.stack = (error.message, error.stack) if error else ("", "")
         self.child = app.handle(ref.queue, ref.id, ref.key) if ref else None
         super().__init__(f'step "{self.step}": {self.message}', type=error.type if error else "")

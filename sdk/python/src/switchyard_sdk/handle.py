@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import contextlib
+import logging
 import math
 import os
+import re
 import time
 from collections.abc import AsyncIterator, Iterator, Sequence
 from datetime import datetime, timedelta
@@ -14,7 +16,7 @@ lazy import asyncio
 
 import msgspec
 
-from . import _outbox, _rules, _threads, _wire, history
+from . import _outbox, _rules, _threads, _unique, _wire, history
 from ._awaits import Awaited
 from ._codec import Codec, Mismatch, dump
 from ._encoded import _envelope, _views
@@ -29,6 +31,11 @@ if TYPE_CHECKING:
     from .app import App
 
 
+_ADDRESS = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}(\.[\w-]+){1,2}")
+
+_log = logging.getLogger("switchyard")
+
+
 class _Got(_wire.Message):
     task: _wire.TaskInfo
 
@@ -36,12 +43,13 @@ class _Got(_wire.Message):
 class Handle[R]:
     """Names a task on the server. To get one in another process, pass its `id` to `Task.handle`."""
 
-    __slots__ = ("_app", "_codec", "already_added", "id", "key", "merged", "queue", "warning")
+    __slots__ = ("_app", "_codec", "_found_by", "already_added", "id", "key", "merged", "queue", "warning")
     _has_ended = False
 
     def __init__(self, app: App, queue: str, id: str, key: str = "", codec: Codec | None = None) -> None:
         self._app = app
         self._codec = codec
+        self._found_by: _unique.Name | None = None
         self.queue = queue
         self.id = id
         self.key = key
@@ -120,7 +128,16 @@ class Handle[R]:
         return await _threads.call(self.info)
 
     def cancel(self) -> bool:
-        """Cancel the task, and stop its handler. Return False if it had ended in another way."""
+        """Cancel the task, and stop its handler. Return False if it had ended in another way.
+
+        A handle from `find` logs a warning if other tasks have its unique value; `cancel_unique` cancels them all.
+        """
+        cancelled = self._cancel()
+        if self._found_by:
+            _unique.warn_of_others(self._app, self._found_by, self.id)
+        return cancelled
+
+    def _cancel(self) -> bool:
         try:
             self._post(":cancel")
         except ServerError as error:
@@ -138,22 +155,50 @@ class Handle[R]:
         """Change when the task starts, or when its sleep or wait ends; by default to now."""
         self._post(":reschedule", **_rules.render({"delay": delay, "run_at": run_at}, _rules.START))
 
-    def signal(self, name: str, value: object = None) -> None:
-        """Send the task a value, which is kept until it asks for it. Each name holds one; repeating it is harmless."""
-        codecs = self._app._codecs
-        stored = _encode("signal", name, value, redact=bool(codecs))
-        if codecs:
-            stored.json = codecs.encode_signal(self.id, name, stored.json)
-        self._post(":signal", name=name, value=stored)
+    def signal(self, name: str, value: object = None) -> _wire.Signaled:
+        """Send the task a value, which is kept until it asks for it. Each name holds one; repeating it is harmless.
 
-    async def signal_async(self, name: str, value: object = None) -> None:
+        Any wait for that name can receive it, also after `continue_as_new`. For an approval, use `answer`.
+        """
+        if isinstance(name, str) and _ADDRESS.fullmatch(name):
+            _log.warning("the name of a signal to task %s looks like an address, which needs handle.answer", self.id)
+        signaled = self._signal("name", name, value)
+        if signaled.late:
+            _log.warning('the signal "%s" to task %s is late: its wait is over', name, self.id)
+        return signaled
+
+    async def signal_async(self, name: str, value: object = None) -> _wire.Signaled:
         """The asynchronous form of `signal`."""
-        await _threads.call(lambda: self.signal(name, value))
+        return await _threads.call(lambda: self.signal(name, value))
+
+    def answer(self, address: str, value: object = None) -> _wire.Signaled:
+        """Send a value to the one wait that has this `Steps.address`. If that is over, the result is `late`.
+
+        Repeating it is harmless, and another value raises ServerError with the reason SIGNAL_EXISTS.
+        """
+        if not isinstance(address, str):
+            raise InvalidArguments(f"expected what steps.address(...) returns, got {type(address).__name__}")
+        signaled = self._signal("address", address, value)
+        if signaled.late:
+            _log.warning("an answer to task %s is late, and has no effect: its wait is over", self.id)
+        return signaled
+
+    async def answer_async(self, address: str, value: object = None) -> _wire.Signaled:
+        """The asynchronous form of `answer`."""
+        return await _threads.call(lambda: self.answer(address, value))
+
+    def _signal(self, field: str, target: str, value: object) -> _wire.Signaled:
+        codecs = self._app._codecs
+        stored = _encode("signal", target, value, redact=bool(codecs))
+        if codecs:
+            stored.json = codecs.encode_signal(self.id, target, stored.json)
+        return msgspec.convert(self._post(":signal", **{field: target}, value=stored), _wire.Signaled)
 
     def send(self, name: str, value: object = None, *, id: str | int | UUID | None = None) -> _wire.Sent:
-        """Send the task a message, which queues up behind the others of its name. Raises ServerError if it has ended.
+        """Send the task a message, which queues up behind the others of its name.
 
-        Sending a name and an `id` again has no effect.
+        Sending a name and an `id` again has no effect. Raises ServerError if the task has ended, or with the reason
+        TASK_FINISHING if `Steps.try_finish` has returned True.
         """
         message_id = os.urandom(16).hex() if id in (None, "") else str(id)
         codecs = self._app._codecs

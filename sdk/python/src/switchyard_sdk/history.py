@@ -23,7 +23,7 @@ class StepInfo(msgspec.Struct, frozen=True, kw_only=True):
 
     name: str
     type: str
-    """run, sleep, receive, next_message, gather, add, signal, message, or child for each task of a gather."""
+    """run, sleep, receive, next_message, gather, add, finish, signal, message, or child for each task of a gather."""
     state: str
     """completed, failed, retrying, waiting or abandoned."""
     value: Any
@@ -45,6 +45,10 @@ class StepInfo(msgspec.Struct, frozen=True, kw_only=True):
     """How many of its own attempts have failed."""
     value_error: str = ""
     """Why the app's codecs cannot decode the value, which is then None."""
+    former_name: str = ""
+    """What `Steps.renamed` had declared when it was recorded."""
+    addressee: str = ""
+    """For a signal that was sent to an address, the name of that wait."""
 
 
 class LogLine(msgspec.Struct, kw_only=True):
@@ -102,6 +106,7 @@ def _info(step: _wire.Step) -> StepInfo:
         signal=step.signal,
         order=step.order,
         failures=step.failures,
+        former_name=step.former_name,
         child_id=child.id,
         child_queue=child.queue,
         **msgspec.structs.asdict(step.details or _wire.StepDetails()),

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, Unpack, cast
 
 import msgspec
 
-from . import _direct, _find, _origin, _outbox, _parents, _threads, _wire, batching
+from . import _direct, _dropped_fields, _find, _origin, _outbox, _parents, _threads, _unique, _wire, batching
 from ._adds import _add_order
 from ._batch_signature import BatchSignature
 from ._codec import Mismatch, Signature
@@ -208,6 +208,8 @@ class Task[**P, R]:
         """Takes the arguments as the user's function does, if a framework has wrapped that."""
         self._notes: dict[str, str] = {}
         self.at_most_once = False
+        self._dropped_fields: _dropped_fields.Policy | None = None
+        self._sampler = _dropped_fields.Sampler()
         self.queue = "default"
         self.sticky_worker = ""
         self.on_commit: Any = None
@@ -275,16 +277,33 @@ class Task[**P, R]:
 
         A task with a key is found only with it. Raises ServerError with the reason TASK_NOT_FOUND if there is none.
         """
-        within: str = self.fields.get("key", "") if key is None else key
-        found = _find.task_id(self.app, self.queue, unique, within, self.kind)
-        return Handle(self.app, self.queue, found, within, self.signature.codecs[1])
+        name = self._name(unique, key)
+        handle: Handle[R] = Handle(
+            self.app, self.queue, _find.task_id(self.app, *name), name.key, self.signature.codecs[1]
+        )
+        handle._found_by = name
+        return handle
 
     async def find_async(self, unique: str, *, key: str | None = None) -> Handle[R]:
         """The asynchronous form of `find`."""
         return await _threads.call(lambda: self.find(unique, key=key))
 
+    def cancel_unique(self, unique: str, *, key: str | None = None) -> _unique.CancelledTasks:
+        """Cancel all tasks of this kind with a unique value that wait, run or are dead, and return a list of them.
+
+        Dead letters count too. Tasks with a key are found only with it.
+        """
+        return _unique.cancel(self.app, self._name(unique, key))
+
+    async def cancel_unique_async(self, unique: str, *, key: str | None = None) -> _unique.CancelledTasks:
+        """The asynchronous form of `cancel_unique`."""
+        return await _threads.call(lambda: self.cancel_unique(unique, key=key))
+
+    def _name(self, unique: str, key: str | None) -> _unique.Name:
+        return _unique.Name(self.queue, unique, self.fields.get("key", "") if key is None else key, self.kind)
+
     def _apply(self, options: Options) -> None:
-        for name in options.keys() & {"kind", "pool", "at_most_once"}:
+        for name in options.keys() & {"kind", "pool", "at_most_once", "dropped_fields"}:
             raise InvalidArguments(f"`{name}` belongs on @app.task, not in `using`")
         after: Any = options.get("after")
         if isinstance(after, Handle | Iterable):

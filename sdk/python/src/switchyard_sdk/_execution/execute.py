@@ -117,10 +117,10 @@ def _too_large(size: int, limit: int) -> NotRetryable:
 
 def _call(task: Task[..., Any], job: Job) -> object:
     job._thread = threading.current_thread()
-    if _has_pages(job):
-        job.steps._run.read_pages()
+    if _must_prepare(job):
+        job.steps._run.prepare()
     try:
-        return task.fn(**arguments(task, job._task))
+        return task.fn(**arguments(task, job))
     finally:
         if job._steps:
             block(job._steps._run.conclude(sys.exception(), True))
@@ -130,19 +130,22 @@ def _call(task: Task[..., Any], job: Job) -> object:
 async def _call_async(task: Task[..., Any], job: Job) -> object:
     job._thread = threading.current_thread()
     _tasks.watch(job)
-    if _has_pages(job):
-        await _threads.call(job.steps._run.read_pages)
+    if _must_prepare(job):
+        await _threads.call(job.steps._run.prepare)
     try:
-        return await task.fn(**arguments(task, job._task))
+        return await task.fn(**arguments(task, job))
     finally:
         if job._steps:
             await job._steps._run.conclude(sys.exception(), False)
             _ungroup(sys.exception())
 
 
-def _has_pages(job: Job) -> bool:
-    """They are read before the handler starts, so that the time does not count towards its own timeouts."""
-    return job._task.journal is not None and bool(job._task.journal.next_page_token)
+def _must_prepare(job: Job) -> bool:
+    """A journal's pages and the server's features are read first, or the time would count towards its timeouts."""
+    journal = job._task.journal
+    if journal is None or not job._task.lease_token:
+        return False
+    return bool(journal.next_page_token) or not job._app.client.known_server()
 
 
 def _ungroup(error: BaseException | None) -> None:

@@ -142,7 +142,7 @@ class _Call:
         try:
             job.raise_if_cancelled()
             with execute.middleware(task, job) if task.app.middlewares else contextlib.nullcontext():
-                result = yield BatchItem(self._batching.payload_of(**arguments(task, job._task)), job)
+                result = yield BatchItem(self._batching.payload_of(**arguments(task, job)), job)
                 if isinstance(result, BaseException):
                     raise result
                 outcome = execute.returned(task, job, result, self._result_bytes)

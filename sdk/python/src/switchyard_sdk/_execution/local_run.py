@@ -2,6 +2,7 @@
 
 import asyncio
 import contextvars
+import logging
 import math
 import sys
 from collections.abc import Sequence
@@ -13,7 +14,8 @@ from .. import _direct, _wire
 from ..errors import StepFailed, Suspended
 from ..job import Job
 from ..steps._children import Add, Continue, Gather
-from ..steps._journal import CHILD, COMPLETED, FAILED, RUN, Journal, misuse
+from ..steps._journal import CHILD, COMPLETED, FAILED, FINISH, RUN, Journal, misuse
+from ..steps._names import Names
 from ..steps._step import Step, nesting
 from ..steps._waits import optional_delay
 from ..task import Prepared
@@ -28,10 +30,18 @@ class LocalRun:
     def __init__(self, job: Job) -> None:
         self.job = job
         self.journal = Journal(job._task.journal or _wire.Journal())
+        self.names = Names(job.id, self.journal)
         self.ending: BaseException | None = None
 
-    def read_pages(self) -> None:
-        """It has none."""
+    def prepare(self) -> None:
+        """It has nothing to read."""
+
+    def warn(self, text: str) -> None:
+        self.job.log(text, level=logging.WARNING)
+
+    def end(self, error: BaseException) -> BaseException:
+        self.ending = self.ending or error
+        return self.ending
 
     async def first(self, steps: Sequence[Step[Any]], blocking: bool) -> tuple[str, Any]:
         if self.ending is not None:
@@ -45,7 +55,7 @@ class LocalRun:
                 advice = "add the task, and use yard.drain() in a test"
                 raise misuse(step.name, f"no signal can reach a direct call, nor a message; {advice}")
             self.journal.extend(await _entries(step, blocking))
-            return step.name, step.outcome(self.journal)
+            return step.called, step.outcome(self.journal)
         except StepFailed:
             raise
         except (Exception, Suspended) as error:
@@ -65,7 +75,8 @@ class LocalRun:
         if isinstance(step, Continue):
             _direct.continue_with(self.job, step.successor())
             raise Suspended(step.name)
-        self.journal.use(step.name, step.type)
+        self.names.resolve(step)
+        self.journal.use(step.name, step.type, step.identity)
 
 
 async def _length(step: Step[Any]) -> float:
@@ -75,14 +86,14 @@ async def _length(step: Step[Any]) -> float:
     if isinstance(step, Gather | Add):
         step.digests()
         return 0
-    if step.type == RUN:
+    if step.type in (RUN, FINISH):
         return 0
     length = _wire.seconds((await step.perform(True)).wait)
     return math.inf if length is None else length
 
 
 async def _entries(step: Step[Any], blocking: bool) -> list[_wire.Step]:
-    entry = _wire.Step(step.name, step.type, COMPLETED)
+    entry = _wire.Step(step.name, step.type, COMPLETED, former_name=step.former_name)
     if isinstance(step, Gather):
         return [entry, *[await _child(step.name, child, blocking) for child in step.children]]
     if isinstance(step, Add):
@@ -93,7 +104,9 @@ async def _entries(step: Step[Any], blocking: bool) -> list[_wire.Step]:
             record = await step.perform(blocking)
             if not record.error or record.not_retryable or 0 <= record.max_attempts <= attempt:
                 break
-        entry = _wire.Step(step.name, RUN, FAILED if record.error else COMPLETED, record.value, record.error)
+        entry.state = FAILED if record.error else COMPLETED
+        entry.value = record.value
+        entry.error = record.error
     return [entry]
 
 

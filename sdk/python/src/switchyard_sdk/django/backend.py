@@ -12,7 +12,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.utils import timezone
 from django.utils.module_loading import autodiscover_modules
 
-from .. import _outbox, _strict, _wire
+from .. import _dropped_fields, _outbox, _strict, _wire
 from .._database import _commit
 from .._encoded import _views
 from .._json import _annotations
@@ -45,6 +45,7 @@ class Task(base.Task):  # type: ignore[type-arg]  # It is generic only for type 
     on_failure: base.Task[..., Any] | None = None
     on_cancel: bool | None = None
     children_inherit: bool | None = None
+    dropped_fields: _dropped_fields.Policy | None = None
 
     @property
     def fn(self) -> Callable[..., Any]:
@@ -139,7 +140,8 @@ class Backend(BaseTaskBackend):
             if options["at_most_once"] or getattr(task, "pool", None):
                 raise InvalidArguments(f"{task.module_path}: a batch handler cannot have `at_most_once` or `pool`")
             options["pool"] = None
-        declare = self.app.task(kind=task.module_path, queue=task.queue_name, **options)
+        policy = getattr(task, "dropped_fields", None)
+        declare = self.app.task(kind=task.module_path, queue=task.queue_name, dropped_fields=policy, **options)
         declared = declare(handler(Backend, task))
         if batch:
             declared._batching = dataclasses.replace(batch, payload_of=item_payload(Backend, task))

@@ -108,6 +108,8 @@ def _running(
 def _call(task: base.Task[..., Any], result: base.TaskResult[..., Any]) -> Any:
     context: list[object] = [base.TaskContext(task_result=result)] if task.takes_context else []
     value = task.call(*context, *result.args, **result.kwargs)
+    if isinstance(value, _wire.Signaled):  # Code from when `signal` returned None.
+        return None
     try:
         return normalize_json(value)
     except (TypeError, ValueError) as error:

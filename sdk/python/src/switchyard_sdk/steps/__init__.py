@@ -9,12 +9,14 @@ The API:
 Decisions, without I/O or a clock:
     _scheduler  which call goes on next, and when the run ends
     _journal    what is recorded, and what this run has used of it
+    _names      renamed steps, idempotency keys and addresses
     _order      the order of outcomes
     _expiries   the entries for timeouts of asyncio
     _pace       how long to wait for a handler's branches
     _reactions  which calls follow directly from an outcome
     _markers    the entries that make a replay wait for the other calls
     _outbox     what to send next
+    _parts      how a large gather is divided
     _digests    which entry belongs to which child
 
 Carrying them out:

@@ -17,7 +17,7 @@ from ._function import Function, FunctionWithOptions
 from ._requests import StepHost
 from ._run import Run
 from ._step import Step, block
-from ._waits import Message, NextMessage, Receive, ReceiveAny, Sleep, Wait, time_until
+from ._waits import Finish, Message, NextMessage, Receive, ReceiveAny, Sleep, Wait, time_until
 
 if TYPE_CHECKING:
     from .._execution.local_run import LocalRun
@@ -39,7 +39,7 @@ class Waits:
         return Wait(Sleep(self._job, name, time, time_until))
 
     def receive(self, name: str, type: object = Any, *, timeout: Duration | None = None) -> Wait[Any]:
-        return Wait(Receive(self._job, name, {name: type}, timeout))
+        return Wait(Receive(self._job, name, type, timeout))
 
     def receive_any(
         self, name: str, signals: Names, *, timeout: Duration | None = None
@@ -199,7 +199,7 @@ class Steps(Functions):
         timeout: Duration | None = None,
         return_exceptions: bool = False,
     ) -> list[Any]:
-        """Add up to 1,000 tasks exactly once, wait until all have ended, and return their results in order.
+        """Add up to 9,999 tasks exactly once, wait until all have ended, and return their results in order.
 
         A child that fails, or is cancelled at the timeout, raises `StepFailed`. With `return_exceptions`, that takes
         the place of its result.
@@ -264,6 +264,17 @@ class Steps(Functions):
         """The asynchronous form of `first`."""
         return await self._run.first(_steps_of(waits), False)
 
+    def try_finish(self, name: str) -> bool:
+        """Report whether no message is unread. If so, the task refuses new ones from now on, and should return.
+
+        Otherwise, read them or continue as new. Open waits for messages are abandoned first.
+        """
+        return self._block(Finish(self._run.job, name))
+
+    async def try_finish_async(self, name: str) -> bool:
+        """The asynchronous form of `try_finish`."""
+        return await self._await(Finish(self._run.job, name))
+
     def continue_as_new(self, /, *args: Any, **kwargs: Any) -> NoReturn:
         """Start the task again with these arguments and an empty journal. It keeps its ID and its unread messages."""
         self._block(Continue(self._run.job, args, kwargs))
@@ -274,11 +285,40 @@ class Steps(Functions):
 
     def key(self, name: str) -> str:
         """Return a UUID for a step that stays the same through retries: an idempotency key for other services."""
-        return self._run.journal.key(self._run.job.id, name)
+        return self._run.names.key(name)
 
     async def key_async(self, name: str) -> str:
         """The asynchronous form of `key`."""
         return self.key(name)
+
+    def address(self, name: str, signal: str | None = None) -> str:
+        """Return the URL-safe address of the wait with this name, before or after it begins, for `Handle.answer`.
+
+        No other wait has it, not even one of the same name after `continue_as_new`. For `receive_any`, `signal` says
+        which of its signals the address sends.
+        """
+        try:
+            return self._run.names.address(name, signal)
+        except NotRetryable as error:
+            raise self._run.end(error) from None
+
+    async def address_async(self, name: str, signal: str | None = None) -> str:
+        """The asynchronous form of `address`."""
+        return self.address(name, signal)
+
+    def renamed(self, name: str, *, was: str) -> None:
+        """Declare that earlier code has called a step `was`, so that it keeps its entry, its key and its address.
+
+        Call it before either name is used, also in a coroutine.
+        """
+        try:
+            self._run.names.declare(name, was)
+        except NotRetryable as error:
+            raise self._run.end(error) from None
+
+    async def renamed_async(self, name: str, *, was: str) -> None:
+        """The asynchronous form of `renamed`."""
+        self.renamed(name, was=was)
 
 
 def _steps_of(waits: tuple[Wait[Any], ...]) -> list[Step[Any]]:

@@ -1,10 +1,8 @@
 """The steps that start other tasks, or their own task anew."""
 
-import logging
 from typing import Any, NoReturn
 
 from .. import _features, _wire
-from ..errors import StepFailed
 from ..handle import Handle
 from ..job import Job
 from ..task import Prepared
@@ -23,8 +21,10 @@ class Parent[R](Step[R]):
         self._digests: list[str] = []
 
     async def perform(self, blocking: bool) -> _wire.Record:
-        recorded = self.job.steps._run.journal.children.get(self.name, [])  # A redriven gather has some.
-        pairs = zip(self.children, self._keyed_digests(recorded), strict=True)
+        recorded = self.job.steps._run.journal.children.get(self.name, [])  # After a redrive, or a part of them.
+        digests = self._keyed_digests(recorded)
+        order = _digests.arrange(digests, [entry.digest for entry in recorded]) if recorded else range(len(digests))
+        pairs = ((self.children[i], digests[i]) for i in order)
         return _wire.Record(children=[_wire.Child(_spec(child), child.task.queue, digest) for child, digest in pairs])
 
     def digests(self) -> list[str]:
@@ -52,7 +52,7 @@ class Parent[R](Step[R]):
         places, changed = _digests.match(self._keyed_digests(entries), [entry.digest for entry in entries])
         if changed:
             problem = f"the kind or arguments of {changed} of its children have changed, so they go by position"
-            self.job.log(f'step "{self.name}": {problem}; compute them in a step', level=logging.WARNING)
+            self.job.steps._run.warn(f'step "{self.name}": {problem}; compute them in a step')
         return [entries[place] for place in places]
 
 
@@ -75,14 +75,17 @@ class Gather(Parent[list[Any]]):
 
     def value(self, entry: _wire.Step, journal: Journal) -> list[Any]:
         recorded = self._match(journal.children.get(self.name, []))
-        return list(map(self._result, self.children, recorded, strict=True))
+        results = list(map(self._result, self.children, recorded, strict=True))
+        codecs = (child.task.signature.codecs[1] for child in self.children)
+        _types.check_fields(self.job, (pair for pair in zip(recorded, codecs, strict=True) if pair[0].state != FAILED))
+        return results
 
     def _result(self, child: Prepared[Any], entry: _wire.Step) -> Any:
         if entry.state != FAILED:
-            return _types.decode(entry, child.task.signature.codecs[1], self.job._app)
+            return _types.parse(entry, child.task.signature.codecs[1], self.job._app)
         if self._return_exceptions:
-            return StepFailed(self.job._app, entry)
-        raise StepFailed(self.job._app, entry)
+            return self.failure(entry)
+        raise self.failure(entry)
 
 
 class Add(Parent[Handle[Any]]):

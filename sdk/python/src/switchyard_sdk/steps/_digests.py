@@ -48,6 +48,17 @@ def keyed(codecs: Chain | None, digests: list[str], recorded: Sequence[str]) -> 
 
 def match(digests: Sequence[str], recorded: Sequence[str]) -> tuple[list[int], int]:
     """Return the place of each child's entry, and how many children differ from theirs."""
+    places, changed = _pair(digests, recorded)
+    return [places[i] for i in range(len(digests))], changed
+
+
+def arrange(digests: Sequence[str], recorded: Sequence[str]) -> list[int]:
+    """Return the indexes of the children, so that those with an entry are in its place, and the others follow."""
+    places, _ = _pair(digests, recorded)
+    return sorted(range(len(digests)), key=lambda i: places.get(i, len(recorded) + i))
+
+
+def _pair(digests: Sequence[str], recorded: Sequence[str]) -> tuple[dict[int, int], int]:
     places: dict[int, int] = {}
     changed = 0
     for parts in 3, 2, 1, 0:
@@ -58,7 +69,7 @@ def match(digests: Sequence[str], recorded: Sequence[str]) -> tuple[list[int], i
             if i not in places and (same := free[tuple(own.split(".")[:parts])]):
                 places[i] = same.popleft()
                 changed += parts == 0 and bool(recorded[places[i]])
-    return [places[i] for i in range(len(digests))], changed
+    return places, changed
 
 
 def _sorted_sets(plain: object, given: object) -> object:

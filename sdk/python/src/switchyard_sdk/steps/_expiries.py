@@ -79,7 +79,7 @@ class Expiries:
         self._sleeps.clear()
 
     def add(self, timer: Timer, call: Call) -> None:
-        slots = (f"{j.TIMEOUT}{j.label(str(call.name))}/{i}" for i in itertools.count(1))
+        slots = (f"{j.TIMEOUT}{j.label(str(call.identity))}/{i}" for i in itertools.count(1))
         slot = next(one for one in slots if one not in self._latest or not self._latest[one].timer.active)
         number = self._latest[slot].number + 1 if slot in self._latest else 1
         timeout = Timeout(timer, call, slot, number, _name(slot, number))
@@ -104,6 +104,10 @@ class Expiries:
                 return True
             self.close(timeout)
         return False
+
+    def around(self, call: Call) -> list[str]:
+        """Return the names of the sleeps of the timeouts that the call's own task has begun."""
+        return [name for name, one in self.open.items() if one.timer.active and one.timer.owner is call.task]
 
     def keeps(self, timer: Timer) -> bool:
         """Report whether its expiry goes into the journal."""

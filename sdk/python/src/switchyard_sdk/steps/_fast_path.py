@@ -27,7 +27,7 @@ class FastPath:
     def begin(self, step: Step[Any], blocking: bool) -> Call | None:
         """Return a call, if the step can take this path."""
         with self._lock:
-            if self._call or not self._branches.has_only_handler():
+            if self._call or step.former_name or not self._branches.has_only_handler():
                 return None
             if self._branches.timeouts.pending or self._scheduler.expiries.any_active():
                 return None

@@ -35,6 +35,7 @@ class Function(Step[Any]):
         self._args = args
         self._kwargs = kwargs
         self._codec: Codec | None = None
+        self._has_returned = False
 
     async def perform(self, blocking: bool) -> _wire.Record:
         job = self.job
@@ -58,13 +59,14 @@ class Function(Step[Any]):
             job.raise_if_cancelled()
         if self.cause is None:
             record.value = self._encode(codec, value)
+            self._has_returned = True
         else:
             record.error = error_parts(self.cause)
             record.not_retryable = isinstance(self.cause, NotRetryable)
         return record
 
     def value(self, entry: _wire.Step, journal: Journal) -> Any:
-        return _types.decode(entry, self._find_codec(), self.job._app)
+        return _types.decode(self.job, entry, self._find_codec(), is_own=self._has_returned)
 
     async def _call(self, blocking: bool) -> object:
         """Return the value, or set `cause`: a coroutine cannot raise every exception."""
@@ -120,7 +122,7 @@ class FunctionWithOptions(Function):
         return record
 
     def failure(self, entry: _wire.Step) -> StepFailed:
-        return _failures.matching(self.job._app, entry)
+        return self.as_called(_failures.matching(self.job._app, entry))
 
     async def _call(self, blocking: bool) -> object:
         timeout = _wire.seconds(self._fields.get("timeout"))

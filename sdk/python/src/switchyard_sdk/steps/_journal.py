@@ -1,7 +1,6 @@
 """What a task has recorded, and what one run has used of it. It does no I/O and reads no clock."""
 
 import re
-import uuid
 import zlib
 from collections.abc import Iterable
 
@@ -19,6 +18,7 @@ CHILD = "STEP_TYPE_CHILD"
 COMPLETED, FAILED = FINISHED = "STEP_STATE_COMPLETED", "STEP_STATE_FAILED"
 NEXT_MESSAGE = "STEP_TYPE_NEXT_MESSAGE"
 CONTINUE = "STEP_TYPE_CONTINUE"
+FINISH = "STEP_TYPE_FINISH"
 WAITING = "STEP_STATE_WAITING"
 RETRYING = "STEP_STATE_RETRYING"
 ABANDONED = "STEP_STATE_ABANDONED"
@@ -47,6 +47,11 @@ def _is_name(name: object) -> bool:
     return isinstance(name, str) and _NAME.fullmatch(name) is not None and len(name.encode()) <= 255
 
 
+def check_name(name: object) -> None:
+    if not _is_name(name):
+        raise misuse(name, "a name is a string of 1 to 255 bytes, without control characters")
+
+
 def label(step: str) -> str:
     """Return what stands for a step in the names of the SDK's own entries."""
     if len(step) <= _MAX_LABEL:
@@ -68,7 +73,11 @@ class Journal:
     def __init__(self, first: _wire.Journal) -> None:
         self.entries: dict[str, _wire.Step] = {}
         self.children: dict[str, list[_wire.Step]] = {}
+        self.renamed: dict[str, str] = {}
+        """The names of entries by their former names."""
         self.used: set[str] = set()
+        self._used_formerly: set[str] = set()
+        """The former names of the used steps."""
         self.waiting: set[str] = set()
         self.next_page = first.next_page_token
         self.first_order = first.order or 0
@@ -115,6 +124,8 @@ class Journal:
 
     def _put(self, step: _wire.Step) -> None:
         self.entries[step.name] = step
+        if step.former_name:
+            self.renamed[step.former_name] = step.name
         if step.type == SLEEP and step.name.startswith(_OWN):
             self.used.add(step.name)
         if step.state == WAITING:
@@ -126,7 +137,9 @@ class Journal:
 
     def completed(self, record: _wire.Record, order: int) -> _wire.Step:
         """Return the entry of a function's value, which the server does not send back."""
-        return _wire.Step(record.name, RUN, COMPLETED, record.value, epoch=self._epoch_of(record.name), order=order)
+        entry = _wire.Step(record.name, RUN, COMPLETED, record.value, epoch=self.epoch_of(record.name), order=order)
+        entry.former_name = record.former_name
+        return entry
 
     def is_abandoned(self, name: str) -> bool:
         return name in self.entries and self.entries[name].state == ABANDONED
@@ -149,23 +162,25 @@ class Journal:
         """Begin a step that has no entry, unless the replay has outcomes left."""
         if self._unused or not _is_name(name) or name in self.used or name in self.entries:
             return False
+        if name in self._used_formerly:
+            return False
         self.used.add(name)
         self._gone_on = True
         return True
 
-    def use(self, name: str, type: str) -> _wire.Step | None:
-        if not _is_name(name):
-            raise misuse(name, "a name is a string of 1 to 255 bytes, without control characters")
+    def use(self, name: str, type: str, identity: str) -> _wire.Step | None:
+        check_name(name)
         if name in self.used:
             raise misuse(name, "the name is used twice in one run; in a loop, put an index into it")
+        if identity in self._used_formerly or identity in self.used:
+            raise misuse(name, f'this run has already used its former name "{identity}"')
         self.used.add(name)
+        if identity != name:
+            self._used_formerly.add(identity)
         entry = self.entries.get(name)
         if entry and entry.type != type:
             raise misfit(name, f"it is recorded as {entry.type}, not as {type}; give it another name")
         return entry
 
-    def key(self, task_id: str, name: str) -> str:
-        return str(uuid.uuid5(uuid.UUID(task_id), f"{self._epoch_of(name)}:{name}"))
-
-    def _epoch_of(self, name: str) -> int:
+    def epoch_of(self, name: str) -> int:
         return self.entries[name].epoch if name in self.entries else self._epoch

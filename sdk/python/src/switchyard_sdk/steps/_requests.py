@@ -7,7 +7,7 @@ import contextvars
 import itertools
 import logging
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -15,7 +15,7 @@ from .. import _features, _reasons, _threads, _wire
 from .._adds._senders import Records
 from .._encoded import _envelope, _job_values
 from ..errors import Cancelled, NotRetryable, ServerError
-from . import _records
+from . import _parts, _records
 from ._journal import RUN, misuse
 
 if TYPE_CHECKING:
@@ -60,6 +60,7 @@ class Server:
         self._client = job._app.client
         self._context = contextvars.copy_context()  # A token can depend on it.
         self._info = _wire.ServerInfo()
+        self._features: Collection[str] = ()
         self._partition = _wire.partition_of(job._task)
         self._codecs = job._app._codecs
         if job._task.journal and not self._codecs:
@@ -80,30 +81,34 @@ class Server:
         _threads.start(partial(self._context.copy().run, fn))
 
     def knows_features(self) -> bool:
-        journal = self._job._task.journal
-        if journal and journal.order is not None:
-            self._use(_wire.ServerInfo(features=list(_features.OF_ORDERED_JOURNALS)))
-        elif info := self._client.known_server():
+        if not self._features and (info := self._client.known_server()):
             self._use(info)
-        return bool(self._info.features)
+        return bool(self._features)
 
     def read_features(self) -> None:
-        if not self._info.features:
+        if not self._features:
             self._use(self._retrying(self._client.describe_server))
 
     def _use(self, info: _wire.ServerInfo) -> None:
         self._info = info
-        self.parallel = _features.PARALLEL_WAITS in info.features
+        journal = self._job._task.journal
+        is_ordered = journal is not None and journal.order is not None  # The description may predate an upgrade.
+        features = [*info.features, *_features.OF_ORDERED_JOURNALS] if is_ordered else info.features
+        self.parallel = _features.PARALLEL_WAITS in features
+        self._features = features
+
+    def has(self, feature: str) -> bool:
+        return feature in self._features
 
     def require(self, feature: str) -> None:
-        if feature not in self._info.features:
+        if not self.has(feature):
             raise self._client.transport.too_old(self._info, [feature])
 
     def record(self, records: list[_wire.Record], done: Callable[[Answers], None], here: bool) -> None:
         """Call `done` with the answers. Only with `here` does this wait for them."""
         if here:
             done(self._send(records, None))
-        elif _order_matters(records) or not self._encodes_inline(records):
+        elif _order_matters(records) or _parts.is_large(records[0]) or not self._encodes_inline(records):
             self.in_background(lambda: done(self._send(records, None)))
         else:
             self._share(records, done)
@@ -144,22 +149,55 @@ class Server:
         sender.enqueue([(spec, _threads.Callback(partial(answered, i))) for i, spec in enumerate(specs)])
 
     def _send(self, records: list[_wire.Record], answers: Answers | None, specs: list[bytes] | None = None) -> Answers:
-        """Repeat records until each has a final answer."""
+        """Send records in their order, and large gathers in parts."""
         try:
-            specs = specs or self._encode(records)
-            answers = answers or list(self._sender().send(specs))
-            while again := self._to_repeat(records, answers):
-                self._pause([answers[i] for i in again])
-                for i, answer in zip(again, self._sender().send([specs[i] for i in again]), strict=True):
-                    answers[i] = answer
-            return self._accept(records, answers)
+            large = next((i for i, record in enumerate(records) if _parts.is_large(record)), len(records))
+            whole = records[:large]
+            answers = self._exchange(whole, specs or self._encode(whole), answers) if whole else []
+            # What follows a refused gather is sent again, because the gather takes back a suspension.
+            large = next((i for i, answer in enumerate(answers) if _parts.was_too_large(records[i], answer)), large)
+            answers = self._accept(records[:large], answers[:large])
+            if large < len(records):
+                answers += self._accept([records[large]], [self._send_large(records[large])])
+                answers += self._send(records[large + 1 :], None)
+            return answers
         except BaseException as error:
             return [error] * len(records)
+
+    def _exchange(self, records: list[_wire.Record], specs: list[bytes], answers: Answers | None = None) -> Answers:
+        """Repeat records until each has a final answer."""
+        answers = answers or list(self._sender().send(specs))
+        while again := self._to_repeat(records, answers):
+            self._pause([answers[i] for i in again])
+            for i, answer in zip(again, self._sender().send([specs[i] for i in again]), strict=True):
+                answers[i] = answer
+        return answers
+
+    def _send_large(self, record: _wire.Record) -> _wire.Item | BaseException:
+        count = len(record.children or ())
+        if self.has(_features.LARGE_GATHERS):
+            return _parts.send(self._complete([record])[0], self._send_part)
+        if count > _parts.MAX_CHILDREN:
+            return _parts.too_many(record.name, count)
+        [answer] = self._exchange([record], self._encode([record]))
+        return _parts.too_large(record) if _parts.was_too_large(record, answer) else answer
+
+    def _send_part(self, part: _wire.Record) -> _wire.Item | BaseException:
+        if self.detached:
+            return Cancelled("lease_lost")
+        [answer] = self._exchange([part], [_wire.encode(part)])
+        is_last = part.children_offset + len(part.children or ()) == part.children_total
+        if isinstance(answer, _wire.Item) and not is_last:
+            self._note(part, answer)
+        return answer
 
     def _sender(self) -> Records:
         return self._client.records(self._job.queue, self._partition)
 
     def _encode(self, records: list[_wire.Record]) -> list[bytes]:
+        return list(map(_wire.encode, self._complete(records)))
+
+    def _complete(self, records: list[_wire.Record]) -> list[_wire.Record]:
         """Encoding is part of the request. So it keeps the order of records, and the run is not idle meanwhile."""
         if self._codecs:
             encode = partial(_job_values.encode, self._codecs, self._job, sleep=self._sleep)
@@ -174,7 +212,7 @@ class Server:
             else:
                 for child in record.children or ():
                     child.digest = ""
-        return list(map(_wire.encode, records))
+        return records
 
     def _sleep(self, seconds: float) -> None:
         end = time.monotonic() + seconds
@@ -199,7 +237,9 @@ class Server:
     def _to_repeat(self, records: list[_wire.Record], answers: Answers) -> list[int]:
         again = []
         for i, answer in enumerate(answers):
-            if isinstance(answer, ServerError) and not records[i].unrecorded:
+            if isinstance(answer, ServerError) and not (
+                records[i].unrecorded or _parts.was_too_large(records[i], answer)
+            ):
                 if final := self._final(records[i].name, answer):
                     answers[i] = final
                 else:

@@ -9,14 +9,15 @@ from functools import partial
 from typing import Any
 lazy import asyncio
 
-from .. import _threads, _wire
+from .. import _features, _threads, _wire
 from .._running import step_timed_out
-from ..errors import Cancelled, StepFailed, Suspended
+from ..errors import Cancelled, NotRetryable, StepFailed, Suspended
 from ..job import Job
 from . import _wakeups
 from ._branches import Branches
 from ._fast_path import FastPath
-from ._journal import RUN, Journal, misuse
+from ._journal import NEXT_MESSAGE, RECEIVE, RUN, Journal, misuse
+from ._names import Names
 from ._outbox import Request
 from ._pace import Pace
 from ._reactions import Reactions
@@ -25,6 +26,8 @@ from ._scheduler import Scheduler
 from ._step import Call, Step, Turn, nesting
 from ._timers import Timer
 
+_MAX_RIVALS = 100
+
 
 class Run:
     """`_lock` guards the scheduler's changes. It is never held during a request, an await or a step's function."""
@@ -32,11 +35,12 @@ class Run:
     def __init__(self, job: Job, host: StepHost) -> None:
         self.job = job
         self.journal = Journal(job._task.journal or _wire.Journal())
+        self.names = Names(job.id, self.journal)
         self._server = Server(job, host)
         self._branches = Branches(job)
         task = job._app.tasks.get(job.kind)
         timeout = _wire.seconds(job._task.timeout or (task.fields.get("timeout") if task else None)) or math.inf
-        pace = Pace(self._branches, self._server.warn, job._started + timeout)
+        pace = Pace(self._branches, self._warn_locked, job._started + timeout)
         self._scheduler = Scheduler(self.journal, self._server, pace, _wake)
         self._at_most_once = bool(task and task.at_most_once)
         self._lock = threading.Lock()
@@ -55,14 +59,37 @@ class Run:
     def ending(self) -> BaseException | None:
         return self._scheduler.ending
 
-    def read_pages(self) -> None:
-        self.journal.extend(self._server.read(self.journal.next_page).steps)
-        self.journal.next_page = ""
+    def prepare(self) -> None:
+        """Read what a replay needs."""
+        self._server.read_features()
+        if self.journal.next_page:
+            self.journal.extend(self._server.read(self.journal.next_page).steps)
+            self.journal.next_page = ""
+
+    def warn(self, text: str) -> None:
+        """Log a warning, and put it on the task before another step's function starts or the run ends."""
+        with self._lock:
+            self._warn_locked(text)
+        self._decide()
+
+    def _warn_locked(self, text: str) -> None:
+        self._server.warn(text)
+        self._scheduler.warn(text)
+
+    def end(self, error: BaseException) -> BaseException:
+        with self._lock:
+            self._fast_path.hand_over()
+            return self._scheduler.end(error)
 
     async def first(self, steps: Sequence[Step[Any]], blocking: bool) -> tuple[str, Any]:
         """Return the name and the value of the step that ends first."""
         if (timed_out := step_timed_out.get()) and timed_out.is_set():
             raise Cancelled("timeout")
+        try:
+            for step in steps:
+                self.names.resolve(step)
+        except NotRetryable as error:
+            raise self.end(error) from None
         step = steps[0]
         call = self._fast_path.begin(step, blocking) if step.type == RUN and not step.own_attempts else None
         if call and call.task and not self._branches.is_handler(call):  # It may have siblings that are not known yet.
@@ -74,7 +101,7 @@ class Run:
                 await self._resume(f'step "{call.name}" was called', blocking)
             self._enter(call)
         elif entry := await self._fast_path.finish(call, step):
-            return step.name, step.value(entry, self.journal)
+            return step.called, step.value(entry, self.journal)
         cancelled = False
         try:
             return await self._follow(call)
@@ -96,6 +123,12 @@ class Run:
             if self.job._host.stop_reason(self.job):
                 self._interrupt(blocking)
             await self._until_quiet(blocking)
+            if self._scheduler.completing and not has_branches and (name := self.journal.first_left_out()):
+                self.warn(
+                    f'step "{name}": an earlier run has completed it, but this one has finished without it; '
+                    "if it undid earlier work, check the task"
+                )
+                await self._until_quiet(blocking)
         except BaseException:
             if not blocking:
                 self._interrupt(blocking)
@@ -106,11 +139,6 @@ class Run:
             self._branches.timeouts.timers.on_due = Timer.expire
         if self.ending is not None and self.ending is not error:
             raise self.ending
-        if self._scheduler.completing and not has_branches and (name := self.journal.first_left_out()):
-            self._server.warn(
-                f'step "{name}": an earlier run has completed it, but this one has finished without it; '
-                "if it undid earlier work, check the task"
-            )
 
     def _enter(self, call: Call) -> None:
         scheduler = self._scheduler
@@ -168,7 +196,7 @@ class Run:
         while not isinstance(turn := await self._turn(call), BaseException):
             try:
                 if not isinstance(turn, list):
-                    return turn.name, turn.outcome(self.journal)
+                    return turn.called, turn.outcome(self.journal)
                 await self._perform(call, turn)
             except StepFailed:
                 with self._lock:
@@ -187,9 +215,18 @@ class Run:
             record = call.performed or await step.perform(call.blocking)
             record.name = step.name
             record.type = step.type
+            record.former_name = step.former_name
             records.append(record)
         with self._lock:
+            for record in records:
+                if record.type in (RECEIVE, NEXT_MESSAGE) and self._server.has(_features.WAIT_ADDRESSES):
+                    record.rivals = self._rivals(call, record.name) or None
             self._scheduler.performed(call, records)
+
+    def _rivals(self, call: Call, name: str) -> list[str]:
+        """Return the steps whose end is sure to end a wait. Another task could put off a timeout."""
+        timeouts = self._scheduler.expiries.around(call) if self._branches.is_alone(call) else []
+        return [*(step.name for step in call.steps if step.name != name), *timeouts][:_MAX_RIVALS]
 
     async def _turn(self, call: Call) -> Turn:
         others = self.journal.waiting or self._branches.threads.in_use or self._branches.timeouts.pending

@@ -4,7 +4,7 @@ import math
 from collections.abc import Callable, Iterable
 from typing import Any, Protocol
 
-from .. import _wire
+from .. import _features, _wire
 from ..errors import Cancelled, NotRetryable, Snooze, Suspended, ValueUnavailable
 from . import _journal as j
 from ._expiries import Expiries, Timeout
@@ -16,6 +16,7 @@ from ._step import Call, Step, Turn
 from ._timers import Timer
 
 _MAX_RECORDS = 1000
+_MAX_WARNINGS = 10
 _READ_SECONDS = 1
 
 
@@ -23,6 +24,7 @@ class Worker(Protocol):
     parallel: bool
     """The server has version 2 of journals."""
 
+    def has(self, feature: str) -> bool: ...
     def require(self, feature: str) -> None: ...
     def stopping(self) -> bool: ...
     def raise_if_cancelled(self) -> None: ...
@@ -72,6 +74,7 @@ class Scheduler:
         self._failed = False
         self._failure_is_new = False
         self._read_at = math.inf
+        self._warnings: set[str] = set()
 
     @property
     def quiet(self) -> bool:
@@ -123,6 +126,14 @@ class Scheduler:
         if call.steps[0].unrecorded:
             self._note_unrecorded(call.name)
         self.end(error)
+
+    def warn(self, text: str) -> None:
+        """Put a warning on the task, unless that would take back a suspension."""
+        if text in self._warnings or len(self._warnings) >= _MAX_WARNINGS or isinstance(self.ending, Suspended):
+            return
+        if self._worker.has(_features.RUN_WARNINGS):
+            self._warnings.add(text)
+            self._outbox.add(_wire.Record(warnings=[text]))
 
     def raised_failure(self) -> None:
         self._failed = self._failure_is_new = True
@@ -208,7 +219,7 @@ class Scheduler:
     def answered(self, request: Request, answers: Iterable[_wire.Item | BaseException]) -> None:
         self._outbox.answered(request)
         for record, answer in zip(request.records, answers, strict=True):
-            if record.unrecorded:
+            if record.unrecorded or (record.warnings and isinstance(answer, BaseException)):
                 continue
             if isinstance(answer, BaseException):
                 if record.value and _loses_value(answer):
@@ -275,13 +286,23 @@ class Scheduler:
         self._worker.require(step.feature)
         if step.type == j.CONTINUE:
             return True
-        entry = self._journal.use(step.name, step.type)
-        self._markers.called(step.name)
+        if step.former_name and not self._worker.has(_features.RENAMED_STEPS):
+            step.name = step.identity
+        entry = self._journal.use(step.name, step.type, step.identity)
+        self._markers.called(step.identity)
         self._open[step.name] = call, step
+        if step.type == j.FINISH:
+            self._stop_reading(call.started, replays=entry is not None)
         if entry and j.has_outcome(entry):
             self._order.add_called(step.name, entry.order)
             return False
         return not (entry and entry.state == j.WAITING and self._worker.parallel)
+
+    def _stop_reading(self, now: float, replays: bool) -> None:
+        """Abandon the open waits for messages, so that what they have consumed counts as unread."""
+        for _, step in list(self._open.values()):
+            if step.type == j.NEXT_MESSAGE and (not replays or self._journal.is_abandoned(step.name)):
+                self._close(step, True, now)
 
     def _start(self, call: Call, steps: list[Step[Any]]) -> None:
         if self._is_cancelled():
@@ -308,7 +329,7 @@ class Scheduler:
         others = (other for other, _ in reversed(self._open.values()) if other is not call and other in self._calls)
         if not (youngest := next(others, None)):
             return
-        if record := self._markers.mark(call.name, self.expiries.position, max(call.started - youngest.started, 0)):
+        if record := self._markers.mark(call.identity, self.expiries.position, max(call.started - youngest.started, 0)):
             self._outbox.add(record)
 
     def _prepare_function(self, call: Call, step: Step[Any]) -> None:
@@ -328,7 +349,9 @@ class Scheduler:
             self.end(j.misfit(step.name, "this run has cancelled it, but an earlier one has gone on with its outcome"))
         elif abandon and self._worker.parallel and not self._journal.is_abandoned(step.name):
             elapsed = _wire.duration(max(now - call.started, 0))
-            self._outbox.abandoned.append(_wire.Record(name=step.name, type=step.type, abandoned=True, elapsed=elapsed))
+            record = _wire.Record(name=step.name, type=step.type, abandoned=True, elapsed=elapsed)
+            record.former_name = step.former_name
+            self._outbox.abandoned.append(record)
 
     def _give(self, call: Call, turn: Turn) -> None:
         if isinstance(turn, list):
@@ -436,7 +459,7 @@ class Scheduler:
             self._start(call, [step])
         elif entry.state in j.FINISHED:
             for other in call.steps:
-                if other is not step:
+                if other is not step and other.name in self._open:
                     self._close(other, True, now)
             self._returning = call
             self.expiries.delivered(entry.order)
@@ -520,6 +543,10 @@ class Scheduler:
 
     def _suspend_if_idle(self, now: float) -> None:
         if self.pace.awaits_idleness(self.expiries.earliest(), self._journal.linger, now):
+            return
+        if not (self._open or self._early or self.expiries.any_active()):
+            problem = "steps.try_finish has abandoned it, but the handler waits for it; begin another wait instead"
+            self.end(j.misfit(next(iter(self._calls)).name, problem))
             return
         self._confirm()
         for record in self.expiries.begin_sleeps(now):

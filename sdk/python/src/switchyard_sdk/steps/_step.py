@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import abc
 import threading
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Collection, Coroutine, Sequence
 from typing import TYPE_CHECKING, Any
 lazy import asyncio
 
@@ -38,7 +38,18 @@ class Step[R](abc.ABC):
 
     def __init__(self, job: Job, name: str) -> None:
         self.job = job
+        self.called = name
+        """The handler's name for it. `Names.resolve` sets the other two."""
         self.name = name
+        self.identity = name
+
+    @property
+    def former_name(self) -> str:
+        return "" if self.identity == self.name else self.identity
+
+    def signals(self) -> Collection[str]:
+        """Return those for which it waits."""
+        return ()
 
     @abc.abstractmethod
     async def perform(self, blocking: bool) -> _wire.Record:
@@ -48,7 +59,12 @@ class Step[R](abc.ABC):
     def value(self, entry: _wire.Step, journal: Journal) -> R: ...
 
     def failure(self, entry: _wire.Step) -> StepFailed:
-        return StepFailed(self.job._app, entry)
+        return self.as_called(StepFailed(self.job._app, entry))
+
+    def as_called(self, failure: StepFailed) -> StepFailed:
+        """The handler knows a renamed step only by its own name."""
+        failure.step = self.called
+        return failure
 
     def outcome(self, journal: Journal) -> R:
         entry = journal.entries[self.name]
@@ -77,12 +93,20 @@ class Call:
 
     def __init__(self, steps: Sequence[Step[Any]], blocking: bool, now: float) -> None:
         self.steps = steps
-        self.name = steps[0].name
         self.blocking = blocking
         self.started = now
         self.thread = threading.current_thread()
         if not blocking:
             self.task = asyncio.current_task()
+
+    @property
+    def name(self) -> str:
+        return self.steps[0].name
+
+    @property
+    def identity(self) -> str:
+        """The SDK's own entries are named after it, so that they outlast a renaming."""
+        return self.steps[0].identity
 
 
 def block[T](work: Coroutine[Any, Any, T]) -> T:

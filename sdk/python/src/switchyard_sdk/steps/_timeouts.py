@@ -38,7 +38,7 @@ class Timeouts:
             if not timers:
                 continue
             if calls := [self._calling[task] for task in self._awaited_by(owner) if task in self._calling]:
-                first = min(calls, key=lambda call: str(call.name))
+                first = min(calls, key=lambda call: str(call.identity))
                 yield from ((timer, first) for timer in timers)
             else:
                 self._unmatched[owner] = timers

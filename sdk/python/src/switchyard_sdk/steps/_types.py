@@ -7,10 +7,12 @@ import inspect
 import sys
 import types
 import typing
-from collections.abc import Awaitable, Coroutine
+from collections.abc import Awaitable, Coroutine, Iterable
 from typing import Any
 
-from .. import _strict, _wire
+from msgspec import Raw
+
+from .. import _dropped_fields, _strict, _wire
 from .._codec import Codec, Mismatch
 from .._encoded import _envelope
 from .._json import _annotations
@@ -18,6 +20,7 @@ from ._journal import NEXT_MESSAGE, misfit, misuse
 
 if typing.TYPE_CHECKING:
     from ..app import App
+    from ..job import Job
 
 
 def of_function(step: str, fn: Any, strict: bool) -> Codec:
@@ -55,16 +58,51 @@ def _codec(annotation: Any, module: str, label: str, strict: bool) -> Codec:
         hint = Any
     if typing.get_origin(hint) in (Awaitable, Coroutine):
         hint = (Any, *typing.get_args(hint))[-1]
+    if hint is _wire.Signaled:  # `Handle.signal` as a step has recorded None in earlier releases.
+        hint = _wire.Signaled | None
     return Codec(Any if hint in (typing.Self, typing.NoReturn, typing.Never) else hint, "bytes", label, strict)
 
 
-def decode(entry: _wire.Step, codec: Codec, app: App) -> Any:
+def decode(job: Job, entry: _wire.Step, codec: Codec, is_own: bool = False) -> Any:
+    """Return an entry's value. `is_own` says that this run has written it."""
+    value = parse(entry, codec, job._app)
+    if not is_own:
+        check_fields(job, [(entry, codec)])
+    return value
+
+
+def check_fields(job: Job, values: Iterable[tuple[_wire.Step, Codec]]) -> None:
+    """Warn or raise, once for all values of a step, if their types drop fields."""
+    task = job._app.tasks.get(job.kind)
+    policy = (task._dropped_fields if task else None) or job._app.dropped_fields
+    if policy == "ignore":
+        return
+    found = [(entry, paths) for entry, codec in values if (paths := codec.dropped(_data(entry)))]
+    if not found:
+        return
+    first = found[0][0]
+    problem = _dropped_fields.describe(_subject(first), {path for _, paths in found for path in paths}, policy)
+    if policy == "fail":
+        raise misfit(first.name, problem)
+    job.steps._run.warn(f'step "{first.name}": {problem}')
+
+
+def _data(entry: _wire.Step) -> bytes | Raw:
+    return (entry.value and entry.value.data()) or b"null"
+
+
+def _subject(entry: _wire.Step) -> str:
+    if entry.task:
+        return f"the result of child {entry.task.id}"
+    sent = "message" if entry.type == NEXT_MESSAGE else "signal"
+    return f'the {sent} "{entry.signal}"' if entry.signal else "its recorded value"
+
+
+def parse(entry: _wire.Step, codec: Codec, app: App) -> Any:
     try:
-        return codec.decode((entry.value and entry.value.data()) or b"null")
+        return codec.decode(_data(entry))
     except Mismatch as error:
-        sent = "message" if entry.type == NEXT_MESSAGE else "signal"
-        what = f'the {sent} "{entry.signal}"' if entry.signal else "its recorded value"
-        what = f"the result of child {entry.task.id}" if entry.task else what
+        what = _subject(entry)
         if not app._codecs and entry.value and _envelope.parse(entry.value):
             raise _envelope.unreadable(f'step "{entry.name}": {what} {_envelope.NO_CODECS}') from None
         raise misfit(entry.name, f"{what} does not fit: {error.text(app._codecs)}") from None

@@ -1,13 +1,13 @@
-"""The steps that wait for a time, a signal or a message."""
+"""The steps that wait for a time, a signal or a message, and the one that ends the messages."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
-from .. import _rules, _wire
+from .. import _features, _rules, _wire
 from ..job import Job
 from . import _types
-from ._journal import NEXT_MESSAGE, RECEIVE, SLEEP, Journal
+from ._journal import FINISH, NEXT_MESSAGE, RECEIVE, SLEEP, Journal
 from ._step import Step
 
 
@@ -48,9 +48,12 @@ class ReceiveAny(Step[Any]):
 
     def __init__(self, job: Job, name: str, names: Iterable[str], timeout: object) -> None:
         super().__init__(job, name)
-        self._names = names
+        self._names = list(names) if isinstance(names, Iterable) and not isinstance(names, Collection) else names
         self._types = names if isinstance(names, Mapping) else {}
         self._timeout = timeout
+
+    def signals(self) -> Collection[str]:
+        return self._names if isinstance(self._names, Collection) else ()
 
     async def perform(self, blocking: bool) -> _wire.Record:
         names = self.checked(_names, self._names)
@@ -61,12 +64,31 @@ class ReceiveAny(Step[Any]):
     def value(self, entry: _wire.Step, journal: Journal) -> Any:
         if not entry.signal:
             return None
-        if (annotation := self._types.get(entry.signal, Any)) is Any:
+        if (annotation := self._type_of(entry.signal)) is Any:
             return entry.signal, entry.value and entry.value.decode()
-        return entry.signal, _types.decode(entry, _types.of_type(self.name, annotation), self.job._app)
+        return entry.signal, _types.decode(self.job, entry, _types.of_type(self.name, annotation))
+
+    def _type_of(self, signal: str) -> object:
+        return self._types.get(signal, Any)
 
 
 class Receive(ReceiveAny):
+    """It waits for the signal of its own name, and if it was renamed, for that of its former name too."""
+
+    def __init__(self, job: Job, name: str, annotation: object, timeout: object) -> None:
+        super().__init__(job, name, {name: annotation}, timeout)
+
+    def signals(self) -> list[str]:
+        return list(dict.fromkeys([self.called, self.name, self.identity]))
+
+    async def perform(self, blocking: bool) -> _wire.Record:
+        record = await super().perform(blocking)
+        record.signals = self.signals()
+        return record
+
+    def _type_of(self, signal: str) -> object:
+        return self._types[self.called]
+
     def value(self, entry: _wire.Step, journal: Journal) -> Any:
         signal = super().value(entry, journal)
         return signal[1] if signal else None
@@ -76,9 +98,23 @@ class NextMessage(ReceiveAny):
     type = NEXT_MESSAGE
     feature = "messages"
 
+    def signals(self) -> Collection[str]:
+        return ()
+
     def value(self, entry: _wire.Step, journal: Journal) -> Any:
         message = super().value(entry, journal)
         return Message(*message) if message else None
+
+
+class Finish(Step[bool]):
+    type = FINISH
+    feature = _features.FINISH_STEPS
+
+    async def perform(self, blocking: bool) -> _wire.Record:
+        return _wire.Record()
+
+    def value(self, entry: _wire.Step, journal: Journal) -> bool:
+        return not entry.signal
 
 
 def time_until(moment: object) -> str:

@@ -51,6 +51,14 @@ def harmless(outcome: Outcome, error: ServerError) -> bool:
     return outcome.verdict != "completed" and error.reason in _reasons.ATTEMPT_OVER
 
 
+def warn_of_unread(task: _wire.Leased, answer: _wire.Item | ServerError) -> None:
+    if isinstance(answer, _wire.Item) and answer.unread_messages:
+        advice = "to lose none, return only once steps.try_finish(...) is true"
+        log.warning(
+            "%s %s has completed with unread messages: %d; %s", task.kind, task.id, answer.unread_messages, advice
+        )
+
+
 def body(reports: Sequence[Report]) -> bytes:
     """Return the request for reports that have one action, and for a release one delay."""
     first = reports[0][1]
@@ -214,6 +222,8 @@ class Reports:
         again = [report for report, error in errors if self._refused(report, error)]
         self.unsent -= len(reports) - len(again)
         self.counts[action] += len(answers) - len(errors)
+        for (task, _), answer in zip(reports, answers, strict=True):
+            warn_of_unread(task, answer)
         self._on_answers(reports, answers)
         return again
 
