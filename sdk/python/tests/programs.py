@@ -257,7 +257,7 @@ class StandIn:
             wait = SimpleNamespace(name=name, source=source, end=length and self._now + length, future=future)
             self._open.append(wait)
             if source and source[0] == "signal":
-                vars(wait).update(epoch=self._epoch, address=self.address(name), sent=None)
+                vars(wait).update(epoch=self._epoch, address=self.address(name), sent=None, addressed=False)
                 self._receivers.append(wait)
         return await future
 
@@ -283,6 +283,7 @@ class StandIn:
 
     def _signal(self, wait, addressed):
         wait.sent = len(self.events)
+        wait.addressed = addressed
         self.events.append(("answer", wait.address, wait.sent) if addressed else ("signal", wait.name, wait.sent))
         wait.future.set_result((wait.name, (wait.name, wait.sent)))
 
@@ -290,9 +291,12 @@ class StandIn:
         """They change nothing here. A name is late only within its journal, and an address for ever."""
         for wait in self._receivers:
             is_current = wait.epoch == self._epoch
-            if not wait.future.done() or (is_current and wait.sent is not None) or self._random.random() < 0.7:
+            if not wait.future.done() or self._random.random() < 0.7:
                 continue
-            if is_current and self._random.random() < 0.5:
+            if wait.sent is not None:
+                if wait.addressed:
+                    self.events.append(("repeated", "answer", wait.address, wait.sent))
+            elif is_current and self._random.random() < 0.5:
                 wait.sent = "late"
                 self.events.append(("late", "signal", wait.name, "late"))
             else:

@@ -36,6 +36,9 @@ def compare(yard, seed, new_calls):
     for action, *arguments in stand_in.events:
         if action == "late":
             assert getattr(handle, arguments[0])(*arguments[1:]).late, arguments
+        elif action == "repeated":
+            again = getattr(handle, arguments[0])(*arguments[1:])
+            assert again.already_sent or again.late, arguments
         elif action in ("signal", "answer"):
             assert getattr(handle, action)(*arguments).received, arguments
         else:

@@ -17,6 +17,7 @@ def python(*arguments, **more):
         "README.md",
         "docs/start/python-start.md",
         "docs/python/python.md",
+        "docs/python/python-deploys.md",
         "docs/python/python-failures.md",
         "docs/python/python-steps.md",
         "docs/start/from-celery.md",

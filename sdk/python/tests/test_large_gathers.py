@@ -64,7 +64,7 @@ def test_an_interrupted_gather_goes_on_with_its_children_in_another_order(yard, 
     ("payloads", "hidden", "cause"),
     [
         (lambda: [""] * 10_000, None, "10,?000"),
-        (lambda: ["", "x" * (17 << 20)], None, "child at index 1"),
+        (lambda: ["", "x" * (40 << 20)], None, "child at index 1"),
         (lambda: [""] * 1001, "large_gathers", "allows 1,000"),
     ],
     ids=["entries", "one child", "older server"],

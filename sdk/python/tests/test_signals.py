@@ -49,17 +49,15 @@ def test_a_second_click_on_an_old_link_approves_nothing(yard, agent, links):
     agent.answer(links[0], True)
     go_on(yard, agent)
     again = agent.answer(links[0], True)
-    assert again.late
-    assert not again
+    assert (again.already_sent, again.received) == (True, False)
     assert asyncio.run(agent.answer_async(links[1], False)).received
     go_on(yard, agent)
     assert agent.result(0) == [True, False]
-    assert agent.answer(links[1], False).late
 
 
 def test_a_late_signal_is_reported_and_does_not_outlast_the_journal(yard, agent, links, caplog):
     yard.drain(agent._app, time_out_waits=True)
-    assert agent.answer(links[0], True).late
+    assert not agent.answer(links[0], True)
     assert agent.signal("approve it", True).late
     assert f'"approve it" to task {agent.id} is late' in caplog.text
     caplog.clear()
@@ -68,6 +66,7 @@ def test_a_late_signal_is_reported_and_does_not_outlast_the_journal(yard, agent,
     yard.drain(agent._app, time_out_waits=True)
     go_on(yard, agent)
     assert agent.result(0) == [None, None]
+    assert all(agent.answer(link, True).late for link in links)
 
 
 def test_a_redrive_from_a_step_makes_its_links_late(yard, agent, links):

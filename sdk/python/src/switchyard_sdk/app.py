@@ -20,7 +20,7 @@ from .batching import BatchItem
 from .errors import BatchError, InvalidArguments, ServerError
 from .handle import Handle, until, waiting
 from .job import Job
-from .options import Duration, Options
+from .options import Declaration, Duration, Options
 from .outcome import AttemptOutcome
 from .queues import Queues
 from .task import Pool, Prepared, Task
@@ -178,14 +178,7 @@ class App:
     def task[**P, R](self, fn: Callable[P, R], /) -> Task[P, R]: ...
     @overload
     def task(
-        self,
-        /,
-        *,
-        kind: str = "",
-        pool: Pool | None = None,
-        at_most_once: bool = False,
-        dropped_fields: _dropped_fields.Policy | None = None,
-        **options: Unpack[Options],
+        self, /, *, kind: str = "", pool: Pool | None = None, at_most_once: bool = False, **options: Unpack[Declaration]
     ) -> Decorator: ...
     def task(
         self,
@@ -195,15 +188,13 @@ class App:
         kind: str = "",
         pool: Pool | None = None,
         at_most_once: bool = False,
-        dropped_fields: _dropped_fields.Policy | None = None,
-        **options: Unpack[Options],
+        **options: Unpack[Declaration],
     ) -> Any:
         """Declare a task. Its kind is the name of its function by default, so it can move to another module.
 
         Coroutines run in the pool "async" and other functions in "thread". In "process", each runs alone.
         With `at_most_once`, a task that has started never runs again: if it fails or is interrupted, it is dead.
         Its pool is then "process" by default, so that no neighbour can interrupt it.
-        `dropped_fields` overrides that of the app.
         """
         if at_most_once and options.setdefault("max_attempts", 1) != 1:
             raise InvalidArguments("`at_most_once` allows only one attempt")
@@ -219,7 +210,7 @@ class App:
                 self, fn, kind or fn.__name__, pool or ("process" if at_most_once else usual), options
             )
             task.at_most_once = bool(at_most_once)
-            return self._register(task, bool(kind), dropped_fields)
+            return self._register(task, shared=bool(kind))
 
         return decorate if fn is None else decorate(fn)
 
@@ -227,14 +218,7 @@ class App:
     def batch_task[T](self, fn: Callable[[Sequence[BatchItem[T]]], object], /) -> Task[[T], Any]: ...
     @overload
     def batch_task(
-        self,
-        /,
-        *,
-        kind: str = "",
-        size: int = 100,
-        wait: Duration = 0.1,
-        dropped_fields: _dropped_fields.Policy | None = None,
-        **options: Unpack[Options],
+        self, /, *, kind: str = "", size: int = 100, wait: Duration = 0.1, **options: Unpack[Declaration]
     ) -> BatchDecorator: ...
     def batch_task(
         self,
@@ -244,8 +228,7 @@ class App:
         kind: str = "",
         size: int = 100,
         wait: Duration = 0.1,
-        dropped_fields: _dropped_fields.Policy | None = None,
-        **options: Unpack[Options],
+        **options: Unpack[Declaration],
     ) -> Any:
         """Declare a task whose function gets up to `size` tasks in one call, as a tuple of `BatchItem`.
 
@@ -261,7 +244,7 @@ class App:
         def decorate(fn: Callable[..., Any]) -> Task[..., Any]:
             batch = batching.declare(fn, size, wait)
             pool: Pool = "async" if inspect.iscoroutinefunction(fn) else "thread"
-            return self._register(Task(self, fn, kind or fn.__name__, pool, options, batch), bool(kind), dropped_fields)
+            return self._register(Task(self, fn, kind or fn.__name__, pool, options, batch), shared=bool(kind))
 
         return decorate if fn is None else decorate(fn)
 
@@ -275,11 +258,7 @@ class App:
 
         return LocalRun(job)
 
-    def _register(
-        self, task: Task[..., Any], shared: bool, dropped_fields: _dropped_fields.Policy | None
-    ) -> Task[..., Any]:
-        if dropped_fields is not None:
-            task._dropped_fields = _dropped_fields.checked(dropped_fields)
+    def _register(self, task: Task[..., Any], shared: bool) -> Task[..., Any]:
         if other := self.tasks.get(task.kind):
             where = f"{other.fn.__module__}.{other.fn.__qualname__}"
             raise InvalidArguments(f"the kind {task.kind!r} is taken by {where}; give one of them another `kind`")

@@ -86,6 +86,13 @@ class Options(TypedDict, total=False):
     a session or connection of SQLAlchemy, or True or an alias for Django."""
 
 
+class Declaration(Options, total=False):
+    """What `App.task` and `App.batch_task` take."""
+
+    dropped_fields: Literal["warn", "fail", "ignore"] | None
+    """Overrides that of the app."""
+
+
 def attempts(value: object) -> object:
     if integer(value) < 1 and value != -1:
         raise ValueError("it counts the first attempt too, so 1 means no retries; -1 is no limit")

@@ -20,7 +20,7 @@ from ._ids import new_id
 from ._rules import render
 from .errors import InvalidArguments, Unavailable
 from .handle import Handle
-from .options import TASK_RULES, Options
+from .options import TASK_RULES, Declaration, Options
 
 if TYPE_CHECKING:
     from uuid import UUID
@@ -208,7 +208,9 @@ class Task[**P, R]:
         """Takes the arguments as the user's function does, if a framework has wrapped that."""
         self._notes: dict[str, str] = {}
         self.at_most_once = False
-        self._dropped_fields: _dropped_fields.Policy | None = None
+        options = options.copy()
+        policy = cast(Declaration, options).pop("dropped_fields", None)
+        self._dropped_fields = None if policy is None else _dropped_fields.checked(policy)
         self._sampler = _dropped_fields.Sampler()
         self.queue = "default"
         self.sticky_worker = ""

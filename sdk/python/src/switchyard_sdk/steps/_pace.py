@@ -26,11 +26,15 @@ _LONGEST_PAUSE = 0.25
 
 
 class Pace:
-    def __init__(self, branches: Branches, warn: Callable[[str], None], deadline: float) -> None:
+    def __init__(
+        self, branches: Branches, warn: Callable[[str], None], log: Callable[[str], None], deadline: float
+    ) -> None:
+        """`warn` also puts its text on the task, with a record that takes back a suspension. `log` does not."""
         self.wake_at = math.inf
         """When to decide again, even if nothing happens."""
         self._branches = branches
         self._warn = warn
+        self._log = log
         self._timeout_scale = 1.0
         self._deadline = deadline
         self._since: dict[str, float] = {}
@@ -103,7 +107,7 @@ class Pace:
 
     def suspend(self, calls: list[Call]) -> None:
         if self._branches.busy():
-            self._warn(
+            self._log(
                 f'step "{calls[0].name}" suspends the task while a branch is busy; put its work into a step; '
                 "asyncio.sleep does not wake a suspended task, but steps.sleep_async does"
             )

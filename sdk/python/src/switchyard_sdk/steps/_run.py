@@ -40,7 +40,7 @@ class Run:
         self._branches = Branches(job)
         task = job._app.tasks.get(job.kind)
         timeout = _wire.seconds(job._task.timeout or (task.fields.get("timeout") if task else None)) or math.inf
-        pace = Pace(self._branches, self._warn_locked, job._started + timeout)
+        pace = Pace(self._branches, self._warn_locked, self._server.warn, job._started + timeout)
         self._scheduler = Scheduler(self.journal, self._server, pace, _wake)
         self._at_most_once = bool(task and task.at_most_once)
         self._lock = threading.Lock()
