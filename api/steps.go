@@ -12,9 +12,13 @@ const (
 	// MaxJournalEntries and MaxJournalBytes limit the steps, signals and children of a task together.
 	MaxJournalEntries = 10_000
 	MaxJournalBytes   = 32 << 20
-	// MaxChildren and MaxSignals limit what one step can wait for.
+	// MaxChildren limits a gather on a server without the feature "large_gathers". With it, SDKs send so many in each part.
 	MaxChildren = 1000
-	MaxSignals  = 100
+	// MaxSignals limits the names that one step waits for, and its rivals.
+	MaxSignals = 100
+	// MaxRunWarnings is how many warnings a task keeps, each of at most MaxRunWarningBytes.
+	MaxRunWarnings     = 10
+	MaxRunWarningBytes = 500
 
 	// MaxUnreadMessages and MaxUnreadBytes limit the messages that wait for a task. They do not count towards its journal.
 	MaxUnreadMessages = 1000

@@ -47,6 +47,15 @@ func (f *Frontend) FindTasks(ctx context.Context, req *v1.FindTasksRequest) (*v1
 	})
 }
 
+func (f *Frontend) CancelUnique(ctx context.Context, req *v1.CancelUniqueRequest) (*v1.CancelUniqueResponse, error) {
+	return serve(ctx, f, v1.TaskService_CancelUnique_FullMethodName, req, f.backend.CancelUnique, func() error {
+		if req.Unique == "" {
+			return invalid(reason.InvalidRequest, "unique", "the unique value is empty")
+		}
+		return cmp.Or(f.limits.Load().address(&req.Namespace, req.Queue), checkKey("unique", req.Unique), checkKey("key", req.Key), f.require(feature.CancelUnique))
+	})
+}
+
 func (f *Frontend) ListKindStats(ctx context.Context, req *v1.ListKindStatsRequest) (*v1.ListKindStatsResponse, error) {
 	return serve(ctx, f, v1.QueueService_ListKindStats_FullMethodName, req, f.backend.ListKindStats, func() error {
 		for _, n := range []struct {

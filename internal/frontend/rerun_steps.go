@@ -57,6 +57,8 @@ func stepsBefore(all []*v1.Step, at int) ([]*v1.Step, error) {
 		switch {
 		case s.Type == v1.StepType_STEP_TYPE_SIGNAL && first.Type == v1.StepType_STEP_TYPE_RECEIVE && s.Name == first.Signal:
 			continue
+		case s.GetDetails().GetAddressee() != "": // The waits of the copy have other addresses.
+			continue
 		case isSent(s):
 			sent = append(sent, s)
 			continue

@@ -20,7 +20,7 @@ import (
 // checkRecord checks a step, and fills in its defaults.
 func (c *call) checkRecord(req *v1.RecordStepsRequest, r *stepRecord) error {
 	l := c.f.limits.Load()
-	if err := cmp.Or(checkToken(r.GetLeaseToken()), l.checkJournalVersion(r)); err != nil {
+	if err := cmp.Or(checkToken(r.GetLeaseToken()), l.checkJournalVersion(r), l.checkStepFeatures(r)); err != nil {
 		return err
 	}
 	r.Type = cmp.Or(r.Type, v1.StepType_STEP_TYPE_RUN)
@@ -37,7 +37,7 @@ func (c *call) checkRecord(req *v1.RecordStepsRequest, r *stepRecord) error {
 		return err
 	}
 	r.Elapsed = l.nearestDelay(r.Elapsed)
-	if r.Type == v1.StepType_STEP_TYPE_RUN {
+	if r.Type == v1.StepType_STEP_TYPE_RUN || r.Type == v1.StepType_STEP_TYPE_FINISH {
 		if r.Error != nil {
 			fitParts(r.Error)
 		}
@@ -50,14 +50,12 @@ func (c *call) checkRecord(req *v1.RecordStepsRequest, r *stepRecord) error {
 	if receives(r) && len(r.Signals) == 0 {
 		r.Signals = []string{r.Name}
 	}
-	for _, name := range r.Signals {
-		if err := checkStepName("signals", name); err != nil {
-			return err
-		}
+	if err := cmp.Or(checkStepNames("signals", r.Signals), checkStepNames("rivals", r.Rivals)); err != nil {
+		return err
 	}
 	for i, child := range r.Children {
 		if err := c.checkChild(req, child, r.Type == v1.StepType_STEP_TYPE_GATHER); reason.From(err) != nil && reason.From(err).Code() == codes.InvalidArgument {
-			return invalid(reason.InvalidStep, "children", "child %d of %d: %s", i+1, len(r.Children), reason.From(err).Message())
+			return invalid(reason.InvalidStep, "children", "child %d of %d: %s", int(r.ChildrenOffset)+i+1, max(len(r.Children), int(r.ChildrenTotal)), reason.From(err).Message())
 		} else if err != nil {
 			return err
 		}
@@ -82,15 +80,50 @@ func (l *limits) checkJournalVersion(r *stepRecord) error {
 		return invalid(reason.InvalidRequest, "journal_version", "this server knows journal_version up to %d", api.JournalParallel)
 	case r.JournalVersion == api.JournalParallel:
 		return Require(l.level, feature.ParallelWaits)
-	case r.SuspendAfter != nil || r.Abandoned || r.Unrecorded || r.MaxAttempts != 0 || r.Type >= v1.StepType_STEP_TYPE_NEXT_MESSAGE:
+	case r.SuspendAfter != nil || r.Abandoned || r.Unrecorded || r.MaxAttempts != 0 || len(r.Rivals)+len(r.Warnings) > 0 || r.ChildrenTotal != 0 ||
+		r.Type >= v1.StepType_STEP_TYPE_NEXT_MESSAGE:
 		return invalid(reason.InvalidStep, "journal_version", "its type or one of its fields needs journal_version %d", api.JournalParallel)
 	}
 	return nil
 }
 
+// checkStepFeatures checks the fields of a record that need more than its journal_version.
+func (l *limits) checkStepFeatures(r *stepRecord) error {
+	if r == nil {
+		return nil
+	}
+	for _, f := range [...]struct {
+		name string
+		used bool
+	}{
+		{feature.WaitAddresses, len(r.Rivals) > 0},
+		{feature.FinishSteps, r.Type == v1.StepType_STEP_TYPE_FINISH},
+		{feature.RenamedSteps, r.FormerName != ""},
+		{feature.RunWarnings, len(r.Warnings) > 0},
+		{feature.LargeGathers, r.ChildrenTotal != 0},
+	} {
+		if !f.used {
+			continue
+		}
+		if err := Require(l.level, f.name); err != nil {
+			return err
+		}
+	}
+	switch n := len(r.Children); {
+	case len(r.Warnings) > 0 && (r.Name != "" || r.Type == v1.StepType_STEP_TYPE_CONTINUE):
+		return invalid(reason.InvalidStep, "warnings", "warnings need a record of their own, without a name")
+	case n > api.MaxChildren && Require(l.level, feature.LargeGathers) != nil:
+		return tooLarge(reason.InvalidStep, "children", api.MaxChildren,
+			"it has %d children, but at most %d are allowed until the upgrade of the cluster is finished; gather them in several steps", n, api.MaxChildren)
+	case r.FormerName != "":
+		return checkStepName("former_name", r.FormerName)
+	}
+	return nil
+}
+
 func checkStepType(t v1.StepType) error {
-	if t < v1.StepType_STEP_TYPE_RUN || (t > v1.StepType_STEP_TYPE_ADD && t != v1.StepType_STEP_TYPE_NEXT_MESSAGE) {
-		return invalid(reason.InvalidStep, "type", "its type must be RUN, SLEEP, RECEIVE, GATHER, ADD, NEXT_MESSAGE or CONTINUE")
+	if t < v1.StepType_STEP_TYPE_RUN || (t > v1.StepType_STEP_TYPE_ADD && t != v1.StepType_STEP_TYPE_NEXT_MESSAGE && t != v1.StepType_STEP_TYPE_FINISH) {
+		return invalid(reason.InvalidStep, "type", "its type must be RUN, SLEEP, RECEIVE, GATHER, ADD, NEXT_MESSAGE, FINISH or CONTINUE")
 	}
 	return nil
 }
@@ -136,16 +169,19 @@ func checkStepFields(r *stepRecord) error {
 	switch {
 	case !run && (r.Value != nil || r.Error != nil), r.Value != nil && r.Error != nil:
 		return invalid(reason.InvalidStep, "value", "only a RUN has a value or an error, and not both")
-	case r.Wait != nil && (run || add), r.Wait == nil && r.Type == v1.StepType_STEP_TYPE_SLEEP:
-		return invalid(reason.InvalidStep, "wait", "a SLEEP needs a wait, and a RUN or an ADD has none")
-	case len(r.Signals) > 0 && !receives(r):
-		return invalid(reason.InvalidStep, "signals", "only a RECEIVE or a NEXT_MESSAGE has signals")
+	case r.Wait != nil && (run || add || r.Type == v1.StepType_STEP_TYPE_FINISH), r.Wait == nil && r.Type == v1.StepType_STEP_TYPE_SLEEP:
+		return invalid(reason.InvalidStep, "wait", "a SLEEP needs a wait, and a RUN, an ADD or a FINISH has none")
+	case len(r.Signals)+len(r.Rivals) > 0 && !receives(r):
+		return invalid(reason.InvalidStep, "signals", "only a RECEIVE or a NEXT_MESSAGE has signals and rivals")
+	case len(r.Rivals) > api.MaxSignals:
+		return tooLarge(reason.InvalidStep, "rivals", api.MaxSignals, "it has %d rivals, but at most %d are allowed", len(r.Rivals), api.MaxSignals)
 	case len(r.Signals) > api.MaxSignals:
 		return tooLarge(reason.InvalidStep, "signals", api.MaxSignals, "it waits for %d signals, but at most %d are allowed", len(r.Signals), api.MaxSignals)
 	case add && n != 1, !add && n > 0 && r.Type != v1.StepType_STEP_TYPE_GATHER:
 		return invalid(reason.InvalidStep, "children", "an ADD has one child, a GATHER any number, and other steps have none")
-	case n > api.MaxChildren:
-		return tooLarge(reason.InvalidStep, "children", api.MaxChildren, "it has %d children, but at most %d are allowed; gather them in several steps", n, api.MaxChildren)
+	case r.ChildrenTotal == 0 && r.ChildrenOffset == 0:
+	case r.Type != v1.StepType_STEP_TYPE_GATHER, n == 0, r.ChildrenOffset < 0, int64(r.ChildrenOffset)+int64(n) > int64(r.ChildrenTotal):
+		return invalid(reason.InvalidStep, "children_total", "a part of a GATHER has at least one child, and lies within children_total")
 	}
 	return nil
 }
@@ -170,6 +206,15 @@ func (c *call) checkChild(req *v1.RecordStepsRequest, child *v1.RecordStepsReque
 	}
 	child.Queue = queue
 	c.f.limits.Load().giveID(t)
+	return nil
+}
+
+func checkStepNames(field string, names []string) error {
+	for _, name := range names {
+		if err := checkStepName(field, name); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

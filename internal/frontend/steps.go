@@ -12,6 +12,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
+	"github.com/switchyard-dev/switchyard/internal/base/stepkey"
 )
 
 type stepRecord = v1.RecordStepsRequest_Record
@@ -87,9 +88,24 @@ func (f *Frontend) ListSteps(ctx context.Context, req *v1.ListStepsRequest) (*v1
 
 func (f *Frontend) SignalTask(ctx context.Context, req *v1.SignalTaskRequest) (*v1.SignalTaskResponse, error) {
 	resp, err := serve(ctx, f, v1.StepService_SignalTask_FullMethodName, req, f.backend.SignalTask, func() error {
-		return cmp.Or(f.checkRun(&req.Namespace, req.Queue, &req.Id, req.Key), checkStepName("name", req.Name), f.limits.Load().checkStepValue(req.Value))
+		return cmp.Or(f.checkRun(&req.Namespace, req.Queue, &req.Id, req.Key), f.checkReceiver(req), f.limits.Load().checkStepValue(req.Value))
 	})
-	return resp, about("signal", req.GetName(), err)
+	to, _ := stepkey.Parse(req.GetAddress())
+	return resp, about("signal", cmp.Or(req.GetName(), to.Signal, req.GetAddress()), err)
+}
+
+// checkReceiver checks the name or the address of a signal.
+func (f *Frontend) checkReceiver(req *v1.SignalTaskRequest) error {
+	to, ok := stepkey.Parse(req.Address)
+	switch {
+	case req.Address == "":
+		return checkStepName("name", req.Name)
+	case req.Name != "":
+		return invalid(reason.InvalidStep, "name", "give a name or an address, not both")
+	case !ok:
+		return invalid(reason.InvalidStep, "address", "this is not the address of a wait; pass on unchanged what the handler has got for it")
+	}
+	return cmp.Or(f.require(feature.WaitAddresses), checkStepNames("address", []string{to.Identity, to.Signal}))
 }
 
 func (f *Frontend) SendMessage(ctx context.Context, req *v1.SendMessageRequest) (*v1.SendMessageResponse, error) {

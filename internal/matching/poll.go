@@ -135,7 +135,7 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 	}
 	return &v1.PartitionPollTasksResponse{
 		Response: resp, Counts: counts, Stale: stale, TaskWaited: int64(head.Waited), TaskPriority: head.Priority,
-		Completed: acks.done, CompletedUnsure: acks.unsure,
+		Completed: acks.done, CompletedUnsure: acks.unsure, CompletedUnread: acks.unread,
 	}, nil
 }
 

@@ -57,6 +57,7 @@ func (e *Engine) undelivered(req *v1.PollTasksRequest, completions *pollCompleti
 func (e *Engine) askToAbandon(completions *pollCompletions) *v1.PartitionPollTasksResponse {
 	resp := fanout.AskToAbandon(e.Now())
 	resp.Completed = completions.done
+	resp.CompletedUnread = completions.unread
 	resp.CompletedUnsure = completions.unsure
 	return resp
 }

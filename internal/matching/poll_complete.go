@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/steps"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/owner"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
@@ -16,8 +17,9 @@ import (
 // The caller sends all others again, to PartitionCompleteTasks, which can explain them.
 type pollCompletions struct {
 	parts []completionPart
-	// done and unsure are as in PartitionPollTasksResponse.
+	// These are as in PartitionPollTasksResponse.
 	done   []bool
+	unread []int32
 	unsure bool
 }
 
@@ -105,6 +107,12 @@ func (c *pollCompletions) wait(ctx context.Context) bool {
 		for n, i := range p.items {
 			it := &p.settle.Items[n]
 			c.done[i] = !it.Lost && !it.Invalid && !it.Waits
+		}
+		for n, unread := range steps.UnreadMessages(ctx, p.runner, p.settle) {
+			if c.unread == nil {
+				c.unread = make([]int32, len(c.done))
+			}
+			c.unread[p.items[n]] = unread
 		}
 		reuseCompletion(p.settle)
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/steps"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/owner"
@@ -53,6 +54,7 @@ func (e *Engine) end(ctx context.Context, h *v1.PartitionHeader, namespace, queu
 				return err
 			}
 		}
+		c.Unread = steps.UnreadMessages(ctx, r, c)
 		var lostItems []int
 		var lostTokens []routing.Token
 		for i := range c.Items {
@@ -120,6 +122,8 @@ func (e *Engine) completeLate(ctx context.Context, r *runner.Runner, c *partitio
 		for k, i := range found {
 			if c.Items[i].Lost = remove.Tasks[k].Changed; c.Items[i].Lost {
 				open = append(open, i)
+			} else {
+				c.Items[i].HadSteps = remove.Tasks[k].Constraints.Has(rows.FlagSteps)
 			}
 		}
 	}
@@ -158,12 +162,18 @@ func (e *Engine) PartitionCompleteTasks(ctx context.Context, preq *v1.PartitionC
 	if err != nil {
 		return nil, err
 	}
+	unread := c.Unread
 	reuseCompletion(c)
 	var answer struct { // one allocation
 		partition v1.PartitionCompleteTasksResponse
 		v1.CompleteTasksResponse
 	}
 	answer.Results = itemResults(len(tokens), errs)
+	for i, n := range unread {
+		if n > 0 {
+			answer.Results[i] = &v1.ItemResult{UnreadMessages: new(n)}
+		}
+	}
 	answer.partition.Response = &answer.CompleteTasksResponse
 	return &answer.partition, nil
 }

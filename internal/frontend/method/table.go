@@ -27,6 +27,7 @@ var All = []*Method{
 	{Name: v1.TaskService_ExplainTask_FullMethodName, Right: access.Read, Traits: Viewer, Reserve: taskForecast, Redact: errorsOnly},
 	{Name: v1.TaskService_RescheduleTask_FullMethodName, Right: access.Manage, Redact: None, Action: "reschedule a task in %s"},
 	{Name: v1.TaskService_CancelTask_FullMethodName, Right: access.Manage, Redact: None, Action: "cancel a task in %s"},
+	{Name: v1.TaskService_CancelUnique_FullMethodName, Right: access.Manage, Traits: NotDirect | Viewer, Reserve: taskPage, Redact: None, Action: "cancel the tasks of a unique value in %s"},
 	{Name: v1.TaskService_CloseBatch_FullMethodName, Right: access.Add, Redact: None},
 
 	{Name: v1.StepService_RecordSteps_FullMethodName, Right: access.Work, Traits: Batch, Redact: forReceiver},

@@ -158,6 +158,12 @@ func (w *writer) itemResults(before string, results []*v1.ItemResult) {
 		w.comma(i)
 		w.raw("{")
 		w.itemError(`"error":`, r.GetError())
+		if r != nil && r.UnreadMessages != nil {
+			if r.Error != nil {
+				w.raw(",")
+			}
+			w.int32(`"unreadMessages":`, *r.UnreadMessages)
+		}
 		w.raw("}")
 	}
 	w.raw("]")

@@ -116,6 +116,9 @@ func (w *writer) step(s *v1.Step) {
 	if d := s.GetElapsed(); d != nil {
 		w.duration(`,"elapsed":`, d)
 	}
+	if s != nil {
+		w.optionalString(`,"formerName":`, s.FormerName)
+	}
 	w.raw("}")
 }
 

@@ -31,7 +31,9 @@ type Settle struct {
 	// Unstarted is for SettleRelease: no work on the tasks has begun.
 	Unstarted bool
 	Items     []settleItem
-	one       [1]settleItem // memory for Items, since most calls have one
+	// Unread is for the caller, which counts the messages that completed tasks have left.
+	Unread []int32
+	one    [1]settleItem // memory for Items, since most calls have one
 }
 
 func (e *Settle) step(c *Partition) { c.settle(e) }
@@ -70,6 +72,8 @@ type settleItem struct {
 	Refused bool // there is no room for the checkpoint
 	Waits   bool // the disks are full, and the item has had no effect
 	Dead    bool // the task is dead after this failure
+	// HadSteps says that the task is completed, and has a journal.
+	HadSteps bool
 	// Held says that newer content was waiting, so the task may have been superseded instead of retried.
 	Held bool
 	// At is the time of the next attempt after SettleFail, by the wall clock, or the new deadline after SettleExtend,
@@ -113,6 +117,7 @@ func (c *Partition) settle(e *Settle) {
 			c.measures.ran(l.taskKind(), c.ranFor(l))
 			c.meter.Ran(c.ranFor(l))
 			c.history.Finished(l.Identity, c.now, false)
+			it.HadSteps = l.Constraints.Has(rows.FlagSteps)
 			c.complete(l, it.Value)
 			completed++
 		case SettleFail:

@@ -92,6 +92,8 @@ const (
 	StepSignal
 	StepNextMessage
 	StepMessage
+	_ // A continuation leaves no entry.
+	StepFinish
 )
 
 // Sent reports whether the entry is a signal or a message.

@@ -3,6 +3,7 @@ package rows
 import (
 	"cmp"
 	"encoding/binary"
+	"slices"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
@@ -129,6 +130,26 @@ func FindNamed(v View, uid uint64, name UniqueName, kind string) (*Found, error)
 		compare(f)
 	}
 	return best, nil
+}
+
+// UnfinishedNamed returns up to limit tasks with a unique value that have not ended, dead ones too. kind may be empty.
+func UnfinishedNamed(v View, uid uint64, name UniqueName, kind string, limit int) (tasks []*Found, _ error) {
+	var bad error
+	err := v.Scan(SpaceClaims, ClaimRef{name, ClaimLive, 0}.key(uid), ClaimRef{name, ClaimDead, SeqEnd}.key(uid), false, func(key, value []byte) bool {
+		var c Claim
+		if bad = c.decode(key, value); bad != nil {
+			return false
+		}
+		var f *Found
+		f, bad = findNumbered(v, uid, c.Task.ID, c.Seq)
+		listed := slices.ContainsFunc(tasks, func(other *Found) bool { return other.Seq == c.Seq }) // It may have a window too.
+		if f != nil && !f.Gone && f.mayHaveKind(kind) && !listed {
+			f.Body = Body{}
+			tasks = append(tasks, f)
+		}
+		return bad == nil && len(tasks) < limit
+	})
+	return tasks, cmp.Or(err, bad)
 }
 
 // findNumbered returns nil if the task is forgotten, or a later one has its id.

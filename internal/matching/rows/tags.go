@@ -51,14 +51,19 @@ const (
 
 // The tags of a journal's head.
 const (
-	journalTagRun    Tag = 1
-	journalTagWaits  Tag = 2
-	journalTagUnread Tag = 3
-	journalTagStart  Tag = 10 // needs feature.FullSearch
+	journalTagRun      Tag = 1
+	journalTagWaits    Tag = 2
+	journalTagUnread   Tag = 3
+	journalTagMarks    Tag = 4 // needs feature.Sixth, like the next two
+	journalTagWarnings Tag = 5
+	journalTagStart    Tag = 10
 )
 
 // The tags of a step.
-const stepTagReplay Tag = 1
+const (
+	stepTagReplay Tag = 1
+	stepTagCall   Tag = 2 // needs feature.Sixth
+)
 
 // The tags of a task's log.
 const logTagOrigins Tag = 1

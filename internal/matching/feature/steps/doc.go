@@ -5,7 +5,7 @@
 // still change meanwhile. For a worker's edit it is enough that the lease lasts, which saves the wait for earlier writes. All others use
 // a lookup.
 //
-// The rules are in package journal: signals.go, messages.go, children.go, timers.go, redrive.go, and copy.go for reruns.
+// The rules are in package journal: signals.go, answers.go, races.go, messages.go, children.go, timers.go, redrive.go, and copy.go for reruns.
 // partition/journal*.go carries out an edit, and rows/journal*.go stores it. To test signals, run this in internal/matching:
 //
 //	go test ./feature/steps/... -run Signal

@@ -36,8 +36,9 @@ func New(n *background.Node, e Engine) *Service { return &Service{n, e} }
 func (svc *Service) Site(v rows.View, p background.Partition) journal.Site {
 	now := svc.Now()
 	q := p.Settings()
+	level := svc.Level.Level()
 	return journal.Site{View: v, ID: p.ID(), UID: p.UID(), Wall: now, Time: p.Time(), Drift: p.Clock(now).Drift, MaxAttempts: q.MaxAttempts, Ordered: q.Ordered,
-		Retry: q.Retry, OldFormat: svc.Level.Level() < feature.Fifth}
+		Retry: q.Retry, OldFormat: level < feature.Fifth, Level: level}
 }
 
 // maxEffort is the journal.Run.Effort beyond which further tasks are left to another write.

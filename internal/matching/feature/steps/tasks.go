@@ -6,6 +6,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/stepkey"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/search"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/steps/journal"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
@@ -57,7 +58,12 @@ func (svc *Service) PartitionSignalTask(ctx context.Context, preq *v1.PartitionS
 	req := preq.GetRequest()
 	resp := &v1.PartitionSignalTaskResponse{}
 	err := svc.editTask(ctx, preq.GetHeader(), req, func(r *journal.Run, f *rows.Found) (err error) {
-		if resp.Response, err = r.Signal(req.GetName(), req.GetValue()); resp.Response == nil {
+		if to, addressed := stepkey.Parse(req.GetAddress()); addressed {
+			resp.Response, err = r.Answer(to, req.GetValue())
+		} else {
+			resp.Response, err = r.Signal(req.GetName(), req.GetValue())
+		}
+		if resp.Response == nil {
 			return cmp.Or(err, apierr.GoneError(req.GetId(), f))
 		}
 		resp.Response.State = v1.TaskState(search.StateOf(f, search.Clock{Now: r.Wall, Drift: r.Drift}))

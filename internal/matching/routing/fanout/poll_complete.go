@@ -81,12 +81,16 @@ func (c *pollCompletions) handleAnswer(ctx context.Context, resp *v1.PartitionPo
 	}
 	var undone []int
 	done := resp.GetCompleted()
+	unread := resp.GetCompletedUnread()
 	ok := &v1.ItemResult{}
 	for n, i := range c.piggybacked {
-		if n < len(done) && done[n] {
-			c.results[i] = ok
-		} else {
+		switch {
+		case n >= len(done) || !done[n]:
 			undone = append(undone, i)
+		case n < len(unread) && unread[n] > 0:
+			c.results[i] = &v1.ItemResult{UnreadMessages: &unread[n]}
+		default:
+			c.results[i] = ok
 		}
 	}
 	c.piggybacked = nil

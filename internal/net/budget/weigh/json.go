@@ -46,7 +46,11 @@ func JSON(data []byte, l *api.Limits) Weight {
 				payload = depth
 			}
 			// Going by the name would miss one that is written with escapes. No other objects of an add are so deep.
-			if depth == dependencyDepth && payload == 0 && c == '{' {
+			switch {
+			case depth != dependencyDepth || payload != 0 || c != '{':
+			case string(w.batch) == "records":
+				w.children++
+			default:
 				w.dependencies++
 			}
 			if depth == 2 {

@@ -81,6 +81,9 @@ func (s *Shape) add(w *Weight, data []byte, top bool) {
 		if f.list && string(f.name) == "after" {
 			w.dependencies++
 		}
+		if f.list && string(f.name) == "children" {
+			w.children++
+		}
 		if f.message != nil {
 			f.message.add(w, value, false)
 		}

@@ -20,6 +20,8 @@ const (
 	spareParts   = 16 * api.MaxFairnessKeys
 	// A dependency has at most dependencyParts parts, and its id makes each of them take at least dependencyPartBytes of the request.
 	dependencyParts, dependencyPartBytes = 4, 16
+	// A child of a step has as many parts as an item, which take at least childPartBytes of the request on average.
+	childPartBytes = 8
 )
 
 // Weight describes a request.
@@ -32,6 +34,8 @@ type Weight struct {
 	copies int    // bytes of the copies that are made of the content
 	// dependencies counts the entries in the field after of all tasks. They are among the parts too.
 	dependencies int
+	// children counts those of all steps, which are among the parts too.
+	children int
 	// group is set by a protobuf group. The API has none, and skipping nested ones takes a stack frame for each byte.
 	group bool
 }
@@ -39,12 +43,13 @@ type Weight struct {
 // Bytes returns the memory that the request needs until it is answered.
 func (w *Weight) Bytes() int {
 	// A request with more dependencies is refused before any of them is registered.
-	return w.copies + w.items*itemBytes + w.parts*partBytes + min(w.dependencies, api.MaxRequestDependencies)*dependencyBytes
+	return w.copies + (w.items+w.children)*itemBytes + w.parts*partBytes + min(w.dependencies, api.MaxRequestDependencies)*dependencyBytes
 }
 
 func (w *Weight) maxParts() int {
 	dependencies := min(w.items*api.MaxDependencies*dependencyParts, w.size/dependencyPartBytes)
-	return spareParts + (w.items+1)*(w.limits.HeaderCount+partsPerItem) + dependencies
+	perItem := w.limits.HeaderCount + partsPerItem
+	return spareParts + (w.items+1)*perItem + dependencies + min(w.children*perItem, w.size/childPartBytes)
 }
 
 // tooHeavy returns whether Check fails. Weighing stops there, so that a bomb costs little time too.
@@ -61,6 +66,10 @@ func (w *Weight) Check() error {
 		field := string([]rune(string(w.batch[:min(len(w.batch), 100)]))) // in JSON, the client chooses the name
 		return reason.New(codes.InvalidArgument, reason.BatchTooLarge, map[string]string{"field": field, "limit": strconv.Itoa(l.BatchItems)},
 			"the request has more than %d %s; split it", l.BatchItems, field)
+	}
+	if w.children > api.MaxJournalEntries && w.tooHeavy() {
+		return reason.New(codes.InvalidArgument, reason.RequestTooLarge, map[string]string{"limit": strconv.Itoa(api.MaxJournalEntries)},
+			"the request has more than %d children, which is more than a journal can have; gather fewer", api.MaxJournalEntries)
 	}
 	if most := w.maxParts(); w.parts > most {
 		return reason.New(codes.InvalidArgument, reason.RequestTooLarge, map[string]string{"limit": strconv.Itoa(most)},

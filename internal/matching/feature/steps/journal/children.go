@@ -66,37 +66,57 @@ func (r *Run) childrenOf(s *entry) []*entry {
 	return r.between(s.Number+1, s.Number+1+uint64(s.Children))
 }
 
-// gather starts the children of a step. After a redrive, only the failed ones start again.
-func (r *Run) gather(s *entry, req *Record) {
+func childrenTotal(req *Record) int32 {
+	return cmp.Or(req.GetChildrenTotal(), int32(len(req.GetChildren())))
+}
+
+// gather starts the children in a record, and returns the state of their step. After a redrive, only the failed ones start again.
+func (r *Run) gather(s *entry, req *Record) rows.StepState {
 	specs := req.GetChildren()
 	s.IgnoreFailures = req.GetIgnoreFailures()
-	s.Children = int32(len(specs))
+	s.Children = childrenTotal(req)
 	s.Error = rows.ErrorParts{}
 	s.Task = rows.StepTask{}
-	if s.State != rows.StepRetrying {
-		for _, spec := range specs {
-			child := r.append(s.Name, rows.StepChild)
+	isNew := s.State != rows.StepRetrying
+	if isNew {
+		r.head.Last += uint64(s.Children) // Other entries can come between two parts.
+	} else if req.GetChildrenTotal() == 0 { // The worker has put the parts in order.
+		specs = inRecordedOrder(s, r.childrenOf(s), specs)
+	}
+	for i, spec := range specs {
+		if req.GetChildrenOffset()+int32(i) < s.call.Recorded {
+			continue // The part is repeated.
+		}
+		s.call.Recorded++
+		number := s.Number + uint64(s.call.Recorded)
+		if isNew || r.step(number) == nil {
+			child := r.insert(number, s.Name, rows.StepChild)
 			child.Gather = s.Number
 			r.start(child, spec)
 			r.save(child, rows.StepWaiting)
+		} else {
+			r.restartIfFailed(s, r.step(number), spec)
 		}
+	}
+	if s.call.Recorded < s.Children {
+		return rows.StepRetrying
+	}
+	s.call.Recorded = 0
+	return rows.StepWaiting
+}
+
+func (r *Run) restartIfFailed(s, child *entry, spec *v1.RecordStepsRequest_Child) {
+	if child.State != rows.StepFailed || resultDidNotFit(child) {
 		return
 	}
-	children := r.childrenOf(s)
-	specs = inRecordedOrder(s, children, specs)
-	for _, child := range children {
-		if child.State != rows.StepFailed || resultDidNotFit(child) {
-			continue
-		}
-		if child.Dead {
-			r.order(rows.MessageRedrive, child)
-		} else {
-			r.start(child, specs[child.Number-s.Number-1])
-		}
-		child.Dead = false
-		child.Error = rows.ErrorParts{}
-		r.settle(s, child, rows.StepWaiting)
+	if child.Dead {
+		r.order(rows.MessageRedrive, child)
+	} else {
+		r.start(child, spec)
 	}
+	child.Dead = false
+	child.Error = rows.ErrorParts{}
+	r.settle(s, child, rows.StepWaiting)
 }
 
 // resultDidNotFit reports whether a child counts as failed although it has done its work.

@@ -32,7 +32,7 @@ func Copy(steps []*v1.Step) ([]rows.Step, rows.TaskFlags) {
 		} else {
 			gather = s.Number
 		}
-		if s.Type == rows.StepNextMessage || s.State == rows.StepAbandoned {
+		if s.Type == rows.StepNextMessage || s.Type == rows.StepFinish || s.State == rows.StepAbandoned {
 			flags |= rows.FlagParallel
 		}
 		entries[i] = s
@@ -53,5 +53,6 @@ func entryOf(step *v1.Step) rows.Step {
 		Task: rows.StepTask{ID: routing.TaskID(id), Queue: step.GetTask().GetQueue(), Key: step.GetTask().GetKey(), Kind: d.GetKind()},
 	}
 	s.SetReplay(rows.Replay{Order: step.GetOrder(), Digest: step.GetDigest(), Elapsed: int64(step.GetElapsed().AsDuration())})
+	s.SetCall(rows.Call{FormerName: step.GetFormerName()})
 	return s
 }

@@ -11,11 +11,13 @@ import (
 // Describe returns the summary of a task's journal, and the progress of the children that it waits for. Either may be nil.
 func Describe(s Site, f *rows.Found) (*v1.Run, *v1.Progress, error) {
 	r := Open(s, f)
-	if r.head.Entries+r.head.LogLines == 0 && !f.Constraints.Has(rows.FlagSteps) {
+	warnings := r.head.Warnings()
+	if r.head.Entries+r.head.LogLines == 0 && len(warnings) == 0 && !f.Constraints.Has(rows.FlagSteps) {
 		return nil, nil, r.err
 	}
 	_, bytes := r.usage()
 	run := &v1.Run{Steps: int32(r.head.Entries), LogLines: r.head.LogLines, Bytes: unlessZero(int32(bytes)), UnreadMessages: unlessZero(int32(len(r.unread)))}
+	run.WorkerWarnings = warnings
 	if f.Gone {
 		return run, nil, r.err
 	}

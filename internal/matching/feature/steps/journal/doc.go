@@ -11,9 +11,15 @@
 //
 // A worker of the first version has one wait at a time, and recording that flags its lease.
 //
+// # Signals
+//
+// A signal is an entry that any wait for its name can receive. It goes at a continuation once a wait has been for it. An answer is a
+// signal for one wait alone.
+//
 // # Messages
 //
 // An unread message is an entry. The wait that consumes it takes over its value, and gives it back if it is abandoned or discarded.
+// A finish that finds none makes the task refuse further ones in the same write, so none can come between it and the completion.
 //
 // # Children
 //

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/switchyard-dev/switchyard/api"
-	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 )
 
 // nearPercent is the share of a limit from which a journal warns.
@@ -18,10 +17,16 @@ func (r *Run) usage() (entries, bytes int64) {
 // full says why there is no room for more entries and bytes, or returns "".
 func (r *Run) full(moreEntries, moreBytes int) string {
 	switch entries, bytes := r.usage(); {
+	case entries+int64(moreEntries) > api.MaxJournalEntries && moreEntries > 1:
+		return fmt.Sprintf("it has %d children, but a task can have at most %d steps, signals and children, and this one has %d so far; "+
+			"gather fewer, and continue with a fresh journal for the rest", moreEntries-1, api.MaxJournalEntries, entries)
 	case entries+int64(moreEntries) > api.MaxJournalEntries:
 		return fmt.Sprintf("a task can have at most %d steps, signals and children; continue with a fresh journal before that", api.MaxJournalEntries)
 	case bytes+int64(moreBytes) > api.MaxJournalBytes:
-		return fmt.Sprintf("the steps, signals and children of a task can have at most %d bytes; "+envelope.OffloadAdvice, api.MaxJournalBytes)
+		// Each value is within its own limit, and so may well be too small to be offloaded.
+		return fmt.Sprintf("the journal is full: the steps, signals and children of a task can have at most %d bytes together, and its %d have %d, "+
+			"so a value of %d bytes does not fit; return references instead of large values, offload values from a smaller size on, "+
+			"or continue with a fresh journal", api.MaxJournalBytes, entries, bytes, moreBytes)
 	}
 	return ""
 }
@@ -36,14 +41,4 @@ func (r *Run) warning() *string {
 		return new(fmt.Sprintf(format, bytes, api.MaxJournalBytes, "bytes"))
 	}
 	return nil
-}
-
-// newWarning returns the warning only once for each journal.
-func (r *Run) newWarning() *string {
-	if r.state.Warned {
-		return nil
-	}
-	warning := r.warning()
-	r.state.Warned = warning != nil
-	return warning
 }

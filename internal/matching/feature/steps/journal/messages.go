@@ -14,13 +14,15 @@ import (
 
 // Send stores a message. For a task that has ended, it returns nil, unless the message had arrived before.
 func (r *Run) Send(name, id string, v *v1.Value) (*v1.SendMessageResponse, error) {
-	hash := sha256.Sum256([]byte(name + "\n" + id))
-	sent := rows.SentMessage{Seq: r.task.Seq, Hash: string(hash[:16])}
-	if r.state.Sent > 0 && r.get(&sent) {
+	sent := name + "\n" + id
+	if r.wasSent(sent) {
 		return &v1.SendMessageResponse{AlreadySent: true, Unread: int32(len(r.unread))}, nil
 	}
 	if r.task.Gone {
 		return nil, nil
+	}
+	if r.finishing() {
+		return nil, refusal(reason.TaskFinishing, "task %s has read its last message and is about to end; send this one to a new task", r.task.ID)
 	}
 	r.OldFormat = false // The frontend has checked the level.
 	r.endDueWaits()
@@ -58,8 +60,41 @@ func (r *Run) unreadBytes() (sum int64) {
 	return sum
 }
 
-// rememberSent forgets the oldest message to make room.
-func (r *Run) rememberSent(sent rows.SentMessage) {
+// finish stores the outcome of a StepFinish.
+func (r *Run) finish(s *entry) {
+	for _, m := range r.unread {
+		if message := r.step(m.Number); message != nil {
+			s.Signal = message.Name
+			return
+		}
+	}
+	r.marks.Finish = s.Number
+}
+
+// finishing reports whether the task refuses messages. That ends with the step, as in a continuation or a redrive from an earlier one.
+func (r *Run) finishing() bool {
+	s := r.step(r.marks.Finish)
+	return s != nil && s.State == rows.StepCompleted
+}
+
+// Unread returns how many messages task seq has not read.
+func Unread(v rows.View, uid, seq uint64) (int32, error) {
+	head := &rows.Journal{Seq: seq}
+	_, err := rows.Get(v, uid, head)
+	return int32(len(head.Unread())), err
+}
+
+func (r *Run) sentRow(text string) rows.SentMessage {
+	hash := sha256.Sum256([]byte(text))
+	return rows.SentMessage{Seq: r.task.Seq, Hash: string(hash[:16])}
+}
+
+// wasSent reports whether the text that identifies a message or an answer is remembered.
+func (r *Run) wasSent(text string) bool { return r.state.Sent > 0 && r.get(new(r.sentRow(text))) }
+
+// rememberSent forgets the oldest text to make room.
+func (r *Run) rememberSent(text string) {
+	sent := r.sentRow(text)
 	slot := &rows.SentSlot{SentMessage: sent, Slot: r.state.Sent % api.RememberedMessages}
 	if r.state.Sent >= api.RememberedMessages && r.get(slot) {
 		r.delete(&slot.SentMessage)
@@ -72,10 +107,8 @@ func (r *Run) rememberSent(sent rows.SentMessage) {
 
 // waitFor returns the oldest open wait for a message of that name, or nil.
 func (r *Run) waitFor(name string) *entry {
-	for _, s := range r.waitsOf(rows.StepNextMessage) {
-		if slices.Contains(signalsOf(&s.Step), name) {
-			return s
-		}
+	for s := range r.openWaitsFor(rows.StepNextMessage, name) {
+		return s
 	}
 	return nil
 }
@@ -90,7 +123,7 @@ func (r *Run) enqueue(message *entry) {
 
 // consumeMessage moves the oldest message that a wait is for into its entry, and reports whether there was one.
 func (r *Run) consumeMessage(s *entry) bool {
-	names := signalsOf(&s.Step)
+	names := s.signals()
 	hashes := make([]int32, len(names))
 	for i, name := range names {
 		hashes[i] = rows.MessageNameHash(name)

@@ -100,6 +100,7 @@ func forWorker(s *rows.Step) *v1.Step {
 	step := &v1.Step{Name: s.Name, Type: v1.StepType(s.Type), State: v1.StepState(s.State), Value: convert.ValueProto(s.Value.Unpack()), Epoch: s.Epoch, Signal: s.Signal}
 	replay := s.Replay()
 	step.Order = unlessZero(replay.Order)
+	step.FormerName = unlessZero(s.Call().FormerName)
 	step.Digest = unlessZero(replay.Digest)
 	step.Failures = unlessZero(replay.Failures)
 	step.Elapsed = duration(replay.Elapsed)
@@ -115,12 +116,17 @@ func forWorker(s *rows.Step) *v1.Step {
 func (r *Run) forPeople(s *rows.Step) *v1.Step {
 	step := forWorker(s)
 	d := &v1.StepDetails{StartedAt: timestamp(s.StartedAt), Attempts: s.Attempts, WorkerIdentity: s.Worker, WorkerVersion: s.Version, Kind: s.Task.Kind,
-		ValueBytes: int32(len(step.Value.GetPayload())), Signals: signalsOf(s), Children: s.Children, ChildrenEnded: s.Ended, ChildrenFailed: s.Failed}
+		ValueBytes: int32(len(step.Value.GetPayload())), Signals: rows.SplitLines(s.Signals), Children: s.Children, ChildrenEnded: s.Ended, ChildrenFailed: s.Failed}
 	if s.State != rows.StepWaiting {
 		d.EndedAt = timestamp(s.ChangedAt)
 	}
 	if s.Deadline != 0 {
 		d.Deadline = timestamp(r.deadline(s) + r.Drift)
+	}
+	if s.Type == rows.StepSignal && s.Signal != "" {
+		d.Addressee = new(addressee(s))
+		step.Name = s.Signal
+		step.Signal = ""
 	}
 	step.Details = d
 	step.Error = convert.ErrorPartsProto(s.Error)

@@ -43,7 +43,7 @@ func (r *Run) recordParallel(req *Record) (*result, error) {
 		if err := r.continueAsNew(req); err != nil {
 			return nil, err
 		}
-		return &result{Attempt: r.lease.Attempt}, nil
+		return &result{Attempt: r.lease.Attempt, Warning: unlessZero(r.news)}, nil
 	}
 	if err := r.CheckLease(); err != nil {
 		return nil, err
@@ -63,6 +63,9 @@ func (r *Run) recordParallel(req *Record) (*result, error) {
 func (r *Run) recordCall(req *Record) (step *v1.Step, err error) {
 	switch {
 	case req.GetName() == "":
+		for _, text := range req.GetWarnings() {
+			r.keepWarning(text)
+		}
 		if req.GetAfterFailure() && r.head.Failed && req.SuspendAfter == nil {
 			r.advance()
 		}
@@ -89,7 +92,8 @@ func (r *Run) needsParallel(req *Record, step *v1.Step) bool {
 	if step.GetState() == v1.StepState_STEP_STATE_WAITING {
 		otherWaits--
 	}
-	return otherWaits > 0 || req.GetAbandoned() || step.GetFailures() > 0 || req.GetType() == v1.StepType_STEP_TYPE_NEXT_MESSAGE
+	return otherWaits > 0 || req.GetAbandoned() || step.GetFailures() > 0 || len(req.GetRivals()) > 0 || req.GetChildrenTotal() > 0 ||
+		req.GetType() == v1.StepType_STEP_TYPE_NEXT_MESSAGE || req.GetType() == v1.StepType_STEP_TYPE_FINISH
 }
 
 // find returns the entry that a record is about, or nil.
@@ -113,7 +117,7 @@ func (r *Run) recordStep(req *Record) (*v1.Step, error) {
 			return nil, refusal(reason.InvalidStep, "%s", why)
 		}
 		if s == nil {
-			s = r.append(req.GetName(), rows.StepType(req.GetType()))
+			s = r.appendCall(req)
 		}
 		r.begin(s, req)
 	}
@@ -122,6 +126,12 @@ func (r *Run) recordStep(req *Record) (*v1.Step, error) {
 		return nil, nil
 	}
 	return forWorker(r.row(s)), nil
+}
+
+func (r *Run) appendCall(req *Record) *entry {
+	s := r.append(req.GetName(), rows.StepType(req.GetType()))
+	s.call.FormerName = req.GetFormerName()
+	return s
 }
 
 // abandon overrules whatever has become of a step, since the handler has not seen that.
@@ -135,7 +145,7 @@ func (r *Run) abandon(req *Record) (*v1.Step, error) {
 		if why := r.full(1, 0); why != "" {
 			return nil, refusal(reason.InvalidStep, "%s", why)
 		}
-		s = r.append(req.GetName(), rows.StepType(req.GetType()))
+		s = r.appendCall(req)
 		s.StartedAt -= elapsed
 	}
 	if s.State != rows.StepAbandoned {
@@ -158,9 +168,13 @@ func (r *Run) whyInvalid(old *entry, req *Record) string {
 	entries := 1
 	children := req.GetChildren()
 	if req.GetType() == v1.StepType_STEP_TYPE_GATHER {
-		entries += len(children)
-		if old != nil && int(old.Children) != len(children) {
-			return fmt.Sprintf("it had %d children, and now has %d; redrive the task from this step", old.Children, len(children))
+		total := childrenTotal(req)
+		entries += int(total)
+		if old != nil && old.Children != total {
+			return fmt.Sprintf("it had %d children, and now has %d; redrive the task from this step", old.Children, total)
+		}
+		if offset := req.GetChildrenOffset(); offset > 0 && (old == nil || offset > old.call.Recorded) {
+			return fmt.Sprintf("the children before position %d have not been recorded", offset)
 		}
 		for _, c := range children {
 			if key := c.GetTask().GetKey(); r.Ordered && c.GetQueue() == r.ID.Queue && key != "" && key == r.task.Constraints.GetKey() {
@@ -197,10 +211,17 @@ func (r *Run) begin(s *entry, req *Record) {
 		if s.Task.Queue == "" { // One that was abandoned may have its task.
 			r.start(s, req.GetChildren()[0])
 		}
-	case rows.StepReceive, rows.StepNextMessage:
+	case rows.StepNextMessage:
+		r.marks.Finish = 0
+		fallthrough
+	case rows.StepReceive:
 		s.Signals = strings.Join(req.GetSignals(), "\n")
+		s.call.Rivals = strings.Join(req.GetRivals(), "\n")
+	case rows.StepFinish:
+		state = rows.StepCompleted
+		r.finish(s)
 	case rows.StepGather:
-		r.gather(s, req)
+		state = r.gather(s, req)
 	}
 	if state == rows.StepWaiting {
 		s.Deadline = r.Time + int64(wait)

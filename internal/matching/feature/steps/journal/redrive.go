@@ -37,6 +37,7 @@ func (r *Run) rewind() {
 
 func (r *Run) reopen(s *entry) {
 	s.replay = rows.Replay{Digest: s.replay.Digest}
+	s.call = rows.Call{FormerName: s.call.FormerName}
 	r.save(s, rows.StepRetrying)
 }
 
@@ -70,7 +71,7 @@ func (r *Run) RedriveFrom(name, receiver string) (discarded int32, _ error) {
 			return 0, refusal(reason.TaskNotDead, "task %s is neither dead nor waiting for a retry, so nothing was discarded", r.task.ID)
 		}
 		s := r.named(receiver, false)
-		if s == nil || s.Number < first.Number || s.State != rows.StepCompleted || s.Signal == "" {
+		if s == nil || s.Number < first.Number || s.State != rows.StepCompleted || s.Signal == "" || s.Type == rows.StepFinish {
 			return 0, refusal(reason.StepNotFound, "from that step on, task %s has no step %q that has received a message or a signal", r.task.ID, receiver)
 		}
 		s.replay.Message = 0 // so that it is not returned

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/steps/journal"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/partitiontest"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -38,7 +39,7 @@ type rig struct {
 
 func newRig(t *testing.T) *rig {
 	r := &rig{T: t, store: &partitiontest.Store{}}
-	r.site = journal.Site{View: r.store, ID: routing.Root("default", "q"), UID: uid, Wall: 1e18, Time: 1e9, MaxAttempts: 3}
+	r.site = journal.Site{View: r.store, ID: routing.Root("default", "q"), UID: uid, Wall: 1e18, Time: 1e9, MaxAttempts: 3, Level: feature.Newest}
 	r.task.Body = rows.Body{ID: routing.TaskID{1}, Constraints: &rows.Constraints{Key: "group"}}
 	r.task.StoredTask = rows.StoredTask{Seq: seq, ID: r.task.Body.ID, Constraints: r.task.Body.Constraints, Loc: rows.Location{Deferred: true}}
 	var b rows.Batch

@@ -8,6 +8,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -25,6 +26,8 @@ type Site struct {
 	Retry       rows.RetryPolicy
 	// OldFormat says that rows must not have what feature.ParallelWaits adds to them.
 	OldFormat bool
+	// Level says whether the server may store what feature.Sixth adds, where no request has asked for that.
+	Level feature.Level
 }
 
 // Run edits the journal of one task. It sees its own changes. If a read fails, its answers mean nothing, and Finish has the error.
@@ -38,13 +41,16 @@ type Run struct {
 	head, stored rows.Journal
 	// These are parts of the head.
 	state  rows.RunState
+	marks  rows.Marks
 	waits  []rows.OpenWait      // sorted by deadline
 	unread []rows.UnreadMessage // sorted by number
 
-	body    *rows.Body               // once it has been read
-	content *v1.TaskSpec             // with which the task continues
-	steps   map[uint64]*entry        // nil for one that was discarded
+	body    *rows.Body        // once it has been read
+	content *v1.TaskSpec      // with which the task continues
+	steps   map[uint64]*entry // nil for one that was discarded
+	added   []*entry
 	names   map[rows.StepName]uint64 // of new entries
+	news    string                   // a warning for the worker
 	edit    rows.JournalEdit
 	// Effort is about how many bytes have been read.
 	Effort int64
@@ -54,6 +60,7 @@ type Run struct {
 type entry struct {
 	rows.Step
 	replay  rows.Replay
+	call    rows.Call
 	size    int64
 	changed bool
 }
@@ -67,6 +74,7 @@ func Open(s Site, f *rows.Found) *Run {
 	}
 	r.stored = r.head
 	r.state = r.head.State()
+	r.marks = r.head.Marks()
 	// A node can learn of a higher level later than the partition's previous owner.
 	r.OldFormat = r.OldFormat && r.head.Extensions == ""
 	r.unread = r.head.Unread()
@@ -105,6 +113,7 @@ func (r *Run) Finish() (*rows.JournalEdit, error) {
 func (r *Run) row(s *entry) *rows.Step {
 	if !r.OldFormat {
 		s.SetReplay(s.replay)
+		s.SetCall(s.call)
 	}
 	return &s.Step
 }
@@ -118,6 +127,7 @@ func (r *Run) completeHead() {
 	// Nothing would remove the head of a task that has neither flag.
 	if !r.OldFormat && (r.edit.Flags != 0 || r.task.Constraints.Has(rows.FlagSteps|rows.FlagLogged)) {
 		r.head.Extend(r.state, r.waits, r.unread)
+		r.head.SetMarks(r.marks)
 	}
 }
 
@@ -176,7 +186,7 @@ func (r *Run) step(number uint64) *entry {
 func (r *Run) remember(row *rows.Step) *entry {
 	s, known := r.steps[row.Number]
 	if !known {
-		s = &entry{Step: *row, replay: row.Replay(), size: row.Size()}
+		s = &entry{Step: *row, replay: row.Replay(), call: row.Call(), size: row.Size()}
 		r.steps[row.Number] = s
 		r.Effort += s.size
 	}
@@ -205,21 +215,30 @@ func (r *Run) between(from, to uint64) (all []*entry) {
 		return true
 	})
 	r.err = cmp.Or(r.err, err)
-	for number := max(from, r.stored.Last+1); number <= r.head.Last && number < to; number++ {
-		if s := r.steps[number]; s != nil {
+	for _, s := range r.added {
+		if s.Number >= from && s.Number < to && r.steps[s.Number] != nil {
 			all = append(all, s)
 		}
 	}
+	slices.SortFunc(all, byNumber)
 	return all
 }
 
+func byNumber(a, b *entry) int { return cmp.Compare(a.Number, b.Number) }
+
 // append adds an entry, which the caller has yet to save.
 func (r *Run) append(name string, kind rows.StepType) *entry {
-	r.setFlag(rows.FlagSteps)
 	r.head.Last++
+	return r.insert(r.head.Last, name, kind)
+}
+
+// insert is append for a number that was set aside.
+func (r *Run) insert(number uint64, name string, kind rows.StepType) *entry {
+	r.setFlag(rows.FlagSteps)
 	r.head.Entries++
-	s := &entry{Step: rows.Step{Seq: r.task.Seq, Number: r.head.Last, Name: name, Type: kind, Epoch: r.head.Epoch, StartedAt: r.Wall}}
+	s := &entry{Step: rows.Step{Seq: r.task.Seq, Number: number, Name: name, Type: kind, Epoch: r.head.Epoch, StartedAt: r.Wall}}
 	r.steps[s.Number] = s
+	r.added = append(r.added, s)
 	if kind.Indexed() {
 		r.put(s.Index())
 		if r.names == nil {
@@ -248,6 +267,7 @@ func (r *Run) save(s *entry, state rows.StepState) {
 func (r *Run) enter(s *entry, state rows.StepState) {
 	if s.State == rows.StepWaiting {
 		r.closeWait(s.Number)
+		r.noteContest(s, state)
 	}
 	switch state {
 	case rows.StepWaiting:

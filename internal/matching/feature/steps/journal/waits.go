@@ -78,7 +78,7 @@ func (r *Run) waitsOf(kind rows.StepType) []*entry {
 			all = append(all, r.step(w.Number))
 		}
 	}
-	slices.SortFunc(all, func(a, b *entry) int { return cmp.Compare(a.Number, b.Number) })
+	slices.SortFunc(all, byNumber)
 	return all
 }
 
@@ -135,6 +135,7 @@ func (r *Run) suspendAfter(seen int32) {
 	}
 	r.edit.WaitUntil = new(r.waits[0].Deadline)
 	r.state.SuspendedBy = r.lease.Nonce
+	r.marks.Overtaken = 0
 	r.state.Linger = 0
 }
 
