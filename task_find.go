@@ -14,7 +14,8 @@ import (
 
 // Find returns the task that a unique value stands for, for use with Get, Await,
 // Signal and Cancel. Of several, that is the one that has started and goes on,
-// or else one that waits, or else the newest that is dead or kept.
+// or else one that waits, or else the newest that is dead or kept. To cancel all
+// of them, use CancelUnique.
 //
 // A unique value holds within its key, so a task with a key needs ByKey. If
 // there is no such task, the error is ErrTaskNotFound.
@@ -40,6 +41,45 @@ func (c *Client) Find(ctx context.Context, queue, unique string, opts ...FindOpt
 		return nil
 	})
 	return found, err
+}
+
+// CancelledTask is a task that CancelUnique has cancelled.
+type CancelledTask struct {
+	TaskRef
+	// State is the one that it had before.
+	State TaskState
+}
+
+// cancelRounds bounds CancelUnique while a producer keeps adding tasks.
+const cancelRounds = 100
+
+// CancelUnique cancels every unfinished task with a unique value: those that wait,
+// run or are dead, and their dead letters. A task with a key needs ByKey. If some may
+// be left, it returns an error together with those that it has cancelled.
+func (c *Client) CancelUnique(ctx context.Context, queue, unique string, opts ...FindOption) (cancelled []CancelledTask, _ error) {
+	if err := c.rpc.Require(ctx, rpc.FeatureCancelUnique, "CancelUnique"); err != nil {
+		return nil, err
+	}
+	request := &v1.CancelUniqueRequest{Namespace: c.opts.namespace, Queue: queue, Unique: unique, Key: keyOf(opts)}
+	for range cancelRounds {
+		var response *v1.CancelUniqueResponse
+		err := c.rpc.Do(ctx, "cancel the tasks", quote(unique)+" of queue "+quote(queue), func(ctx context.Context, _ bool) (err error) {
+			response, err = c.rpc.Tasks.CancelUnique(ctx, request)
+			return err
+		})
+		for _, t := range response.GetTasks() {
+			cancelled = append(cancelled, CancelledTask{taskRefOf(t.GetTask()), taskStateOf(t.GetState())})
+		}
+		switch {
+		case response.GetMore():
+		case response.GetUnsearchedQueue() != "":
+			return cancelled, fmt.Errorf("switchyard: cancel the tasks %q: dead letters may be left in queue %q, which is too long to search or needs the right to manage it",
+				unique, response.GetUnsearchedQueue())
+		default:
+			return cancelled, err
+		}
+	}
+	return cancelled, fmt.Errorf("switchyard: cancel the tasks %q: more are left; call it again", unique)
 }
 
 func errNoUniqueTask(key string) error {

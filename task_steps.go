@@ -22,22 +22,6 @@ import (
 // list the steps of a task. Handlers use package steps.
 func (c *Client) StepService() v1.StepServiceClient { return c.steps }
 
-// Signal sends a task a named value, which is encoded as JSON unless it is a
-// Value. The task keeps it until its handler calls steps.Receive. Each name holds
-// one value: sending that again has no effect, and another one gets ErrSignalExists.
-func (c *Client) Signal(ctx context.Context, task TaskRef, name string, value any) (err error) {
-	encoded, err := c.encodeSent(ctx, rpc.FeatureSteps, "signal", name, value, func(ctx context.Context, v valuecodec.Value) (valuecodec.Value, error) {
-		return c.opts.codecs.EncodeSignal(ctx, task.ID, name, v)
-	})
-	if err != nil {
-		return err
-	}
-	request := &v1.SignalTaskRequest{Namespace: c.opts.namespace, Queue: task.Queue, Id: task.ID, Key: task.Key, Name: name, Value: encoded.proto()}
-	return c.rpc.Do(ctx, "signal task", task.ID, func(ctx context.Context, _ bool) error {
-		return c.rpc.Hot.Invoke(ctx, v1.StepService_SignalTask_FullMethodName, request, &v1.SignalTaskResponse{})
-	})
-}
-
 // encodeSent encodes the value of a signal or a message.
 func (c *Client) encodeSent(ctx context.Context, feature, what, name string, value any, encode valuecodec.EncodeFunc) (_ Value, err error) {
 	encoded, ok := value.(Value)
@@ -78,7 +62,7 @@ type Sent struct {
 
 // Send sends a task a message, whose value is encoded like that of a signal.
 // Messages queue up, and each steps.NextMessage consumes one. If the task has
-// ended, the error says how. See also ErrTooManyMessages.
+// ended, the error says how. See also ErrTooManyMessages and ErrTaskFinishing.
 func (c *Client) Send(ctx context.Context, task TaskRef, name string, value any) (Sent, error) {
 	return c.SendWith(ctx, task, name, value, SendOptions{})
 }

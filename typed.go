@@ -64,8 +64,26 @@ func decodePayload[T any](codec Codec, job *Job) (T, error) {
 		}
 		return value, NotRetryable(err)
 	}
+	if codec == (jsonCodec{}) {
+		if err := job.leased.CheckPayloadFields(job.Payload, (*T)(nil)); err != nil {
+			return value, taskerr.Typed(FailureInvalidPayload, err)
+		}
+	}
 	return value, nil
 }
+
+// DroppedFields is a setting of a worker. It applies to the values of steps, signals, messages and
+// children, and to payloads that are decoded with JSON by Handle, HandleResult or DecodePayload.
+type DroppedFields int
+
+const (
+	// WarnOfDroppedFields warns in the worker's log and on the task. It looks only at tasks with steps.
+	WarnOfDroppedFields DroppedFields = iota
+	// FailOnDroppedFields fails the attempt of any task, so a deploy that reads the field again mends it.
+	FailOnDroppedFields
+	// IgnoreDroppedFields is for handlers that mean to read only a part of their values.
+	IgnoreDroppedFields
+)
 
 var errNoCodecs = taskerr.Unread{Err: valuecodec.Failure("decode", "the payload", errors.New("it was encoded by value codecs, but this worker has none"))}
 

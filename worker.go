@@ -105,6 +105,9 @@ type WorkerOptions struct {
 	// TaskLogs keeps what handlers write through Job.Log, Job.Logger and LogHandler
 	// with their tasks. See Client.FollowLog.
 	TaskLogs bool
+	// DroppedFields says what happens when a task has stored a field that the
+	// handler's type no longer has, as after a rename.
+	DroppedFields DroppedFields
 	// EnforceConcurrency makes Concurrency a hard limit: a handler keeps its slot
 	// until it returns, even if it ignores its context or awaits a task of the
 	// worker's own queues. Once all handlers have done so for CancelTimeout, the

@@ -21,6 +21,7 @@ func (o *WorkerOptions) forWorker(handler Handler) worker.Options {
 		LeaseTime: o.LeaseTime, PollWait: o.PollWait, StopTimeout: o.StopTimeout, CancelTimeout: o.CancelTimeout, FlushTimeout: o.FlushTimeout,
 		Identity: o.Identity, Version: o.Version, Sticky: o.Sticky, Logger: o.Logger,
 		AcceptExpired: o.AcceptExpired, StrictOrder: o.StrictOrder, TaskLogs: o.TaskLogs, EnforceConcurrency: o.EnforceConcurrency,
+		IgnoreDroppedFields: o.DroppedFields == IgnoreDroppedFields, FailOnDroppedFields: o.DroppedFields == FailOnDroppedFields,
 	}
 	if mux, _ := handler.(*Mux); mux != nil && len(o.Kinds) == 0 {
 		out.Kinds = mux.namedKinds

@@ -23,7 +23,7 @@ type Child struct {
 func Add(ctx context.Context, name, queue string, task switchyard.Task) (ref switchyard.TaskRef, err error) {
 	children := []Child{{queue, task}}
 	err = step(ctx, plan{
-		name: name, kind: v1.StepType_STEP_TYPE_ADD,
+		label: name, kind: v1.StepType_STEP_TYPE_ADD,
 		start: func(r *run, c *call) error { return r.startChildren(c, &record{}, children) },
 		read: func(r *run, s *v1.Step) error {
 			ref = refOf(r.match(name, children, []*v1.Step{s})[0].GetTask())
@@ -65,18 +65,18 @@ func GatherWith[T any](ctx context.Context, name string, opts GatherOptions, chi
 
 func gatherPlan[T any](name string, opts GatherOptions, children []Child, keep func([]Result[T])) plan {
 	return plan{
-		name: name, kind: v1.StepType_STEP_TYPE_GATHER,
+		label: name, kind: v1.StepType_STEP_TYPE_GATHER,
 		start: func(r *run, c *call) error {
 			return r.startChildren(c, &record{Wait: timeoutProto(cmp.Or(opts.Timeout, NoTimeout)), IgnoreFailures: opts.IgnoreFailures}, children)
 		},
-		read: func(r *run, _ *v1.Step) error {
+		read: func(r *run, s *v1.Step) error {
 			r.mu.Lock()
-			entries := r.journal.Children(name)
+			entries := r.journal.Children(s.GetName())
 			r.mu.Unlock()
 			if len(entries) != len(children) {
 				return fmt.Errorf("it had %d children, and now has %d", len(entries), len(children))
 			}
-			results, err := resultsOf[T](r.match(name, children, entries), opts)
+			results, err := resultsOf[T](r, name, r.match(name, children, entries), opts)
 			if err == nil {
 				keep(results)
 			}
@@ -85,12 +85,12 @@ func gatherPlan[T any](name string, opts GatherOptions, children []Child, keep f
 	}
 }
 
-func resultsOf[T any](entries []*v1.Step, opts GatherOptions) (results []Result[T], _ error) {
+func resultsOf[T any](r *run, name string, entries []*v1.Step, opts GatherOptions) (results []Result[T], _ error) {
 	for _, child := range entries {
 		result := Result[T]{Task: refOf(child.GetTask())}
 		if child.GetState() == v1.StepState_STEP_STATE_FAILED {
-			result.Err = failureOf(child)
-		} else if err := valueOf(child.GetValue()).Decode(&result.Value); err != nil {
+			result.Err = failureOf(name, child)
+		} else if err := r.decode(child, &result.Value); err != nil {
 			return nil, fmt.Errorf("the result of child %s: %w", result.Task.ID, err)
 		}
 		if result.Err != nil && !opts.IgnoreFailures {
@@ -103,7 +103,7 @@ func resultsOf[T any](entries []*v1.Step, opts GatherOptions) (results []Result[
 
 func (r *run) startChildren(c *call, step *record, children []Child) error {
 	r.mu.Lock()
-	entries := r.journal.Children(c.name) // A redriven gather has some.
+	entries := r.journal.Children(c.stored) // A redriven gather has some.
 	r.mu.Unlock()
 	_, err := r.addChildren(c, step, children, r.KeyDigests(digestsOf(children), entries))
 	return err
@@ -115,7 +115,7 @@ func (r *run) addChildren(c *call, step *record, children []Child, digests []str
 		for i := range min(len(digests), len(step.Children)) {
 			step.Children[i].Digest = digests[i]
 		}
-		return r.recordStart(c, step)
+		return r.recordChildren(c, step)
 	}
 	queue := children[0].Queue
 	var tasks []switchyard.Task
@@ -138,7 +138,7 @@ func (r *run) addChildren(c *call, step *record, children []Child, digests []str
 		return ids, err
 	})
 	if stored == nil && err == nil {
-		err = fmt.Errorf("step %q: %w", c.name, cmp.Or(refusal, errors.New("middleware has not passed on its children")))
+		err = fmt.Errorf("step %q: %w", c.label, cmp.Or(refusal, errors.New("middleware has not passed on its children")))
 	}
 	return stored, err
 }

@@ -3,6 +3,7 @@ package steps
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/switchyard-dev/switchyard"
@@ -105,7 +106,6 @@ func (r *run) End(err error) error {
 // warnOfSkippedStep names the last function that has had its effect on a path which the finished handler has not taken.
 func (r *run) warnOfSkippedStep() {
 	r.mu.Lock()
-	defer r.mu.Unlock()
 	var last *v1.Step
 	for s := range r.journal.Entries() {
 		completed := s.GetType() == v1.StepType_STEP_TYPE_RUN && s.GetState() == v1.StepState_STEP_STATE_COMPLETED
@@ -113,8 +113,10 @@ func (r *run) warnOfSkippedStep() {
 			last = s
 		}
 	}
+	r.mu.Unlock()
 	if last != nil {
-		r.Warn("the handler has finished without a step that an earlier run has completed; if that undid earlier work, check the task", "step", last.GetName())
+		r.WarnOnTask(fmt.Sprintf("the handler has finished without a step that an earlier run has completed, %q; "+
+			"if it was renamed or undid earlier work, check the task", last.GetName()))
 	}
 }
 

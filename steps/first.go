@@ -25,25 +25,25 @@ func First(ctx context.Context, wait Wait, more ...Wait) (name string, err error
 		plans = append(plans, w.plan)
 	}
 	plans[0].needs = "First"
-	s, err := first(ctx, plans...)
-	if t := s.GetType(); s.GetSignal() == "" && (t == v1.StepType_STEP_TYPE_RECEIVE || t == v1.StepType_STEP_TYPE_NEXT_MESSAGE) {
+	c, s, err := first(ctx, plans...)
+	if c == nil || (c.receives() && s.GetSignal() == "") {
 		return "", err
 	}
-	return s.GetName(), err
+	return c.label, err
 }
 
 // OnSleep ends after d, like Sleep.
 func OnSleep(name string, d time.Duration) Wait {
-	return Wait{waitPlan(name, v1.StepType_STEP_TYPE_SLEEP, durationpb.New(d), nil, func(*v1.Step) error { return nil })}
+	return Wait{waitPlan(name, v1.StepType_STEP_TYPE_SLEEP, durationpb.New(d), nil, func(*run, *v1.Step) error { return nil })}
 }
 
 // OnSignal ends with one of the signals, or with that of its own name if none is given. It decodes the value into a pointer, unless that is nil.
 func OnSignal(name string, into any, signals ...string) Wait {
-	return Wait{waitPlan(name, v1.StepType_STEP_TYPE_RECEIVE, nil, signals, func(s *v1.Step) error {
+	return Wait{waitPlan(name, v1.StepType_STEP_TYPE_RECEIVE, nil, signals, func(r *run, s *v1.Step) error {
 		if into == nil {
 			return nil
 		}
-		return valueOf(s.GetValue()).Decode(into)
+		return r.decode(s, into)
 	})}
 }
 

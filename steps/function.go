@@ -44,44 +44,44 @@ type function func(context.Context) (any, error)
 
 func functionPlan[T any](name string, opts *Options, fn func(context.Context) (T, error), out *T) plan {
 	return plan{
-		name: name, kind: v1.StepType_STEP_TYPE_RUN,
+		label: name, kind: v1.StepType_STEP_TYPE_RUN,
 		start: func(r *run, c *call) error {
 			return r.call(c, opts, func(ctx context.Context) (any, error) { return fn(ctx) })
 		},
-		read: func(_ *run, s *v1.Step) error { return valueOf(s.GetValue()).Decode(out) },
+		read: func(r *run, s *v1.Step) error { return r.decode(s, out) },
 	}
 }
 
 // call runs the function of a step once, and records its outcome. opts may be nil.
 func (r *run) call(c *call, opts *Options, fn function) error {
-	report := &record{Name: c.name, AfterFailure: c.afterFailure}
+	report := &record{Name: c.stored, FormerName: c.former(), AfterFailure: c.afterFailure}
 	if opts != nil {
 		if opts.MaxAttempts < switchyard.UnlimitedAttempts || opts.Timeout < 0 {
-			return misuse(c.name, "its MaxAttempts and its Timeout cannot be negative")
+			return misuse(c.label, "its MaxAttempts and its Timeout cannot be negative")
 		}
 		report.MaxAttempts, report.Retry = r.Policy(opts.MaxAttempts, opts.Retry)
-		report.Attempt = r.entry(c.name).GetFailures() + 1
+		report.Attempt = r.entry(c.stored).GetFailures() + 1
 		fn = withTimeout(fn, opts.Timeout)
 	}
 	if err := r.beforeFunction(c); err != nil {
 		return err
 	}
 	began := time.Now()
-	value, err := guarded(context.WithValue(c.ctx, attempt.StepKey{}, attempt.Step{Name: c.name, Attempt: report.Attempt}), fn)
+	value, err := guarded(context.WithValue(c.ctx, attempt.StepKey{}, attempt.Step{Name: c.stored, Attempt: report.Attempt}), fn)
 	report.Elapsed = durationpb.New(time.Since(began))
 	ended := r.end(nil)
 	switch {
 	case err == nil:
 		return r.recordValue(report, value)
 	case r.Over(), errors.Is(err, switchyard.ErrRelease), ended != nil && errors.Is(err, ended):
-		return fmt.Errorf("step %q: %w", c.name, err)
+		return fmt.Errorf("step %q: %w", c.label, err)
 	case c.ctx.Err() == context.Canceled:
 		return errAbandoned
 	}
 	report.Error, report.NotRetryable = r.Describe(err)
 	s, refusal := r.record(report)
 	if opts == nil && s.GetState() == v1.StepState_STEP_STATE_RETRYING {
-		return fmt.Errorf("step %q: %w", c.name, err)
+		return fmt.Errorf("step %q: %w", c.label, err)
 	}
 	return refusal
 }

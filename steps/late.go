@@ -52,12 +52,12 @@ func (t *timing) lateness(now time.Time) (delay time.Duration, late bool) {
 func (r *run) noteCalls(w *waiter) {
 	first := w.calls[0]
 	if delay, late := r.lateness(first.began); late && r.parallel {
-		if name := r.lateCalls.Mark(r.journal, first.name, r.given); name != "" {
-			r.abandoned = append(r.abandoned, &call{plan: plan{name: name, kind: v1.StepType_STEP_TYPE_SLEEP}, elapsed: delay})
+		if name := r.lateCalls.Mark(r.journal, first.stored, r.given); name != "" {
+			r.abandoned = append(r.abandoned, &call{plan: plan{kind: v1.StepType_STEP_TYPE_SLEEP}, naming: naming{name, name}, elapsed: delay})
 		}
 	}
 	for _, c := range w.calls {
-		r.lateCalls.Called(c.name)
+		r.lateCalls.Called(c.stored)
 	}
 	r.open = append(r.open, w.calls...)
 	if r.heldFor != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/switchyard-dev/switchyard"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/client/attempt"
+	"github.com/switchyard-dev/switchyard/internal/client/rpc"
 )
 
 // Message is what Client.Send has sent.
@@ -28,16 +29,33 @@ func NextMessage[T any](ctx context.Context, stepName string, timeout time.Durat
 }
 
 func messagePlan[T any](stepName string, timeout time.Duration, into *Message[T], names []string) plan {
-	p := waitPlan(stepName, v1.StepType_STEP_TYPE_NEXT_MESSAGE, timeoutProto(timeout), names, func(s *v1.Step) error {
+	p := waitPlan(stepName, v1.StepType_STEP_TYPE_NEXT_MESSAGE, timeoutProto(timeout), names, func(r *run, s *v1.Step) error {
 		*into = Message[T]{Name: s.GetSignal()}
-		return valueOf(s.GetValue()).Decode(&into.Value)
+		return r.decode(s, &into.Value)
 	})
 	p.needs = "NextMessage"
 	return p
 }
 
+// TryFinish is a step that reports whether no message is unread. If so, the task refuses further ones with
+// switchyard.ErrTaskFinishing, and the handler should return. Otherwise it should read them, or continue as new.
+func TryFinish(ctx context.Context, name string) (finished bool, err error) {
+	err = step(ctx, plan{
+		label: name, kind: v1.StepType_STEP_TYPE_FINISH, needs: "TryFinish", feature: rpc.FeatureFinishSteps,
+		start: func(r *run, c *call) error {
+			_, err := r.recordStart(c, &record{})
+			return err
+		},
+		read: func(_ *run, s *v1.Step) error {
+			finished = s.GetSignal() == ""
+			return nil
+		},
+	})
+	return finished, err
+}
+
 // ContinueAsNew ends the run, and starts the task again with an empty journal and new idempotency keys. Return its error, which is
-// ErrSuspended if all is well. The task keeps its ID, its settings and its unread messages and signals.
+// ErrSuspended if all is well. The task keeps its ID, its settings, its unread messages, and the signals that no wait has been for.
 //
 // It takes on the payload and the headers of next, or keeps its own if next is the zero value. The kind cannot change, and may be empty.
 func ContinueAsNew(ctx context.Context, next switchyard.Task) error {
@@ -56,8 +74,8 @@ func ContinueAsNew(ctx context.Context, next switchyard.Task) error {
 		r.continuation = continuation
 		r.abandonCancelled()
 		for c := range r.openWaits {
-			if c.kind == v1.StepType_STEP_TYPE_NEXT_MESSAGE || c.kind == v1.StepType_STEP_TYPE_RECEIVE {
-				r.abandon(c) // What it may just have got is for the next run.
+			if c.receives() {
+				r.abandon(c) // A message that it has just got is for the next run, and a signal is reported as late.
 			}
 		}
 	}

@@ -36,7 +36,7 @@ func (r *run) admit(w *waiter, c *call) (bool, error) {
 	switch {
 	case r.ended != nil:
 		return false, r.ended
-	case r.hasOutcome(w), r.parallel && r.journal.Entry(c.name).GetState() == v1.StepState_STEP_STATE_WAITING:
+	case r.hasOutcome(w), r.parallel && r.journal.Entry(c.stored).GetState() == v1.StepState_STEP_STATE_WAITING:
 		return false, nil
 	case r.recorded && r.Stopping():
 		return false, ErrSuspended
@@ -77,7 +77,7 @@ func (r *run) abandon(calls ...*call) {
 		}
 		r.finish(c)
 		c.elapsed = time.Since(c.began)
-		if r.parallel && r.ended == nil && r.journal.Entry(c.name).GetState() != v1.StepState_STEP_STATE_ABANDONED {
+		if r.parallel && r.ended == nil && r.journal.Entry(c.stored).GetState() != v1.StepState_STEP_STATE_ABANDONED {
 			r.abandoned = append(r.abandoned, c)
 		}
 	}
@@ -106,7 +106,7 @@ func (r *run) recordAbandoned() error {
 	r.abandoned = nil
 	r.mu.Unlock()
 	for _, c := range calls {
-		if _, err := r.record(&record{Name: c.name, Type: c.kind, Abandoned: true, Elapsed: durationpb.New(c.elapsed)}); err != nil {
+		if _, err := r.record(&record{Name: c.stored, FormerName: c.former(), Type: c.kind, Abandoned: true, Elapsed: durationpb.New(c.elapsed)}); err != nil {
 			return r.end(err)
 		}
 	}
@@ -147,7 +147,8 @@ func (r *run) recordStart(c *call, report *record) (*v1.Step, error) {
 	if err := r.recordAbandoned(); err != nil {
 		return nil, err
 	}
-	report.Name = c.name
+	report.Name = c.stored
+	report.FormerName = c.former()
 	report.Type = c.kind
 	report.AfterFailure = c.afterFailure
 	r.mu.Lock()

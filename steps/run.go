@@ -5,11 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/api"
@@ -17,6 +14,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/client/attempt"
 	"github.com/switchyard-dev/switchyard/internal/client/replay"
+	"github.com/switchyard-dev/switchyard/internal/client/rpc"
 )
 
 type record = v1.RecordStepsRequest_Record
@@ -47,6 +45,7 @@ type run struct {
 	recorded bool
 	// failures counts the *Failed that the handler has got. The server knows that it has gone on after failuresSent of them.
 	failures, failuresSent int
+	names
 	turns
 	timing
 	ending
@@ -54,10 +53,11 @@ type run struct {
 
 // plan is what one call of a function of this package does.
 type plan struct {
-	name string
-	kind v1.StepType
-	// needs names the function if it does not work without api.JournalParallel.
-	needs string
+	// label is the step's name in the handler's code.
+	label string
+	kind  v1.StepType
+	// needs names the function if it does not work without api.JournalParallel, or without feature.
+	needs, feature string
 	// start carries out a step that the journal does not have, and records it.
 	start func(*run, *call) error
 	// read decodes a completed step.
@@ -67,8 +67,11 @@ type plan struct {
 // call is a step that the handler has called in this run.
 type call struct {
 	plan
-	ctx   context.Context
-	began time.Time
+	naming
+	// rivals has the other calls in First.
+	rivals []string
+	ctx    context.Context
+	began  time.Time
 	// afterFailure is as in a record, and alone says that the call is not one of several in First.
 	afterFailure, alone bool
 
@@ -80,7 +83,11 @@ type call struct {
 }
 
 func (c *call) isWait() bool {
-	return c.kind != v1.StepType_STEP_TYPE_RUN && c.kind != v1.StepType_STEP_TYPE_ADD
+	return c.kind != v1.StepType_STEP_TYPE_RUN && c.kind != v1.StepType_STEP_TYPE_ADD && c.kind != v1.StepType_STEP_TYPE_FINISH
+}
+
+func (c *call) receives() bool {
+	return c.kind == v1.StepType_STEP_TYPE_RECEIVE || c.kind == v1.StepType_STEP_TYPE_NEXT_MESSAGE
 }
 
 var errOver = errors.New("switchyard: steps need the context of a handler that is running")
@@ -101,7 +108,7 @@ func newRun(a attempt.Attempt) *run {
 		Attempt: a, began: time.Now(), linger: stored.GetLinger().AsDuration(), parallel: stored != nil && stored.Order != nil,
 		journal: replay.New(stored), calls: map[string]*call{}, openWaits: map[*call]struct{}{},
 		turns: turns{waiters: map[*waiter]struct{}{}, maxWait: firstMaxWait}, ending: ending{ended: refused(err)},
-		timing: timing{lateCalls: replay.NewLateCalls(stored)},
+		timing: timing{lateCalls: replay.NewLateCalls(stored)}, names: newNames(stored),
 	}
 	for _, s := range stored.GetSteps() {
 		if attempt.Finished(s) && !replay.IsMarker(s) {
@@ -113,39 +120,39 @@ func newRun(a attempt.Attempt) *run {
 
 // step carries out one plan.
 func step(ctx context.Context, p plan) error {
-	_, err := first(ctx, p)
+	_, _, err := first(ctx, p)
 	return err
 }
 
-// first carries out plans until one has ended, and returns its entry.
-func first(ctx context.Context, plans ...plan) (*v1.Step, error) {
+// first carries out plans until one has ended, and returns its call and its entry.
+func first(ctx context.Context, plans ...plan) (*call, *v1.Step, error) {
 	r := runOf(ctx)
 	if r == nil {
-		return nil, errOver
+		return nil, nil, errOver
 	}
 	w := &waiter{ctx: ctx, goroutine: r.goroutine(), wake: make(chan struct{}, 1)}
 	if err := r.enter(w, plans); err != nil {
-		return nil, r.refuse(w, err)
+		return nil, nil, r.refuse(w, err)
 	}
 	for {
 		if err := r.start(w); err == errAbandoned {
-			return nil, ctx.Err()
+			return nil, nil, ctx.Err()
 		} else if err != nil {
-			return nil, r.end(err)
+			return nil, nil, r.end(err)
 		}
 		c, s, err := r.await(w)
 		switch {
 		case err != nil:
-			return nil, err
+			return nil, nil, err
 		case s.GetState() == v1.StepState_STEP_STATE_RETRYING:
 			continue
 		case s.GetState() == v1.StepState_STEP_STATE_FAILED:
-			return s, failureOf(s)
+			return c, s, failureOf(c.label, s)
 		}
 		if err := c.read(r, s); err != nil {
-			return nil, r.end(invalid(c.name, "its recorded value does not decode: %v", err))
+			return nil, nil, r.end(invalid(c.label, "its recorded value does not decode: %v", err))
 		}
-		return s, nil
+		return c, s, nil
 	}
 }
 
@@ -154,29 +161,48 @@ func (r *run) enter(w *waiter, plans []plan) error {
 	if err := r.require(plans[0].needs); err != nil {
 		return err
 	}
+	if p := plans[0]; p.feature != "" {
+		if err := r.Require(p.feature, "steps."+p.needs); err != nil {
+			return err
+		}
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, p := range plans {
-		if err := r.objection(w.ctx, p); err != nil {
+		c := &call{plan: p, naming: r.resolve(p.label), ctx: w.ctx, began: time.Now(), afterFailure: r.failures > 0, alone: len(plans) == 1}
+		if err := r.objection(c); err != nil {
 			return err
 		}
-		c := &call{plan: p, ctx: w.ctx, began: time.Now(), afterFailure: r.failures > 0, alone: len(plans) == 1}
-		r.calls[p.name] = c
+		r.calls[c.stored] = c
+		r.identities[c.identity] = true
 		w.calls = append(w.calls, c)
 		if c.isWait() {
 			r.openWaits[c] = struct{}{}
 		}
-		if attempt.Finished(r.journal.Entry(p.name)) {
+		if attempt.Finished(r.journal.Entry(c.stored)) {
 			r.ahead--
 		}
 	}
 	if r.ahead <= 0 {
 		r.CaughtUp()
 	}
+	if len(plans) > 1 && r.Has(rpc.FeatureWaitAddresses) {
+		nameRivals(w.calls)
+	}
 	r.concurrent = r.concurrent || w.goroutine != handlerGoroutine
 	r.busy++
 	r.noteCalls(w)
 	return nil
+}
+
+func nameRivals(calls []*call) {
+	for _, c := range calls {
+		for _, other := range calls {
+			if c.receives() && other != c && len(c.rivals) < api.MaxSignals {
+				c.rivals = append(c.rivals, other.stored)
+			}
+		}
+	}
 }
 
 // require returns an error if a function, unless that is "", cannot be used with this server.
@@ -185,23 +211,23 @@ func (r *run) require(function string) error {
 		return nil
 	}
 	// If the server has just been upgraded, the next run knows that.
-	return cmp.Or(r.RequireParallel("steps."+function), ErrSuspended)
+	return cmp.Or(r.Require(rpc.FeatureParallelWaits, "steps."+function), ErrSuspended)
 }
 
-func (r *run) objection(ctx context.Context, p plan) error {
-	outer, nested := ctx.Value(attempt.StepKey{}).(attempt.Step)
-	s := r.journal.Entry(p.name)
+func (r *run) objection(c *call) error {
+	outer, nested := c.ctx.Value(attempt.StepKey{}).(attempt.Step)
+	s := r.journal.Entry(c.stored)
 	switch {
 	case r.ended != nil:
 		return r.ended
 	case nested:
-		return misuse(p.name, "it is inside step %q, but steps cannot nest", outer.Name)
-	case p.name == "" || len(p.name) > api.MaxStepNameBytes || !utf8.ValidString(p.name) || strings.ContainsFunc(p.name, unicode.IsControl):
-		return misuse(p.name, "a name must be 1 to %d bytes of UTF-8, without control characters", api.MaxStepNameBytes)
-	case r.calls[p.name] != nil:
-		return misuse(p.name, "the name is used twice; in a loop, put the index into it")
-	case s != nil && s.GetType() != p.kind:
-		return invalid(p.name, "it is recorded as %v, not as %v; give it another name", s.GetType(), p.kind)
+		return misuse(c.label, "it is inside step %q, but steps cannot nest", outer.Name)
+	case !validName(c.label):
+		return misuse(c.label, "a name must be 1 to %d bytes of UTF-8, without control characters", api.MaxStepNameBytes)
+	case r.calls[c.stored] != nil || r.identities[c.identity]:
+		return misuse(c.label, "the name is used twice; in a loop, put the index into it")
+	case s != nil && s.GetType() != c.kind:
+		return invalid(c.label, "it is recorded as %v, not as %v; give it another name", s.GetType(), c.kind)
 	}
 	return nil
 }

@@ -21,6 +21,12 @@ type standIn struct {
 	open map[wait]chan wait
 }
 
+// event is the end of a wait. losers are the waits for signals that it has made the program give up.
+type event struct {
+	wait
+	losers []wait
+}
+
 func (s *standIn) step(_ context.Context, kind op, name, input string) (string, error) {
 	s.perform(name, input)
 	if kind == opFlaky {
@@ -57,17 +63,18 @@ func (w wait) value() string {
 	return map[op]string{opSignal: "signal " + w.name, opMessage: "message " + w.name, opGather: "map[a:A b:B c:C]"}[w.op]
 }
 
-// runOnStandIn ends one wait at a time, and returns them in that order.
-func runOnStandIn(t *testing.T, program *node, random *rand.Rand) (_ *outcome, events []wait) {
-	s := &standIn{outcome: outcome{effects: map[string][]string{}}, open: map[wait]chan wait{}}
+// run calls a program once, ends one wait at a time, and returns them in that order.
+func (s *standIn) run(t *testing.T, program *node, input string, random *rand.Rand) (events []event) {
 	bubble.Test(t, func(t *testing.T) {
-		go func() { assert.NoError(t, s.finish(program.run(t.Context(), s, "p", ""))) }()
-		for synctest.Wait(); len(s.open) > 0; synctest.Wait() {
+		go func() { assert.NoError(t, s.finish(program.run(t.Context(), s, "p", input))) }()
+		for synctest.Wait(); len(s.open) > 0; {
 			open := slices.SortedFunc(maps.Keys(s.open), func(a, b wait) int { return cmp.Compare(a.name, b.name) })
 			next := open[random.IntN(len(open))]
-			events = append(events, next)
 			s.open[next] <- next
+			synctest.Wait()
+			losers := slices.DeleteFunc(open, func(w wait) bool { return w == next || w.op != opSignal || s.open[w] != nil })
+			events = append(events, event{next, losers})
 		}
 	})
-	return &s.outcome, events
+	return events
 }

@@ -2,11 +2,9 @@ package steps
 
 import (
 	"context"
-	"crypto/sha1"
-	"encoding/hex"
 	"fmt"
 	"math"
-	"strings"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -55,22 +53,6 @@ func Do(ctx context.Context, name string, fn func(context.Context) error) error 
 	return err
 }
 
-// Key returns an idempotency key for a step, in the form of a UUID. It changes only if the task is redriven from that step or an earlier
-// one, or continues as new. Outside of a handler, it is empty.
-func Key(ctx context.Context, name string) string {
-	r := runOf(ctx)
-	if r == nil {
-		return ""
-	}
-	r.mu.Lock()
-	epoch := r.journal.Epoch(name)
-	r.mu.Unlock()
-	id, _ := hex.DecodeString(strings.ReplaceAll(r.TaskID(), "-", "")) // The server has checked it.
-	h := sha1.Sum(fmt.Appendf(id, "%d:%s", epoch, name))
-	h[6], h[8] = h[6]&0x0f|0x50, h[8]&0x3f|0x80 // version 5
-	return fmt.Sprintf("%x-%x-%x-%x-%x", h[:4], h[4:6], h[6:8], h[8:10], h[10:16])
-}
-
 // Sleep suspends the task for d, counted from the first call. To sleep until a time, pass time.Until.
 func Sleep(ctx context.Context, name string, d time.Duration) error {
 	return step(ctx, OnSleep(name, d).plan)
@@ -87,7 +69,7 @@ func timeoutProto(d time.Duration) *durationpb.Duration {
 }
 
 // Receive waits for the signal of that name, and reports whether it has arrived within the timeout. One that was sent earlier counts,
-// even with a timeout of 0. See Client.Signal.
+// even with a timeout of 0. See Client.SendSignal, and Address for approvals.
 func Receive[T any](ctx context.Context, name string, timeout time.Duration) (value T, arrived bool, err error) {
 	signal, value, err := ReceiveAny[T](ctx, name, timeout, name)
 	return value, signal != "", err
@@ -96,22 +78,35 @@ func Receive[T any](ctx context.Context, name string, timeout time.Duration) (va
 // ReceiveAny waits for the first of several signals, and returns its name, or "" after the timeout. If their values differ in type,
 // use json.RawMessage.
 func ReceiveAny[T any](ctx context.Context, name string, timeout time.Duration, signals ...string) (signal string, value T, err error) {
-	err = step(ctx, waitPlan(name, v1.StepType_STEP_TYPE_RECEIVE, timeoutProto(timeout), signals, func(s *v1.Step) error {
+	err = step(ctx, waitPlan(name, v1.StepType_STEP_TYPE_RECEIVE, timeoutProto(timeout), signals, func(r *run, s *v1.Step) error {
 		signal = s.GetSignal()
-		return valueOf(s.GetValue()).Decode(&value)
+		return r.decode(s, &value)
 	}))
 	return signal, value, err
 }
 
-func waitPlan(name string, kind v1.StepType, wait *durationpb.Duration, signals []string, read func(*v1.Step) error) plan {
+func waitPlan(name string, kind v1.StepType, wait *durationpb.Duration, signals []string, read func(*run, *v1.Step) error) plan {
 	return plan{
-		name: name, kind: kind,
+		label: name, kind: kind,
 		start: func(r *run, c *call) error {
-			_, err := r.recordStart(c, &record{Wait: wait, Signals: signals})
+			report := &record{Wait: wait, Signals: signals, Rivals: c.rivals}
+			ownSignal := kind == v1.StepType_STEP_TYPE_RECEIVE && (len(signals) == 0 || slices.Equal(signals, []string{name}))
+			if ownSignal && c.identity != name {
+				report.Signals = []string{name, c.identity}
+			}
+			_, err := r.recordStart(c, report)
 			return err
 		},
-		read: func(_ *run, s *v1.Step) error { return read(s) },
+		read: read,
 	}
+}
+
+// decode reads the value of an entry, and looks for the fields that this leaves out.
+func (r *run) decode(s *v1.Step, into any) error {
+	if err := valueOf(s.GetValue()).Decode(into); err != nil {
+		return err
+	}
+	return r.CheckFields(fmt.Sprintf("the value of step %q", s.GetName()), s.GetValue().GetPayload(), into)
 }
 
 func valueOf(v *v1.Value) switchyard.Value {
@@ -122,7 +117,7 @@ func refOf(t *v1.TaskRef) switchyard.TaskRef {
 	return switchyard.TaskRef{ID: t.GetId(), Queue: t.GetQueue(), Key: t.GetKey()}
 }
 
-func failureOf(s *v1.Step) *Failed {
+func failureOf(name string, s *v1.Step) *Failed {
 	e := s.GetError()
-	return &Failed{s.GetName(), switchyard.Failure{Type: e.GetType(), Message: e.GetMessage(), Stack: e.GetStack(), Details: valueOf(e.GetDetails())}, refOf(s.GetTask())}
+	return &Failed{name, switchyard.Failure{Type: e.GetType(), Message: e.GetMessage(), Stack: e.GetStack(), Details: valueOf(e.GetDetails())}, refOf(s.GetTask())}
 }

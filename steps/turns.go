@@ -47,14 +47,14 @@ type turns struct {
 
 // hasOutcome reports whether one of a waiter's calls has ended. The caller holds mu.
 func (r *run) hasOutcome(w *waiter) bool {
-	return slices.ContainsFunc(w.calls, func(c *call) bool { return r.journal.Queued(c.name) || attempt.Finished(r.journal.Entry(c.name)) })
+	return slices.ContainsFunc(w.calls, func(c *call) bool { return r.journal.Queued(c.stored) || attempt.Finished(r.journal.Entry(c.stored)) })
 }
 
 // unqueued returns the first outcome of a waiter that needs no turn, or nil.
 func (r *run) unqueued(w *waiter) (first *v1.Step) {
 	for _, c := range w.calls {
-		s := r.journal.Entry(c.name)
-		if attempt.Finished(s) && !r.journal.Queued(c.name) && (first == nil || s.GetOrder() < first.GetOrder()) {
+		s := r.journal.Entry(c.stored)
+		if attempt.Finished(s) && !r.journal.Queued(c.stored) && (first == nil || s.GetOrder() < first.GetOrder()) {
 			first = s
 		}
 	}
@@ -100,7 +100,7 @@ func (r *run) givesUp(w *waiter) bool {
 		return w.calls[0].done
 	}
 	c := w.calls[0]
-	return c.isWait() || (!c.ended && !attempt.Returned(r.journal.Entry(c.name)))
+	return c.isWait() || (!c.ended && !attempt.Returned(r.journal.Entry(c.stored)))
 }
 
 // unlocked calls fn without mu, which the caller holds.
@@ -161,7 +161,7 @@ func (r *run) awaitCancel(w *waiter) {
 	})
 	if w.ctx.Err() == nil {
 		r.maxWait /= 2
-		r.Warn("an earlier run has cancelled a step, and this one has not; to run it, redrive the task from that step", "step", w.calls[0].name)
+		r.Warn("an earlier run has cancelled a step, and this one has not; to run it, redrive the task from that step", "step", w.calls[0].stored)
 	}
 	r.abandon(w.calls...)
 }

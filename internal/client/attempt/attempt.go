@@ -31,14 +31,21 @@ type Attempt interface {
 	Journal() (*v1.Journal, error)
 	// EndedAfter reads the steps with a higher order.
 	EndedAfter(order int32) (*v1.Journal, error)
-	// RequireParallel asks the server whether it has api.JournalParallel, which what needs.
-	RequireParallel(what string) error
+	// Require asks the server whether it has a feature, which what needs. Has goes by what is known.
+	Require(feature, what string) error
+	Has(feature string) bool
+	// RequestRoom returns how many bytes a record can have.
+	RequestRoom() int
 	// Resume takes back a suspension, even after the lease.
 	Resume(linger time.Duration)
 	// Policy completes the attempts and the *switchyard.RetryPolicy of a step.
 	Policy(maxAttempts int, retry any) (int32, *v1.RetryPolicy)
 	// Warn writes to the worker's log.
 	Warn(text string, args ...any)
+	// WarnOnTask also keeps the warning with the task. It makes a request, and the text must quote no value.
+	WarnOnTask(text string)
+	// CheckFields warns of the fields of a stored value that into does not have, or returns an error if the program wants that.
+	CheckFields(what string, data []byte, into any) error
 	// InHandler reports whether the caller is the goroutine that the worker has called the handler in.
 	InHandler() bool
 	// TimeLeft returns what is left of the attempt's timeout.

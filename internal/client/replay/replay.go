@@ -33,7 +33,7 @@ func New(stored *v1.Journal) *Journal {
 		switch {
 		case s.GetType() == v1.StepType_STEP_TYPE_CHILD:
 		case s.GetOrder() > stored.GetOrder(): // It has ended between two pages.
-			j.entries[s.GetName()] = &v1.Step{Name: s.GetName(), Type: s.GetType(), Epoch: s.GetEpoch(), State: v1.StepState_STEP_STATE_WAITING}
+			j.entries[s.GetName()] = &v1.Step{Name: s.GetName(), Type: s.GetType(), Epoch: s.GetEpoch(), FormerName: s.FormerName, State: v1.StepState_STEP_STATE_WAITING}
 			j.highest = max(j.highest, s.GetOrder())
 		default:
 			j.entries[s.GetName()] = s

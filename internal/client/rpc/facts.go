@@ -34,6 +34,12 @@ const (
 	FeatureOnlyKinds       = "only_kinds"
 	FeatureHandledFailures = "handled_failures"
 	FeatureHistory         = "history"
+	FeatureWaitAddresses   = "wait_addresses"
+	FeatureFinishSteps     = "finish_steps"
+	FeatureRenamedSteps    = "renamed_steps"
+	FeatureRunWarnings     = "run_warnings"
+	FeatureLargeGathers    = "large_gathers"
+	FeatureCancelUnique    = "cancel_unique"
 )
 
 const (

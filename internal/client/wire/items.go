@@ -14,10 +14,11 @@ import (
 var ErrResultCount = errors.New("switchyard: the server returned the wrong number of results")
 
 // ItemsResponse is a CompleteTasksResponse or ReleaseTasksResponse. Errs stays
-// nil when no item failed.
+// nil when no item failed, and Unread when none has left messages.
 type ItemsResponse struct {
-	Want int
-	Errs []error
+	Want   int
+	Errs   []error
+	Unread []int32
 }
 
 // DecodeWire implements Response.
@@ -28,7 +29,13 @@ func (r *ItemsResponse) DecodeWire(data []byte) error {
 			return ErrResultCount
 		}
 		n++
-		return EachField(item, func(field protowire.Number, _ uint64, bytes []byte) error {
+		return EachField(item, func(field protowire.Number, number uint64, bytes []byte) error {
+			if field == 2 {
+				if r.Unread == nil {
+					r.Unread = make([]int32, r.Want)
+				}
+				r.Unread[n-1] = int32(number)
+			}
 			if field != 1 {
 				return nil
 			}

@@ -96,6 +96,7 @@ func (s *source) piggybackedProto(acks []ack) *v1.CompleteTasksRequest {
 func (s *source) settlePiggybacked(acks []ack, answer *wire.ItemsResponse) {
 	r := &s.worker.results
 	if answer != nil {
+		s.warnOfUnread(acks, answer.Unread)
 		left := r.sort(&s.complete, acks, answer.Errs, 1)
 		r.acknowledged(acks, left)
 		acks = left

@@ -357,6 +357,7 @@ func (s *source) callComplete(ctx context.Context, acks []ack) ([]error, error) 
 func (s *source) callTokens(ctx context.Context, method string, request *tokensRequest) ([]error, error) {
 	response := wire.ItemsResponse{Want: len(request.acks)}
 	err := s.worker.client.Invoke(ctx, s.route, method, request, &response)
+	s.warnOfUnread(request.acks, response.Unread)
 	return response.Errs, err
 }
 

@@ -68,6 +68,8 @@ type recorder struct {
 
 	mu  sync.Mutex
 	run attempt.Run
+	// warned has the texts of WarnOnTask.
+	warned map[string]bool
 }
 
 // recorder returns nil unless the job is running in a worker.
@@ -210,9 +212,13 @@ func (r *recorder) EndedAfter(order int32) (*v1.Journal, error) {
 	return ended, nil
 }
 
-func (r *recorder) RequireParallel(what string) error {
-	return r.worker.client.Require(r.ctx, rpc.FeatureParallelWaits, what)
+func (r *recorder) Require(feature, what string) error {
+	return r.worker.client.Require(r.ctx, feature, what)
 }
+
+func (r *recorder) Has(feature string) bool { return r.worker.client.PeekFacts().Has(feature) }
+
+func (r *recorder) RequestRoom() int { return r.worker.client.RequestRoom(r.worker.client.PeekFacts()) }
 
 func (r *recorder) Resume(linger time.Duration) {
 	request := &v1.ResumeTaskRequest{Namespace: r.worker.client.Namespace, Queue: r.queue, LeaseToken: r.job.token, Linger: durationpb.New(linger)}
@@ -274,7 +280,7 @@ func (r *recorder) Record(record *v1.RecordStepsRequest_Record) (*v1.RecordSteps
 	if err != nil {
 		return nil, err
 	}
-	if size := proto.Size(record); size > c.RequestRoom(c.PeekFacts()) {
+	if size := proto.Size(record); size > r.RequestRoom() {
 		return nil, reason.New(codes.InvalidArgument, reason.InvalidStep, nil, "step %q: it has %d bytes, more than fit into a request; "+envelope.OffloadAdvice, record.Name, size)
 	}
 	record.LeaseToken = r.job.token
@@ -294,7 +300,7 @@ func (r *recorder) Record(record *v1.RecordStepsRequest_Record) (*v1.RecordSteps
 		r.restarted.Store(true)
 	}
 	if warning := response.Results[0].GetWarning(); warning != "" {
-		r.Warn("a task's journal is near its limit", "warning", warning)
+		r.Warn("the server has a warning about a task's journal", "warning", warning)
 	}
 	return response.Results[0], r.decodeSteps(response.Results[0].GetStep())
 }

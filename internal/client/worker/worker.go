@@ -29,6 +29,7 @@ type Options struct {
 	LeaseTime, PollWait, StopTimeout, CancelTimeout, FlushTimeout time.Duration
 	Identity, Version, Sticky                                     string
 	AcceptExpired, StrictOrder, TaskLogs, EnforceConcurrency      bool
+	IgnoreDroppedFields, FailOnDroppedFields                      bool
 	Logger                                                        *slog.Logger
 	// Kinds returns those that polls can name, which may be none, and may change. OnlyKinds says that the worker wants no others.
 	Kinds     func() []string

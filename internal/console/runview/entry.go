@@ -49,7 +49,7 @@ func (s Status) String() string { return s.Word }
 var sorts = map[v1.StepType]string{
 	v1.StepType_STEP_TYPE_RUN: "step", v1.StepType_STEP_TYPE_SLEEP: "sleep", v1.StepType_STEP_TYPE_RECEIVE: "wait",
 	v1.StepType_STEP_TYPE_GATHER: "gather", v1.StepType_STEP_TYPE_ADD: "add", v1.StepType_STEP_TYPE_CHILD: "child", v1.StepType_STEP_TYPE_SIGNAL: "signal",
-	v1.StepType_STEP_TYPE_NEXT_MESSAGE: "wait", v1.StepType_STEP_TYPE_MESSAGE: "message",
+	v1.StepType_STEP_TYPE_NEXT_MESSAGE: "wait", v1.StepType_STEP_TYPE_MESSAGE: "message", v1.StepType_STEP_TYPE_FINISH: "step",
 }
 
 // newEntry summarises a step. stopped says that its task is dead or has ended.
@@ -110,6 +110,12 @@ func status(s *v1.Step, stopped bool) Status {
 func note(s *v1.Step) string {
 	d := s.GetDetails()
 	switch {
+	case s.GetType() == v1.StepType_STEP_TYPE_FINISH && s.GetSignal() != "":
+		return "a message “" + s.GetSignal() + "” was unread"
+	case s.GetType() == v1.StepType_STEP_TYPE_FINISH && s.GetState() == v1.StepState_STEP_STATE_COMPLETED:
+		return "no message was unread"
+	case d.GetAddressee() != "":
+		return "for the step “" + d.GetAddressee() + "”"
 	case s.GetSignal() != "":
 		return "received “" + s.GetSignal() + "”"
 	case len(d.GetSignals()) > 0:

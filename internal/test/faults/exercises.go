@@ -91,5 +91,11 @@ var exercises = map[string][]exercise{
 	feature.BrokenLinks:        {{omitted: "no call asks for it; the tests of package node break links at both levels"}},
 	feature.FailedSteps:        {{omitted: "nothing is refused without it; the tests of package frontend send the name at both levels"}},
 	feature.StagedRestores:     {{omitted: "a restore needs an empty store; the tests of package backup restore at both levels"}},
+	feature.WaitAddresses:      {{begin: (*exerciser).waitAddresses}},
+	feature.FinishSteps:        {{begin: (*exerciser).finishSteps}},
+	feature.RenamedSteps:       {{begin: (*exerciser).renamedSteps}},
+	feature.RunWarnings:        {{begin: (*exerciser).runWarnings}},
+	feature.LargeGathers:       {{begin: (*exerciser).largeGathers}},
+	feature.CancelUnique:       {{begin: (*exerciser).cancelUnique}},
 	feature.AbandonedPolls:     {{omitted: "no call asks for it; the tests of package matching change the owner at both levels"}},
 }

@@ -33,6 +33,7 @@ type runView struct {
 	JournalBytes   int32      `json:"journal_bytes,omitempty"`
 	JournalWarning string     `json:"journal_warning,omitempty"`
 	UnreadMessages int32      `json:"unread_messages,omitempty"`
+	WorkerWarnings []string   `json:"worker_warnings,omitempty"`
 }
 
 type refView struct {
@@ -63,11 +64,14 @@ type stepView struct {
 	ChildrenFailed int32      `json:"children_failed,omitempty"`
 	Task           *refView   `json:"task,omitempty"`
 	Kind           string     `json:"kind,omitempty"`
+	FormerName     string     `json:"former_name,omitempty"`
+	Addressee      string     `json:"addressee,omitempty"`
 }
 
 func viewRun(t *v1.Task, steps []*v1.Step) runView {
 	v := runView{taskView: ViewTask(t), Caller: viewRef(t.GetCaller()), Steps: cli.Map(steps, viewStep), LogLines: t.GetRun().GetLogLines(),
-		JournalBytes: t.GetRun().GetBytes(), JournalWarning: t.GetRun().GetWarning(), UnreadMessages: t.GetRun().GetUnreadMessages()}
+		JournalBytes: t.GetRun().GetBytes(), JournalWarning: t.GetRun().GetWarning(), UnreadMessages: t.GetRun().GetUnreadMessages(),
+		WorkerWarnings: t.GetRun().GetWorkerWarnings()}
 	if s := t.GetRun().GetWaiting(); s != nil {
 		v.Waiting = new(viewStep(s))
 	}
@@ -100,6 +104,7 @@ func viewStep(s *v1.Step) stepView {
 		StartedAt: cli.ViewTime(d.GetStartedAt()), EndedAt: cli.ViewTime(d.GetEndedAt()), Deadline: cli.ViewTime(d.GetDeadline()),
 		Attempts: d.GetAttempts(), Worker: d.GetWorkerIdentity(), WorkerVersion: d.GetWorkerVersion(), Signals: d.GetSignals(), Signal: s.GetSignal(),
 		Children: d.GetChildren(), ChildrenEnded: d.GetChildrenEnded(), ChildrenFailed: d.GetChildrenFailed(), Task: viewRef(s.GetTask()), Kind: d.GetKind(),
+		FormerName: s.GetFormerName(), Addressee: d.GetAddressee(),
 	}
 }
 
@@ -150,6 +155,12 @@ func outcomeText(s *v1.Step) string {
 		return "until " + cli.TimeText(cli.ViewTime(d.GetDeadline()))
 	case s.GetType() == v1.StepType_STEP_TYPE_GATHER && (s.GetError() == nil || d.GetChildrenFailed() > 0):
 		return text.Counted(d.GetChildren(), "child", "children") + ", " + text.Count(d.GetChildrenFailed()) + " failed"
+	case s.GetType() == v1.StepType_STEP_TYPE_FINISH && s.GetSignal() == "":
+		return "no message was unread"
+	case s.GetType() == v1.StepType_STEP_TYPE_FINISH:
+		return "message " + strconv.Quote(s.GetSignal()) + " was unread"
+	case d.GetAddressee() != "":
+		lead = "for step " + strconv.Quote(d.GetAddressee())
 	case s.GetSignal() != "" && s.GetType() == v1.StepType_STEP_TYPE_NEXT_MESSAGE:
 		lead = "message " + strconv.Quote(s.GetSignal())
 	case s.GetSignal() != "":

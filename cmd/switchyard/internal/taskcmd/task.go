@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
@@ -35,6 +34,7 @@ func NewTaskCommand(a *cli.App) *cobra.Command {
 		readingByName(a, newTaskLogsCommand(a)),
 		readingByName(a, newTaskWaitCommand(a)),
 		changingByName(a, newTaskSignalCommand(a)),
+		changingByName(a, newTaskAnswerCommand(a)),
 		changingByName(a, newTaskSendCommand(a)),
 		changingByName(a, newTaskRerunCommand(a)),
 		changingByName(a, newTaskRescheduleCommand(a)),
@@ -110,43 +110,6 @@ How a task ended is remembered for at least 10 minutes. The whole task stays for
 	}
 	c.Flags().BoolVar(&payload, "payload", false, "print only the payload; control characters are escaped on a terminal")
 	cli.KeyFlag(c, &key)
-	return c
-}
-
-func newTaskCancelCommand(a *cli.App) *cobra.Command {
-	var flags updateFlags
-	c := &cobra.Command{
-		Use:   "cancel QUEUE [ID...]",
-		Short: "Cancel tasks",
-		Long: `Cancel unfinished tasks in any state. A worker that runs one is told to stop
-within a second.
-
-With several IDs, a filter or --all, this is short for "task update --cancel".
-With one ID, --key avoids searching all partitions.`,
-		Example: `  switchyard task cancel thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10
-  switchyard task cancel thumbnails --kind preview --older-than 1h`,
-		Args: cli.AtLeast("QUEUE"),
-		RunE: func(c *cobra.Command, args []string) error {
-			args, err := resolveTask(a, c, args)
-			if err != nil {
-				return err
-			}
-			// For one task, CancelTask returns more detail: its previous state, or why it is gone.
-			plain := len(args) == 2
-			c.LocalFlags().VisitAll(func(f *pflag.Flag) {
-				plain = plain && (!f.Changed || f.Name == "key" || f.Name == "unique" || f.Name == "yes")
-			})
-			if !plain {
-				return updateTasks(a, c, args, &flags, &v1.UpdateTasksRequest{Action: v1.TaskAction_TASK_ACTION_CANCEL})
-			}
-			resp, err := a.Tasks().CancelTask(c.Context(), &v1.CancelTaskRequest{Namespace: a.Namespace, Queue: args[0], Id: args[1], Key: flags.filter.key})
-			if err != nil {
-				return err
-			}
-			return printChanged(a, "cancelled", args[1], resp.GetState())
-		},
-	}
-	flags.add(c)
 	return c
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/internal/base/text"
@@ -289,6 +290,9 @@ func printTask(a *cli.App, task *v1.Task) error {
 		t.Field("On cancel", "the same")
 	}
 	t.Field("Warning", task.GetRun().GetWarning())
+	for _, warning := range task.GetRun().GetWorkerWarnings() {
+		t.Field("Warning", cli.Printable(warning, api.MaxRunWarningBytes))
+	}
 	t.Field("Failure handler", refText(task.GetFailureHandler()))
 	t.Field("Failed task", refText(task.GetFailedTask()))
 	if task.GetFailureHandled() {

@@ -24,6 +24,7 @@ type seconds float64
 func (s seconds) duration() time.Duration { return time.Duration(float64(s) * float64(time.Second)) }
 
 type command struct {
+	Address      string
 	MessageID    string `json:"message_id"`
 	Op, ID, Name string
 	Value        any
@@ -100,7 +101,11 @@ func answer(ctx context.Context, client *switchyard.Client, c command) message {
 		}
 		return unless(err, message{"state": "completed", "result": result})
 	case "signal":
-		return unless(client.Signal(ctx, switchyard.TaskRef{Queue: queue, ID: c.ID}, c.Name, c.Value), message{})
+		s, err := client.SendSignal(ctx, switchyard.TaskRef{Queue: queue, ID: c.ID}, c.Name, c.Value)
+		return unless(err, message{"received": s.Received, "late": s.Late})
+	case "answer":
+		s, err := client.Answer(ctx, switchyard.TaskRef{Queue: queue, ID: c.ID}, c.Address, c.Value)
+		return unless(err, message{"received": s.Received, "late": s.Late})
 	case "send":
 		_, err := client.SendWith(ctx, switchyard.TaskRef{Queue: queue, ID: c.ID}, c.Name, c.Value, switchyard.SendOptions{ID: c.MessageID})
 		return unless(err, message{})

@@ -74,6 +74,12 @@ func (s script) do(ctx context.Context, o operation) (any, error) {
 			return nil, err
 		}
 		return []any{m.Name, m.Value}, nil
+	case "address":
+		s.trace("address", steps.AddressOf(ctx, o.Name, cmp.Or(o.Signals...)))
+	case "renamed":
+		steps.Renamed(ctx, o.Name, o.Value.(string))
+	case "finish":
+		return steps.TryFinish(ctx, o.Name)
 	case "first":
 		return first(ctx, o.Ops)
 	case "continue":
@@ -101,11 +107,15 @@ func (s script) do(ctx context.Context, o operation) (any, error) {
 	return nil, nil
 }
 
-func (s script) step(ctx context.Context, o operation) error {
+func (s script) trace(name, value string) {
 	trace, err := os.OpenFile(filepath.Join(s.Dir, "trace"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	check(err)
-	fmt.Fprintln(trace, o.Name, steps.Key(ctx, o.Name))
+	fmt.Fprintln(trace, name, value)
 	check(trace.Close())
+}
+
+func (s script) step(ctx context.Context, o operation) error {
+	s.trace(o.Name, steps.Key(ctx, o.Name))
 	for {
 		if _, err := os.Stat(filepath.Join(s.Dir, o.Until)); err == nil {
 			break
@@ -113,7 +123,7 @@ func (s script) step(ctx context.Context, o operation) error {
 			return err
 		}
 	}
-	_, err = s.each(ctx, o.Ops)
+	_, err := s.each(ctx, o.Ops)
 	switch o.Fail {
 	case "ordinary":
 		return errors.New("not now")

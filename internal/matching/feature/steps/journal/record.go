@@ -120,6 +120,9 @@ func (r *Run) recordStep(req *Record) (*v1.Step, error) {
 			s = r.appendCall(req)
 		}
 		r.begin(s, req)
+	} else if s.State == rows.StepWaiting && len(req.GetRivals()) > 0 { // It has entered a race after it began.
+		s.call.Rivals = strings.Join(req.GetRivals(), "\n")
+		s.changed = true
 	}
 	r.resolve(s)
 	if isNew && s.Type == rows.StepRun && s.State == rows.StepCompleted {
