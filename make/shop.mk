@@ -1,4 +1,4 @@
-##@ The shop
+##@ The shop and the assistant
 
 SHOP_TYPESCRIPT := examples/shop/typescript
 
@@ -37,8 +37,18 @@ shop-audit: shop-programs test-server ## A part of make ci: the shop without fau
 	@$(run-shop) all -program $(abspath $(BIN))/test/switchyard -time 5s none
 
 .PHONY: shop-faults
-shop-faults: ## A part of make verify: the shop under all faults of the cluster, on both engines, and under those of the application
+shop-faults: ## A part of make verify: the shop under all faults of the cluster, on both engines, and under those of the application; and the assistant
 	@$(MAKE) --no-print-directory shop FAULTS=cluster ENGINE=raft
 	@$(MAKE) --no-print-directory shop FAULTS=cluster ENGINE=postgres
 	@$(MAKE) --no-print-directory shop FAULTS=bad-release,worker-kills
 	@$(MAKE) --no-print-directory shop FAULTS=deploys,relay-outage,switchover,key-rotation
+	@$(MAKE) --no-print-directory assistant
+
+RECIPES ?= current
+
+assistant: export CGO_ENABLED ?= 0
+assistant: export PYTHONDONTWRITEBYTECODE :=
+
+.PHONY: assistant
+assistant: $(VENV)/installed ## Audit examples/assistant under kills, late clicks and deploys: make assistant RUNS=5 RECIPES=04c242f4
+	@$(GO) run ./internal/test/faults -assistant '$(RECIPES)' -seed $(SEED) -runs $(RUNS) -beside $(BESIDE) -engine $(ENGINE) $(FLAGS)

@@ -150,5 +150,5 @@ $(AXE):
 	mv $@.new $@
 
 .PHONY: browser
-browser: build $(AXE) ## The console in Chromium: pages, changes, rights, hostile texts, accessibility
+browser: build $(AXE) $(VENV)/installed ## The console in Chromium: pages, changes, rights, hostile texts, accessibility
 	cd $(BROWSER_MODULE) && $(GO) vet ./... && $(GO) test -count=1 -timeout 30m . -binary $(abspath $(BIN)/switchyard) -axe $(abspath $(AXE))

@@ -60,6 +60,7 @@ func main() {
 	flag.StringVar(&o.shop.languages, "shop", "", "instead of scenarios, run and audit examples/shop in these `languages`: django,typescript,go or all")
 	flag.StringVar(&o.shop.release, "release", "", "with -shop: take the nodes, the relay and push from this released `commit`")
 	flag.BoolVar(&o.shop.json, "json", false, "with -shop: print a line of JSON for each run")
+	flag.StringVar(&o.assistant, "assistant", "", "instead of scenarios, run and audit examples/assistant with these `recipes`: current, or 04c242f4, which must fail")
 	flag.Parse()
 
 	wanted := flag.Args()
@@ -71,6 +72,8 @@ func main() {
 		mounts = true
 	case o.schedules > 0:
 		do = o.fire
+	case o.assistant != "":
+		do = o.runAssistants
 	case o.shop.languages != "":
 		if len(wanted) == 0 {
 			wanted = []string{"week"}
@@ -125,6 +128,7 @@ type options struct {
 	source, program string
 	keep, verbose   bool
 	shop            shopOptions
+	assistant       string
 }
 
 // builder makes the programs that the runs need, in a directory that clean removes.

@@ -45,44 +45,54 @@ const (
 // runShop does one run, and keeps its directory if it fails.
 func (o options) runShop(ctx context.Context, p shopPlan) (shopResult, error) {
 	res := shopResult{Language: p.code.Language, Faults: p.name, Seed: p.seed}
-	if ctx.Err() != nil {
-		return res, ctx.Err()
-	}
-	parent, err := filepath.Abs(o.dir)
+	r, end, err := o.newShopRun(ctx, p, time.Duration(len(p.faults)+1)*(o.lasts+runTime+2*audit.AlertLimit))
 	if err != nil {
 		return res, err
 	}
-	dir, err := os.MkdirTemp(parent, fmt.Sprintf("shop-%s-%d-", p.code.Language, p.seed))
-	if err != nil {
-		return res, err
-	}
-	file, err := os.Create(filepath.Join(dir, "run.log"))
-	if err != nil {
-		return res, err
-	}
-	defer file.Close()
-
-	limited, cancel := context.WithTimeout(ctx, time.Duration(len(p.faults)+1)*(o.lasts+runTime+2*audit.AlertLimit))
-	defer cancel()
-	c := &cluster{dir: dir, program: p.program, wires: newWires(), engine: o.engine}
-	r := &shopRun{plan: p, run: &run{cluster: c, seed: p.seed, ctx: limited, began: time.Now(), log: file}}
-	if o.verbose {
-		r.log = io.MultiWriter(file, os.Stderr)
-	}
+	defer end()
 	res.Audit, err = r.perform(o.lasts)
 	if ctx.Err() != nil {
-		return res, fmt.Errorf("the run was ended; its directory is %s", dir)
+		return res, fmt.Errorf("the run was ended; its directory is %s", r.dir)
 	}
-	if err := errors.Join(err, limited.Err()); err != nil {
+	if err := errors.Join(err, r.ctx.Err()); err != nil {
 		r.blame(err.Error())
 	}
 	res.Problems = r.wrong
 	res.Passed = len(res.Problems) == 0 && len(res.Audit.Harms) == 0
 	if res.Passed && !o.keep {
-		return res, os.RemoveAll(dir)
+		return res, os.RemoveAll(r.dir)
 	}
-	res.Kept = dir
+	res.Kept = r.dir
 	return res, nil
+}
+
+// newShopRun makes the directory of a run that may take some time. The caller must call end.
+func (o options) newShopRun(ctx context.Context, p shopPlan, limit time.Duration) (_ *shopRun, end func(), _ error) {
+	if ctx.Err() != nil {
+		return nil, nil, ctx.Err()
+	}
+	parent, err := filepath.Abs(o.dir)
+	if err != nil {
+		return nil, nil, err
+	}
+	dir, err := os.MkdirTemp(parent, fmt.Sprintf("shop-%s-%d-", p.code.Language, p.seed))
+	if err != nil {
+		return nil, nil, err
+	}
+	file, err := os.Create(filepath.Join(dir, "run.log"))
+	if err != nil {
+		return nil, nil, err
+	}
+	limited, cancel := context.WithTimeout(ctx, limit)
+	c := &cluster{dir: dir, program: p.program, wires: newWires(), engine: o.engine}
+	r := &shopRun{plan: p, run: &run{cluster: c, seed: p.seed, ctx: limited, began: time.Now(), log: file}}
+	if o.verbose {
+		r.log = io.MultiWriter(file, os.Stderr)
+	}
+	return r, func() {
+		cancel()
+		_ = file.Close() // It has no buffer.
+	}, nil
 }
 
 // progress is say for what the user sees even without -v.

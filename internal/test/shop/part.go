@@ -10,7 +10,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/harness"
 )
 
-// A Part is a program of the shop, which can be started again and again. Only one goroutine at a time may use it.
+// A Part is a program of an example, which can be started again and again. Only one goroutine at a time may use it.
 type Part struct {
 	Name    string
 	line    []string
@@ -20,6 +20,14 @@ type Part struct {
 	addr    string // where it serves HTTP, if it does
 	process *harness.Process
 }
+
+// NewPart returns a part that runs in dir, and has its log beside that. addr is empty unless it serves HTTP.
+func NewPart(name, dir, addr string, line, env []string) *Part {
+	return &Part{Name: name, line: line, env: env, dir: dir, log: dir + ".log", addr: addr}
+}
+
+// Started reports whether Start has run the program.
+func (p *Part) Started() bool { return p.process != nil }
 
 // Start starts the part. If that serves HTTP, it waits for the first answer.
 func (p *Part) Start(ctx context.Context) (err error) {
@@ -65,7 +73,7 @@ func (p *Part) Kill() error {
 // check returns an error if the part does not run. No fault is a reason for it to end by itself.
 func (p *Part) check() error {
 	if !p.process.Running() {
-		return fmt.Errorf("the shop's %s has ended by itself: %s", p.Name, p.process.Tail())
+		return fmt.Errorf("the example's %s has ended by itself: %s", p.Name, p.process.Tail())
 	}
 	return nil
 }
