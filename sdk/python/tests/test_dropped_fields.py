@@ -115,6 +115,24 @@ def test_the_fields_that_a_type_drops_are_found(annotation, stored, paths, stric
     assert Codec(annotation, strict=strict).dropped(json.dumps(stored).encode()) == paths
 
 
+def test_a_validator_that_accepts_a_value_only_once_does_not_fail_it(caplog):
+    used = set()
+
+    class Token(BaseModel):
+        id: int
+
+        @model_validator(mode="after")
+        def use(self):
+            assert self.id not in used
+            used.add(self.id)
+            return self
+
+    codec = Codec(Token, kind="redeem")
+    codec.decode(b'{"id": 1}')
+    assert codec.dropped(b'{"id": 1}') == []
+    assert "cannot search a value of redeem" in caplog.text
+
+
 def deploy(model, place, codecs, **policy):
     """Return a task that gets a customer's "no" from one place, and then sleeps."""
     app = App(strict=True, value_codecs=codecs, **policy)

@@ -116,7 +116,11 @@ class Codec:
 
     def dropped(self, data: bytes | msgspec.Raw) -> list[str]:
         """Return the paths of the fields that `decode` ignores, in data that it accepts."""
-        return _dropped.find(data, self.declared, self.decode, self._dump) if self.declared.records else []
+        try:
+            return _dropped.find(data, self.declared, self.decode, self._dump) if self.declared.records else []
+        except Exception as error:  # Validators run again, and can raise anything. The value itself is fine.
+            _strict.warn(f"cannot search a value of {self.kind or 'a step'} for dropped fields: {type(error).__name__}")
+            return []
 
     def _unwritable(self, value: object, path: str, depth: int) -> str:
         """Return the path of the part that cannot be written."""

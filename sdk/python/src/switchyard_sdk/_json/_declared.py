@@ -27,7 +27,7 @@ class Declared:
             return
         self._seen[id(part)] = part
         inner = [typing.get_origin(part), *typing.get_args(part)]
-        with contextlib.suppress(NameError, TypeError):  # What cannot be resolved is shown as "*".
+        with contextlib.suppress(Exception):  # What cannot be resolved is shown as "*".
             if isinstance(part, typing.TypeAliasType):
                 inner.append(part.__value__)
             elif isinstance(part, typing.NewType):
