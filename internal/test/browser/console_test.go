@@ -130,7 +130,7 @@ const hostile = `"'><img src=x onerror=hacked=1><script>hacked=1</script>` + "\u
 // fill gives all pages something to show, and returns their paths. All texts that users choose end with suffix.
 func (s *scene) fill(suffix string) (paths []string) {
 	task := func() Object {
-		return Object{"kind": "deliver" + suffix, "text": `{"to": 1}` + suffix, "headers": Object{"tenant": "acme" + suffix}}
+		return Object{"kind": "deliver" + suffix, "text": `{"to": 1}` + suffix, "headers": Object{"tenant": "acme" + suffix}, "fairnessKey": "gold" + suffix}
 	}
 	id := s.kill("hooks", task(), 30, refused+suffix)
 	s.add("hooks", task(), 3)
@@ -152,6 +152,7 @@ func (s *scene) fill(suffix string) (paths []string) {
 		"/tasks/change?queue=hooks&select=all&action=cancel", "/task?queue=hooks&id="+id, "/add?queue=hooks&clone="+id, "/dead", "/schedules",
 		"/schedule/edit?queue=hooks&name=hourly", "/workers", "/workers?open=hooks+worker-2", "/cluster", "/cluster/check", "/access?log=1", "/key/new", "/queue?queue=missing", "/login",
 		"/task?queue=films&id="+kept.ID, "/task?queue=films&id="+running.ID, "/task?queue=films&id="+failed.ID, "/tasks?queue=films&state=completed&payload=metro",
+		"/tasks?text=acme", "/tasks?failed-with=*",
 	)
 }
 

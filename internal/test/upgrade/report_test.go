@@ -196,3 +196,17 @@ func TestChanges_allowOnlyFurtherFields(t *testing.T) {
 		assert.Len(t, changes("", decode(t, was), decode(t, is)), want, is)
 	}
 }
+
+// correctKeepResult puts right the retention of results. Releases up to 0.5 showed an hour where results stay as long as their tasks.
+func correctKeepResult(was, is any) {
+	field := func(v any, name string) map[string]any {
+		object, _ := v.(map[string]any)
+		inner, _ := object[name].(map[string]any)
+		return inner
+	}
+	old, now := field(was, "settings"), field(is, "settings")
+	unset := field(field(was, "queue"), "config")["keepResult"] == nil
+	if unset && old["keepResult"] == "3600s" && now["keepResult"] == now["keepCompleted"] {
+		old["keepResult"] = now["keepCompleted"]
+	}
+}

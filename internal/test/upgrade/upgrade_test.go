@@ -108,6 +108,7 @@ func (u upgraded) compare(wanted func(exchange) bool) {
 		if slices.Contains(releases.Since(fifth), u.commit) {
 			dropKeptBytes(e.Answer)
 		}
+		correctKeepResult(e.Answer, answer)
 		assert.Empty(u.t, changes("", lasting(e.Answer), answer), "%s%s %s", e.Command, e.Method, e.Request)
 	}
 }
