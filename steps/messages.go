@@ -55,7 +55,7 @@ func TryFinish(ctx context.Context, name string) (finished bool, err error) {
 }
 
 // ContinueAsNew ends the run, and starts the task again with an empty journal and new idempotency keys. Return its error, which is
-// ErrSuspended if all is well. The task keeps its ID, its settings, its unread messages, and the signals that no wait has been for.
+// ErrSuspended if all is well. The task keeps its ID, its settings, its unread messages, and the signals that were not late.
 //
 // It takes on the payload and the headers of next, or keeps its own if next is the zero value. The kind cannot change, and may be empty.
 func ContinueAsNew(ctx context.Context, next switchyard.Task) error {
@@ -75,7 +75,7 @@ func ContinueAsNew(ctx context.Context, next switchyard.Task) error {
 		r.abandonCancelled()
 		for c := range r.openWaits {
 			if c.receives() {
-				r.abandon(c) // A message that it has just got is for the next run, and a signal is reported as late.
+				r.abandon(c) // What it may just have got is for the next run.
 			}
 		}
 	}

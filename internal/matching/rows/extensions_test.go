@@ -47,8 +47,13 @@ var versionsWithExtensions = map[string]any{
 	"journal 2": sample(Journal{Seq: 1}, func(j *Journal) {
 		j.Extend(RunState{1, 2, true, 3, 4, 5, "step", true, true, 6, 7, 8}, []OpenWait{{9, StepSleep, 10}}, []UnreadMessage{{11, MessageNameHash("name"), 12}})
 	}),
-	"journal 2, with its first start":  sample(Journal{Seq: 1}, func(j *Journal) { j.setFirstStart(2) }),
-	"step 2":                           sample(Step{Seq: 1, Type: StepNextMessage, State: StepAbandoned}, func(s *Step) { s.SetReplay(Replay{1, "digest", 2, 3, 4}) }),
+	"journal 2, with its first start": sample(Journal{Seq: 1}, func(j *Journal) { j.setFirstStart(2) }),
+	"step 2":                          sample(Step{Seq: 1, Type: StepNextMessage, State: StepAbandoned}, func(s *Step) { s.SetReplay(Replay{1, "digest", 2, 3, 4}) }),
+	"journal 2, with marks and warnings": sample(Journal{Seq: 1}, func(j *Journal) {
+		j.SetMarks(Marks{2, 3})
+		j.SetWarnings([]string{"first", "second"})
+	}),
+	"step 2, with its call":            sample(Step{Seq: 1, Type: StepFinish}, func(s *Step) { s.SetCall(Call{"former", "one\ntwo", true, 2}) }),
 	"log 2":                            sample(LogChunk{Seq: 1}, func(c *LogChunk) { c.SetOrigins([]LogOrigin{{2, 3}}) }),
 	"sent message 1":                   &SentSlot{SentMessage{1, "hash"}, 2},
 	"rewind 1":                         &RewindTo{1, "step"},

@@ -11,6 +11,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/search"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows/views"
@@ -97,6 +98,7 @@ func (q *Queues) namedLetters(ctx context.Context, queue string, req *v1.CancelU
 			return nil, false, err
 		}
 		for _, t := range page.GetTasks() {
+			convert.ShowUnique(t)
 			if t.GetUnique() != req.GetUnique() || t.GetKey() != req.GetKey() {
 				continue
 			}

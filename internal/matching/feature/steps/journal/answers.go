@@ -59,11 +59,6 @@ func (r *Run) receiveAnswer(s *entry) bool {
 	return true
 }
 
-func (r *Run) answerTaken(answer *entry) bool {
-	wait := r.identified(addressee(&answer.Step))
-	return wait != nil && wait.took(answer.Signal, answer.Value)
-}
-
 // Answer sends a signal to one wait. It stores nothing if that can no longer receive it.
 func (r *Run) Answer(to stepkey.Address, v *v1.Value) (*v1.SignalTaskResponse, error) {
 	r.OldFormat = false // The frontend has checked the level.

@@ -1,7 +1,6 @@
 package journal
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 
@@ -23,7 +22,7 @@ func (r *Run) continued() bool {
 	return r.state.ContinuedBy != 0 && r.state.ContinuedBy == r.lease.Nonce
 }
 
-// continueAsNew discards all but the unread messages, and the signals that no wait has been for. Children go on, as after a completion.
+// continueAsNew discards all but the unread messages, and the signals that are not spent. Children go on, as after a completion.
 func (r *Run) continueAsNew(req *Record) error {
 	if r.continued() {
 		return nil
@@ -34,9 +33,7 @@ func (r *Run) continueAsNew(req *Record) error {
 		}
 	}
 	entries := r.current()
-	if late := r.discardSpentSignals(entries); len(late) > 0 {
-		r.warn(fmt.Sprintf("the continuation has discarded signals that came too late for their waits: %q", late[:min(len(late), namedSignals)]))
-	}
+	r.discardSpentSignals(entries)
 	for _, s := range entries {
 		if !s.Type.Sent() {
 			r.discard(s)
@@ -54,9 +51,6 @@ func (r *Run) continueAsNew(req *Record) error {
 	r.state.ContinuedBy = r.lease.Nonce
 	return nil
 }
-
-// namedSignals limits those in a warning.
-const namedSignals = 5
 
 // maxHeaders keeps a task that continues for ever from collecting headers without end.
 const maxHeaders = 256

@@ -13,7 +13,7 @@
 //
 // # Signals
 //
-// A signal is an entry that any wait for its name can receive. It goes at a continuation once a wait has been for it. An answer is a
+// A signal is an entry that any wait for its name can receive. spent.go says which ones outlast a continuation. An answer is a
 // signal for one wait alone.
 //
 // # Messages

@@ -43,7 +43,7 @@ func (r *Run) recordParallel(req *Record) (*result, error) {
 		if err := r.continueAsNew(req); err != nil {
 			return nil, err
 		}
-		return &result{Attempt: r.lease.Attempt, Warning: unlessZero(r.news)}, nil
+		return &result{Attempt: r.lease.Attempt, Warning: r.newWarning()}, nil
 	}
 	if err := r.CheckLease(); err != nil {
 		return nil, err

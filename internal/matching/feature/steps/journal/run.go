@@ -50,7 +50,7 @@ type Run struct {
 	steps   map[uint64]*entry // nil for one that was discarded
 	added   []*entry
 	names   map[rows.StepName]uint64 // of new entries
-	news    string                   // a warning for the worker
+	news    []string                 // warnings for the worker
 	edit    rows.JournalEdit
 	// Effort is about how many bytes have been read.
 	Effort int64

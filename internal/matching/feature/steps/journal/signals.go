@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
-	"maps"
 	"slices"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -63,7 +62,7 @@ func (r *Run) Signal(name string, v *v1.Value) (*v1.SignalTaskResponse, error) {
 	value := packSignal(v)
 	switch old := r.named(name, true); {
 	case old != nil && sameValue(old.Value, value):
-		told := r.fateOf(old)
+		told := r.retell(old)
 		told.AlreadySent = true
 		return told, nil
 	case r.task.Gone:
@@ -110,8 +109,8 @@ func receivedBy(wait *entry) *v1.SignalTaskResponse {
 	return &v1.SignalTaskResponse{Received: true, Contested: unlessZero(wait.call.Contested)}
 }
 
-// fateOf says what has become of a signal that has arrived earlier.
-func (r *Run) fateOf(signal *entry) *v1.SignalTaskResponse {
+// retell says what has become of a signal that has arrived earlier.
+func (r *Run) retell(signal *entry) *v1.SignalTaskResponse {
 	waits := r.waitsForSignal(signal.Name)
 	for _, wait := range waits {
 		if wait.took(signal.Name, signal.Value) {
@@ -126,32 +125,6 @@ func (r *Run) waitsForSignal(name string) []*entry {
 	return slices.DeleteFunc(r.current(), func(s *entry) bool {
 		return s.Type != rows.StepReceive || s.State == rows.StepRetrying || !s.awaits(name)
 	})
-}
-
-// discardSpentSignals discards the signals that were meant for the waits among some entries, since the waits of a fresh journal have
-// the same names. It returns the names of those that no wait has received.
-func (r *Run) discardSpentSignals(entries []*entry) (unreceived []string) {
-	spent := map[*entry]bool{} // true if it was received
-	for _, s := range entries {
-		if s.isAnswer() {
-			spent[s] = r.answerTaken(s)
-		}
-		if s.Type != rows.StepReceive {
-			continue
-		}
-		for _, name := range s.signals() {
-			if signal := r.named(name, true); signal != nil {
-				spent[signal] = spent[signal] || s.took(name, signal.Value)
-			}
-		}
-	}
-	for _, signal := range slices.SortedFunc(maps.Keys(spent), byNumber) {
-		if !spent[signal] {
-			unreceived = append(unreceived, cmp.Or(signal.Signal, signal.Name))
-		}
-		r.discard(signal)
-	}
-	return unreceived
 }
 
 // sameValue compares encrypted values by their digests, since their bytes differ each time.

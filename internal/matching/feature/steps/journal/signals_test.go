@@ -96,6 +96,24 @@ func TestSignal_thatIsLateGoesAtAContinuation(t *testing.T) {
 	}
 }
 
+func TestSignal_outlastsAContinuationThatHasEndedItsWait(t *testing.T) {
+	for _, goesOn := range []bool{false, true} {
+		r := newRig(t)
+		r.waitFor("plan", "plan")
+		r.readEvent("moved")
+		require.Empty(t, r.refusalOfEvent("1"))
+		r.signal("plan", "1")
+		r.record(secondVersion(&journal.Record{Name: "plan", Type: v1.StepType_STEP_TYPE_RECEIVE, Abandoned: true}))
+		want := completed
+		if goesOn {
+			r.record(secondVersion(success("reply", "1")))
+			want = waiting
+		}
+		require.Contains(t, r.continueAsNew(), `["plan"]`)
+		require.Equal(t, want, r.waitFor("plan", "plan").GetState())
+	}
+}
+
 func TestSignal_thatIsLateReachesTheNextWaitOfAReminderLoop(t *testing.T) {
 	r := newRig(t)
 	r.waitFor("remind 0", "approve")

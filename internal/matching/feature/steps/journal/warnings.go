@@ -11,7 +11,7 @@ import (
 
 // warn tells the worker of something that the server has found, and keeps that with the task if the level allows it.
 func (r *Run) warn(text string) {
-	r.news = text
+	r.news = append(r.news, text)
 	if r.Level >= feature.Sixth {
 		r.keepWarning(text)
 	}
@@ -33,9 +33,9 @@ func (r *Run) keepWarning(text string) {
 
 // newWarning returns what the worker should log, or nil. That a journal is near a limit is told only once.
 func (r *Run) newWarning() *string {
-	if r.news != "" {
-		defer func() { r.news = "" }()
-		return new(r.news)
+	if news := r.news; news != nil {
+		r.news = nil
+		return new(strings.Join(news, "; "))
 	}
 	if r.state.Warned {
 		return nil

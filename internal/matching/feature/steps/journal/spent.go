@@ -1,0 +1,104 @@
+package journal
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// The waits of a fresh journal have the names of the old ones, so a continuation must not leave them the signals of those.
+
+// fate is what a continuation does with a signal that a wait has been for. The greatest that any wait gives it applies.
+type fate int
+
+const (
+	late fate = iota + 1
+	// stillAwaited is kept: the handler has given up its wait only in order to continue.
+	stillAwaited
+	received
+)
+
+// namedSignals limits those in a warning.
+const namedSignals = 5
+
+// discardSpentSignals discards the signals that were meant for the waits among some entries, and warns of those that none has received.
+func (r *Run) discardSpentSignals(entries []*entry) {
+	fates := r.fates(entries)
+	names := map[fate][]string{}
+	for _, signal := range slices.SortedFunc(maps.Keys(fates), byNumber) {
+		f := fates[signal]
+		if len(names[f]) < namedSignals {
+			names[f] = append(names[f], cmp.Or(signal.Signal, signal.Name))
+		}
+		if f != stillAwaited {
+			r.discard(signal)
+		}
+	}
+	if names[stillAwaited] != nil {
+		r.warn(fmt.Sprintf("the continuation has kept signals whose waits it ended: %q; later waits will receive them, so send approvals to addresses", names[stillAwaited]))
+	}
+	if names[late] != nil {
+		r.warn(fmt.Sprintf("the continuation has discarded signals that came too late for their waits: %q", names[late]))
+	}
+}
+
+func (r *Run) fates(entries []*entry) map[*entry]fate {
+	fates := map[*entry]fate{}
+	last := lastOutcome(entries)
+	for _, s := range entries {
+		if s.isAnswer() {
+			fates[s] = r.fateOfAnswer(s)
+		}
+		if s.Type != rows.StepReceive {
+			continue
+		}
+		for _, name := range s.signals() {
+			if signal := r.named(name, true); signal != nil {
+				fates[signal] = max(fates[signal], s.fateOf(signal, last))
+			}
+		}
+	}
+	return fates
+}
+
+// lastOutcome returns the step that has ended last and was not abandoned, or nil.
+func lastOutcome(entries []*entry) (last *entry) {
+	for _, s := range entries {
+		if s.State != rows.StepAbandoned && s.replay.Order > 0 && (last == nil || s.replay.Order > last.replay.Order) {
+			last = s
+		}
+	}
+	return last
+}
+
+// fateOf returns what a wait means for a signal that it has been for. last is the lastOutcome.
+func (s *entry) fateOf(signal, last *entry) fate {
+	switch {
+	case s.took(signal.Name, signal.Value):
+		return received
+	case s.State != rows.StepAbandoned:
+		return late
+	case last == nil:
+		return stillAwaited
+	case last.replay.Order > s.replay.Order: // The handler has gone on without it.
+		return late
+	case last.decides() && (last.ChangedAt >= s.StartedAt || s.Attempts == 0): // They have been open together.
+		return late
+	}
+	return stillAwaited
+}
+
+// decides reports whether the end of a step can stand for a decision against a signal: it is a deadline, or another signal.
+func (s *entry) decides() bool {
+	return s.Type == rows.StepSleep || s.Type == rows.StepReceive || (s.Type == rows.StepNextMessage && s.Signal == "")
+}
+
+func (r *Run) fateOfAnswer(answer *entry) fate {
+	if wait := r.identified(addressee(&answer.Step)); wait != nil && wait.took(answer.Signal, answer.Value) {
+		return received
+	}
+	return late
+}
