@@ -87,6 +87,7 @@ const item = z.object({ id: z.number() });
 const vItem = v.object({ id: v.number() });
 const extra = { id: 1, old: 2 };
 const hide = (value: unknown) => new Hidden(value);
+const endless = (): object => Object.defineProperty({}, "next", { enumerable: true, get: endless });
 const named = { kind: "b", name: "x" };
 
 const cases: [string, Schema, unknown, string?][] = [
@@ -146,6 +147,7 @@ const cases: [string, Schema, unknown, string?][] = [
     z.record(z.string(), item).transform((by) => new Map(Object.entries(by))),
     { a: { id: 1 } },
   ],
+  ["an output without an end", item.transform(endless), { id: 1 }],
   ["a filtered list", z.array(item).transform((items) => items.slice(1)), [{ id: 1 }, { id: 2 }]],
 ];
 

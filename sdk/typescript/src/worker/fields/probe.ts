@@ -9,6 +9,8 @@ import { Watch } from "./watch.js";
 
 /** Each costs another run of the schema. */
 const MAX_SUSPECTS = 20;
+/** An output can lead to much else, such as a database's client, and its getters can make up objects without end. */
+const MAX_OBJECTS = 200_000;
 
 export interface Field {
   path: Path;
@@ -46,8 +48,9 @@ function readAll(output: unknown): void {
   for (const part of parts) {
     if (typeof part !== "object" || !part || ArrayBuffer.isView(part)) continue;
     for (const inner of part instanceof Map || part instanceof Set ? part.values() : Object.values(part)) {
-      parts.add(inner);
+      if (typeof inner === "object") parts.add(inner);
     }
+    if (parts.size > MAX_OBJECTS) throw new RangeError("the output is too large to search");
   }
 }
 

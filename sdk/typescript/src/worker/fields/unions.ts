@@ -25,7 +25,12 @@ function search(schema: Schema): boolean {
 }
 
 export function hasUnion(schema: Schema): boolean {
-  const found = known.get(schema) ?? search(schema);
+  let found = known.get(schema);
+  try {
+    found ??= search(schema);
+  } catch {
+    found = true; // It only costs time.
+  }
   known.set(schema, found);
   return found;
 }
