@@ -38,8 +38,8 @@ func TestDroppedFields_areNeverSilent(t *testing.T) {
 	for policy, check := range map[switchyard.DroppedFields]func(*testing.T, *v1.Task){
 		switchyard.WarnOfDroppedFields: func(t *testing.T, task *v1.Task) {
 			require.Equal(t, []string{
-				"the payload has fields that steps_test.newAccount " + field,
-				`the value of step "look up" has fields that steps_test.newAccount ` + field,
+				"stored fields are dropped: the payload has fields that steps_test.newAccount " + field,
+				`stored fields are dropped: the value of step "look up" has fields that steps_test.newAccount ` + field,
 			}, task.GetRun().GetWorkerWarnings())
 			require.Equal(t, v1.TaskState_TASK_STATE_COMPLETED, task.GetState())
 		},

@@ -31,7 +31,7 @@ func (r *run) match(name string, children []Child, entries []*v1.Step) []*v1.Ste
 	}
 	indexes, changed := digest.Match(recorded, r.KeyDigests(digestsOf(children), entries))
 	if changed {
-		r.WarnOnTask(fmt.Sprintf("the kinds or payloads of the children of step %q differ from the first run, so they are matched by position", name))
+		r.WarnOnTask("the kinds or payloads of children differ from the first run, so they are matched by position", "step", name)
 	}
 	matched := make([]*v1.Step, len(entries))
 	for i, index := range indexes {

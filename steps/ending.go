@@ -3,7 +3,6 @@ package steps
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/switchyard-dev/switchyard"
@@ -115,8 +114,7 @@ func (r *run) warnOfSkippedStep() {
 	}
 	r.mu.Unlock()
 	if last != nil {
-		r.WarnOnTask(fmt.Sprintf("the handler has finished without a step that an earlier run has completed, %q; "+
-			"if it was renamed or undid earlier work, check the task", last.GetName()))
+		r.WarnOnTask("the handler has finished without a step that an earlier run has completed; if that undid earlier work, check the task", "step", last.GetName())
 	}
 }
 

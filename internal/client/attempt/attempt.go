@@ -42,8 +42,8 @@ type Attempt interface {
 	Policy(maxAttempts int, retry any) (int32, *v1.RetryPolicy)
 	// Warn writes to the worker's log.
 	Warn(text string, args ...any)
-	// WarnOnTask also keeps the warning with the task. It makes a request, and the text must quote no value.
-	WarnOnTask(text string)
+	// WarnOnTask also keeps the warning with the task, with one attribute. It makes a request, and must quote no value.
+	WarnOnTask(text, key, detail string)
 	// CheckFields warns of the fields of a stored value that into does not have, or returns an error if the program wants that.
 	CheckFields(what string, data []byte, into any) error
 	// InHandler reports whether the caller is the goroutine that the worker has called the handler in.

@@ -18,20 +18,21 @@ import (
 // namedFields limits the paths in a warning.
 const namedFields = 5
 
-func (r *recorder) WarnOnTask(text string) {
+func (r *recorder) WarnOnTask(text, key, detail string) {
+	whole := text + ": " + detail
 	r.mu.Lock()
-	skip := r.warned[text] || len(r.warned) >= api.MaxRunWarnings
+	skip := r.warned[whole] || len(r.warned) >= api.MaxRunWarnings
 	if r.warned == nil {
 		r.warned = map[string]bool{}
 	}
-	r.warned[text] = true
+	r.warned[whole] = true
 	r.mu.Unlock()
 	if skip {
 		return
 	}
-	r.Warn("the code does not fit what a task has stored", "warning", text)
+	r.Warn(text, key, detail)
 	if r.Has(rpc.FeatureRunWarnings) {
-		_, _ = r.Record(&v1.RecordStepsRequest_Record{JournalVersion: api.JournalParallel, Warnings: []string{text}}) // The log has it.
+		_, _ = r.Record(&v1.RecordStepsRequest_Record{JournalVersion: api.JournalParallel, Warnings: []string{whole}}) // The log has it.
 	}
 }
 
@@ -49,7 +50,7 @@ func (r *recorder) CheckFields(what string, data []byte, into any) error {
 	if o.FailOnDroppedFields {
 		return errors.New(text)
 	}
-	r.WarnOnTask(text)
+	r.WarnOnTask("stored fields are dropped", "fields", text)
 	return nil
 }
 
