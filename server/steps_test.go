@@ -46,7 +46,7 @@ func TestSteps_thatAreInvalidGetAnErrorWithTheirName(t *testing.T) {
 	for _, r := range []*v1.RecordStepsRequest_Record{
 		{Name: ""}, {Name: "a\x1b[2J"}, {Name: "no length", Type: v1.StepType_STEP_TYPE_SLEEP}, {Name: "child", Type: v1.StepType_STEP_TYPE_CHILD},
 		{Name: "many", Type: v1.StepType_STEP_TYPE_RECEIVE, Signals: slices.Repeat([]string{"s"}, 101)},
-		startOf(gather, 1001, &v1.TaskSpec{Kind: "k"}), startOf(gather, 1, nil),
+		startOf(gather, 10_000, &v1.TaskSpec{Kind: "k"}), startOf(gather, 1, nil),
 		startOf(gather, 1, &v1.TaskSpec{Kind: "k", Unique: &v1.Unique{Value: "v"}}), startOf(gather, 1, &v1.TaskSpec{Kind: "k", BatchSize: 2}),
 	} {
 		err := record(shortly(t), r)

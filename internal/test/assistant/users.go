@@ -128,8 +128,10 @@ func (a *App) Chunks(ctx context.Context, up audit.Upload) int {
 	return answer.Chunks
 }
 
-// post repeats a request while the application is down or asks for that, and returns the status.
+// post repeats a request while the application is down or asks for that, but not for ever. It returns the status.
 func post(ctx context.Context, url string, body, into any) int {
+	ctx, cancel := context.WithTimeout(ctx, 3*patience)
+	defer cancel()
 	for {
 		status, err := request(ctx, http.MethodPost, url, body, into)
 		if (err == nil && status != http.StatusServiceUnavailable) || !pace.Sleep(ctx, 200*time.Millisecond) {

@@ -32,12 +32,22 @@ func (v Version) edits() (all []edit) {
 	if v.OldRecipes {
 		all = append(all,
 			edit{"{steps.address(approval)}", "{approval}"},
-			edit{".answer_async(", ".signal_async("},
+			edit{"    return await agent.handle(run).answer_async(address, approved)\n", decideByName},
 			edit{`await steps.try_finish_async(f"finish-{turn}")`, "True"},
 			edit{` dropped_fields="fail",`, ""})
 	}
 	return all
 }
+
+// decideByName learns only whether the task has ended, since a signal had no result.
+const decideByName = `    try:
+        await agent.handle(run).signal_async(address, approved)
+    except ServerError as error:
+        if error.reason != "TASK_ALREADY_COMPLETED":
+            raise
+        return Signaled(late=True)
+    return Signaled()
+`
 
 func (v Version) renameStep(variable, from, to string) edit {
 	assignment := func(name string) string { return fmt.Sprintf("    %s = f\"%s-{turn}\"\n", variable, name) }
