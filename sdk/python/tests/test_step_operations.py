@@ -65,3 +65,13 @@ def test_a_message_wins_its_race_again_after_a_late_redrive(app, yard):
     handle.redrive_from("turn")
     yard.drain()
     assert handle.result() == "turn"
+
+
+def test_a_list_can_leave_out_children(app, yard):
+    @app.remote(queue="default")
+    def elsewhere() -> None: ...
+
+    caller = start(app, lambda steps: steps.gather("all", [elsewhere.using(delay=86400).prepare()]))
+    yard.drain(skip_delays=False)
+    assert len(list(app.queues.tasks("default"))) == 2
+    assert [task.id for task in app.queues.tasks("default", no_children=True)] == [caller.id]

@@ -35,6 +35,8 @@ def needed(path: str, body: bytes | None) -> list[str]:
         return [WAIT_ADDRESSES]
     if "/tasks:find?" in path:
         return ["history"]
+    if "filter.noChildren=" in path:
+        return ["full_search"]
     if "filter.step=" in path:
         return ["step_operations"]
     if re.search(_STEP_CALL, path):

@@ -197,11 +197,13 @@ class Queues:
         kinds: Iterable[str] = (),
         payload_contains: str = "",
         step: str = "",
+        no_children: bool = False,
         on_unreadable: Callable[[int | None], object] | None = None,
     ) -> Iterator[_wire.TaskInfo]:
         """Find tasks; by default all that have not ended, and the dead ones.
 
         `step` is where they wait or have last failed. A * at its end stands for any text.
+        `no_children` leaves out the tasks that a step has started.
 
         `payload_contains` never matches an encrypted or offloaded payload. When such a search ends, `on_unreadable`
         gets the number of tasks that it has left out for that reason, or None if the server has not counted them.
@@ -212,6 +214,7 @@ class Queues:
             "filter.kinds": _several(kinds),
             "filter.payloadContains": [payload_contains] if payload_contains else [],
             "filter.step": [step] if step else [],
+            "filter.noChildren": ["true"] if no_children else [],
             "includePayloads": "true",
         }
         counts: builtins.list[str | None] = []
