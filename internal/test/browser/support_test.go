@@ -54,7 +54,8 @@ func (p provider) work(queue string, n int, failure string) {
 		leases, err := p.Poll(p.t.Context(), queue, "worker-1", min(n, 64))
 		p.must(err)
 		p.must(p.Settle(p.t.Context(), queue, leases, func(Lease) string { return failure }))
-		if n -= len(leases); n > 0 {
+		n -= len(leases)
+		if n > 0 {
 			return fmt.Errorf("%d tasks of %s have not come", n, queue)
 		}
 		return nil

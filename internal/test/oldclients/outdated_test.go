@@ -24,7 +24,7 @@ var outdated = map[string]map[string]string{
 		"bundles without Node.js, in under 15 KB":            "no longer fits in 15 KB",
 	},
 	"04c242f4/typescript": {
-		"bundles without Node.js, in under 18 KB": "about 20 KB",
+		"bundles without Node.js, in under 18 KB": "about 21 KB",
 	},
 	"229672a9/python": {
 		"test_a_wait_lets_parallel_steps_finish_and_is_no_failure": "Waits run together.",

@@ -70,6 +70,8 @@ export interface TaskFilter {
   payloadContains?: string;
   /** The step at which the task waits, or has last failed. A * at the end stands for any text. */
   step?: string;
+  /** Leaves out the tasks that a step has started. */
+  noChildren?: boolean;
 }
 
 export interface TaskListOptions {
@@ -123,6 +125,7 @@ const FILTER: r.Rules<TaskFilter> = {
   errorContains: r.text,
   payloadContains: r.text,
   step: r.text,
+  noChildren: r.flag,
 };
 
 interface Entry extends r.Fields {

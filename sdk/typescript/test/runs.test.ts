@@ -46,6 +46,13 @@ test("lists show the step, and filter by it", async ({ yard, client }) => {
   expect(await all(client.queues.tasks("default", { step: "app*" }))).toMatchObject([{ step: "approval" }]);
 });
 
+test("lists can leave out children", async ({ yard, client }) => {
+  const caller = await client.add(flow);
+  await yard.drain([flow.handle((_, { steps }) => steps.gather("all", [other.prepare()]))]);
+  await expect.poll(async () => (await all(client.queues.tasks("default"))).length).toBe(2);
+  expect(await all(client.queues.tasks("default", { noChildren: true }))).toMatchObject([{ id: caller.id }]);
+});
+
 test("a rerun from a step keeps those before it", async ({ yard, client }) => {
   const action = vi.fn().mockReturnValueOnce(1).mockReturnValueOnce(2).mockReturnValue(3);
   const handlers = [flow.handle(async (_, { steps }) => [await steps.run("a", action), await steps.run("b", action)])];

@@ -132,6 +132,7 @@ func (r *rig) race(rivals ...string) {
 	r.record(secondVersion(&journal.Record{Name: "deadline", Type: v1.StepType_STEP_TYPE_SLEEP, Wait: durationpb.New(1), SuspendAfter: new(int32(0))}))
 	r.suspend()
 	r.site.Time++
+	r.site.Wall += timeout
 }
 
 func TestSignal_hasLostARaceThatNoWorkerHasSeen(t *testing.T) {

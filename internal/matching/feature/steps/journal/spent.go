@@ -85,15 +85,17 @@ func (s *entry) fateOf(signal, last *entry) fate {
 		return stillAwaited
 	case last.replay.Order > s.replay.Order: // The handler has gone on without it.
 		return late
-	case last.decides() && (last.ChangedAt >= s.StartedAt || s.Attempts == 0): // They have been open together.
-		return late
+	case last.ChangedAt < s.StartedAt && s.Attempts > 0: // They have not been open together.
+		return stillAwaited
+	case last.timedOut() && last.ChangedAt <= signal.StartedAt, last.Type == rows.StepReceive && !last.timedOut():
+		return late // A deadline or another signal has decided against it.
 	}
 	return stillAwaited
 }
 
-// decides reports whether the end of a step can stand for a decision against a signal: it is a deadline, or another signal.
-func (s *entry) decides() bool {
-	return s.Type == rows.StepSleep || s.Type == rows.StepReceive || (s.Type == rows.StepNextMessage && s.Signal == "")
+// timedOut reports whether a step has ended at its deadline.
+func (s *entry) timedOut() bool {
+	return s.Type == rows.StepSleep || ((s.Type == rows.StepReceive || s.Type == rows.StepNextMessage) && s.Signal == "")
 }
 
 func (r *Run) fateOfAnswer(answer *entry) fate {
