@@ -194,6 +194,7 @@ func (r *replayed) end(generation int, w wait) {
 	switch w.op {
 	case opSignal:
 		told := r.signal(place{generation, w.name}, w.value())
+		told.Contested = false // A parallel branch may have had a wait too.
 		require.Equal(r.t, switchyard.Signaled{State: switchyard.TaskHeld, Received: true}, told)
 	case opMessage:
 		_, err := r.client.Send(ctx, r.task, w.name, w.value())

@@ -91,7 +91,7 @@ func (r *run) End(err error) error {
 	if ended != errOver {
 		err = ended
 	}
-	if err == nil {
+	if err == nil || (err == ErrSuspended && r.continuation != nil) {
 		r.warnOfSkippedStep()
 	}
 	if !r.parallel || (err != nil && !errors.Is(err, switchyard.ErrRelease)) {

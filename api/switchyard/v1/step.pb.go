@@ -495,10 +495,10 @@ type SignalTaskResponse struct {
 	AlreadySent bool `protobuf:"varint,2,opt,name=already_sent,json=alreadySent,proto3" json:"already_sent,omitempty"`
 	// The signal has ended a wait. If it is neither received nor late, it is kept for a wait that has not begun.
 	Received bool `protobuf:"varint,3,opt,name=received,proto3" json:"received,omitempty"`
-	// The waits for it have timed out or lost a race. Without an address, it is kept until the task continues as new,
-	// but only another wait can receive it.
+	// The waits for it have timed out or lost a race. Without an address it is kept, and a later wait for its name can
+	// still receive it; docs/guides/steps.md says when a continuation discards it.
 	Late bool `protobuf:"varint,4,opt,name=late,proto3" json:"late,omitempty"`
-	// It is received, but another wait had ended first, and the handler may not have seen that yet. If its own code
+	// It is received, but another wait that was open beside this one had ended first. If the handler's own code
 	// races the two, the signal has lost. Send it again later, and it is late if the handler has abandoned the wait.
 	Contested     *bool `protobuf:"varint,5,opt,name=contested,proto3,oneof" json:"contested,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -945,7 +945,9 @@ func (x *RedriveFromStepRequest) GetDiscardReceived() string {
 type RedriveFromStepResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of steps that will run again.
-	Discarded     int32 `protobuf:"varint,1,opt,name=discarded,proto3" json:"discarded,omitempty"`
+	Discarded int32 `protobuf:"varint,1,opt,name=discarded,proto3" json:"discarded,omitempty"`
+	// Some of the signals that these steps have waited for and will receive again, although what they decide may differ now.
+	KeptSignals   []string `protobuf:"bytes,2,rep,name=kept_signals,json=keptSignals,proto3" json:"kept_signals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -985,6 +987,13 @@ func (x *RedriveFromStepResponse) GetDiscarded() int32 {
 		return x.Discarded
 	}
 	return 0
+}
+
+func (x *RedriveFromStepResponse) GetKeptSignals() []string {
+	if x != nil {
+		return x.KeptSignals
+	}
+	return nil
 }
 
 // LogLine is a line of a task's log.
@@ -1984,9 +1993,10 @@ const file_switchyard_v1_step_proto_rawDesc = "" +
 	"\x04step\x18\x05 \x01(\tR\x04step\x12\x1d\n" +
 	"\n" +
 	"keep_later\x18\x06 \x01(\bR\tkeepLater\x12)\n" +
-	"\x10discard_received\x18\a \x01(\tR\x0fdiscardReceived\"7\n" +
+	"\x10discard_received\x18\a \x01(\tR\x0fdiscardReceived\"Z\n" +
 	"\x17RedriveFromStepResponse\x12\x1c\n" +
-	"\tdiscarded\x18\x01 \x01(\x05R\tdiscarded\"\x81\x02\n" +
+	"\tdiscarded\x18\x01 \x01(\x05R\tdiscarded\x12!\n" +
+	"\fkept_signals\x18\x02 \x03(\tR\vkeptSignals\"\x81\x02\n" +
 	"\aLogLine\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\tR\x04text\x12\x14\n" +
 	"\x05level\x18\x02 \x01(\tR\x05level\x12.\n" +

@@ -88,6 +88,21 @@ func TestSteps_keepTheirOutcomesKeysAndAddressesWhileRenamedCodeTakesTurnsWithTh
 	})
 }
 
+func TestSteps_warnOfAnUndeclaredRenameBeforeAContinuationHidesIt(t *testing.T) {
+	each(t, func(s *scene) {
+		again := object{"op": "continue", "value": s.draft(receive("end")).dir}
+		x := s.script(step("charge", 1), receive("go"), again)
+		s.worker(settings{})
+		x.waitsAt("go")
+		x.deploy(step("pay", 1), receive("go"), again)
+		x.signal("go", true)
+		x.waitsAt("end")
+		got, err := s.client.TaskService().GetTask(s.Context(), &v1.GetTaskRequest{Namespace: s.client.Namespace(), Queue: queue, Id: x.id})
+		require.NoError(s, err)
+		require.Regexp(s, "finished without.*charge|charge.*finished without", got.GetTask().GetRun().GetWorkerWarnings())
+	})
+}
+
 func TestSteps_finishOnlyWithNoMessageUnread(t *testing.T) {
 	each(t, func(s *scene) {
 		x := s.script(finish("early"), nextMessage("read"), finish("done"), step("last", 1, gated))

@@ -46,7 +46,7 @@ export interface Signaled {
   readonly alreadySent: boolean;
   /** It has ended a wait. */
   readonly received: boolean;
-  /** Its wait is over. An answer is then discarded. A named signal is kept for another wait until the task continues as new. */
+  /** Its wait is over. An answer is then discarded. A named signal is kept, and a later wait can still receive it. */
   readonly late: boolean;
   /** It is received, but another wait had ended first. If the handler races the two, the signal has lost. */
   readonly contested: boolean;

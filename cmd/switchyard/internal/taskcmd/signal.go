@@ -103,6 +103,8 @@ func sendSignal(ctx context.Context, a *cli.App, req *v1.SignalTaskRequest, name
 	v := signalView{req.Id, name, cli.StateName(resp.GetState()), resp.GetAlreadySent(), resp.GetReceived(), resp.GetLate(), resp.GetContested()}
 	effect := "it is kept until the task waits for it"
 	switch {
+	case v.Late && req.Address == "":
+		effect = "it is too late, since the wait for it is over, but a later wait for this name can still receive it"
 	case v.Late:
 		effect = "it is too late, since the wait for it is over"
 	case v.AlreadySent:

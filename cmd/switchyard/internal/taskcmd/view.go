@@ -290,6 +290,9 @@ func printTask(a *cli.App, task *v1.Task) error {
 		t.Field("On cancel", "the same")
 	}
 	t.Field("Warning", task.GetRun().GetWarning())
+	if n := task.GetRun().GetUnreadMessages(); n > 0 {
+		t.Field("Unread messages", text.Count(n))
+	}
 	for _, warning := range task.GetRun().GetWorkerWarnings() {
 		t.Field("Warning", cli.Printable(warning, api.MaxRunWarningBytes))
 	}

@@ -113,16 +113,16 @@ func (svc *Service) PartitionResumeTask(ctx context.Context, preq *v1.PartitionR
 
 func (svc *Service) PartitionRedriveFromStep(ctx context.Context, preq *v1.PartitionRedriveFromStepRequest) (*v1.PartitionRedriveFromStepResponse, error) {
 	req := preq.GetRequest()
-	resp := &v1.RedriveFromStepResponse{}
+	var resp *v1.RedriveFromStepResponse
 	err := svc.editTask(ctx, preq.GetHeader(), req, func(r *journal.Run, f *rows.Found) (err error) {
 		if f.Gone {
 			return apierr.GoneError(req.GetId(), f)
 		}
 		if req.GetKeepLater() {
-			resp.Discarded = 1
+			resp = &v1.RedriveFromStepResponse{Discarded: 1}
 			return r.RedriveOnly(req.GetStep())
 		}
-		resp.Discarded, err = r.RedriveFrom(req.GetStep(), req.GetDiscardReceived())
+		resp, err = r.RedriveFrom(req.GetStep(), req.GetDiscardReceived())
 		return err
 	})
 	if err != nil {

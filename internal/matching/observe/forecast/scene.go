@@ -464,6 +464,9 @@ func (sc *Scene) estimate(c change) Estimate {
 		return e
 	}
 	e := w.simulate(due.Wait)
+	if sc.Hold != nil && e.Never == NoCause { // The survey has found the task among the ready ones.
+		e.Wait = max(e.Wait, due.Wait)
+	}
 	e.AtLeast = e.Never == NoCause && (e.AtLeast || due.AtLeast || slices.ContainsFunc(sc.surveys, func(s *Survey) bool { return s.Partial }))
 	// The simulation lets all attempts succeed, which matters as soon as others go first.
 	if sc.Trouble != nil && e.Never == NoCause && e.Wait > due.Wait+1 {

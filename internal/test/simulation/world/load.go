@@ -92,6 +92,9 @@ func startLoad(w *world) *load {
 	if features.Steps {
 		l.runs = startRuns(l)
 	}
+	if features.Steps && !w.Plan.Upgrade { // Addresses need the newest level from the start.
+		startChats(l)
+	}
 	return l
 }
 

@@ -65,7 +65,9 @@ func (r *Run) Answer(to stepkey.Address, v *v1.Value) (*v1.SignalTaskResponse, e
 	name := answerName(to.Key, to.Identity)
 	value := packSignal(v)
 	wait, current := r.addressed(to)
-	if old := r.named(name, true); old != nil || (!current && r.wasSent(name)) {
+	if old := r.named(name, true); old != nil && !current { // A redrive has undone it.
+		return &v1.SignalTaskResponse{AlreadySent: old.Signal == to.Signal && sameValue(old.Value, value), Late: true}, nil
+	} else if old != nil || (!current && r.wasSent(name)) {
 		return r.answerAgain(to, value, old, wait)
 	}
 	if wait != nil && wait.Type != rows.StepReceive {

@@ -19,6 +19,7 @@ func Describe(s Site, f *rows.Found) (*v1.Run, *v1.Progress, error) {
 	run := &v1.Run{Steps: int32(r.head.Entries), LogLines: r.head.LogLines, Bytes: unlessZero(int32(bytes)), UnreadMessages: unlessZero(int32(len(r.unread)))}
 	run.WorkerWarnings = warnings
 	if f.Gone {
+		run.WorkerWarnings = append(warnings, r.unreceivedAnswers()...)
 		return run, nil, r.err
 	}
 	run.Waits = unlessZero(int32(len(r.waits)))

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -54,36 +55,36 @@ func (r *Run) reopenAbandoned(entries []*entry, after int32) {
 	}
 }
 
-// RedriveFrom runs a dead, retrying or suspended task again without a step and the later ones, and returns their number.
+// RedriveFrom runs a dead, retrying or suspended task again without a step and the later ones.
 // If receiver names one of them, its message or signal is discarded.
-func (r *Run) RedriveFrom(name, receiver string) (discarded int32, _ error) {
+func (r *Run) RedriveFrom(name, receiver string) (*v1.RedriveFromStepResponse, error) {
 	dead := r.task.State == rows.StoredDead
 	if !r.task.CanRewind() {
-		return 0, refusal(reason.TaskNotDead, "task %s is neither dead, suspended nor waiting for a retry", r.task.ID)
+		return nil, refusal(reason.TaskNotDead, "task %s is neither dead, suspended nor waiting for a retry", r.task.ID)
 	}
 	first := r.named(name, false)
 	if first == nil {
-		return 0, refusal(reason.StepNotFound, "task %s has no such step", r.task.ID)
+		return nil, refusal(reason.StepNotFound, "task %s has no such step", r.task.ID)
 	}
 	if receiver != "" {
 		// If the task has recovered, a repeated request would discard the next, valid message.
 		if !dead && r.task.State != rows.StoredScheduled {
-			return 0, refusal(reason.TaskNotDead, "task %s is neither dead nor waiting for a retry, so nothing was discarded", r.task.ID)
+			return nil, refusal(reason.TaskNotDead, "task %s is neither dead nor waiting for a retry, so nothing was discarded", r.task.ID)
 		}
 		s := r.named(receiver, false)
 		if s == nil || s.Number < first.Number || s.State != rows.StepCompleted || s.Signal == "" || s.Type == rows.StepFinish {
-			return 0, refusal(reason.StepNotFound, "from that step on, task %s has no step %q that has received a message or a signal", r.task.ID, receiver)
+			return nil, refusal(reason.StepNotFound, "from that step on, task %s has no step %q that has received a message or a signal", r.task.ID, receiver)
 		}
 		s.replay.Message = 0 // so that it is not returned
 		r.discardSignalOf(s)
 	}
-	discarded = r.discardFrom(first)
+	told := r.discardFrom(first)
 	r.edit.Redrive = dead
 	r.edit.Resume = !dead
 	if r.task.State == rows.StoredScheduled {
 		r.edit.Task.Held = rows.Held{Attempt: r.task.Attempt, LastError: r.task.LastError}
 	}
-	return discarded, nil
+	return told, nil
 }
 
 // RedriveOnly runs a dead task again, and lets it try a step whose failure stands.
@@ -101,7 +102,8 @@ func (r *Run) RedriveOnly(name string) error {
 	return nil
 }
 
-func (r *Run) discardFrom(first *entry) (discarded int32) {
+func (r *Run) discardFrom(first *entry) *v1.RedriveFromStepResponse {
+	var discarded int32
 	later := slices.DeleteFunc(r.between(first.Number, rows.SeqEnd), func(s *entry) bool { return s.Type.Sent() })
 	r.cancel(later)
 	for _, s := range later {
@@ -124,7 +126,7 @@ func (r *Run) discardFrom(first *entry) (discarded int32) {
 	r.head.Advances++ // Earlier failures stay, since they have led to this step.
 	r.head.Failed = false
 	r.noteFailure("")
-	return discarded
+	return &v1.RedriveFromStepResponse{Discarded: discarded, KeptSignals: r.keptSignals(later)}
 }
 
 // discardLostWaits lets the waits begin anew that were still open at an outcome, unless they have received something. With their old

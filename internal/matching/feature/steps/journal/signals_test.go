@@ -159,12 +159,19 @@ func TestSignal_hasLostARaceThatNoWorkerHasSeen(t *testing.T) {
 	}
 }
 
-func TestSignal_isNotContestedOnceTheHandlerHasSeenTheOtherWaitEnd(t *testing.T) {
+func TestSignal_thatALoserOfAnUndeclaredRaceHasReceivedGoesAtAContinuation(t *testing.T) {
 	r := newRig(t)
 	r.race()
 	r.attempt(1)
 	r.record(secondVersion(&journal.Record{SuspendAfter: new(int32(1))}))
-	require.Equal(t, "received", fate(r.signal("approve", "true")))
+	r.site.Wall += timeout
+	require.Equal(t, "contested", fate(r.signal("approve", "true")))
+	r.site.Wall += timeout
+	r.record(secondVersion(success("tell expired", "1")))
+	r.record(secondVersion(&journal.Record{Name: "approve", Type: v1.StepType_STEP_TYPE_RECEIVE, Abandoned: true}))
+	require.Contains(t, r.continueAsNew(), "discarded")
+	require.Equal(t, waiting, r.waitFor("approve", "approve").GetState())
+	require.Equal(t, "received", fate(r.signal("approve", "false")))
 }
 
 func TestSignal_storesNothingNewBelowLevel6(t *testing.T) {
@@ -205,19 +212,34 @@ func TestAnswer_reachesOnlyItsOwnWait(t *testing.T) {
 	require.Equal(t, "received", r.answer(r.address(1, "turn 0", "approve"), "yes"))
 }
 
-func TestAnswer_doesNotOutlastARedriveFromAnEarlierStep(t *testing.T) {
+func TestRedriveFrom_anEarlierStepEndsAnswersAndWarnsOfTheSignalsThatStay(t *testing.T) {
 	r := newRig(t)
+	old := r.address(0, "approve", "approve")
 	r.record(secondVersion(success("plan", "refund 5")))
 	r.waitFor("approve", "approve")
-	require.Equal(t, "received", r.answer(r.address(0, "approve", "approve"), "yes"))
+	require.Equal(t, "received", r.answer(old, "yes"))
+	r.signal("paid", "1")
+	r.signal("early", "1")
+	r.waitFor("paid", "paid")
 	r.task.State = rows.StoredDead
 	run := r.open()
-	_, err := run.RedriveFrom("plan", "")
+	told, err := run.RedriveFrom("plan", "")
 	require.NoError(t, err)
 	r.apply(run)
+	require.Equal(t, []string{"paid"}, told.GetKeptSignals())
+	require.Contains(t, r.described().GetWorkerWarnings()[0], `["paid"]`)
 	r.attempt(1)
 	r.record(secondVersion(success("plan", "refund 5000")))
 	require.Equal(t, waiting, r.waitFor("approve", "approve").GetState())
+	require.Equal(t, "again late", r.answer(old, "yes"))
+}
+
+func TestAnswer_whoseWaitNeverBeginsShowsOnTheEndedTask(t *testing.T) {
+	r := newRig(t)
+	require.Equal(t, "kept", r.answer(r.address(0, "typo", "typo"), "yes"))
+	require.Empty(t, r.described().GetWorkerWarnings())
+	r.task.Gone = true
+	require.Equal(t, []string{`no wait has received the answers to ["typo"]`}, r.described().GetWorkerWarnings())
 }
 
 func TestAnswer_findsARenamedWait(t *testing.T) {

@@ -57,7 +57,7 @@ func (r *Run) fates(entries []*entry) map[*entry]fate {
 		}
 		for _, name := range s.signals() {
 			if signal := r.named(name, true); signal != nil {
-				fates[signal] = max(fates[signal], s.fateOf(signal, last))
+				fates[signal] = max(fates[signal], s.fateOf(signal, last, entries))
 			}
 		}
 	}
@@ -75,7 +75,7 @@ func lastOutcome(entries []*entry) (last *entry) {
 }
 
 // fateOf returns what a wait means for a signal that it has been for. last is the lastOutcome.
-func (s *entry) fateOf(signal, last *entry) fate {
+func (s *entry) fateOf(signal, last *entry, entries []*entry) fate {
 	switch {
 	case s.took(signal.Name, signal.Value):
 		return received
@@ -89,13 +89,53 @@ func (s *entry) fateOf(signal, last *entry) fate {
 		return stillAwaited
 	case last.timedOut() && last.ChangedAt <= signal.StartedAt, last.Type == rows.StepReceive && !last.timedOut():
 		return late // A deadline or another signal has decided against it.
+	case last.ChangedAt > signal.StartedAt && slices.ContainsFunc(entries, func(other *entry) bool { return other.overtook(s, signal) }):
+		return late // The handler could have seen it, so it ignores the loser of a race.
 	}
 	return stillAwaited
+}
+
+// overtook reports whether another wait has ended between the start of one and the arrival of its signal.
+func (s *entry) overtook(wait, signal *entry) bool {
+	ended := s.Deadline != 0 && s.State != rows.StepAbandoned && s.replay.Order > 0
+	return ended && s.ChangedAt >= wait.StartedAt && s.ChangedAt <= signal.StartedAt
 }
 
 // timedOut reports whether a step has ended at its deadline.
 func (s *entry) timedOut() bool {
 	return s.Type == rows.StepSleep || ((s.Type == rows.StepReceive || s.Type == rows.StepNextMessage) && s.Signal == "")
+}
+
+// keptSignals returns some of the signals that steps which are about to run again have waited for, and warns of them.
+func (r *Run) keptSignals(steps []*entry) (names []string) {
+	for _, s := range steps {
+		for _, name := range s.signals() {
+			if s.Type == rows.StepReceive && len(names) < namedSignals && !slices.Contains(names, name) && r.named(name, true) != nil {
+				names = append(names, name)
+			}
+		}
+	}
+	if names != nil {
+		r.warn(fmt.Sprintf("a redrive has kept the signals %q, which the steps that run again will receive; send approvals to addresses", names))
+	}
+	return names
+}
+
+// unreceivedAnswers returns a warning for a task that has ended, or nil.
+func (r *Run) unreceivedAnswers() []string {
+	if r.state.Sent == 0 {
+		return nil
+	}
+	var waits []string
+	for _, s := range r.current() {
+		if s.isAnswer() && len(waits) < namedSignals && r.identified(addressee(&s.Step)) == nil {
+			waits = append(waits, addressee(&s.Step))
+		}
+	}
+	if waits == nil {
+		return nil
+	}
+	return []string{fmt.Sprintf("no wait has received the answers to %q", waits)}
 }
 
 func (r *Run) fateOfAnswer(answer *entry) fate {

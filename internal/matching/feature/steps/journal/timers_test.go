@@ -69,7 +69,7 @@ func TestRedriveFrom_discardsLaterStepsAndTheSignalOfTheFirst(t *testing.T) {
 	discarded, err := run.RedriveFrom("approve", "")
 	require.NoError(t, err)
 	r.apply(run)
-	require.EqualValues(t, 2, discarded)
+	require.EqualValues(t, 2, discarded.GetDiscarded())
 	require.True(t, r.last.Redrive)
 	require.Len(t, r.sent(rows.MessageCancel), 1)
 	require.Equal(t, []v1.StepState{completed}, r.states())

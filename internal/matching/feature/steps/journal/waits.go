@@ -135,7 +135,6 @@ func (r *Run) suspendAfter(seen int32) {
 	}
 	r.edit.WaitUntil = new(r.waits[0].Deadline)
 	r.state.SuspendedBy = r.lease.Nonce
-	r.marks.Overtaken = 0
 	r.state.Linger = 0
 }
 

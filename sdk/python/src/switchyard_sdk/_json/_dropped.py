@@ -33,17 +33,20 @@ def find(
         written = _ABSENT
     if written == stored:
         return []
-    search = _Search(declared, value, lambda: read(msgspec.json.encode(stored)))
+    # A computed field that changes by itself says nothing about what was stored.
+    steady = bool(declared.computed) and written is not _ABSENT and msgspec.json.decode(write(read(data))) == written
+    search = _Search(declared, value, lambda: read(msgspec.json.encode(stored)), steady)
     search.visit(stored, written, ())
     return list(search.found)
 
 
 class _Search:
-    def __init__(self, declared: Declared, value: object, read_again: Callable[[], object]) -> None:
+    def __init__(self, declared: Declared, value: object, read_again: Callable[[], object], steady: bool) -> None:
         self.found: dict[str, None] = {}
         self._declared = declared
         self._value = value
         self._read_again = read_again
+        self._steady = steady
         self._is_read: dict[tuple[Path, frozenset[str]], bool] = {}
         """By a field's path and its siblings, which tell the members of a union apart."""
 
@@ -60,7 +63,8 @@ class _Search:
         siblings = frozenset(stored.keys() & self._declared.names)
         for key, part in stored.items():
             twin = written.get(key, _ABSENT)
-            if part == twin or (key in self._declared.computed and key not in self._declared.names):
+            excused = key in self._declared.computed and (twin is _ABSENT or not self._steady)
+            if part == twin or (excused and key not in self._declared.names):
                 continue
             shown = key if key.isidentifier() and len(key) <= _MAX_NAME else "*"
             inner = (*path, *self._declared.path([key]))
@@ -71,7 +75,7 @@ class _Search:
                 self._is_read[case] = self._matters(stored, key)
             if self._is_read[case]:
                 self.visit(part, twin, inner)
-            elif key not in self._declared.computed:
+            elif not excused:
                 self.found[".".join(case[0])] = None
 
     def _matters(self, holder: dict[str, Any], key: str) -> bool:

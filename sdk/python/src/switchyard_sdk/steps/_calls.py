@@ -277,10 +277,12 @@ class Steps(Functions):
 
     def continue_as_new(self, /, *args: Any, **kwargs: Any) -> NoReturn:
         """Start the task again with these arguments and an empty journal. It keeps its ID and its unread messages."""
+        self._run.before_continuing()
         self._block(Continue(self._run.job, args, kwargs))
 
     async def continue_as_new_async(self, /, *args: Any, **kwargs: Any) -> NoReturn:
         """The asynchronous form of `continue_as_new`."""
+        self._run.before_continuing()
         await self._await(Continue(self._run.job, args, kwargs))
 
     def key(self, name: str) -> str:

@@ -111,6 +111,22 @@ class Run:
         finally:
             self._leave(call, cancelled)
 
+    def before_continuing(self) -> None:
+        """Warn of a step that was left out, while the journal still has it."""
+        with self._lock:
+            has_branches = self._scheduler.has_calls or self._branches.any_open()
+        if not has_branches:
+            self._warn_of_left_out()
+
+    def _warn_of_left_out(self) -> bool:
+        name = self.journal.first_left_out()
+        if name:
+            self.warn(
+                f'step "{name}": an earlier run has completed it, but this one has finished without it; '
+                "if it undid earlier work, check the task"
+            )
+        return bool(name)
+
     async def conclude(self, error: BaseException | None, blocking: bool) -> None:
         """Let the running steps finish after the handler has, and raise what overrules its outcome."""
         with self._lock:
@@ -123,11 +139,7 @@ class Run:
             if self.job._host.stop_reason(self.job):
                 self._interrupt(blocking)
             await self._until_quiet(blocking)
-            if self._scheduler.completing and not has_branches and (name := self.journal.first_left_out()):
-                self.warn(
-                    f'step "{name}": an earlier run has completed it, but this one has finished without it; '
-                    "if it undid earlier work, check the task"
-                )
+            if self._scheduler.completing and not has_branches and self._warn_of_left_out():
                 await self._until_quiet(blocking)
         except BaseException:
             if not blocking:

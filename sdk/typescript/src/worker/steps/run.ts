@@ -142,6 +142,8 @@ export class Run {
   /** Ends the run, and calls `record` when the running steps have finished, unless one of them fails. */
   continueAsNew(name: string, record: () => Promise<unknown>): Promise<never> {
     this.hiddenLosers.checkEnd();
+    const leftOut = this.leftOut();
+    if (leftOut) void this.warnings.changed(about(leftOut, LEFT_OUT)); // It is among the work that the record waits for.
     const suspended = this.end(new Suspended(name));
     this.races.abandonReaders();
     const afterOthers = async (action: () => unknown): Promise<void> => {
@@ -186,8 +188,7 @@ export class Run {
       for (const call of this.races.unseenReaders()) this.starter.abandon(call);
       this.starter.recordAbandoned();
     }
-    // An open branch may have been on its way to the step.
-    const leftOut = !this.openCalls().length && this.journal.completedBesides(this.scheduler.order.called);
+    const leftOut = this.leftOut();
     await this.close();
     this.hiddenLosers.warnOfUnread();
     if (leftOut) await this.warnings.changed(about(leftOut, LEFT_OUT));
@@ -208,6 +209,11 @@ export class Run {
     if (call.plan.messages) this.hiddenLosers.awaited(call);
     this.scheduler.changed();
   };
+
+  /** Returns a step that an earlier run has completed and this one has not called. An open branch may be on its way to it. */
+  private leftOut(): string | undefined {
+    return this.openCalls().length ? undefined : this.journal.completedBesides(this.scheduler.order.called);
+  }
 
   private interrupt(): void {
     this.scheduler.stop();
