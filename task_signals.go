@@ -15,8 +15,8 @@ type Signaled struct {
 	State TaskState
 	// AlreadySent says that the task had got it before, perhaps from an earlier try of this call.
 	AlreadySent bool
-	// Received says that it has ended a wait. Contested says that another wait had ended
-	// first, so a handler that races them without steps.First may ignore it.
+	// Received says that it has ended a wait. Contested says that another step had ended
+	// meanwhile, so a handler that races them without steps.First may ignore it.
 	Received, Contested bool
 	// Late says that the wait for it has timed out or lost a race.
 	Late bool

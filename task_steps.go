@@ -95,7 +95,10 @@ func (c *Client) RedriveFromStep(ctx context.Context, task TaskRef, step string)
 	request := &v1.RedriveFromStepRequest{Namespace: c.opts.namespace, Queue: task.Queue, Id: task.ID, Key: task.Key, Step: step}
 	var unsure error // A second try could discard what the task has done since the first.
 	err := c.rpc.Do(ctx, "redrive task", task.ID, func(ctx context.Context, _ bool) error {
-		_, err := c.steps.RedriveFromStep(ctx, request)
+		response, err := c.steps.RedriveFromStep(ctx, request)
+		for _, warning := range response.GetWarnings() {
+			c.opts.logger.WarnContext(ctx, "a redrive affects signals", "queue", task.Queue, "id", task.ID, "warning", warning)
+		}
 		if errclass.Transient(err) && !errclass.RefusedForNow(err) {
 			unsure = rpc.CallError(ctx, "redrive task", task.ID, err)
 			err = nil

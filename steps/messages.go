@@ -72,6 +72,7 @@ func ContinueAsNew(ctx context.Context, next switchyard.Task) error {
 	defer r.mu.Unlock()
 	if err == nil && r.ended == nil {
 		r.continuation = continuation
+		continuation.Signals = r.newNamesOfWaits()
 		r.abandonCancelled()
 		for c := range r.openWaits {
 			if c.receives() {

@@ -126,3 +126,13 @@ func (r *run) resolve(name string) naming {
 	r.resolved[name] = n
 	return n
 }
+
+// newNamesOfWaits returns the names of the renamed waits for signals that are recorded under their former names. The caller holds mu.
+func (r *run) newNamesOfWaits() (all []string) {
+	for name, former := range r.formerNames {
+		if r.journal.Entry(former).GetType() == v1.StepType_STEP_TYPE_RECEIVE {
+			all = append(all, name)
+		}
+	}
+	return all
+}

@@ -10,6 +10,13 @@ from settings import ENCRYPTION
 from switchyard_sdk import Handle, current_job
 
 _PREFIX = "event "  # Libraries write to the same log.
+_PIECE = 400  # JSON takes up to 12 bytes for a character.
+
+
+def write_token(message: str, text: str) -> None:
+    """Write it in pieces, since a log cuts lines beyond 8 KiB."""
+    for at in range(0, len(text), _PIECE):
+        write(type="token", message=message, text=text[at : at + _PIECE])
 
 
 def write(**event: object) -> None:

@@ -106,7 +106,7 @@ async def generate(key: str, about: dict[str, str], chat: Chat, message: Message
     stream.write(type="start", message=about["message"])
     parts = provider.complete(key, **about, history=chat.history, text=message.text, training=chat.allow_training)
     async for part in parts:
-        stream.write(type="token", message=about["message"], text=part["token"])
+        stream.write_token(about["message"], part["token"])
         answer.text += part["token"]
         answer.refund = part.get("refund", answer.refund)
     return answer

@@ -148,6 +148,7 @@ func (c *call) checkContinue(r *stepRecord) error {
 	if len(r.Children) > 1 || r.Value != nil {
 		return invalid(reason.InvalidStep, "children", "a CONTINUE has no value, and at most one child")
 	}
+	r.Signals = r.Signals[:min(len(r.Signals), api.MaxJournalEntries)] // No journal has more waits.
 	for _, child := range r.Children {
 		if err := c.f.limits.Load().checkTask(child.GetTask()); err != nil {
 			return invalid(reason.InvalidStep, "children", "the task cannot continue: %s", reason.From(err).Message())

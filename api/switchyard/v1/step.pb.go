@@ -498,7 +498,7 @@ type SignalTaskResponse struct {
 	// The waits for it have timed out or lost a race. Without an address it is kept, and a later wait for its name can
 	// still receive it; docs/guides/steps.md says when a continuation discards it.
 	Late bool `protobuf:"varint,4,opt,name=late,proto3" json:"late,omitempty"`
-	// It is received, but another wait that was open beside this one had ended first. If the handler's own code
+	// It is received, but another step had ended while its wait was open. If the handler's own code
 	// races the two, the signal has lost. Send it again later, and it is late if the handler has abandoned the wait.
 	Contested     *bool `protobuf:"varint,5,opt,name=contested,proto3,oneof" json:"contested,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -946,8 +946,8 @@ type RedriveFromStepResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of steps that will run again.
 	Discarded int32 `protobuf:"varint,1,opt,name=discarded,proto3" json:"discarded,omitempty"`
-	// Some of the signals that these steps have waited for and will receive again, although what they decide may differ now.
-	KeptSignals   []string `protobuf:"bytes,2,rep,name=kept_signals,json=keptSignals,proto3" json:"kept_signals,omitempty"`
+	// For people: the signals that these steps will receive again, and the answers that no wait can receive any more.
+	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -989,9 +989,9 @@ func (x *RedriveFromStepResponse) GetDiscarded() int32 {
 	return 0
 }
 
-func (x *RedriveFromStepResponse) GetKeptSignals() []string {
+func (x *RedriveFromStepResponse) GetWarnings() []string {
 	if x != nil {
-		return x.KeptSignals
+		return x.Warnings
 	}
 	return nil
 }
@@ -1406,7 +1406,8 @@ type RecordStepsRequest_Record struct {
 	// The length of a SLEEP, or the timeout of another wait. Empty: the longest, by default a year.
 	Wait *durationpb.Duration `protobuf:"bytes,9,opt,name=wait,proto3" json:"wait,omitempty"`
 	// For RECEIVE and NEXT_MESSAGE: up to 100 names, of which the first to arrive ends the wait. Empty: the
-	// name of the step.
+	// name of the step. For CONTINUE: the new names of renamed waits that are recorded under their former ones. Signals of
+	// these names are late.
 	Signals []string `protobuf:"bytes,10,rep,name=signals,proto3" json:"signals,omitempty"`
 	// One for ADD. CONTINUE can have one, whose payload and headers the task takes on. A GATHER has up to 1000, or
 	// with the feature "large_gathers" as many as the journal has room for.
@@ -1993,10 +1994,10 @@ const file_switchyard_v1_step_proto_rawDesc = "" +
 	"\x04step\x18\x05 \x01(\tR\x04step\x12\x1d\n" +
 	"\n" +
 	"keep_later\x18\x06 \x01(\bR\tkeepLater\x12)\n" +
-	"\x10discard_received\x18\a \x01(\tR\x0fdiscardReceived\"Z\n" +
+	"\x10discard_received\x18\a \x01(\tR\x0fdiscardReceived\"S\n" +
 	"\x17RedriveFromStepResponse\x12\x1c\n" +
-	"\tdiscarded\x18\x01 \x01(\x05R\tdiscarded\x12!\n" +
-	"\fkept_signals\x18\x02 \x03(\tR\vkeptSignals\"\x81\x02\n" +
+	"\tdiscarded\x18\x01 \x01(\x05R\tdiscarded\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\x81\x02\n" +
 	"\aLogLine\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\tR\x04text\x12\x14\n" +
 	"\x05level\x18\x02 \x01(\tR\x05level\x12.\n" +

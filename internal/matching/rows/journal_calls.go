@@ -9,7 +9,7 @@ type Call struct {
 	FormerName string
 	// Rivals has the names of the steps that a wait races, one in each line.
 	Rivals string
-	// Contested says that another wait had ended while this one was open.
+	// Contested says that another step had ended while this wait was open.
 	Contested bool
 	// Recorded counts the children of a gather whose last part has yet to come.
 	Recorded int32
@@ -25,7 +25,7 @@ func (s *Step) SetCall(c Call) { s.Extensions = withRecord(s.Extensions, stepTag
 
 // Marks are numbers of entries that the head of a journal points to, or 0.
 type Marks struct {
-	// Overtaken was the last entry when a wait last ended beside others.
+	// Overtaken was the last entry when a step last ended beside open waits.
 	Overtaken uint64
 	// Finish is the StepFinish after which the task takes no messages.
 	Finish uint64

@@ -103,6 +103,21 @@ func TestSteps_warnOfAnUndeclaredRenameBeforeAContinuationHidesIt(t *testing.T) 
 	})
 }
 
+func TestSteps_discardALateSignalThatHasTheNewNameOfItsWait(t *testing.T) {
+	each(t, func(s *scene) {
+		again := object{"op": "continue", "value": s.draft(receive("confirm")).dir}
+		x := s.script(object{"op": "receive", "name": "approve", "seconds": 0.01}, receive("go"), again)
+		s.worker(settings{})
+		x.waitsAt("go")
+		x.deploy(renamed("confirm", "approve"), receive("confirm"), receive("go"), again)
+		x.signal("confirm", "late")
+		x.signal("go", true)
+		x.waitsAt("confirm")
+		x.signal("confirm", "its own")
+		x.returns(`["its own"]`)
+	})
+}
+
 func TestSteps_finishOnlyWithNoMessageUnread(t *testing.T) {
 	each(t, func(s *scene) {
 		x := s.script(finish("early"), nextMessage("read"), finish("done"), step("last", 1, gated))

@@ -53,6 +53,14 @@ class Generated(BaseModel):
         return 2
 
 
+class Inverted(BaseModel):
+    may_train: bool = True
+
+    @computed_field
+    def allow_training(self) -> bool:
+        return self.may_train
+
+
 class Cat(BaseModel):
     kind: Literal["cat"]
     lives: int = 9
@@ -102,6 +110,8 @@ NO = {"allow_training": False}
         (Generated, {"at": "2027-01-01T00:00:00.000+00:00", "hidden": {"a": 1}, "double": 2}, []),
         (Generated, {"double": 3}, []),
         (Generated, {"id": "01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10", "double": 3}, ["double"]),
+        (Inverted, NO, ["allow_training"]),
+        (Inverted, {"may_train": False, "allow_training": False}, []),
         (Generated, {"gone": None}, ["gone"]),
         (list[Cat | Dog], [{"kind": "cat", "lives": 1}, {"kind": "dog", "lives": 1}], ["*.lives"]),
         (frozenset[Point], [{"x": n, "y": 1} for n in range(500)], ["*.y"]),

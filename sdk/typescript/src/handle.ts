@@ -48,7 +48,7 @@ export interface Signaled {
   readonly received: boolean;
   /** Its wait is over. An answer is then discarded. A named signal is kept, and a later wait can still receive it. */
   readonly late: boolean;
-  /** It is received, but another wait had ended first. If the handler races the two, the signal has lost. */
+  /** It is received, but another step had ended first. If the handler races the two, the signal has lost. */
   readonly contested: boolean;
 }
 

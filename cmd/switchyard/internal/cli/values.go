@@ -71,7 +71,7 @@ func (c valueConn) encode(ctx context.Context, req any) (any, error) {
 	switch req := req.(type) {
 	case *v1.SignalTaskRequest:
 		if value, present := valuecodec.FromProto(req.Value); present {
-			stored, err := c.codecs.EncodeSignal(ctx, req.Id, req.Name, value)
+			stored, err := c.codecs.EncodeSignal(ctx, req.Id, req.Name+req.Address, value)
 			req = proto.CloneOf(req)
 			req.Value = stored.Proto()
 			return req, err

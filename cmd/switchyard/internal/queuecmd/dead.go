@@ -236,8 +236,8 @@ func redriveFromStep(ctx context.Context, a *cli.App, req *v1.RedriveFromStepReq
 	if req.DiscardReceived != "" {
 		fmt.Fprintf(a.Stderr, "Discarded what step %q had received.\n", req.DiscardReceived)
 	}
-	if kept := resp.GetKeptSignals(); len(kept) > 0 {
-		fmt.Fprintf(a.Stderr, "Caution: the steps will receive the signals %q again, even if they ask about something else now.\n", kept)
+	for _, warning := range resp.GetWarnings() {
+		fmt.Fprintln(a.Stderr, "Caution:", cli.Printable(warning, 1000))
 	}
 	if a.JSON() {
 		return a.PrintJSON(map[string]int64{"redriven": 1, "discarded_steps": int64(resp.GetDiscarded())})

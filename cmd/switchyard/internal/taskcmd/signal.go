@@ -110,7 +110,7 @@ func sendSignal(ctx context.Context, a *cli.App, req *v1.SignalTaskRequest, name
 	case v.AlreadySent:
 		effect = "the task had it already"
 	case v.Contested:
-		effect = "it ended the task's wait, but another wait had ended first, and may have won a race"
+		effect = "it ended the task's wait, but another step had ended first, and may have won a race"
 	case v.Received:
 		effect = "it ended the task's wait"
 	case resp.GetState() == v1.TaskState_TASK_STATE_DEAD:

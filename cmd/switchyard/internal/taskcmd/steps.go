@@ -147,6 +147,8 @@ func outcomeText(s *v1.Step) string {
 	d := s.GetDetails()
 	lead := ""
 	switch {
+	case s.GetState() == v1.StepState_STEP_STATE_ABANDONED && d.GetAddressee() != "":
+		return "a redrive has voided it"
 	case s.GetState() == v1.StepState_STEP_STATE_ABANDONED:
 		return "the handler has gone on without it"
 	case s.GetState() == v1.StepState_STEP_STATE_WAITING && s.GetType() == v1.StepType_STEP_TYPE_RUN:

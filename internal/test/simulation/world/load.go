@@ -92,7 +92,7 @@ func startLoad(w *world) *load {
 	if features.Steps {
 		l.runs = startRuns(l)
 	}
-	if features.Steps && !w.Plan.Upgrade { // Addresses need the newest level from the start.
+	if features.Steps && !w.Plan.Cluster.Upgrade { // Addresses need the newest level from the start.
 		startChats(l)
 	}
 	return l

@@ -117,7 +117,8 @@ class Codec:
     def dropped(self, data: bytes | msgspec.Raw) -> list[str]:
         """Return the paths of the fields that `decode` ignores, in data that it accepts."""
         try:
-            return _dropped.find(data, self.declared, self.decode, self._dump) if self.declared.records else []
+            write = dump if self.declared.computed else self._dump  # Only that one writes computed fields.
+            return _dropped.find(data, self.declared, self.decode, write) if self.declared.records else []
         except Exception as error:  # Validators run again, and can raise anything. The value itself is fine.
             _strict.warn(f"cannot search a value of {self.kind or 'a step'} for dropped fields: {type(error).__name__}")
             return []

@@ -197,7 +197,7 @@ class Signaled(Message):
     late: bool = False
     """Its wait has timed out or lost a race. For an address, also: the task has continued or ended."""
     contested: bool = False
-    """It is received, but another wait had ended first. If the handler's own code races the two, it has lost."""
+    """It is received, but another step had ended first. If the handler's own code races the two, it has lost."""
 
     def __post_init__(self) -> None:
         self.state = self.state.removeprefix("TASK_STATE_").lower()

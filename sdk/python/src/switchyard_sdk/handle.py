@@ -222,7 +222,10 @@ class Handle[R]:
 
     def redrive_from(self, step: str) -> int:
         """Run a dead task again without this step and all later ones, and return their number."""
-        return int(self._post(":redriveFromStep", step=step).get("discarded", 0))
+        redriven = self._post(":redriveFromStep", step=step)
+        for warning in redriven.get("warnings", ()):
+            _log.warning("task %s: %s", self.id, warning)
+        return int(redriven.get("discarded", 0))
 
     async def redrive_from_async(self, step: str) -> int:
         """The asynchronous form of `redrive_from`."""

@@ -3,6 +3,7 @@ import type { TaskHandle } from "../handle.js";
 import { date, type Failure, failureOf } from "../info.js";
 import type { TaskRef } from "../options.js";
 import * as r from "../rules.js";
+import { report } from "../warnings.js";
 import * as wire from "../wire.js";
 import { get, handleOf, STEPS } from "./call.js";
 
@@ -76,6 +77,8 @@ export async function listSteps(handle: TaskHandle): Promise<StepInfo[]> {
 
 /** Redrives a dead task so that a step and all later ones run again, and returns their number. */
 export async function redriveFromStep(handle: TaskHandle, step: string): Promise<number> {
-  return (await handleOf(handle).call<{ discarded: number }>(":redriveFromStep", { step: r.text(step) }, STEPS))
-    .discarded;
+  type Redriven = { discarded: number; warnings?: string[] };
+  const redriven = await handleOf(handle).call<Redriven>(":redriveFromStep", { step: r.text(step) }, STEPS);
+  for (const warning of redriven.warnings ?? []) report(`task ${handle.id}: ${warning}`);
+  return redriven.discarded;
 }

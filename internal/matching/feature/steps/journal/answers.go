@@ -43,20 +43,15 @@ func (r *Run) identified(identity string) *entry {
 	return nil
 }
 
-// receiveAnswer is receiveSignal for the answer to a wait.
-func (r *Run) receiveAnswer(s *entry) bool {
+// answerTo returns the answer that a wait can receive, or nil.
+func (r *Run) answerTo(s *entry) *entry {
 	answer := r.named(answerName(r.keyOf(s), s.identity()), true)
-	switch {
-	case answer == nil:
-		return false
-	case !s.awaits(answer.Signal): // It has come before the wait, so its sender could not be told.
+	if answer != nil && !s.awaits(answer.Signal) { // It has come before the wait, so its sender could not be told.
 		r.warn(fmt.Sprintf("step %q does not wait for the signal %q that was sent to its address", s.Name, answer.Signal))
 		r.discard(answer)
-		return false
+		return nil
 	}
-	s.Signal = answer.Signal
-	s.Value = answer.Value
-	return true
+	return answer
 }
 
 // Answer sends a signal to one wait. It stores nothing if that can no longer receive it.

@@ -33,7 +33,7 @@ func (r *Run) continueAsNew(req *Record) error {
 		}
 	}
 	entries := r.current()
-	r.discardSpentSignals(entries)
+	r.discardSpentSignals(entries, req.GetSignals())
 	for _, s := range entries {
 		if !s.Type.Sent() {
 			r.discard(s)

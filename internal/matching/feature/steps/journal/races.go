@@ -35,9 +35,9 @@ func (r *Run) abandonIfLost(s *entry) bool {
 	return lost
 }
 
-// noteContest keeps track of the races that a worker has not declared. A wait has just been closed, and is about to get a state.
+// noteContest keeps track of the races that a worker has not declared. A step is about to get a state.
 func (r *Run) noteContest(s *entry, state rows.StepState) {
-	if state == rows.StepAbandoned || r.Level < feature.Sixth {
+	if (state != rows.StepCompleted && state != rows.StepFailed) || r.Level < feature.Sixth {
 		return
 	}
 	s.call.Contested = s.Type == rows.StepReceive && s.Signal != "" && s.Number <= r.marks.Overtaken

@@ -199,7 +199,7 @@ func (r *Run) begin(s *entry, req *Record) {
 		s.Worker = l.Identity
 		s.Version = l.Extensions.WorkerVersion()
 	}
-	if s.Attempts == 1 {
+	if s.Attempts == 1 && s.call.Recorded == 0 {
 		s.StartedAt = r.Wall - int64(req.GetElapsed().AsDuration())
 	}
 	r.countAttempt(req)

@@ -126,7 +126,9 @@ func (r *Run) discardFrom(first *entry) *v1.RedriveFromStepResponse {
 	r.head.Advances++ // Earlier failures stay, since they have led to this step.
 	r.head.Failed = false
 	r.noteFailure("")
-	return &v1.RedriveFromStepResponse{Discarded: discarded, KeptSignals: r.keptSignals(later)}
+	r.warnOfKeptSignals(later)
+	r.voidAnswers()
+	return &v1.RedriveFromStepResponse{Discarded: discarded, Warnings: r.news}
 }
 
 // discardLostWaits lets the waits begin anew that were still open at an outcome, unless they have received something. With their old

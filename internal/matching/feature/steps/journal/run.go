@@ -267,8 +267,8 @@ func (r *Run) save(s *entry, state rows.StepState) {
 func (r *Run) enter(s *entry, state rows.StepState) {
 	if s.State == rows.StepWaiting {
 		r.closeWait(s.Number)
-		r.noteContest(s, state)
 	}
+	r.noteContest(s, state)
 	switch state {
 	case rows.StepWaiting:
 		r.openWait(s)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"slices"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -13,20 +14,23 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-// receiveSignal copies the first signal that a wait is for into its entry, and reports whether there was one. One that was sent to
-// its address comes before all others.
+// receiveSignal copies the first signal that a wait is for into its entry, and reports whether there was one.
 func (r *Run) receiveSignal(s *entry) bool {
-	if r.receiveAnswer(s) {
-		return true
-	}
+	answer := r.answerTo(s)
 	var first *entry
 	for _, name := range s.signals() {
 		if signal := r.named(name, true); signal != nil && (first == nil || signal.Number < first.Number) {
 			first = signal
 		}
 	}
+	if answer != nil && first != nil {
+		r.warn(fmt.Sprintf("step %q has got both an answer and a signal by name, and has received the earlier one", s.Name))
+	}
+	if answer != nil && (first == nil || answer.Number < first.Number) {
+		first = answer
+	}
 	if first != nil {
-		s.Signal = first.Name
+		s.Signal = cmp.Or(first.Signal, first.Name)
 		s.Value = first.Value
 	}
 	return first != nil

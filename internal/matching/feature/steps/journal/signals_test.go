@@ -174,6 +174,22 @@ func TestSignal_thatALoserOfAnUndeclaredRaceHasReceivedGoesAtAContinuation(t *te
 	require.Equal(t, "received", fate(r.signal("approve", "false")))
 }
 
+func TestSignal_isContestedByAStepThatEndsBesideItsWait(t *testing.T) {
+	r := newRig(t)
+	r.waitFor("approve", "approve")
+	r.record(secondVersion(success("decide alone", "1")))
+	require.Equal(t, "contested", fate(r.signal("approve", "true")))
+}
+
+func TestSignal_byNameAndAnAnswerAreReceivedInTheirOrder(t *testing.T) {
+	r := newRig(t)
+	r.signal("approve", "false")
+	r.answer(r.address(0, "approve", "approve"), "true")
+	require.Equal(t, "false", string(r.waitFor("approve", "approve").GetValue().GetPayload()))
+	require.Contains(t, r.described().GetWorkerWarnings()[0], "both an answer and a signal")
+	require.Equal(t, "again late", r.answer(r.address(0, "approve", "approve"), "true"))
+}
+
 func TestSignal_storesNothingNewBelowLevel6(t *testing.T) {
 	r := newRig(t)
 	r.site.Level = feature.Fifth
@@ -226,8 +242,8 @@ func TestRedriveFrom_anEarlierStepEndsAnswersAndWarnsOfTheSignalsThatStay(t *tes
 	told, err := run.RedriveFrom("plan", "")
 	require.NoError(t, err)
 	r.apply(run)
-	require.Equal(t, []string{"paid"}, told.GetKeptSignals())
-	require.Contains(t, r.described().GetWorkerWarnings()[0], `["paid"]`)
+	require.Regexp(t, `kept the signals \["paid"\].*voided the answers to \["approve"\]`, told.GetWarnings())
+	require.Equal(t, told.GetWarnings(), r.described().GetWorkerWarnings())
 	r.attempt(1)
 	r.record(secondVersion(success("plan", "refund 5000")))
 	require.Equal(t, waiting, r.waitFor("approve", "approve").GetState())

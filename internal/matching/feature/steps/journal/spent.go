@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
+	"github.com/switchyard-dev/switchyard/internal/base/stepkey"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -25,8 +27,14 @@ const (
 const namedSignals = 5
 
 // discardSpentSignals discards the signals that were meant for the waits among some entries, and warns of those that none has received.
-func (r *Run) discardSpentSignals(entries []*entry) {
+// newNames are those that the waits have in the handler's code, if they are recorded under others.
+func (r *Run) discardSpentSignals(entries []*entry, newNames []string) {
 	fates := r.fates(entries)
+	for _, name := range newNames {
+		if signal := r.named(name, true); signal != nil {
+			fates[signal] = max(fates[signal], late)
+		}
+	}
 	names := map[fate][]string{}
 	for _, signal := range slices.SortedFunc(maps.Keys(fates), byNumber) {
 		f := fates[signal]
@@ -106,8 +114,9 @@ func (s *entry) timedOut() bool {
 	return s.Type == rows.StepSleep || ((s.Type == rows.StepReceive || s.Type == rows.StepNextMessage) && s.Signal == "")
 }
 
-// keptSignals returns some of the signals that steps which are about to run again have waited for, and warns of them.
-func (r *Run) keptSignals(steps []*entry) (names []string) {
+// warnOfKeptSignals names those that steps which are about to run again have waited for.
+func (r *Run) warnOfKeptSignals(steps []*entry) {
+	var names []string
 	for _, s := range steps {
 		for _, name := range s.signals() {
 			if s.Type == rows.StepReceive && len(names) < namedSignals && !slices.Contains(names, name) && r.named(name, true) != nil {
@@ -118,7 +127,25 @@ func (r *Run) keptSignals(steps []*entry) (names []string) {
 	if names != nil {
 		r.warn(fmt.Sprintf("a redrive has kept the signals %q, which the steps that run again will receive; send approvals to addresses", names))
 	}
-	return names
+}
+
+// voidAnswers abandons those whose waits have got other addresses in a redrive, and warns of them.
+func (r *Run) voidAnswers() {
+	var waits []string
+	for _, s := range r.current() {
+		if !s.isAnswer() || s.State == rows.StepAbandoned {
+			continue
+		}
+		key, identity, _ := strings.Cut(s.Name, "\n")
+		if _, current := r.addressed(stepkey.Address{Key: key, Identity: identity}); !current {
+			r.save(s, rows.StepAbandoned)
+			waits = append(waits, identity)
+		}
+	}
+	if waits != nil {
+		r.warn(fmt.Sprintf("a redrive has voided the answers to %q and their addresses; unless a step that runs again sends new ones, redrive from the step that did",
+			waits[:min(len(waits), namedSignals)]))
+	}
 }
 
 // unreceivedAnswers returns a warning for a task that has ended, or nil.
@@ -128,7 +155,7 @@ func (r *Run) unreceivedAnswers() []string {
 	}
 	var waits []string
 	for _, s := range r.current() {
-		if s.isAnswer() && len(waits) < namedSignals && r.identified(addressee(&s.Step)) == nil {
+		if s.isAnswer() && s.State != rows.StepAbandoned && len(waits) < namedSignals && r.identified(addressee(&s.Step)) == nil {
 			waits = append(waits, addressee(&s.Step))
 		}
 	}

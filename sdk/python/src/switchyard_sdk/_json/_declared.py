@@ -20,7 +20,7 @@ class Declared:
         self._visit(annotation)
 
     def path(self, steps: Iterable[object]) -> list[str]:
-        return [step if isinstance(step, str) and step in self.names else "*" for step in steps]
+        return [step if isinstance(step, str) and step in self.names | self.computed else "*" for step in steps]
 
     def _visit(self, part: Any) -> None:
         if id(part) in self._seen:

@@ -278,12 +278,12 @@ class Steps(Functions):
     def continue_as_new(self, /, *args: Any, **kwargs: Any) -> NoReturn:
         """Start the task again with these arguments and an empty journal. It keeps its ID and its unread messages."""
         self._run.before_continuing()
-        self._block(Continue(self._run.job, args, kwargs))
+        self._block(Continue(self._run.job, args, kwargs, self._run.names.new_names_of_waits))
 
     async def continue_as_new_async(self, /, *args: Any, **kwargs: Any) -> NoReturn:
         """The asynchronous form of `continue_as_new`."""
         self._run.before_continuing()
-        await self._await(Continue(self._run.job, args, kwargs))
+        await self._await(Continue(self._run.job, args, kwargs, self._run.names.new_names_of_waits))
 
     def key(self, name: str) -> str:
         """Return a UUID for a step that stays the same through retries: an idempotency key for other services."""

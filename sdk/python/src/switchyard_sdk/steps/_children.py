@@ -1,5 +1,6 @@
 """The steps that start other tasks, or their own task anew."""
 
+from collections.abc import Callable
 from typing import Any, NoReturn
 
 from .. import _features, _wire
@@ -102,8 +103,9 @@ class Continue(Step[NoReturn]):
     type = CONTINUE
     feature = _features.PARALLEL_WAITS
 
-    def __init__(self, job: Job, args: Any, kwargs: Any) -> None:
+    def __init__(self, job: Job, args: Any, kwargs: Any, new_names: Callable[[], list[str]]) -> None:
         super().__init__(job, "continue_as_new")
+        self._new_names = new_names
         self._args = args
         self._kwargs = kwargs
 
@@ -114,7 +116,8 @@ class Continue(Step[NoReturn]):
 
     async def perform(self, blocking: bool) -> _wire.Record:
         spec = _spec(self.successor())
-        return _wire.Record(children=[_wire.Child({k: spec[k] for k in ("kind", "json", "headers") if k in spec})])
+        content = _wire.Child({k: spec[k] for k in ("kind", "json", "headers") if k in spec})
+        return _wire.Record(children=[content], signals=self._new_names() or None)
 
     def value(self, entry: _wire.Step, journal: Journal) -> NoReturn:
         raise AssertionError("a continuation has no entry")

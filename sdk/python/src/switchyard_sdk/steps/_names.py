@@ -9,7 +9,7 @@ import uuid
 from collections.abc import Collection
 from typing import Any
 
-from ._journal import CONTINUE, Journal, check_name, misuse
+from ._journal import CONTINUE, RECEIVE, Journal, check_name, misuse
 from ._step import Step
 
 
@@ -49,6 +49,11 @@ class Names:
         self._awaited[step.identity] = step.signals()
         if step.identity in self._addressed:
             self._check_addresses(step.called, step.identity)
+
+    def new_names_of_waits(self) -> list[str]:
+        """Return those of the renamed waits for signals that are recorded under their former names."""
+        entries = self._journal.entries
+        return [name for name, old in self._former.items() if old in entries and entries[old].type == RECEIVE]
 
     def key(self, name: str) -> str:
         recorded, identity = self._find(name)

@@ -57,6 +57,12 @@ export class Names {
     return { given, recorded: this.storesFormerNames ? given : former, identity: former };
   }
 
+  /** Returns the names of the renamed waits for signals that are recorded under their former names. */
+  newNamesOfWaits(): string[] {
+    const renamed = [...this.formerNames].filter(([, old]) => this.journal.step(old)?.type === "STEP_TYPE_RECEIVE");
+    return renamed.map(([name]) => name);
+  }
+
   /** Like `resolve`, for a call. No other call can have its entry or its identity. */
   take(given: string): StepName {
     const name = this.resolve(checkName(given));

@@ -51,7 +51,8 @@ export const FINISHING: Plan<boolean> = {
 
 /** Empties the journal. The task takes on the input and the headers of `next`, if there is one. */
 export async function recordContinuation(run: Run, next: Prepared | undefined): Promise<void> {
-  const type = '"type":"STEP_TYPE_CONTINUE"';
+  const signals = run.names.newNamesOfWaits();
+  const type = fieldsOf({ type: "STEP_TYPE_CONTINUE", signals: signals.length ? signals : undefined });
   if (!next) return run.record({ fields: type });
   const { client, kind } = run.job;
   await next.check(client.strict);
