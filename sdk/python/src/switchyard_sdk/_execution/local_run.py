@@ -36,6 +36,9 @@ class LocalRun:
     def prepare(self) -> None:
         """It has nothing to read."""
 
+    def before_continuing(self) -> None:
+        """It has no earlier run."""
+
     def warn(self, text: str) -> None:
         self.job.log(text, level=logging.WARNING)
 
