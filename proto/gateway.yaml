@@ -39,6 +39,7 @@ http:
     - {selector: switchyard.v1.CallService.AnswerCalls, post: "/v1/namespaces/{namespace}/queues/{queue}/calls:answer", body: "*"}
     - {selector: switchyard.v1.QueueService.CreateQueue, post: "/v1/namespaces/{namespace}/queues", body: "*"}
     - {selector: switchyard.v1.QueueService.UpdateQueue, patch: "/v1/namespaces/{namespace}/queues/{queue}", body: "*"}
+    - {selector: switchyard.v1.QueueService.PlanQueues, post: "/v1/namespaces/{namespace}/queues:plan", body: "*"}
     - {selector: switchyard.v1.QueueService.DeleteQueue, delete: "/v1/namespaces/{namespace}/queues/{queue}"}
     - {selector: switchyard.v1.QueueService.ListQueues, get: "/v1/namespaces/{namespace}/queues"}
     - {selector: switchyard.v1.QueueService.DescribeQueue, get: "/v1/namespaces/{namespace}/queues/{queue}"}

@@ -33,6 +33,9 @@ func (f *Frontend) UpdateQueue(ctx context.Context, req *v1.UpdateQueueRequest) 
 		if req.MergeKeyOverrides && !slices.Contains(req.UpdateMask.GetPaths(), "key_overrides") {
 			return invalid(reason.InvalidUpdateMask, "update_mask", "merge_key_overrides is set, but update_mask does not have key_overrides; add it there")
 		}
+		if req.ResetPartitions {
+			return cmp.Or(f.require(feature.QueueFiles), checkMask(req.UpdateMask.GetPaths()))
+		}
 		return checkMask(req.UpdateMask.GetPaths())
 	})
 }

@@ -34,10 +34,16 @@ const (
 )
 
 func (f *Frontend) PutSchedule(ctx context.Context, req *v1.PutScheduleRequest) (*v1.PutScheduleResponse, error) {
-	return serve(ctx, f, v1.ScheduleService_PutSchedule_FullMethodName, req, f.putSchedule, func() error {
-		l := f.limits.Load()
-		return cmp.Or(l.schedule(&req.Namespace, req.Queue, req.Name), f.checkTimes(req.Spec), checkPolicies(req.Spec), l.checkTemplate(req.Spec), f.checkOwner(req.Owner))
-	})
+	return serve(ctx, f, v1.ScheduleService_PutSchedule_FullMethodName, req, f.putSchedule, func() error { return f.checkPut(req) })
+}
+
+func (f *Frontend) checkPut(req *v1.PutScheduleRequest) error {
+	l := f.limits.Load()
+	err := cmp.Or(l.schedule(&req.Namespace, req.Queue, req.Name), f.checkTimes(req.Spec), checkPolicies(req.Spec), l.checkTemplate(req.Spec))
+	if req.Owner == api.FileOwner {
+		return cmp.Or(err, f.require(feature.QueueFiles))
+	}
+	return cmp.Or(err, f.checkOwner(req.Owner))
 }
 
 func (f *Frontend) checkOwner(owner string) error {
@@ -82,18 +88,25 @@ func (f *Frontend) pruneSchedules(ctx context.Context, req *v1.PruneSchedulesReq
 	return f.backend.PruneSchedules(ctx, req)
 }
 
-// putSchedule refuses a cron line that would be misread, unless the schedule has it already. Other doubts are only warnings.
 func (f *Frontend) putSchedule(ctx context.Context, req *v1.PutScheduleRequest) (*v1.PutScheduleResponse, error) {
+	if err := f.checkMisread(ctx, req); err != nil {
+		return nil, err
+	}
+	return f.backend.PutSchedule(ctx, req)
+}
+
+// checkMisread refuses a cron line that would be misread, unless the schedule has it already. Other doubts are only warnings.
+func (f *Frontend) checkMisread(ctx context.Context, req *v1.PutScheduleRequest) error {
 	if line, err := cron.Parse(req.Spec.Cron); err == nil && line.Misread {
 		stored, err := f.backend.GetSchedule(ctx, &v1.GetScheduleRequest{Namespace: req.Namespace, Queue: req.Queue, Name: req.Name})
 		if err != nil && reason.From(err).Code() != codes.NotFound {
-			return nil, err
+			return err
 		}
 		if stored.GetSchedule().GetSpec().GetCron() != req.Spec.Cron {
-			return nil, invalid(reason.InvalidSchedule, "cron", "cron %.100q is ambiguous: %v", req.Spec.Cron, line.Doubt)
+			return invalid(reason.InvalidSchedule, "cron", "cron %.100q is ambiguous: %v", req.Spec.Cron, line.Doubt)
 		}
 	}
-	return f.backend.PutSchedule(ctx, req)
+	return nil
 }
 
 func (f *Frontend) GetSchedule(ctx context.Context, req *v1.GetScheduleRequest) (*v1.GetScheduleResponse, error) {

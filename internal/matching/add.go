@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -17,6 +18,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/dependencies"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/queuelength"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/steps/journal"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/warnings"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
@@ -63,6 +65,7 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 		return nil, err
 	}
 	ttl := r.Settings().TimeToLive
+	retry := &r.Settings().Retry
 	now := e.Now()
 	if refused := neverStarted(req.GetTasks(), now, ttl); refused != nil {
 		return e.addRest(ctx, preq, refused)
@@ -118,6 +121,9 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 	for i := range a.Items {
 		res := &results[i]
 		res.Id, res.Sequence = req.GetTasks()[i].GetId(), a.Items[i].Constraints.GetSequence()
+		if found := warnings.OfTask(req.GetTasks()[i], retry); found != nil {
+			res.Warning = new(strings.Join(warnings.Texts(found), "; "))
+		}
 		if into := a.Items[i].Into; into != nil {
 			res.Id, res.Merged, res.Sequence = into.ID.String(), true, into.Sequence
 			if a.Items[i].DeadlineIgnored {

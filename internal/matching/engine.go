@@ -184,9 +184,9 @@ func New(o Options) (*Engine, error) {
 	e.Queues, err = fanout.New(fanout.Options{
 		Router: o.Router, Peers: e.Peers, Logger: o.Logger, AutoCreateQueues: o.AutoCreateQueues, Partitions: o.Partitions,
 		Now: func() int64 { return e.Now() }, Quota: o.Quota, Restored: func() { e.DoubtAll() },
-		KeepCompleted: o.Limits.KeepCompleted,
-		Level:         o.Level,
-		OnlyHome:      func(id routing.Partition, key string) bool { return e.OnlyHome(id, key) },
+		KeepCompleted: o.Limits.KeepCompleted, ScheduleBytes: o.Limits.ScheduleBytes,
+		Level:    o.Level,
+		OnlyHome: func(id routing.Partition, key string) bool { return e.OnlyHome(id, key) },
 	})
 	if err != nil {
 		return nil, err

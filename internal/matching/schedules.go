@@ -52,8 +52,7 @@ func (e *Engine) ChangeSchedule(ctx context.Context, req *v1.ChangeScheduleReque
 	case err == partition.ErrScheduleQuota:
 		return nil, refuse()
 	case err == partition.ErrScheduleBytes:
-		return nil, reason.New(codes.FailedPrecondition, reason.TooManySchedules, map[string]string{"queue": root.Queue},
-			"the schedules of queue %q would exceed %d bytes; use smaller payloads or more queues, or raise matching.schedule_bytes", root.Queue, e.options.Limits.ScheduleBytes)
+		return nil, apierr.SchedulesTooLarge(root.Queue, e.options.Limits.ScheduleBytes)
 	case err != nil:
 		return nil, err
 	case change.New != nil:

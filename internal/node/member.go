@@ -358,7 +358,7 @@ func (n *Member) openQueues(security transport, reg prometheus.Registerer) (err 
 	if !n.config.Roles.Has(membership.Matching) {
 		q, err := fanout.New(fanout.Options{
 			Router: o.Router, Peers: o.Peers, Logger: o.Logger, AutoCreateQueues: o.AutoCreateQueues, Partitions: o.Partitions, Quota: o.Quota,
-			KeepCompleted: o.Limits.KeepCompleted, Level: o.Level, Now: o.ClusterTime.UnixNano,
+			KeepCompleted: o.Limits.KeepCompleted, ScheduleBytes: o.Limits.ScheduleBytes, Level: o.Level, Now: o.ClusterTime.UnixNano,
 		})
 		if err == nil {
 			n.Queues, n.Explainer = q, explain.New(q.Inspector())

@@ -24,6 +24,63 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// PlannedChange says what has to be done to a queue or a schedule.
+type PlannedChange int32
+
+const (
+	PlannedChange_PLANNED_CHANGE_UNSPECIFIED PlannedChange = 0
+	PlannedChange_PLANNED_CHANGE_NONE        PlannedChange = 1
+	PlannedChange_PLANNED_CHANGE_CREATE      PlannedChange = 2
+	PlannedChange_PLANNED_CHANGE_UPDATE      PlannedChange = 3
+	// Only for a schedule.
+	PlannedChange_PLANNED_CHANGE_DELETE PlannedChange = 4
+)
+
+// Enum value maps for PlannedChange.
+var (
+	PlannedChange_name = map[int32]string{
+		0: "PLANNED_CHANGE_UNSPECIFIED",
+		1: "PLANNED_CHANGE_NONE",
+		2: "PLANNED_CHANGE_CREATE",
+		3: "PLANNED_CHANGE_UPDATE",
+		4: "PLANNED_CHANGE_DELETE",
+	}
+	PlannedChange_value = map[string]int32{
+		"PLANNED_CHANGE_UNSPECIFIED": 0,
+		"PLANNED_CHANGE_NONE":        1,
+		"PLANNED_CHANGE_CREATE":      2,
+		"PLANNED_CHANGE_UPDATE":      3,
+		"PLANNED_CHANGE_DELETE":      4,
+	}
+)
+
+func (x PlannedChange) Enum() *PlannedChange {
+	p := new(PlannedChange)
+	*p = x
+	return p
+}
+
+func (x PlannedChange) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (PlannedChange) Descriptor() protoreflect.EnumDescriptor {
+	return file_switchyard_v1_queue_proto_enumTypes[0].Descriptor()
+}
+
+func (PlannedChange) Type() protoreflect.EnumType {
+	return &file_switchyard_v1_queue_proto_enumTypes[0]
+}
+
+func (x PlannedChange) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use PlannedChange.Descriptor instead.
+func (PlannedChange) EnumDescriptor() ([]byte, []int) {
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{0}
+}
+
 type QueueScaling_Mode int32
 
 const (
@@ -64,11 +121,11 @@ func (x QueueScaling_Mode) String() string {
 }
 
 func (QueueScaling_Mode) Descriptor() protoreflect.EnumDescriptor {
-	return file_switchyard_v1_queue_proto_enumTypes[0].Descriptor()
+	return file_switchyard_v1_queue_proto_enumTypes[1].Descriptor()
 }
 
 func (QueueScaling_Mode) Type() protoreflect.EnumType {
-	return &file_switchyard_v1_queue_proto_enumTypes[0]
+	return &file_switchyard_v1_queue_proto_enumTypes[1]
 }
 
 func (x QueueScaling_Mode) Number() protoreflect.EnumNumber {
@@ -693,7 +750,9 @@ type Queue struct {
 	PausedAt *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=paused_at,json=pausedAt,proto3" json:"paused_at,omitempty"`
 	PausedBy string                 `protobuf:"bytes,11,opt,name=paused_by,json=pausedBy,proto3" json:"paused_by,omitempty"`
 	// Output only. The holds that have not ended; see HoldQueue.
-	Holds         []*QueueHold `protobuf:"bytes,12,rep,name=holds,proto3" json:"holds,omitempty"`
+	Holds []*QueueHold `protobuf:"bytes,12,rep,name=holds,proto3" json:"holds,omitempty"`
+	// Output only. Which settings have no effect. They are meant for people, and their wording can change.
+	Warnings      []string `protobuf:"bytes,13,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -808,6 +867,13 @@ func (x *Queue) GetPausedBy() string {
 func (x *Queue) GetHolds() []*QueueHold {
 	if x != nil {
 		return x.Holds
+	}
+	return nil
+}
+
+func (x *Queue) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -1237,8 +1303,11 @@ type UpdateQueueRequest struct {
 	MergeFairnessKeys bool `protobuf:"varint,5,opt,name=merge_fairness_keys,json=mergeFairnessKeys,proto3" json:"merge_fairness_keys,omitempty"`
 	// The same for the path "key_overrides".
 	MergeKeyOverrides bool `protobuf:"varint,6,opt,name=merge_key_overrides,json=mergeKeyOverrides,proto3" json:"merge_key_overrides,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// If the update leaves partitions at 0, the queue gets as many as a new one would. Without this, it keeps those
+	// that it has. Needs the feature "queue_files".
+	ResetPartitions bool `protobuf:"varint,7,opt,name=reset_partitions,json=resetPartitions,proto3" json:"reset_partitions,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *UpdateQueueRequest) Reset() {
@@ -1309,6 +1378,13 @@ func (x *UpdateQueueRequest) GetMergeFairnessKeys() bool {
 func (x *UpdateQueueRequest) GetMergeKeyOverrides() bool {
 	if x != nil {
 		return x.MergeKeyOverrides
+	}
+	return false
+}
+
+func (x *UpdateQueueRequest) GetResetPartitions() bool {
+	if x != nil {
+		return x.ResetPartitions
 	}
 	return false
 }
@@ -3233,6 +3309,415 @@ func (x *EndWorkerPollsResponse) GetEnded() int32 {
 	return 0
 }
 
+// DeclaredQueue is a queue as it should be.
+type DeclaredQueue struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// All its settings. Those that are empty return to their defaults.
+	Config        *QueueConfig              `protobuf:"bytes,2,opt,name=config,proto3" json:"config,omitempty"`
+	Schedules     []*DeclaredQueue_Schedule `protobuf:"bytes,3,rep,name=schedules,proto3" json:"schedules,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeclaredQueue) Reset() {
+	*x = DeclaredQueue{}
+	mi := &file_switchyard_v1_queue_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeclaredQueue) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeclaredQueue) ProtoMessage() {}
+
+func (x *DeclaredQueue) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_queue_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeclaredQueue.ProtoReflect.Descriptor instead.
+func (*DeclaredQueue) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *DeclaredQueue) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *DeclaredQueue) GetConfig() *QueueConfig {
+	if x != nil {
+		return x.Config
+	}
+	return nil
+}
+
+func (x *DeclaredQueue) GetSchedules() []*DeclaredQueue_Schedule {
+	if x != nil {
+		return x.Schedules
+	}
+	return nil
+}
+
+type PlanQueuesRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	// At most 10,000.
+	Queues []*DeclaredQueue `protobuf:"bytes,2,rep,name=queues,proto3" json:"queues,omitempty"`
+	// The caller will not make the changes, and so needs only the right "read". Otherwise it needs "manage" on each
+	// queue that would change.
+	Preview       bool `protobuf:"varint,3,opt,name=preview,proto3" json:"preview,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlanQueuesRequest) Reset() {
+	*x = PlanQueuesRequest{}
+	mi := &file_switchyard_v1_queue_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlanQueuesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlanQueuesRequest) ProtoMessage() {}
+
+func (x *PlanQueuesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_queue_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlanQueuesRequest.ProtoReflect.Descriptor instead.
+func (*PlanQueuesRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *PlanQueuesRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *PlanQueuesRequest) GetQueues() []*DeclaredQueue {
+	if x != nil {
+		return x.Queues
+	}
+	return nil
+}
+
+func (x *PlanQueuesRequest) GetPreview() bool {
+	if x != nil {
+		return x.Preview
+	}
+	return false
+}
+
+type PlanQueuesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In an order in which the changes can be made: each queue comes after its dead-letter queue.
+	Queues        []*QueuePlan `protobuf:"bytes,1,rep,name=queues,proto3" json:"queues,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlanQueuesResponse) Reset() {
+	*x = PlanQueuesResponse{}
+	mi := &file_switchyard_v1_queue_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlanQueuesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlanQueuesResponse) ProtoMessage() {}
+
+func (x *PlanQueuesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_queue_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlanQueuesResponse.ProtoReflect.Descriptor instead.
+func (*PlanQueuesResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *PlanQueuesResponse) GetQueues() []*QueuePlan {
+	if x != nil {
+		return x.Queues
+	}
+	return nil
+}
+
+// QueuePlan has the changes that make a queue match its declaration.
+type QueuePlan struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// It is about the settings. Schedules have their own.
+	Change PlannedChange `protobuf:"varint,2,opt,name=change,proto3,enum=switchyard.v1.PlannedChange" json:"change,omitempty"`
+	// The settings that differ, as an update mask has them.
+	Paths []string `protobuf:"bytes,3,rep,name=paths,proto3" json:"paths,omitempty"`
+	// For an update: the settings now.
+	Previous *QueueConfig      `protobuf:"bytes,4,opt,name=previous,proto3" json:"previous,omitempty"`
+	Paused   bool              `protobuf:"varint,5,opt,name=paused,proto3" json:"paused,omitempty"`
+	Warnings []*SettingWarning `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// First those to delete, which are the undeclared ones with the owner "queue apply". Then the declared ones.
+	Schedules     []*SchedulePlan `protobuf:"bytes,7,rep,name=schedules,proto3" json:"schedules,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueuePlan) Reset() {
+	*x = QueuePlan{}
+	mi := &file_switchyard_v1_queue_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueuePlan) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueuePlan) ProtoMessage() {}
+
+func (x *QueuePlan) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_queue_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueuePlan.ProtoReflect.Descriptor instead.
+func (*QueuePlan) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *QueuePlan) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *QueuePlan) GetChange() PlannedChange {
+	if x != nil {
+		return x.Change
+	}
+	return PlannedChange_PLANNED_CHANGE_UNSPECIFIED
+}
+
+func (x *QueuePlan) GetPaths() []string {
+	if x != nil {
+		return x.Paths
+	}
+	return nil
+}
+
+func (x *QueuePlan) GetPrevious() *QueueConfig {
+	if x != nil {
+		return x.Previous
+	}
+	return nil
+}
+
+func (x *QueuePlan) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
+func (x *QueuePlan) GetWarnings() []*SettingWarning {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+func (x *QueuePlan) GetSchedules() []*SchedulePlan {
+	if x != nil {
+		return x.Schedules
+	}
+	return nil
+}
+
+// SchedulePlan has the change that makes a schedule match its declaration.
+type SchedulePlan struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Name   string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Change PlannedChange          `protobuf:"varint,2,opt,name=change,proto3,enum=switchyard.v1.PlannedChange" json:"change,omitempty"`
+	// The fields of ScheduleSpec that differ, such as "cron" or "task.payload".
+	Paths []string `protobuf:"bytes,3,rep,name=paths,proto3" json:"paths,omitempty"`
+	// For PutSchedule. It is "queue apply" for a new schedule, and otherwise empty, so that the owner stays as it is.
+	Owner         string   `protobuf:"bytes,4,opt,name=owner,proto3" json:"owner,omitempty"`
+	Paused        bool     `protobuf:"varint,5,opt,name=paused,proto3" json:"paused,omitempty"`
+	Warnings      []string `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SchedulePlan) Reset() {
+	*x = SchedulePlan{}
+	mi := &file_switchyard_v1_queue_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SchedulePlan) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SchedulePlan) ProtoMessage() {}
+
+func (x *SchedulePlan) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_queue_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SchedulePlan.ProtoReflect.Descriptor instead.
+func (*SchedulePlan) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *SchedulePlan) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SchedulePlan) GetChange() PlannedChange {
+	if x != nil {
+		return x.Change
+	}
+	return PlannedChange_PLANNED_CHANGE_UNSPECIFIED
+}
+
+func (x *SchedulePlan) GetPaths() []string {
+	if x != nil {
+		return x.Paths
+	}
+	return nil
+}
+
+func (x *SchedulePlan) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *SchedulePlan) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
+func (x *SchedulePlan) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+// SettingWarning says that a setting has no effect, or not the one that it seems to have.
+type SettingWarning struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in an update mask.
+	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	// It is meant for people, and its wording can change.
+	Text          string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SettingWarning) Reset() {
+	*x = SettingWarning{}
+	mi := &file_switchyard_v1_queue_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SettingWarning) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SettingWarning) ProtoMessage() {}
+
+func (x *SettingWarning) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_queue_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SettingWarning.ProtoReflect.Descriptor instead.
+func (*SettingWarning) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *SettingWarning) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *SettingWarning) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
 // Rule is a rate of added tasks per second for one partition, averaged over a window of 1 s to 1
 // h.
 type QueueScaling_Rule struct {
@@ -3245,7 +3730,7 @@ type QueueScaling_Rule struct {
 
 func (x *QueueScaling_Rule) Reset() {
 	*x = QueueScaling_Rule{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[40]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3257,7 +3742,7 @@ func (x *QueueScaling_Rule) String() string {
 func (*QueueScaling_Rule) ProtoMessage() {}
 
 func (x *QueueScaling_Rule) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[40]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3298,7 +3783,7 @@ type FairnessKeyCounts_Count struct {
 
 func (x *FairnessKeyCounts_Count) Reset() {
 	*x = FairnessKeyCounts_Count{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[41]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3310,7 +3795,7 @@ func (x *FairnessKeyCounts_Count) String() string {
 func (*FairnessKeyCounts_Count) ProtoMessage() {}
 
 func (x *FairnessKeyCounts_Count) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[41]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3352,7 +3837,7 @@ type ListQueuesResponse_Entry struct {
 
 func (x *ListQueuesResponse_Entry) Reset() {
 	*x = ListQueuesResponse_Entry{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[42]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3364,7 +3849,7 @@ func (x *ListQueuesResponse_Entry) String() string {
 func (*ListQueuesResponse_Entry) ProtoMessage() {}
 
 func (x *ListQueuesResponse_Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[42]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3401,11 +3886,63 @@ func (x *ListQueuesResponse_Entry) GetOutgoing() int64 {
 	return 0
 }
 
+type DeclaredQueue_Schedule struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Spec          *ScheduleSpec          `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeclaredQueue_Schedule) Reset() {
+	*x = DeclaredQueue_Schedule{}
+	mi := &file_switchyard_v1_queue_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeclaredQueue_Schedule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeclaredQueue_Schedule) ProtoMessage() {}
+
+func (x *DeclaredQueue_Schedule) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_queue_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeclaredQueue_Schedule.ProtoReflect.Descriptor instead.
+func (*DeclaredQueue_Schedule) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{40, 0}
+}
+
+func (x *DeclaredQueue_Schedule) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *DeclaredQueue_Schedule) GetSpec() *ScheduleSpec {
+	if x != nil {
+		return x.Spec
+	}
+	return nil
+}
+
 var File_switchyard_v1_queue_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\n" +
-	"\x19switchyard/v1/queue.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1fswitchyard/v1/error_group.proto\x1a\x1eswitchyard/v1/kind_stats.proto\x1a\x1dswitchyard/v1/operation.proto\x1a\x18switchyard/v1/task.proto\x1a\x19switchyard/v1/trend.proto\"\xa2\n" +
+	"\x19switchyard/v1/queue.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1fswitchyard/v1/error_group.proto\x1a\x1eswitchyard/v1/kind_stats.proto\x1a\x1dswitchyard/v1/operation.proto\x1a\x1cswitchyard/v1/schedule.proto\x1a\x18switchyard/v1/task.proto\x1a\x19switchyard/v1/trend.proto\"\xa2\n" +
 	"\n" +
 	"\vQueueConfig\x128\n" +
 	"\n" +
@@ -3484,7 +4021,7 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x06target\x18\x01 \x01(\x05R\x06target\x12\x18\n" +
 	"\alargest\x18\x02 \x01(\x05R\alargest\x12#\n" +
 	"\rshadow_target\x18\x03 \x01(\x05R\fshadowTarget\x12\x19\n" +
-	"\badd_rate\x18\x04 \x01(\x01R\aaddRate\"\xf1\x03\n" +
+	"\badd_rate\x18\x04 \x01(\x01R\aaddRate\"\x8d\x04\n" +
 	"\x05Queue\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x122\n" +
@@ -3500,7 +4037,8 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\tpaused_at\x18\n" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\bpausedAt\x12\x1b\n" +
 	"\tpaused_by\x18\v \x01(\tR\bpausedBy\x12.\n" +
-	"\x05holds\x18\f \x03(\v2\x18.switchyard.v1.QueueHoldR\x05holds\"v\n" +
+	"\x05holds\x18\f \x03(\v2\x18.switchyard.v1.QueueHoldR\x05holds\x12\x1a\n" +
+	"\bwarnings\x18\r \x03(\tR\bwarnings\"v\n" +
 	"\tQueueHold\x12&\n" +
 	"\ffairness_key\x18\x01 \x01(\tH\x00R\vfairnessKey\x88\x01\x01\x120\n" +
 	"\x05until\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05untilB\x0f\n" +
@@ -3532,7 +4070,7 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x122\n" +
 	"\x06config\x18\x03 \x01(\v2\x1a.switchyard.v1.QueueConfigR\x06config\"A\n" +
 	"\x13CreateQueueResponse\x12*\n" +
-	"\x05queue\x18\x01 \x01(\v2\x14.switchyard.v1.QueueR\x05queue\"\x99\x02\n" +
+	"\x05queue\x18\x01 \x01(\v2\x14.switchyard.v1.QueueR\x05queue\"\xc4\x02\n" +
 	"\x12UpdateQueueRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x122\n" +
@@ -3540,7 +4078,8 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\vupdate_mask\x18\x04 \x01(\v2\x1a.google.protobuf.FieldMaskR\n" +
 	"updateMask\x12.\n" +
 	"\x13merge_fairness_keys\x18\x05 \x01(\bR\x11mergeFairnessKeys\x12.\n" +
-	"\x13merge_key_overrides\x18\x06 \x01(\bR\x11mergeKeyOverrides\"A\n" +
+	"\x13merge_key_overrides\x18\x06 \x01(\bR\x11mergeKeyOverrides\x12)\n" +
+	"\x10reset_partitions\x18\a \x01(\bR\x0fresetPartitions\"A\n" +
 	"\x13UpdateQueueResponse\x12*\n" +
 	"\x05queue\x18\x01 \x01(\v2\x14.switchyard.v1.QueueR\x05queue\"^\n" +
 	"\x12DeleteQueueRequest\x12\x1c\n" +
@@ -3719,10 +4258,49 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1a\n" +
 	"\bidentity\x18\x03 \x01(\tR\bidentity\".\n" +
 	"\x16EndWorkerPollsResponse\x12\x14\n" +
-	"\x05ended\x18\x01 \x01(\x05R\x05ended2\xde\x0f\n" +
+	"\x05ended\x18\x01 \x01(\x05R\x05ended\"\xed\x01\n" +
+	"\rDeclaredQueue\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x122\n" +
+	"\x06config\x18\x02 \x01(\v2\x1a.switchyard.v1.QueueConfigR\x06config\x12C\n" +
+	"\tschedules\x18\x03 \x03(\v2%.switchyard.v1.DeclaredQueue.ScheduleR\tschedules\x1aO\n" +
+	"\bSchedule\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12/\n" +
+	"\x04spec\x18\x02 \x01(\v2\x1b.switchyard.v1.ScheduleSpecR\x04spec\"\x81\x01\n" +
+	"\x11PlanQueuesRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x124\n" +
+	"\x06queues\x18\x02 \x03(\v2\x1c.switchyard.v1.DeclaredQueueR\x06queues\x12\x18\n" +
+	"\apreview\x18\x03 \x01(\bR\apreview\"F\n" +
+	"\x12PlanQueuesResponse\x120\n" +
+	"\x06queues\x18\x01 \x03(\v2\x18.switchyard.v1.QueuePlanR\x06queues\"\xb1\x02\n" +
+	"\tQueuePlan\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x124\n" +
+	"\x06change\x18\x02 \x01(\x0e2\x1c.switchyard.v1.PlannedChangeR\x06change\x12\x14\n" +
+	"\x05paths\x18\x03 \x03(\tR\x05paths\x126\n" +
+	"\bprevious\x18\x04 \x01(\v2\x1a.switchyard.v1.QueueConfigR\bprevious\x12\x16\n" +
+	"\x06paused\x18\x05 \x01(\bR\x06paused\x129\n" +
+	"\bwarnings\x18\x06 \x03(\v2\x1d.switchyard.v1.SettingWarningR\bwarnings\x129\n" +
+	"\tschedules\x18\a \x03(\v2\x1b.switchyard.v1.SchedulePlanR\tschedules\"\xb8\x01\n" +
+	"\fSchedulePlan\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x124\n" +
+	"\x06change\x18\x02 \x01(\x0e2\x1c.switchyard.v1.PlannedChangeR\x06change\x12\x14\n" +
+	"\x05paths\x18\x03 \x03(\tR\x05paths\x12\x14\n" +
+	"\x05owner\x18\x04 \x01(\tR\x05owner\x12\x16\n" +
+	"\x06paused\x18\x05 \x01(\bR\x06paused\x12\x1a\n" +
+	"\bwarnings\x18\x06 \x03(\tR\bwarnings\"8\n" +
+	"\x0eSettingWarning\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text*\x99\x01\n" +
+	"\rPlannedChange\x12\x1e\n" +
+	"\x1aPLANNED_CHANGE_UNSPECIFIED\x10\x00\x12\x17\n" +
+	"\x13PLANNED_CHANGE_NONE\x10\x01\x12\x19\n" +
+	"\x15PLANNED_CHANGE_CREATE\x10\x02\x12\x19\n" +
+	"\x15PLANNED_CHANGE_UPDATE\x10\x03\x12\x19\n" +
+	"\x15PLANNED_CHANGE_DELETE\x10\x042\xb1\x10\n" +
 	"\fQueueService\x12T\n" +
 	"\vCreateQueue\x12!.switchyard.v1.CreateQueueRequest\x1a\".switchyard.v1.CreateQueueResponse\x12T\n" +
-	"\vUpdateQueue\x12!.switchyard.v1.UpdateQueueRequest\x1a\".switchyard.v1.UpdateQueueResponse\x12T\n" +
+	"\vUpdateQueue\x12!.switchyard.v1.UpdateQueueRequest\x1a\".switchyard.v1.UpdateQueueResponse\x12Q\n" +
+	"\n" +
+	"PlanQueues\x12 .switchyard.v1.PlanQueuesRequest\x1a!.switchyard.v1.PlanQueuesResponse\x12T\n" +
 	"\vDeleteQueue\x12!.switchyard.v1.DeleteQueueRequest\x1a\".switchyard.v1.DeleteQueueResponse\x12Q\n" +
 	"\n" +
 	"ListQueues\x12 .switchyard.v1.ListQueuesRequest\x1a!.switchyard.v1.ListQueuesResponse\x12Z\n" +
@@ -3759,187 +4337,208 @@ func file_switchyard_v1_queue_proto_rawDescGZIP() []byte {
 	return file_switchyard_v1_queue_proto_rawDescData
 }
 
-var file_switchyard_v1_queue_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_switchyard_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_switchyard_v1_queue_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_switchyard_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
 var file_switchyard_v1_queue_proto_goTypes = []any{
-	(QueueScaling_Mode)(0),             // 0: switchyard.v1.QueueScaling.Mode
-	(*QueueConfig)(nil),                // 1: switchyard.v1.QueueConfig
-	(*KeyOverride)(nil),                // 2: switchyard.v1.KeyOverride
-	(*FairnessKey)(nil),                // 3: switchyard.v1.FairnessKey
-	(*QueueScaling)(nil),               // 4: switchyard.v1.QueueScaling
-	(*QueueScalingStatus)(nil),         // 5: switchyard.v1.QueueScalingStatus
-	(*Queue)(nil),                      // 6: switchyard.v1.Queue
-	(*QueueHold)(nil),                  // 7: switchyard.v1.QueueHold
-	(*HoldQueueRequest)(nil),           // 8: switchyard.v1.HoldQueueRequest
-	(*HoldQueueResponse)(nil),          // 9: switchyard.v1.HoldQueueResponse
-	(*SettingsChange)(nil),             // 10: switchyard.v1.SettingsChange
-	(*FairnessKeyCounts)(nil),          // 11: switchyard.v1.FairnessKeyCounts
-	(*CreateQueueRequest)(nil),         // 12: switchyard.v1.CreateQueueRequest
-	(*CreateQueueResponse)(nil),        // 13: switchyard.v1.CreateQueueResponse
-	(*UpdateQueueRequest)(nil),         // 14: switchyard.v1.UpdateQueueRequest
-	(*UpdateQueueResponse)(nil),        // 15: switchyard.v1.UpdateQueueResponse
-	(*DeleteQueueRequest)(nil),         // 16: switchyard.v1.DeleteQueueRequest
-	(*DeleteQueueResponse)(nil),        // 17: switchyard.v1.DeleteQueueResponse
-	(*ListQueuesRequest)(nil),          // 18: switchyard.v1.ListQueuesRequest
-	(*ListQueuesResponse)(nil),         // 19: switchyard.v1.ListQueuesResponse
-	(*QueueCounts)(nil),                // 20: switchyard.v1.QueueCounts
-	(*KeptCounts)(nil),                 // 21: switchyard.v1.KeptCounts
-	(*Poller)(nil),                     // 22: switchyard.v1.Poller
-	(*WorkerLoad)(nil),                 // 23: switchyard.v1.WorkerLoad
-	(*PartitionDescription)(nil),       // 24: switchyard.v1.PartitionDescription
-	(*PriorityStats)(nil),              // 25: switchyard.v1.PriorityStats
-	(*QueueStats)(nil),                 // 26: switchyard.v1.QueueStats
-	(*DescribeQueueRequest)(nil),       // 27: switchyard.v1.DescribeQueueRequest
-	(*DescribeQueueResponse)(nil),      // 28: switchyard.v1.DescribeQueueResponse
-	(*PauseQueueRequest)(nil),          // 29: switchyard.v1.PauseQueueRequest
-	(*PauseQueueResponse)(nil),         // 30: switchyard.v1.PauseQueueResponse
-	(*ResumeQueueRequest)(nil),         // 31: switchyard.v1.ResumeQueueRequest
-	(*ResumeQueueResponse)(nil),        // 32: switchyard.v1.ResumeQueueResponse
-	(*PurgeQueueRequest)(nil),          // 33: switchyard.v1.PurgeQueueRequest
-	(*PurgeQueueResponse)(nil),         // 34: switchyard.v1.PurgeQueueResponse
-	(*ListDeadTasksRequest)(nil),       // 35: switchyard.v1.ListDeadTasksRequest
-	(*ListDeadTasksResponse)(nil),      // 36: switchyard.v1.ListDeadTasksResponse
-	(*RedriveDeadTasksRequest)(nil),    // 37: switchyard.v1.RedriveDeadTasksRequest
-	(*RedriveDeadTasksResponse)(nil),   // 38: switchyard.v1.RedriveDeadTasksResponse
-	(*EndWorkerPollsRequest)(nil),      // 39: switchyard.v1.EndWorkerPollsRequest
-	(*EndWorkerPollsResponse)(nil),     // 40: switchyard.v1.EndWorkerPollsResponse
-	(*QueueScaling_Rule)(nil),          // 41: switchyard.v1.QueueScaling.Rule
-	(*FairnessKeyCounts_Count)(nil),    // 42: switchyard.v1.FairnessKeyCounts.Count
-	(*ListQueuesResponse_Entry)(nil),   // 43: switchyard.v1.ListQueuesResponse.Entry
-	nil,                                // 44: switchyard.v1.DescribeQueueResponse.OutgoingEntry
-	(*durationpb.Duration)(nil),        // 45: google.protobuf.Duration
-	(*RetryPolicy)(nil),                // 46: switchyard.v1.RetryPolicy
-	(*timestamppb.Timestamp)(nil),      // 47: google.protobuf.Timestamp
-	(*fieldmaskpb.FieldMask)(nil),      // 48: google.protobuf.FieldMask
-	(*Task)(nil),                       // 49: switchyard.v1.Task
-	(*ExplainQueueRequest)(nil),        // 50: switchyard.v1.ExplainQueueRequest
-	(*GetQueueHistoryRequest)(nil),     // 51: switchyard.v1.GetQueueHistoryRequest
-	(*ListQueueHistoriesRequest)(nil),  // 52: switchyard.v1.ListQueueHistoriesRequest
-	(*UpdateTasksRequest)(nil),         // 53: switchyard.v1.UpdateTasksRequest
-	(*GetOperationRequest)(nil),        // 54: switchyard.v1.GetOperationRequest
-	(*ListOperationsRequest)(nil),      // 55: switchyard.v1.ListOperationsRequest
-	(*StopOperationRequest)(nil),       // 56: switchyard.v1.StopOperationRequest
-	(*ListKindStatsRequest)(nil),       // 57: switchyard.v1.ListKindStatsRequest
-	(*ListErrorGroupsRequest)(nil),     // 58: switchyard.v1.ListErrorGroupsRequest
-	(*UpdateErrorGroupRequest)(nil),    // 59: switchyard.v1.UpdateErrorGroupRequest
-	(*ExplainQueueResponse)(nil),       // 60: switchyard.v1.ExplainQueueResponse
-	(*GetQueueHistoryResponse)(nil),    // 61: switchyard.v1.GetQueueHistoryResponse
-	(*ListQueueHistoriesResponse)(nil), // 62: switchyard.v1.ListQueueHistoriesResponse
-	(*UpdateTasksResponse)(nil),        // 63: switchyard.v1.UpdateTasksResponse
-	(*GetOperationResponse)(nil),       // 64: switchyard.v1.GetOperationResponse
-	(*ListOperationsResponse)(nil),     // 65: switchyard.v1.ListOperationsResponse
-	(*StopOperationResponse)(nil),      // 66: switchyard.v1.StopOperationResponse
-	(*ListKindStatsResponse)(nil),      // 67: switchyard.v1.ListKindStatsResponse
-	(*ListErrorGroupsResponse)(nil),    // 68: switchyard.v1.ListErrorGroupsResponse
-	(*UpdateErrorGroupResponse)(nil),   // 69: switchyard.v1.UpdateErrorGroupResponse
+	(PlannedChange)(0),                 // 0: switchyard.v1.PlannedChange
+	(QueueScaling_Mode)(0),             // 1: switchyard.v1.QueueScaling.Mode
+	(*QueueConfig)(nil),                // 2: switchyard.v1.QueueConfig
+	(*KeyOverride)(nil),                // 3: switchyard.v1.KeyOverride
+	(*FairnessKey)(nil),                // 4: switchyard.v1.FairnessKey
+	(*QueueScaling)(nil),               // 5: switchyard.v1.QueueScaling
+	(*QueueScalingStatus)(nil),         // 6: switchyard.v1.QueueScalingStatus
+	(*Queue)(nil),                      // 7: switchyard.v1.Queue
+	(*QueueHold)(nil),                  // 8: switchyard.v1.QueueHold
+	(*HoldQueueRequest)(nil),           // 9: switchyard.v1.HoldQueueRequest
+	(*HoldQueueResponse)(nil),          // 10: switchyard.v1.HoldQueueResponse
+	(*SettingsChange)(nil),             // 11: switchyard.v1.SettingsChange
+	(*FairnessKeyCounts)(nil),          // 12: switchyard.v1.FairnessKeyCounts
+	(*CreateQueueRequest)(nil),         // 13: switchyard.v1.CreateQueueRequest
+	(*CreateQueueResponse)(nil),        // 14: switchyard.v1.CreateQueueResponse
+	(*UpdateQueueRequest)(nil),         // 15: switchyard.v1.UpdateQueueRequest
+	(*UpdateQueueResponse)(nil),        // 16: switchyard.v1.UpdateQueueResponse
+	(*DeleteQueueRequest)(nil),         // 17: switchyard.v1.DeleteQueueRequest
+	(*DeleteQueueResponse)(nil),        // 18: switchyard.v1.DeleteQueueResponse
+	(*ListQueuesRequest)(nil),          // 19: switchyard.v1.ListQueuesRequest
+	(*ListQueuesResponse)(nil),         // 20: switchyard.v1.ListQueuesResponse
+	(*QueueCounts)(nil),                // 21: switchyard.v1.QueueCounts
+	(*KeptCounts)(nil),                 // 22: switchyard.v1.KeptCounts
+	(*Poller)(nil),                     // 23: switchyard.v1.Poller
+	(*WorkerLoad)(nil),                 // 24: switchyard.v1.WorkerLoad
+	(*PartitionDescription)(nil),       // 25: switchyard.v1.PartitionDescription
+	(*PriorityStats)(nil),              // 26: switchyard.v1.PriorityStats
+	(*QueueStats)(nil),                 // 27: switchyard.v1.QueueStats
+	(*DescribeQueueRequest)(nil),       // 28: switchyard.v1.DescribeQueueRequest
+	(*DescribeQueueResponse)(nil),      // 29: switchyard.v1.DescribeQueueResponse
+	(*PauseQueueRequest)(nil),          // 30: switchyard.v1.PauseQueueRequest
+	(*PauseQueueResponse)(nil),         // 31: switchyard.v1.PauseQueueResponse
+	(*ResumeQueueRequest)(nil),         // 32: switchyard.v1.ResumeQueueRequest
+	(*ResumeQueueResponse)(nil),        // 33: switchyard.v1.ResumeQueueResponse
+	(*PurgeQueueRequest)(nil),          // 34: switchyard.v1.PurgeQueueRequest
+	(*PurgeQueueResponse)(nil),         // 35: switchyard.v1.PurgeQueueResponse
+	(*ListDeadTasksRequest)(nil),       // 36: switchyard.v1.ListDeadTasksRequest
+	(*ListDeadTasksResponse)(nil),      // 37: switchyard.v1.ListDeadTasksResponse
+	(*RedriveDeadTasksRequest)(nil),    // 38: switchyard.v1.RedriveDeadTasksRequest
+	(*RedriveDeadTasksResponse)(nil),   // 39: switchyard.v1.RedriveDeadTasksResponse
+	(*EndWorkerPollsRequest)(nil),      // 40: switchyard.v1.EndWorkerPollsRequest
+	(*EndWorkerPollsResponse)(nil),     // 41: switchyard.v1.EndWorkerPollsResponse
+	(*DeclaredQueue)(nil),              // 42: switchyard.v1.DeclaredQueue
+	(*PlanQueuesRequest)(nil),          // 43: switchyard.v1.PlanQueuesRequest
+	(*PlanQueuesResponse)(nil),         // 44: switchyard.v1.PlanQueuesResponse
+	(*QueuePlan)(nil),                  // 45: switchyard.v1.QueuePlan
+	(*SchedulePlan)(nil),               // 46: switchyard.v1.SchedulePlan
+	(*SettingWarning)(nil),             // 47: switchyard.v1.SettingWarning
+	(*QueueScaling_Rule)(nil),          // 48: switchyard.v1.QueueScaling.Rule
+	(*FairnessKeyCounts_Count)(nil),    // 49: switchyard.v1.FairnessKeyCounts.Count
+	(*ListQueuesResponse_Entry)(nil),   // 50: switchyard.v1.ListQueuesResponse.Entry
+	nil,                                // 51: switchyard.v1.DescribeQueueResponse.OutgoingEntry
+	(*DeclaredQueue_Schedule)(nil),     // 52: switchyard.v1.DeclaredQueue.Schedule
+	(*durationpb.Duration)(nil),        // 53: google.protobuf.Duration
+	(*RetryPolicy)(nil),                // 54: switchyard.v1.RetryPolicy
+	(*timestamppb.Timestamp)(nil),      // 55: google.protobuf.Timestamp
+	(*fieldmaskpb.FieldMask)(nil),      // 56: google.protobuf.FieldMask
+	(*Task)(nil),                       // 57: switchyard.v1.Task
+	(*ScheduleSpec)(nil),               // 58: switchyard.v1.ScheduleSpec
+	(*ExplainQueueRequest)(nil),        // 59: switchyard.v1.ExplainQueueRequest
+	(*GetQueueHistoryRequest)(nil),     // 60: switchyard.v1.GetQueueHistoryRequest
+	(*ListQueueHistoriesRequest)(nil),  // 61: switchyard.v1.ListQueueHistoriesRequest
+	(*UpdateTasksRequest)(nil),         // 62: switchyard.v1.UpdateTasksRequest
+	(*GetOperationRequest)(nil),        // 63: switchyard.v1.GetOperationRequest
+	(*ListOperationsRequest)(nil),      // 64: switchyard.v1.ListOperationsRequest
+	(*StopOperationRequest)(nil),       // 65: switchyard.v1.StopOperationRequest
+	(*ListKindStatsRequest)(nil),       // 66: switchyard.v1.ListKindStatsRequest
+	(*ListErrorGroupsRequest)(nil),     // 67: switchyard.v1.ListErrorGroupsRequest
+	(*UpdateErrorGroupRequest)(nil),    // 68: switchyard.v1.UpdateErrorGroupRequest
+	(*ExplainQueueResponse)(nil),       // 69: switchyard.v1.ExplainQueueResponse
+	(*GetQueueHistoryResponse)(nil),    // 70: switchyard.v1.GetQueueHistoryResponse
+	(*ListQueueHistoriesResponse)(nil), // 71: switchyard.v1.ListQueueHistoriesResponse
+	(*UpdateTasksResponse)(nil),        // 72: switchyard.v1.UpdateTasksResponse
+	(*GetOperationResponse)(nil),       // 73: switchyard.v1.GetOperationResponse
+	(*ListOperationsResponse)(nil),     // 74: switchyard.v1.ListOperationsResponse
+	(*StopOperationResponse)(nil),      // 75: switchyard.v1.StopOperationResponse
+	(*ListKindStatsResponse)(nil),      // 76: switchyard.v1.ListKindStatsResponse
+	(*ListErrorGroupsResponse)(nil),    // 77: switchyard.v1.ListErrorGroupsResponse
+	(*UpdateErrorGroupResponse)(nil),   // 78: switchyard.v1.UpdateErrorGroupResponse
 }
 var file_switchyard_v1_queue_proto_depIdxs = []int32{
-	45, // 0: switchyard.v1.QueueConfig.lease_time:type_name -> google.protobuf.Duration
-	46, // 1: switchyard.v1.QueueConfig.retry:type_name -> switchyard.v1.RetryPolicy
-	45, // 2: switchyard.v1.QueueConfig.time_to_live:type_name -> google.protobuf.Duration
-	3,  // 3: switchyard.v1.QueueConfig.fairness_keys:type_name -> switchyard.v1.FairnessKey
-	4,  // 4: switchyard.v1.QueueConfig.scaling:type_name -> switchyard.v1.QueueScaling
-	2,  // 5: switchyard.v1.QueueConfig.key_overrides:type_name -> switchyard.v1.KeyOverride
-	45, // 6: switchyard.v1.QueueConfig.dead_max_age:type_name -> google.protobuf.Duration
-	45, // 7: switchyard.v1.QueueConfig.timeout:type_name -> google.protobuf.Duration
-	45, // 8: switchyard.v1.QueueConfig.keep_result:type_name -> google.protobuf.Duration
-	45, // 9: switchyard.v1.QueueConfig.keep_completed:type_name -> google.protobuf.Duration
-	0,  // 10: switchyard.v1.QueueScaling.mode:type_name -> switchyard.v1.QueueScaling.Mode
-	41, // 11: switchyard.v1.QueueScaling.up:type_name -> switchyard.v1.QueueScaling.Rule
-	41, // 12: switchyard.v1.QueueScaling.down:type_name -> switchyard.v1.QueueScaling.Rule
-	1,  // 13: switchyard.v1.Queue.config:type_name -> switchyard.v1.QueueConfig
-	47, // 14: switchyard.v1.Queue.created_at:type_name -> google.protobuf.Timestamp
-	47, // 15: switchyard.v1.Queue.updated_at:type_name -> google.protobuf.Timestamp
-	47, // 16: switchyard.v1.Queue.paused_at:type_name -> google.protobuf.Timestamp
-	7,  // 17: switchyard.v1.Queue.holds:type_name -> switchyard.v1.QueueHold
-	47, // 18: switchyard.v1.QueueHold.until:type_name -> google.protobuf.Timestamp
-	45, // 19: switchyard.v1.HoldQueueRequest.duration:type_name -> google.protobuf.Duration
-	47, // 20: switchyard.v1.HoldQueueResponse.until:type_name -> google.protobuf.Timestamp
-	47, // 21: switchyard.v1.SettingsChange.changed_at:type_name -> google.protobuf.Timestamp
-	1,  // 22: switchyard.v1.SettingsChange.previous:type_name -> switchyard.v1.QueueConfig
-	42, // 23: switchyard.v1.FairnessKeyCounts.top:type_name -> switchyard.v1.FairnessKeyCounts.Count
-	1,  // 24: switchyard.v1.CreateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
-	6,  // 25: switchyard.v1.CreateQueueResponse.queue:type_name -> switchyard.v1.Queue
-	1,  // 26: switchyard.v1.UpdateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
-	48, // 27: switchyard.v1.UpdateQueueRequest.update_mask:type_name -> google.protobuf.FieldMask
-	6,  // 28: switchyard.v1.UpdateQueueResponse.queue:type_name -> switchyard.v1.Queue
-	43, // 29: switchyard.v1.ListQueuesResponse.queues:type_name -> switchyard.v1.ListQueuesResponse.Entry
-	47, // 30: switchyard.v1.Poller.last_poll_at:type_name -> google.protobuf.Timestamp
-	23, // 31: switchyard.v1.Poller.load:type_name -> switchyard.v1.WorkerLoad
-	20, // 32: switchyard.v1.PartitionDescription.counts:type_name -> switchyard.v1.QueueCounts
-	26, // 33: switchyard.v1.PartitionDescription.stats:type_name -> switchyard.v1.QueueStats
-	25, // 34: switchyard.v1.PartitionDescription.priorities:type_name -> switchyard.v1.PriorityStats
-	22, // 35: switchyard.v1.PartitionDescription.pollers:type_name -> switchyard.v1.Poller
-	21, // 36: switchyard.v1.PartitionDescription.kept:type_name -> switchyard.v1.KeptCounts
-	45, // 37: switchyard.v1.PriorityStats.backlog_age:type_name -> google.protobuf.Duration
-	45, // 38: switchyard.v1.QueueStats.backlog_age:type_name -> google.protobuf.Duration
-	6,  // 39: switchyard.v1.DescribeQueueResponse.queue:type_name -> switchyard.v1.Queue
-	20, // 40: switchyard.v1.DescribeQueueResponse.counts:type_name -> switchyard.v1.QueueCounts
-	26, // 41: switchyard.v1.DescribeQueueResponse.stats:type_name -> switchyard.v1.QueueStats
-	22, // 42: switchyard.v1.DescribeQueueResponse.pollers:type_name -> switchyard.v1.Poller
-	24, // 43: switchyard.v1.DescribeQueueResponse.partitions:type_name -> switchyard.v1.PartitionDescription
-	25, // 44: switchyard.v1.DescribeQueueResponse.priorities:type_name -> switchyard.v1.PriorityStats
-	5,  // 45: switchyard.v1.DescribeQueueResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
-	1,  // 46: switchyard.v1.DescribeQueueResponse.settings:type_name -> switchyard.v1.QueueConfig
-	44, // 47: switchyard.v1.DescribeQueueResponse.outgoing:type_name -> switchyard.v1.DescribeQueueResponse.OutgoingEntry
-	10, // 48: switchyard.v1.DescribeQueueResponse.last_change:type_name -> switchyard.v1.SettingsChange
-	11, // 49: switchyard.v1.DescribeQueueResponse.fairness_keys:type_name -> switchyard.v1.FairnessKeyCounts
-	21, // 50: switchyard.v1.DescribeQueueResponse.kept:type_name -> switchyard.v1.KeptCounts
-	6,  // 51: switchyard.v1.PauseQueueResponse.queue:type_name -> switchyard.v1.Queue
-	6,  // 52: switchyard.v1.ResumeQueueResponse.queue:type_name -> switchyard.v1.Queue
-	49, // 53: switchyard.v1.ListDeadTasksResponse.tasks:type_name -> switchyard.v1.Task
-	45, // 54: switchyard.v1.QueueScaling.Rule.window:type_name -> google.protobuf.Duration
-	6,  // 55: switchyard.v1.ListQueuesResponse.Entry.queue:type_name -> switchyard.v1.Queue
-	20, // 56: switchyard.v1.ListQueuesResponse.Entry.counts:type_name -> switchyard.v1.QueueCounts
-	12, // 57: switchyard.v1.QueueService.CreateQueue:input_type -> switchyard.v1.CreateQueueRequest
-	14, // 58: switchyard.v1.QueueService.UpdateQueue:input_type -> switchyard.v1.UpdateQueueRequest
-	16, // 59: switchyard.v1.QueueService.DeleteQueue:input_type -> switchyard.v1.DeleteQueueRequest
-	18, // 60: switchyard.v1.QueueService.ListQueues:input_type -> switchyard.v1.ListQueuesRequest
-	27, // 61: switchyard.v1.QueueService.DescribeQueue:input_type -> switchyard.v1.DescribeQueueRequest
-	50, // 62: switchyard.v1.QueueService.ExplainQueue:input_type -> switchyard.v1.ExplainQueueRequest
-	51, // 63: switchyard.v1.QueueService.GetQueueHistory:input_type -> switchyard.v1.GetQueueHistoryRequest
-	52, // 64: switchyard.v1.QueueService.ListQueueHistories:input_type -> switchyard.v1.ListQueueHistoriesRequest
-	29, // 65: switchyard.v1.QueueService.PauseQueue:input_type -> switchyard.v1.PauseQueueRequest
-	31, // 66: switchyard.v1.QueueService.ResumeQueue:input_type -> switchyard.v1.ResumeQueueRequest
-	33, // 67: switchyard.v1.QueueService.PurgeQueue:input_type -> switchyard.v1.PurgeQueueRequest
-	35, // 68: switchyard.v1.QueueService.ListDeadTasks:input_type -> switchyard.v1.ListDeadTasksRequest
-	37, // 69: switchyard.v1.QueueService.RedriveDeadTasks:input_type -> switchyard.v1.RedriveDeadTasksRequest
-	53, // 70: switchyard.v1.QueueService.UpdateTasks:input_type -> switchyard.v1.UpdateTasksRequest
-	54, // 71: switchyard.v1.QueueService.GetOperation:input_type -> switchyard.v1.GetOperationRequest
-	55, // 72: switchyard.v1.QueueService.ListOperations:input_type -> switchyard.v1.ListOperationsRequest
-	56, // 73: switchyard.v1.QueueService.StopOperation:input_type -> switchyard.v1.StopOperationRequest
-	57, // 74: switchyard.v1.QueueService.ListKindStats:input_type -> switchyard.v1.ListKindStatsRequest
-	58, // 75: switchyard.v1.QueueService.ListErrorGroups:input_type -> switchyard.v1.ListErrorGroupsRequest
-	59, // 76: switchyard.v1.QueueService.UpdateErrorGroup:input_type -> switchyard.v1.UpdateErrorGroupRequest
-	8,  // 77: switchyard.v1.QueueService.HoldQueue:input_type -> switchyard.v1.HoldQueueRequest
-	39, // 78: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
-	13, // 79: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
-	15, // 80: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
-	17, // 81: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
-	19, // 82: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
-	28, // 83: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
-	60, // 84: switchyard.v1.QueueService.ExplainQueue:output_type -> switchyard.v1.ExplainQueueResponse
-	61, // 85: switchyard.v1.QueueService.GetQueueHistory:output_type -> switchyard.v1.GetQueueHistoryResponse
-	62, // 86: switchyard.v1.QueueService.ListQueueHistories:output_type -> switchyard.v1.ListQueueHistoriesResponse
-	30, // 87: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
-	32, // 88: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
-	34, // 89: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
-	36, // 90: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
-	38, // 91: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
-	63, // 92: switchyard.v1.QueueService.UpdateTasks:output_type -> switchyard.v1.UpdateTasksResponse
-	64, // 93: switchyard.v1.QueueService.GetOperation:output_type -> switchyard.v1.GetOperationResponse
-	65, // 94: switchyard.v1.QueueService.ListOperations:output_type -> switchyard.v1.ListOperationsResponse
-	66, // 95: switchyard.v1.QueueService.StopOperation:output_type -> switchyard.v1.StopOperationResponse
-	67, // 96: switchyard.v1.QueueService.ListKindStats:output_type -> switchyard.v1.ListKindStatsResponse
-	68, // 97: switchyard.v1.QueueService.ListErrorGroups:output_type -> switchyard.v1.ListErrorGroupsResponse
-	69, // 98: switchyard.v1.QueueService.UpdateErrorGroup:output_type -> switchyard.v1.UpdateErrorGroupResponse
-	9,  // 99: switchyard.v1.QueueService.HoldQueue:output_type -> switchyard.v1.HoldQueueResponse
-	40, // 100: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
-	79, // [79:101] is the sub-list for method output_type
-	57, // [57:79] is the sub-list for method input_type
-	57, // [57:57] is the sub-list for extension type_name
-	57, // [57:57] is the sub-list for extension extendee
-	0,  // [0:57] is the sub-list for field type_name
+	53, // 0: switchyard.v1.QueueConfig.lease_time:type_name -> google.protobuf.Duration
+	54, // 1: switchyard.v1.QueueConfig.retry:type_name -> switchyard.v1.RetryPolicy
+	53, // 2: switchyard.v1.QueueConfig.time_to_live:type_name -> google.protobuf.Duration
+	4,  // 3: switchyard.v1.QueueConfig.fairness_keys:type_name -> switchyard.v1.FairnessKey
+	5,  // 4: switchyard.v1.QueueConfig.scaling:type_name -> switchyard.v1.QueueScaling
+	3,  // 5: switchyard.v1.QueueConfig.key_overrides:type_name -> switchyard.v1.KeyOverride
+	53, // 6: switchyard.v1.QueueConfig.dead_max_age:type_name -> google.protobuf.Duration
+	53, // 7: switchyard.v1.QueueConfig.timeout:type_name -> google.protobuf.Duration
+	53, // 8: switchyard.v1.QueueConfig.keep_result:type_name -> google.protobuf.Duration
+	53, // 9: switchyard.v1.QueueConfig.keep_completed:type_name -> google.protobuf.Duration
+	1,  // 10: switchyard.v1.QueueScaling.mode:type_name -> switchyard.v1.QueueScaling.Mode
+	48, // 11: switchyard.v1.QueueScaling.up:type_name -> switchyard.v1.QueueScaling.Rule
+	48, // 12: switchyard.v1.QueueScaling.down:type_name -> switchyard.v1.QueueScaling.Rule
+	2,  // 13: switchyard.v1.Queue.config:type_name -> switchyard.v1.QueueConfig
+	55, // 14: switchyard.v1.Queue.created_at:type_name -> google.protobuf.Timestamp
+	55, // 15: switchyard.v1.Queue.updated_at:type_name -> google.protobuf.Timestamp
+	55, // 16: switchyard.v1.Queue.paused_at:type_name -> google.protobuf.Timestamp
+	8,  // 17: switchyard.v1.Queue.holds:type_name -> switchyard.v1.QueueHold
+	55, // 18: switchyard.v1.QueueHold.until:type_name -> google.protobuf.Timestamp
+	53, // 19: switchyard.v1.HoldQueueRequest.duration:type_name -> google.protobuf.Duration
+	55, // 20: switchyard.v1.HoldQueueResponse.until:type_name -> google.protobuf.Timestamp
+	55, // 21: switchyard.v1.SettingsChange.changed_at:type_name -> google.protobuf.Timestamp
+	2,  // 22: switchyard.v1.SettingsChange.previous:type_name -> switchyard.v1.QueueConfig
+	49, // 23: switchyard.v1.FairnessKeyCounts.top:type_name -> switchyard.v1.FairnessKeyCounts.Count
+	2,  // 24: switchyard.v1.CreateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
+	7,  // 25: switchyard.v1.CreateQueueResponse.queue:type_name -> switchyard.v1.Queue
+	2,  // 26: switchyard.v1.UpdateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
+	56, // 27: switchyard.v1.UpdateQueueRequest.update_mask:type_name -> google.protobuf.FieldMask
+	7,  // 28: switchyard.v1.UpdateQueueResponse.queue:type_name -> switchyard.v1.Queue
+	50, // 29: switchyard.v1.ListQueuesResponse.queues:type_name -> switchyard.v1.ListQueuesResponse.Entry
+	55, // 30: switchyard.v1.Poller.last_poll_at:type_name -> google.protobuf.Timestamp
+	24, // 31: switchyard.v1.Poller.load:type_name -> switchyard.v1.WorkerLoad
+	21, // 32: switchyard.v1.PartitionDescription.counts:type_name -> switchyard.v1.QueueCounts
+	27, // 33: switchyard.v1.PartitionDescription.stats:type_name -> switchyard.v1.QueueStats
+	26, // 34: switchyard.v1.PartitionDescription.priorities:type_name -> switchyard.v1.PriorityStats
+	23, // 35: switchyard.v1.PartitionDescription.pollers:type_name -> switchyard.v1.Poller
+	22, // 36: switchyard.v1.PartitionDescription.kept:type_name -> switchyard.v1.KeptCounts
+	53, // 37: switchyard.v1.PriorityStats.backlog_age:type_name -> google.protobuf.Duration
+	53, // 38: switchyard.v1.QueueStats.backlog_age:type_name -> google.protobuf.Duration
+	7,  // 39: switchyard.v1.DescribeQueueResponse.queue:type_name -> switchyard.v1.Queue
+	21, // 40: switchyard.v1.DescribeQueueResponse.counts:type_name -> switchyard.v1.QueueCounts
+	27, // 41: switchyard.v1.DescribeQueueResponse.stats:type_name -> switchyard.v1.QueueStats
+	23, // 42: switchyard.v1.DescribeQueueResponse.pollers:type_name -> switchyard.v1.Poller
+	25, // 43: switchyard.v1.DescribeQueueResponse.partitions:type_name -> switchyard.v1.PartitionDescription
+	26, // 44: switchyard.v1.DescribeQueueResponse.priorities:type_name -> switchyard.v1.PriorityStats
+	6,  // 45: switchyard.v1.DescribeQueueResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
+	2,  // 46: switchyard.v1.DescribeQueueResponse.settings:type_name -> switchyard.v1.QueueConfig
+	51, // 47: switchyard.v1.DescribeQueueResponse.outgoing:type_name -> switchyard.v1.DescribeQueueResponse.OutgoingEntry
+	11, // 48: switchyard.v1.DescribeQueueResponse.last_change:type_name -> switchyard.v1.SettingsChange
+	12, // 49: switchyard.v1.DescribeQueueResponse.fairness_keys:type_name -> switchyard.v1.FairnessKeyCounts
+	22, // 50: switchyard.v1.DescribeQueueResponse.kept:type_name -> switchyard.v1.KeptCounts
+	7,  // 51: switchyard.v1.PauseQueueResponse.queue:type_name -> switchyard.v1.Queue
+	7,  // 52: switchyard.v1.ResumeQueueResponse.queue:type_name -> switchyard.v1.Queue
+	57, // 53: switchyard.v1.ListDeadTasksResponse.tasks:type_name -> switchyard.v1.Task
+	2,  // 54: switchyard.v1.DeclaredQueue.config:type_name -> switchyard.v1.QueueConfig
+	52, // 55: switchyard.v1.DeclaredQueue.schedules:type_name -> switchyard.v1.DeclaredQueue.Schedule
+	42, // 56: switchyard.v1.PlanQueuesRequest.queues:type_name -> switchyard.v1.DeclaredQueue
+	45, // 57: switchyard.v1.PlanQueuesResponse.queues:type_name -> switchyard.v1.QueuePlan
+	0,  // 58: switchyard.v1.QueuePlan.change:type_name -> switchyard.v1.PlannedChange
+	2,  // 59: switchyard.v1.QueuePlan.previous:type_name -> switchyard.v1.QueueConfig
+	47, // 60: switchyard.v1.QueuePlan.warnings:type_name -> switchyard.v1.SettingWarning
+	46, // 61: switchyard.v1.QueuePlan.schedules:type_name -> switchyard.v1.SchedulePlan
+	0,  // 62: switchyard.v1.SchedulePlan.change:type_name -> switchyard.v1.PlannedChange
+	53, // 63: switchyard.v1.QueueScaling.Rule.window:type_name -> google.protobuf.Duration
+	7,  // 64: switchyard.v1.ListQueuesResponse.Entry.queue:type_name -> switchyard.v1.Queue
+	21, // 65: switchyard.v1.ListQueuesResponse.Entry.counts:type_name -> switchyard.v1.QueueCounts
+	58, // 66: switchyard.v1.DeclaredQueue.Schedule.spec:type_name -> switchyard.v1.ScheduleSpec
+	13, // 67: switchyard.v1.QueueService.CreateQueue:input_type -> switchyard.v1.CreateQueueRequest
+	15, // 68: switchyard.v1.QueueService.UpdateQueue:input_type -> switchyard.v1.UpdateQueueRequest
+	43, // 69: switchyard.v1.QueueService.PlanQueues:input_type -> switchyard.v1.PlanQueuesRequest
+	17, // 70: switchyard.v1.QueueService.DeleteQueue:input_type -> switchyard.v1.DeleteQueueRequest
+	19, // 71: switchyard.v1.QueueService.ListQueues:input_type -> switchyard.v1.ListQueuesRequest
+	28, // 72: switchyard.v1.QueueService.DescribeQueue:input_type -> switchyard.v1.DescribeQueueRequest
+	59, // 73: switchyard.v1.QueueService.ExplainQueue:input_type -> switchyard.v1.ExplainQueueRequest
+	60, // 74: switchyard.v1.QueueService.GetQueueHistory:input_type -> switchyard.v1.GetQueueHistoryRequest
+	61, // 75: switchyard.v1.QueueService.ListQueueHistories:input_type -> switchyard.v1.ListQueueHistoriesRequest
+	30, // 76: switchyard.v1.QueueService.PauseQueue:input_type -> switchyard.v1.PauseQueueRequest
+	32, // 77: switchyard.v1.QueueService.ResumeQueue:input_type -> switchyard.v1.ResumeQueueRequest
+	34, // 78: switchyard.v1.QueueService.PurgeQueue:input_type -> switchyard.v1.PurgeQueueRequest
+	36, // 79: switchyard.v1.QueueService.ListDeadTasks:input_type -> switchyard.v1.ListDeadTasksRequest
+	38, // 80: switchyard.v1.QueueService.RedriveDeadTasks:input_type -> switchyard.v1.RedriveDeadTasksRequest
+	62, // 81: switchyard.v1.QueueService.UpdateTasks:input_type -> switchyard.v1.UpdateTasksRequest
+	63, // 82: switchyard.v1.QueueService.GetOperation:input_type -> switchyard.v1.GetOperationRequest
+	64, // 83: switchyard.v1.QueueService.ListOperations:input_type -> switchyard.v1.ListOperationsRequest
+	65, // 84: switchyard.v1.QueueService.StopOperation:input_type -> switchyard.v1.StopOperationRequest
+	66, // 85: switchyard.v1.QueueService.ListKindStats:input_type -> switchyard.v1.ListKindStatsRequest
+	67, // 86: switchyard.v1.QueueService.ListErrorGroups:input_type -> switchyard.v1.ListErrorGroupsRequest
+	68, // 87: switchyard.v1.QueueService.UpdateErrorGroup:input_type -> switchyard.v1.UpdateErrorGroupRequest
+	9,  // 88: switchyard.v1.QueueService.HoldQueue:input_type -> switchyard.v1.HoldQueueRequest
+	40, // 89: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
+	14, // 90: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
+	16, // 91: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
+	44, // 92: switchyard.v1.QueueService.PlanQueues:output_type -> switchyard.v1.PlanQueuesResponse
+	18, // 93: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
+	20, // 94: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
+	29, // 95: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
+	69, // 96: switchyard.v1.QueueService.ExplainQueue:output_type -> switchyard.v1.ExplainQueueResponse
+	70, // 97: switchyard.v1.QueueService.GetQueueHistory:output_type -> switchyard.v1.GetQueueHistoryResponse
+	71, // 98: switchyard.v1.QueueService.ListQueueHistories:output_type -> switchyard.v1.ListQueueHistoriesResponse
+	31, // 99: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
+	33, // 100: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
+	35, // 101: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
+	37, // 102: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
+	39, // 103: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
+	72, // 104: switchyard.v1.QueueService.UpdateTasks:output_type -> switchyard.v1.UpdateTasksResponse
+	73, // 105: switchyard.v1.QueueService.GetOperation:output_type -> switchyard.v1.GetOperationResponse
+	74, // 106: switchyard.v1.QueueService.ListOperations:output_type -> switchyard.v1.ListOperationsResponse
+	75, // 107: switchyard.v1.QueueService.StopOperation:output_type -> switchyard.v1.StopOperationResponse
+	76, // 108: switchyard.v1.QueueService.ListKindStats:output_type -> switchyard.v1.ListKindStatsResponse
+	77, // 109: switchyard.v1.QueueService.ListErrorGroups:output_type -> switchyard.v1.ListErrorGroupsResponse
+	78, // 110: switchyard.v1.QueueService.UpdateErrorGroup:output_type -> switchyard.v1.UpdateErrorGroupResponse
+	10, // 111: switchyard.v1.QueueService.HoldQueue:output_type -> switchyard.v1.HoldQueueResponse
+	41, // 112: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
+	90, // [90:113] is the sub-list for method output_type
+	67, // [67:90] is the sub-list for method input_type
+	67, // [67:67] is the sub-list for extension type_name
+	67, // [67:67] is the sub-list for extension extendee
+	0,  // [0:67] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_queue_proto_init() }
@@ -3950,6 +4549,7 @@ func file_switchyard_v1_queue_proto_init() {
 	file_switchyard_v1_error_group_proto_init()
 	file_switchyard_v1_kind_stats_proto_init()
 	file_switchyard_v1_operation_proto_init()
+	file_switchyard_v1_schedule_proto_init()
 	file_switchyard_v1_task_proto_init()
 	file_switchyard_v1_trend_proto_init()
 	file_switchyard_v1_queue_proto_msgTypes[0].OneofWrappers = []any{}
@@ -3965,8 +4565,8 @@ func file_switchyard_v1_queue_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_queue_proto_rawDesc), len(file_switchyard_v1_queue_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   44,
+			NumEnums:      2,
+			NumMessages:   51,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -21,6 +21,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	QueueService_CreateQueue_FullMethodName        = "/switchyard.v1.QueueService/CreateQueue"
 	QueueService_UpdateQueue_FullMethodName        = "/switchyard.v1.QueueService/UpdateQueue"
+	QueueService_PlanQueues_FullMethodName         = "/switchyard.v1.QueueService/PlanQueues"
 	QueueService_DeleteQueue_FullMethodName        = "/switchyard.v1.QueueService/DeleteQueue"
 	QueueService_ListQueues_FullMethodName         = "/switchyard.v1.QueueService/ListQueues"
 	QueueService_DescribeQueue_FullMethodName      = "/switchyard.v1.QueueService/DescribeQueue"
@@ -52,6 +53,10 @@ const (
 type QueueServiceClient interface {
 	CreateQueue(ctx context.Context, in *CreateQueueRequest, opts ...grpc.CallOption) (*CreateQueueResponse, error)
 	UpdateQueue(ctx context.Context, in *UpdateQueueRequest, opts ...grpc.CallOption) (*UpdateQueueResponse, error)
+	// PlanQueues says which calls would make queues and their schedules match a declaration, and changes nothing.
+	// It fails if one of those calls would be refused. The metadata of the error then has "declared_queue", and as far as
+	// they apply "declared_schedule" and "field". Needs the feature "queue_files".
+	PlanQueues(ctx context.Context, in *PlanQueuesRequest, opts ...grpc.CallOption) (*PlanQueuesResponse, error)
 	// DeleteQueue deletes a queue with all its tasks. If the queue still has tasks, or an operation is
 	// moving some to it, it fails unless force is set.
 	DeleteQueue(ctx context.Context, in *DeleteQueueRequest, opts ...grpc.CallOption) (*DeleteQueueResponse, error)
@@ -127,6 +132,16 @@ func (c *queueServiceClient) UpdateQueue(ctx context.Context, in *UpdateQueueReq
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(UpdateQueueResponse)
 	err := c.cc.Invoke(ctx, QueueService_UpdateQueue_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *queueServiceClient) PlanQueues(ctx context.Context, in *PlanQueuesRequest, opts ...grpc.CallOption) (*PlanQueuesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PlanQueuesResponse)
+	err := c.cc.Invoke(ctx, QueueService_PlanQueues_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -342,6 +357,10 @@ func (c *queueServiceClient) EndWorkerPolls(ctx context.Context, in *EndWorkerPo
 type QueueServiceServer interface {
 	CreateQueue(context.Context, *CreateQueueRequest) (*CreateQueueResponse, error)
 	UpdateQueue(context.Context, *UpdateQueueRequest) (*UpdateQueueResponse, error)
+	// PlanQueues says which calls would make queues and their schedules match a declaration, and changes nothing.
+	// It fails if one of those calls would be refused. The metadata of the error then has "declared_queue", and as far as
+	// they apply "declared_schedule" and "field". Needs the feature "queue_files".
+	PlanQueues(context.Context, *PlanQueuesRequest) (*PlanQueuesResponse, error)
 	// DeleteQueue deletes a queue with all its tasks. If the queue still has tasks, or an operation is
 	// moving some to it, it fails unless force is set.
 	DeleteQueue(context.Context, *DeleteQueueRequest) (*DeleteQueueResponse, error)
@@ -408,6 +427,9 @@ func (UnimplementedQueueServiceServer) CreateQueue(context.Context, *CreateQueue
 }
 func (UnimplementedQueueServiceServer) UpdateQueue(context.Context, *UpdateQueueRequest) (*UpdateQueueResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method UpdateQueue not implemented")
+}
+func (UnimplementedQueueServiceServer) PlanQueues(context.Context, *PlanQueuesRequest) (*PlanQueuesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PlanQueues not implemented")
 }
 func (UnimplementedQueueServiceServer) DeleteQueue(context.Context, *DeleteQueueRequest) (*DeleteQueueResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteQueue not implemented")
@@ -522,6 +544,24 @@ func _QueueService_UpdateQueue_Handler(srv interface{}, ctx context.Context, dec
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(QueueServiceServer).UpdateQueue(ctx, req.(*UpdateQueueRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _QueueService_PlanQueues_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PlanQueuesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueueServiceServer).PlanQueues(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: QueueService_PlanQueues_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueueServiceServer).PlanQueues(ctx, req.(*PlanQueuesRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -900,6 +940,10 @@ var QueueService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "UpdateQueue",
 			Handler:    _QueueService_UpdateQueue_Handler,
+		},
+		{
+			MethodName: "PlanQueues",
+			Handler:    _QueueService_PlanQueues_Handler,
 		},
 		{
 			MethodName: "DeleteQueue",

@@ -302,9 +302,11 @@ type Schedule struct {
 	// The program that declares it; empty for none.
 	Owner string `protobuf:"bytes,16,opt,name=owner,proto3" json:"owner,omitempty"`
 	// Since when no instance of that program has named it in PruneSchedules, although one has left it out.
-	OmittedAt     *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=omitted_at,json=omittedAt,proto3" json:"omitted_at,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	OmittedAt *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=omitted_at,json=omittedAt,proto3" json:"omitted_at,omitempty"`
+	// The caller lacks the right "payloads", so the task is shown without any payload and headers that it may have.
+	ContentWithheld *bool `protobuf:"varint,18,opt,name=content_withheld,json=contentWithheld,proto3,oneof" json:"content_withheld,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Schedule) Reset() {
@@ -456,6 +458,13 @@ func (x *Schedule) GetOmittedAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Schedule) GetContentWithheld() bool {
+	if x != nil && x.ContentWithheld != nil {
+		return *x.ContentWithheld
+	}
+	return false
+}
+
 type PutScheduleRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -463,7 +472,7 @@ type PutScheduleRequest struct {
 	Name      string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	Spec      *ScheduleSpec          `protobuf:"bytes,4,opt,name=spec,proto3" json:"spec,omitempty"`
 	// Makes a program the owner of the schedule, with a name like that of a queue. Empty: the owner stays
-	// as it is. Needs the feature "schedule_owners".
+	// as it is. Needs the feature "schedule_owners". The owner "queue apply" stands for a file of queues; see PlanQueues.
 	Owner         string `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1466,7 +1475,7 @@ const file_switchyard_v1_schedule_proto_rawDesc = "" +
 	"\x13OVERLAP_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rOVERLAP_ALLOW\x10\x01\x12\x10\n" +
 	"\fOVERLAP_SKIP\x10\x02\x12\x13\n" +
-	"\x0fOVERLAP_REPLACE\x10\x03\"\x9e\x05\n" +
+	"\x0fOVERLAP_REPLACE\x10\x03\"\xe3\x05\n" +
 	"\bSchedule\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x12\n" +
@@ -1490,7 +1499,9 @@ const file_switchyard_v1_schedule_proto_rawDesc = "" +
 	"\bwarnings\x18\x0f \x03(\tR\bwarnings\x12\x14\n" +
 	"\x05owner\x18\x10 \x01(\tR\x05owner\x129\n" +
 	"\n" +
-	"omitted_at\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\tomittedAt\"\xa3\x01\n" +
+	"omitted_at\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\tomittedAt\x12.\n" +
+	"\x10content_withheld\x18\x12 \x01(\bH\x00R\x0fcontentWithheld\x88\x01\x01B\x13\n" +
+	"\x11_content_withheld\"\xa3\x01\n" +
 	"\x12PutScheduleRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x12\n" +
@@ -1659,6 +1670,7 @@ func file_switchyard_v1_schedule_proto_init() {
 		return
 	}
 	file_switchyard_v1_task_proto_init()
+	file_switchyard_v1_schedule_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

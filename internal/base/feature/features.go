@@ -70,6 +70,9 @@ const AbandonedPolls = "abandoned_polls"
 // CancelUnique is the feature that cancels all unfinished tasks with a unique value.
 const CancelUnique = "cancel_unique"
 
+// QueueFiles is the feature that plans the changes which make queues match a file, and resets the number of partitions.
+const QueueFiles = "queue_files"
+
 // The features that build on Steps.
 const (
 	// ParallelWaits is version 2 of journals: waits run together, and steps end in a recorded order.
@@ -206,6 +209,7 @@ var All = []Feature{
 	{RunWarnings, Sixth},
 	{LargeGathers, Sixth},
 	{CancelUnique, Sixth},
+	{QueueFiles, Sixth},
 }
 
 // Named returns the feature of a name, if this program has it.

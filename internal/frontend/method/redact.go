@@ -112,6 +112,7 @@ var scheduleTasks = &Redaction{func(id *access.Identity, _, _ string, resp any) 
 		if t := s.GetSpec().GetTask(); t != nil && !id.May(access.Payloads, s.GetNamespace(), s.GetQueue()) {
 			t.Payload, t.PayloadFormat, t.JsonBytes, t.Headers = nil, nil, false, nil
 			t.Journal = nil
+			s.ContentWithheld = new(true)
 		}
 	}
 }}

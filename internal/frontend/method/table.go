@@ -46,6 +46,7 @@ var All = []*Method{
 
 	{Name: v1.QueueService_CreateQueue_FullMethodName, Right: access.Manage, Redact: None, Action: "create queue %s"},
 	{Name: v1.QueueService_UpdateQueue_FullMethodName, Right: access.Manage, Traits: Viewer, Reserve: fanOut, Redact: None, Action: "change the settings of %s"},
+	{Name: v1.QueueService_PlanQueues_FullMethodName, Right: access.Read, Scope: ToNamespace, Traits: Viewer, Reserve: payloadPage, Redact: None},
 	{Name: v1.QueueService_DeleteQueue_FullMethodName, Right: access.Manage, Reserve: fanOut, Redact: None, Action: "delete queue %s"},
 	{Name: v1.QueueService_ListQueues_FullMethodName, Right: access.Read, Scope: ToNamespace, Traits: Viewer, Reserve: queuePage, Redact: queueNames},
 	{Name: v1.QueueService_DescribeQueue_FullMethodName, Right: access.Read, Traits: Viewer, Reserve: queueDescription, Redact: None},

@@ -98,7 +98,8 @@ type scheduleTable struct {
 	sent map[uint64]*scheduleEntry
 }
 
-func scheduleSize(s *rows.Schedule) int {
+// ScheduleSize returns what a schedule, which may be nil, counts towards Limits.ScheduleBytes.
+func ScheduleSize(s *rows.Schedule) int {
 	if s == nil {
 		return 0
 	}
@@ -114,7 +115,7 @@ func (t *scheduleTable) get(name string) *rows.Schedule {
 
 // replace does in memory what rows.Batch.ReplaceSchedule does in the store.
 func (t *scheduleTable) replace(old, s *rows.Schedule) {
-	t.bytes += scheduleSize(s) - scheduleSize(old)
+	t.bytes += ScheduleSize(s) - ScheduleSize(old)
 	e := &scheduleEntry{}
 	if old != nil {
 		e = t.byName[old.Name]
@@ -170,7 +171,7 @@ func (t *scheduleTable) dueAt() int64 {
 func (t *scheduleTable) due(now int64) (round []*rows.Schedule) {
 	for size := 0; t.dueAt() <= now && len(round) < roundSchedules && size < roundBytes; {
 		s := heap.Pop(&t.byDue).(*scheduleEntry).Schedule
-		round, size = append(round, s), size+scheduleSize(s)
+		round, size = append(round, s), size+ScheduleSize(s)
 	}
 	// They stay in the heap until they have fired, or a batch in between would store an alarm that is too late.
 	for _, s := range round {
@@ -199,7 +200,7 @@ func (c *Partition) editSchedule(r *EditSchedule) {
 	r.Pending = r.Old != nil && c.schedules.byName[r.Name].sending
 	r.New = r.Edit(r.Old, c.wall)
 	// Only growth is refused, so that schedules can still be managed after a limit was lowered.
-	switch growth := scheduleSize(r.New) - scheduleSize(r.Old); {
+	switch growth := ScheduleSize(r.New) - ScheduleSize(r.Old); {
 	case c.dropped:
 		c.answerNow(r, ErrDropped)
 	case growth > 0 && r.Old == nil && r.Quota >= 0 && int64(len(c.schedules.byName)) >= r.Quota:

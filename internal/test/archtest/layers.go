@@ -94,6 +94,7 @@ var matching = Order{In: "internal/matching", Layers: []string{
 	"feature/bulk/bulkrules protocol/apierr partition/lookups partition/readahead partition/timers feature/unique/claims",
 	`feature/dependencies/dependrules feature/failurehandlers/handlerrules feature/history/kindstats feature/keys/keygate
 		feature/schedules feature/search feature/unique observe/meter partition/wakeup`,
+	"feature/warnings",
 	"rows",
 	`routing routing/keyhome routing/placement feature/autoscale/scaling feature/limits/allowance feature/limits/slots
 		feature/messaging/delivery feature/queuelength/lengthrules feature/schedules/cron partition/heaps partition/pollers

@@ -97,5 +97,6 @@ var exercises = map[string][]exercise{
 	feature.RunWarnings:        {{begin: (*exerciser).runWarnings}},
 	feature.LargeGathers:       {{begin: (*exerciser).largeGathers}},
 	feature.CancelUnique:       {{begin: (*exerciser).cancelUnique}},
+	feature.QueueFiles:         {{begin: (*exerciser).queueFiles}},
 	feature.AbandonedPolls:     {{omitted: "no call asks for it; the tests of package matching change the owner at both levels"}},
 }

@@ -139,3 +139,13 @@ func (x *exerciser) restoreQueue() (check func()) {
 func (x *exerciser) restoreQueueIsRefused() {
 	x.refused(reason.FeatureNotEnabled, "BackupService/RestoreTasks", `"backup":"nightly"`)
 }
+
+func (x *exerciser) queueFiles() (check func()) {
+	x.create("")
+	x.putSchedule("filed", "queue apply", "0 3 * * *")
+	x.putSchedule("foreign", "another", "0 3 * * *")
+	return func() {
+		plan := x.call("QueueService/PlanQueues", `"queues":[{"name":%q}]`, x.queue)
+		x.expect(plan, `"queues":[{"schedules":[{"name":"filed","change":"PLANNED_CHANGE_DELETE"}]}]`)
+	}
+}

@@ -25,6 +25,9 @@ func doubts(spec *v1.ScheduleSpec) (all []string) {
 	if spec.StartAt != nil && spec.EndAt != nil && t.after(t.start-1) == rows.Never {
 		doubt("the schedule has no fire time between start_at and end_at")
 	}
+	if spec.Every != nil && spec.Jitter.AsDuration() > spec.Every.AsDuration() {
+		doubt("jitter is cut to the interval of %v, because no fire waits beyond the next", spec.Every.AsDuration())
+	}
 	if spec.Missed == v1.ScheduleSpec_MISSED_ALL && spec.Overlap > v1.ScheduleSpec_OVERLAP_ALLOW {
 		doubt(`missed "all" adds the missed tasks at once, so overlap skips or cancels all but one; ` +
 			"to run them one at a time, give the task a key in an ordered queue instead")
@@ -61,7 +64,7 @@ func Explain(s *v1.Schedule) {
 		return
 	}
 	s.Description = intervalWords(time.Duration(t.every))
-	s.Warnings = doubts(s.Spec)
+	s.Warnings = Warnings(s.Spec)
 	if t.cron != nil {
 		s.Description = t.cron.Words()
 	}

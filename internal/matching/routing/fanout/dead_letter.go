@@ -23,8 +23,7 @@ const maxDeadLetterChain = 16
 func (q *Queues) checkDeadLetterQueue(ctx context.Context, namespace, queue, target string) error {
 	for next, n := target, 0; next != ""; n++ {
 		if next == queue || n == maxDeadLetterChain {
-			return reason.New(codes.InvalidArgument, reason.InvalidQueueName, map[string]string{"field": "config.dead_letter_queue"},
-				"dead_letter_queue %q would form a cycle with %q, or a chain of more than %d queues; choose another queue", target, queue, maxDeadLetterChain)
+			return errDeadLetterCycle(queue, target)
 		}
 		row, err := q.GetRow(ctx, namespace, next)
 		if err != nil && reason.Of(err) != reason.QueueNotFound {
@@ -33,6 +32,11 @@ func (q *Queues) checkDeadLetterQueue(ctx context.Context, namespace, queue, tar
 		next = row.GetConfig().GetDeadLetterQueue()
 	}
 	return nil
+}
+
+func errDeadLetterCycle(queue, target string) error {
+	return reason.New(codes.InvalidArgument, reason.InvalidQueueName, map[string]string{"field": "config.dead_letter_queue"},
+		"dead_letter_queue %q would form a cycle with %q, or a chain of more than %d queues; choose another queue", target, queue, maxDeadLetterChain)
 }
 
 // loadAffected loads the partitions whose tasks the settings of a queue may release, move or remove.

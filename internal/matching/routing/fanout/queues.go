@@ -46,8 +46,9 @@ type Options struct {
 	Quota Quota
 	// Partitions is how many a new queue has that does not say. Default 4.
 	Partitions int
-	// KeepCompleted is as in partition.Limits.
+	// KeepCompleted and ScheduleBytes are as in partition.Limits.
 	KeepCompleted time.Duration
+	ScheduleBytes int
 	// Now is the wall clock, in unix nanoseconds. Nil for that of the machine.
 	Now func() int64
 	// Level is the feature level of the node; nil for the newest.
@@ -83,6 +84,7 @@ type Queues struct {
 	restored     func()
 
 	ownerRetrier, countsRetrier *retry.Retrier
+	scheduleBytes               int // Options.ScheduleBytes
 }
 
 // New makes Queues. It needs no stopping.
@@ -107,6 +109,7 @@ func New(o Options) (*Queues, error) {
 	}
 	q := &Queues{router: o.Router, peers: o.Peers, log: o.Logger, quota: o.Quota, partitions: o.Partitions, keep: o.KeepCompleted, now: o.Now, restored: o.Restored, onlyHome: o.OnlyHome}
 	q.level = o.Level
+	q.scheduleBytes = o.ScheduleBytes
 	q.namer, _ = o.Peers.(OwnerNamer)
 	var retries pace.Group
 	if o.Router != nil {
@@ -141,7 +144,7 @@ func (q *Queues) public(row *v1.StoredQueue) *v1.Queue {
 	return &v1.Queue{Namespace: row.GetNamespace(), Name: row.GetName(), Config: row.GetConfig(), Paused: row.GetPaused(),
 		CreatedAt: row.GetCreatedAt(), UpdatedAt: row.GetUpdatedAt(), WritePartitions: row.GetWritePartitions(),
 		ReadPartitions: row.GetReadPartitions(), Deleting: row.GetDeleting(), PausedAt: row.GetPausedAt(), PausedBy: row.GetPausedBy(),
-		Holds: activeHolds(row, q.now())}
+		Holds: activeHolds(row, q.now()), Warnings: q.warningTexts(row.GetConfig())}
 }
 
 // setPartitions follows a change of the configured number. More partitions are
@@ -196,6 +199,7 @@ func (q *Queues) UpdateQueue(ctx context.Context, req *v1.UpdateQueueRequest) (*
 		}
 		row.Config = config
 		q.setPartitions(row)
+		q.resetPartitions(row, req)
 		if to := row.GetConfig().GetDeadLetterQueue(); to != deadLetters {
 			if err := q.checkDeadLetterQueue(ctx, req.GetNamespace(), req.GetQueue(), to); err != nil {
 				return err
@@ -367,7 +371,7 @@ func differences(a, b protoreflect.Message, prefix string) (paths []string) {
 
 // hasPaths reports whether a path can lead into a field. Lists and durations are only replaced as a whole.
 func hasPaths(f protoreflect.FieldDescriptor) bool {
-	return f.Message() != nil && !f.IsList() && f.Message().ParentFile().Package() == f.ParentFile().Package()
+	return f.Message() != nil && !f.IsList() && !f.IsMap() && f.Message().ParentFile().Package() == f.ParentFile().Package()
 }
 
 // Peers finds the owner of any partition. Implementations are safe for concurrent

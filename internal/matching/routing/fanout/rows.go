@@ -11,7 +11,6 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/access/quota"
 	"github.com/switchyard-dev/switchyard/internal/matching/protocol/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/protocol/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -160,13 +159,7 @@ func (q *Queues) CreateRow(ctx context.Context, namespace, queue string, c *v1.Q
 	if c == nil {
 		c = &v1.QueueConfig{}
 	}
-	n := c.GetPartitions()
-	if n == 0 {
-		n = int32(q.partitions)
-		if limit, _ := q.quota(namespace, quota.Partitions); limit > 0 {
-			n = int32(min(int64(n), limit))
-		}
-	}
+	n := cmp.Or(c.GetPartitions(), q.defaultPartitions(namespace))
 	row := &v1.StoredQueue{Namespace: namespace, Name: queue, Config: c, CreatedAt: now, UpdatedAt: now, WritePartitions: n, ReadPartitions: n,
 		SequenceBase: q.sequenceBase.Load()}
 	if err := q.admitPartitions(row, 0); err != nil {
