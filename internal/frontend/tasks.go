@@ -454,5 +454,13 @@ func (l *limits) checkExtension(e *v1.ExtendLeasesRequest_Extension) error {
 	if err := checkToken(e.LeaseToken); err != nil {
 		return err
 	}
+	if e.DeferTimeout != nil {
+		if err := checkDuration(reason.InvalidDuration, "defer_timeout", e.DeferTimeout, 0, l.TimeToLive); err != nil {
+			return err
+		}
+		if Require(l.level, feature.DeferredTimeouts) != nil {
+			e.DeferTimeout = nil
+		}
+	}
 	return l.checkLease("lease_time", e.LeaseTime)
 }

@@ -244,6 +244,7 @@ func (e *Engine) PartitionExtendLeases(ctx context.Context, preq *v1.PartitionEx
 		c.Items[i].LeaseTime = x.GetLeaseTime().AsDuration()
 		c.Items[i].Begin = x.GetBegin()
 		c.Items[i].Last = x.GetLast()
+		c.Items[i].DeferTimeout = x.GetDeferTimeout().AsDuration()
 	}
 	errs, err := e.end(ctx, preq.GetHeader(), req.GetNamespace(), req.GetQueue(), c, func(i int) []byte { return xs[i].GetLeaseToken() })
 	if err != nil {

@@ -7103,7 +7103,10 @@ type ExtendLeasesRequest_Extension struct {
 	Begin bool `protobuf:"varint,3,opt,name=begin,proto3" json:"begin,omitempty"`
 	// The worker exits, but the work may go on. If the task is cancelled, it keeps its key until this
 	// lease_time is over. Ignored without the feature "remote_handlers".
-	Last          bool `protobuf:"varint,4,opt,name=last,proto3" json:"last,omitempty"`
+	Last bool `protobuf:"varint,4,opt,name=last,proto3" json:"last,omitempty"`
+	// The attempt does not time out within this time from now. It is for a task in a batch handler, whose
+	// worker enforces the timeout from the start of the call. Ignored without the feature "deferred_timeouts".
+	DeferTimeout  *durationpb.Duration `protobuf:"bytes,5,opt,name=defer_timeout,json=deferTimeout,proto3" json:"defer_timeout,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7164,6 +7167,13 @@ func (x *ExtendLeasesRequest_Extension) GetLast() bool {
 		return x.Last
 	}
 	return false
+}
+
+func (x *ExtendLeasesRequest_Extension) GetDeferTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.DeferTimeout
+	}
+	return nil
 }
 
 type ExtendLeasesResponse_Result struct {
@@ -7862,20 +7872,21 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x06Result\x12.\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x18.switchyard.v1.TaskStateR\x05state\x125\n" +
 	"\bretry_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\aretryAt\x12.\n" +
-	"\x05error\x18\x03 \x01(\v2\x18.switchyard.v1.ItemErrorR\x05error\"\xaa\x02\n" +
+	"\x05error\x18\x03 \x01(\v2\x18.switchyard.v1.ItemErrorR\x05error\"\xea\x02\n" +
 	"\x13ExtendLeasesRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12L\n" +
 	"\n" +
 	"extensions\x18\x03 \x03(\v2,.switchyard.v1.ExtendLeasesRequest.ExtensionR\n" +
-	"extensions\x1a\x90\x01\n" +
+	"extensions\x1a\xd0\x01\n" +
 	"\tExtension\x12\x1f\n" +
 	"\vlease_token\x18\x01 \x01(\fR\n" +
 	"leaseToken\x128\n" +
 	"\n" +
 	"lease_time\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\tleaseTime\x12\x14\n" +
 	"\x05begin\x18\x03 \x01(\bR\x05begin\x12\x12\n" +
-	"\x04last\x18\x04 \x01(\bR\x04last\"\xd9\x01\n" +
+	"\x04last\x18\x04 \x01(\bR\x04last\x12>\n" +
+	"\rdefer_timeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\fdeferTimeout\"\xd9\x01\n" +
 	"\x14ExtendLeasesResponse\x12D\n" +
 	"\aresults\x18\x01 \x03(\v2*.switchyard.v1.ExtendLeasesResponse.ResultR\aresults\x1a{\n" +
 	"\x06Result\x12A\n" +
@@ -8611,63 +8622,64 @@ var file_switchyard_v1_task_proto_depIdxs = []int32{
 	91,  // 157: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
 	19,  // 158: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
 	90,  // 159: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
-	91,  // 160: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
-	19,  // 161: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
-	11,  // 162: switchyard.v1.ReportProgressRequest.Report.progress:type_name -> switchyard.v1.Progress
-	10,  // 163: switchyard.v1.ReportProgressRequest.Report.checkpoint:type_name -> switchyard.v1.Value
-	91,  // 164: switchyard.v1.AwaitTasksRequest.Item.progress_after:type_name -> google.protobuf.Timestamp
-	52,  // 165: switchyard.v1.AwaitTasksResponse.Result.task:type_name -> switchyard.v1.Task
-	19,  // 166: switchyard.v1.AwaitTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	91,  // 167: switchyard.v1.EarlierAttempts.Redrive.redriven_at:type_name -> google.protobuf.Timestamp
-	17,  // 168: switchyard.v1.CancelUniqueResponse.Item.task:type_name -> switchyard.v1.TaskRef
-	4,   // 169: switchyard.v1.CancelUniqueResponse.Item.state:type_name -> switchyard.v1.TaskState
-	20,  // 170: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
-	23,  // 171: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
-	33,  // 172: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
-	35,  // 173: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
-	37,  // 174: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
-	39,  // 175: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
-	30,  // 176: switchyard.v1.TaskService.AbandonPolls:input_type -> switchyard.v1.AbandonPollsRequest
-	41,  // 177: switchyard.v1.TaskService.ReportProgress:input_type -> switchyard.v1.ReportProgressRequest
-	43,  // 178: switchyard.v1.TaskService.WatchLeases:input_type -> switchyard.v1.WatchLeasesRequest
-	45,  // 179: switchyard.v1.TaskService.AwaitTasks:input_type -> switchyard.v1.AwaitTasksRequest
-	47,  // 180: switchyard.v1.TaskService.AddAndAwait:input_type -> switchyard.v1.AddAndAwaitRequest
-	49,  // 181: switchyard.v1.TaskService.RerunTask:input_type -> switchyard.v1.RerunTaskRequest
-	56,  // 182: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
-	66,  // 183: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
-	60,  // 184: switchyard.v1.TaskService.SearchTasks:input_type -> switchyard.v1.SearchTasksRequest
-	64,  // 185: switchyard.v1.TaskService.FindTasks:input_type -> switchyard.v1.FindTasksRequest
-	62,  // 186: switchyard.v1.TaskService.CancelUnique:input_type -> switchyard.v1.CancelUniqueRequest
-	68,  // 187: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
-	70,  // 188: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
-	72,  // 189: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
-	74,  // 190: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
-	21,  // 191: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
-	29,  // 192: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
-	34,  // 193: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
-	36,  // 194: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
-	38,  // 195: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
-	40,  // 196: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
-	31,  // 197: switchyard.v1.TaskService.AbandonPolls:output_type -> switchyard.v1.AbandonPollsResponse
-	42,  // 198: switchyard.v1.TaskService.ReportProgress:output_type -> switchyard.v1.ReportProgressResponse
-	44,  // 199: switchyard.v1.TaskService.WatchLeases:output_type -> switchyard.v1.WatchLeasesResponse
-	46,  // 200: switchyard.v1.TaskService.AwaitTasks:output_type -> switchyard.v1.AwaitTasksResponse
-	48,  // 201: switchyard.v1.TaskService.AddAndAwait:output_type -> switchyard.v1.AddAndAwaitResponse
-	50,  // 202: switchyard.v1.TaskService.RerunTask:output_type -> switchyard.v1.RerunTaskResponse
-	57,  // 203: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
-	67,  // 204: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
-	61,  // 205: switchyard.v1.TaskService.SearchTasks:output_type -> switchyard.v1.SearchTasksResponse
-	65,  // 206: switchyard.v1.TaskService.FindTasks:output_type -> switchyard.v1.FindTasksResponse
-	63,  // 207: switchyard.v1.TaskService.CancelUnique:output_type -> switchyard.v1.CancelUniqueResponse
-	69,  // 208: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
-	71,  // 209: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
-	73,  // 210: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
-	75,  // 211: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
-	191, // [191:212] is the sub-list for method output_type
-	170, // [170:191] is the sub-list for method input_type
-	170, // [170:170] is the sub-list for extension type_name
-	170, // [170:170] is the sub-list for extension extendee
-	0,   // [0:170] is the sub-list for field type_name
+	90,  // 160: switchyard.v1.ExtendLeasesRequest.Extension.defer_timeout:type_name -> google.protobuf.Duration
+	91,  // 161: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
+	19,  // 162: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
+	11,  // 163: switchyard.v1.ReportProgressRequest.Report.progress:type_name -> switchyard.v1.Progress
+	10,  // 164: switchyard.v1.ReportProgressRequest.Report.checkpoint:type_name -> switchyard.v1.Value
+	91,  // 165: switchyard.v1.AwaitTasksRequest.Item.progress_after:type_name -> google.protobuf.Timestamp
+	52,  // 166: switchyard.v1.AwaitTasksResponse.Result.task:type_name -> switchyard.v1.Task
+	19,  // 167: switchyard.v1.AwaitTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	91,  // 168: switchyard.v1.EarlierAttempts.Redrive.redriven_at:type_name -> google.protobuf.Timestamp
+	17,  // 169: switchyard.v1.CancelUniqueResponse.Item.task:type_name -> switchyard.v1.TaskRef
+	4,   // 170: switchyard.v1.CancelUniqueResponse.Item.state:type_name -> switchyard.v1.TaskState
+	20,  // 171: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
+	23,  // 172: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
+	33,  // 173: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
+	35,  // 174: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
+	37,  // 175: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
+	39,  // 176: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
+	30,  // 177: switchyard.v1.TaskService.AbandonPolls:input_type -> switchyard.v1.AbandonPollsRequest
+	41,  // 178: switchyard.v1.TaskService.ReportProgress:input_type -> switchyard.v1.ReportProgressRequest
+	43,  // 179: switchyard.v1.TaskService.WatchLeases:input_type -> switchyard.v1.WatchLeasesRequest
+	45,  // 180: switchyard.v1.TaskService.AwaitTasks:input_type -> switchyard.v1.AwaitTasksRequest
+	47,  // 181: switchyard.v1.TaskService.AddAndAwait:input_type -> switchyard.v1.AddAndAwaitRequest
+	49,  // 182: switchyard.v1.TaskService.RerunTask:input_type -> switchyard.v1.RerunTaskRequest
+	56,  // 183: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
+	66,  // 184: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
+	60,  // 185: switchyard.v1.TaskService.SearchTasks:input_type -> switchyard.v1.SearchTasksRequest
+	64,  // 186: switchyard.v1.TaskService.FindTasks:input_type -> switchyard.v1.FindTasksRequest
+	62,  // 187: switchyard.v1.TaskService.CancelUnique:input_type -> switchyard.v1.CancelUniqueRequest
+	68,  // 188: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
+	70,  // 189: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
+	72,  // 190: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
+	74,  // 191: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
+	21,  // 192: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
+	29,  // 193: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
+	34,  // 194: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
+	36,  // 195: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
+	38,  // 196: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
+	40,  // 197: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
+	31,  // 198: switchyard.v1.TaskService.AbandonPolls:output_type -> switchyard.v1.AbandonPollsResponse
+	42,  // 199: switchyard.v1.TaskService.ReportProgress:output_type -> switchyard.v1.ReportProgressResponse
+	44,  // 200: switchyard.v1.TaskService.WatchLeases:output_type -> switchyard.v1.WatchLeasesResponse
+	46,  // 201: switchyard.v1.TaskService.AwaitTasks:output_type -> switchyard.v1.AwaitTasksResponse
+	48,  // 202: switchyard.v1.TaskService.AddAndAwait:output_type -> switchyard.v1.AddAndAwaitResponse
+	50,  // 203: switchyard.v1.TaskService.RerunTask:output_type -> switchyard.v1.RerunTaskResponse
+	57,  // 204: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
+	67,  // 205: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
+	61,  // 206: switchyard.v1.TaskService.SearchTasks:output_type -> switchyard.v1.SearchTasksResponse
+	65,  // 207: switchyard.v1.TaskService.FindTasks:output_type -> switchyard.v1.FindTasksResponse
+	63,  // 208: switchyard.v1.TaskService.CancelUnique:output_type -> switchyard.v1.CancelUniqueResponse
+	69,  // 209: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
+	71,  // 210: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
+	73,  // 211: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
+	75,  // 212: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
+	192, // [192:213] is the sub-list for method output_type
+	171, // [171:192] is the sub-list for method input_type
+	171, // [171:171] is the sub-list for extension type_name
+	171, // [171:171] is the sub-list for extension extendee
+	0,   // [0:171] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_task_proto_init() }

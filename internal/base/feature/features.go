@@ -73,6 +73,9 @@ const CancelUnique = "cancel_unique"
 // QueueFiles is the feature that plans the changes which make queues match a file, and resets the number of partitions.
 const QueueFiles = "queue_files"
 
+// DeferredTimeouts is the feature that lets a worker defer the timeout of a task in a batch handler.
+const DeferredTimeouts = "deferred_timeouts"
+
 // The features that build on Steps.
 const (
 	// ParallelWaits is version 2 of journals: waits run together, and steps end in a recorded order.
@@ -210,6 +213,7 @@ var All = []Feature{
 	{LargeGathers, Sixth},
 	{CancelUnique, Sixth},
 	{QueueFiles, Sixth},
+	{DeferredTimeouts, Sixth},
 }
 
 // Named returns the feature of a name, if this program has it.

@@ -191,6 +191,8 @@ func (r *reader) extension(e *v1.ExtendLeasesRequest_Extension) {
 			e.LeaseToken = r.once(&seen, 1).bytes()
 		case "leaseTime", "lease_time":
 			e.LeaseTime = r.once(&seen, 2).duration()
+		case "deferTimeout", "defer_timeout":
+			e.DeferTimeout = r.once(&seen, 5).duration()
 		default:
 			r.decline()
 		}

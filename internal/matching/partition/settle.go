@@ -61,6 +61,7 @@ type settleItem struct {
 	LeaseTime    time.Duration // for SettleExtend; 0: as long as before
 	Begin        bool          // for SettleExtend: a suspect starts now
 	Last         bool          // for SettleExtend: the worker exits, but the work may go on
+	DeferTimeout time.Duration // for SettleExtend: the attempt does not time out within this time
 	Value        *rows.Value   // the result for SettleComplete, or the checkpoint for SettleReport
 	Progress     *Progress     // for SettleReport
 	Bytes        int64         // for SettleAdmit
@@ -290,6 +291,9 @@ func (c *Partition) extend(l *heldLease, it *settleItem) {
 	if it.Begin && !l.Begun() {
 		l.SetIsolation(l.Isolation() &^ rows.NotBegun)
 		l.StartedAt = c.time()
+	}
+	if it.DeferTimeout > 0 {
+		c.deferTimeout(l, it.DeferTimeout)
 	}
 	if it.LeaseTime > 0 {
 		l.Duration = int64(it.LeaseTime)

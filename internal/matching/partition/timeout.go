@@ -28,6 +28,17 @@ func (l *heldLease) endAt(at, grace int64) int64 { return min(at-grace, l.TimesO
 // timeLeft returns for how long the worker is told that it has the lease, in nanoseconds.
 func (c *Partition) timeLeft(l *heldLease) int64 { return min(l.Deadline, l.TimesOutAt()) - c.time() }
 
+// deferTimeout lets an attempt go on for at least d. It raises the lease's copy of the timeout, in whole seconds, so that the
+// attempt keeps its start.
+func (c *Partition) deferTimeout(l *heldLease, d time.Duration) {
+	o := l.Extensions.Options()
+	needed := time.Duration(c.ranFor(l)) + d
+	if o.Timeout > 0 && time.Duration(o.Timeout) < needed {
+		o.Timeout = int64((needed + time.Second - 1).Truncate(time.Second))
+		l.Extensions = l.Extensions.WithOptions(o)
+	}
+}
+
 // timeOut fails an attempt whose worker has not answered by its timeout. Unlike an expired lease, that is final.
 func (c *Partition) timeOut(b *Batch, l *heldLease) {
 	message := fmt.Sprintf("the attempt did not end within its timeout of %v", time.Duration(l.Extensions.Options().Timeout)) + l.verdict()
