@@ -18,6 +18,10 @@ import (
 // another one becomes dead or expires. It gets that task's payload, headers,
 // priority and fairness key, and learns what has happened from Job.Failed.
 // A redrive of that task withdraws the handler unless it has started.
+//
+// If the store of an offloaded payload no longer has it, the handler runs with a
+// nil Payload, and DecodePayload returns the error. So register it with
+// Mux.HandleFunc if it must run in that case too.
 type FailureHandler struct {
 	Kind string
 	// Queue is by default the one in which the task fails.

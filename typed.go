@@ -52,6 +52,9 @@ func DecodePayload[T any](job *Job) (T, error) { return decodePayload[T](JSON, j
 
 func decodePayload[T any](codec Codec, job *Job) (T, error) {
 	var value T
+	if err := job.leased.PayloadErr(); err != nil {
+		return value, err
+	}
 	if err := codec.Unmarshal(job.Payload, &value); err != nil {
 		if job.worker != nil && job.worker.client.opts.codecs != nil {
 			err = withoutValues[T](err)

@@ -13,8 +13,13 @@ type BatchOptions struct {
 	// Size is the most tasks in one call, 1 to 1000. The default is 100.
 	Size int
 	// Wait is how long the first task waits for the batch to fill. The default is
-	// 100 ms. A task with a timeout waits for a small share of that at most.
+	// 100 ms. The timeouts of the tasks count from the start of the call.
 	Wait time.Duration
+	// RetrySingly calls the function again for each task alone if it fails for a
+	// batch, so that a bad task fails alone even if the tasks have one attempt.
+	// These calls belong to the same attempt, and share its timeout. Items that
+	// have had Done are left out, and Snooze and RetryAfter apply to all as usual.
+	RetrySingly bool
 }
 
 // BatchItem is one task in the call of a batch handler. Its result, its progress
@@ -57,7 +62,8 @@ func BatchHandler(opts BatchOptions, f func(ctx context.Context, items []*BatchI
 		}
 		return f(ctx, items)
 	}
-	return &batchHandler{worker.BatchHandler{Size: opts.Size, Wait: opts.Wait, Call: call, PanicError: program{}.PanicError}}
+	worker.ExpectBatches()
+	return &batchHandler{worker.BatchHandler{Size: opts.Size, Wait: opts.Wait, RetrySingly: opts.RetrySingly, Call: call, PanicError: program{}.PanicError}}
 }
 
 type batchHandler struct{ batches worker.BatchHandler }

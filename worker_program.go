@@ -145,6 +145,16 @@ func (v jobView) DecodePayload(ctx context.Context) error {
 	return err
 }
 
+func (v jobView) Mourns() (errorType string, ok bool) {
+	failed, err := v.job.Failed()
+	return failed.Failure.Type, err == nil
+}
+
+func (v jobView) DropPayload() {
+	v.job.Payload = nil
+	v.job.Format = FormatBytes
+}
+
 func (v jobView) Handle(ctx context.Context) error {
 	return v.job.worker.handler.HandleTask(ctx, v.job)
 }

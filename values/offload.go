@@ -4,20 +4,27 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
+	"io/fs"
 	"strings"
 	"time"
 
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/internal/base/envelope"
+	"github.com/switchyard-dev/switchyard/internal/client/valuecodec"
 )
 
 // A Store keeps large values. It must be safe for concurrent use. A name is the
 // SHA-256 of its data, as 64 hexadecimal digits. Switchyard deletes nothing.
+// The context of a call ends with its timeout.
 type Store interface {
 	// Put returns when the data is durable. It is also called for a name that
 	// exists, whose time until expiry must then start again.
 	Put(ctx context.Context, name string, data []byte) error
+	// Get returns an error that matches fs.ErrNotExist, or no data, if the store
+	// works and does not have the name. A task then waits until it is a day old.
+	// After any other error, it waits without limit.
 	Get(ctx context.Context, name string) ([]byte, error)
 }
 
@@ -77,14 +84,24 @@ func (o *offload) Decode(ctx context.Context, reference []byte) ([]byte, error) 
 	}
 	data, err := o.call(ctx, func(ctx context.Context) ([]byte, error) { return o.store.Get(ctx, name) })
 	switch {
+	case isMissing(err, name):
+		return nil, fmt.Errorf("get %s: %w: %w", name, valuecodec.ErrMissing, err)
 	case err != nil:
 		return nil, fmt.Errorf("get %s: %w", name, err)
 	case len(data) == 0:
-		return nil, fmt.Errorf("get %s: the store has returned nothing", name)
+		return nil, fmt.Errorf("get %s: %w: it has returned nothing", name, valuecodec.ErrMissing)
 	case nameOf(data) != name:
 		return nil, fmt.Errorf("%w: what the store has as %s does not have that hash", switchyard.ErrInvalidEnvelope, name)
 	}
 	return data, nil
+}
+
+// isMissing reports whether an error says that a value does not exist, and not some other file, such as the store's directory.
+func isMissing(err error, name string) bool {
+	if file, ok := errors.AsType[*fs.PathError](err); ok && !strings.Contains(file.Path, name) {
+		return false
+	}
+	return errors.Is(err, fs.ErrNotExist)
 }
 
 // call returns in time even if the store ignores its context, as a stalled mount does.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"io/fs"
 
 	"github.com/minio/minio-go/v7"
 )
@@ -27,5 +28,9 @@ func (s Store) Get(ctx context.Context, name string) ([]byte, error) {
 		return nil, err
 	}
 	defer object.Close()
-	return io.ReadAll(object)
+	data, err := io.ReadAll(object)
+	if minio.ToErrorResponse(err).Code == "NoSuchKey" {
+		return nil, fs.ErrNotExist
+	}
+	return data, err
 }

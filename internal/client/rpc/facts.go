@@ -40,6 +40,8 @@ const (
 	FeatureRunWarnings     = "run_warnings"
 	FeatureLargeGathers    = "large_gathers"
 	FeatureCancelUnique    = "cancel_unique"
+
+	FeatureDeferredTimeouts = "deferred_timeouts"
 )
 
 const (

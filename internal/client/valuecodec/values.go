@@ -15,6 +15,9 @@ import (
 // ErrUnavailable marks the errors that another try may not repeat.
 var ErrUnavailable = errors.New("the value is unavailable")
 
+// ErrMissing marks the errors of a store that works, and does not have a value.
+var ErrMissing = errors.New("the store no longer has it")
+
 // IsZero reports whether there is no value. An empty value is still a value.
 func (v Value) IsZero() bool {
 	return v.Data == nil && v.Format == v1.PayloadFormat_PAYLOAD_FORMAT_UNSPECIFIED

@@ -41,10 +41,12 @@ type LeasedTask struct {
 	Format                                v1.PayloadFormat
 	Sequence                              uint64
 	Timeout                               time.Duration
-	Checkpoint                            *v1.Value
-	After                                 []*v1.TaskRef
-	Journal                               *v1.Journal
-	Suspect, Alone, AfterIncomplete       bool
+	// Age is the time since AddedAt, by the server's clock.
+	Age                             time.Duration
+	Checkpoint                      *v1.Value
+	After                           []*v1.TaskRef
+	Journal                         *v1.Journal
+	Suspect, Alone, AfterIncomplete bool
 }
 
 // WholePollBytes is the size up to which a response is kept as one piece.
@@ -89,6 +91,7 @@ func (r *PollResponse) Decode(data []byte, to Receiver) error {
 		var task LeasedTask
 		deadline, err := task.decode(item)
 		if err == nil {
+			task.Age = serverTime.Sub(task.AddedAt)
 			to.Receive(task, deadline.Sub(serverTime))
 		}
 		return err

@@ -2,22 +2,28 @@ package worker
 
 import (
 	"context"
+	"errors"
+	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/client/taskerr"
+	"github.com/switchyard-dev/switchyard/internal/client/valuecodec"
 )
 
 // BatchHandler passes several jobs to one call; see switchyard.BatchHandler.
 type BatchHandler struct {
-	Size int
-	Wait time.Duration
+	Size        int
+	Wait        time.Duration
+	RetrySingly bool
 	// Call must not change or keep items.
 	Call func(ctx context.Context, items []*BatchItem) error
 	// PanicError is as in Program.
 	PanicError func(value any) error
+
+	warnedOfOneAttempt, warnedOfShortWait sync.Once
 }
 
 // BatchItem is one job in such a call.
@@ -25,6 +31,7 @@ type BatchItem struct {
 	// View is the *switchyard.BatchItem, and Ctx the context of the job's handler.
 	View     any
 	Ctx      context.Context
+	job      *Job
 	err      error
 	answered bool
 }
@@ -47,10 +54,11 @@ type (
 func (h *BatchHandler) Handle(item *BatchItem, own *Job) error {
 	ctx := item.Ctx
 	if own == nil || own.slot == nil || own.slot.inGroup || own.alone || (own.Attempt() > 1 && own.LastAttempt()) {
-		h.run(ctx, []*BatchItem{item})
+		_ = h.run(ctx, []*BatchItem{item}) // The item has it.
 		return item.err
 	}
 	w := own.source.worker
+	item.job = own
 	if gather, ok := w.jobsCtx.Value(gatherKey{}).(gatherFunc); ok {
 		item.err = taskerr.ErrRelease // if the test ends first
 		gather(h, h.Size, item, func(gathered []any) {
@@ -62,9 +70,11 @@ func (h *BatchHandler) Handle(item *BatchItem, own *Job) error {
 		})
 		return item.err
 	}
+	h.warnOfOneAttempt(w, own)
 	// Like any task that waits in the worker, it is handed back if the handlers stay busy.
 	fill, maxWait := h.Wait, h.Wait+LongestSilence
-	if own.timeout > 0 {
+	if own.timeout > 0 && !own.pauseTimeout(ctx) {
+		h.warnOfShortWait(ctx, w, own)
 		maxWait = min(maxWait, time.Until(own.startBy()))
 		fill = min(fill, maxWait/2)
 	}
@@ -83,14 +93,37 @@ func (h *BatchHandler) Handle(item *BatchItem, own *Job) error {
 	case <-w.limit.allStuck():
 	}
 	if w.batches.leave(w, b, item) {
+		own.restartTimeout(time.Now(), time.Time{})
 		return why
 	}
 	<-b.done
 	return item.err
 }
 
-// run calls the function, and gives each item its answer.
-func (h *BatchHandler) run(ctx context.Context, items []*BatchItem) {
+func (h *BatchHandler) warnOfOneAttempt(w *Worker, job *Job) {
+	if h.RetrySingly || h.Size == 1 || job.MaxAttempts() != 1 {
+		return
+	}
+	h.warnedOfOneAttempt.Do(func() {
+		w.log.Write(slog.LevelWarn, "one attempt "+job.Kind(),
+			"batched tasks have one attempt, so one bad task can kill its whole batch; set RetrySingly, or give them more attempts", "kind", job.Kind())
+	})
+}
+
+// warnOfShortWait is for a job whose timeout runs while it waits.
+func (h *BatchHandler) warnOfShortWait(ctx context.Context, w *Worker, job *Job) {
+	most := job.timeout / timeoutShare / 2
+	if h.Size == 1 || h.Wait <= most || ctx.Err() != nil {
+		return
+	}
+	h.warnedOfShortWait.Do(func() {
+		w.log.Write(slog.LevelWarn, "short wait "+job.Kind(),
+			"a timeout shortens the wait of a batch until the server is upgraded", "kind", job.Kind(), "wait", h.Wait, "timeout", job.timeout, "at_most", most)
+	})
+}
+
+// run calls the function, gives each item its answer, and returns the error of the call.
+func (h *BatchHandler) run(ctx context.Context, items []*BatchItem) error {
 	err := errGoexit // in case the call does not return
 	// The function gets a goroutine of its own, because it may end it.
 	var call sync.WaitGroup
@@ -108,6 +141,31 @@ func (h *BatchHandler) run(ctx context.Context, items []*BatchItem) {
 			item.err = err
 		}
 	}
+	return err
+}
+
+// runSingly calls the function again for each item that has only the error of its batch.
+func (h *BatchHandler) runSingly(ctx context.Context, items []*BatchItem) {
+	for _, item := range items {
+		if item.answered {
+			continue
+		}
+		item.err = item.Ctx.Err()
+		if item.err != nil {
+			continue
+		}
+		item.job.SetResult(valuecodec.Value{})
+		ctx, cancel := context.WithCancelCause(ctx)
+		stop := context.AfterFunc(item.Ctx, func() { cancel(context.Cause(item.Ctx)) })
+		_ = h.run(ctx, []*BatchItem{item}) // The item has it.
+		stop()
+		cancel(nil)
+	}
+}
+
+// mayBeOfOneItem reports whether a call has failed, and has not just asked to wait.
+func (w *Worker) mayBeOfOneItem(err error) bool {
+	return err != nil && !errors.Is(err, taskerr.ErrRelease) && w.program.Describe(err).RetryDelay == nil
 }
 
 // park puts a new slot in the place of s, which goes when its job has ended.
@@ -121,12 +179,18 @@ func (w *Worker) park(s *slot) {
 // batches has the batches of a worker that are filling.
 type batches struct {
 	mu      sync.Mutex
-	filling map[*BatchHandler]*taskBatch
+	filling map[batchKey]*taskBatch
+}
+
+// batchKey is the same for tasks that can share a call. One without a timeout could keep the others in it for ever.
+type batchKey struct {
+	handler *BatchHandler
+	timed   bool
 }
 
 // taskBatch is the tasks of one call. It fills, waits for a slot, and runs. Until then, it belongs to batches.mu.
 type taskBatch struct {
-	handler *BatchHandler
+	batchKey
 	items   []*BatchItem
 	fillBy  time.Time
 	timer   *time.Timer
@@ -138,15 +202,17 @@ type taskBatch struct {
 func (bs *batches) join(w *Worker, h *BatchHandler, item *BatchItem, fill time.Duration) *taskBatch {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
-	b, fillBy := bs.filling[h], time.Now().Add(fill)
+	key := batchKey{h, item.job.timeout > 0}
+	b := bs.filling[key]
+	fillBy := time.Now().Add(fill)
 	if b == nil {
-		b = &taskBatch{handler: h, fillBy: fillBy, done: make(chan struct{})}
+		b = &taskBatch{batchKey: key, fillBy: fillBy, done: make(chan struct{})}
 		b.timer = time.AfterFunc(fill, func() {
 			bs.mu.Lock()
 			defer bs.mu.Unlock()
 			bs.close(w, b)
 		})
-		bs.filling[h] = b
+		bs.filling[key] = b
 		w.jobs.want(h.Size - 1)
 	} else {
 		if fillBy.Before(b.fillBy) {
@@ -170,7 +236,7 @@ func (bs *batches) leave(w *Worker, b *taskBatch, item *BatchItem) bool {
 		return false
 	}
 	b.items = slices.DeleteFunc(b.items, func(other *BatchItem) bool { return other == item })
-	if bs.filling[b.handler] == b {
+	if bs.filling[b.batchKey] == b {
 		w.jobs.want(1)
 		if len(b.items) == 0 {
 			bs.close(w, b)
@@ -181,10 +247,10 @@ func (bs *batches) leave(w *Worker, b *taskBatch, item *BatchItem) bool {
 
 // close lets a batch wait for a slot. Called with mu held.
 func (bs *batches) close(w *Worker, b *taskBatch) {
-	if bs.filling[b.handler] != b {
+	if bs.filling[b.batchKey] != b {
 		return
 	}
-	delete(bs.filling, b.handler)
+	delete(bs.filling, b.batchKey)
 	b.timer.Stop()
 	w.jobs.want(len(b.items) - b.handler.Size)
 	if len(b.items) > 0 {
@@ -197,8 +263,21 @@ func (bs *batches) run(w *Worker, b *taskBatch) {
 	b.started = true
 	bs.mu.Unlock()
 	defer close(b.done)
+	if b.timed {
+		restartTimeouts(b.items, time.Now())
+	}
 	if len(b.items) > 0 {
 		b.handler.runTogether(w, b.items)
+	}
+}
+
+func restartTimeouts(items []*BatchItem, now time.Time) {
+	var longest time.Duration
+	for _, item := range items {
+		longest = max(longest, item.job.timeout)
+	}
+	for _, item := range items {
+		item.job.restartTimeout(now, now.Add(longest))
 	}
 }
 
@@ -219,5 +298,10 @@ func (h *BatchHandler) runTogether(w *Worker, items []*BatchItem) {
 		ctx = w.limit.begin(ctx, call)
 		defer w.limit.end(call)
 	}
-	h.run(ctx, items)
+	err := h.run(ctx, items)
+	if h.RetrySingly && len(items) > 1 && ctx.Err() == nil && w.mayBeOfOneItem(err) {
+		kind := items[0].job.Kind()
+		w.log.Write(slog.LevelWarn, "batch "+kind, "a batch has failed; retrying its tasks singly", "kind", kind, "tasks", len(items), "error", err)
+		h.runSingly(ctx, items)
+	}
 }

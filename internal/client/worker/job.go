@@ -26,6 +26,8 @@ type Job struct {
 	removed bool
 	// These are as in LeasedTask.
 	suspect, alone, afterIncomplete bool
+	// old says that the task was added at least missingValueTime ago.
+	old bool
 	// unstarted is set by jobLease.MarkUnstarted.
 	unstarted bool
 	source    *source
@@ -51,6 +53,8 @@ type Job struct {
 type jobExtras struct {
 	result, checkpoint valuecodec.Value
 	after              []*v1.TaskRef
+	// payloadErr says why a failure handler runs without its payload.
+	payloadErr error
 	// run is set for a turn of a batch handler, which waits for a slot like a job.
 	run func()
 }
@@ -67,6 +71,7 @@ func (j *Job) take(t *wire.LeasedTask) {
 	j.Fill(*t)
 	j.timeout = t.Timeout
 	j.token = t.Token
+	j.old = t.Age >= missingValueTime
 	j.journal = t.Journal
 	j.suspect = t.Suspect
 	j.alone = t.Alone

@@ -31,6 +31,8 @@ type extension struct {
 	lease time.Duration
 	// asked is the lease time in the request, or 0 for the same as before.
 	asked time.Duration
+	// deferTimeout is that of the request, or 0.
+	deferTimeout time.Duration
 }
 
 // startRenewer starts the lease renewer and the watcher, and returns the function that ends them.
@@ -126,7 +128,7 @@ func (w *Worker) dueExtensions(now time.Time) map[extensionGroup][]extension {
 	w.slots.each(func(s *slot) {
 		switch {
 		case s.lost != nil && !cancelled(s.lost):
-		case s.lost == nil && !s.unrenewed && !now.Before(s.job.deadline) && !s.job.leasedToTimeout():
+		case s.lost == nil && !s.unrenewed && !now.Before(s.job.deadline) && !s.leasedToTimeout():
 			// Another worker may have the task by now. But the lease may also have outlasted an outage, so
 			// extensions go on, and the outcome is still reported.
 			s.unrenewed = true
@@ -137,7 +139,7 @@ func (w *Worker) dueExtensions(now time.Time) map[extensionGroup][]extension {
 			if s.extensionFailed {
 				to.partition = partitionOf(s.job.token)
 			}
-			due[to] = append(due[to], extension{s, s.job, s.job.lease, cmp.Or(s.leaseTime, w.opts.LeaseTime)})
+			due[to] = append(due[to], extension{s, s.job, s.job.lease, cmp.Or(s.leaseTime, w.opts.LeaseTime), s.timeoutToDefer()})
 		}
 	})
 	return due
@@ -153,8 +155,9 @@ func (w *Worker) extend(ctx context.Context, queue string, batch []extension) {
 	timeout := batch[0].lease
 	for i, e := range batch {
 		request.Extensions[i] = &v1.ExtendLeasesRequest_Extension{
-			LeaseToken: e.job.token,
-			LeaseTime:  wire.Duration(e.asked),
+			LeaseToken:   e.job.token,
+			LeaseTime:    wire.Duration(e.asked),
+			DeferTimeout: wire.Duration(e.deferTimeout),
 		}
 		timeout = min(timeout, e.lease)
 	}
@@ -195,6 +198,9 @@ func (w *Worker) extended(e extension, err error, lost bool, start time.Time) {
 		// The lease began anew after start, so this is the careful reckoning.
 		e.job.deadline = start.Add(e.lease)
 		s.extendAt = start.Add(untilExtension(e.lease))
+		if e.deferTimeout != s.timeoutToDefer() { // It has joined a batch meanwhile.
+			s.extendAt = start
+		}
 		// If the task's partition has a new owner, that has no progress.
 		s.progress.unsent = s.progress.set
 	default:
@@ -232,6 +238,7 @@ type slot struct {
 	groupHost *slot
 	// leaseTime, unless 0, replaces that of the worker for this job.
 	leaseTime time.Duration
+	batch     batchTimeout
 	// begun is false while a suspect waits for its turn.
 	begun bool
 	// resume lets other tasks go on after one that runs alone.
@@ -242,6 +249,9 @@ type slot struct {
 	// parked says that its job waits in a batch or is stuck, and that another slot has taken its place.
 	parked atomic.Bool
 }
+
+// leasedToTimeout is as for its job. Called with mu held.
+func (s *slot) leasedToTimeout() bool { return !s.batch.paused && s.job.leasedToTimeout() }
 
 // cancelled reports whether a lease was lost because its task was removed. The server then keeps the task's slot for as
 // long as the worker extends the lease, or until it releases it.

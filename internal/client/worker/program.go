@@ -43,6 +43,9 @@ type View interface {
 	// Enveloped reports whether the payload was encoded by value codecs, and DecodePayload passes it through those of the client.
 	Enveloped() bool
 	DecodePayload(ctx context.Context) error
+	// Mourns returns the type of the error of the task whose failure the job handles, if it is a failure handler.
+	Mourns() (errorType string, ok bool)
+	DropPayload()
 	// Handle calls the handler.
 	Handle(ctx context.Context) error
 }

@@ -73,6 +73,7 @@ func (s *slot) begin(job *Job) context.Context {
 	s.leaseTime = 0
 	s.unrenewed = false
 	s.extensionFailed = false
+	s.batch = batchTimeout{}
 	return ctx
 }
 
@@ -97,7 +98,7 @@ func (w *Worker) call(ctx context.Context, job *Job) (err error) {
 }
 
 func (w *Worker) handleInTime(ctx context.Context, job *Job) error {
-	ctx, cancel := context.WithDeadlineCause(ctx, job.received.Add(job.timeout), taskerr.ErrAttemptTimedOut)
+	ctx, cancel := job.withTimeout(ctx)
 	defer cancel()
 	err := w.handle(ctx, job)
 	if context.Cause(ctx) == taskerr.ErrAttemptTimedOut {

@@ -70,11 +70,14 @@ func noteSlotAwait(ctx context.Context, isIn func(queue string) bool) (done func
 
 // overdue returns by how much the slot's handler has exceeded its timeout. Like waits, it is called with mu held.
 func (s *slot) overdue(now time.Time) time.Duration {
-	if s.job.timeout == 0 || !s.begun || s.inGroup {
+	if s.job.timeout == 0 || !s.begun || s.inGroup || s.batch.paused {
 		return 0
 	}
 	if r := s.recorder.Load(); r != nil && r.disk.excuses(s.job.timeout, now) {
 		return 0
+	}
+	if !s.batch.callEnds.IsZero() { // Until then, its retry would run beside the call.
+		return now.Sub(s.batch.callEnds)
 	}
 	return now.Sub(s.job.received) - s.job.timeout
 }

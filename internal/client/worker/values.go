@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/client/taskerr"
 	"github.com/switchyard-dev/switchyard/internal/client/valuecodec"
@@ -22,6 +23,8 @@ const (
 	encodeRetryTime = time.Minute
 	// unavailableDelay is how long a task waits instead of dying of a value that cannot be read.
 	unavailableDelay = 10 * time.Second
+	// missingValueTime is the age up to which a task also waits for a value that its store does not have.
+	missingValueTime = 24 * time.Hour
 )
 
 // decodeJob decodes the payload and the checkpoint of a job.
@@ -36,6 +39,11 @@ func (w *Worker) decodeJob(ctx context.Context, job *Job) error {
 	ctx, cancel := job.readContext(ctx)
 	defer cancel()
 	err := job.DecodePayload(ctx)
+	if err != nil && job.mournsWithoutPayload(err) {
+		job.DropPayload()
+		job.extras().payloadErr = taskerr.Unread{Err: err}
+		err = nil
+	}
 	if err == nil && job.more != nil {
 		job.more.checkpoint, err = codecs.Read(ctx, "the checkpoint", job.more.checkpoint)
 	}
@@ -43,6 +51,20 @@ func (w *Worker) decodeJob(ctx context.Context, job *Job) error {
 		return taskerr.Unread{Err: err}
 	}
 	return nil
+}
+
+// mournsWithoutPayload reports whether the job is a failure handler whose payload, which is that of the failed task, is gone.
+func (j *Job) mournsWithoutPayload(err error) bool {
+	errorType, mourns := j.Mourns()
+	return mourns && errors.Is(err, valuecodec.ErrMissing) && (errorType == api.ErrorValueUnavailable || j.old)
+}
+
+// PayloadErr returns why the job runs without its payload, if it does. It works on nil.
+func (j *Job) PayloadErr() error {
+	if j == nil || j.more == nil {
+		return nil
+	}
+	return j.more.payloadErr
 }
 
 // readContext ends before the attempt does, so that a store that hangs is reported as such, and not as the handler's timeout.
@@ -59,6 +81,9 @@ func (j *Job) hasCodecs() bool { return j.source.worker.client.Codecs != nil }
 func (w *Worker) postponeIfUnreadable(job *Job, err error) error {
 	_, unread := errors.AsType[taskerr.Unread](err)
 	if !unread || !errors.Is(err, valuecodec.ErrUnavailable) || !job.LastAttempt() {
+		return err
+	}
+	if job.old && errors.Is(err, valuecodec.ErrMissing) {
 		return err
 	}
 	w.log.Write(slog.LevelWarn, "unavailable value", "cannot read a task's value; the task keeps its last attempt", "id", job.ID(), "kind", job.Kind(), "err", err)

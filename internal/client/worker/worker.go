@@ -103,7 +103,7 @@ func New(client *rpc.Client, queues []Queue, program Program, opts Options) *Wor
 		log:      eventlog.Log{Logger: opts.Logger.With("queue", strings.Join(names, ","))},
 		now:      make(chan struct{}),
 		stopping: make(chan struct{}),
-		batches:  batches{filling: map[*BatchHandler]*taskBatch{}},
+		batches:  batches{filling: map[batchKey]*taskBatch{}},
 		fatal:    make(chan error, 1),
 		shorter:  make(chan struct{}, 1),
 	}

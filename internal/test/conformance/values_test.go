@@ -2,6 +2,7 @@ package conformance
 
 import (
 	"encoding/json"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -180,5 +181,72 @@ func TestValues_aStoreThatHangsIsNoTimeoutOfTheHandler(t *testing.T) {
 		s.until(id, "names the store", func(task *switchyard.TaskInfo) bool {
 			return task.Failure != nil && task.Failure.Type == switchyard.FailureValueUnavailable
 		})
+	})
+}
+
+func TestValues_onlyAValueThatItsStoreHasLostEndsItsTask(t *testing.T) {
+	large := strings.Repeat("x", 50_000)
+	each(t, func(s *scene) {
+		s = newScene(s.T, s.language, harness.StartDev(s.T, "--memory", "--test-clock"))
+		with := settings{valueKeys: oldKey, store: filepath.Join(s.TempDir(), "values")}
+		producer := s.adapter(with)
+		worker := s.worker(with)
+		stepValue := s.script(step("large", large), receive("go"))
+		signal := s.script(receive("go"))
+		parent := producer.add(echo(large))
+		s.ends(parent, switchyard.TaskCompleted, 1)
+		stepValue.waitsAt("go")
+		signal.waitsAt("go")
+		worker.stop()
+		stepValue.signal("go", 1)
+		require.Empty(s, producer.signal(signal.id, "go", large).Error)
+		payload := producer.add(task{Kind: "echo", Payload: object{"value": large}, OnFailure: "alert"})
+		dependent := s.add("gather", object{}, switchyard.Task{JSON: true, After: []switchyard.TaskRef{{Queue: queue, ID: parent}}})
+		locked := s.adapter(settings{valueKeys: newKey}).add(echo(1))
+		lost := []string{payload, stepValue.id, signal.id}
+
+		advance := func(by string) {
+			_, err := s.server.Run(s.Context(), "clock", "--advance", by)
+			require.NoError(s, err)
+		}
+		// waits runs a worker until it has put off each task, which must be in its last attempt.
+		waits := func(ids ...string) {
+			s.Helper()
+			due := map[string]time.Time{}
+			for _, id := range ids {
+				due[id] = s.get(id).RunAt
+			}
+			worker := s.worker(with)
+			for _, id := range ids {
+				task := s.until(id, "is put off", func(task *switchyard.TaskInfo) bool {
+					putOff := task.Attempt == 2 && task.State != switchyard.TaskLeased && task.RunAt.Sub(task.Attempts[1].EndedAt) >= 10*time.Second
+					return hasEnded(task) || (putOff && task.RunAt.Sub(due[id]) >= 10*time.Second)
+				})
+				require.False(s, hasEnded(task), "%s: %+v", task.Kind, task.Failure)
+			}
+			worker.stop()
+		}
+
+		require.NoError(s, os.RemoveAll(with.store))
+		require.NoError(s, os.Mkdir(with.store, 0o700))
+		waits(lost...) // They are young.
+		require.NoError(s, os.Remove(with.store))
+		advance("25h")
+		waits(lost...) // The store is down.
+		require.NoError(s, os.Mkdir(with.store, 0o700))
+		advance("1m")
+		waits(locked)
+		s.worker(with)
+		for _, id := range append(lost, dependent) {
+			task := s.ended(id)
+			require.Equal(s, switchyard.TaskDead, task.State)
+			require.Contains(s, task.LastError, "no longer has")
+		}
+		handler := s.get(payload).FailureHandler.ID
+		await.NoError(s, "the failure handler exists", func() error {
+			_, err := s.client.Get(s.Context(), queue, handler)
+			return err
+		})
+		require.JSONEq(s, `"ValueUnavailable"`, string(producer.do("await", handler).Result))
 	})
 }

@@ -6,12 +6,13 @@ import ctypes
 import os
 import signal
 import time
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from decimal import Decimal
 from typing import Any
 
-from switchyard_sdk import App, HoldFairnessKey, HoldQueue, NotRetryable, RetryAfter, Snooze, current_job
+from switchyard_sdk import App, BatchItem, HoldFairnessKey, HoldQueue, NotRetryable, RetryAfter, Snooze, current_job
 from switchyard_sdk.values import Encryption, Offload, ValueCodec
 
 from .script import script, script_async
@@ -151,3 +152,25 @@ def gather() -> list[Any]:
 @app.task
 def nest(value: Any) -> Any:
     return echo.add(value).result()
+
+
+@app.task
+def alert() -> str:
+    return current_job().failed.type
+
+
+async def batch(items: Sequence[BatchItem[dict[str, Any]]]) -> list[int]:
+    for item in items:
+        if "message" in item.payload:
+            raise RuntimeError(item.payload["message"])
+        if "seconds" in item.payload:
+            raise Snooze(item.payload["seconds"])
+        if "file" in item.payload:
+            item.job.progress(0.5, str(os.getpid()))
+            while not os.path.exists(item.payload["file"]):  # noqa: ASYNC110, ASYNC240
+                await asyncio.sleep(0.02)
+    return [len(items)] * len(items)
+
+
+if os.environ.get("CONFORMANCE_BATCHES"):
+    app.batch_task(size=3, wait=3600, retry_singly=True)(batch)

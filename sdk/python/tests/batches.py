@@ -8,6 +8,7 @@ from switchyard_sdk import App, Retry
 from switchyard_sdk.values import Offload
 
 app = App()
+DIRECTORY = os.path.dirname(__file__)
 FLAGS = "--threads=1", "--concurrency=1", "--default-timeout=0", "--kill-after=0"
 
 
@@ -65,3 +66,9 @@ def slow_function(items):
 @slow.batch_task(size=3, wait=3600)
 async def slow_coroutine(items):
     return slow_function.fn(items)
+
+
+hasty = App()
+declared = hasty.batch_task(kind="declared", wait=3600, timeout=20, max_attempts=1)(lambda items: None)
+undeclared = hasty.batch_task(kind="undeclared", wait=3600)(lambda items: None)
+split = hasty.batch_task(kind="split", max_attempts=1, retry_singly=True)(lambda items: None)

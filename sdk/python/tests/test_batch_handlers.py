@@ -1,5 +1,7 @@
 import asyncio
 import contextvars
+import subprocess
+import sys
 import threading
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -7,7 +9,7 @@ from dataclasses import dataclass
 import batches
 import pytest
 
-from switchyard_sdk import App, BatchItem, InvalidArguments, NotRetryable, Snooze, TaskFailed, current_job
+from switchyard_sdk import App, BatchItem, InvalidArguments, NotRetryable, RetryAfter, Snooze, TaskFailed, current_job
 
 
 @dataclass
@@ -66,7 +68,14 @@ def test_mistakes_fail_all_tasks_loudly(app, yard):
 
 def test_wrong_declarations_and_adds_are_refused():
     app = App()
-    for options in {"size": 0}, {"size": 1001}, {"wait": -1}, {"at_most_once": True}, {"batch_size": 5}:
+    for options in (
+        {"size": 0},
+        {"size": 1001},
+        {"wait": -1},
+        {"at_most_once": True},
+        {"batch_size": 5},
+        {"retry_singly": 2},
+    ):
         with pytest.raises(InvalidArguments):
             app.batch_task(**options)(lambda items: None)
 
@@ -126,8 +135,6 @@ def test_a_worker_with_one_slot_fills_batches_through_cancellations_and_a_crash(
     with pytest.raises(TaskFailed, match="WorkerCrashed"):
         culprit.result(120)
 
-    assert task.using(timeout=5).add(".").result(120)[0] == 1
-
     filling = task.add(".")
     eventually(lambda: filling.info().state == "leased")
     worker.terminate()
@@ -168,3 +175,68 @@ def test_an_outcome_does_not_wait_for_the_store_of_another_task(yard, tmp_path, 
     assert writer.info().state == "leased"
     (tmp_path / "writable").touch()
     assert batches.slow.results(batches.slow.add_many(map(task.prepare, "abc")), 120) == [1, 1, 1]
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+@pytest.mark.parametrize(
+    ("answer", "sizes", "states"),
+    [
+        (ValueError(), [3, 1, 1, 1], ["completed", "dead", "completed"]),
+        (NotRetryable(), [3, 1, 1, 1], ["completed", "dead", "completed"]),
+        (Snooze(600), [3], ["delayed"] * 3),
+        (RetryAfter(600), [3], ["dead"] * 3),
+        ("no list", [3], ["dead"] * 3),
+    ],
+    ids=repr,
+)
+def test_only_a_call_that_has_failed_is_retried_singly(app, yard, is_async, answer, sizes, states):
+    calls = []
+
+    def insert(items):
+        calls.append(len(items))
+        if all(item.payload for item in items):
+            return None
+        if isinstance(answer, Exception):
+            raise answer
+        return answer
+
+    async def insert_async(items):
+        return insert(items)
+
+    task = app.batch_task(retry_singly=True, max_attempts=1)(insert_async if is_async else insert)
+    handles = app.add_many(map(task.prepare, [1, 0, 2]))
+    yard.drain(app, skip_delays=False, allow_dead=True)
+    assert (calls, [handle.info().state for handle in handles]) == (sizes, states)
+
+
+OLDER_SERVER = """
+import runpy
+from switchyard_sdk._transport._http import Transport
+describe = Transport.server_info
+def without(*args):
+    info = describe(*args)
+    info.features.remove("deferred_timeouts")
+    return info
+Transport.server_info = without
+runpy.run_module("switchyard_sdk", run_name="__main__")
+"""
+
+
+def test_a_worker_warns_once_of_what_undoes_a_batch_handler(yard, tmp_path, eventually):
+    command = [sys.executable, "-c", OLDER_SERVER, "work", "batches:hasty", *batches.FLAGS]
+    log = tmp_path / "log"
+    with log.open("w") as output:
+        worker = subprocess.Popen(command, cwd=batches.DIRECTORY, env=yard.env, stderr=output)
+    try:
+        eventually(lambda: "wait of declared from 3600 s to 1 s" in log.read_text())
+        assert "tasks of declared have one attempt" in log.read_text()
+        assert "of undeclared" not in log.read_text()
+        task = batches.undeclared.using(timeout=20, max_attempts=1)
+        handles = [task.add(0), task.add(0), batches.split.add(0)]
+        assert batches.hasty.results(handles, 120) == [None] * 3
+    finally:
+        worker.terminate()
+        worker.wait()
+    assert log.read_text().count("tasks of undeclared have one attempt") == 1
+    assert log.read_text().count("wait of undeclared") == 1
+    assert "of split" not in log.read_text()

@@ -320,13 +320,58 @@ def test_a_store_that_does_not_do_its_work_fails_loudly():
         Offload(later, bytes)
     with pytest.raises(ValueUnavailable, match="coroutine"):
         Offload(lambda *args: later(*args), bytes, above=0).encode(b"x")
-    for get, problem in (lambda _: None, "NoneType"), (str, "str, not bytes"), (lambda _: later(), "coroutine"):
+    for get, problem in (lambda _: None, "returned None"), (str, "str, not bytes"), (lambda _: later(), "coroutine"):
         with pytest.raises(ValueUnavailable, match=problem):
             Offload(print, get).decode(b"0" * 64)
     stuck = threading.Event()
     with pytest.raises(ValueUnavailable, match="not returned within"):
         Offload(lambda *_: stuck.wait(), bytes, above=0, timeout=0.01).encode(b"x")
     stuck.set()
+
+
+class NoSuchKey(Exception):
+    def __init__(self, code):
+        self.response = {"Error": {"Code": code}}
+
+
+@pytest.mark.parametrize(
+    ("error", "missing"),
+    [
+        (FileNotFoundError("no complete copy"), True),
+        (FileNotFoundError(2, "No such file", "values/" + "0" * 64), True),
+        (KeyError("0" * 64), True),
+        (NoSuchKey("NoSuchKey"), True),
+        (FileNotFoundError(2, "No such file", "credentials"), False),
+        (KeyError("BUCKET"), False),
+        (NoSuchKey("NoSuchBucket"), False),
+        (ConnectionError(), False),
+    ],
+    ids=repr,
+)
+def test_only_an_error_about_the_value_says_that_it_is_gone(error, missing):
+    def get(name):
+        raise error
+
+    with pytest.raises(ValueUnavailable) as raised:
+        Offload(print, get).decode(b"0" * 64)
+    assert ("no longer has" in str(raised.value)) == missing
+
+
+def test_a_lost_payload_ends_its_task_and_its_ordered_group_goes_on(yard):
+    store = {}
+    app = encrypting(OLD, in_memory(store, above=1000))
+    app.queues.create("default", ordered=True, skip_dead=True)
+    mourned = []
+    mourn = app.task(kind="mourn")(lambda: mourned.append((current_job().failed.type, current_job().failed.args)))
+    echo = echo_of(app, max_attempts=1, key="k", on_failure=mourn)
+    lost = echo.add("x" * 2000)
+    behind = echo.add("small")
+    store.clear()
+    yard.drain(app, skip_delays=False)
+    assert lost.info().state == "delayed"
+    yard.advance(24 * 3600)
+    yard.drain(app, allow_dead=True)
+    assert (lost.info().state, behind.result(), mourned) == ("dead", "small", [("ValueUnavailable", None)])
 
 
 @pytest.mark.parametrize("keys", ["", OLD[3:], OLD[:-2], f"{OLD},{OLD}", f"{OLD[3:]}:k1", OLD.encode()])

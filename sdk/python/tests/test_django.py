@@ -302,3 +302,43 @@ def test_a_wait_does_not_finish_a_task(manage, tmp_path):
     """
     run(manage, program)
     assert (tmp_path / "finished").read_text() == "nap SUCCESSFUL sqlite\n"
+
+
+BATCHES = """
+import threading
+from django.db.backends.signals import connection_created
+from shop.tasks import *
+from switchyard_sdk.django import batched
+
+opened = []  # This also keeps the collector from closing them.
+connection_created.connect(lambda connection, **_: opened.append((threading.current_thread(), connection)), weak=False)
+signals.task_started.connect(lambda **_: connection.ensure_connection(), weak=False)
+
+@task
+@batched(size=3, wait=3600, retry_singly=True)
+def invert(items):
+    return [1 / item.payload for item in items]
+
+@task
+def timed_step():
+    current_job().steps.using(timeout=600).run("query", lambda: connection.ensure_connection())
+
+@task
+def still_open():
+    return {thread.name: c.connection is not None for thread, c in opened if thread.name.startswith("switchyard-")}
+"""
+
+
+def test_a_bad_row_dies_alone_and_no_thread_leaves_a_connection_open(manage, tmp_path):
+    (tmp_path / "shop/visits.py").write_text(BATCHES)
+    with (tmp_path / "settings.py").open("a") as settings:
+        settings.write('DATABASES["default"]["CONN_MAX_AGE"] = 600')
+    manage("switchyard_work", "--threads", "1")
+    program = """
+        from shop.visits import invert, still_open, timed_step
+        results = [invert.enqueue(n) for n in (1, 0, 2)] + [timed_step.enqueue()]
+        assert [finished(result).status for result in results] == ["SUCCESSFUL", "FAILED", "SUCCESSFUL", "SUCCESSFUL"]
+        left = finished(still_open.enqueue()).return_value
+        assert left == {"switchyard-middleware_0": False, "switchyard-step": False}
+    """
+    run(manage, program)

@@ -25,6 +25,8 @@ const untyped = [
   "crash",
   "poison",
   "mourn",
+  "alert",
+  "batch",
   "hold",
   "gather",
   "nest",

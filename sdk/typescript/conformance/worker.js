@@ -53,6 +53,7 @@ const code = {
   mourn(input, { failed: { id, kind, cause, error } }) {
     return { input, id, kind, cause, type: error.type, message: error.message };
   },
+  alert: (_, job) => job.failed.error.type,
   hold({ retry_after, key }) {
     throw key ? new HoldFairnessKey(retry_after) : new HoldQueue(retry_after);
   },
@@ -65,8 +66,21 @@ const code = {
   },
 };
 
+async function batch(items, { signal }) {
+  for (const { input, job } of items) {
+    if (input.message) throw new Error(input.message);
+    if (input.seconds) throw new Snooze(1000 * input.seconds);
+    if (!input.file) continue;
+    announce(job);
+    while (!existsSync(input.file)) await sleep(20, undefined, { signal });
+  }
+  return items.map(() => items.length);
+}
+
 export function work(client, options) {
   const handlers = Object.entries(code).map(([kind, run]) => tasks[kind].handle(run));
+  if (process.env.CONFORMANCE_BATCHES)
+    handlers.push(tasks.batch.handleBatch({ size: 3, wait: "1h", retrySingly: true }, batch));
   const entry = isolation && new URL("child.js", import.meta.url);
   return new Worker(client, { handlers, isolation, entry, taskLogs: true, ...options }).run();
 }

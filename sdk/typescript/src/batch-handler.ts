@@ -5,8 +5,13 @@ import type { Duration } from "./rules.js";
 export interface BatchOptions {
   /** The most tasks in one call, from 1 to 1,000; 100 by default. */
   size?: number;
-  /** How long the first task waits for others; 100 ms by default, and at most a twentieth of its timeout. */
+  /** How long the first task waits for others; 100 ms by default. Timeouts count from the start of the call. */
   wait?: Duration;
+  /**
+   * If the function throws for a batch, calls it again for each task alone, so that a bad task fails alone even if the
+   * tasks have one attempt. These calls belong to the same attempt, and share its timeout.
+   */
+  retrySingly?: boolean;
 }
 
 /** One task in the call of a batch handler. */

@@ -53,7 +53,7 @@ test("each way to answer gives the right outcomes, or fails all", async ({ yard,
 });
 
 test("bad options are refused", () => {
-  for (const options of [{ size: 0 }, { size: 1001 }, { wait: -1 }, { atMostOnce: true }, sizes])
+  for (const options of [{ size: 0 }, { size: 1001 }, { wait: -1 }, { atMostOnce: true }, { retrySingly: 2 }, sizes])
     expect(() => task.handleBatch(options as never, sizes)).toThrow(InvalidInput);
 });
 
@@ -85,9 +85,35 @@ test.for([false, true])(
   },
 );
 
-test("a timeout shortens the wait", async ({ client }) => {
-  work(client, { handlers: [task.handleBatch({ wait: "1h" }, sizes)] });
-  expect(await (await client.add(task, 1, { timeout: "10s" })).result()).toBe(1);
+test("only a call that has failed is retried singly", async ({ yard, client }) => {
+  const cases: [() => unknown, unknown[]][] = [
+    [() => Promise.reject(new RangeError()), [1, "RangeError", 1]],
+    [() => new NotRetryable(), [1, "NotRetryable", 1]],
+    [() => Promise.reject(new RetryAfter(0)), Array(3).fill("RetryAfter")],
+    [() => "no array", Array(3).fill("InvalidBatchResult")],
+  ];
+  for (const [answer, expected] of cases) {
+    const handles = await add(client, [1, 0, 2]);
+    const run: BatchFunction = (items, batch) =>
+      items.every(({ input }) => input) ? sizes(items, batch) : (answer() as never);
+    await yard.drain([task.handleBatch({ retrySingly: true }, run)], { allowDead: true });
+    expect(await outcomes(handles), String(answer)).toEqual(expected);
+  }
+});
+
+test("a worker warns once of batched tasks with one attempt", async ({ client }) => {
+  const lines: string[] = [];
+  const undeclared = defineTask({ kind: "undeclared" });
+  const split = defineTask({ kind: "split", maxAttempts: 1 });
+  const handlers = [
+    task.handleBatch({}, sizes),
+    undeclared.handleBatch({}, sizes),
+    split.handleBatch({ retrySingly: true }, sizes),
+  ];
+  work(client, { handlers, logger: { ...quiet, warn: (line: string) => lines.push(line) } });
+  await expect.poll(() => lines).toEqual([expect.stringContaining("tasks of task have one attempt")]);
+  await outcomes(await client.addMany([undeclared, undeclared, split].map((t) => t.prepare(1, { maxAttempts: 1 }))));
+  expect(lines.slice(1)).toEqual([expect.stringContaining("tasks of undeclared have one attempt")]);
 });
 
 test("a cancelled task leaves a filling batch, and a stop releases the rest", async ({ client }) => {

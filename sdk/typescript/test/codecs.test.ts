@@ -18,7 +18,7 @@ import {
 import * as v from "valibot";
 import { expect, onTestFinished } from "vitest";
 import { keyed } from "../src/worker/steps/digest.js";
-import { all, gate, quiet, test, work } from "./helpers.js";
+import { all, gate, quiet, test, warnings, work } from "./helpers.js";
 import { REPOSITORY } from "./snippets.js";
 
 const vectors = JSON.parse(readFileSync(join(REPOSITORY, "internal/test/conformance/testdata/envelopes.json"), "utf8"));
@@ -281,4 +281,48 @@ test("the mistakes of a store are named, also across module formats", async ({ c
   const problem = async (options: object) => (await (await using(options).add(echo)).info()).valueError?.message;
   expect(await problem({})).toContain("get has returned nothing");
   expect(await problem({ get: () => "text" })).toContain("not String");
+});
+
+const NAME = "0".repeat(64);
+
+test("a call to a store that stalls is aborted", async () => {
+  const signals: (AbortSignal | undefined)[] = [];
+  const stall = (signal?: AbortSignal) => (signals.push(signal), gate<never>());
+  const codec = offload({ put: (_, __, s) => stall(s), get: (_, s) => stall(s), above: 0, timeout: 1 });
+  await expect(codec.encode(Buffer.from("x"))).rejects.toThrow("has not answered");
+  await expect(codec.decode(Buffer.from(NAME))).rejects.toThrow("has not answered");
+  expect(signals.map((signal) => signal?.aborted)).toEqual([true, true]);
+});
+
+test("a function that passes on all its arguments gets no signal", async () => {
+  let given: unknown[] = [];
+  await offload({ put: (...all) => (given = all), get: () => null, above: 0 }).encode(Buffer.from("x"));
+  expect(given).toHaveLength(2);
+});
+
+test("the fields of an instance are limits, unless they cannot be", async () => {
+  class Bucket {
+    region = "eu";
+    above = 1;
+    maxBytes = 3;
+    timeout = { connect: 5 } as never;
+    put() {}
+    get = () => null;
+  }
+  const texts = warnings();
+  expect(await offload(new Bucket()).encode(Buffer.from("xx"))).toHaveLength(64);
+  expect(() => offload(new Bucket()).encode(Buffer.from("xxxx"))).toThrow("maxBytes of offload is 3");
+  expect(offload(new Bucket(), { above: 2 }).encode(Buffer.from("xx"))).toBeUndefined();
+  expect(texts[0]).toContain("timeout");
+});
+
+test.for([
+  [{ name: "NoSuchKey" }, true],
+  [{ code: "ENOENT", path: `values/${NAME}` }, true],
+  [{ name: "NoSuchBucket" }, false],
+  [{ code: "ENOENT", path: "credentials" }, false],
+] as const)("only an error about the value says that it is gone: %o", async ([fields, gone]) => {
+  const codec = offload({ put() {}, get: () => Promise.reject(Object.assign(new Error(), fields)) });
+  const message = await Promise.resolve(codec.decode(Buffer.from(NAME))).catch((error) => error.message);
+  expect(message.includes("no longer has")).toBe(gone);
 });

@@ -7,7 +7,7 @@ import { Client, defineTask } from "@switchyard/sdk";
 import { listSteps } from "@switchyard/sdk/steps";
 import type { TestServer } from "@switchyard/sdk/testing";
 import { expect, onTestFinished, vi } from "vitest";
-import { test, using, warnings, work } from "./helpers.js";
+import { quiet, test, using, warnings, work } from "./helpers.js";
 
 test.override({ takeOver: false });
 
@@ -20,6 +20,7 @@ const NEEDS: Record<string, RegExp> = {
   run_warnings: /"warnings"/,
   large_gathers: /"childrenTotal"/,
   cancel_unique: /:cancelUnique/,
+  deferred_timeouts: /"deferTimeout"/,
 };
 
 /** Returns a client from which these features are hidden, and the bodies of its requests. */
@@ -131,4 +132,16 @@ test("without cancel_unique, only cancelUnique fails", async ({ yard }) => {
   await expect(client.cancelUnique(flow, "user-7")).rejects.toThrow("(cancel_unique)");
   expect(await (await client.find(flow, "user-7")).cancel()).toBe(true);
   expect(said).toEqual([]);
+});
+
+test("without deferred_timeouts, a timeout shortens the wait of a batch, with a warning", async ({ yard }) => {
+  const { client } = await without(yard, "deferred_timeouts");
+  const lines: string[] = [];
+  const declared = defineTask({ kind: "declared", timeout: "20s" });
+  const undeclared = defineTask({ kind: "undeclared" });
+  const handlers = [declared, undeclared].map((task) => task.handleBatch({ wait: "1h" }, () => {}));
+  work(client, { handlers, logger: { ...quiet, warn: (line: string) => lines.push(line) } });
+  await expect.poll(() => lines).toEqual([expect.stringContaining("wait of declared from 3600 s to 1 s")]);
+  await (await client.add(undeclared, 1, { timeout: "10s" })).result();
+  expect(lines.slice(1)).toEqual([expect.stringContaining("wait of undeclared from 3600 s to 0.5 s")]);
 });

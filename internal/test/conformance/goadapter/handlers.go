@@ -57,7 +57,36 @@ func handlers(client *switchyard.Client) *switchyard.Mux {
 		return switchyard.AddAndAwaitJSON[any](ctx, client, queue, "echo", a)
 	})
 	switchyard.HandleResult(mux, "script", runScript)
+	mux.HandleFunc("alert", func(_ context.Context, job *switchyard.Job) error {
+		failed, err := job.Failed()
+		return errors.Join(err, job.SetResultJSON(failed.Failure.Type))
+	})
+	if os.Getenv("CONFORMANCE_BATCHES") != "" {
+		mux.Handle("batch", switchyard.BatchHandler(switchyard.BatchOptions{Size: 3, Wait: time.Hour, RetrySingly: true}, handleBatch))
+	}
 	return mux
+}
+
+func handleBatch(ctx context.Context, items []*switchyard.BatchItem) error {
+	for _, item := range items {
+		a, err := switchyard.DecodePayload[arguments](item.Job)
+		if err != nil {
+			return err
+		}
+		switch {
+		case a.Message != "":
+			return errors.New(a.Message)
+		case a.Seconds != 0:
+			return switchyard.Snooze(a.Seconds.duration())
+		case a.File != "":
+			item.Kind = "wait"
+			_, err = handle(ctx, item.Job, a)
+		}
+		if err := errors.Join(err, item.SetResultJSON(len(items))); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func handle(ctx context.Context, job *switchyard.Job, a arguments) (any, error) {

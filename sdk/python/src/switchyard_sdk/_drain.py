@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
-from . import _features, _origin, _strict, _task_log, _wire
+from . import _features, _origin, _strict, _task_log, _threads, _wire
 from ._arguments import other_owner
 from ._execution.execute import execute, execute_async
 from ._execution.execute_batch import execute_batch, execute_batch_async
@@ -101,7 +101,7 @@ class _Run(StepHost, _task_log.LogHost):
         """Run the other tasks, since the handler waits for one of them."""
         if self.task.is_async:
             with ThreadPoolExecutor(1) as thread:
-                others = thread.submit(self.drain.run_with_outbox, None)
+                others = thread.submit(_threads.with_cleanup, self.drain.run_with_outbox, None)
                 yield
                 others.result()
         else:

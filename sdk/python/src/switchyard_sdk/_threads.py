@@ -2,6 +2,7 @@
 
 import contextlib
 import contextvars
+import logging
 import os
 import queue
 import threading
@@ -10,6 +11,25 @@ from typing import Any
 lazy import asyncio
 
 _IDLE_SECONDS = 30
+
+cleanups: set[Callable[[], object]] = set()
+"""They close what a framework keeps for the current thread, such as Django's connections."""
+
+
+def clean_up() -> None:
+    """Call this before a thread that has run the application's code ends, or goes on to other work."""
+    for cleanup in tuple(cleanups):
+        try:
+            cleanup()
+        except Exception:
+            logging.getLogger("switchyard").exception("cannot clean up after a thread")
+
+
+def with_cleanup[*Args, T](fn: Callable[[*Args], T], *args: *Args) -> T:
+    try:
+        return fn(*args)
+    finally:
+        clean_up()
 
 
 class _Pool:
@@ -27,7 +47,7 @@ class _Pool:
                 self.idle -= 1
                 self.work.put(fn)
                 return
-        threading.Thread(target=self._serve, args=(fn,), name="switchyard", daemon=True).start()
+        threading.Thread(target=with_cleanup, args=(self._serve, fn), name="switchyard", daemon=True).start()
 
     def _serve(self, fn: Callable[[], None]) -> None:
         while True:

@@ -20,7 +20,7 @@ from .batching import BatchItem
 from .errors import BatchError, InvalidArguments, ServerError
 from .handle import Handle, until, waiting
 from .job import Job
-from .options import Declaration, Duration, Options
+from .options import BatchDeclaration, Declaration, Duration, Options
 from .outcome import AttemptOutcome
 from .queues import Queues
 from .task import Pool, Prepared, Task
@@ -218,7 +218,7 @@ class App:
     def batch_task[T](self, fn: Callable[[Sequence[BatchItem[T]]], object], /) -> Task[[T], Any]: ...
     @overload
     def batch_task(
-        self, /, *, kind: str = "", size: int = 100, wait: Duration = 0.1, **options: Unpack[Declaration]
+        self, /, *, kind: str = "", size: int = 100, wait: Duration = 0.1, **options: Unpack[BatchDeclaration]
     ) -> BatchDecorator: ...
     def batch_task(
         self,
@@ -228,21 +228,23 @@ class App:
         kind: str = "",
         size: int = 100,
         wait: Duration = 0.1,
-        **options: Unpack[Declaration],
+        **options: Unpack[BatchDeclaration],
     ) -> Any:
         """Declare a task whose function gets up to `size` tasks in one call, as a tuple of `BatchItem`.
 
         `add` takes the payload of one task, which waits for up to `wait` seconds for its batch to fill. The function
         returns None if all have succeeded, a list with a result or an exception for each item, or a dict by item, in
-        which a missing item has succeeded. If it raises, all fail.
+        which a missing item has succeeded. If it raises, all fail. With `retry_singly`, it is first called again for
+        each task alone, in the same attempt.
         """
         for name in options.keys() & {"at_most_once", "pool"}:
             raise InvalidArguments(f"a batch handler cannot have `{name}`")
         if "batch_size" in options:
             raise InvalidArguments("`batch_size` is for the final task of a batch of dependencies; use `size`")
+        retry_singly = options.pop("retry_singly", False)
 
         def decorate(fn: Callable[..., Any]) -> Task[..., Any]:
-            batch = batching.declare(fn, size, wait)
+            batch = batching.declare(fn, size, wait, retry_singly)
             pool: Pool = "async" if inspect.iscoroutinefunction(fn) else "thread"
             return self._register(Task(self, fn, kind or fn.__name__, pool, options, batch), shared=bool(kind))
 

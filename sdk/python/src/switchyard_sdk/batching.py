@@ -8,7 +8,7 @@ from typing import Any, Generic, TypeVar
 
 from . import _wire
 from ._json import _annotations
-from .errors import InvalidArguments
+from .errors import InvalidArguments, RetryAfter, Snooze
 from .job import Job
 from .options import Duration
 
@@ -36,26 +36,34 @@ class Batching:
     fn: Callable[..., Any]
     size: int
     wait: float
+    retry_singly: bool
     payload_of: Callable[..., Any] = lambda payload: payload
     """Takes the arguments of one task."""
 
 
-def declare(fn: Callable[..., Any], size: int, wait: Duration) -> Batching:
+def declare(fn: Callable[..., Any], size: int, wait: Duration, retry_singly: bool) -> Batching:
     seconds = wait.total_seconds() if isinstance(wait, timedelta) else wait
     if type(size) is not int or not 1 <= size <= MAX_SIZE:
         raise InvalidArguments(f"the `size` of a batch must be from 1 to {MAX_SIZE}, not {size!r}")
     if not isinstance(seconds, int | float) or not 0 <= seconds < float("inf"):
         raise InvalidArguments(f"the `wait` of a batch must be 0 or more seconds, not {wait!r}")
+    if not isinstance(retry_singly, bool):
+        raise InvalidArguments(f"`retry_singly` must be True or False, not {retry_singly!r}")
     try:
         _annotations.signature(fn).bind(())
     except TypeError:
         raise InvalidArguments("a batch handler is a function with one parameter, for its items") from None
-    return Batching(fn, size, float(seconds))
+    return Batching(fn, size, float(seconds), retry_singly)
 
 
 def runs_singly(task: _wire.Leased) -> bool:
     """A task in its last retry must not die of another task in its batch."""
     return 1 < task.attempt == task.max_attempts
+
+
+def may_be_of_one_item(error: BaseException) -> bool:
+    """Report whether a call has failed, and has neither been stopped nor asked to wait."""
+    return isinstance(error, Exception) and not isinstance(error, Snooze | RetryAfter | MemoryError)
 
 
 def results(items: Sequence[BatchItem[Any]], returned: object) -> Sequence[object]:

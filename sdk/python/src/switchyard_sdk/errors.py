@@ -104,6 +104,8 @@ class ValueUnavailable(SwitchyardError):
     # They decide whether a worker may release a task that is in its last attempt.
     _reading = False
     _before_handler = False
+    _missing = False
+    """The store works, and does not have the value."""
 
 
 class InvalidEnvelope(SwitchyardError, NotRetryable):

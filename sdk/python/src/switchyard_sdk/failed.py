@@ -16,7 +16,7 @@ class FailedTask(msgspec.Struct, frozen=True, kw_only=True):
     kind: str
     key: str
     args: Any
-    """Its arguments, as plain JSON."""
+    """Its arguments, as plain JSON. They are None if they were offloaded, and the store no longer has them."""
     attempts: int
     cause: Literal["failed", "dependency_failed", "expired", "cancelled"]
     type: str

@@ -93,6 +93,13 @@ class Declaration(Options, total=False):
     """Overrides that of the app."""
 
 
+class BatchDeclaration(Declaration, total=False):
+    """What `App.batch_task` takes."""
+
+    retry_singly: bool
+    """If the function raises for a batch, it is called again for each task alone, in the same attempt."""
+
+
 def attempts(value: object) -> object:
     if integer(value) < 1 and value != -1:
         raise ValueError("it counts the first attempt too, so 1 means no retries; -1 is no limit")

@@ -35,5 +35,6 @@ export function codecError({ name }: Codec, action: "encode" | "decode" | "diges
   if (cause instanceof InvalidEnvelope || (action === "encode" && cause instanceof InvalidInput)) return cause;
   const error = new ValueUnavailable(`the codec ${name} cannot ${action} a value: ${messageOf(cause)}`, { cause });
   if (action === "encode") error.writing = true;
+  if (cause instanceof ValueUnavailable && cause.missing) error.missing = true;
   return error;
 }

@@ -71,10 +71,14 @@ export class Rounds {
   }
 }
 
-export function within<T>(timeout: number, answer: T): Promise<Awaited<T>> {
+/** If the answer is late, it aborts `call`. */
+export function within<T>(timeout: number, answer: T, call?: AbortController): Promise<Awaited<T>> {
   return new Promise((resolve, reject) => {
-    const expire = (): void =>
-      reject(new ValueUnavailable(`the store has not answered within ${Math.round(timeout) / 1000}s`));
+    const expire = (): void => {
+      const error = new ValueUnavailable(`the store has not answered within ${Math.round(timeout) / 1000}s`);
+      reject(error);
+      call?.abort(error);
+    };
     const timer = setTimeout(expire, Math.min(timeout, r.MAX_TIMER));
     Promise.resolve(answer)
       .finally(() => clearTimeout(timer))

@@ -1,5 +1,5 @@
 import { randomUUID } from "node:crypto";
-import { mkdir, open, readFile, rename, rm } from "node:fs/promises";
+import { mkdir, open, readFile, rename, rm, stat } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import * as r from "../rules.js";
@@ -12,17 +12,26 @@ export function directory(path: string | URL): Store {
   r.expect(path instanceof URL || !path.includes("://"), "a path; for S3, see docs/guides/values.md", "a URL");
   const root = resolve(path instanceof URL ? fileURLToPath(path) : path);
   return {
-    put: async (name, data) => replace(root, checkedName(name), data),
-    get: async (name) => readFile(join(root, checkedName(name))),
+    put: async (name, data, signal) => replace(root, checkedName(name), data, signal),
+    get: async (name, signal) => read(root, checkedName(name), signal),
   };
 }
 
+async function read(root: string, name: string, signal: AbortSignal | undefined): Promise<Uint8Array> {
+  try {
+    return await readFile(join(root, name), { signal });
+  } catch (error) {
+    await stat(root); // Without its directory, the store is down.
+    throw error;
+  }
+}
+
 /** A reader sees the whole file or none, also after a power failure. */
-async function replace(root: string, name: string, data: Uint8Array): Promise<void> {
+async function replace(root: string, name: string, data: Uint8Array, signal: AbortSignal | undefined): Promise<void> {
   await create(root);
   const temporary = join(root, `.${randomUUID()}.tmp`);
   try {
-    await writeDurably(temporary, data);
+    await writeDurably(temporary, data, signal);
     await rename(temporary, join(root, name));
   } catch (error) {
     await rm(temporary, { force: true });
@@ -37,10 +46,10 @@ async function create(root: string): Promise<void> {
   for (let made = root; made.startsWith(outermost); made = dirname(made)) await syncDirectory(dirname(made));
 }
 
-async function writeDurably(path: string, data: Uint8Array): Promise<void> {
+async function writeDurably(path: string, data: Uint8Array, signal: AbortSignal | undefined): Promise<void> {
   const file = await open(path, "wx");
   try {
-    await file.writeFile(data);
+    await file.writeFile(data, { signal });
     await file.sync();
   } finally {
     await file.close();

@@ -8,6 +8,8 @@ export class ValueUnavailable extends SwitchyardError {
 
   /** @internal The value was being stored, not read. */
   declare writing?: true;
+  /** @internal The store works, and does not have the value. */
+  declare missing?: true;
 }
 
 /** A stored value is damaged, forged, or plain where that is refused. A worker makes the task dead. */

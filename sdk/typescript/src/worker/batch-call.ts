@@ -2,8 +2,10 @@
 import { AsyncResource } from "node:async_hooks";
 import { clearTimeout, setTimeout } from "node:timers";
 import type { BatchContext, BatchFunction } from "../batch-handler.js";
+import { messageOf } from "../errors.js";
 import type { Handler } from "../task.js";
-import { outcomesOf } from "./batch-outcomes.js";
+import { RetryAfter, Snooze } from "../verdicts.js";
+import { isError, outcomesOf } from "./batch-outcomes.js";
 import type { RunningJob } from "./job.js";
 
 // Middleware with a lock or a pool may admit some jobs only when others have ended. So the wait for all is limited, and
@@ -72,13 +74,7 @@ export class BatchCall {
     const waiters: Waiter[] = [];
     for (const job of this.jobs) {
       const waiter = this.joined.get(job);
-      if (!waiter) continue;
-      try {
-        job.throwIfAborted();
-        waiters.push(waiter);
-      } catch (reason) {
-        waiter.reject(reason);
-      }
+      if (waiter && !rejectIfAborted(waiter)) waiters.push(waiter);
     }
     this.joined.clear();
     return waiters;
@@ -87,8 +83,14 @@ export class BatchCall {
   private async call(waiters: Waiter[]): Promise<void> {
     // Outcomes go by position, so sorting the items in place must throw.
     const items = Object.freeze(waiters.map(({ input, job }) => Object.freeze({ input, job })));
+    let returned: unknown;
     try {
-      const returned = await (this.handler.run as BatchFunction)(items, contextOf(waiters));
+      returned = await (this.handler.run as BatchFunction)(items, contextOf(waiters));
+      if (isError(returned)) throw returned;
+    } catch (error) {
+      return this.failed(waiters, error);
+    }
+    try {
       const outcomes = await outcomesOf(this.handler.task.kind, items, returned);
       for (const [i, outcome] of outcomes.entries()) {
         const { resolve, reject } = waiters[i] as Waiter;
@@ -98,6 +100,28 @@ export class BatchCall {
     } catch (error) {
       for (const { reject } of waiters) reject(error);
     }
+  }
+
+  private async failed(waiters: Waiter[], error: unknown): Promise<void> {
+    const asksToWait = error instanceof Snooze || error instanceof RetryAfter;
+    if (!this.handler.batch?.retrySingly || waiters.length === 1 || asksToWait) {
+      for (const { reject } of waiters) reject(error);
+      return;
+    }
+    const left = waiters.filter((waiter) => !rejectIfAborted(waiter));
+    left[0]?.job.warnWorker(`its batch of ${waiters.length} has failed; retrying them singly: ${messageOf(error)}`);
+    for (const waiter of left) if (!rejectIfAborted(waiter)) await this.call([waiter]);
+  }
+}
+
+/** Reports whether it has. */
+function rejectIfAborted({ job, reject }: Waiter): boolean {
+  try {
+    job.throwIfAborted();
+    return false;
+  } catch (reason) {
+    reject(reason);
+    return true;
   }
 }
 

@@ -12,7 +12,6 @@ export async function outcomesOf(
   const invalid = (problem: string): Error =>
     Object.assign(new Error(`the batch handler of ${kind} has returned ${problem}`), { name: "InvalidBatchResult" });
   if (returned == null) return items.map(() => ({ status: "fulfilled", value: undefined }));
-  if (isError(returned)) throw returned;
   if (isMap(returned)) {
     // Each entry is awaited once, since a query builder runs its query at every `then`.
     const byItem = new Map<unknown, Promise<unknown>>();
@@ -31,7 +30,7 @@ export async function outcomesOf(
 }
 
 /** An error from another realm, as in Jest, is no instance of this one's Error. */
-const isError = (value: unknown): value is Error => value instanceof Error || isNativeError(value);
+export const isError = (value: unknown): value is Error => value instanceof Error || isNativeError(value);
 
 function isSettled(value: unknown): value is PromiseSettledResult<unknown> {
   if (typeof value !== "object" || !value || !("status" in value) || Object.keys(value).length !== 2) return false;

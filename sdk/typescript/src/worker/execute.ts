@@ -25,6 +25,8 @@ export const COMPLETED: Outcome = { verdict: "completed" };
 
 /** How long a task pauses that cannot read a value in its last attempt. */
 const UNAVAILABLE_PAUSE = 10_000;
+/** Up to this age, a task also waits for a value that its store does not have. */
+const MISSING_VALUE_TIME = 24 * 3_600_000;
 
 export interface Call {
   handler: Handler;
@@ -90,15 +92,33 @@ function decodeInTime(call: Call, values: ValueCodecs): Promise<wire.Value> {
 
 async function decode(call: Call, values: ValueCodecs): Promise<wire.Value> {
   const { job } = call;
-  const payload = await values.decodePayload(call.payload);
+  let payload: wire.Value;
+  try {
+    payload = await values.decodePayload(call.payload);
+  } catch (error) {
+    payload = withoutPayload(call, error);
+  }
   if (call.payload.checkpoint) await job.decodeCheckpoint(values);
   if (hasJournal(call)) await job.openRun().load();
   return payload;
 }
 
+/** A failure handler has the payload of the failed task. If that is gone, one without a schema still runs. */
+function withoutPayload({ job, handler, payload }: Call, error: unknown): wire.Value {
+  const gone = error instanceof ValueUnavailable && error.missing;
+  if (!gone || !job.failed || !checksNothing(handler.task.input)) throw error;
+  if (job.failed.error?.type !== "ValueUnavailable" && !isOld(payload)) throw error;
+  return { json: null };
+}
+
+/** Both times are the server's. */
+const isOld = ({ leaseDeadline, addedAt }: wire.Leased): boolean =>
+  Date.parse(leaseDeadline) - Date.parse(addedAt ?? "") >= MISSING_VALUE_TIME;
+
 /** A missing key must not kill tasks. In a test nobody would bring it, so there the task dies with the cause. */
-function waitsForValue({ job, handler, started }: Call, error: ValueUnavailable): boolean {
+function waitsForValue({ job, handler, payload, started }: Call, error: ValueUnavailable): boolean {
   if (error.writing || job.inTest || (handler.atMostOnce && started)) return false;
+  if (error.missing && isOld(payload)) return false;
   return job.attempt === job.maxAttempts;
 }
 

@@ -77,7 +77,11 @@ export interface Kind {
   /** It applies if the server has none for the task. 0 is no limit. */
   timeout: number;
   atMostOnce: boolean;
-  batch: { size: number; wait: number } | undefined;
+  /** As declared, or 0. */
+  maxAttempts: number;
+  /** Whether `timeout` is declared, and so known to the server. */
+  declaresTimeout: boolean;
+  batch: { size: number; wait: number; retrySingly?: boolean } | undefined;
 }
 
 export interface Isolation {

@@ -185,6 +185,8 @@ export class Worker {
         return {
           name: task.kind,
           timeout: wire.ms(task.defaults.timeout as string | undefined) || defaultTimeout,
+          declaresTimeout: !!task.defaults.timeout,
+          maxAttempts: Number(task.defaults.maxAttempts ?? 0),
           atMostOnce,
           batch,
         };

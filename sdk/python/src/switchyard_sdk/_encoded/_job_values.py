@@ -6,7 +6,8 @@ import math
 import time
 from collections.abc import Callable, Iterable
 from contextvars import ContextVar
-from typing import TYPE_CHECKING
+from datetime import timedelta
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
@@ -19,6 +20,14 @@ if TYPE_CHECKING:
 
 # It comes before the end of the attempt, so that a store that hangs is not reported as the handler's timeout.
 read_deadline: ContextVar[float] = ContextVar("read_deadline", default=math.inf)
+
+# Up to this age, a task also waits for a value that its store does not have.
+_MISSING_VALUE_TIME = timedelta(days=1)
+
+
+def is_old(task: _wire.Leased) -> bool:
+    """Both times are the server's."""
+    return task.added_at is not None and task.lease_deadline - task.added_at >= _MISSING_VALUE_TIME
 
 
 def timeout_of(job: Job) -> float:
@@ -52,7 +61,7 @@ def decode(codecs: Chain, job: Job, deadline: float | None = None) -> None:
     deadline = deadline or deadline_of(job)
     token = read_deadline.set(deadline)
     try:
-        payload = codecs.decode(task)
+        payload = _payload(codecs, job)
         if task.checkpoint and task.checkpoint._is_present():
             task.checkpoint = codecs.decode(task.checkpoint)
         task._assign(payload)
@@ -64,6 +73,29 @@ def decode(codecs: Chain, job: Job, deadline: float | None = None) -> None:
         raise
     finally:
         read_deadline.reset(token)
+
+
+def _payload(codecs: Chain, job: Job) -> _wire.Value:
+    """A failure handler has the payload of the failed task. If that is gone, one without parameters still runs."""
+    try:
+        return codecs.decode(job._task)
+    except ValueUnavailable as error:
+        task = job._app.tasks.get(job.kind)
+        mourned = _mourned_error(job._task)
+        if not error._missing or mourned is None or task is None or task._batching or task.signature._names:
+            raise
+        if mourned != "ValueUnavailable" and not is_old(job._task):
+            raise
+        return _wire.Value()
+
+
+def _mourned_error(handler: _wire.Leased) -> str | None:
+    """Return the type of the failed task's error, or None if this is no failure handler."""
+    try:
+        report = msgspec.json.decode(handler.headers[_wire.FAILURE_HEADER], type=dict[str, Any])
+    except KeyError, msgspec.DecodeError:
+        return None
+    return str(report.get("errorType", ""))
 
 
 def decode_steps(codecs: Chain, steps: Iterable[_wire.Step], deadline: float) -> None:

@@ -45,7 +45,8 @@ class BatchValues:
             if _job_values.decodes_inline(codecs, job._task):
                 self._read(job, None)
             else:
-                self.untaken[job] = self._readers.submit(self._read, job, _job_values.deadline_of(job))
+                deadline = _job_values.deadline_of(job)
+                self.untaken[job] = self._readers.submit(_threads.with_cleanup, self._read, job, deadline)
 
     async def take(self) -> list[Job]:
         """Wait a moment for all reads, and return the jobs that are ready for a call."""
@@ -59,7 +60,7 @@ class BatchValues:
         if outcome.result is None or self._codecs.encodes_inline(outcome.result.json):
             self._write(job, outcome)
         else:
-            self._writes.append(self._writers.submit(self._write, job, outcome))
+            self._writes.append(self._writers.submit(_threads.with_cleanup, self._write, job, outcome))
 
     async def close(self) -> None:
         while not all(write.done() for write in self._writes):

@@ -220,6 +220,8 @@ def _waits_for_value(job: Job, error: ValueUnavailable) -> bool:
     """A missing key or store must not kill a task, unless its handler has started and must not start again."""
     if not error._reading or job.attempt != job.max_attempts:
         return False
+    if error._missing and _job_values.is_old(job._task):
+        return False
     return error._before_handler or not job._app.tasks[job.kind].at_most_once
 
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Generator, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from .. import batching
+from .. import _threads, batching
 from .._arguments import arguments
 from .._encoded import _job_values
 from .._running import current
@@ -89,7 +89,7 @@ class _Call:
             with ThreadPoolExecutor(1, "switchyard-middleware") as thread:
                 items = thread.submit(self.enter).result()
                 results = self.run(items, scoped=True)
-                thread.submit(self.leave, results).result()
+                thread.submit(_threads.with_cleanup, self.leave, results).result()
         else:
             self.leave(self.run(self.enter()))
         return self._outcomes
@@ -113,15 +113,26 @@ class _Call:
     def run(self, items: Items, scoped: bool = False) -> Sequence[object]:
         try:
             with self.scope() if scoped else contextlib.nullcontext():
-                return batching.results(items, self._batching.fn(items)) if items else ()
+                return _results(items, self._batching.fn(items)) if items else ()
         except BaseException as error:
-            return _fail_all(items, error)
+            if not self._retries_singly(items, error):
+                return _fail_all(items, error)
+        return [_cancellation(item) or self.run((item,), scoped)[0] for item in items]
 
     async def run_async(self, items: Items) -> Sequence[object]:
         try:
-            return batching.results(items, await self._batching.fn(items)) if items else ()
+            return _results(items, await self._batching.fn(items)) if items else ()
         except BaseException as error:
-            return _fail_all(items, error)
+            if not self._retries_singly(items, error):
+                return _fail_all(items, error)
+        return [_cancellation(item) or (await self.run_async((item,)))[0] for item in items]
+
+    def _retries_singly(self, items: Items, error: BaseException) -> bool:
+        if not (self._batching.retry_singly and len(items) > 1 and batching.may_be_of_one_item(error)):
+            return False
+        kind = self._task.kind
+        execute.log.warning("a batch of %d tasks of %s has failed; retrying them singly: %r", len(items), kind, error)
+        return True
 
     def leave(self, results: Sequence[object]) -> None:
         for (context, attempt), result in zip(reversed(self._paused), reversed(results), strict=True):
@@ -149,6 +160,19 @@ class _Call:
             self._outcomes[job] = Outcome(job._slot, "stopped") if job._noticed else outcome
         except BaseException as error:
             self._outcomes[job] = execute.raised(job, error)
+
+
+def _results(items: Items, returned: object) -> Sequence[object]:
+    """A function that has returned has done its work, so a wrong answer is no reason to call it again."""
+    try:
+        return batching.results(items, returned)
+    except Exception as error:
+        return _fail_all(items, error)
+
+
+def _cancellation(item: BatchItem[Any]) -> Cancelled | None:
+    reason = item.job.cancelled
+    return Cancelled(reason) if reason else None
 
 
 def _fail_all(items: Items, error: BaseException) -> list[BaseException]:

@@ -9,10 +9,11 @@ from collections.abc import Callable, Iterator
 from typing import Any, cast
 
 from django.core.exceptions import ImproperlyConfigured
+from django.db import connections
 from django.utils import timezone
 from django.utils.module_loading import autodiscover_modules
 
-from .. import _dropped_fields, _outbox, _strict, _wire
+from .. import _dropped_fields, _outbox, _strict, _threads, _wire
 from .._database import _commit
 from .._encoded import _views
 from .._json import _annotations
@@ -58,6 +59,9 @@ _TASK_DEFAULTS["max_attempts"] = 1
 _DEFAULTS: dict[str, Any] = {**_TASK_DEFAULTS, "keep": 86400}
 
 _PRIORITY = "django-priority"
+
+# Django keeps a thread's connections open for CONN_MAX_AGE, even after the thread has ended.
+_threads.cleanups.add(connections.close_all)
 
 # Django makes a backend for each thread, and they share these.
 _lock = threading.RLock()

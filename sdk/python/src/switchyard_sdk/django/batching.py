@@ -1,5 +1,6 @@
 """Batch handlers for Django's `@task`."""
 
+import dataclasses
 import inspect
 from collections.abc import Callable, Sequence
 from typing import Any
@@ -18,10 +19,11 @@ _declared: dict[Callable[..., Any], Batching] = {}
 
 
 def batched[T](
-    *, size: int = 100, wait: Duration = 0.1
+    *, size: int = 100, wait: Duration = 0.1, retry_singly: bool = False
 ) -> Callable[[Callable[[Sequence[BatchItem[T]]], object]], Callable[[T], Any]]:
     """Put this below `@task` to make its function a batch handler, as with `App.batch_task`.
 
+    Tasks have one attempt by default, so set `retry_singly` to keep one bad task from killing its batch.
     `enqueue` takes the payload of one task. Other backends call the function with one item at a time.
     """
 
@@ -39,8 +41,7 @@ def batched[T](
         # functools.wraps would give it the signature of `fn` too.
         for name in "__module__", "__name__", "__qualname__", "__doc__":
             setattr(single, name, getattr(fn, name))
-        checked = batching.declare(fn, size, wait)
-        _declared[single] = Batching(call, checked.size, checked.wait)
+        _declared[single] = dataclasses.replace(batching.declare(fn, size, wait, retry_singly), fn=call)
         return single
 
     return decorate

@@ -12,7 +12,7 @@ lazy import asyncio
 
 import msgspec
 
-from .. import _features, _wire, options
+from .. import _features, _threads, _wire, options
 from .._codec import Codec, Mismatch
 from .._describe import error_parts
 from .._running import current, inside, step_timed_out
@@ -161,13 +161,13 @@ class FunctionWithOptions(Function):
 
 
 def _in_thread(fn: Callable[[], object]) -> futures.Future[object]:
-    """The thread is a new one, so that what it opens, such as Django's connections, ends with it."""
+    """The thread is a new one, since it may have to be left behind."""
     result: futures.Future[object] = futures.Future()
     result.set_running_or_notify_cancel()
 
     def run() -> None:
         try:
-            result.set_result(fn())
+            result.set_result(_threads.with_cleanup(fn))
         except BaseException as error:
             result.set_exception(error)
 

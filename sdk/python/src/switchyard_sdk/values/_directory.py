@@ -23,7 +23,11 @@ class Directory:
         _sync(self._path)
 
     def get(self, name: str) -> bytes:
-        return (self._path / name).read_bytes()
+        try:
+            return (self._path / name).read_bytes()
+        except FileNotFoundError:
+            self._path.stat()  # Without its directory, the store is down.
+            raise
 
 
 def _create(directory: Path) -> None:

@@ -31,6 +31,10 @@ class Offload:
     `put(name, data)` returns once the data is durable, and `get(name)` returns it. Both are plain functions that any
     thread can call, and get `timeout` seconds. A name is the hash of its data. It is put again each time that it is
     used, so that the store's expiry starts anew. Values of more than `max_bytes` are refused.
+
+    For a name that the store does not have, `get` returns None or raises FileNotFoundError. A task then waits until it
+    is a day old. After any other error, it waits without limit. A call cannot be interrupted, so give the store's
+    client timeouts of its own.
     """
 
     name = "offload"
@@ -38,7 +42,7 @@ class Offload:
     def __init__(
         self,
         put: Callable[[str, bytes], object],
-        get: Callable[[str], bytes],
+        get: Callable[[str], bytes | None],
         above: int = _ABOVE,
         *,
         max_bytes: int = _MAX_BYTES,
@@ -90,7 +94,14 @@ class Offload:
         if not _NAME.fullmatch(data):
             raise InvalidEnvelope("the name of the offloaded value is not a SHA-256")
         name = data.decode()
-        stored = self._call(f"get({name})", lambda: self._get(name))
+        try:
+            stored = self._call(f"get({name})", lambda: self._get(name))
+        except ValueUnavailable as error:
+            if _says_missing(error.__cause__, name):
+                raise _missing(name, str(error)) from error.__cause__
+            raise
+        if stored is None:
+            raise _missing(name, "its `get` has returned None")
         if not isinstance(stored, bytes | bytearray | memoryview):
             raise ValueUnavailable(f"the store's get({name}) has returned {type(stored).__name__}, not bytes")
         if hashlib.sha256(stored).hexdigest() != name:
@@ -104,13 +115,16 @@ class Offload:
 
         def run() -> None:
             try:
-                future.set_result(context.run(fn))
+                future.set_result(context.run(_threads.with_cleanup, fn))
             except BaseException as error:
                 future.set_exception(error)
 
         timeout = max(min(self._timeout, read_deadline.get() - time.monotonic()), 0)
         deadline = time.monotonic() + timeout
-        if timeout and self._calls.acquire(timeout=timeout):
+        if timeout:
+            if not self._calls.acquire(timeout=timeout):
+                problem = f"{_MAX_CALLS} earlier calls have not returned; give the store's client a timeout"
+                raise ValueUnavailable(f"the store's {description} cannot start, because {problem}")
             future.add_done_callback(lambda _: self._calls.release())
             _threads.start(run)
         if not futures.wait([future], deadline - time.monotonic()).done:
@@ -128,6 +142,24 @@ class Offload:
                 f"the store's {description} has returned a {type(result).__name__}; it {_MUST_BLOCK}"
             )
         return result
+
+
+def _says_missing(error: BaseException | None, name: str) -> bool:
+    """An error about another file or key, such as the store's directory or credentials, is an outage."""
+    if isinstance(error, FileNotFoundError):
+        return error.filename is None or name in str(error.filename)
+    if isinstance(error, KeyError):
+        return error.args == (name,)
+    match getattr(error, "response", None):
+        case {"Error": {"Code": "NoSuchKey"}}:  # boto3
+            return True
+    return False
+
+
+def _missing(name: str, cause: str) -> ValueUnavailable:
+    error = ValueUnavailable(f"the store no longer has the value {name}: {cause}")
+    error._missing = True
+    return error
 
 
 def _is_deferred(result: object) -> bool:

@@ -80,6 +80,8 @@ class Child(StepHost, LogHost):
                 app._adopted.get(t.kind, []),
                 t._batching.size if t._batching else 0,
                 t._batching.wait if t._batching else 0,
+                t._batching.retry_singly if t._batching else False,
+                t.fields.get("max_attempts", 0),
             )
             for t in app.tasks.values()
             if t.pool and t.signature.codecs  # Annotations that cannot work fail now.

@@ -205,7 +205,7 @@ class LeaseManager:
     async def _renew_together(self, queue: str, timed: list[TimedLease]) -> None:
         sent = time.monotonic()
         interval = min(t.interval for _, t in timed)
-        extensions = [{"leaseToken": lease.task.lease_token} for lease, _ in timed]
+        extensions = [_extension(lease) for lease, _ in timed]
         answers = await self._send(queue, "extend", "extensions", extensions, sent + min(interval, 5))
         for (lease, t), answer in zip(timed, answers, strict=True):
             t.renewal_failed = isinstance(answer, ServerError)
@@ -235,7 +235,8 @@ class LeaseManager:
         if error.reason in ("TASK_CANCELLED", "QUEUE_NOT_FOUND"):
             self.stop(lease, "cancelled")
         elif error.reason in _reasons.LEASE_OVER:
-            late = not lease.quarantined and time.monotonic() >= lease.received + t.timeout
+            paused = lease.quarantined or (lease.deferred and not lease.process)
+            late = not paused and time.monotonic() >= lease.received + t.timeout
             self.stop(lease, "timeout" if late else "lease_lost")
         elif not retryable(error):
             log.debug("cannot renew or watch %s: %s", lease.task.id, error)
@@ -251,3 +252,9 @@ class LeaseManager:
                 path, items, lambda items: _wire.encode({field: items, **more}), wait=wait, deadline=deadline
             )
         )
+
+
+def _extension(lease: Lease) -> dict[str, str]:
+    if lease.deferred and lease.task.timeout:
+        return {"leaseToken": lease.task.lease_token, "deferTimeout": lease.task.timeout}
+    return {"leaseToken": lease.task.lease_token}

@@ -25,6 +25,7 @@ _MAX_WAIT = 1.0
 _KEY_GRACE = 0.6
 # The tasks of a frozen child must be given back within that second too.
 _FROZEN_AFTER = 0.3
+_SHORTEST_RENEWED = 0.5
 
 Step = Literal["skip", "release", "timeout", "lease_lost", "kill"]
 
@@ -84,6 +85,8 @@ class Lease(msgspec.Struct, eq=False):
     """Its handler has waited for a subtask, and has given up its slot."""
     fill_by: float = 0
     """Until when it waits for its batch to fill. It is 0 for a task that runs singly, as every suspect does."""
+    deferred: bool = False
+    """Its timeout starts with the call of its batch. Each renewal defers that of the server, if it has one."""
     batch: Sequence[Lease] = ()
     """The leases that its child has got for the same call, including itself."""
     weight: int = 1
@@ -96,14 +99,29 @@ def timing(lease: Lease, own_timeout: float | None) -> Timing:
     timeout = _wire.seconds(lease.task.timeout) or own_timeout or math.inf
     # A timeout counts from the start of the lease, so little of it may be spent waiting.
     start_by = lease.received + min(_MAX_WAIT + lease.subscription.batch_wait, timeout / 10)
+    if lease.deferred:
+        start_by = lease.received + lease.subscription.batch_wait + min(_MAX_WAIT, timeout / 10)
     t = Timing(lease_time, lease.received + lease_time, 0, timeout, start_by)
     t.renew_at = lease.received + t.interval
     return t
 
 
 def fill_by(lease: Lease, t: Timing) -> float:
-    """Filling takes at most half of the time that a task with a timeout may wait."""
-    return lease.received + min(lease.subscription.batch_wait, t.timeout / 20)
+    wait = lease.subscription.batch_wait
+    return lease.received + (wait if lease.deferred else min(wait, longest_fill(t.timeout)))
+
+
+def longest_fill(timeout: float) -> float:
+    """While a timeout is running, filling takes at most half of the time that its task may wait."""
+    return timeout / 20
+
+
+def start_timeout(lease: Lease, t: Timing, now: float) -> None:
+    """The batch of a deferred lease goes to a child."""
+    lease.received = now
+    t.start_by = min(t.start_by, now + t.timeout / 10)
+    # A lease is no longer than its timeout, so the shortest can seem to run out between two renewals.
+    t.expires = max(t.expires, now + min(t.timeout, _SHORTEST_RENEWED))
 
 
 def batch_goes_on(lease: Lease) -> bool:

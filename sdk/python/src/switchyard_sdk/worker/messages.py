@@ -25,6 +25,9 @@ class Kind(msgspec.Struct, frozen=True):
     batch_size: int = 0
     """0 unless it has a batch handler."""
     batch_wait: float = 0
+    retry_singly: bool = False
+    max_attempts: int = 0
+    """As declared, or 0."""
 
 
 class Launch(msgspec.Struct):

@@ -11,6 +11,7 @@ from collections.abc import Callable, Sequence
 from typing import Protocol
 lazy import asyncio
 
+from .. import _threads
 from .._execution.execute import execute, execute_async, raised
 from .._execution.execute_batch import execute_batch, execute_batch_async
 from .._execution.report import Outcome
@@ -54,7 +55,8 @@ class Threads:
         with self._lock:
             self._wanted = self._slots + parked
             while self._threads < self._wanted:
-                threading.Thread(target=self._serve, name=f"handler-{self._threads}", daemon=True).start()
+                name = f"handler-{self._threads}"
+                threading.Thread(target=_threads.with_cleanup, args=(self._serve,), name=name, daemon=True).start()
                 self._threads += 1
 
     def submit(self, jobs: Sequence[Work]) -> None:

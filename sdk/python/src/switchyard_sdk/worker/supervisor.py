@@ -15,6 +15,7 @@ from .._transport._http import Transport, retryable
 from ..errors import ServerError, SwitchyardError
 from ..task import Pool
 from . import hooks, leases, messages, poll_sender
+from .batch_warnings import BatchWarnings
 from .children import Children
 from .demand import MAX_PREFETCH, Demand, Poll, Subscription, subscriptions_of
 from .lease_manager import TICK, LeaseManager
@@ -58,6 +59,7 @@ class Supervisor:
         self._options = options
         self._children = Children(target, options, self._spawn, self._receive, self._child_ended, self._fail)
         self._notices = Notices(self._children)
+        self._batch_warnings = BatchWarnings()
         self._hello: asyncio.Future[messages.Hello] = asyncio.get_running_loop().create_future()
         self._info: _wire.ServerInfo | None = None
         self._token = ""
@@ -146,6 +148,10 @@ class Supervisor:
             log.warning(
                 "--concurrency limits only coroutines; --threads lets %d functions run at once", options.threads
             )
+        for kind in hello.kinds:
+            self._batch_warnings.check_attempts(kind, kind.max_attempts)
+            if kind.timeout and _features.DEFERRED_TIMEOUTS not in info.features:
+                self._batch_warnings.check_wait(kind, kind.timeout)
         self._tick()
         await self._declare_schedules(hello)
 
@@ -315,7 +321,7 @@ class Supervisor:
             if count <= 0:
                 break
             if subscription.batch_size:
-                self._give_batch(process, subscription)
+                self._give_batch(process, subscription, now)
             else:
                 process.give([subscription.waiting.popleft() for _ in range(count)])
             if process.given >= most:
@@ -323,13 +329,15 @@ class Supervisor:
                 children.remove(process)
         return sum(max(min(limit - p.used_slots[pool], most - p.given), 0) for p in children)
 
-    def _give_batch(self, process: Process, subscription: Subscription) -> None:
+    def _give_batch(self, process: Process, subscription: Subscription, now: float) -> None:
         batch = []
         for lease in subscription.take_batch():
             if lease.stop:
                 self._lease_manager.settle(lease, Outcome(0, "released"))
-            else:
-                batch.append(lease)
+                continue
+            if lease.deferred:
+                leases.start_timeout(lease, self._lease_manager.timing(lease), now)
+            batch.append(lease)
         if batch:
             process.give(batch)
 
@@ -352,11 +360,21 @@ class Supervisor:
             else:
                 subscription.waiting.append(lease)
                 if subscription.batch_size:
-                    lease.fill_by = leases.fill_by(lease, self._lease_manager.timing(lease))
+                    self._begin_filling(lease)
                     deadlines.add(lease.fill_by)
         for deadline in deadlines:
             asyncio.get_running_loop().call_later(deadline - now, self._dispatch)
         self._dispatch()
+
+    def _begin_filling(self, lease: Lease) -> None:
+        task = lease.task
+        kind = self._lease_manager.kinds[task.kind]
+        lease.deferred = not task.timeout or self._polls.sender.has_feature(_features.DEFERRED_TIMEOUTS)
+        t = self._lease_manager.timing(lease)
+        lease.fill_by = leases.fill_by(lease, t)
+        self._batch_warnings.check_attempts(kind, task.max_attempts)
+        if not lease.deferred:
+            self._batch_warnings.check_wait(kind, t.timeout)
 
     def _fail(self, problem: str) -> None:
         log.error("%s", problem)

@@ -79,6 +79,8 @@ export abstract class Host {
     }
     if (this.batched + batchSize > MAX_BATCHED) return false;
     const leases = waiting.splice(0, singles ? 1 : batchSize);
+    const time = now();
+    for (const lease of leases) if (lease.deferred) lease.began = time;
     this.lastBatchSlot--;
     this.give(leases, resultBytes, new Batch(this.lastBatchSlot, leases.length));
     return true;

@@ -8,7 +8,16 @@ import type { AbortCode } from "../../verdicts.js";
 import type * as wire from "../../wire.js";
 import type { Outcome } from "../messages.js";
 import { partitionOf } from "../requests.js";
-import { isBlocked, isDispensable, type Lease, nextStep, settled, type Timing, timingOf } from "./leases.js";
+import {
+  isBlocked,
+  isDispensable,
+  type Lease,
+  nextStep,
+  settled,
+  type Timing,
+  timingOf,
+  waitsForCall,
+} from "./leases.js";
 import { log, logFailure } from "./log.js";
 import type { LostAttempts } from "./lost-attempts.js";
 import type { Reports } from "./reports.js";
@@ -118,6 +127,7 @@ export class LeaseManager {
 
   private step(lease: Lease, t: Timing, time: number): void {
     if (isBlocked(lease, time)) lease.host?.blocked?.(lease);
+    if (waitsForCall(lease)) lease.stoppedAt = time + TICK; // Its time to stop begins with that of the last one.
     const step = nextStep(lease, t, lease.host?.started(lease) ?? false, time, this.killAfter);
     if (step === "recall") this.recall(lease);
     else if (step === "kill" && isDispensable(lease) && lease.batch?.wanted) {
@@ -156,7 +166,10 @@ export class LeaseManager {
     const sent = now();
     const limit = Math.min(5000, ...leases.map((lease) => timing(lease).interval));
     const answers = await this.send("extend", leases, sent + limit, (some) => ({
-      extensions: some.map(({ task }) => ({ leaseToken: task.leaseToken })),
+      extensions: some.map(({ task, deferred }) => ({
+        leaseToken: task.leaseToken,
+        deferTimeout: deferred ? task.timeout : undefined,
+      })),
     }));
     leases.forEach((lease, i) => {
       const t = timing(lease);
@@ -191,7 +204,8 @@ export class LeaseManager {
   private ended(lease: Lease, { reason }: ServerError): boolean {
     if (reason === "TASK_CANCELLED" || reason === "QUEUE_NOT_FOUND") this.stop(lease, "cancelled");
     else if (LEASE_OVER.includes(reason)) {
-      this.stop(lease, now() + HEAD_START >= lease.began + timing(lease).timeout ? "timeout" : "lease_lost");
+      const late = !lease.filling && now() + HEAD_START >= lease.began + timing(lease).timeout;
+      this.stop(lease, late ? "timeout" : "lease_lost");
     }
     return !!lease.stop;
   }

@@ -13,6 +13,7 @@ const MAX_WAIT = 1000;
 const KEY_GRACE = 600;
 /** The tasks of a blocked child must be given back within that second too. */
 const BLOCKED_AFTER = 300;
+const SHORTEST_RENEWED = 500;
 
 /** Most tasks end before they need this. */
 export interface Timing {
@@ -40,6 +41,11 @@ export class Batch {
 
   get killed(): boolean {
     return this.leases.values().every(({ killed }) => killed);
+  }
+
+  /** Some task has not been told to stop. */
+  get goesOn(): boolean {
+    return this.leases.values().some(({ reported, stop }) => !reported && !stop);
   }
 
   /** Some task still needs the call. */
@@ -70,6 +76,8 @@ export class Lease {
   reported = false;
   /** When its timeout has started. For a suspect, that is once the server knows of its start. */
   began: number;
+  /** Its timeout starts with the call of its batch. Each renewal defers that of the server, if it has one. */
+  deferred = false;
   /** It needs a child process of its own. */
   isolated = false;
 
@@ -89,13 +97,22 @@ export class Lease {
 
   /** Until when it waits for its batch to fill. That is well before `nextStep` recalls it. */
   get fillBy(): number {
-    return this.received + Math.min(this.kind.batch?.wait ?? 0, this.timeout / 20);
+    const wait = this.kind.batch?.wait ?? 0;
+    return this.received + (this.deferred ? wait : Math.min(wait, longestFill(this.timeout)));
+  }
+
+  /** Its timeout is not running yet. */
+  get filling(): boolean {
+    return this.deferred && !this.batch;
   }
 
   toString(): string {
     return `${this.task.kind} ${this.task.id}`;
   }
 }
+
+/** While a timeout is running, filling takes at most half of the time that its task may wait. */
+export const longestFill = (timeout: number): number => timeout / 20;
 
 export function timingOf({ task, timeout, received, serverTime }: Lease): Timing {
   const leaseTime = Date.parse(task.leaseDeadline) - Date.parse(serverTime);
@@ -105,21 +122,32 @@ export function timingOf({ task, timeout, received, serverTime }: Lease): Timing
 
 export type Step = "recall" | "timeout" | "lease_lost" | "kill";
 
+function startBy(lease: Lease, t: Timing): number {
+  const maxWait = lease.isolated ? Infinity : MAX_WAIT + (lease.kind.batch?.wait ?? 0);
+  if (lease.filling) return lease.received + maxWait;
+  // The timeout is running already, so little of it may be spent waiting.
+  return Math.min(
+    lease.began + Math.min(maxWait, t.timeout / 10),
+    lease.deferred ? lease.received + maxWait : Infinity,
+  );
+}
+
 export function nextStep(lease: Lease, t: Timing, started: boolean, now: number, killAfter: number): Step | undefined {
-  if (!started) {
-    // The timeout is running already, so little of it may be spent waiting.
-    const maxWait = lease.isolated ? Infinity : MAX_WAIT + (lease.kind.batch?.wait ?? 0);
-    const startBy = lease.began + Math.min(maxWait, t.timeout / 10);
-    return lease.stop || now >= startBy ? "recall" : undefined;
-  }
+  if (!started) return lease.stop || now >= startBy(lease, t) ? "recall" : undefined;
   if (lease.stop) {
     const urgent = lease.task.key && (lease.stop === "timeout" || lease.stop === "lease_lost");
     const grace = urgent ? Math.min(killAfter, KEY_GRACE) : killAfter;
     return !lease.killed && now >= lease.stoppedAt + grace ? "kill" : undefined;
   }
   if (now >= lease.began + t.timeout) return "timeout";
-  return now >= t.expires ? "lease_lost" : undefined;
+  // A lease is no longer than its timeout, so the shortest can seem to run out between two renewals.
+  const justBegun = lease.deferred && now < lease.began + SHORTEST_RENEWED;
+  return now >= t.expires && !justBegun ? "lease_lost" : undefined;
 }
+
+/** A task that has timed out keeps its lease while its call goes on for others, or its retry would run beside that. */
+export const waitsForCall = ({ stop, deferred, aborted, batch }: Lease): boolean =>
+  stop === "timeout" && deferred && aborted && !!batch?.goesOn;
 
 export const isBlocked = (lease: Lease, now: number): boolean =>
   lease.stop === "timeout" && !lease.aborted && now >= lease.stoppedAt + BLOCKED_AFTER;

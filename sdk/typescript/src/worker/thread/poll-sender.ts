@@ -8,6 +8,7 @@ import type * as wire from "../../wire.js";
 import { stepSupport } from "../requests.js";
 import { tryTimeout } from "./reports.js";
 
+export const DEFERRED_TIMEOUTS = "deferred_timeouts";
 const FEATURE = "poll_ids";
 const FEATURE_CHECK = 10_000;
 const MAX_IDS = 1000;
@@ -107,11 +108,15 @@ export class PollSender {
     return polled;
   }
 
+  has(feature: string): boolean {
+    return this.features.includes(feature);
+  }
+
   /** An older server refuses the fields. It may be upgraded while the worker runs. */
   private refreshFeatures(): void {
     if (now() < this.checkedAt + FEATURE_CHECK) return;
     this.checkedAt = now();
-    if (this.features.includes(FEATURE) && !stepSupport(this.features).missingFeatures) return;
+    if (this.has(FEATURE) && this.has(DEFERRED_TIMEOUTS) && !stepSupport(this.features).missingFeatures) return;
     this.transport.serverInfo(now() + this.grace).then(
       ({ features }) => (this.features = features),
       () => undefined,

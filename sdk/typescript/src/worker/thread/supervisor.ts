@@ -13,6 +13,7 @@ import { retryable, type Transport } from "../../transport.js";
 import type * as wire from "../../wire.js";
 import { LogSender } from "../log-sender.js";
 import type { Kind, Outcome, Plan, Problem } from "../messages.js";
+import { BatchWarnings } from "./batch-warnings.js";
 import { Demand, type Poll } from "./demand.js";
 import { Health } from "./health.js";
 import { Holds } from "./holds.js";
@@ -22,7 +23,7 @@ import { HEARTBEAT, Lease } from "./leases.js";
 import { HardLimit } from "./limit.js";
 import { log } from "./log.js";
 import { LostAttempts } from "./lost-attempts.js";
-import { PollSender } from "./poll-sender.js";
+import { DEFERRED_TIMEOUTS, PollSender } from "./poll-sender.js";
 import { Reports } from "./reports.js";
 import { type Subscription, subscriptionsOf } from "./subscription.js";
 import { Suspects } from "./suspects.js";
@@ -67,6 +68,7 @@ export class Supervisor implements Events {
   private readonly limit: HardLimit | undefined;
   private readonly holds: Holds;
   private readonly health = new Health();
+  private readonly batchWarnings = new BatchWarnings();
   private readonly warnedAt = new Map<string, number>();
   private problem: Problem | undefined;
   private finished = 0;
@@ -111,6 +113,10 @@ export class Supervisor implements Events {
     const where = `${queues.map(([name]) => name).join(", ")} in namespace ${settings.namespace} at ${settings.urls.join()}`;
     const size = concurrency * (isolation?.processes ?? 1);
     log("info", `working on ${where}; handlers at once: ${size}; kinds: ${[...this.kinds.keys()].join(", ")}`);
+    for (const kind of this.kinds.values()) {
+      this.batchWarnings.checkAttempts(kind, kind.maxAttempts);
+      if (kind.declaresTimeout && !this.polls.has(DEFERRED_TIMEOUTS)) this.batchWarnings.checkWait(kind, kind.timeout);
+    }
     const ticker = setInterval(() => {
       this.leaseManager.sweep(now());
       this.health.check(this.hosts.all, now(), !!this.limit?.stuck);
@@ -303,7 +309,17 @@ export class Supervisor implements Events {
   private accept(lease: Lease): void {
     const unwanted = this.stop.wanted || this.holds.cover(lease) || (this.suspects.halted && !lease.task.suspect);
     if (unwanted) this.leaseManager.settle(lease, { verdict: "released" });
-    else if (!this.suspects.take(lease)) lease.subscription.add(lease);
+    else if (!this.suspects.take(lease)) {
+      if (lease.subscription.batchSize > 1) this.beginFilling(lease);
+      lease.subscription.add(lease);
+    }
+  }
+
+  private beginFilling(lease: Lease): void {
+    const { task, kind } = lease;
+    lease.deferred = !task.timeout || this.polls.has(DEFERRED_TIMEOUTS);
+    this.batchWarnings.checkAttempts(kind, task.maxAttempts);
+    if (!lease.deferred) this.batchWarnings.checkWait(kind, lease.timeout);
   }
 
   private pollFailed(subscription: Subscription, error: unknown): void {
