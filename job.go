@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/client/taskerr"
 	"github.com/switchyard-dev/switchyard/internal/client/worker"
 )
 
@@ -156,5 +157,10 @@ func (j *Job) Parents(ctx context.Context) ([]Outcome, error) {
 	} else if len(refs) == 0 {
 		return nil, nil
 	}
-	return j.worker.client.AwaitAll(ctx, refs)
+	outcomes, err := j.worker.client.AwaitAll(ctx, refs)
+	// The handler has started, and a task with one attempt may be one that must not start twice.
+	if errors.Is(err, ErrValueUnavailable) && j.MaxAttempts != 1 {
+		err = taskerr.Unread{Err: err}
+	}
+	return outcomes, err
 }

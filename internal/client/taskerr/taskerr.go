@@ -68,7 +68,7 @@ func NotRetryable(err error) error { return &Marked{Cause: err, NotRetryable: tr
 // Typed gives an error a type.
 func Typed(failureType string, err error) error { return &Marked{Cause: err, Type: failureType} }
 
-// Unread says that the worker could not read a job's own payload, checkpoint or journal, so the handler is not at fault.
+// Unread says that the worker could not read a job's payload, checkpoint, journal or parents' results, so the handler is not at fault.
 type Unread struct{ Err error }
 
 func (e Unread) Error() string { return e.Err.Error() }

@@ -203,41 +203,38 @@ func TestValues_onlyAValueThatItsStoreHasLostEndsItsTask(t *testing.T) {
 		payload := producer.add(task{Kind: "echo", Payload: object{"value": large}, OnFailure: "alert"})
 		dependent := s.add("gather", object{}, switchyard.Task{JSON: true, After: []switchyard.TaskRef{{Queue: queue, ID: parent}}})
 		locked := s.adapter(settings{valueKeys: newKey}).add(echo(1))
-		lost := []string{payload, stepValue.id, signal.id}
+		lost := []string{payload, stepValue.id, signal.id, dependent}
 
 		advance := func(by string) {
 			_, err := s.server.Run(s.Context(), "clock", "--advance", by)
 			require.NoError(s, err)
 		}
-		// waits runs a worker until it has put off each task, which must be in its last attempt.
-		waits := func(ids ...string) {
+		// waits checks that each task is put off in its last attempt, at this age or later.
+		waits := func(age time.Duration, ids ...string) {
 			s.Helper()
-			due := map[string]time.Time{}
-			for _, id := range ids {
-				due[id] = s.get(id).RunAt
-			}
-			worker := s.worker(with)
 			for _, id := range ids {
 				task := s.until(id, "is put off", func(task *switchyard.TaskInfo) bool {
 					putOff := task.Attempt == 2 && task.State != switchyard.TaskLeased && task.RunAt.Sub(task.Attempts[1].EndedAt) >= 10*time.Second
-					return hasEnded(task) || (putOff && task.RunAt.Sub(due[id]) >= 10*time.Second)
+					return hasEnded(task) || (putOff && task.RunAt.Sub(task.AddedAt) >= age)
 				})
 				require.False(s, hasEnded(task), "%s: %+v", task.Kind, task.Failure)
 			}
-			worker.stop()
 		}
 
 		require.NoError(s, os.RemoveAll(with.store))
 		require.NoError(s, os.Mkdir(with.store, 0o700))
-		waits(lost...) // They are young.
-		require.NoError(s, os.Remove(with.store))
+		worker = s.worker(with)
+		waits(0, lost...)
+		worker.stop()
+
+		require.NoError(s, os.Remove(with.store)) // Now it is down.
 		advance("25h")
-		waits(lost...) // The store is down.
-		require.NoError(s, os.Mkdir(with.store, 0o700))
-		advance("1m")
-		waits(locked)
 		s.worker(with)
-		for _, id := range append(lost, dependent) {
+		waits(25*time.Hour, append(lost, locked)...)
+
+		require.NoError(s, os.Mkdir(with.store, 0o700))
+		advance("10s")
+		for _, id := range lost {
 			task := s.ended(id)
 			require.Equal(s, switchyard.TaskDead, task.State)
 			require.Contains(s, task.LastError, "no longer has")
