@@ -182,3 +182,18 @@ func TestStart_refusesToKeepTheDataOfATestClock(t *testing.T) {
 	onDisk := switchyardtest.WithConfig(func(c *server.Config) { c.Memory, c.DataDir = false, t.TempDir() })
 	require.Contains(t, failure(func(t testing.TB) { switchyardtest.Start(t, onDisk) }), "a test clock needs a single node with its data in memory")
 }
+
+func TestClock_startsAtTheTimeOfTheTest(t *testing.T) {
+	for _, year := range []int{1980, 2100} {
+		start := time.Date(year, time.March, 1, 9, 0, 0, 0, time.UTC)
+		yard := switchyardtest.Start(t, switchyardtest.WithClockStart(start))
+		_, err := yard.Client.Add(t.Context(), "q", switchyard.Task{Kind: "k", RunAt: start.Add(day)})
+		require.NoError(t, err)
+		require.Equal(t, year, yard.Now().Year())
+		require.Equal(t, switchyard.TaskDelayed, tasksOf(t, yard, "q")[0].State)
+
+		yard.Advance(t, day)
+		require.Equal(t, switchyard.TaskReady, tasksOf(t, yard, "q")[0].State)
+		yard.Advance(t, 49*365*day)
+	}
+}

@@ -23,7 +23,7 @@ type Server struct {
 	// Addr is where the server accepts other clients, over gRPC and HTTP.
 	Addr string
 
-	clock testclock.Clock
+	clock *testclock.Clock
 	spy   spy
 }
 
@@ -33,6 +33,7 @@ type Option func(*options)
 type options struct {
 	config server.Config
 	dial   []switchyard.DialOption
+	start  *time.Time
 }
 
 // WithConfig changes the configuration of the server, such as its limits. It must remain a single node in memory.
@@ -45,6 +46,12 @@ func WithDialOptions(opts ...switchyard.DialOption) Option {
 	return func(o *options) { o.dial = append(o.dial, opts...) }
 }
 
+// WithClockStart starts the server's clock at the given time instead of now, for a program that has a fake clock of its own.
+// The year must be from 1980 to 2100.
+func WithClockStart(at time.Time) Option {
+	return func(o *options) { o.start = &at }
+}
+
 // Start starts a server on a free loopback port, and stops it when the test ends. Its warnings go to the test's log.
 func Start(t testing.TB, opts ...Option) *Server {
 	t.Helper()
@@ -53,9 +60,14 @@ func Start(t testing.TB, opts ...Option) *Server {
 	for _, opt := range opts {
 		opt(&o)
 	}
-	s := &Server{}
-	made, err := serverhook.New(context.Background(), o.config, logger, serverhook.Options{Development: true, Clock: &s.clock, Around: func(b frontend.Backend) frontend.Backend {
-		s.spy.Backend, s.spy.clock = b, &s.clock
+	s := &Server{clock: new(testclock.Clock)}
+	if o.start != nil {
+		clock, err := testclock.StartingAt(*o.start)
+		must(t, err, "start the server")
+		s.clock = clock
+	}
+	made, err := serverhook.New(context.Background(), o.config, logger, serverhook.Options{Development: true, Clock: s.clock, Around: func(b frontend.Backend) frontend.Backend {
+		s.spy.Backend, s.spy.clock = b, s.clock
 		return &s.spy
 	}})
 	must(t, err, "start the server")
@@ -84,7 +96,7 @@ func smallConfig() server.Config {
 	return c
 }
 
-// Now returns the server's time: the real time, plus all advances so far.
+// Now returns the server's time: that of its start, plus the time since then and all advances so far.
 func (s *Server) Now() time.Time { return s.clock.Now() }
 
 // Advance moves the server's clock forward, and returns when the server has done what is then due: delayed tasks and

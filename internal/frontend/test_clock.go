@@ -33,7 +33,7 @@ func (f *Frontend) AdvanceClock(ctx context.Context, req *v1.AdvanceClockRequest
 
 func (f *Frontend) advanceClock(ctx context.Context, req *v1.AdvanceClockRequest) (*v1.AdvanceClockResponse, error) {
 	if by := req.By.AsDuration(); !f.clock.Advance(by) {
-		return nil, invalid(reason.InvalidDuration, "by", "by is %v, but the clock can be advanced by only %v more", by, testclock.MaxAhead-f.clock.Ahead())
+		return nil, invalid(reason.InvalidDuration, "by", "by is %v, but the clock can be advanced by only %v more", by, f.clock.Left())
 	}
 	if err := f.clock.CatchUp(ctx); err != nil {
 		return nil, err

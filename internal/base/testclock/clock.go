@@ -1,6 +1,7 @@
 package testclock
 
 import (
+	"fmt"
 	"sync/atomic"
 	"time"
 )
@@ -9,9 +10,33 @@ import (
 const MaxAhead = 50 * 365 * 24 * time.Hour
 
 // Clock may be used from any goroutine. A nil Clock is the machine's, and cannot be advanced.
-type Clock struct{ ahead atomic.Int64 }
+type Clock struct {
+	ahead atomic.Int64
+	// start is what ahead was before the first advance.
+	start time.Duration
+}
 
-// Ahead returns how far the clock is ahead of the machine's.
+// Times are stored as nanoseconds since 1970, so a clock needs room on both sides for retentions and delays.
+const (
+	firstYear = 1980
+	lastYear  = 2100
+)
+
+// StartingAt returns a clock that shows the given time now.
+func StartingAt(at time.Time) (*Clock, error) {
+	year := at.UTC().Year()
+	if year < firstYear || year > lastYear {
+		return nil, fmt.Errorf("a test clock must start in the years %d to %d, not in %d", firstYear, lastYear, year)
+	}
+	c := &Clock{start: time.Until(at)}
+	c.ahead.Store(int64(c.start))
+	return c, nil
+}
+
+// Left returns how much further the clock can be advanced.
+func (c *Clock) Left() time.Duration { return MaxAhead - (c.Ahead() - c.start) }
+
+// Ahead returns how far the clock is ahead of the machine's. It is negative for one that is behind.
 func (c *Clock) Ahead() time.Duration {
 	if c == nil {
 		return 0
@@ -26,7 +51,7 @@ func (c *Clock) Now() time.Time { return time.Now().Add(c.Ahead()) }
 func (c *Clock) Advance(by time.Duration) (ok bool) {
 	for {
 		ahead := c.Ahead()
-		if by < 0 || by > MaxAhead-ahead {
+		if by < 0 || by > MaxAhead-(ahead-c.start) {
 			return false
 		}
 		if c.ahead.CompareAndSwap(int64(ahead), int64(ahead+by)) {

@@ -44,6 +44,10 @@ type App struct {
 	// These belong to nearestQueue.
 	listQueues sync.Once
 	queueNames []string
+
+	// These belong to ClockAhead.
+	askClock   sync.Once
+	clockAhead time.Duration
 }
 
 const defaultTimeout = 15 * time.Second

@@ -143,7 +143,7 @@ func explainTask(ctx context.Context, a *cli.App, req *v1.ExplainTaskRequest) er
 			t.Field("Starts", "already running")
 			// The task may have ended meanwhile. An error only costs these lines.
 			resp, _ := conn.Tasks.GetTask(ctx, &v1.GetTaskRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Id: req.GetId(), Key: req.GetKey()})
-			worker, lease := leaseTexts(resp.GetTask(), time.Now())
+			worker, lease := leaseTexts(resp.GetTask(), a.Now())
 			t.Field("Worker", worker)
 			t.Field("Lease", lease)
 		}

@@ -141,7 +141,7 @@ func printDescription(a *cli.App, d *v1.DescribeQueueResponse) error {
 		if err := t.Flush(); err != nil {
 			return err
 		}
-		if slices.ContainsFunc(d.GetPollers(), mayHaveDied) {
+		if slices.ContainsFunc(d.GetPollers(), func(p *v1.Poller) bool { return mayHaveDied(p, a.Now) }) {
 			fmt.Fprintln(a.Stdout, "A worker that holds tasks but is not polling is either busy or dead. See:", a.Command("explain", d.GetQueue().GetName()))
 		}
 	}
@@ -198,9 +198,9 @@ func scalingMode(m v1.QueueScaling_Mode) string {
 }
 
 // mayHaveDied reports whether a worker holds leases but shows no other activity, and is not marked as silent.
-func mayHaveDied(p *v1.Poller) bool {
+func mayHaveDied(p *v1.Poller, now func() time.Time) bool {
 	return p.GetLoad().GetHeld() > p.GetLoad().GetSilent() && p.GetWaiting() == 0 && p.GetLoad().GetFinishRate() == 0 &&
-		time.Since(p.GetLastPollAt().AsTime()) > meter.LeastSilence
+		now().Sub(p.GetLastPollAt().AsTime()) > meter.LeastSilence
 }
 
 // printPriorities prints a row for each priority, unless all tasks have the usual one.

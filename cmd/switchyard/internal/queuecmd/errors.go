@@ -55,7 +55,7 @@ pass --error-group GROUP to "task update".`,
 			if done != "" {
 				return markErrorGroup(c.Context(), a, &v1.UpdateErrorGroupRequest{Namespace: a.Namespace, Queue: args[0], Id: args[1], Action: action}, done)
 			}
-			req, err := f.request(a.Namespace, args)
+			req, err := f.request(a.Namespace, args, a.Now)
 			if err != nil {
 				return cli.UsageOf(c, err)
 			}
@@ -94,8 +94,8 @@ func (f *errorsFlags) action(hasGroup bool) (action v1.UpdateErrorGroupRequest_A
 	return action, done, err
 }
 
-func (f *errorsFlags) request(namespace string, args []string) (*v1.ListErrorGroupsRequest, error) {
-	filter, err := f.filter.Filter(time.Now())
+func (f *errorsFlags) request(namespace string, args []string, now func() time.Time) (*v1.ListErrorGroupsRequest, error) {
+	filter, err := f.filter.Filter(now)
 	switch {
 	case err != nil:
 		return nil, err
@@ -161,7 +161,7 @@ func listErrorGroups(ctx context.Context, a *cli.App, req *v1.ListErrorGroupsReq
 		}
 	})
 	if !a.JSON() {
-		defer hintRunNow(a, req.GetQueue(), view.Groups, words, time.Now())
+		defer hintRunNow(a, req.GetQueue(), view.Groups, words, a.Now())
 	}
 	defer taskcmd.ReportUnreadable(a, taskcmd.UnreadableOf(req.GetFilter(), resp.UnreadablePayloads))
 	if view.StoppedEarly {

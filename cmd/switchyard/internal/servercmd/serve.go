@@ -25,6 +25,7 @@ func NewDevCommand(a *cli.App) *cobra.Command {
 	var flags server.Config
 	var addressFile, outboxURL string
 	var testClock, withParent bool
+	var clockStart time.Time
 	var postgres cli.PostgresFlags
 	c := &cobra.Command{
 		Use:   "dev",
@@ -77,6 +78,15 @@ when the suite is killed.`,
 				}
 				cfg.Memory, test.Clock = true, new(testclock.Clock)
 			}
+			if c.Flags().Changed("clock-start") {
+				if !testClock {
+					return cli.UsageOf(c, errors.New("--clock-start needs --test-clock"))
+				}
+				test.Clock, err = testclock.StartingAt(clockStart)
+				if err != nil {
+					return cli.UsageOf(c, fmt.Errorf("--clock-start: %w", err))
+				}
+			}
 			if cfg.Admin.Listen == "" && server.IsLoopback(cfg.Listen) {
 				cfg.Admin.Shared = true
 			}
@@ -113,6 +123,7 @@ when the suite is killed.`,
 	f.StringVar(&addressFile, "address-file", "", "write the address to this `FILE` once the server accepts calls (for scripts)")
 	f.StringVar(&outboxURL, "outbox-url", "", "create the outbox in the application's PostgreSQL database at this `URL`, and relay its tasks")
 	f.BoolVar(&testClock, "test-clock", false, "let tests advance the clock; implies --memory")
+	f.Var(cli.TimeFlag{At: &clockStart}, "clock-start", "start the test clock at this `TIME`, instead of now")
 	f.BoolVar(&withParent, "exit-with-parent", false, "shut down when the process that started this one ends, even if it is killed")
 	return c
 }

@@ -44,10 +44,12 @@ type lineReader struct {
 	command  *cobra.Command // sets flags
 	fields   []string
 	encrypts bool
+
+	clockAhead func() time.Duration
 }
 
 func newLineReader(a *cli.App, defaults *addFlags, given func(string) bool) *lineReader {
-	r := &lineReader{defaults: defaults, given: given, fields: slices.Clone(contentFields), encrypts: a.Encrypts()}
+	r := &lineReader{defaults: defaults, given: given, fields: slices.Clone(contentFields), encrypts: a.Encrypts(), clockAhead: a.ClockAhead}
 	r.command = r.flags.command(a)
 	cli.ReadAsTyped(r.command)
 	r.command.Flags().VisitAll(func(f *pflag.Flag) {
@@ -83,6 +85,9 @@ func (r *lineReader) task(line []byte, now time.Time) (t switchyard.Task, err er
 		if t.ID = ""; fields["after"] != nil || fields["member_of"] != nil {
 			return t, errors.New("with --new-ids, a line cannot have after or member_of, which could name a replaced ID")
 		}
+	}
+	if fields["expires_at"] != nil {
+		now = now.Add(r.clockAhead())
 	}
 	err = setContent(&t, fields, now)
 	if _, encoded := envelope.Parse(t.Payload); encoded && r.encrypts {

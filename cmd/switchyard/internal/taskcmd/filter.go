@@ -118,7 +118,7 @@ func (f *FilterFlags) missesEnded() (misses bool) {
 }
 
 // Filter returns what the flags select, with ages counted back from now. Its errors are errors of usage.
-func (f *FilterFlags) Filter(now time.Time) (*v1.TaskFilter, error) {
+func (f *FilterFlags) Filter(now func() time.Time) (*v1.TaskFilter, error) {
 	// An empty value usually comes from a shell variable that is not set. It must not select all tasks.
 	var err error
 	f.set.VisitAll(func(flag *pflag.Flag) {
@@ -205,18 +205,18 @@ func headersOf(flags []string) (map[string]string, error) {
 }
 
 // bound returns the time that one of two flags sets, as an age or as a time, or nil.
-func (f *FilterFlags) bound(ageFlag string, age time.Duration, timeFlag, text string, now time.Time) (*timestamppb.Timestamp, error) {
+func (f *FilterFlags) bound(ageFlag string, age time.Duration, timeFlag, text string, now func() time.Time) (*timestamppb.Timestamp, error) {
 	switch byAge := f.set.Changed(ageFlag); {
 	case byAge && text != "":
 		return nil, fmt.Errorf("use --%s or --%s, not both", ageFlag, timeFlag)
 	case age < 0:
 		return nil, fmt.Errorf("--%s must not be negative", ageFlag)
 	case byAge:
-		return timestamppb.New(now.Add(-age)), nil
+		return timestamppb.New(now().Add(-age)), nil
 	case text == "":
 		return nil, nil
 	}
-	at, err := input.PastTime(text, now.Local())
+	at, err := input.PastTime(text, now().Local())
 	if err != nil {
 		return nil, fmt.Errorf("--%s %w", timeFlag, err)
 	}

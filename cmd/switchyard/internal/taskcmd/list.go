@@ -29,6 +29,7 @@ type taskList struct {
 	limit                              int
 	reverse, payloads, quiet, progress bool
 	jsonl                              bool
+	now                                func() time.Time
 
 	// The progress line reads these from its own goroutine.
 	matched, scanned atomic.Int64
@@ -102,7 +103,8 @@ func (l *taskList) checkFlags(a *cli.App) (*v1.TaskFilter, error) {
 	case l.quiet && (a.JSON() || l.payloads):
 		return nil, errors.New("--quiet prints only IDs, so it cannot be combined with -o json or --payloads")
 	}
-	return l.filter.Filter(time.Now())
+	l.now = a.Now
+	return l.filter.Filter(l.now)
 }
 
 // summary says how far the search has come: "12 found, 3.1 million scanned".
@@ -298,7 +300,7 @@ func (l *taskList) cells(t *v1.Task) []string {
 		return []string{cell(t.GetId(), cli.Unlimited)}
 	}
 	cells := []string{cell(t.GetId(), cli.Unlimited), cli.StateName(t.GetState()), cell(t.GetKind(), 40), cell(t.GetKey(), 40), cell(attemptText(t, "/"), cli.Unlimited),
-		cli.TimeText(cli.ViewTime(t.GetAddedAt())), cell(stepDetail(t), 90), cell(Headline(t), 100)}
+		cli.TimeText(cli.ViewTime(t.GetAddedAt())), cell(stepDetail(t, l.now), 90), cell(Headline(t), 100)}
 	if l.payloads {
 		cells = append(cells, cell(strings.TrimRight(envelope.Text(t.GetPayload()), "\n"), 100))
 	}
@@ -317,18 +319,18 @@ func leaseAges(t *v1.Task, now time.Time) string {
 }
 
 // stepDetail is stateDetail with the task's step.
-func stepDetail(t *v1.Task) string {
+func stepDetail(t *v1.Task, now func() time.Time) string {
 	switch {
 	case t.GetStep() != "":
-		return strings.TrimSuffix(fmt.Sprintf("at step %.40q, %s", t.GetStep(), stateDetail(t)), ", ")
+		return strings.TrimSuffix(fmt.Sprintf("at step %.40q, %s", t.GetStep(), stateDetail(t, now)), ", ")
 	case t.GetHeldBy() == v1.HoldReason_HOLD_REASON_SUSPENDED:
-		return "at a step, " + stateDetail(t)
+		return "at a step, " + stateDetail(t, now)
 	}
-	return stateDetail(t)
+	return stateDetail(t, now)
 }
 
 // stateDetail describes what a task is waiting for, or which worker holds it.
-func stateDetail(t *v1.Task) string {
+func stateDetail(t *v1.Task, now func() time.Time) string {
 	switch t.GetState() {
 	case v1.TaskState_TASK_STATE_DELAYED, v1.TaskState_TASK_STATE_RETRYING:
 		return "runs at " + cli.TimeText(cli.ViewTime(t.GetRunAt()))
@@ -340,7 +342,7 @@ func stateDetail(t *v1.Task) string {
 		}
 	case v1.TaskState_TASK_STATE_LEASED:
 		// The name comes last, because a long one is cut.
-		return leaseAges(t, time.Now()) + "by " + cmp.Or(t.GetWorkerIdentity(), "an unnamed worker")
+		return leaseAges(t, now()) + "by " + cmp.Or(t.GetWorkerIdentity(), "an unnamed worker")
 	case v1.TaskState_TASK_STATE_HELD:
 		if t.GetHeldBy() == v1.HoldReason_HOLD_REASON_SUSPENDED {
 			return "until " + cli.TimeText(cli.ViewTime(t.GetRunAt()))

@@ -172,7 +172,7 @@ func (s *taskSearch) searchCells(t *v1.Task) []string {
 		return []string{id}
 	}
 	cells := []string{id, cli.TimeText(cli.ViewTime(t.GetAddedAt())), cell(t.GetQueue(), 40), cell(t.GetKind(), 40), cli.StateName(t.GetState()),
-		tookText(cmp.Or(t.GetTotalTime(), t.GetRunTime())), cell(t.GetUnique(), 40), cell(t.GetPayloadExcerpt(), 160), cell(cmp.Or(Headline(t), stepDetail(t)), 100)}
+		tookText(cmp.Or(t.GetTotalTime(), t.GetRunTime())), cell(t.GetUnique(), 40), cell(t.GetPayloadExcerpt(), 160), cell(cmp.Or(Headline(t), stepDetail(t, s.now)), 100)}
 	if s.text != "" || s.failedWith != "" {
 		cells = append(cells, cell(foundText(t), 400))
 	}

@@ -152,7 +152,7 @@ func RedriveFromStep(a *cli.App, c *cobra.Command, args []string, sparing Sparin
 func updateTasks(a *cli.App, c *cobra.Command, args []string, f *updateFlags, req *v1.UpdateTasksRequest) (err error) {
 	req.Queue, req.All, req.DryRun, req.RateLimit, req.OperationId = args[0], f.all, f.dryRun, f.rate, f.id
 	req.Ids = slices.Compact(slices.Sorted(slices.Values(args[1:])))
-	if req.Filter, err = f.filter.Filter(time.Now()); err != nil {
+	if req.Filter, err = f.filter.Filter(a.Now); err != nil {
 		return cli.UsageOf(c, err)
 	}
 	switch named := len(req.Ids) > 0 || proto.Size(req.Filter) > 0; {
