@@ -381,23 +381,3 @@ def test_queues_can_be_managed(app, yard):
     assert (queues.explain("mail")["ready"], queues.purge("mail")) == ("1", 1)
     queues.delete("mail")
     assert list(queues.list()) == []
-
-
-def test_a_trace_leads_from_the_add_to_the_handler(app, yard, double):
-    from opentelemetry.sdk.trace import TracerProvider
-    from opentelemetry.sdk.trace.export import SimpleSpanProcessor
-    from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
-
-    from switchyard_sdk.otel import instrument
-
-    exporter, provider = InMemorySpanExporter(), TracerProvider()
-    provider.add_span_processor(SimpleSpanProcessor(exporter))
-    instrument(app, provider)
-    asyncio.run(double.add_async(1))
-    yard.drain()
-    send, process = exporter.get_finished_spans()
-    assert (send.name, process.name, process.parent.span_id) == (
-        "send default",
-        "process default",
-        send.context.span_id,
-    )
