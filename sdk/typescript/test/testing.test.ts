@@ -77,6 +77,22 @@ test("it works under fake timers, and with settings for another server", async (
   expect(await handle.result()).toBe(7);
 });
 
+test.for(["2001-02-03T04:05:06Z", "2090-01-01T00:00:00Z"])("the clock follows a fake time of %s", async (today) => {
+  const day = 24 * 3600_000;
+  vi.useFakeTimers({ now: new Date(today) });
+  await using yard = await startTestServer();
+  const due = async () => (await yard.drain([echo], { skipDelays: false })).length;
+  await yard.client.add(task, 1, { runAt: new Date(Date.now() + day) });
+  await yard.client.add(task, 2, { delay: "2d" });
+  expect(await due()).toBe(0);
+  await yard.advance(day);
+  expect(await due()).toBe(1);
+  vi.advanceTimersByTime(day); // The server is there already.
+  expect(await due()).toBe(0);
+  vi.setSystemTime(Date.now() + day);
+  expect(await due()).toBe(1);
+});
+
 test.for([
   ["no-such-switchyard", "put `switchyard` on PATH"],
   [process.execPath, "has not started"],

@@ -14,7 +14,7 @@ from ._awaits import Awaits
 from ._config import Settings
 
 # A test fixture sets this, to send all apps to its own server and namespace.
-override: Settings | None = None
+override: Callable[[], Settings] | None = None
 
 _QUEUES = 1024
 _FEATURE_CHECK_SECONDS = 1
@@ -28,7 +28,7 @@ class Client:
 
         self.pid = os.getpid()
         self.override = override
-        settings = override or settings.completed()
+        settings = override() if override else settings.completed()
         parent = previous.transport if previous and previous.transport.settings == settings else None
         self.transport: Transport = Transport(settings, None if override else token, parent)
         self._token = None if override else token

@@ -2,12 +2,13 @@
 
 import copy
 from collections.abc import Iterator
-from datetime import datetime, timedelta
+from datetime import timedelta
 from typing import Any
 
 import msgspec
 from msgspec import Raw
 
+from ._json._times import datetime
 from ._json._values import as_base
 
 NOTHING = Raw()

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from datetime import datetime
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlencode
 
 import msgspec
 
 from . import _wire
+from ._json._times import datetime
 from .errors import InvalidArguments
 
 if TYPE_CHECKING:

@@ -2,26 +2,27 @@
 
 import asyncio
 import contextlib
+import logging
 import os
 import shutil
 import subprocess
 import sys
 import sysconfig
 import tempfile
-import time
 from pathlib import Path
 from typing import Any, Self
 
-from . import _client, _origin, _rules, _strict, options
+from . import _client, _origin, _rules, _strict, _wire, options
 from ._config import Settings
 from ._drain import Attempt as Attempt
 from ._drain import Drain
 from ._relay import Relay
+from ._test_server import Server, plain_environment
 from .app import App, apps
-from .errors import SwitchyardError
+from .errors import ServerError, SwitchyardError
 from .task import Prepared, Task, observers
 
-_START_SECONDS = 60
+log = logging.getLogger("switchyard")
 
 
 def server_program() -> str:
@@ -33,9 +34,12 @@ def server_program() -> str:
 
 
 class Yard:
-    """An empty server with its data in memory. While it is open, every App uses it, whatever its own settings."""
+    """An empty server with its data in memory. While it is open, every App uses it, whatever its own settings.
 
-    address: str
+    Its clock starts at the time that the test has when it first uses the server, even if that time is frozen.
+    """
+
+    _server: Server
 
     def __init__(self) -> None:
         self._stack = contextlib.ExitStack()
@@ -43,13 +47,16 @@ class Yard:
         self._own = App()
         self._relay = Relay()
         self._dead: set[str] = set()
+        self._advanced = 0.0
 
     def __enter__(self) -> Self:
         _origin.note()
         with self._stack as stack:
-            self.address = self._start(Path(stack.enter_context(tempfile.TemporaryDirectory())))
+            directory = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+            self._server = Server(server_program(), directory)
+            stack.callback(self._server.stop)
             stack.callback(setattr, _client, "override", _client.override)
-            _client.override = Settings(address=self.address, namespace="default", request_timeout=60)
+            _client.override = self._settings
             stack.callback(_close_apps)
             for observer in self._added.append, self._relay.note:
                 observers.append(observer)
@@ -61,10 +68,14 @@ class Yard:
         self._stack.close()
 
     @property
+    def address(self) -> str:
+        return self._server.address()
+
+    @property
     def env(self) -> dict[str, str]:
         """The environment for other processes that are to use this server."""
         strict = {"SWITCHYARD_STRICT": "1"} if _strict.by_default() else {}
-        return {**_plain_environment(), **strict, "SWITCHYARD_ADDRESS": self.address}
+        return {**plain_environment(), **strict, "SWITCHYARD_ADDRESS": self.address}
 
     def added[R](self, task: Task[..., R] | None = None) -> list[Prepared[R]]:
         """Return what this process has added, of one task or of all. Each has its `args` and its `handle`."""
@@ -78,7 +89,9 @@ class Yard:
 
     def advance(self, by: options.Duration) -> None:
         """Move the server's clock, and wait until it has done what is due."""
-        self._own.client.transport.json("POST", "/v1/clock:advance", {"by": _rules.duration(by)})
+        duration = _rules.duration(by)
+        self._own.client.transport.json("POST", "/v1/clock:advance", {"by": duration})
+        self._advanced += _wire.seconds(duration) or 0
 
     def drain(
         self,
@@ -106,6 +119,7 @@ class Yard:
         with contextlib.suppress(RuntimeError):
             asyncio.get_running_loop()
             raise TypeError("in a coroutine, use `await yard.drain_async()`")
+        self._follow_clock()
         drain = Drain(self, only, skip_delays, time_out_waits, restart_after_steps, task_logs)
         drain.run_with_outbox(transaction)
         return drain.checked(allow_dead)
@@ -121,6 +135,7 @@ class Yard:
         transaction: object = None,
     ) -> list[Attempt]:
         """Like `drain`, for a test that is a coroutine. Coroutines run on its loop, and functions in a thread."""
+        self._follow_clock()
         drain = Drain(self, only, skip_delays, time_out_waits, restart_after_steps, task_logs)
         await self._relay.run_async(transaction)
         await drain.run_async()
@@ -136,28 +151,22 @@ class Yard:
         self._stack.callback(worker.kill)
         return worker
 
-    def _start(self, directory: Path) -> str:
-        file = directory / "address"
-        log = directory / "log"
-        flags = "--test-clock", "--exit-with-parent", "--listen", "127.0.0.1:0", "--address-file", str(file)
-        with log.open("wb") as output:
-            server = subprocess.Popen(
-                [server_program(), "dev", *flags], stdout=output, stderr=output, env=_plain_environment()
-            )
-        self._stack.enter_context(server)
-        self._stack.callback(server.kill)
-        deadline = time.monotonic() + _START_SECONDS
-        while not file.exists():
-            if server.poll() is not None or time.monotonic() > deadline:
-                raise SwitchyardError(f"{server_program()} has not started:\n{log.read_text()}")
-            time.sleep(0.002)
-        return file.read_text().strip()
+    def _settings(self) -> Settings:
+        return Settings(address=self.address, namespace="default", request_timeout=60)
+
+    def _follow_clock(self) -> None:
+        """A test may have moved its clock since the server has started."""
+        behind = self._server.jumped() - self._advanced
+        if behind < 0.001:
+            return
+        try:
+            self.advance(behind)
+        except ServerError as error:
+            if error.reason != "INVALID_DURATION":
+                raise
+            log.warning("the server's clock cannot follow the test's: %s", error)
 
 
 def _close_apps() -> None:
     for app in list(apps.values()):
         app.close()
-
-
-def _plain_environment() -> dict[str, str]:
-    return {name: value for name, value in os.environ.items() if not name.startswith(("SWITCHYARD_", "PYTEST_"))}

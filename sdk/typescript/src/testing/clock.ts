@@ -1,7 +1,9 @@
 // The clock of a test server.
 import type { Client } from "../client.js";
+import { ServerError } from "../errors.js";
 import type { TaskInfo } from "../info.js";
 import * as r from "../rules.js";
+import { warn } from "../warnings.js";
 
 /** A ready task is waited for no longer than this, since its limit may be 0. */
 const LONGEST_LIMIT = 25 * 3600_000;
@@ -23,6 +25,17 @@ export class Clock {
   async advance(by: r.Duration): Promise<void> {
     await this.client.connection.transport.request("POST", "/v1/clock:advance", { by: r.duration(by) });
     this.skipped += r.span(by);
+  }
+
+  /** Catches up with a test that has moved its own clock forward by so many milliseconds in all. */
+  async follow(jumped: number): Promise<void> {
+    if (jumped <= this.skipped) return;
+    try {
+      await this.advance(jumped - this.skipped);
+    } catch (error) {
+      if (!(error instanceof ServerError && error.reason === "INVALID_DURATION")) throw error;
+      warn(`the server's clock cannot follow the test's: ${error.message}`);
+    }
   }
 
   /** Returns for how long no task of these kinds can start, if none has for `waited` milliseconds. */

@@ -46,7 +46,10 @@ export interface TestServerOptions {
   values?: ValueCodecs;
 }
 
-/** Starts an empty server with its data in memory. Close it, or declare it with `await using`. */
+/**
+ * Starts an empty server with its data in memory. Close it, or declare it with `await using`.
+ * Its clock starts at the test's own time, so set a fake time first.
+ */
 export async function startTestServer(options: TestServerOptions = {}): Promise<TestServer> {
   const {
     program = "switchyard",
@@ -102,7 +105,9 @@ class TestServer {
   /** Runs handlers one at a time, until no task is left for them. Time limits apply only in strict mode. */
   async drain(handlers: readonly Handler[], options: DrainOptions = {}): Promise<Attempt[]> {
     const origin = this.client.strict ? this.#origin : new Origin();
-    return new Drain(this.client, this.#clock, this.#seenDead, origin, handlers, options).run();
+    const drain = new Drain(this.client, this.#clock, this.#seenDead, origin, handlers, options);
+    await this.#clock.follow(this.#process.testTime?.jumped() ?? 0);
+    return drain.run();
   }
 
   /** Moves this process's tasks from the outbox, as the transaction sees it, to the server. Returns their number. */

@@ -6,12 +6,17 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { SwitchyardError } from "../errors.js";
+import { warn } from "../warnings.js";
+import { TestTime } from "./test-time.js";
 
 const START_TRIES = 12_000;
 const KEPT_OUTPUT = 4096;
+const USAGE_ERROR = 2;
 
 export interface ServerProcess {
   address: string;
+  /** It is missing if the server's clock has nothing to do with the test's. */
+  testTime?: TestTime;
   stop(): Promise<void>;
 }
 
@@ -20,11 +25,30 @@ export function plainEnvironment(): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("SWITCHYARD_")));
 }
 
+/** The server's clock starts at the test's own time, if it can. */
 export async function startServer(program: string): Promise<ServerProcess> {
+  const testTime = new TestTime();
+  if (!testTime.faked) return { ...(await launch(program, [])), testTime };
+  try {
+    return { ...(await launch(program, ["--clock-start", new Date(testTime.start).toISOString()])), testTime };
+  } catch (error) {
+    if (!(error instanceof Refused)) throw error;
+    warn(`the test's server keeps the real time, and not the test's: ${error.message}`);
+    return launch(program, []);
+  }
+}
+
+/** The time is out of the server's range, or the server is an older one. */
+class Refused extends SwitchyardError {}
+
+async function launch(program: string, more: string[]): Promise<ServerProcess> {
   const directory = mkdtempSync(join(tmpdir(), "switchyard-"));
   const file = join(directory, "address");
   const flags = ["--test-clock", "--exit-with-parent", "--listen", "127.0.0.1:0", "--address-file", file];
-  const server = spawn(program, ["dev", ...flags], { env: plainEnvironment(), stdio: ["ignore", "ignore", "pipe"] });
+  const server = spawn(program, ["dev", ...flags, ...more], {
+    env: plainEnvironment(),
+    stdio: ["ignore", "ignore", "pipe"],
+  });
   let output = "";
   server.stderr.on("data", (chunk: Buffer) => (output = (output + chunk.toString()).slice(-KEPT_OUTPUT)));
 
@@ -46,6 +70,7 @@ export async function startServer(program: string): Promise<ServerProcess> {
     for (let tries = 0; !existsSync(file); tries++) {
       if (problem || tries > START_TRIES) {
         await stop();
+        if (more.length && server.exitCode === USAGE_ERROR) throw new Refused(output.split("\n")[0]);
         throw new SwitchyardError(problem);
       }
       await sleep(5);

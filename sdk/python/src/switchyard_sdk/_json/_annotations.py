@@ -15,6 +15,7 @@ from typing import Annotated, Any, NotRequired, Union
 import msgspec
 
 from .._strict import warn
+from ._times import real_class
 
 
 def signature(fn: Callable[..., Any]) -> inspect.Signature:
@@ -112,6 +113,11 @@ def read(annotation: type, value: object) -> object:
         for base, written in (os.PathLike, str), (str, str), (int, int), (float, float), (float, int):
             if issubclass(annotation, base) and type(value) is written:
                 return make(value)
+        # An annotation that is resolved under freezegun names its subclass, which takes real times for its own.
+        real = real_class(annotation)
+        moment: object = msgspec.convert(value, real) if real else None
+        if real and isinstance(moment, annotation):
+            return moment
     raise TypeError(f"cannot read a {annotation.__name__} from this JSON")
 
 

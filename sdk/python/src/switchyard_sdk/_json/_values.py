@@ -6,12 +6,14 @@ import enum
 import math
 import typing
 from collections.abc import Callable, Iterator, Mapping
-from datetime import UTC, date, datetime, time, timedelta
+from datetime import UTC, time, timedelta
 from decimal import Decimal
 from typing import Any, Literal
 from uuid import UUID
 
 import msgspec
+
+from ._times import date, datetime
 
 # Each includes those before it. A time in a result without an annotation is no reason to fail work that is done.
 Check = Literal["numbers", "bytes", "types", "values"]
