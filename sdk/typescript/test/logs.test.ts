@@ -1,6 +1,6 @@
 import { defineTask } from "@switchyard/sdk";
 import { followLog } from "@switchyard/sdk/steps";
-import { expect } from "vitest";
+import { expect, onTestFinished } from "vitest";
 import { all, gate, test, work } from "./helpers.js";
 
 const task = defineTask({ kind: "task" });
@@ -72,4 +72,16 @@ test("captureConsole gives each task only its own output", async ({ client }) =>
     return lines.map(({ level, text }) => `${level} ${text}`).join();
   };
   expect(await Promise.all(["a", "b"].map(logged))).toEqual(["info for a,error a", "info for b,error b"]);
+});
+
+test("captureConsole keeps each line once after a library has replaced a method of the console", async ({ client }) => {
+  const { info } = console;
+  onTestFinished(() => void (console.info = info));
+  const printed: unknown[] = [];
+  work(client, { handlers: [task.handle((line) => console.info(line))], captureConsole: true });
+  const logged = async (line: string) =>
+    (await all(followLog(await client.add(task, line, { keepCompleted: "1h" })))).map(({ text }) => text);
+  expect(await logged("before")).toEqual(["before"]);
+  console.info = (line) => printed.push(line);
+  expect([await logged("after"), printed]).toEqual([["after"], ["after"]]);
 });

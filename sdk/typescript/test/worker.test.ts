@@ -1,6 +1,9 @@
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { type AbortCode, Client, defineTask, type Job, RetryAfter, Snooze, TaskAborted } from "@switchyard/sdk";
 import { type JobMiddleware, Worker, type WorkerOptions } from "@switchyard/sdk/worker";
-import { describe, expect } from "vitest";
+import { describe, expect, onTestFinished } from "vitest";
 import { aborted, file, gate, quiet, test, work } from "./helpers.js";
 
 const task = defineTask({ kind: "task" });
@@ -201,6 +204,33 @@ test("process isolation ends what a signal cannot, and replaces the process", as
     pids.push(await run("pid"));
   }
   expect(new Set(pids).size).toBe(5);
+});
+
+test("a memory limit allows twice the processes, and lets their tasks end", async ({ client }) => {
+  const directory = mkdtempSync(join(tmpdir(), "switchyard-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const until = join(directory, "go");
+  const warnings: string[] = [];
+  const logger = { ...quiet, warn: (line: string) => warnings.push(line) };
+  const maxMemory = 200 << 20;
+  work(client, {
+    handlers: [echo],
+    isolation: "process",
+    entry: file("programs/roomy.js"),
+    maxMemory,
+    killAfter: 0,
+    logger,
+  });
+  const slow = [];
+  for (const warning of ["replacing it", "waits for tasks to end"]) {
+    slow.push(await client.add(task, { fillTo: maxMemory + (8 << 20), until }, { maxAttempts: 1 }));
+    await expect.poll(() => warnings.join(), { timeout: 60_000 }).toContain(warning);
+  }
+  const waiting = await client.add(task, {});
+
+  writeFileSync(until, ""); // Now the old processes need a new one.
+  const pid = await waiting.result();
+  expect(await Promise.all(slow.map((handle) => handle.result()))).toEqual([pid, pid]);
 });
 
 test.for<[object, string]>([

@@ -17,6 +17,8 @@ const VARIABLE = "SWITCHYARD_WORKER_CHILD";
 const REPORTS_FD = 4;
 /** These flags of Node.js would make a child take a port, or run something else. */
 const PARENT_ONLY = /^--(inspect|debug|watch|test)/;
+const INSPECT = /^--inspect(-brk|-wait)?(=|$)/;
+const ANY_PORT = /^--inspect.*[=:]0$/;
 const ORPHAN_CHECK = 200;
 
 interface Role {
@@ -91,10 +93,22 @@ export function isolationOf(config: Config, client: Client): Isolation {
     ...process.env,
     [VARIABLE]: `${process.pid}:${config.concurrency}:${signatureOf(config, client)}:${JSON.stringify(config.taskLogs) ?? ""}`,
   };
+  // With --inspect-brk, a child would wait for a debugger until it is taken for broken.
+  if (env.NODE_OPTIONS)
+    env.NODE_OPTIONS = env.NODE_OPTIONS.split(" ")
+      .filter((flag) => !INSPECT.test(flag))
+      .join(" ");
   const { added: testServer, transport } = client.connection;
   const { urls, namespace } = transport.settings;
   if (testServer) Object.assign(env, { SWITCHYARD_ADDRESS: urls.join(), SWITCHYARD_NAMESPACE: namespace });
-  return { processes, maxMemory, args, env };
+  return { processes, maxMemory, debugPort: debugPort(), args, env };
+}
+
+/** Children take the ports after this process's, as those of node:cluster do. */
+function debugPort(): number | undefined {
+  const flags = [...process.execArgv, ...(process.env.NODE_OPTIONS?.split(" ") ?? [])];
+  if (!flags.some((flag) => INSPECT.test(flag))) return undefined;
+  return flags.some((flag) => ANY_PORT.test(flag)) ? 0 : process.debugPort + 1;
 }
 
 /** Runs handlers until the parent needs this process no more. The program's other workers do nothing here. */

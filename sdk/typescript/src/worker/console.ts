@@ -5,11 +5,13 @@ import type { TaskLog } from "../job.js";
 const METHODS = ["debug", "log", "info", "warn", "error"] as const;
 
 const current = new AsyncLocalStorage<TaskLog | undefined>();
+const wrappers = new WeakSet<object>();
 let wrapped = false;
 
 /** Runs an action whose calls of `console` also go to `log`. */
 export function capturingConsole<T>(log: TaskLog, action: () => T): T {
-  if (!wrapped) METHODS.forEach(wrap);
+  // A logging library may have replaced a method since the last task.
+  for (const method of METHODS) if (!wrappers.has(console[method])) wrap(method);
   wrapped = true;
   return current.run(log, action);
 }
@@ -26,4 +28,5 @@ function wrap(method: (typeof METHODS)[number]): void {
       print(...parts);
     });
   };
+  wrappers.add(console[method]);
 }

@@ -87,6 +87,8 @@ export interface Kind {
 export interface Isolation {
   processes: number;
   maxMemory: number;
+  /** Under `--inspect`, the first port at which a child listens for a debugger; 0 for any. */
+  debugPort: number | undefined;
   args: string[];
   env: NodeJS.ProcessEnv;
 }

@@ -54,7 +54,7 @@ export interface WorkerOptions extends Hooks {
   processes?: number;
   /** What a child runs instead of this program: a file that runs a worker with the same kinds, queues and server. */
   entry?: string | URL;
-  /** In bytes. A child that uses more is replaced. It is killed after `killAfter`, or at once at a quarter more. */
+  /** In bytes. A child that uses more is replaced once its tasks have ended. At a quarter more, it is killed. */
   maxMemory?: number;
   /** It shows with attempts and errors. By default it is SWITCHYARD_WORKER_VERSION. */
   version?: string;

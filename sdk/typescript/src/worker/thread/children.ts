@@ -29,6 +29,10 @@ export class Children implements Hosts {
   /** A child has become ready, so the program is right, and whatever ends a later start may pass. */
   proven = false;
   private sparedAt = -Infinity;
+  /** The number of children whose start is only a matter of time. */
+  private starting = 0;
+  /** The number of replacements that wait for an old child to end. */
+  private postponed = 0;
 
   constructor(
     readonly events: Events,
@@ -38,10 +42,42 @@ export class Children implements Hosts {
     for (let i = 0; i < isolation.processes; i++) this.start(0);
   }
 
-  start(pause: number): void {
+  replace(pause: number): void {
+    if (this.hasRoom()) return this.start(pause);
+    this.postponed++;
+    const busy = this.all.flatMap((child) => (child.retired ? [...child.leases.values()] : []));
+    if (busy.length)
+      log("warn", `because of maxMemory, a new process waits for tasks to end: ${busy.slice(0, 5).join(", ")}`);
+  }
+
+  startPostponed(): void {
+    if (!this.postponed || !this.hasRoom()) return;
+    this.postponed--;
+    this.start(0);
+  }
+
+  /** Under a memory limit, there are at most twice as many children as usual, or the limit would mean nothing. */
+  private hasRoom(): boolean {
+    const { maxMemory, processes } = this.isolation;
+    const ordinary = this.all.filter((child) => !child.dedicated);
+    if (!maxMemory || ordinary.length + this.starting < 2 * processes) return true;
+    // These would never end without a new child to run their subtasks.
+    return !this.starting && ordinary.every((child) => child.retired && child.parked.size && !child.load);
+  }
+
+  private start(pause: number): void {
+    this.starting++;
     setTimeout(() => {
+      this.starting--;
       if (!this.closing) this.all.push(new Child(this));
     }, pause);
+  }
+
+  /** Returns the first port for a debugger that no child has. */
+  freeDebugPort(): number | undefined {
+    let port = this.isolation.debugPort;
+    while (port && this.all.some((child) => child.debugPort === port)) port++;
+    return port;
   }
 
   spare(): Host | undefined {
@@ -65,6 +101,7 @@ export class Children implements Hosts {
 
 class Child extends Host {
   private readonly process: ChildProcess;
+  readonly debugPort: number | undefined;
   private readonly orders: Duplex | undefined;
   private readonly gone: Promise<void>;
   private readonly startedAt = now();
@@ -86,8 +123,10 @@ class Child extends Host {
   ) {
     super(pool.events);
     const { args, env } = pool.isolation;
+    this.debugPort = pool.freeDebugPort();
+    const inspect = this.debugPort === undefined ? [] : [`--inspect=127.0.0.1:${this.debugPort}`];
     // It leads a group of its own, so that a kill also ends the programs that its handlers have started.
-    this.process = spawn(process.execPath, args, {
+    this.process = spawn(process.execPath, [...inspect, ...args], {
       env,
       detached: true,
       windowsHide: true,
@@ -123,6 +162,9 @@ class Child extends Host {
 
   kill(lease: Lease): void {
     if (this.killOutcome) return;
+    if (this.debugPort !== undefined && lease.stop !== "shutdown") {
+      return log("warn", `${String(lease)} has not stopped, but its process stays, since it may be at a breakpoint`);
+    }
     log("warn", `killing process ${this.process.pid}, because ${String(lease)} has not stopped`);
     this.killOutcome = { verdict: "stopped" };
     this.retire();
@@ -130,6 +172,7 @@ class Child extends Host {
   }
 
   override blocked(lease: Lease): void {
+    if (this.debugPort !== undefined) return;
     if (this.killOutcome || !this.leases.values().some((other) => other !== lease && this.started(other))) return;
     this.frozen = true;
     this.kill(lease);
@@ -165,6 +208,7 @@ class Child extends Host {
       this.events.changed();
     }
     if (this.retired && !this.leases.size) void this.dismiss();
+    this.pool.startPostponed();
   }
 
   private checkMemory(memory: number): void {
@@ -172,26 +216,24 @@ class Child extends Host {
     if (!maxMemory || memory <= maxMemory) return;
     const problem = `process ${this.process.pid} uses ${mebibytes(memory)}, and maxMemory is ${mebibytes(maxMemory)}`;
     if (!this.used) return this.events.fail(`before its first task, ${problem}`);
-    const kill = (): void => {
-      this.killOutcome ??= {
-        verdict: "failed",
-        imposed: true,
-        error: { type: "WorkerCrashed", message: `killed, because ${problem}` },
-      };
-      this.end();
-    };
     if (!this.retired) {
       log("warn", `${problem}; replacing it`);
       this.retire();
       for (const lease of this.leases.values()) if (!this.started(lease)) this.recall(lease);
-      this.deadline = setTimeout(kill, this.pool.killAfter);
     }
-    if (memory > maxMemory * MEMORY_TOLERANCE) kill();
+    if (memory <= maxMemory * MEMORY_TOLERANCE) return;
+    this.killOutcome ??= {
+      verdict: "failed",
+      imposed: true,
+      error: { type: "WorkerCrashed", message: `killed, because ${problem}` },
+    };
+    this.end();
   }
 
   private retire(): void {
-    if (!this.retired && !this.dedicated) this.pool.start(Math.max(this.startedAt + RESTART_GAP - now(), 0));
+    if (this.retired) return;
     this.retired = true;
+    if (!this.dedicated) this.pool.replace(Math.max(this.startedAt + RESTART_GAP - now(), 0));
   }
 
   private end(): void {
@@ -214,6 +256,7 @@ class Child extends Host {
     }
     if (!this.killOutcome && !this.dismissed) log("error", `${message}; replacing it`);
     this.retire();
+    this.pool.startPostponed();
     this.settleLeases(
       this.killOutcome ?? { verdict: "failed", imposed: true, error: { ...thrown, type: "WorkerCrashed", message } },
     );

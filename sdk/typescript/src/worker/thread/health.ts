@@ -10,7 +10,9 @@ export class Health {
   private takingAt: number | undefined;
 
   check(hosts: readonly Host[], now: number, stuck: boolean): void {
-    if (this.takingAt === undefined || hosts.some((host) => host.taking)) this.takingAt = now;
+    // Under a memory limit, a new child may have to wait for the tasks of an old one.
+    const working = hosts.some((host) => host.taking || (host.retired && host.leases.size));
+    if (this.takingAt === undefined || working) this.takingAt = now;
     let problem = "";
     if (stuck)
       problem = "all handlers hang or wait for subtasks, and enforceConcurrency allows no more until one returns";
