@@ -195,6 +195,35 @@ def test_signals_and_failure_handlers_tell_what_was_stored(manage, app, tmp_path
     assert [schedule["owner"][:7] for schedule in app.queues.schedules()] == ["django-"]
 
 
+def test_a_worker_logs_once_and_warns_of_a_schedule_in_another_zone(manage, tmp_path):
+    with (tmp_path / "settings.py").open("a") as settings:
+        settings.write("""
+import switchyard_sdk.worker.main
+TIME_ZONE = "America/Chicago"
+LOGGING = {
+    "version": 1,
+    "handlers": {"console": {"class": "logging.StreamHandler"}},
+    "loggers": {"switchyard": {"handlers": ["console"]}},
+}
+""")
+    with (tmp_path / "shop/tasks.py").open("a") as tasks:
+        tasks.write("""
+get_app().schedule("forgotten", connected.prepare(), cron="30 9 1 1 *")
+get_app().schedule("meant", connected.prepare(), cron="30 9 1 1 *", time_zone="UTC")
+get_app().schedule("interval", connected.prepare(), every=86400)
+
+@get_app().task(kind="broken", max_attempts=1)
+def broken() -> None:
+    raise ValueError
+""")
+    worker = manage("switchyard_work", "--processes", "2", stderr=subprocess.PIPE, text=True)
+    run(manage, "pytest.raises(Exception, broken.add().result)")
+    worker.terminate()
+    output = worker.communicate()[1]
+    expected = {"working on": 1, "is dead": 1, "'forgotten' fires in UTC": 1, "'meant'": 0, "'interval'": 0}
+    assert {text: output.count(text) for text in expected} == expected, output
+
+
 def test_a_worker_finds_tasks_in_any_module_of_an_app(manage, tmp_path):
     (tmp_path / "shop/other.py").write_text("from shop.tasks import task\n@task\ndef seven(): return 7")
     (tmp_path / "shop/broken.py").write_text("@task\ndef unused(): pass")

@@ -112,6 +112,22 @@ def test_processes_are_recycled(yard, flags, megabytes, each):
     assert [pids.count(pid) for pid in pids] == [each] * 4
 
 
+def test_a_memory_limit_allows_twice_the_processes_and_kills_no_task(yard, tmp_path):
+    worker = yard.start_worker("workers:app", "--max-memory", "90MiB", stderr=subprocess.PIPE, text=True)
+    slow = []
+    for _ in range(2):
+        slow.append(workers.await_pid.add(str(tmp_path / "go")))
+        assert started(slow[-1]) == workers.pid.add(100).result()
+    assert any("waits for tasks to end" in line and slow[0].id in line for line in worker.stderr)
+    waiting = workers.pid.add()
+    with pytest.raises(TimeoutError):
+        waiting.result(timeout=0.5)
+
+    (tmp_path / "go").touch()  # Now the old processes need a new one.
+    assert [handle.result() for handle in slow] == [waiting.result()] * 2
+    assert [handle.info().attempt for handle in slow] == [1, 1]
+
+
 @pytest.mark.parametrize(
     ("flags", "share"), [(["-Q", "a=3,b"], range(55, 91)), (["-Q", "a,b", "--strict-order"], range(90, 101))]
 )

@@ -99,3 +99,12 @@ def last_words() -> None:
 
 if name := os.environ.get("SCHEDULE"):
     app.schedule(name, double.prepare(21), cron="0 6 * * 1", time_zone="Europe/Berlin", overlap="skip")
+
+
+@app.task
+def await_pid(release: str) -> int:
+    """Once the file exists, wait for a subtask."""
+    current_job().progress(0, str(os.getpid()))
+    while not os.path.exists(release):
+        current_job().sleep(0.02)
+    return pid.add().result()

@@ -150,6 +150,8 @@ class App:
         self._hooks: list[Callable[[Job, AttemptOutcome], object]] = []
         self._hooks_want_completions = False
         self._more_queues: list[str] = []
+        self._start_warnings: list[str] = []
+        """A worker logs them once, however many children load the app."""
         self.queues = Queues(self)
         self._client: Client | None = None
         apps[id(self)] = self

@@ -16,13 +16,17 @@ In the supervisor:
     subtasks, limit      free the slots of waiting handlers, or enforce a hard limit
     notices              brings outcomes and logs to a child
     health               answers liveness probes
+    terminal             lends the terminal to debuggers
 
 In a child:
     child, runners       its main program, and the three pools
+    breakpoints          what `breakpoint()` does
+    debugger             pdb, on the supervisor's terminal
     context              the variables that handlers start with
     listener, hooks      pass notices to the app
 
-Both use `messages` and `logs`, and `.._execution` calls the handlers. `renewer` renews the leases of a Celery worker.
+Both use `messages`, `logs` and `console`, and `.._execution` calls the handlers. `renewer` renews the leases of a
+Celery worker.
 """
 
 from .options import WorkerOptions

@@ -21,16 +21,17 @@ import msgspec
 
 from .. import _wire
 from .._execution.report import Outcome
-from .._task_log import Capture, LogHost
+from .._task_log import LogHost
 from ..app import App
 from ..errors import CancelReason, InvalidArguments, ServerError
 from ..handle import Handle
 from ..job import Job, send_checkpoint
 from ..steps._requests import FULL_DISK_PAUSE, StepHost
-from . import context, logs, messages
+from . import breakpoints, context, logs, messages
 from .listener import Listener
 from .messages import ENDED, ORDERS, RUNNING, Scoreboard
 from .runners import CANCEL_SIGNAL, STACK_SIGNAL, Alone, Coroutines, Threads
+lazy from . import debugger  # It imports pdb, which most workers can do without.
 
 log = logging.getLogger("switchyard.worker")
 
@@ -46,7 +47,7 @@ class Child(StepHost, LogHost):
         self.result_bytes = 0
         self.default_timeout = launch.options.default_timeout
         self.context = context.snapshot()
-        self._listener = Listener(app, self.context, lambda: self._send(messages.Ack()))
+        self._listener = Listener(app, self.context, lambda: self._send(messages.Ack(logs.console_level())))
         self._queues: list[str] = []
         self._waits: Counter[Job] = Counter()
         self._holds: dict[tuple[str, str | None], float] = {}
@@ -66,7 +67,7 @@ class Child(StepHost, LogHost):
         self._pid = os.getpid()
         if launch.options.task_logs:
             self.log_level = logging.getLevelNamesMapping()[launch.options.task_log_level.upper()]
-            logging.root.addHandler(Capture())
+            logs.capture_task_logs()
 
     def run(self) -> None:
         app = self.app
@@ -92,7 +93,8 @@ class Child(StepHost, LogHost):
         schedules = app.schedules if self._first else []
         if app._codecs:
             schedules = [schedule.encoded(app._codecs.encode_with_retries) for schedule in schedules]
-        self._send(messages.Hello(app.name, app.settings.completed(), token, kinds, schedules, *interests, queues))
+        settings = app.settings.completed()
+        self._send(messages.Hello(app.name, settings, token, kinds, schedules, *interests, queues, app._start_warnings))
         if app.token:
             threading.Thread(target=self._renew_token, name="switchyard-token", daemon=True).start()
         start = self._receive()
@@ -121,7 +123,7 @@ class Child(StepHost, LogHost):
                 self._exit.wait()
 
     def ready(self) -> None:
-        self._send(messages.Ready())
+        self._send(messages.Ready(logs.console_level()))
 
     def begin(self, job: Job) -> bool:
         """Report whether the job may run."""
@@ -130,9 +132,13 @@ class Child(StepHost, LogHost):
         if self.scoreboard.order[job._slot] or (self._holds and self._is_held(job)):
             self.end(job, Outcome(job._slot, "released"))
             return False
+        if self.log_level is not None:
+            logs.capture_task_logs()
         return True
 
     def end(self, job: Job, outcome: Outcome) -> None:
+        if breakpoints.sessions:
+            breakpoints.end_sessions(job)
         if job._exception is not None:
             self._listener.keep(job)
         if outcome.hold:
@@ -310,6 +316,11 @@ def main() -> None:
     faulthandler.enable(launch.scoreboard, all_threads=False)
     faulthandler.register(STACK_SIGNAL)
     sys.path[:] = launch.path
+    logs.keep_loggers_enabled()
+    if launch.terminal:
+        debugger.install(launch)
+    else:
+        breakpoints.forbid(launch)
     try:
         app = load(launch.target)
     except _NoApp as error:

@@ -23,6 +23,7 @@ class Children:
         self,
         target: str,
         options: WorkerOptions,
+        terminal: str,
         spawn: Spawn,
         receive: Callable[[Process, messages.FromChild], None],
         ended: Callable[[Process, str], None],
@@ -34,6 +35,7 @@ class Children:
         """After a child has failed to start."""
         self._target = target
         self._options = options
+        self._terminal = terminal
         self._spawn = spawn
         self._receive = receive
         self._ended = ended
@@ -41,6 +43,8 @@ class Children:
         self._ever_ready = False
         self._failures = 0
         self._pools: set[Pool] = set()
+        self.postponed: list[list[Pool]] = []
+        """The pools of each replacement that waits for an old child to end."""
 
     def start(self, pools: list[Pool], solo: bool = False) -> Process:
         process = Process(pools, solo)
@@ -64,8 +68,26 @@ class Children:
         return [p for p in children if p.ready and not p.exiting and not p.stuck[pool]]
 
     def replenish(self, pools: list[Pool]) -> None:
-        if not self.closing and pools and len(self.regular(pools[0])) < self._options.processes:
+        if self.closing or not pools or len(self.regular(pools[0])) >= self._options.processes:
+            return
+        if self._has_room(pools):
             self.start(pools)
+        elif self.postponed.count(pools) < self._options.processes:
+            self.postponed.append(pools)
+            busy = [lease.task.id for p in self._draining(pools) for lease in p.running()]
+            if busy:
+                log.warning("because of --max-memory, a new process waits for tasks to end: %s", ", ".join(busy[:5]))
+
+    def _draining(self, pools: list[Pool]) -> list[Process]:
+        return [p for p in self.all if p.pools == pools and p.retiring and not p.solo and not p.parked["process"]]
+
+    def _has_room(self, pools: list[Pool]) -> bool:
+        """Under a memory limit, there are at most twice as many children as usual, or the limit would mean nothing."""
+        draining = self._draining(pools)
+        if not self._options.max_memory or len(draining) + len(self.regular(pools[0])) < 2 * self._options.processes:
+            return True
+        # These would never end without a new child to run their subtasks.
+        return not self.taking(pools[0]) and all(p.only_waits() for p in draining)
 
     def retire(self, process: Process, why: str) -> None:
         """Start a replacement, and let the child finish its tasks."""
@@ -85,19 +107,28 @@ class Children:
                 process.kill_with_stacks()
 
     def stop_idle(self, now: float, needed: Callable[[Process], bool]) -> None:
+        self._start_postponed()
         for process in self.all:
             process.observe(now)
+            if process.debugging:
+                continue
             if now > process.used[1] + _SPARE_SECONDS and (process.solo or self._is_spare(process)):
                 process.retiring = True
             if process.retiring and all(lease.reported for lease in process.leases.values()) and not needed(process):
                 process.exit(self._options.kill_after)
+
+    def _start_postponed(self) -> None:
+        for pools in list(self.postponed):
+            if self._has_room(pools):
+                self.postponed.remove(pools)
+                self.replenish(pools)
 
     def _is_spare(self, process: Process) -> bool:
         return "process" in process.pools and process in self.regular("process")[self._options.processes :]
 
     async def _run(self, process: Process) -> None:
         try:
-            code = await process.run(self._target, self._options, lambda m: self._message(process, m))
+            code = await process.run(self._target, self._options, self._terminal, lambda m: self._message(process, m))
             how = describe_exit(code, process.memory)
         except OSError as error:
             how = f"could not be started: {error}"
@@ -105,6 +136,7 @@ class Children:
         if process.fatal_stack and len(process.running()) != 1:  # Otherwise the task's error has it.
             log.warning("process %d has crashed: %s", process.pid, process.fatal_stack)
         self._ended(process, how)
+        self._start_postponed()
         if process.retiring or self.closing:
             return
         if not self._ever_ready and not process.ready:
@@ -123,6 +155,8 @@ class Children:
             self._pools.update(process.pools)
         elif isinstance(message, messages.Done) and 0 < self._options.max_memory < message.peak_memory:
             self.retire(process, f"it has used {message.peak_memory >> 20} MiB")
+            for lease in process.leases.values():  # Those that it has not started would make it grow further.
+                process.skip(lease)
         outcomes = message.outcomes if isinstance(message, messages.Done) and "process" in process.pools else ()
         if any(outcome.verdict == "stopped" for outcome in outcomes):
             self.retire(process, "its handler was interrupted, and may have left programs running")

@@ -91,7 +91,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     flag("worker-version", "the version of your code, which is shown with attempts and errors", metavar="TEXT")
     flag("sticky-worker", "poll the sticky queues of this name instead of the shared ones", metavar="NAME")
     flag("health-address", "answer a liveness probe over HTTP here, such as :8081", metavar="HOST:PORT")
-    flag("reload", "start again when a .py file below the current directory changes", action="store_true")
+    flag(
+        "reload",
+        "for development: start again when a .py file below the current directory changes, and stop at breakpoint()",
+        action="store_true",
+    )
     flag("log-level", "unless the app configures logging", type=str.lower, choices=LEVELS)
     flag("log-format", "unless the app configures logging", choices=["text", "json"])
     flag("task-logs", "keep what handlers log with their tasks, on the server", action="store_true")

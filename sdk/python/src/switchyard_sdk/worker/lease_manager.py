@@ -59,6 +59,8 @@ class LeaseManager:
         """The settled leases whose answer somebody waits for, and whether the hooks do."""
         self._hello = hello
         self._watched_at = 0.0
+        self._untold: set[Lease] = set()
+        """Those that have to stop once nobody debugs their process."""
 
     def settle(self, lease: Lease, outcome: Outcome) -> None:
         if not lease.reported:
@@ -87,7 +89,9 @@ class LeaseManager:
             lease.task.id,
             reason,
         )
-        if lease.process:
+        if lease.process and lease.process.debugging:  # It would interrupt the prompt.
+            self._untold.add(lease)
+        elif lease.process:
             lease.process.stop(lease, reason)
 
     async def begin(self, lease: Lease) -> bool:
@@ -122,6 +126,8 @@ class LeaseManager:
         watch: defaultdict[str, list[TimedLease]] = defaultdict(list)
         progress: defaultdict[str, list[TimedLease]] = defaultdict(list)
         may_watch = now >= self._watched_at + _WATCH_GAP
+        if self._untold:
+            self._tell_after_debugging(now)
         for lease in list(self.leases.values()):
             if lease.timing is None and now < lease.received + TICK:
                 continue
@@ -169,8 +175,21 @@ class LeaseManager:
                 if lease.process:
                     lease.process.skip(lease)
 
+    def _tell_after_debugging(self, now: float) -> None:
+        for lease in [x for x in self._untold if not (x.process and x.process.debugging) or x.reported]:
+            self._untold.remove(lease)
+            if lease.process and lease.stop and not lease.reported:
+                lease.stopped_at = now
+                lease.process.stop(lease, lease.stop)
+
     def _step(self, lease: Lease, t: Timing, now: float) -> None:
         process = lease.process
+        if process and process.debugging and process.scoreboard.state[lease.slot] != WAITING:
+            # Its time starts anew afterwards. Only the server's timeout cannot be paused.
+            lease.stopped_at = now
+            if not lease.task.timeout:
+                lease.received = now
+            return
         if process and process.scoreboard.disk_full[lease.slot]:
             process.scoreboard.disk_full[lease.slot] = False
             lease.received = now + _NEXT_TRY

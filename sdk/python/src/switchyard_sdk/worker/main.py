@@ -10,8 +10,8 @@ import time
 from collections.abc import Iterator
 
 from .. import _threads
-from . import health
-from .logs import configure_logging
+from . import health, terminal
+from .logs import configure_logging, keep_loggers_enabled
 from .options import WorkerOptions
 from .supervisor import Supervisor
 
@@ -23,6 +23,7 @@ _ECHO_SECONDS = 2
 
 
 def run(target: str, options: WorkerOptions) -> int:
+    keep_loggers_enabled()
     configure_logging(options)
     return asyncio.run(_Worker(target, options).run())
 
@@ -47,11 +48,15 @@ class _Worker:
             return await self._supervise()
 
     async def _supervise(self) -> int:
+        async with terminal.lend() if self._options.reload else contextlib.nullcontext("") as path:
+            return await self._run_supervisors(path)
+
+    async def _run_supervisors(self, terminal_path: str) -> int:
         for number in (signal.SIGTERM, signal.SIGINT):
             asyncio.get_running_loop().add_signal_handler(number, self._stop, number)
         while True:
             files = await _threads.call(_sources) if self._options.reload else None
-            supervisor = Supervisor(self._target, self._options)
+            supervisor = Supervisor(self._target, self._options, terminal_path)
             self._running = {s: task for s, task in self._running.items() if not task.done()}
             self._running[supervisor] = asyncio.ensure_future(supervisor.run())
             if files is None:

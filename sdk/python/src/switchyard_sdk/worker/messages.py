@@ -40,6 +40,8 @@ class Launch(msgspec.Struct):
     scoreboard: int
     first: bool = False
     """The supervisor takes the schedules from this child."""
+    terminal: str = ""
+    """The socket at which the supervisor lends its terminal to debuggers, if it does."""
 
 
 class Hello(msgspec.Struct, tag=True):
@@ -55,10 +57,13 @@ class Hello(msgspec.Struct, tag=True):
     console_level: int
     queues: list[str]
     """Those to poll by default."""
+    warnings: list[str]
 
 
 class Ready(msgspec.Struct, tag=True):
     """A child has opened its resources."""
+
+    console_level: int
 
 
 class Token(msgspec.Struct, tag=True):
@@ -127,6 +132,23 @@ class Log(msgspec.Struct, tag=True):
 class Ack(msgspec.Struct, tag=True):
     """A child is done with its oldest Stored or Log."""
 
+    console_level: int
+
+
+class Prompt(msgspec.Struct):
+    """From a debugger to the terminal, which answers with `Typed`."""
+
+    title: str
+    """It is shown when the terminal turns to this debugger."""
+    text: str
+    wants_line: bool = True
+
+
+class Typed(msgspec.Struct):
+    line: str
+    """Empty at the end of the input."""
+    refusal: str = ""
+
 
 class Exit(msgspec.Struct, tag=True):
     pass
@@ -140,7 +162,7 @@ decode_from_child = msgspec.json.Decoder(FromChild).decode
 decode_to_child = msgspec.json.Decoder(ToChild).decode
 
 
-def frame(message: FromChild | ToChild) -> bytes:
+def frame(message: FromChild | ToChild | Prompt | Typed) -> bytes:
     data = _wire.encode(message)
     return len(data).to_bytes(HEADER) + data
 
@@ -160,7 +182,7 @@ class Scoreboard:
     After them, the file has the stack of a fatal signal.
     """
 
-    SIZE: Final = 6 * SLOTS + 1
+    SIZE: Final = 6 * SLOTS + 2
 
     def __init__(self, fd: int) -> None:
         memory = memoryview(mmap.mmap(fd, self.SIZE))
@@ -175,5 +197,7 @@ class Scoreboard:
         """The child has got round to a Cancel."""
         self.disk_full = memory[5 * SLOTS : 6 * SLOTS]
         """A step or checkpoint has just been refused for lack of space. The supervisor clears it."""
-        self.stopping = memory[6 * SLOTS :]
+        self.stopping = memory[6 * SLOTS : 6 * SLOTS + 1]
         """One byte, which the supervisor sets when the worker begins to stop."""
+        self.debugging = memory[6 * SLOTS + 1 :]
+        """One byte, which is set while a person steps through some code of the child, or waits to."""

@@ -34,14 +34,15 @@ class Notices:
     def __init__(self, children: Children) -> None:
         self.pending = 0
         self._children = children
-        self._console_level = logs.NEVER
+        self.console_level = logs.NEVER
+        """From this level on, a child prints the records. It follows what the children say."""
         self._unsent: list[_Notice] = []
         self._sent: defaultdict[Process, deque[_Notice]] = defaultdict(deque)
 
     def relay_log(self, console_level: int) -> None:
         """Start, unless this process has the program's handlers itself, as under Django."""
         if not any(logs.own_handlers()):
-            self._console_level = console_level
+            self.console_level = console_level
             for logger in (log, execute.log):
                 logger.addFilter(self._relay)
 
@@ -98,7 +99,10 @@ class Notices:
 
     def _send(self, notice: _Notice, process: Process | None) -> None:
         if not process or process.exiting or process.killed or process.out_of_memory:
-            able = (p for p in self._children.all if p.ready and not (p.retiring or p.exiting))
+            # While a replacement is postponed, which may be for long, an old child has to do.
+            old_will_do = bool(self._children.postponed)
+            alive = (p for p in self._children.all if p.ready and not (p.exiting or p.killed or p.out_of_memory))
+            able = (p for p in alive if not p.retiring or (old_will_do and isinstance(notice.message, Log)))
             process = min(able, key=lambda p: p.solo, default=None)
         if process:
             notice.since = time.monotonic()
@@ -112,7 +116,7 @@ class Notices:
         if self.pending >= MAX_PENDING or hasattr(record, "_packed"):
             return True
         record._packed = True
-        packed = logs.pack(record, printed=record.levelno < self._console_level)
+        packed = logs.pack(record, printed=record.levelno < self.console_level)
         self.tell(packed)
         return packed.printed
 

@@ -56,7 +56,13 @@ class Process:
         self._file.seek(messages.Scoreboard.SIZE)
         self.scoreboard = messages.Scoreboard(self._file.fileno())
 
-    async def run(self, target: str, options: WorkerOptions, receive: Callable[[messages.FromChild], None]) -> int:
+    @property
+    def debugging(self) -> bool:
+        return bool(self.scoreboard.debugging[0])
+
+    async def run(
+        self, target: str, options: WorkerOptions, terminal: str, receive: Callable[[messages.FromChild], None]
+    ) -> int:
         """Start the child, pass on its messages until it has ended, and return its exit code."""
         (ours, theirs) = socket.socketpair()
         guard = None
@@ -65,6 +71,7 @@ class Process:
             with theirs:
                 fds = theirs.fileno(), self._file.fileno()
                 launch = messages.Launch(target, options, [os.getcwd(), *sys.path], *fds)
+                launch.terminal = terminal
                 launch.first = not self.pools and not self.solo
                 # In a process group of its own, it gets no Ctrl-C, and can be killed with all that it has started.
                 child = await asyncio.create_subprocess_exec(
@@ -169,6 +176,12 @@ class Process:
 
     def has_waiters(self) -> bool:
         return 1 in self.scoreboard.awaits[: len(self.leases) + len(self._free)].tobytes()
+
+    def only_waits(self) -> bool:
+        """Report whether it has handlers, and all of them wait for tasks that this worker may have to run."""
+        running = self.running()
+        waiting = {id(x.batch or x) for x in running if self.scoreboard.awaits[x.slot]}
+        return bool(running) and all(id(x.batch or x) in waiting for x in running)
 
     def observe(self, now: float) -> None:
         if self.leases or self.given != self.used[0] or not self.ready or self.used[1] > now:

@@ -50,14 +50,15 @@ class Supervisor:
     _polls: Polls
     _suspects: Suspects
 
-    def __init__(self, target: str, options: WorkerOptions) -> None:
+    def __init__(self, target: str, options: WorkerOptions, terminal: str = "") -> None:
         self.stopping = asyncio.Event()
         self.outdated = False
         """The code on disk declares other tasks than when this supervisor started."""
         self._failed = False
         self._forced = False
+        self._signalled = False
         self._options = options
-        self._children = Children(target, options, self._spawn, self._receive, self._child_ended, self._fail)
+        self._children = Children(target, options, terminal, self._spawn, self._receive, self._child_ended, self._fail)
         self._notices = Notices(self._children)
         self._batch_warnings = BatchWarnings()
         self._hello: asyncio.Future[messages.Hello] = asyncio.get_running_loop().create_future()
@@ -75,6 +76,7 @@ class Supervisor:
     def stop(self) -> None:
         """Stop gracefully; when called again, without waiting for handlers."""
         self._forced = self.stopping.is_set()
+        self._signalled = True
         self.stopping.set()
 
     def problem(self) -> str:
@@ -96,6 +98,7 @@ class Supervisor:
         if self._demands:
             await self._drain()
             await _until(lambda: not self._notices.can_be_delivered(), _NOTICE_SECONDS)
+        await self._wait(lambda: True, 0)
         self._notices.close()
         for process in self._children.all:
             process.exit(self._options.kill_after)
@@ -152,6 +155,8 @@ class Supervisor:
             self._batch_warnings.check_attempts(kind, kind.max_attempts)
             if kind.timeout and _features.DEFERRED_TIMEOUTS not in info.features:
                 self._batch_warnings.check_wait(kind, kind.timeout)
+        for warning in hello.warnings:
+            log.warning("%s", warning)
         self._tick()
         await self._declare_schedules(hello)
 
@@ -192,7 +197,7 @@ class Supervisor:
         self._polls.sender.abandon_open()
         stop_by = time.monotonic() + options.stop_timeout
         lease_manager.release_waiting()
-        await _until(lambda: not (lease_manager.leases or reports.unsent) or self._forced, options.stop_timeout)
+        await self._wait(lambda: not (lease_manager.leases or reports.unsent) or self._forced, options.stop_timeout)
         for lease in lease_manager.leases.values():
             lease_manager.stop(lease, "shutdown")
         await _until(lambda: not lease_manager.leases, options.kill_after + 0.5)
@@ -205,6 +210,20 @@ class Supervisor:
         log.info(
             "stopped; tasks completed: %d, attempts failed: %d", reports.counts["complete"], reports.counts["fail"]
         )
+
+    async def _wait(self, condition: Callable[[], bool], limit: float) -> None:
+        """Time does not count while somebody debugs, so saving a file ends no prompt. Ctrl-C ends them all at once."""
+
+        def debugged() -> list[Process]:
+            return [p for p in self._children.all if p.debugging and not p.killed]
+
+        while True:
+            await _until(lambda: condition() or bool(debugged()), limit)
+            if not debugged():
+                return
+            await _until(lambda: self._signalled or not debugged(), None)
+            for process in debugged():
+                process.kill()
 
     def _flushed(self) -> bool:
         polling = any(demand.polls for demand in self._demands.values())
@@ -256,10 +275,12 @@ class Supervisor:
                 lease.restarted = False
                 self._reports.log_sender.append(lease.subscription.queue, message.lease_token, message.line, restarted)
         elif isinstance(message, messages.Ack):
+            self._notices.console_level = message.console_level
             self._notices.acknowledge(process)
         elif isinstance(message, messages.Token):
             self._token = message.token
         elif isinstance(message, messages.Ready):
+            self._notices.console_level = message.console_level
             self._notices.sweep(time.monotonic())
             self._dispatch()
         elif not self._hello.done():
@@ -394,7 +415,7 @@ class Supervisor:
             self._fail(str(error))
 
 
-async def _until(condition: Callable[[], bool], limit: float) -> None:
+async def _until(condition: Callable[[], bool], limit: float | None) -> None:
     with contextlib.suppress(TimeoutError):
         async with asyncio.timeout(limit):
             while not condition():  # noqa: ASYNC110 - Only a shutdown waits here, for one of many things.
