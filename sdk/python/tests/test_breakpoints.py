@@ -75,7 +75,7 @@ def test_handlers_take_turns_at_the_terminal(start):
 
 
 def test_a_prompt_outlasts_the_default_timeout_and_a_reload(start, tmp_path):
-    terminal = start("--default-timeout", "2s", "--kill-after", "0", "--stop-timeout", "0", "--processes", "2")
+    terminal = start("--default-timeout", "2s", "--kill-after", "0", "--stop-timeout", "0")
     handle = debugged.stop_in["async"].add(1)
     terminal.read()
     with pytest.raises(TaskFailed, match="Timeout"):  # It has started later.

@@ -13,7 +13,7 @@ async function attach(url: string) {
   onTestFinished(() => socket.close());
   const events = on(socket, "message");
   await once(socket, "open");
-  const until = async (wanted: (message: any) => boolean) => {
+  const until = async (wanted: (message: { id?: number; method?: string }) => boolean) => {
     for (;;) {
       const message = JSON.parse((await events.next()).value[0].data);
       if (wanted(message)) return message;

@@ -5,13 +5,13 @@ import type { TaskLog } from "../job.js";
 const METHODS = ["debug", "log", "info", "warn", "error"] as const;
 
 const current = new AsyncLocalStorage<TaskLog | undefined>();
-const wrappers = new WeakSet<object>();
+const wrappers: Partial<Record<(typeof METHODS)[number], unknown>> = {};
 let wrapped = false;
 
 /** Runs an action whose calls of `console` also go to `log`. */
 export function capturingConsole<T>(log: TaskLog, action: () => T): T {
   // A logging library may have replaced a method since the last task.
-  for (const method of METHODS) if (!wrappers.has(console[method])) wrap(method);
+  for (const method of METHODS) if (console[method] !== wrappers[method]) wrap(method);
   wrapped = true;
   return current.run(log, action);
 }
@@ -21,12 +21,13 @@ export const withoutCapture = <T>(action: () => T): T => (wrapped ? current.run(
 
 function wrap(method: (typeof METHODS)[number]): void {
   const print = console[method].bind(console);
-  console[method] = (...parts: unknown[]): void => {
+  const wrapper = (...parts: unknown[]): void => {
     const log = current.getStore();
     withoutCapture(() => {
       log?.[method === "log" ? "info" : method](...parts);
       print(...parts);
     });
   };
-  wrappers.add(console[method]);
+  console[method] = wrapper;
+  wrappers[method] = wrapper;
 }
