@@ -86,11 +86,22 @@ def test_a_prompt_outlasts_the_default_timeout_and_a_reload(start, tmp_path):
     assert (handle.info().state, handle.info().attempt) == ("leased", 1)
 
 
-def test_a_prompt_outlasts_the_timeout_of_its_task(start):
+def test_the_timeout_of_a_task_does_not_count_at_the_prompt(start):
     terminal = start("--kill-after", "0")
-    debugged.stop_in["process"].using(timeout=2).add(1)
-    assert "timeout of 2 s" in terminal.read()
-    terminal.read(": timeout")
+    handle = debugged.stop_in["thread"].using(timeout=2).add(1)
+    terminal.read()
+    with pytest.raises(TaskFailed, match="Timeout"):  # It outlasts that timeout, and the server's grace.
+        debugged.hang.using(timeout=3.5).add().result()
+    terminal.type("continue")
+    assert handle.result() == 2
+
+
+def test_a_cancellation_does_not_interrupt_the_prompt(start):
+    terminal = start("--kill-after", "0")
+    handle = debugged.stop_in["process"].add(1)
+    terminal.read()
+    handle.cancel()
+    terminal.read(": cancelled")
     terminal.ask("next")
     assert "4711" in terminal.ask("p x + 4710")
 

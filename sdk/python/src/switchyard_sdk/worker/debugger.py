@@ -13,7 +13,6 @@ from typing import Any, override
 
 import msgspec
 
-from .. import _wire
 from .._running import current
 from ..job import Job
 from . import breakpoints, messages
@@ -144,12 +143,7 @@ class _Debugger(pdb.Pdb):
 
 
 def _title(job: Job | None) -> str:
-    if job is None:
-        return "breakpoint"
-    title = f"breakpoint in {job.kind} {job.id}, attempt {job.attempt}"
-    if timeout := _wire.seconds(job._task.timeout):
-        title += f"; the server fails this attempt at its timeout of {timeout:g} s, but the prompt stays"
-    return title
+    return f"breakpoint in {job.kind} {job.id}, attempt {job.attempt}" if job else "breakpoint"
 
 
 def install(launch: Launch) -> None:

@@ -45,6 +45,7 @@ class LeaseManager:
         hello: Hello,
         options: WorkerOptions,
         max_items: int,
+        defers_timeouts: bool,
     ) -> None:
         self.leases: dict[str, Lease] = {}
         """By lease token, the oldest first."""
@@ -55,6 +56,7 @@ class LeaseManager:
         self.kinds = {kind.name: kind for kind in hello.kinds}
         self._options = options
         self._max_items = max_items
+        self._defers_timeouts = defers_timeouts
         self.unanswered: dict[str, tuple[Lease, bool]] = {}
         """The settled leases whose answer somebody waits for, and whether the hooks do."""
         self._hello = hello
@@ -182,14 +184,22 @@ class LeaseManager:
                 lease.stopped_at = now
                 lease.process.stop(lease, lease.stop)
 
+    def _pause(self, lease: Lease, t: Timing, now: float) -> None:
+        """Somebody debugs its process, so its time starts anew afterwards."""
+        lease.stopped_at = now
+        if lease.task.timeout and not self._defers_timeouts:
+            return
+        lease.received = now
+        if not t.paused:
+            t.paused = True
+            t.renew_at = now
+
     def _step(self, lease: Lease, t: Timing, now: float) -> None:
         process = lease.process
         if process and process.debugging and process.scoreboard.state[lease.slot] != WAITING:
-            # Its time starts anew afterwards. Only the server's timeout cannot be paused.
-            lease.stopped_at = now
-            if not lease.task.timeout:
-                lease.received = now
+            self._pause(lease, t, now)
             return
+        t.paused = False
         if process and process.scoreboard.disk_full[lease.slot]:
             process.scoreboard.disk_full[lease.slot] = False
             lease.received = now + _NEXT_TRY
@@ -224,7 +234,7 @@ class LeaseManager:
     async def _renew_together(self, queue: str, timed: list[TimedLease]) -> None:
         sent = time.monotonic()
         interval = min(t.interval for _, t in timed)
-        extensions = [_extension(lease) for lease, _ in timed]
+        extensions = [_extension(lease, t) for lease, t in timed]
         answers = await self._send(queue, "extend", "extensions", extensions, sent + min(interval, 5))
         for (lease, t), answer in zip(timed, answers, strict=True):
             t.renewal_failed = isinstance(answer, ServerError)
@@ -273,7 +283,9 @@ class LeaseManager:
         )
 
 
-def _extension(lease: Lease) -> dict[str, str]:
+def _extension(lease: Lease, t: Timing) -> dict[str, str]:
+    if t.paused and lease.task.timeout:  # The pause may last until just before the next renewal.
+        return {"leaseToken": lease.task.lease_token, "deferTimeout": _wire.duration(t.timeout + t.interval)}
     if lease.deferred and lease.task.timeout:
         return {"leaseToken": lease.task.lease_token, "deferTimeout": lease.task.timeout}
     return {"leaseToken": lease.task.lease_token}

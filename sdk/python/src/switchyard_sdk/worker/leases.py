@@ -41,6 +41,8 @@ class Timing:
     start_by: float
     renewal_failed: bool = False
     watched: bool = False
+    paused: bool = False
+    """Its process is at a breakpoint. Each renewal defers the server's timeout."""
     progress: _wire.Progress | None = None
     progress_sent: bool = False
     progress_sending: bool = False

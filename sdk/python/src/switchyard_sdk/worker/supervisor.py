@@ -120,8 +120,9 @@ class Supervisor:
         self._notices.relay_log(hello.console_level)
         items = info.limits.batch_items
         self._reports = Reports(transport, items, self._spawn, self._dispatch, self._answered)
+        defers = _features.DEFERRED_TIMEOUTS in info.features
         self._lease_manager = LeaseManager(
-            transport, self._reports, self._spawn, self._children.kill, hello, options, items
+            transport, self._reports, self._spawn, self._children.kill, hello, options, items, defers
         )
         self._polls = Polls(transport, self._reports, options, info.features, self._fail)
         self._suspects = Suspects(self._children, self._lease_manager, self._spawn, self._dispatch, self._limit)
