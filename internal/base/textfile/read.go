@@ -23,7 +23,12 @@ func Read(path string) (string, error) {
 		return "", err
 	}
 	defer f.Close()
-	data, err := io.ReadAll(io.LimitReader(f, MaxBytes+1))
+	return ReadAll(f, path)
+}
+
+// ReadAll is Read for a stream, which errors call path.
+func ReadAll(in io.Reader, path string) (string, error) {
+	data, err := io.ReadAll(io.LimitReader(in, MaxBytes+1))
 	if err != nil {
 		return "", err
 	}
@@ -56,7 +61,7 @@ func YAML(text string) (*yaml.Node, error) {
 			return nil, withCause(text, err)
 		case next.Content[0].Tag == "!!null":
 		case !doc.IsZero():
-			return nil, errors.New("the file has more than one YAML document")
+			return nil, fmt.Errorf("the file has more than one YAML document; the second begins at line %d", next.Line)
 		default:
 			doc = next
 		}

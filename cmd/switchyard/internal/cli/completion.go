@@ -45,6 +45,11 @@ func (a *App) completeQueue(c *cobra.Command, args []string, typed string) ([]st
 	if len(args) > 0 {
 		return nil, cobra.ShellCompDirectiveDefault
 	}
+	return a.CompleteQueues(c, args, typed)
+}
+
+// CompleteQueues offers the queues of the namespace for every argument.
+func (a *App) CompleteQueues(c *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
 	// The flags of the line being completed are not parsed until now.
 	if a.applyProfile(c) != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp

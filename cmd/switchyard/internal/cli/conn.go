@@ -110,6 +110,7 @@ type Conn struct {
 	Queues     v1.QueueServiceClient
 	Tasks      v1.TaskServiceClient
 	Namespaces v1.NamespaceServiceClient
+	Schedules  v1.ScheduleServiceClient
 }
 
 // FailFast makes calls fail at once when no server answers.
@@ -130,7 +131,7 @@ func (a *App) withPublic(fn func(grpc.ClientConnInterface) error) error {
 
 func (a *App) WithConn(fn func(*Conn) error) error {
 	return a.withPublic(func(c grpc.ClientConnInterface) error {
-		return fn(&Conn{v1.NewQueueServiceClient(c), v1.NewTaskServiceClient(c), v1.NewNamespaceServiceClient(c)})
+		return fn(&Conn{v1.NewQueueServiceClient(c), v1.NewTaskServiceClient(c), v1.NewNamespaceServiceClient(c), v1.NewScheduleServiceClient(c)})
 	})
 }
 

@@ -16,7 +16,7 @@ func (a *App) nearestQueue(name string) string {
 			a.queueNames = append(a.queueNames, q.GetQueue().GetName())
 		}
 	})
-	if near := nearest(name, a.queueNames); near != name {
+	if near := Nearest(name, a.queueNames); near != name {
 		return near
 	}
 	return ""

@@ -33,7 +33,7 @@ func AsGroup(c *cobra.Command, subcommands ...*cobra.Command) *cobra.Command {
 				names = append(names, sub.Name())
 			}
 		}
-		if near := nearest(args[0], names); near != "" {
+		if near := Nearest(args[0], names); near != "" {
 			return Usagef("%s; did you mean %q?", text, near)
 		}
 		return UsageOf(c, errors.New(text))
@@ -76,7 +76,7 @@ func flagError(c *cobra.Command, err error) error {
 	c.Flags().VisitAll(add)
 	c.InheritedFlags().VisitAll(add)
 	text := fmt.Sprintf("unknown flag --%s", missing.GetSpecifiedName())
-	if near := nearest(missing.GetSpecifiedName(), names); near != "" {
+	if near := Nearest(missing.GetSpecifiedName(), names); near != "" {
 		return Usagef("%s; did you mean --%s?", text, near)
 	}
 	return UsageOf(c, errors.New(text))
@@ -90,8 +90,8 @@ func valueError(err *pflag.InvalidValueError) string {
 	return fmt.Sprintf("--%s %q: %v", err.GetFlag().Name, err.GetValue(), errors.Unwrap(err))
 }
 
-// nearest returns the closest match for a mistyped name, or "".
-func nearest(s string, names []string) string {
+// Nearest returns the closest match for a mistyped name, or "".
+func Nearest(s string, names []string) string {
 	slices.Sort(names)
 	best, bestDistance := "", 1+max(1, len(s)/3)
 	for _, n := range names {

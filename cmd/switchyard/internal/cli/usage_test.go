@@ -11,6 +11,6 @@ func TestNearest_suggestsWhatWasMeant(t *testing.T) {
 	for typed, want := range map[string]string{
 		"ad": "add", "wrok": "work", "quue": "queue", "qu": "queue", "vresion": "version", "xyz": "", "": "", "deployment": "",
 	} {
-		require.Equal(t, want, nearest(typed, names), "typed %q", typed)
+		require.Equal(t, want, Nearest(typed, names), "typed %q", typed)
 	}
 }

@@ -44,6 +44,14 @@ func (a *App) loadValueKeys() error {
 // Encrypts reports whether the command has keys for values.
 func (a *App) Encrypts() bool { return a.encryption != nil }
 
+// ValueCodecs returns the codecs of --value-keys, or nil.
+func (a *App) ValueCodecs() valuecodec.Chain {
+	if a.encryption == nil {
+		return nil
+	}
+	return valuecodec.Chain{a.encryption}
+}
+
 // valueConn does for the generated clients what the SDK does with its value codecs.
 type valueConn struct {
 	grpc.ClientConnInterface

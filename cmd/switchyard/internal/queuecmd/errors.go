@@ -52,6 +52,7 @@ pass --error-group GROUP to "task update".`,
 			if err != nil {
 				return cli.UsageOf(c, err)
 			}
+			a.WarnUnused(c, done != "", "with --resolve, --ignore or --reopen", "all", "limit", "max-tasks")
 			if done != "" {
 				return markErrorGroup(c.Context(), a, &v1.UpdateErrorGroupRequest{Namespace: a.Namespace, Queue: args[0], Id: args[1], Action: action}, done)
 			}

@@ -22,13 +22,14 @@ func NewQueueCommand(a *cli.App) *cobra.Command {
 		Example: `  switchyard queue list
   switchyard queue describe thumbnails
   switchyard queue create thumbnails --max-attempts 5 --backoff 2s
+  switchyard queue apply queues.yaml
   switchyard queue errors thumbnails`,
 	}
 	return cli.AsGroup(c,
 		newQueueListCommand(a), newQueueDescribeCommand(a), newQueueCreateCommand(a), newQueueUpdateCommand(a),
 		newQueuePauseCommand(a), newQueueResumeCommand(a), newQueuePurgeCommand(a), newQueueDeleteCommand(a),
 		newQueueDeadCommand(a), newQueueRedriveCommand(a), newQueueEndPollsCommand(a), newQueueRepairCommand(a),
-		newQueueErrorsCommand(a),
+		newQueueErrorsCommand(a), newQueueApplyCommand(a), newQueueExportCommand(a),
 	)
 }
 
@@ -129,6 +130,7 @@ tasks can override them.`,
 				return err
 			}
 			resp, err := a.Queues().CreateQueue(c.Context(), &v1.CreateQueueRequest{Namespace: a.Namespace, Queue: args[0], Config: cfg})
+			warnOfSettings(a, resp.GetQueue())
 			return queueDone(a, resp.GetQueue(), err, "created queue %s")
 		},
 	}
@@ -138,11 +140,11 @@ tasks can override them.`,
 
 func newQueueUpdateCommand(a *cli.App) *cobra.Command {
 	var config func() (*v1.QueueConfig, []string, error)
+	var reset resetFlag
 	c := &cobra.Command{
 		Use:   "update QUEUE",
 		Short: "Change a queue's settings",
-		Long: `Change the given settings of a queue. A value of 0 restores the server's
-default, except that it stops delivery as a rate limit or concurrency.
+		Long: `Change the given settings of a queue. --reset returns settings to their defaults.
 
 A new lease time or attempt limit also applies to existing tasks that
 have none of their own. A task that has reached the new limit becomes dead when
@@ -151,8 +153,9 @@ A new time to live applies only to tasks that are added afterwards.
 
 When the number of partitions changes, a key stays on its old partition until it
 has no tasks or unique windows left. Its new tasks go there too.`,
-		Example: "  switchyard queue update thumbnails --max-attempts 3 --lease-time 2m",
-		Args:    cli.ExactArgs("QUEUE"),
+		Example: `  switchyard queue update thumbnails --max-attempts 3 --lease-time 2m
+  switchyard queue update thumbnails --reset keep-completed,backoff`,
+		Args: cli.ExactArgs("QUEUE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			cfg, paths, err := config()
 			if err != nil {
@@ -161,6 +164,11 @@ has no tasks or unique windows left. Its new tasks go there too.`,
 			if err := requireSettings(c.Context(), a, paths); err != nil {
 				return err
 			}
+			defaults, err := reset.paths(c)
+			if err != nil {
+				return cli.UsageOf(c, err)
+			}
+			paths = append(paths, defaults...)
 			if len(paths) == 0 {
 				return cli.UsageOf(c, errors.New("nothing to change: specify at least one setting"))
 			}
@@ -171,21 +179,34 @@ has no tasks or unique windows left. Its new tasks go there too.`,
 			if cfg.TimeToLive.AsDuration() == 0 {
 				cfg.TimeToLive = nil
 			}
-			resp, err := a.Queues().UpdateQueue(c.Context(), &v1.UpdateQueueRequest{
+			req := &v1.UpdateQueueRequest{
 				Namespace: a.Namespace, Queue: args[0], Config: cfg, UpdateMask: &fieldmaskpb.FieldMask{Paths: paths},
 				MergeFairnessKeys: len(cfg.FairnessKeys) > 0, MergeKeyOverrides: len(cfg.KeyOverrides) > 0,
-			})
-			if err == nil && c.Flags().Changed("ttl") {
+			}
+			if err := reset.complete(c.Context(), a, req); err != nil {
+				return err
+			}
+			resp, err := a.Queues().UpdateQueue(c.Context(), req)
+			if err == nil && slices.Contains(paths, "time_to_live") {
 				fmt.Fprintln(a.Stderr, "warning: the new time to live applies only to tasks added from now on")
 			}
 			if err == nil && slices.ContainsFunc(paths, changesPartitions) {
 				warnOfStrayKeys(c.Context(), a, args[0])
 			}
+			warnOfSettings(a, resp.GetQueue())
 			return queueDone(a, resp.GetQueue(), err, "updated queue %s")
 		},
 	}
+	reset.add(c)
 	config = addSettingFlags(c, false)
 	return c
+}
+
+// warnOfSettings prints what the server says about the settings of a queue, which may be nil.
+func warnOfSettings(a *cli.App, q *v1.Queue) {
+	for _, warning := range q.GetWarnings() {
+		fmt.Fprintln(a.Stderr, "warning:", cli.Printable(warning, cli.Unlimited))
+	}
 }
 
 // queueDone prints the result of a change to a queue.

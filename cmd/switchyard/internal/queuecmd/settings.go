@@ -14,7 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/base/text"
 )
 
-// A new queue setting changes only this file: add a row to settings, and a field to configView.
+// A new queue setting needs a row in settings, a field in configView, and a key in package queuefile.
 
 // setting is a queue setting as a flag of "queue create" and "queue update", and as a line of "queue describe".
 // A row without a flag is only a line.

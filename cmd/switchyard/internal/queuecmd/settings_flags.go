@@ -55,7 +55,8 @@ func addSettingFlags(c *cobra.Command, create bool) func() (*v1.QueueConfig, []s
 				return nil, nil, err
 			}
 		}
-		if create && cfg.Scaling != nil && cfg.Scaling.Mode == v1.QueueScaling_MODE_UNSPECIFIED {
+		// The cap works without scaling.
+		if s := cfg.Scaling; create && s != nil && s.Mode == v1.QueueScaling_MODE_UNSPECIFIED && !proto.Equal(s, &v1.QueueScaling{BacklogCap: s.BacklogCap}) {
 			return nil, nil, errors.New("add --scaling on, off or shadow: the other scaling flags have no effect without it")
 		}
 		return cfg, slices.Compact(paths), nil

@@ -26,6 +26,7 @@ type queueView struct {
 	CreatedAt *time.Time  `json:"created_at,omitempty"`
 	UpdatedAt *time.Time  `json:"updated_at,omitempty"`
 	Config    configView  `json:"config"`
+	Warnings  []string    `json:"warnings,omitempty"`
 	Counts    *countsView `json:"counts,omitempty"`
 	// OutgoingTasks is set in lists.
 	OutgoingTasks int64 `json:"outgoing_tasks,omitempty"`
@@ -114,7 +115,7 @@ func viewQueue(q *v1.Queue) queueView {
 	return queueView{
 		Namespace: q.GetNamespace(), Name: q.GetName(), Paused: q.GetPaused(), PausedAt: cli.ViewTime(q.GetPausedAt()), PausedBy: q.GetPausedBy(), Holds: viewHolds(q),
 		CreatedAt: cli.ViewTime(q.GetCreatedAt()), UpdatedAt: cli.ViewTime(q.GetUpdatedAt()), Config: viewConfig(q.GetConfig()),
-		WritePartitions: q.GetWritePartitions(), ReadPartitions: q.GetReadPartitions(),
+		WritePartitions: q.GetWritePartitions(), ReadPartitions: q.GetReadPartitions(), Warnings: q.GetWarnings(),
 	}
 }
 

@@ -122,6 +122,8 @@ If TRACEPARENT is set, the tasks continue that trace.`,
 			defer flush()
 			ctx, withTrace := a.InheritTrace(c.Context()), switchyard.WithAddMiddleware(tracing.Producer(traced))
 			if src == nil {
+				a.WarnUnused(c, true, "on a single task", "batch", "in-flight")
+				a.WarnUnused(c, !f.wait.wanted, "on a single task without --wait", "progress")
 				task.Payload = []byte(payloads[0])
 				task.JSON = isJSON(task.Payload)
 				return addOne(ctx, a, f.wait, f.progress, func(ctx context.Context, client *switchyard.Client) (switchyard.AddResult, error) {

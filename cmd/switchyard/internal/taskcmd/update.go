@@ -200,6 +200,7 @@ func updateTasks(a *cli.App, c *cobra.Command, args []string, f *updateFlags, re
 		}
 		hints.WarnOfFailedDependents(c.Context(), a, s, req.ToQueue != "")
 	}
+	a.WarnUnused(c, f.noWait, "with --no-wait", "progress")
 	if f.noWait {
 		return a.Call(c.Context(), func(ctx context.Context, conn *cli.Conn) error {
 			op, err := startOperation(ctx, a, conn, req)
