@@ -200,6 +200,8 @@ type Queue struct {
 	WritePartitions, ReadPartitions int
 	// Holds are those that have not ended; see HoldQueue.
 	Holds []Hold
+	// Warnings say which settings have no effect. Create and Update also log them. Their wording can change.
+	Warnings []string
 }
 
 func queueOf(q *v1.Queue) Queue {
@@ -210,6 +212,7 @@ func queueOf(q *v1.Queue) Queue {
 	return Queue{
 		Namespace: q.GetNamespace(),
 		Name:      q.GetName(),
+		Warnings:  q.GetWarnings(),
 		Config: QueueConfig{
 			LeaseTime:   config.GetLeaseTime().AsDuration(),
 			MaxAttempts: int(config.GetMaxAttempts()),

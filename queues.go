@@ -126,7 +126,14 @@ func (q Queues) Create(ctx context.Context, name string, config QueueConfig) (Qu
 		}
 		return err
 	})
+	q.warn(out)
 	return out, err
+}
+
+func (q Queues) warn(queue Queue) {
+	for _, warning := range queue.Warnings {
+		q.c.opts.logger.Warn("a setting of a queue may not do what is intended", "queue", queue.Name, "warning", warning)
+	}
 }
 
 // Update changes the configuration of a queue. Without fields, it replaces the
@@ -162,6 +169,7 @@ func (q Queues) update(ctx context.Context, name string, request *v1.UpdateQueue
 		out = queueOf(response.GetQueue())
 		return err
 	})
+	q.warn(out)
 	return out, err
 }
 

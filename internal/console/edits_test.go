@@ -77,6 +77,15 @@ func TestSettings_showAConflictBeforeTheyOverwrite(t *testing.T) {
 	require.EqualValues(t, 3, describeQueue(t, n, "mail").GetQueue().GetConfig().GetMaxAttempts())
 }
 
+func TestSettings_warnOfThoseWithoutEffect(t *testing.T) {
+	const warning = "Warning: retry.initial_backoff is cut to 1h"
+	b := consoletest.Start(t).Browser()
+	created := edit(b, b.Get("queue/new"), map[string]string{"name": "mail", "retry.initial_backoff": "2h"})
+	require.Contains(t, created.Text(), "Created mail. "+warning)
+	require.Contains(t, b.Get("queue?queue=mail").Text(), warning)
+	require.Contains(t, edit(b, b.Get("queue/settings?queue=mail"), map[string]string{"concurrency": "4"}).Text(), "→ 4. "+warning)
+}
+
 func TestForms_withoutAQuestionMakeTheirChangeOnce(t *testing.T) {
 	n := consoletest.Start(t)
 	b := n.Browser()

@@ -396,12 +396,12 @@ func createSchedule(r *request, _ *entry) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	return r.done(r.URL("schedules"), "Created %s.%s", name, warningsOf(put)), nil
+	return r.done(r.URL("schedules"), "Created %s.%s", name, warningsOf(put.GetSchedule())), nil
 }
 
-// warningsOf returns sentences to follow a notice. The list has them too, but the schedule may be on another page of it.
-func warningsOf(put *v1.PutScheduleResponse) (sentences string) {
-	for _, warning := range put.GetSchedule().GetWarnings() {
+// warningsOf returns sentences to follow a notice. The next page has them too, but may not show that part at once.
+func warningsOf(saved interface{ GetWarnings() []string }) (sentences string) {
+	for _, warning := range saved.GetWarnings() {
 		sentences += " Warning: " + warning + "."
 	}
 	return sentences
@@ -453,5 +453,5 @@ func editSchedule(r *request, e *entry) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	return r.done(r.backToSchedules(), "Saved %s.%s", r.Query.Get("name"), warningsOf(put)), nil
+	return r.done(r.backToSchedules(), "Saved %s.%s", r.Query.Get("name"), warningsOf(put.GetSchedule())), nil
 }

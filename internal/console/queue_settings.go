@@ -196,10 +196,11 @@ func createQueue(r *request, asked *view) (*view, error) {
 		return nil, err
 	}
 	config.Ordered = r.Form.Has("ordered")
-	if _, err := r.queues.CreateQueue(r.ctx, &v1.CreateQueueRequest{Namespace: r.Namespace, Queue: form.Name, Config: config}); err != nil {
+	created, err := r.queues.CreateQueue(r.ctx, &v1.CreateQueueRequest{Namespace: r.Namespace, Queue: form.Name, Config: config})
+	if err != nil {
 		return nil, err
 	}
-	return r.done(r.URL("queue", "queue", form.Name), "Created %s.", form.Name), nil
+	return r.done(r.URL("queue", "queue", form.Name), "Created %s.%s", form.Name, warningsOf(created.GetQueue())), nil
 }
 
 func settingsPage(r *request) (*view, error) {
@@ -249,7 +250,8 @@ func updateQueue(r *request, asked *view) (*view, error) {
 		return r.done(r.queueURL(), "Nothing was changed."), nil
 	}
 	req := &v1.UpdateQueueRequest{Namespace: r.Namespace, Queue: form.Name, Config: config, UpdateMask: &fieldmaskpb.FieldMask{Paths: paths}}
-	if _, err := r.queues.UpdateQueue(r.ctx, req); err != nil {
+	updated, err := r.queues.UpdateQueue(r.ctx, req)
+	if err != nil {
 		return nil, err
 	}
 	var said []string
@@ -258,7 +260,7 @@ func updateQueue(r *request, asked *view) (*view, error) {
 			said = append(said, s.Label+": "+cmp.Or(s.Was, s.Default)+" → "+cmp.Or(s.Value, s.Default)+".")
 		}
 	}
-	return r.done(r.queueURL(), "%s", strings.Join(said, " ")), nil
+	return r.done(r.queueURL(), "%s%s", strings.Join(said, " "), warningsOf(updated.GetQueue())), nil
 }
 
 // settingChange is a setting that has changed, in words. From is empty if the server has not kept the old value.

@@ -200,5 +200,8 @@ func addTask(r *request, e *entry) (*view, error) {
 	if !r.May("read", queue) {
 		next = r.URL("add", "queue", queue)
 	}
+	if warning := result.GetWarning(); warning != "" {
+		return r.done(next, "Added the task to %s. Warning: %s.", queue, warning), nil
+	}
 	return r.done(next, "Added the task to %s.", queue), nil
 }

@@ -129,7 +129,7 @@ const FILTER: r.Rules<TaskFilter> = {
 };
 
 interface Entry extends r.Fields {
-  queue: { name: string; paused: boolean };
+  queue: { name: string; paused: boolean; warnings?: string[] };
   counts?: Record<string, string>;
 }
 
@@ -139,6 +139,11 @@ function configOf(settings: QueueSettings): r.Fields {
   for (const [name, value] of Object.entries(settings)) if (value === null) fields[name] = null;
   const { fairnessRateLimit: keyRateLimit, ...config } = fields;
   return keyRateLimit === undefined ? config : { ...config, keyRateLimit };
+}
+
+/** Prints what the server says about settings that have no effect. */
+function warnOf({ queue }: Partial<Entry>): void {
+  for (const text of queue?.warnings ?? []) warn(`queue ${queue?.name ?? ""}: ${text}`);
 }
 
 function queueOf(raw: Entry): QueueInfo {
@@ -161,7 +166,7 @@ export class Queues {
   async create(queue: string, settings: QueueSettings = {}): Promise<void> {
     const { transport } = this.#client.connection;
     try {
-      await transport.request("POST", `${transport.root}/queues`, { queue, config: configOf(settings) });
+      warnOf(await transport.request("POST", `${transport.root}/queues`, { queue, config: configOf(settings) }));
     } catch (error) {
       if (!hasReason(error, "QUEUE_ALREADY_EXISTS")) throw error;
       await this.update(queue, settings);
@@ -171,7 +176,7 @@ export class Queues {
   /** Changes these settings, and leaves the others. */
   async update(queue: string, settings: QueueSettings): Promise<void> {
     const config = configOf(settings);
-    if (Object.keys(config).length) await this.#call("PATCH", queue, "", { config });
+    if (Object.keys(config).length) warnOf(await this.#call("PATCH", queue, "", { config }));
   }
 
   /** Returns a queue's state and the counts of its tasks. */

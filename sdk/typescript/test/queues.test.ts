@@ -1,6 +1,6 @@
 import { defineTask, NotRetryable, type QueueSettings, type TaskFilter } from "@switchyard/sdk";
 import { expect, vi } from "vitest";
-import { all, test } from "./helpers.js";
+import { all, test, warnings } from "./helpers.js";
 
 const task = defineTask({ queue: "q", kind: "task" });
 const echo = task.handle((input) => input);
@@ -43,6 +43,16 @@ test("each setting reaches the server, and null resets it", async ({ client }) =
   await client.queues.create("q0", { timeout: null, leaseTime: "2m" });
   expect(await config("q0")).toMatchObject({ leaseTime: "120s", timeToLive: "3600s" });
   expect(await config("q0")).not.toHaveProperty("timeout");
+});
+
+test("a setting without effect gets the server's warning", async ({ client }) => {
+  const given = warnings();
+  await client.queues.create("bursty", { rateBurst: 5 });
+  await client.queues.update("bursty", { rateBurst: null, dropOldest: true });
+  expect(given).toEqual([
+    "switchyard: queue bursty: rate_burst has no effect without rate_limit",
+    "switchyard: queue bursty: drop_oldest has no effect without max_length",
+  ]);
 });
 
 test("a paused queue keeps its tasks until it is resumed", async ({ yard, client }) => {

@@ -124,7 +124,7 @@ class Queues:
             "config": {name: value for name, value in _config(settings).items() if value is not None},
         }
         try:
-            transport.json("POST", transport.root + "/queues", body)
+            _log_warnings(queue, transport.json("POST", transport.root + "/queues", body))
         except ServerError as error:
             if error.reason != "QUEUE_ALREADY_EXISTS":
                 raise
@@ -133,7 +133,7 @@ class Queues:
     def update(self, queue: str, **settings: Unpack[QueueSettings]) -> None:
         """Change these settings, and leave the others."""
         if settings:
-            self._call("PATCH", queue, "", {"config": _config(settings)})
+            _log_warnings(queue, self._call("PATCH", queue, "", {"config": _config(settings)}))
 
     def describe(self, queue: str) -> QueueInfo:
         """Returns a queue's state and the counts of its tasks."""
@@ -277,6 +277,12 @@ class Queues:
             yield page
             if not (token := page.get("nextPageToken", "")):
                 return
+
+
+def _log_warnings(queue: str, answer: dict[str, Any]) -> None:
+    """Log what the server says about settings that have no effect."""
+    for warning in answer.get("queue", {}).get("warnings", ()):
+        logging.getLogger("switchyard").warning("queue %s: %s", queue, warning)
 
 
 def _report_unreadable(queue: str, counts: list[str | None], report: Callable[[int | None], object] | None) -> None:
