@@ -381,3 +381,18 @@ func ExampleQueues_Top() {
 	// emails: no workers are polling
 	// archive: idle
 }
+
+// A setting that has no effect is accepted with a warning, which the client also logs.
+func ExampleQueues_Create_warnings() {
+	client, err := switchyard.Dial(exampleServer())
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer client.Close()
+	queue, err := client.Queues().Create(context.Background(), "emails", switchyard.QueueConfig{RateBurst: 5})
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(queue.Warnings)
+	// Output: [rate_burst has no effect without rate_limit]
+}

@@ -3314,8 +3314,8 @@ type DeclaredQueue struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// All its settings. Those that are empty return to their defaults.
-	Config        *QueueConfig              `protobuf:"bytes,2,opt,name=config,proto3" json:"config,omitempty"`
-	Schedules     []*DeclaredQueue_Schedule `protobuf:"bytes,3,rep,name=schedules,proto3" json:"schedules,omitempty"`
+	Config        *QueueConfig        `protobuf:"bytes,2,opt,name=config,proto3" json:"config,omitempty"`
+	Schedules     []*DeclaredSchedule `protobuf:"bytes,3,rep,name=schedules,proto3" json:"schedules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3364,9 +3364,61 @@ func (x *DeclaredQueue) GetConfig() *QueueConfig {
 	return nil
 }
 
-func (x *DeclaredQueue) GetSchedules() []*DeclaredQueue_Schedule {
+func (x *DeclaredQueue) GetSchedules() []*DeclaredSchedule {
 	if x != nil {
 		return x.Schedules
+	}
+	return nil
+}
+
+type DeclaredSchedule struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Spec          *ScheduleSpec          `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeclaredSchedule) Reset() {
+	*x = DeclaredSchedule{}
+	mi := &file_switchyard_v1_queue_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeclaredSchedule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeclaredSchedule) ProtoMessage() {}
+
+func (x *DeclaredSchedule) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_queue_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeclaredSchedule.ProtoReflect.Descriptor instead.
+func (*DeclaredSchedule) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *DeclaredSchedule) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *DeclaredSchedule) GetSpec() *ScheduleSpec {
+	if x != nil {
+		return x.Spec
 	}
 	return nil
 }
@@ -3385,7 +3437,7 @@ type PlanQueuesRequest struct {
 
 func (x *PlanQueuesRequest) Reset() {
 	*x = PlanQueuesRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[41]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3397,7 +3449,7 @@ func (x *PlanQueuesRequest) String() string {
 func (*PlanQueuesRequest) ProtoMessage() {}
 
 func (x *PlanQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[41]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3410,7 +3462,7 @@ func (x *PlanQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanQueuesRequest.ProtoReflect.Descriptor instead.
 func (*PlanQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{41}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *PlanQueuesRequest) GetNamespace() string {
@@ -3444,7 +3496,7 @@ type PlanQueuesResponse struct {
 
 func (x *PlanQueuesResponse) Reset() {
 	*x = PlanQueuesResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[42]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3456,7 +3508,7 @@ func (x *PlanQueuesResponse) String() string {
 func (*PlanQueuesResponse) ProtoMessage() {}
 
 func (x *PlanQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[42]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3469,7 +3521,7 @@ func (x *PlanQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanQueuesResponse.ProtoReflect.Descriptor instead.
 func (*PlanQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{42}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *PlanQueuesResponse) GetQueues() []*QueuePlan {
@@ -3499,7 +3551,7 @@ type QueuePlan struct {
 
 func (x *QueuePlan) Reset() {
 	*x = QueuePlan{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[43]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3511,7 +3563,7 @@ func (x *QueuePlan) String() string {
 func (*QueuePlan) ProtoMessage() {}
 
 func (x *QueuePlan) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[43]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3524,7 +3576,7 @@ func (x *QueuePlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuePlan.ProtoReflect.Descriptor instead.
 func (*QueuePlan) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{43}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *QueuePlan) GetName() string {
@@ -3593,7 +3645,7 @@ type SchedulePlan struct {
 
 func (x *SchedulePlan) Reset() {
 	*x = SchedulePlan{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[44]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3605,7 +3657,7 @@ func (x *SchedulePlan) String() string {
 func (*SchedulePlan) ProtoMessage() {}
 
 func (x *SchedulePlan) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[44]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3618,7 +3670,7 @@ func (x *SchedulePlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SchedulePlan.ProtoReflect.Descriptor instead.
 func (*SchedulePlan) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{44}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SchedulePlan) GetName() string {
@@ -3676,7 +3728,7 @@ type SettingWarning struct {
 
 func (x *SettingWarning) Reset() {
 	*x = SettingWarning{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[45]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3688,7 +3740,7 @@ func (x *SettingWarning) String() string {
 func (*SettingWarning) ProtoMessage() {}
 
 func (x *SettingWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[45]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3701,7 +3753,7 @@ func (x *SettingWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettingWarning.ProtoReflect.Descriptor instead.
 func (*SettingWarning) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{45}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SettingWarning) GetPath() string {
@@ -3730,7 +3782,7 @@ type QueueScaling_Rule struct {
 
 func (x *QueueScaling_Rule) Reset() {
 	*x = QueueScaling_Rule{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[46]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3742,7 +3794,7 @@ func (x *QueueScaling_Rule) String() string {
 func (*QueueScaling_Rule) ProtoMessage() {}
 
 func (x *QueueScaling_Rule) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[46]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3783,7 +3835,7 @@ type FairnessKeyCounts_Count struct {
 
 func (x *FairnessKeyCounts_Count) Reset() {
 	*x = FairnessKeyCounts_Count{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[47]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3795,7 +3847,7 @@ func (x *FairnessKeyCounts_Count) String() string {
 func (*FairnessKeyCounts_Count) ProtoMessage() {}
 
 func (x *FairnessKeyCounts_Count) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[47]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3837,7 +3889,7 @@ type ListQueuesResponse_Entry struct {
 
 func (x *ListQueuesResponse_Entry) Reset() {
 	*x = ListQueuesResponse_Entry{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[48]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3849,7 +3901,7 @@ func (x *ListQueuesResponse_Entry) String() string {
 func (*ListQueuesResponse_Entry) ProtoMessage() {}
 
 func (x *ListQueuesResponse_Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[48]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3884,58 +3936,6 @@ func (x *ListQueuesResponse_Entry) GetOutgoing() int64 {
 		return x.Outgoing
 	}
 	return 0
-}
-
-type DeclaredQueue_Schedule struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Spec          *ScheduleSpec          `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *DeclaredQueue_Schedule) Reset() {
-	*x = DeclaredQueue_Schedule{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[50]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *DeclaredQueue_Schedule) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*DeclaredQueue_Schedule) ProtoMessage() {}
-
-func (x *DeclaredQueue_Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[50]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use DeclaredQueue_Schedule.ProtoReflect.Descriptor instead.
-func (*DeclaredQueue_Schedule) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{40, 0}
-}
-
-func (x *DeclaredQueue_Schedule) GetName() string {
-	if x != nil {
-		return x.Name
-	}
-	return ""
-}
-
-func (x *DeclaredQueue_Schedule) GetSpec() *ScheduleSpec {
-	if x != nil {
-		return x.Spec
-	}
-	return nil
 }
 
 var File_switchyard_v1_queue_proto protoreflect.FileDescriptor
@@ -4258,12 +4258,12 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1a\n" +
 	"\bidentity\x18\x03 \x01(\tR\bidentity\".\n" +
 	"\x16EndWorkerPollsResponse\x12\x14\n" +
-	"\x05ended\x18\x01 \x01(\x05R\x05ended\"\xed\x01\n" +
+	"\x05ended\x18\x01 \x01(\x05R\x05ended\"\x96\x01\n" +
 	"\rDeclaredQueue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x122\n" +
-	"\x06config\x18\x02 \x01(\v2\x1a.switchyard.v1.QueueConfigR\x06config\x12C\n" +
-	"\tschedules\x18\x03 \x03(\v2%.switchyard.v1.DeclaredQueue.ScheduleR\tschedules\x1aO\n" +
-	"\bSchedule\x12\x12\n" +
+	"\x06config\x18\x02 \x01(\v2\x1a.switchyard.v1.QueueConfigR\x06config\x12=\n" +
+	"\tschedules\x18\x03 \x03(\v2\x1f.switchyard.v1.DeclaredScheduleR\tschedules\"W\n" +
+	"\x10DeclaredSchedule\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12/\n" +
 	"\x04spec\x18\x02 \x01(\v2\x1b.switchyard.v1.ScheduleSpecR\x04spec\"\x81\x01\n" +
 	"\x11PlanQueuesRequest\x12\x1c\n" +
@@ -4383,16 +4383,16 @@ var file_switchyard_v1_queue_proto_goTypes = []any{
 	(*EndWorkerPollsRequest)(nil),      // 40: switchyard.v1.EndWorkerPollsRequest
 	(*EndWorkerPollsResponse)(nil),     // 41: switchyard.v1.EndWorkerPollsResponse
 	(*DeclaredQueue)(nil),              // 42: switchyard.v1.DeclaredQueue
-	(*PlanQueuesRequest)(nil),          // 43: switchyard.v1.PlanQueuesRequest
-	(*PlanQueuesResponse)(nil),         // 44: switchyard.v1.PlanQueuesResponse
-	(*QueuePlan)(nil),                  // 45: switchyard.v1.QueuePlan
-	(*SchedulePlan)(nil),               // 46: switchyard.v1.SchedulePlan
-	(*SettingWarning)(nil),             // 47: switchyard.v1.SettingWarning
-	(*QueueScaling_Rule)(nil),          // 48: switchyard.v1.QueueScaling.Rule
-	(*FairnessKeyCounts_Count)(nil),    // 49: switchyard.v1.FairnessKeyCounts.Count
-	(*ListQueuesResponse_Entry)(nil),   // 50: switchyard.v1.ListQueuesResponse.Entry
-	nil,                                // 51: switchyard.v1.DescribeQueueResponse.OutgoingEntry
-	(*DeclaredQueue_Schedule)(nil),     // 52: switchyard.v1.DeclaredQueue.Schedule
+	(*DeclaredSchedule)(nil),           // 43: switchyard.v1.DeclaredSchedule
+	(*PlanQueuesRequest)(nil),          // 44: switchyard.v1.PlanQueuesRequest
+	(*PlanQueuesResponse)(nil),         // 45: switchyard.v1.PlanQueuesResponse
+	(*QueuePlan)(nil),                  // 46: switchyard.v1.QueuePlan
+	(*SchedulePlan)(nil),               // 47: switchyard.v1.SchedulePlan
+	(*SettingWarning)(nil),             // 48: switchyard.v1.SettingWarning
+	(*QueueScaling_Rule)(nil),          // 49: switchyard.v1.QueueScaling.Rule
+	(*FairnessKeyCounts_Count)(nil),    // 50: switchyard.v1.FairnessKeyCounts.Count
+	(*ListQueuesResponse_Entry)(nil),   // 51: switchyard.v1.ListQueuesResponse.Entry
+	nil,                                // 52: switchyard.v1.DescribeQueueResponse.OutgoingEntry
 	(*durationpb.Duration)(nil),        // 53: google.protobuf.Duration
 	(*RetryPolicy)(nil),                // 54: switchyard.v1.RetryPolicy
 	(*timestamppb.Timestamp)(nil),      // 55: google.protobuf.Timestamp
@@ -4432,8 +4432,8 @@ var file_switchyard_v1_queue_proto_depIdxs = []int32{
 	53, // 8: switchyard.v1.QueueConfig.keep_result:type_name -> google.protobuf.Duration
 	53, // 9: switchyard.v1.QueueConfig.keep_completed:type_name -> google.protobuf.Duration
 	1,  // 10: switchyard.v1.QueueScaling.mode:type_name -> switchyard.v1.QueueScaling.Mode
-	48, // 11: switchyard.v1.QueueScaling.up:type_name -> switchyard.v1.QueueScaling.Rule
-	48, // 12: switchyard.v1.QueueScaling.down:type_name -> switchyard.v1.QueueScaling.Rule
+	49, // 11: switchyard.v1.QueueScaling.up:type_name -> switchyard.v1.QueueScaling.Rule
+	49, // 12: switchyard.v1.QueueScaling.down:type_name -> switchyard.v1.QueueScaling.Rule
 	2,  // 13: switchyard.v1.Queue.config:type_name -> switchyard.v1.QueueConfig
 	55, // 14: switchyard.v1.Queue.created_at:type_name -> google.protobuf.Timestamp
 	55, // 15: switchyard.v1.Queue.updated_at:type_name -> google.protobuf.Timestamp
@@ -4444,13 +4444,13 @@ var file_switchyard_v1_queue_proto_depIdxs = []int32{
 	55, // 20: switchyard.v1.HoldQueueResponse.until:type_name -> google.protobuf.Timestamp
 	55, // 21: switchyard.v1.SettingsChange.changed_at:type_name -> google.protobuf.Timestamp
 	2,  // 22: switchyard.v1.SettingsChange.previous:type_name -> switchyard.v1.QueueConfig
-	49, // 23: switchyard.v1.FairnessKeyCounts.top:type_name -> switchyard.v1.FairnessKeyCounts.Count
+	50, // 23: switchyard.v1.FairnessKeyCounts.top:type_name -> switchyard.v1.FairnessKeyCounts.Count
 	2,  // 24: switchyard.v1.CreateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
 	7,  // 25: switchyard.v1.CreateQueueResponse.queue:type_name -> switchyard.v1.Queue
 	2,  // 26: switchyard.v1.UpdateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
 	56, // 27: switchyard.v1.UpdateQueueRequest.update_mask:type_name -> google.protobuf.FieldMask
 	7,  // 28: switchyard.v1.UpdateQueueResponse.queue:type_name -> switchyard.v1.Queue
-	50, // 29: switchyard.v1.ListQueuesResponse.queues:type_name -> switchyard.v1.ListQueuesResponse.Entry
+	51, // 29: switchyard.v1.ListQueuesResponse.queues:type_name -> switchyard.v1.ListQueuesResponse.Entry
 	55, // 30: switchyard.v1.Poller.last_poll_at:type_name -> google.protobuf.Timestamp
 	24, // 31: switchyard.v1.Poller.load:type_name -> switchyard.v1.WorkerLoad
 	21, // 32: switchyard.v1.PartitionDescription.counts:type_name -> switchyard.v1.QueueCounts
@@ -4468,7 +4468,7 @@ var file_switchyard_v1_queue_proto_depIdxs = []int32{
 	26, // 44: switchyard.v1.DescribeQueueResponse.priorities:type_name -> switchyard.v1.PriorityStats
 	6,  // 45: switchyard.v1.DescribeQueueResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
 	2,  // 46: switchyard.v1.DescribeQueueResponse.settings:type_name -> switchyard.v1.QueueConfig
-	51, // 47: switchyard.v1.DescribeQueueResponse.outgoing:type_name -> switchyard.v1.DescribeQueueResponse.OutgoingEntry
+	52, // 47: switchyard.v1.DescribeQueueResponse.outgoing:type_name -> switchyard.v1.DescribeQueueResponse.OutgoingEntry
 	11, // 48: switchyard.v1.DescribeQueueResponse.last_change:type_name -> switchyard.v1.SettingsChange
 	12, // 49: switchyard.v1.DescribeQueueResponse.fairness_keys:type_name -> switchyard.v1.FairnessKeyCounts
 	22, // 50: switchyard.v1.DescribeQueueResponse.kept:type_name -> switchyard.v1.KeptCounts
@@ -4476,21 +4476,21 @@ var file_switchyard_v1_queue_proto_depIdxs = []int32{
 	7,  // 52: switchyard.v1.ResumeQueueResponse.queue:type_name -> switchyard.v1.Queue
 	57, // 53: switchyard.v1.ListDeadTasksResponse.tasks:type_name -> switchyard.v1.Task
 	2,  // 54: switchyard.v1.DeclaredQueue.config:type_name -> switchyard.v1.QueueConfig
-	52, // 55: switchyard.v1.DeclaredQueue.schedules:type_name -> switchyard.v1.DeclaredQueue.Schedule
-	42, // 56: switchyard.v1.PlanQueuesRequest.queues:type_name -> switchyard.v1.DeclaredQueue
-	45, // 57: switchyard.v1.PlanQueuesResponse.queues:type_name -> switchyard.v1.QueuePlan
-	0,  // 58: switchyard.v1.QueuePlan.change:type_name -> switchyard.v1.PlannedChange
-	2,  // 59: switchyard.v1.QueuePlan.previous:type_name -> switchyard.v1.QueueConfig
-	47, // 60: switchyard.v1.QueuePlan.warnings:type_name -> switchyard.v1.SettingWarning
-	46, // 61: switchyard.v1.QueuePlan.schedules:type_name -> switchyard.v1.SchedulePlan
-	0,  // 62: switchyard.v1.SchedulePlan.change:type_name -> switchyard.v1.PlannedChange
-	53, // 63: switchyard.v1.QueueScaling.Rule.window:type_name -> google.protobuf.Duration
-	7,  // 64: switchyard.v1.ListQueuesResponse.Entry.queue:type_name -> switchyard.v1.Queue
-	21, // 65: switchyard.v1.ListQueuesResponse.Entry.counts:type_name -> switchyard.v1.QueueCounts
-	58, // 66: switchyard.v1.DeclaredQueue.Schedule.spec:type_name -> switchyard.v1.ScheduleSpec
+	43, // 55: switchyard.v1.DeclaredQueue.schedules:type_name -> switchyard.v1.DeclaredSchedule
+	58, // 56: switchyard.v1.DeclaredSchedule.spec:type_name -> switchyard.v1.ScheduleSpec
+	42, // 57: switchyard.v1.PlanQueuesRequest.queues:type_name -> switchyard.v1.DeclaredQueue
+	46, // 58: switchyard.v1.PlanQueuesResponse.queues:type_name -> switchyard.v1.QueuePlan
+	0,  // 59: switchyard.v1.QueuePlan.change:type_name -> switchyard.v1.PlannedChange
+	2,  // 60: switchyard.v1.QueuePlan.previous:type_name -> switchyard.v1.QueueConfig
+	48, // 61: switchyard.v1.QueuePlan.warnings:type_name -> switchyard.v1.SettingWarning
+	47, // 62: switchyard.v1.QueuePlan.schedules:type_name -> switchyard.v1.SchedulePlan
+	0,  // 63: switchyard.v1.SchedulePlan.change:type_name -> switchyard.v1.PlannedChange
+	53, // 64: switchyard.v1.QueueScaling.Rule.window:type_name -> google.protobuf.Duration
+	7,  // 65: switchyard.v1.ListQueuesResponse.Entry.queue:type_name -> switchyard.v1.Queue
+	21, // 66: switchyard.v1.ListQueuesResponse.Entry.counts:type_name -> switchyard.v1.QueueCounts
 	13, // 67: switchyard.v1.QueueService.CreateQueue:input_type -> switchyard.v1.CreateQueueRequest
 	15, // 68: switchyard.v1.QueueService.UpdateQueue:input_type -> switchyard.v1.UpdateQueueRequest
-	43, // 69: switchyard.v1.QueueService.PlanQueues:input_type -> switchyard.v1.PlanQueuesRequest
+	44, // 69: switchyard.v1.QueueService.PlanQueues:input_type -> switchyard.v1.PlanQueuesRequest
 	17, // 70: switchyard.v1.QueueService.DeleteQueue:input_type -> switchyard.v1.DeleteQueueRequest
 	19, // 71: switchyard.v1.QueueService.ListQueues:input_type -> switchyard.v1.ListQueuesRequest
 	28, // 72: switchyard.v1.QueueService.DescribeQueue:input_type -> switchyard.v1.DescribeQueueRequest
@@ -4513,7 +4513,7 @@ var file_switchyard_v1_queue_proto_depIdxs = []int32{
 	40, // 89: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
 	14, // 90: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
 	16, // 91: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
-	44, // 92: switchyard.v1.QueueService.PlanQueues:output_type -> switchyard.v1.PlanQueuesResponse
+	45, // 92: switchyard.v1.QueueService.PlanQueues:output_type -> switchyard.v1.PlanQueuesResponse
 	18, // 93: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
 	20, // 94: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
 	29, // 95: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse

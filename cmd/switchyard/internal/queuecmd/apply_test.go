@@ -2,7 +2,6 @@ package queuecmd
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
@@ -20,16 +19,17 @@ import (
 func TestApply_hasAKeyForEachFlag(t *testing.T) {
 	check := func(c *cobra.Command, file string) {
 		c.Flags().VisitAll(func(f *pflag.Flag) {
-			// Only a key that exists gets as far as its missing value.
-			if _, err := queuefile.Parse(fmt.Sprintf(file, f.Name)); f.Name != "owner" && !f.Hidden {
-				assert.False(t, err != nil && strings.Contains(err.Error(), "is not a setting"), "--%s has no key in the file", f.Name)
+			_, err := queuefile.Parse(fmt.Sprintf(file, f.Name))
+			if f.Name != "owner" && !f.Hidden {
+				// Only a key that exists gets as far as its value.
+				assert.ErrorContains(t, err, "line 1: "+f.Name+" must be", "--%s has no key in the file", f.Name)
 			}
 		})
 	}
-	check(newQueueCreateCommand(&cli.App{}), "queues: {q: {%s: }}")
+	check(newQueueCreateCommand(&cli.App{}), "queues: {q: {%s: [[]]}}")
 	put, _, err := taskcmd.NewScheduleCommand(&cli.App{}).Find([]string{"put"})
 	require.NoError(t, err)
-	check(put, "queues: {q: {schedules: {s: {%s: }}}}")
+	check(put, "queues: {q: {schedules: {s: {<<: {unique: u}, %s: [[]]}}}}")
 }
 
 func TestApply_doesNotCallAChangeFailedThatMayHaveBeenMade(t *testing.T) {

@@ -89,7 +89,7 @@ func declare(a *cli.App, q *v1.Queue, schedules []*v1.Schedule) (*v1.DeclaredQue
 		case s.GetSpec() == nil:
 			return nil, fmt.Errorf("cannot export %s, which the server cannot read; put it again, or delete it", name)
 		}
-		d.Schedules = append(d.Schedules, &v1.DeclaredQueue_Schedule{Name: s.GetName(), Spec: s.GetSpec()})
+		d.Schedules = append(d.Schedules, &v1.DeclaredSchedule{Name: s.GetName(), Spec: s.GetSpec()})
 	}
 	if hasUnknownFields(d) {
 		return nil, fmt.Errorf("queue %s has settings that this program does not know; use one as new as the server", q.GetName())

@@ -98,7 +98,7 @@ func TestFile_readsBackEveryKeyThatItWrites(t *testing.T) {
 		assert.NotNil(t, k.write(d.Config), "the sample lacks %s", k.name)
 	}
 	for _, k := range scheduleKeys {
-		assert.True(t, slices.ContainsFunc(d.Schedules, func(s *v1.DeclaredQueue_Schedule) bool { return k.write(s.Spec) != nil }), "the sample lacks %s", k.name)
+		assert.True(t, slices.ContainsFunc(d.Schedules, func(s *v1.DeclaredSchedule) bool { return k.write(s.Spec) != nil }), "the sample lacks %s", k.name)
 	}
 }
 
@@ -113,7 +113,7 @@ func FuzzFile_keepsUsersText(f *testing.F) {
 			task.Headers = map[string]string{text: text}
 		}
 		assertReadsBack(t, &v1.DeclaredQueue{Name: "q", Config: &v1.QueueConfig{},
-			Schedules: []*v1.DeclaredQueue_Schedule{{Name: "s", Spec: &v1.ScheduleSpec{Task: task}}}})
+			Schedules: []*v1.DeclaredSchedule{{Name: "s", Spec: &v1.ScheduleSpec{Task: task}}}})
 		_, _ = Parse(text) // It must not panic either.
 	})
 }

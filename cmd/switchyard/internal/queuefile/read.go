@@ -143,7 +143,7 @@ func (f *File) readSchedule(d *v1.DeclaredQueue, schedule entry) error {
 		return schedule.errorf("the name of a schedule is empty")
 	}
 	spec := &v1.ScheduleSpec{Task: &v1.TaskSpec{Kind: defaultKind}}
-	d.Schedules = append(d.Schedules, &v1.DeclaredQueue_Schedule{Name: schedule.key, Spec: spec})
+	d.Schedules = append(d.Schedules, &v1.DeclaredSchedule{Name: schedule.key, Spec: spec})
 	f.blocks[owner{d.Name, schedule.key}], err = readKeys(spec, scheduleKeys, schedule, entries, "schedule put")
 	return err
 }

@@ -75,7 +75,7 @@ func (q *Queues) planSchedules(ctx context.Context, namespace string, d *v1.Decl
 }
 
 // scheduleGrowth returns how much more memory a schedule would take. old may be nil.
-func scheduleGrowth(old *rows.Schedule, s *v1.DeclaredQueue_Schedule) int {
+func scheduleGrowth(old *rows.Schedule, s *v1.DeclaredSchedule) int {
 	if old != nil {
 		return proto.Size(s.GetSpec()) - len(old.Spec)
 	}
@@ -84,7 +84,7 @@ func scheduleGrowth(old *rows.Schedule, s *v1.DeclaredQueue_Schedule) int {
 }
 
 // planSchedule compares a schedule, which may be nil, with its declaration.
-func planSchedule(root routing.Partition, old *rows.Schedule, s *v1.DeclaredQueue_Schedule, seesContent bool) (*v1.SchedulePlan, error) {
+func planSchedule(root routing.Partition, old *rows.Schedule, s *v1.DeclaredSchedule, seesContent bool) (*v1.SchedulePlan, error) {
 	plan := &v1.SchedulePlan{Name: s.GetName(), Warnings: schedules.Warnings(s.GetSpec())}
 	want := schedules.Normal(s.GetSpec())
 	if old == nil {
