@@ -152,6 +152,9 @@ func (p *application) readSchedules(ctx context.Context) error {
 			continue
 		}
 		found, err := listSchedules(ctx, p.a, p.conn, d.Name)
+		if reason.Of(err) == reason.InvalidNamespace {
+			return err
+		}
 		if err != nil && reason.Of(err) != reason.QueueNotFound {
 			return p.errorAt(p.file.Find(d.Name, "", ""), err)
 		}

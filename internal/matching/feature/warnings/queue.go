@@ -10,10 +10,15 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-// Defaults are what a queue has unless it sets its own.
-type Defaults struct {
+// Facts are what the rules need to know beyond the settings.
+type Facts struct {
+	// Retry and KeepCompleted are the server's defaults.
 	Retry         rows.RetryPolicy
 	KeepCompleted time.Duration
+	// Scaled says that scaling has taken over the partitions. It has then set their number, if the user had not.
+	Scaled bool
+	// Changed has the paths of the settings that were changed last.
+	Changed []string
 }
 
 // list collects warnings.
@@ -33,17 +38,18 @@ func Texts(warnings []*v1.SettingWarning) (texts []string) {
 }
 
 // OfQueue returns the warnings about the settings of a queue, which may be nil.
-func OfQueue(c *v1.QueueConfig, defaults Defaults) []*v1.SettingWarning {
+func OfQueue(c *v1.QueueConfig, facts Facts) []*v1.SettingWarning {
 	if c == nil {
 		return nil
 	}
 	var l list
-	l.retry("", c.MaxAttempts, c.Retry, &defaults.Retry)
+	l.retry("", c.MaxAttempts, c.Retry, &facts.Retry)
 	l.lease("", c.LeaseTime, c.Timeout)
 	l.rates(c)
 	l.keys(c)
-	l.retention(c, defaults)
+	l.retention(c, facts)
 	l.scaling(c)
+	l.partitions(c, facts)
 	return l
 }
 
@@ -75,11 +81,11 @@ func (l *list) keys(c *v1.QueueConfig) {
 	}
 }
 
-func (l *list) retention(c *v1.QueueConfig, defaults Defaults) {
+func (l *list) retention(c *v1.QueueConfig, facts Facts) {
 	if c.DropOldest && c.MaxLength == 0 {
 		l.add("drop_oldest", "has no effect without max_length")
 	}
-	keep := defaults.KeepCompleted
+	keep := facts.KeepCompleted
 	if c.KeepCompleted != nil {
 		keep = c.KeepCompleted.AsDuration()
 	}
@@ -136,13 +142,21 @@ func (l *list) scaling(c *v1.QueueConfig) {
 	case len(s.Down) > 0 && len(s.Up) == 0:
 		l.add("scaling.down", "also turns off the default of scaling.up, so a higher rate adds no partitions; set both")
 	}
-	if s.Mode != v1.QueueScaling_MODE_ON || c.Partitions == 0 {
+}
+
+func (l *list) partitions(c *v1.QueueConfig, facts Facts) {
+	s := c.Scaling
+	if s.GetMode() != v1.QueueScaling_MODE_ON || c.Partitions == 0 {
 		return
 	}
-	if s.FixedPartitions > 0 && c.Partitions != s.FixedPartitions {
+	switch bounds := scalingBounds(s); {
+	case facts.Scaled:
+		if slices.Contains(facts.Changed, "partitions") && !slices.Contains(facts.Changed, "scaling.mode") {
+			l.add("partitions", "has no effect until scaling is turned off; set scaling.min_partitions or scaling.fixed_partitions")
+		}
+	case s.FixedPartitions > 0 && c.Partitions != s.FixedPartitions:
 		l.add("partitions", "has no effect with scaling.fixed_partitions, until scaling is turned off")
-	}
-	if s.FixedPartitions == 0 && (c.Partitions < bounds.Min || c.Partitions > bounds.Max) {
+	case s.FixedPartitions == 0 && (c.Partitions < bounds.Min || c.Partitions > bounds.Max):
 		l.add("partitions", "has no effect until scaling is turned off, because that keeps them between %d and %d", bounds.Min, bounds.Max)
 	}
 }

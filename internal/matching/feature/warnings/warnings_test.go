@@ -66,9 +66,15 @@ func TestOfQueue_namesTheSettingsThatHaveNoEffect(t *testing.T) {
 	} {
 		config := &v1.QueueConfig{}
 		require.NoError(t, prototext.Unmarshal([]byte(c[0]), config))
-		assert.Equal(t, c[1], pathsOf(OfQueue(config, Defaults{Retry: usualRetry, KeepCompleted: time.Hour})), c[0])
+		assert.Equal(t, c[1], pathsOf(OfQueue(config, Facts{Retry: usualRetry, KeepCompleted: time.Hour})), c[0])
 	}
-	assert.Equal(t, "keep_completed_bytes", pathsOf(OfQueue(&v1.QueueConfig{KeepCompletedBytes: 9}, Defaults{})), "the server keeps nothing")
+	assert.Equal(t, "keep_completed_bytes", pathsOf(OfQueue(&v1.QueueConfig{KeepCompletedBytes: 9}, Facts{})), "the server keeps nothing")
+}
+
+func TestOfQueue_blamesNobodyForThePartitionsThatScalingHasSet(t *testing.T) {
+	config := &v1.QueueConfig{Partitions: 1, Scaling: &v1.QueueScaling{Mode: v1.QueueScaling_MODE_ON, MinPartitions: 2}}
+	assert.Empty(t, OfQueue(config, Facts{Scaled: true}))
+	assert.Equal(t, "partitions", pathsOf(OfQueue(config, Facts{Scaled: true, Changed: []string{"partitions"}})))
 }
 
 func TestOfTask_namesTheOptionsThatHaveNoEffect(t *testing.T) {

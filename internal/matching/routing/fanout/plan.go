@@ -91,8 +91,10 @@ func (q *Queues) planQueue(ctx context.Context, namespace string, d *v1.Declared
 	if err != nil && reason.Of(err) != reason.QueueNotFound {
 		return nil, err
 	}
-	plan := &v1.QueuePlan{Name: d.GetName(), Paused: row.GetPaused(), Warnings: q.warnings(config)}
+	config = q.withScalersPartitions(config, row)
+	plan := &v1.QueuePlan{Name: d.GetName(), Paused: row.GetPaused()}
 	plan.Paths = differences(normalConfig(row.GetConfig()), normalConfig(config), "")
+	plan.Warnings = q.warnings(config, row, plan.Paths)
 	switch {
 	case row == nil:
 		plan.Change = v1.PlannedChange_PLANNED_CHANGE_CREATE

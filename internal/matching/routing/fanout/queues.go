@@ -144,7 +144,7 @@ func (q *Queues) public(row *v1.StoredQueue) *v1.Queue {
 	return &v1.Queue{Namespace: row.GetNamespace(), Name: row.GetName(), Config: row.GetConfig(), Paused: row.GetPaused(),
 		CreatedAt: row.GetCreatedAt(), UpdatedAt: row.GetUpdatedAt(), WritePartitions: row.GetWritePartitions(),
 		ReadPartitions: row.GetReadPartitions(), Deleting: row.GetDeleting(), PausedAt: row.GetPausedAt(), PausedBy: row.GetPausedBy(),
-		Holds: activeHolds(row, q.now()), Warnings: q.warningTexts(row.GetConfig())}
+		Holds: activeHolds(row, q.now()), Warnings: q.warningTexts(row)}
 }
 
 // setPartitions follows a change of the configured number. More partitions are
