@@ -162,7 +162,7 @@ type AddResult struct {
 	// Sequence grows with each task of a key, with gaps. It is 0 without a key.
 	Sequence uint64
 	// Warning says which part of a successful add could not be honoured, or is
-	// empty. Its wording can change. The client logs the first one of a queue.
+	// empty. Its wording can change. The client logs each once for a queue.
 	Warning string
 	// Err is the reason why this task was not added, or nil.
 	Err error

@@ -29,7 +29,7 @@ type Adder struct {
 	prefix []byte
 	route  *transport.Route
 	share  coalesce.Batcher[*Call]
-	warned atomic.Bool
+	warned logged
 	// apartBytes is the weight of the calls in progress outside of share.
 	apartBytes atomic.Int64
 }
@@ -101,9 +101,9 @@ func (a *Adder) Limits() coalesce.Limits { return a.share.Limits }
 // Tasks returns how many tasks wait for a request, or are in one.
 func (a *Adder) Tasks() int { return a.share.Tasks() }
 
-// Warn logs the first warning about the adds to a queue. A producer is likely to get the same one again and again.
+// Warn logs each warning about the adds to a queue once. A producer is likely to get the same one again and again.
 func (a *Adder) Warn(queue, id, warning string) {
-	if warning != "" && !a.warned.Swap(true) {
+	if warning != "" && a.warned.isNew(warning) {
 		a.client.Logger.Warn("an add may not do what is intended", "queue", queue, "id", id, "warning", warning)
 	}
 }

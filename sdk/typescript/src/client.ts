@@ -13,6 +13,7 @@ import { type Arguments, defined, type Prepared, type Task } from "./task.js";
 import { type Answer, MAX_ITEMS, own } from "./transport.js";
 import { type Cancelled, cancelUnique, foundBy, queryOf } from "./unique.js";
 import type { ValueCodecs } from "./values/value-codecs.js";
+import { MAX_WARNINGS } from "./warnings.js";
 
 /** Runs around each call that adds tasks, and can change their `headers`. */
 export type AddMiddleware = Middleware<readonly Prepared[]>;
@@ -49,7 +50,7 @@ export class Client {
   readonly schedules: Schedules = new Schedules(this);
   /** @internal */
   readonly values: ValueCodecs | undefined;
-  #warned = false;
+  readonly #warned = new Set<string>();
   readonly #options: r.Fields;
   readonly #middleware: readonly AddMiddleware[];
   #connection: Connection | undefined;
@@ -212,8 +213,8 @@ export class Client {
   #added<Result>(connection: Connection, task: Prepared<Result>, answer: Answer): TaskHandle<Result> | ServerError {
     if (answer instanceof ServerError) return own(answer, task.id);
     const handle = new TaskHandle<Result>(this, task, task.task.output, answer);
-    if (handle.warning && !this.#warned) {
-      this.#warned = true;
+    if (handle.warning && !this.#warned.has(handle.warning) && this.#warned.size < MAX_WARNINGS) {
+      this.#warned.add(handle.warning);
       console.warn("switchyard: add to %s: %s", handle.queue, handle.warning);
     }
     connection.added?.(task, handle);

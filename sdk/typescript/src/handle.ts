@@ -67,7 +67,7 @@ export class TaskHandle<Result = unknown> implements TaskRef {
   readonly alreadyAdded: boolean;
   /** Nothing was added, and `id` is that of the task with the same unique value. */
   readonly merged: boolean;
-  /** Which part of the add could not be honoured, if any. A client also prints its first one. */
+  /** Which part of the add could not be honoured, if any. A client also prints each such text once. */
   declare readonly warning?: string;
   // These stay out of logs and of JSON.
   readonly #client: Client;

@@ -1,5 +1,5 @@
 // Warnings about code that works, but probably not as it was meant to.
-const MAX_WARNINGS = 1000;
+export const MAX_WARNINGS = 1000;
 const given = new Set<string>();
 
 /** Gives each warning once. */
