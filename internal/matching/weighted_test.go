@@ -54,7 +54,7 @@ func (b backlogOnTwo) drain(tb testing.TB, limit int) (took, ideal time.Duration
 	peers.Store(f.Engine)
 	_, err := f.CreateQueue(f.Ctx, &v1.CreateQueueRequest{Namespace: "default", Queue: "q", Config: &v1.QueueConfig{
 		Partitions: partitions,
-		Scaling:    &v1.QueueScaling{Mode: v1.QueueScaling_MODE_ON, FixedPartitions: partitions, BacklogCap: b.cap},
+		Scaling:    &v1.QueueScaling{BacklogCap: b.cap},
 	}})
 	require.NoError(tb, err)
 	for n := range b.tasks / 20 {

@@ -178,6 +178,8 @@ func scalingField(t *cli.Table, q *v1.Queue, s *v1.QueueScalingStatus) {
 	mode := scalingMode(q.GetConfig().GetScaling().GetMode())
 	switch {
 	case q.GetConfig().GetScaling() == nil && s.GetTarget() == 0:
+	case mode == "off" && q.GetConfig().GetScaling().GetBacklogCap() > 0:
+		t.Field("Scaling", "off, with routing by backlog")
 	case s.GetTarget() > 0:
 		t.Field("Scaling", fmt.Sprintf("%s, target %s (highest so far %s), %s added", mode, text.Count(s.GetTarget()), text.Count(s.GetLargest()), text.PerSecond(s.GetAddRate())))
 	case s.GetShadowTarget() > 0:

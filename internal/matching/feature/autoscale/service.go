@@ -66,7 +66,7 @@ func (svc *Service) Scale(root Root, q *v1.StoredQueue) {
 	}
 	s := scalerOf(root).Load()
 	if s == nil {
-		if m := q.GetConfig().GetScaling().GetMode(); !queuerow.Managed(q) && m != v1.QueueScaling_MODE_ON && m != v1.QueueScaling_MODE_SHADOW {
+		if !queuerow.Managed(q) && queuerow.ScalingSettings(q, svc.options.Partitions).Mode == scaling.Off {
 			return
 		}
 		s = &scaler{root: root, svc: svc, signal: make(chan struct{}, 1), missed: map[int32]int{}}

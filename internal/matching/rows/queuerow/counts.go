@@ -1,6 +1,7 @@
 package queuerow
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 
@@ -127,6 +128,10 @@ func ScalingSettings(q *v1.StoredQueue, partitions int) scaling.Settings {
 	}
 	if s.Configured == 0 {
 		s.Configured = int32(partitions)
+	}
+	if s.Mode == scaling.Off && s.BacklogCap > 0 { // Only managed counts carry backlogs.
+		s.Mode = scaling.On
+		s.Fixed = cmp.Or(s.Fixed, s.Configured)
 	}
 	return s
 }

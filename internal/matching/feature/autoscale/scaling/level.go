@@ -50,3 +50,15 @@ func NextLevel(backlog int64, before byte) byte {
 	}
 	return before
 }
+
+// besideCap corrects a level that is on another side of the cap (limit) than its backlog, since that decides whether the partition
+// gets tasks.
+func besideCap(level byte, backlog, limit int64) byte {
+	switch full := backlog >= limit; {
+	case limit == 0 || full == (Backlog(level) >= limit):
+		return level
+	case full:
+		return min(Level(limit-1), 254) + 1
+	}
+	return Level(backlog)
+}

@@ -55,3 +55,16 @@ func TestLevel_vectors(t *testing.T) {
 		}
 	}
 }
+
+func TestLevel_isOnTheSameSideOfTheCapAsItsBacklog(t *testing.T) {
+	for _, limit := range []int64{1, 10, 32, 200, 384, 1000, 123_456} {
+		for backlog := max(limit-100, 0); backlog < limit+100; backlog++ {
+			for before := range byte(255) {
+				level := besideCap(NextLevel(backlog, before), backlog, limit)
+				if (Backlog(level) >= limit) != (backlog >= limit) {
+					t.Fatalf("a backlog of %d counts as %d under a cap of %d", backlog, Backlog(level), limit)
+				}
+			}
+		}
+	}
+}

@@ -165,7 +165,7 @@ func (m *Manager) Answer(now int64, r Report) {
 	if !m.st.managed() {
 		return
 	}
-	m.st.levels[r.Partition] = NextLevel(r.Backlog, m.st.levels[r.Partition])
+	m.st.levels[r.Partition] = besideCap(NextLevel(r.Backlog, m.st.levels[r.Partition]), r.Backlog, m.st.cap)
 	if r.Empty && m.Draining(now, r.Partition) &&
 		r.Version == m.st.version && r.Read == m.st.read && r.Write == m.st.write {
 		m.empty.set(r.Partition)
