@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/base/advice"
 )
 
 // never is a wake-up that is not planned.
@@ -69,6 +71,9 @@ type distributor interface {
 func New(config Config) (*Balancer, error) {
 	if err := config.Check(); err != nil {
 		return nil, err
+	}
+	for _, text := range config.Warnings() {
+		advice.Give(text)
 	}
 	c := config.withDefaults()
 	b := &Balancer{

@@ -47,8 +47,8 @@ const (
 	PanicAlways PanicMode = -1
 )
 
-// Config has the settings of a Balancer. The zero value selects power of two
-// choices and LeastLoaded, and uses no health information except for
+// Config has the settings of a Balancer. Start with [DefaultConfig]. The zero value selects
+// power of two choices and LeastLoaded, and uses no health information except for
 // Node.SetStatus.
 type Config struct {
 	// Name identifies the balancer in metrics and in the Registry.
@@ -108,6 +108,8 @@ type Config struct {
 	// called when a removed endpoint has finished its last request, so that its
 	// connection can be closed.
 	OnAdd, OnRemove, OnDrained func(*Node)
+
+	preset bool // it began as DefaultConfig
 }
 
 // Policy determines how endpoints are selected: P2C, Heap, RoundRobin or

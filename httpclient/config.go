@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
@@ -35,6 +36,9 @@ type Config struct {
 	Service string
 	// Endpoints is the initial set. Update replaces it.
 	Endpoints []Endpoint
+	// DNS, if not nil, balances over all addresses of the endpoints' host names, and follows them. Otherwise a name
+	// is one endpoint, whose connections go to the first address that works.
+	DNS *DNS
 	// Replicas is the number of connection pools for each endpoint, up to 64; 0
 	// means 1. Each has its own load and health. Use it with HTTP/2, where a
 	// pool normally has a single connection.
@@ -46,7 +50,7 @@ type Config struct {
 	// wait, and Policy.PerAttempt does not.
 	WaitForEndpoints time.Duration
 	// Balance determines how endpoints are selected. The default is
-	// DefaultBalance.
+	// balance.DefaultConfig, with which your own should start.
 	Balance *balance.Config
 	// Policy determines how often and when requests are retried. The default is
 	// retry.DefaultPolicy. Its timeouts apply until the header of the response
@@ -87,12 +91,9 @@ type Config struct {
 	Rand func() float64
 }
 
-// DefaultBalance selects power of two choices and LeastLoaded, with failure
-// accrual and fail-fast.
+// DefaultBalance returns balance.DefaultConfig.
 func DefaultBalance() balance.Config {
-	return balance.Config{
-		Policy: balance.P2C{}, Accrual: balance.DefaultFailureAccrual(), FailFast: &balance.FailFast{},
-	}
+	return balance.DefaultConfig()
 }
 
 // Transport is an http.RoundTripper. It is safe for concurrent use. Close it
@@ -105,6 +106,7 @@ type Transport struct {
 	base     http.RoundTripper
 	lifetime context.Context // ends with Close
 	stop     context.CancelFunc
+	names    *names // nil without Config.DNS
 
 	mu      sync.Mutex
 	changed chan struct{} // closed by the next Update
@@ -121,7 +123,21 @@ type Transport struct {
 }
 
 // target is where an endpoint's requests go.
-type target struct{ scheme, host string }
+type target struct {
+	scheme, host string
+	ip           netip.Addr // one address of the host, if DNS has chosen it
+}
+
+// name returns the host without its port.
+func (at target) name() string { return (&url.URL{Host: at.host}).Hostname() }
+
+// String identifies the target in the balancer.
+func (at target) String() string {
+	if at.ip.IsValid() {
+		return at.scheme + "://" + at.host + " at " + at.ip.String()
+	}
+	return at.scheme + "://" + at.host
+}
 
 // parse reads an endpoint's URL.
 func (e Endpoint) parse() (target, error) {
@@ -133,6 +149,8 @@ func (e Endpoint) parse() (target, error) {
 	switch {
 	case err != nil:
 		return target{}, fmt.Errorf("httpclient: endpoint %q is not a URL: %w", e.URL, err)
+	case u.Scheme == "dns":
+		return target{}, fmt.Errorf("httpclient: endpoint %q must have the scheme http or https; set Config.DNS to follow its name", e.URL)
 	case u.Scheme != "http" && u.Scheme != "https":
 		return target{}, fmt.Errorf("httpclient: endpoint %q has scheme %q; it must be http or https", e.URL, u.Scheme)
 	case u.Host == "" || u.Hostname() == "":
@@ -140,7 +158,7 @@ func (e Endpoint) parse() (target, error) {
 	case u.Path != "" && u.Path != "/" || u.RawQuery != "" || u.Fragment != "" || u.User != nil:
 		return target{}, fmt.Errorf("httpclient: endpoint %q must have only a scheme and a host", e.URL)
 	}
-	return target{u.Scheme, u.Host}, nil
+	return target{scheme: u.Scheme, host: u.Host}, nil
 }
 
 // New creates a Transport. If the configuration is invalid, the error says
@@ -191,48 +209,57 @@ func New(c Config) (*Transport, error) {
 			return nil, err
 		}
 	}
-	if err := errors.Join(t.usePools(&b), t.usePings(&b)); err != nil {
+	if err := errors.Join(t.usePools(&b), t.usePings(&b), t.useDNS()); err != nil {
 		return nil, err
 	}
-	list, err := t.parse(c.Endpoints)
-	if err != nil {
-		return nil, err
-	}
+	var err error
 	if t.balancer, err = balance.New(b); err != nil {
 		return nil, err
 	}
-	if err := t.balancer.Update(list); err != nil {
+	t.lifetime, t.stop = context.WithCancel(context.Background())
+	if err := t.Update(c.Endpoints); err != nil {
+		t.stop()
 		t.balancer.Close()
 		return nil, err
 	}
-	t.lifetime, t.stop = context.WithCancel(context.Background())
+	if t.names != nil {
+		go t.followNames()
+	}
 	if b.Ping != nil || b.Probation > 0 {
 		go t.tick()
 	}
 	return t, nil
 }
 
-func (t *Transport) parse(endpoints []Endpoint) ([]balance.Endpoint, error) {
-	var list []balance.Endpoint
-	for _, e := range endpoints {
-		at, err := e.parse()
-		if err != nil {
-			return nil, err
-		}
-		for replica := range max(t.config.Replicas, 1) {
-			list = append(list, balance.Endpoint{Address: at.scheme + "://" + at.host, Replica: replica, Weight: e.Weight, Value: &pool{target: at}})
-		}
-	}
-	return list, nil
-}
-
 // Update replaces the set of endpoints. Endpoints that were already in the set
 // keep their load and history. Requests to removed endpoints can finish. If an
 // endpoint is invalid, the error names it and the set does not change.
 func (t *Transport) Update(endpoints []Endpoint) error {
-	list, err := t.parse(endpoints)
-	if err != nil {
-		return err
+	if t.names == nil {
+		return t.use(endpoints, nil)
+	}
+	t.names.updating.Lock()
+	defer t.names.updating.Unlock()
+	return t.resolve(endpoints, false)
+}
+
+// use gives the balancer a set of endpoints. A host name among addresses stands for those.
+func (t *Transport) use(endpoints []Endpoint, addresses map[string][]netip.Addr) error {
+	var list []balance.Endpoint
+	for _, e := range endpoints {
+		at, err := e.parse()
+		if err != nil {
+			return err
+		}
+		ips, followed := addresses[at.name()]
+		if !followed {
+			ips = []netip.Addr{{}}
+		}
+		for _, at.ip = range ips {
+			for replica := range max(t.config.Replicas, 1) {
+				list = append(list, balance.Endpoint{Address: at.String(), Replica: replica, Weight: e.Weight, Value: &pool{target: at}})
+			}
+		}
 	}
 	if err := t.balancer.Update(list); err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/base/advice"
 	"github.com/switchyard-dev/switchyard/retry"
 )
 
@@ -88,6 +89,9 @@ func (t *Transport) newMethod(settings Method) (m method, err error) {
 	}
 	if m.Classify == nil {
 		m.Classify = t.config.Classify
+	}
+	for _, text := range policy.Warnings() { // Its retriers are made only when they are first used.
+		advice.Give(text)
 	}
 	if m.ReadTimeout < 0 {
 		return m, fmt.Errorf("read timeout is %v; it must not be negative", m.ReadTimeout)

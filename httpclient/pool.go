@@ -81,6 +81,9 @@ func (p *pool) separate(template *http.Transport, n *balance.Node, ping *Ping) {
 	} else if own.DialContext == nil {
 		own.DialContext = new(net.Dialer).DialContext
 	}
+	if p.ip.IsValid() {
+		own.DialContext = dialAt(p.ip, own.DialContext)
+	}
 	own.DialContext = p.dialer(n, own.DialContext)
 	if own.DialTLSContext != nil {
 		own.DialTLSContext = p.dialer(n, own.DialTLSContext)

@@ -209,13 +209,14 @@ func (c *call) pick(ctx context.Context, avoid []*balance.Node) (balance.Pick, e
 		if err == nil {
 			return p, nil
 		}
+		t.names.hurry()
 		left := time.Until(end)
 		if total := c.timeLeft(); total < left && errors.Is(err, balance.ErrNoEndpoints) {
 			left, err = total, fmt.Errorf("%w: %w", err, context.DeadlineExceeded)
 		}
 		if !errors.Is(err, balance.ErrNoEndpoints) || left <= 0 {
 			c.observer.Count(retry.CountNoEndpoints)
-			return p, fmt.Errorf("httpclient: %s: %w", c.request.URL.Host, err)
+			return p, fmt.Errorf("httpclient: %s: %w", c.request.URL.Host, t.names.explain(err))
 		}
 		timer := time.NewTimer(left)
 		select {
@@ -402,6 +403,9 @@ func (c *call) once(parent context.Context, limit time.Duration, own bool, avoid
 		a.CallerGone = a.CallerGone || timedOut && !own
 		a.Unconnected = unconnected(err)
 		a.Unsent = progress.unsent()
+		if a.Unconnected || a.AttemptTimeout {
+			t.names.hurry()
+		}
 	} else {
 		a.Response, a.Signal = resp, signalOf(resp)
 		a.wait = retryAfter(resp, time.Now())

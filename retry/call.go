@@ -4,6 +4,8 @@ import (
 	"errors"
 	"math"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/base/advice"
 )
 
 // Retrier applies one policy to many logical requests. It is safe for
@@ -25,6 +27,9 @@ func NewRetrier(p Policy, budget *Budget, observer Observer, draw func() float64
 	}
 	if draw == nil {
 		return nil, errors.New("retry: no source of random numbers")
+	}
+	for _, text := range p.Warnings() {
+		advice.Give(text)
 	}
 	if budget == nil {
 		budget = EmptyBudget()

@@ -3,6 +3,7 @@ package retry
 import (
 	"fmt"
 	"math"
+	"strings"
 	"time"
 )
 
@@ -21,7 +22,7 @@ const (
 )
 
 // Policy determines how often, when and for how long a request is retried.
-// Start with [DefaultPolicy]; zero values turn features off.
+// Start with [DefaultPolicy]; zero values turn features off, and cause a warning otherwise.
 type Policy struct {
 	// MaxRequeues limits how often a logical request is sent again after
 	// Requeueable outcomes. It is 0 to 1000.
@@ -126,6 +127,24 @@ func (p Policy) Check() error {
 		return fmt.Errorf("retry: earn is %d; it must be EarnAlways, EarnOnSuccess or EarnNever", p.Earn)
 	}
 	return p.checkDeprecated()
+}
+
+// Warnings describes what a policy turns off by leaving it out. NewRetrier logs them. A policy that began as DefaultPolicy has none.
+func (p Policy) Warnings() []string {
+	var off []string
+	if p.rule() == nil {
+		off = append(off, "retries (Retry)")
+	}
+	if p.MaxRequeues == 0 {
+		off = append(off, "requeues after refusals (MaxRequeues)")
+	}
+	if p.MaxConnects == 0 {
+		off = append(off, "new attempts after failed HTTP connections (MaxConnects)")
+	}
+	if p.preset || len(off) == 0 {
+		return nil
+	}
+	return []string{"retry: the policy turns off " + strings.Join(off, ", ") + "; start from retry.DefaultPolicy()"}
 }
 
 // share is the most requeues that a balance allows one request.

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/serviceconfig"
 
 	"github.com/switchyard-dev/switchyard/balance"
+	"github.com/switchyard-dev/switchyard/internal/base/advice"
 )
 
 var logger = grpclog.Component("switchyard_balance")
@@ -57,8 +58,8 @@ var logger = grpclog.Component("switchyard_balance")
 // maxEjectionTime where those are missing. readsDecay, weightClasses, fixed and
 // forgetSize set the deprecated fields of package balance.
 //
-// Fields of other names are ignored with a warning in grpc-go's log, as gRPC asks
-// of policies.
+// Fields of other names are ignored, as gRPC asks of policies, with a warning in
+// the default log of package slog.
 type Options struct {
 	serviceconfig.LoadBalancingConfig
 
@@ -218,7 +219,7 @@ func parseObject(raw json.RawMessage, prefix string, fields map[string]field) er
 			read, ok = fields[successor]
 		}
 		if !ok {
-			logger.Warningf("service config: unknown field %q ignored", prefix+name)
+			advice.Give(fmt.Sprintf("grpcbalance: the option %.100q is ignored, since the policy does not have it", prefix+name))
 			continue
 		}
 		if err := read(object[name]); err != nil {
@@ -236,8 +237,10 @@ func (k kind) parse(raw json.RawMessage) (*Options, error) {
 	if len(raw) == 0 {
 		raw = json.RawMessage("{}")
 	}
-	o := &Options{text: string(raw), config: balance.Config{Load: k.load}, replicas: 1}
+	o := &Options{text: string(raw), config: balance.DefaultConfig(), replicas: 1}
 	c := &o.config
+	c.Load = k.load
+	c.FailFast = nil // gRPC reports the states of connections.
 	accrual := defaultAccrual()
 	fields := map[string]field{
 		"name":           into(&c.Name, "a text"),

@@ -26,7 +26,11 @@ func (g Group) Retrier(name string, rule retry.Rule, throttle time.Duration) *re
 	if g.Observe != nil {
 		observer = g.Observe(name)
 	}
-	policy := retry.Policy{Retry: rule, Throttle: max(throttle, 1)}
+	policy := retry.DefaultPolicy()
+	policy.Retry = rule
+	policy.Throttle = max(throttle, 1)
+	policy.MaxRequeues = 0
+	policy.MaxConnects = 0
 	r, err := retry.NewRetrier(policy, cmp.Or(g.Budget, retry.InfiniteBudget()), observer, rand.Float64)
 	if err != nil {
 		panic(err) // Every policy of this form is valid.

@@ -60,10 +60,11 @@ const firstDial = time.Second
 
 // NewNodes returns Nodes that connect at their first call.
 func NewNodes(o NodesOptions) (*Nodes, error) {
-	b, err := balance.New(balance.Config{
-		Accrual: balance.DefaultFailureAccrual(), SuccessBias: 1,
-		OnAdd: func(n *balance.Node) { n.Value().(*endpoint).node.Store(n) },
-	})
+	c := balance.DefaultConfig()
+	c.FailFast = nil
+	c.SuccessBias = 1
+	c.OnAdd = func(n *balance.Node) { n.Value().(*endpoint).node.Store(n) }
+	b, err := balance.New(c)
 	if err != nil {
 		return nil, err
 	}

@@ -59,7 +59,7 @@ var Switchyard = Rules{
 	Client: ".",
 	ClientImports: []string{
 		"api", "balance", "retry", "clientmetrics", "internal/client", "internal/net/link",
-		"internal/base/certs", "internal/base/stack", "internal/base/redact", "internal/base/outboxid", "internal/base/envelope",
+		"internal/base/advice", "internal/base/certs", "internal/base/stack", "internal/base/redact", "internal/base/outboxid", "internal/base/envelope",
 	},
 }
 

@@ -31,7 +31,14 @@ func (c connections) Release(n *core.Node) { c.env.Release(n.Value().(int)) }
 // gets the client's place.
 func newChooser(config core.Config, deterministic bool) func(Env) Chooser {
 	return func(env Env) Chooser {
-		c := config
+		c := core.DefaultConfig() // The policies are compared with and without health checks, which must cause no warning.
+		c.Policy = config.Policy
+		c.Load = config.Load
+		c.Decay = config.Decay
+		c.ReadsDecay = config.ReadsDecay
+		c.SuccessBias = config.SuccessBias
+		c.Accrual = config.Accrual
+		c.FailFast = config.FailFast
 		c.Clock, c.Rand = env.Now, env.Rand
 		c.OnDrained = func(n *core.Node) { env.Release(n.Value().(int)) }
 		if a, ok := c.Policy.(core.Aperture); ok {
