@@ -3092,11 +3092,190 @@ func (x *DescribeRebalancingResponse) GetLoad() map[string]float64 {
 	return nil
 }
 
+type ListFunctionsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListFunctionsRequest) Reset() {
+	*x = ListFunctionsRequest{}
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListFunctionsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListFunctionsRequest) ProtoMessage() {}
+
+func (x *ListFunctionsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListFunctionsRequest.ProtoReflect.Descriptor instead.
+func (*ListFunctionsRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{45}
+}
+
+type ListFunctionsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Functions     []*StoreFunction       `protobuf:"bytes,1,rep,name=functions,proto3" json:"functions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListFunctionsResponse) Reset() {
+	*x = ListFunctionsResponse{}
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[46]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListFunctionsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListFunctionsResponse) ProtoMessage() {}
+
+func (x *ListFunctionsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[46]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListFunctionsResponse.ProtoReflect.Descriptor instead.
+func (*ListFunctionsResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{46}
+}
+
+func (x *ListFunctionsResponse) GetFunctions() []*StoreFunction {
+	if x != nil {
+		return x.Functions
+	}
+	return nil
+}
+
+type StoreFunction struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name under which it is registered. A call of that name takes and returns raw bytes.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Unset, like the next four, if the node that answers lacks the function.
+	Writes *bool `protobuf:"varint,2,opt,name=writes,proto3,oneof" json:"writes,omitempty"`
+	// It runs once over many buckets, and only a store client can call it.
+	OnSet bool `protobuf:"varint,3,opt,name=on_set,json=onSet,proto3" json:"on_set,omitempty"`
+	// SCHEMA.NAME.vVERSION of a typed function. A call of that name, of SCHEMA.NAME or of NAME takes and returns JSON.
+	TypedName string `protobuf:"bytes,4,opt,name=typed_name,json=typedName,proto3" json:"typed_name,omitempty"`
+	// Examples of that JSON.
+	Args   string `protobuf:"bytes,5,opt,name=args,proto3" json:"args,omitempty"`
+	Result string `protobuf:"bytes,6,opt,name=result,proto3" json:"result,omitempty"`
+	// The members that have answered and have it. Empty for a built-in function.
+	Members       []string `protobuf:"bytes,7,rep,name=members,proto3" json:"members,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoreFunction) Reset() {
+	*x = StoreFunction{}
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[47]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoreFunction) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoreFunction) ProtoMessage() {}
+
+func (x *StoreFunction) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[47]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoreFunction.ProtoReflect.Descriptor instead.
+func (*StoreFunction) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{47}
+}
+
+func (x *StoreFunction) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *StoreFunction) GetWrites() bool {
+	if x != nil && x.Writes != nil {
+		return *x.Writes
+	}
+	return false
+}
+
+func (x *StoreFunction) GetOnSet() bool {
+	if x != nil {
+		return x.OnSet
+	}
+	return false
+}
+
+func (x *StoreFunction) GetTypedName() string {
+	if x != nil {
+		return x.TypedName
+	}
+	return ""
+}
+
+func (x *StoreFunction) GetArgs() string {
+	if x != nil {
+		return x.Args
+	}
+	return ""
+}
+
+func (x *StoreFunction) GetResult() string {
+	if x != nil {
+		return x.Result
+	}
+	return ""
+}
+
+func (x *StoreFunction) GetMembers() []string {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
 type CallFunctionRequest struct {
-	state    protoimpl.MessageState `protogen:"open.v1"`
-	Function string                 `protobuf:"bytes,1,opt,name=function,proto3" json:"function,omitempty"`
-	Args     []byte                 `protobuf:"bytes,2,opt,name=args,proto3" json:"args,omitempty"`
-	Mode     CallMode               `protobuf:"varint,3,opt,name=mode,proto3,enum=switchyard.v1.CallMode" json:"mode,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A name as in StoreFunction.
+	Function string   `protobuf:"bytes,1,opt,name=function,proto3" json:"function,omitempty"`
+	Args     []byte   `protobuf:"bytes,2,opt,name=args,proto3" json:"args,omitempty"`
+	Mode     CallMode `protobuf:"varint,3,opt,name=mode,proto3,enum=switchyard.v1.CallMode" json:"mode,omitempty"`
 	// Set either bucket or key.
 	Bucket        uint32       `protobuf:"varint,4,opt,name=bucket,proto3" json:"bucket,omitempty"`
 	Key           *ShardingKey `protobuf:"bytes,5,opt,name=key,proto3" json:"key,omitempty"`
@@ -3106,7 +3285,7 @@ type CallFunctionRequest struct {
 
 func (x *CallFunctionRequest) Reset() {
 	*x = CallFunctionRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[45]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3118,7 +3297,7 @@ func (x *CallFunctionRequest) String() string {
 func (*CallFunctionRequest) ProtoMessage() {}
 
 func (x *CallFunctionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[45]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3131,7 +3310,7 @@ func (x *CallFunctionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallFunctionRequest.ProtoReflect.Descriptor instead.
 func (*CallFunctionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *CallFunctionRequest) GetFunction() string {
@@ -3180,7 +3359,7 @@ type CallFunctionResponse struct {
 
 func (x *CallFunctionResponse) Reset() {
 	*x = CallFunctionResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[46]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3192,7 +3371,7 @@ func (x *CallFunctionResponse) String() string {
 func (*CallFunctionResponse) ProtoMessage() {}
 
 func (x *CallFunctionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[46]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3205,7 +3384,7 @@ func (x *CallFunctionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallFunctionResponse.ProtoReflect.Descriptor instead.
 func (*CallFunctionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{46}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CallFunctionResponse) GetResult() []byte {
@@ -3243,7 +3422,7 @@ type MapFunctionRequest struct {
 
 func (x *MapFunctionRequest) Reset() {
 	*x = MapFunctionRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[47]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3255,7 +3434,7 @@ func (x *MapFunctionRequest) String() string {
 func (*MapFunctionRequest) ProtoMessage() {}
 
 func (x *MapFunctionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[47]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3268,7 +3447,7 @@ func (x *MapFunctionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MapFunctionRequest.ProtoReflect.Descriptor instead.
 func (*MapFunctionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{47}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *MapFunctionRequest) GetFunction() string {
@@ -3310,7 +3489,7 @@ type MapFunctionResponse struct {
 
 func (x *MapFunctionResponse) Reset() {
 	*x = MapFunctionResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[48]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3322,7 +3501,7 @@ func (x *MapFunctionResponse) String() string {
 func (*MapFunctionResponse) ProtoMessage() {}
 
 func (x *MapFunctionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[48]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3335,7 +3514,7 @@ func (x *MapFunctionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MapFunctionResponse.ProtoReflect.Descriptor instead.
 func (*MapFunctionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{48}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *MapFunctionResponse) GetResults() []*MapFunctionResponse_Result {
@@ -3367,7 +3546,7 @@ type CheckStoreRequest struct {
 
 func (x *CheckStoreRequest) Reset() {
 	*x = CheckStoreRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[49]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3379,7 +3558,7 @@ func (x *CheckStoreRequest) String() string {
 func (*CheckStoreRequest) ProtoMessage() {}
 
 func (x *CheckStoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[49]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3392,7 +3571,7 @@ func (x *CheckStoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckStoreRequest.ProtoReflect.Descriptor instead.
 func (*CheckStoreRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{49}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *CheckStoreRequest) GetBuckets() []*BucketSpan {
@@ -3437,7 +3616,7 @@ type StoreFinding struct {
 
 func (x *StoreFinding) Reset() {
 	*x = StoreFinding{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[50]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3449,7 +3628,7 @@ func (x *StoreFinding) String() string {
 func (*StoreFinding) ProtoMessage() {}
 
 func (x *StoreFinding) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[50]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3462,7 +3641,7 @@ func (x *StoreFinding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreFinding.ProtoReflect.Descriptor instead.
 func (*StoreFinding) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{50}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *StoreFinding) GetSeverity() string {
@@ -3530,7 +3709,7 @@ type CheckStoreResponse struct {
 
 func (x *CheckStoreResponse) Reset() {
 	*x = CheckStoreResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[51]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3542,7 +3721,7 @@ func (x *CheckStoreResponse) String() string {
 func (*CheckStoreResponse) ProtoMessage() {}
 
 func (x *CheckStoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[51]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3555,7 +3734,7 @@ func (x *CheckStoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckStoreResponse.ProtoReflect.Descriptor instead.
 func (*CheckStoreResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{51}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *CheckStoreResponse) GetStep() string {
@@ -3610,7 +3789,7 @@ type CheckStoreSummary struct {
 
 func (x *CheckStoreSummary) Reset() {
 	*x = CheckStoreSummary{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[52]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3622,7 +3801,7 @@ func (x *CheckStoreSummary) String() string {
 func (*CheckStoreSummary) ProtoMessage() {}
 
 func (x *CheckStoreSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[52]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3635,7 +3814,7 @@ func (x *CheckStoreSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckStoreSummary.ProtoReflect.Descriptor instead.
 func (*CheckStoreSummary) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{52}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *CheckStoreSummary) GetOk() bool {
@@ -3695,7 +3874,7 @@ type StartBucketSplitRequest struct {
 
 func (x *StartBucketSplitRequest) Reset() {
 	*x = StartBucketSplitRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[53]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3707,7 +3886,7 @@ func (x *StartBucketSplitRequest) String() string {
 func (*StartBucketSplitRequest) ProtoMessage() {}
 
 func (x *StartBucketSplitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[53]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3720,7 +3899,7 @@ func (x *StartBucketSplitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartBucketSplitRequest.ProtoReflect.Descriptor instead.
 func (*StartBucketSplitRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{53}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{56}
 }
 
 type StartBucketSplitResponse struct {
@@ -3734,7 +3913,7 @@ type StartBucketSplitResponse struct {
 
 func (x *StartBucketSplitResponse) Reset() {
 	*x = StartBucketSplitResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[54]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3746,7 +3925,7 @@ func (x *StartBucketSplitResponse) String() string {
 func (*StartBucketSplitResponse) ProtoMessage() {}
 
 func (x *StartBucketSplitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[54]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3759,7 +3938,7 @@ func (x *StartBucketSplitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartBucketSplitResponse.ProtoReflect.Descriptor instead.
 func (*StartBucketSplitResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{54}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *StartBucketSplitResponse) GetBucketCount() uint32 {
@@ -3784,7 +3963,7 @@ type DescribeBucketSplitRequest struct {
 
 func (x *DescribeBucketSplitRequest) Reset() {
 	*x = DescribeBucketSplitRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[55]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3796,7 +3975,7 @@ func (x *DescribeBucketSplitRequest) String() string {
 func (*DescribeBucketSplitRequest) ProtoMessage() {}
 
 func (x *DescribeBucketSplitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[55]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3809,7 +3988,7 @@ func (x *DescribeBucketSplitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeBucketSplitRequest.ProtoReflect.Descriptor instead.
 func (*DescribeBucketSplitRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{55}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{58}
 }
 
 type DescribeBucketSplitResponse struct {
@@ -3838,7 +4017,7 @@ type DescribeBucketSplitResponse struct {
 
 func (x *DescribeBucketSplitResponse) Reset() {
 	*x = DescribeBucketSplitResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[56]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3850,7 +4029,7 @@ func (x *DescribeBucketSplitResponse) String() string {
 func (*DescribeBucketSplitResponse) ProtoMessage() {}
 
 func (x *DescribeBucketSplitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[56]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3863,7 +4042,7 @@ func (x *DescribeBucketSplitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeBucketSplitResponse.ProtoReflect.Descriptor instead.
 func (*DescribeBucketSplitResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{56}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *DescribeBucketSplitResponse) GetPhase() string {
@@ -3954,7 +4133,7 @@ type FinishBucketSplitRequest struct {
 
 func (x *FinishBucketSplitRequest) Reset() {
 	*x = FinishBucketSplitRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[57]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3966,7 +4145,7 @@ func (x *FinishBucketSplitRequest) String() string {
 func (*FinishBucketSplitRequest) ProtoMessage() {}
 
 func (x *FinishBucketSplitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[57]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3979,7 +4158,7 @@ func (x *FinishBucketSplitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishBucketSplitRequest.ProtoReflect.Descriptor instead.
 func (*FinishBucketSplitRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{57}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *FinishBucketSplitRequest) GetForce() bool {
@@ -3998,7 +4177,7 @@ type FinishBucketSplitResponse struct {
 
 func (x *FinishBucketSplitResponse) Reset() {
 	*x = FinishBucketSplitResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[58]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4010,7 +4189,7 @@ func (x *FinishBucketSplitResponse) String() string {
 func (*FinishBucketSplitResponse) ProtoMessage() {}
 
 func (x *FinishBucketSplitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[58]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4023,7 +4202,7 @@ func (x *FinishBucketSplitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishBucketSplitResponse.ProtoReflect.Descriptor instead.
 func (*FinishBucketSplitResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{58}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *FinishBucketSplitResponse) GetBucketCount() uint32 {
@@ -4044,7 +4223,7 @@ type StartDoublingRequest struct {
 
 func (x *StartDoublingRequest) Reset() {
 	*x = StartDoublingRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[59]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4056,7 +4235,7 @@ func (x *StartDoublingRequest) String() string {
 func (*StartDoublingRequest) ProtoMessage() {}
 
 func (x *StartDoublingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[59]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4069,7 +4248,7 @@ func (x *StartDoublingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartDoublingRequest.ProtoReflect.Descriptor instead.
 func (*StartDoublingRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{59}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{62}
 }
 
 // The former name of StartBucketSplitResponse.
@@ -4085,7 +4264,7 @@ type StartDoublingResponse struct {
 
 func (x *StartDoublingResponse) Reset() {
 	*x = StartDoublingResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[60]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4097,7 +4276,7 @@ func (x *StartDoublingResponse) String() string {
 func (*StartDoublingResponse) ProtoMessage() {}
 
 func (x *StartDoublingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[60]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4110,7 +4289,7 @@ func (x *StartDoublingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartDoublingResponse.ProtoReflect.Descriptor instead.
 func (*StartDoublingResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{60}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *StartDoublingResponse) GetBucketCount() uint32 {
@@ -4138,7 +4317,7 @@ type DescribeDoublingRequest struct {
 
 func (x *DescribeDoublingRequest) Reset() {
 	*x = DescribeDoublingRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[61]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4150,7 +4329,7 @@ func (x *DescribeDoublingRequest) String() string {
 func (*DescribeDoublingRequest) ProtoMessage() {}
 
 func (x *DescribeDoublingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[61]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4163,7 +4342,7 @@ func (x *DescribeDoublingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeDoublingRequest.ProtoReflect.Descriptor instead.
 func (*DescribeDoublingRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{61}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{64}
 }
 
 // The former name of DescribeBucketSplitResponse.
@@ -4188,7 +4367,7 @@ type DescribeDoublingResponse struct {
 
 func (x *DescribeDoublingResponse) Reset() {
 	*x = DescribeDoublingResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[62]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4200,7 +4379,7 @@ func (x *DescribeDoublingResponse) String() string {
 func (*DescribeDoublingResponse) ProtoMessage() {}
 
 func (x *DescribeDoublingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[62]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4213,7 +4392,7 @@ func (x *DescribeDoublingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeDoublingResponse.ProtoReflect.Descriptor instead.
 func (*DescribeDoublingResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{62}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *DescribeDoublingResponse) GetPhase() string {
@@ -4305,7 +4484,7 @@ type FinishDoublingRequest struct {
 
 func (x *FinishDoublingRequest) Reset() {
 	*x = FinishDoublingRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[63]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4317,7 +4496,7 @@ func (x *FinishDoublingRequest) String() string {
 func (*FinishDoublingRequest) ProtoMessage() {}
 
 func (x *FinishDoublingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[63]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4330,7 +4509,7 @@ func (x *FinishDoublingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishDoublingRequest.ProtoReflect.Descriptor instead.
 func (*FinishDoublingRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{63}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *FinishDoublingRequest) GetForce() bool {
@@ -4352,7 +4531,7 @@ type FinishDoublingResponse struct {
 
 func (x *FinishDoublingResponse) Reset() {
 	*x = FinishDoublingResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[64]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4364,7 +4543,7 @@ func (x *FinishDoublingResponse) String() string {
 func (*FinishDoublingResponse) ProtoMessage() {}
 
 func (x *FinishDoublingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[64]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4377,7 +4556,7 @@ func (x *FinishDoublingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishDoublingResponse.ProtoReflect.Descriptor instead.
 func (*FinishDoublingResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{64}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *FinishDoublingResponse) GetBucketCount() uint32 {
@@ -4402,7 +4581,7 @@ type RepairQueueRequest struct {
 
 func (x *RepairQueueRequest) Reset() {
 	*x = RepairQueueRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[65]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4414,7 +4593,7 @@ func (x *RepairQueueRequest) String() string {
 func (*RepairQueueRequest) ProtoMessage() {}
 
 func (x *RepairQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[65]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4427,7 +4606,7 @@ func (x *RepairQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairQueueRequest.ProtoReflect.Descriptor instead.
 func (*RepairQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{65}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *RepairQueueRequest) GetNamespace() string {
@@ -4467,7 +4646,7 @@ type RepairQueueResponse struct {
 
 func (x *RepairQueueResponse) Reset() {
 	*x = RepairQueueResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[66]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4479,7 +4658,7 @@ func (x *RepairQueueResponse) String() string {
 func (*RepairQueueResponse) ProtoMessage() {}
 
 func (x *RepairQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[66]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4492,7 +4671,7 @@ func (x *RepairQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairQueueResponse.ProtoReflect.Descriptor instead.
 func (*RepairQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{66}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *RepairQueueResponse) GetReport() *RepairReport {
@@ -4511,7 +4690,7 @@ type TestAlertsRequest struct {
 
 func (x *TestAlertsRequest) Reset() {
 	*x = TestAlertsRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[67]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4523,7 +4702,7 @@ func (x *TestAlertsRequest) String() string {
 func (*TestAlertsRequest) ProtoMessage() {}
 
 func (x *TestAlertsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[67]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4536,7 +4715,7 @@ func (x *TestAlertsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TestAlertsRequest.ProtoReflect.Descriptor instead.
 func (*TestAlertsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{67}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{70}
 }
 
 // TestAlertsResponse says what has become of a test.
@@ -4552,7 +4731,7 @@ type TestAlertsResponse struct {
 
 func (x *TestAlertsResponse) Reset() {
 	*x = TestAlertsResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[68]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4564,7 +4743,7 @@ func (x *TestAlertsResponse) String() string {
 func (*TestAlertsResponse) ProtoMessage() {}
 
 func (x *TestAlertsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[68]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4577,7 +4756,7 @@ func (x *TestAlertsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TestAlertsResponse.ProtoReflect.Descriptor instead.
 func (*TestAlertsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{68}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *TestAlertsResponse) GetNode() string {
@@ -4603,7 +4782,7 @@ type ReloadConfigRequest struct {
 
 func (x *ReloadConfigRequest) Reset() {
 	*x = ReloadConfigRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[69]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4615,7 +4794,7 @@ func (x *ReloadConfigRequest) String() string {
 func (*ReloadConfigRequest) ProtoMessage() {}
 
 func (x *ReloadConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[69]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4628,7 +4807,7 @@ func (x *ReloadConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReloadConfigRequest.ProtoReflect.Descriptor instead.
 func (*ReloadConfigRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{69}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{72}
 }
 
 // ReloadConfigResponse lists what a reload has changed.
@@ -4642,7 +4821,7 @@ type ReloadConfigResponse struct {
 
 func (x *ReloadConfigResponse) Reset() {
 	*x = ReloadConfigResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[70]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4654,7 +4833,7 @@ func (x *ReloadConfigResponse) String() string {
 func (*ReloadConfigResponse) ProtoMessage() {}
 
 func (x *ReloadConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[70]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4667,7 +4846,7 @@ func (x *ReloadConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReloadConfigResponse.ProtoReflect.Descriptor instead.
 func (*ReloadConfigResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{70}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ReloadConfigResponse) GetChanges() []*SettingChange {
@@ -4692,7 +4871,7 @@ type SettingChange struct {
 
 func (x *SettingChange) Reset() {
 	*x = SettingChange{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[71]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4704,7 +4883,7 @@ func (x *SettingChange) String() string {
 func (*SettingChange) ProtoMessage() {}
 
 func (x *SettingChange) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[71]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4717,7 +4896,7 @@ func (x *SettingChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettingChange.ProtoReflect.Descriptor instead.
 func (*SettingChange) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{71}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *SettingChange) GetSetting() string {
@@ -4755,7 +4934,7 @@ type ShardingKey_Part struct {
 
 func (x *ShardingKey_Part) Reset() {
 	*x = ShardingKey_Part{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[74]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4767,7 +4946,7 @@ func (x *ShardingKey_Part) String() string {
 func (*ShardingKey_Part) ProtoMessage() {}
 
 func (x *ShardingKey_Part) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[74]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4849,7 +5028,7 @@ type MapFunctionResponse_Result struct {
 
 func (x *MapFunctionResponse_Result) Reset() {
 	*x = MapFunctionResponse_Result{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[76]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4861,7 +5040,7 @@ func (x *MapFunctionResponse_Result) String() string {
 func (*MapFunctionResponse_Result) ProtoMessage() {}
 
 func (x *MapFunctionResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[76]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4874,7 +5053,7 @@ func (x *MapFunctionResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MapFunctionResponse_Result.ProtoReflect.Descriptor instead.
 func (*MapFunctionResponse_Result) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{48, 0}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{51, 0}
 }
 
 func (x *MapFunctionResponse_Result) GetBucket() uint32 {
@@ -4910,7 +5089,7 @@ type DescribeBucketSplitResponse_Member struct {
 
 func (x *DescribeBucketSplitResponse_Member) Reset() {
 	*x = DescribeBucketSplitResponse_Member{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[77]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4922,7 +5101,7 @@ func (x *DescribeBucketSplitResponse_Member) String() string {
 func (*DescribeBucketSplitResponse_Member) ProtoMessage() {}
 
 func (x *DescribeBucketSplitResponse_Member) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[77]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4935,7 +5114,7 @@ func (x *DescribeBucketSplitResponse_Member) ProtoReflect() protoreflect.Message
 
 // Deprecated: Use DescribeBucketSplitResponse_Member.ProtoReflect.Descriptor instead.
 func (*DescribeBucketSplitResponse_Member) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{56, 0}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{59, 0}
 }
 
 func (x *DescribeBucketSplitResponse_Member) GetNode() string {
@@ -5002,7 +5181,7 @@ type DescribeDoublingResponse_Member struct {
 
 func (x *DescribeDoublingResponse_Member) Reset() {
 	*x = DescribeDoublingResponse_Member{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[78]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5014,7 +5193,7 @@ func (x *DescribeDoublingResponse_Member) String() string {
 func (*DescribeDoublingResponse_Member) ProtoMessage() {}
 
 func (x *DescribeDoublingResponse_Member) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[78]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5027,7 +5206,7 @@ func (x *DescribeDoublingResponse_Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeDoublingResponse_Member.ProtoReflect.Descriptor instead.
 func (*DescribeDoublingResponse_Member) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{62, 0}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{65, 0}
 }
 
 func (x *DescribeDoublingResponse_Member) GetNode() string {
@@ -5097,7 +5276,7 @@ type TestAlertsResponse_Receiver struct {
 
 func (x *TestAlertsResponse_Receiver) Reset() {
 	*x = TestAlertsResponse_Receiver{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[79]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5109,7 +5288,7 @@ func (x *TestAlertsResponse_Receiver) String() string {
 func (*TestAlertsResponse_Receiver) ProtoMessage() {}
 
 func (x *TestAlertsResponse_Receiver) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[79]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5122,7 +5301,7 @@ func (x *TestAlertsResponse_Receiver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TestAlertsResponse_Receiver.ProtoReflect.Descriptor instead.
 func (*TestAlertsResponse_Receiver) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{68, 0}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{71, 0}
 }
 
 func (x *TestAlertsResponse_Receiver) GetName() string {
@@ -5405,7 +5584,20 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\x04load\x18\r \x03(\v24.switchyard.v1.DescribeRebalancingResponse.LoadEntryR\x04load\x1a7\n" +
 	"\tLoadEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\xb8\x01\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\x16\n" +
+	"\x14ListFunctionsRequest\"S\n" +
+	"\x15ListFunctionsResponse\x12:\n" +
+	"\tfunctions\x18\x01 \x03(\v2\x1c.switchyard.v1.StoreFunctionR\tfunctions\"\xc7\x01\n" +
+	"\rStoreFunction\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
+	"\x06writes\x18\x02 \x01(\bH\x00R\x06writes\x88\x01\x01\x12\x15\n" +
+	"\x06on_set\x18\x03 \x01(\bR\x05onSet\x12\x1d\n" +
+	"\n" +
+	"typed_name\x18\x04 \x01(\tR\ttypedName\x12\x12\n" +
+	"\x04args\x18\x05 \x01(\tR\x04args\x12\x16\n" +
+	"\x06result\x18\x06 \x01(\tR\x06result\x12\x18\n" +
+	"\amembers\x18\a \x03(\tR\amembersB\t\n" +
+	"\a_writes\"\xb8\x01\n" +
 	"\x13CallFunctionRequest\x12\x1a\n" +
 	"\bfunction\x18\x01 \x01(\tR\bfunction\x12\x12\n" +
 	"\x04args\x18\x02 \x01(\fR\x04args\x12+\n" +
@@ -5566,7 +5758,7 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\fCALL_MODE_RE\x10\x04\x12\x11\n" +
 	"\rCALL_MODE_BRE\x10\x05\x12\x10\n" +
 	"\fCALL_MODE_MR\x10\x06\x12\x10\n" +
-	"\fCALL_MODE_LR\x10\a2\xb7\x15\n" +
+	"\fCALL_MODE_LR\x10\a2\x93\x16\n" +
 	"\x0eClusterService\x12`\n" +
 	"\x0fDescribeCluster\x12%.switchyard.v1.DescribeClusterRequest\x1a&.switchyard.v1.DescribeClusterResponse\x12c\n" +
 	"\x10BootstrapCluster\x12&.switchyard.v1.BootstrapClusterRequest\x1a'.switchyard.v1.BootstrapClusterResponse\x12Z\n" +
@@ -5594,7 +5786,8 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\x11FinishBucketSplit\x12'.switchyard.v1.FinishBucketSplitRequest\x1a(.switchyard.v1.FinishBucketSplitResponse\x12_\n" +
 	"\rStartDoubling\x12#.switchyard.v1.StartDoublingRequest\x1a$.switchyard.v1.StartDoublingResponse\"\x03\x88\x02\x01\x12h\n" +
 	"\x10DescribeDoubling\x12&.switchyard.v1.DescribeDoublingRequest\x1a'.switchyard.v1.DescribeDoublingResponse\"\x03\x88\x02\x01\x12b\n" +
-	"\x0eFinishDoubling\x12$.switchyard.v1.FinishDoublingRequest\x1a%.switchyard.v1.FinishDoublingResponse\"\x03\x88\x02\x01\x12W\n" +
+	"\x0eFinishDoubling\x12$.switchyard.v1.FinishDoublingRequest\x1a%.switchyard.v1.FinishDoublingResponse\"\x03\x88\x02\x01\x12Z\n" +
+	"\rListFunctions\x12#.switchyard.v1.ListFunctionsRequest\x1a$.switchyard.v1.ListFunctionsResponse\x12W\n" +
 	"\fCallFunction\x12\".switchyard.v1.CallFunctionRequest\x1a#.switchyard.v1.CallFunctionResponse\x12V\n" +
 	"\vMapFunction\x12!.switchyard.v1.MapFunctionRequest\x1a\".switchyard.v1.MapFunctionResponse0\x01\x12S\n" +
 	"\n" +
@@ -5614,7 +5807,7 @@ func file_switchyard_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_switchyard_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 80)
+var file_switchyard_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 83)
 var file_switchyard_v1_cluster_proto_goTypes = []any{
 	(KeyHash)(0),                               // 0: switchyard.v1.KeyHash
 	(CallMode)(0),                              // 1: switchyard.v1.CallMode
@@ -5663,166 +5856,172 @@ var file_switchyard_v1_cluster_proto_goTypes = []any{
 	(*SetRebalancingResponse)(nil),             // 44: switchyard.v1.SetRebalancingResponse
 	(*DescribeRebalancingRequest)(nil),         // 45: switchyard.v1.DescribeRebalancingRequest
 	(*DescribeRebalancingResponse)(nil),        // 46: switchyard.v1.DescribeRebalancingResponse
-	(*CallFunctionRequest)(nil),                // 47: switchyard.v1.CallFunctionRequest
-	(*CallFunctionResponse)(nil),               // 48: switchyard.v1.CallFunctionResponse
-	(*MapFunctionRequest)(nil),                 // 49: switchyard.v1.MapFunctionRequest
-	(*MapFunctionResponse)(nil),                // 50: switchyard.v1.MapFunctionResponse
-	(*CheckStoreRequest)(nil),                  // 51: switchyard.v1.CheckStoreRequest
-	(*StoreFinding)(nil),                       // 52: switchyard.v1.StoreFinding
-	(*CheckStoreResponse)(nil),                 // 53: switchyard.v1.CheckStoreResponse
-	(*CheckStoreSummary)(nil),                  // 54: switchyard.v1.CheckStoreSummary
-	(*StartBucketSplitRequest)(nil),            // 55: switchyard.v1.StartBucketSplitRequest
-	(*StartBucketSplitResponse)(nil),           // 56: switchyard.v1.StartBucketSplitResponse
-	(*DescribeBucketSplitRequest)(nil),         // 57: switchyard.v1.DescribeBucketSplitRequest
-	(*DescribeBucketSplitResponse)(nil),        // 58: switchyard.v1.DescribeBucketSplitResponse
-	(*FinishBucketSplitRequest)(nil),           // 59: switchyard.v1.FinishBucketSplitRequest
-	(*FinishBucketSplitResponse)(nil),          // 60: switchyard.v1.FinishBucketSplitResponse
-	(*StartDoublingRequest)(nil),               // 61: switchyard.v1.StartDoublingRequest
-	(*StartDoublingResponse)(nil),              // 62: switchyard.v1.StartDoublingResponse
-	(*DescribeDoublingRequest)(nil),            // 63: switchyard.v1.DescribeDoublingRequest
-	(*DescribeDoublingResponse)(nil),           // 64: switchyard.v1.DescribeDoublingResponse
-	(*FinishDoublingRequest)(nil),              // 65: switchyard.v1.FinishDoublingRequest
-	(*FinishDoublingResponse)(nil),             // 66: switchyard.v1.FinishDoublingResponse
-	(*RepairQueueRequest)(nil),                 // 67: switchyard.v1.RepairQueueRequest
-	(*RepairQueueResponse)(nil),                // 68: switchyard.v1.RepairQueueResponse
-	(*TestAlertsRequest)(nil),                  // 69: switchyard.v1.TestAlertsRequest
-	(*TestAlertsResponse)(nil),                 // 70: switchyard.v1.TestAlertsResponse
-	(*ReloadConfigRequest)(nil),                // 71: switchyard.v1.ReloadConfigRequest
-	(*ReloadConfigResponse)(nil),               // 72: switchyard.v1.ReloadConfigResponse
-	(*SettingChange)(nil),                      // 73: switchyard.v1.SettingChange
-	nil,                                        // 74: switchyard.v1.BootstrapClusterRequest.WeightsEntry
-	nil,                                        // 75: switchyard.v1.ReplicaSetStatus.BucketsEntry
-	(*ShardingKey_Part)(nil),                   // 76: switchyard.v1.ShardingKey.Part
-	nil,                                        // 77: switchyard.v1.DescribeRebalancingResponse.LoadEntry
-	(*MapFunctionResponse_Result)(nil),         // 78: switchyard.v1.MapFunctionResponse.Result
-	(*DescribeBucketSplitResponse_Member)(nil), // 79: switchyard.v1.DescribeBucketSplitResponse.Member
-	(*DescribeDoublingResponse_Member)(nil),    // 80: switchyard.v1.DescribeDoublingResponse.Member
-	(*TestAlertsResponse_Receiver)(nil),        // 81: switchyard.v1.TestAlertsResponse.Receiver
-	(*timestamppb.Timestamp)(nil),              // 82: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),                // 83: google.protobuf.Duration
-	(*StorageMember)(nil),                      // 84: switchyard.v1.StorageMember
-	(*BucketMove)(nil),                         // 85: switchyard.v1.BucketMove
-	(*MemberRebuild)(nil),                      // 86: switchyard.v1.MemberRebuild
-	(BucketChange)(0),                          // 87: switchyard.v1.BucketChange
-	(*RepairReport)(nil),                       // 88: switchyard.v1.RepairReport
+	(*ListFunctionsRequest)(nil),               // 47: switchyard.v1.ListFunctionsRequest
+	(*ListFunctionsResponse)(nil),              // 48: switchyard.v1.ListFunctionsResponse
+	(*StoreFunction)(nil),                      // 49: switchyard.v1.StoreFunction
+	(*CallFunctionRequest)(nil),                // 50: switchyard.v1.CallFunctionRequest
+	(*CallFunctionResponse)(nil),               // 51: switchyard.v1.CallFunctionResponse
+	(*MapFunctionRequest)(nil),                 // 52: switchyard.v1.MapFunctionRequest
+	(*MapFunctionResponse)(nil),                // 53: switchyard.v1.MapFunctionResponse
+	(*CheckStoreRequest)(nil),                  // 54: switchyard.v1.CheckStoreRequest
+	(*StoreFinding)(nil),                       // 55: switchyard.v1.StoreFinding
+	(*CheckStoreResponse)(nil),                 // 56: switchyard.v1.CheckStoreResponse
+	(*CheckStoreSummary)(nil),                  // 57: switchyard.v1.CheckStoreSummary
+	(*StartBucketSplitRequest)(nil),            // 58: switchyard.v1.StartBucketSplitRequest
+	(*StartBucketSplitResponse)(nil),           // 59: switchyard.v1.StartBucketSplitResponse
+	(*DescribeBucketSplitRequest)(nil),         // 60: switchyard.v1.DescribeBucketSplitRequest
+	(*DescribeBucketSplitResponse)(nil),        // 61: switchyard.v1.DescribeBucketSplitResponse
+	(*FinishBucketSplitRequest)(nil),           // 62: switchyard.v1.FinishBucketSplitRequest
+	(*FinishBucketSplitResponse)(nil),          // 63: switchyard.v1.FinishBucketSplitResponse
+	(*StartDoublingRequest)(nil),               // 64: switchyard.v1.StartDoublingRequest
+	(*StartDoublingResponse)(nil),              // 65: switchyard.v1.StartDoublingResponse
+	(*DescribeDoublingRequest)(nil),            // 66: switchyard.v1.DescribeDoublingRequest
+	(*DescribeDoublingResponse)(nil),           // 67: switchyard.v1.DescribeDoublingResponse
+	(*FinishDoublingRequest)(nil),              // 68: switchyard.v1.FinishDoublingRequest
+	(*FinishDoublingResponse)(nil),             // 69: switchyard.v1.FinishDoublingResponse
+	(*RepairQueueRequest)(nil),                 // 70: switchyard.v1.RepairQueueRequest
+	(*RepairQueueResponse)(nil),                // 71: switchyard.v1.RepairQueueResponse
+	(*TestAlertsRequest)(nil),                  // 72: switchyard.v1.TestAlertsRequest
+	(*TestAlertsResponse)(nil),                 // 73: switchyard.v1.TestAlertsResponse
+	(*ReloadConfigRequest)(nil),                // 74: switchyard.v1.ReloadConfigRequest
+	(*ReloadConfigResponse)(nil),               // 75: switchyard.v1.ReloadConfigResponse
+	(*SettingChange)(nil),                      // 76: switchyard.v1.SettingChange
+	nil,                                        // 77: switchyard.v1.BootstrapClusterRequest.WeightsEntry
+	nil,                                        // 78: switchyard.v1.ReplicaSetStatus.BucketsEntry
+	(*ShardingKey_Part)(nil),                   // 79: switchyard.v1.ShardingKey.Part
+	nil,                                        // 80: switchyard.v1.DescribeRebalancingResponse.LoadEntry
+	(*MapFunctionResponse_Result)(nil),         // 81: switchyard.v1.MapFunctionResponse.Result
+	(*DescribeBucketSplitResponse_Member)(nil), // 82: switchyard.v1.DescribeBucketSplitResponse.Member
+	(*DescribeDoublingResponse_Member)(nil),    // 83: switchyard.v1.DescribeDoublingResponse.Member
+	(*TestAlertsResponse_Receiver)(nil),        // 84: switchyard.v1.TestAlertsResponse.Receiver
+	(*timestamppb.Timestamp)(nil),              // 85: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),                // 86: google.protobuf.Duration
+	(*StorageMember)(nil),                      // 87: switchyard.v1.StorageMember
+	(*BucketMove)(nil),                         // 88: switchyard.v1.BucketMove
+	(*MemberRebuild)(nil),                      // 89: switchyard.v1.MemberRebuild
+	(BucketChange)(0),                          // 90: switchyard.v1.BucketChange
+	(*RepairReport)(nil),                       // 91: switchyard.v1.RepairReport
 }
 var file_switchyard_v1_cluster_proto_depIdxs = []int32{
-	82, // 0: switchyard.v1.ClusterNode.start:type_name -> google.protobuf.Timestamp
-	82, // 1: switchyard.v1.ClusterNode.stop:type_name -> google.protobuf.Timestamp
-	83, // 2: switchyard.v1.ClusterNode.uptime:type_name -> google.protobuf.Duration
-	83, // 3: switchyard.v1.ClusterNode.sync_time:type_name -> google.protobuf.Duration
-	82, // 4: switchyard.v1.ClusterEvent.time:type_name -> google.protobuf.Timestamp
+	85, // 0: switchyard.v1.ClusterNode.start:type_name -> google.protobuf.Timestamp
+	85, // 1: switchyard.v1.ClusterNode.stop:type_name -> google.protobuf.Timestamp
+	86, // 2: switchyard.v1.ClusterNode.uptime:type_name -> google.protobuf.Duration
+	86, // 3: switchyard.v1.ClusterNode.sync_time:type_name -> google.protobuf.Duration
+	85, // 4: switchyard.v1.ClusterEvent.time:type_name -> google.protobuf.Timestamp
 	3,  // 5: switchyard.v1.DescribeClusterResponse.nodes:type_name -> switchyard.v1.ClusterNode
 	4,  // 6: switchyard.v1.DescribeClusterResponse.events:type_name -> switchyard.v1.ClusterEvent
 	6,  // 7: switchyard.v1.DescribeClusterResponse.placement:type_name -> switchyard.v1.ClusterPlacement
-	82, // 8: switchyard.v1.ClusterPlacement.switch_end:type_name -> google.protobuf.Timestamp
-	83, // 9: switchyard.v1.SetPlacementRequest.over:type_name -> google.protobuf.Duration
+	85, // 8: switchyard.v1.ClusterPlacement.switch_end:type_name -> google.protobuf.Timestamp
+	86, // 9: switchyard.v1.SetPlacementRequest.over:type_name -> google.protobuf.Duration
 	6,  // 10: switchyard.v1.SetPlacementResponse.placement:type_name -> switchyard.v1.ClusterPlacement
-	84, // 11: switchyard.v1.PlannedReplicaSet.members:type_name -> switchyard.v1.StorageMember
+	87, // 11: switchyard.v1.PlannedReplicaSet.members:type_name -> switchyard.v1.StorageMember
 	10, // 12: switchyard.v1.PlannedReplicaSet.buckets:type_name -> switchyard.v1.BucketSpan
-	74, // 13: switchyard.v1.BootstrapClusterRequest.weights:type_name -> switchyard.v1.BootstrapClusterRequest.WeightsEntry
+	77, // 13: switchyard.v1.BootstrapClusterRequest.weights:type_name -> switchyard.v1.BootstrapClusterRequest.WeightsEntry
 	9,  // 14: switchyard.v1.BootstrapClusterResponse.replica_sets:type_name -> switchyard.v1.PlannedReplicaSet
 	9,  // 15: switchyard.v1.AddReplicaSetResponse.replica_set:type_name -> switchyard.v1.PlannedReplicaSet
-	75, // 16: switchyard.v1.ReplicaSetStatus.buckets:type_name -> switchyard.v1.ReplicaSetStatus.BucketsEntry
+	78, // 16: switchyard.v1.ReplicaSetStatus.buckets:type_name -> switchyard.v1.ReplicaSetStatus.BucketsEntry
 	20, // 17: switchyard.v1.ReplicaSetStatus.members:type_name -> switchyard.v1.ReplicaStatus
-	85, // 18: switchyard.v1.ReplicaSetStatus.moves:type_name -> switchyard.v1.BucketMove
-	86, // 19: switchyard.v1.ReplicaStatus.rebuild:type_name -> switchyard.v1.MemberRebuild
+	88, // 18: switchyard.v1.ReplicaSetStatus.moves:type_name -> switchyard.v1.BucketMove
+	89, // 19: switchyard.v1.ReplicaStatus.rebuild:type_name -> switchyard.v1.MemberRebuild
 	18, // 20: switchyard.v1.DescribeStoreResponse.alerts:type_name -> switchyard.v1.StoreAlert
 	19, // 21: switchyard.v1.DescribeStoreResponse.replica_sets:type_name -> switchyard.v1.ReplicaSetStatus
 	10, // 22: switchyard.v1.DescribeBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
 	23, // 23: switchyard.v1.DescribeBucketsResponse.places:type_name -> switchyard.v1.BucketPlace
-	76, // 24: switchyard.v1.ShardingKey.parts:type_name -> switchyard.v1.ShardingKey.Part
+	79, // 24: switchyard.v1.ShardingKey.parts:type_name -> switchyard.v1.ShardingKey.Part
 	0,  // 25: switchyard.v1.ShardingKey.hash:type_name -> switchyard.v1.KeyHash
 	25, // 26: switchyard.v1.LocateKeyRequest.key:type_name -> switchyard.v1.ShardingKey
 	10, // 27: switchyard.v1.MoveBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
 	29, // 28: switchyard.v1.MoveBucketsResponse.failed:type_name -> switchyard.v1.BucketFailure
-	85, // 29: switchyard.v1.MoveBucketsResponse.moves:type_name -> switchyard.v1.BucketMove
+	88, // 29: switchyard.v1.MoveBucketsResponse.moves:type_name -> switchyard.v1.BucketMove
 	10, // 30: switchyard.v1.CancelMovesRequest.buckets:type_name -> switchyard.v1.BucketSpan
 	10, // 31: switchyard.v1.UpdateBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	87, // 32: switchyard.v1.UpdateBucketsRequest.change:type_name -> switchyard.v1.BucketChange
-	83, // 33: switchyard.v1.DescribeRebalancingResponse.eta:type_name -> google.protobuf.Duration
-	83, // 34: switchyard.v1.DescribeRebalancingResponse.took:type_name -> google.protobuf.Duration
-	77, // 35: switchyard.v1.DescribeRebalancingResponse.load:type_name -> switchyard.v1.DescribeRebalancingResponse.LoadEntry
-	1,  // 36: switchyard.v1.CallFunctionRequest.mode:type_name -> switchyard.v1.CallMode
-	25, // 37: switchyard.v1.CallFunctionRequest.key:type_name -> switchyard.v1.ShardingKey
-	1,  // 38: switchyard.v1.MapFunctionRequest.mode:type_name -> switchyard.v1.CallMode
-	10, // 39: switchyard.v1.MapFunctionRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	78, // 40: switchyard.v1.MapFunctionResponse.results:type_name -> switchyard.v1.MapFunctionResponse.Result
-	29, // 41: switchyard.v1.MapFunctionResponse.failed:type_name -> switchyard.v1.BucketFailure
-	10, // 42: switchyard.v1.CheckStoreRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	10, // 43: switchyard.v1.StoreFinding.buckets:type_name -> switchyard.v1.BucketSpan
-	52, // 44: switchyard.v1.CheckStoreResponse.findings:type_name -> switchyard.v1.StoreFinding
-	54, // 45: switchyard.v1.CheckStoreResponse.summary:type_name -> switchyard.v1.CheckStoreSummary
-	83, // 46: switchyard.v1.CheckStoreSummary.took:type_name -> google.protobuf.Duration
-	79, // 47: switchyard.v1.DescribeBucketSplitResponse.members:type_name -> switchyard.v1.DescribeBucketSplitResponse.Member
-	80, // 48: switchyard.v1.DescribeDoublingResponse.members:type_name -> switchyard.v1.DescribeDoublingResponse.Member
-	88, // 49: switchyard.v1.RepairQueueResponse.report:type_name -> switchyard.v1.RepairReport
-	81, // 50: switchyard.v1.TestAlertsResponse.receivers:type_name -> switchyard.v1.TestAlertsResponse.Receiver
-	73, // 51: switchyard.v1.ReloadConfigResponse.changes:type_name -> switchyard.v1.SettingChange
-	83, // 52: switchyard.v1.TestAlertsResponse.Receiver.duration:type_name -> google.protobuf.Duration
-	2,  // 53: switchyard.v1.ClusterService.DescribeCluster:input_type -> switchyard.v1.DescribeClusterRequest
-	11, // 54: switchyard.v1.ClusterService.BootstrapCluster:input_type -> switchyard.v1.BootstrapClusterRequest
-	13, // 55: switchyard.v1.ClusterService.AddReplicaSet:input_type -> switchyard.v1.AddReplicaSetRequest
-	15, // 56: switchyard.v1.ClusterService.RemoveReplicaSet:input_type -> switchyard.v1.RemoveReplicaSetRequest
-	17, // 57: switchyard.v1.ClusterService.DescribeStore:input_type -> switchyard.v1.DescribeStoreRequest
-	22, // 58: switchyard.v1.ClusterService.DescribeBuckets:input_type -> switchyard.v1.DescribeBucketsRequest
-	26, // 59: switchyard.v1.ClusterService.LocateKey:input_type -> switchyard.v1.LocateKeyRequest
-	28, // 60: switchyard.v1.ClusterService.MoveBuckets:input_type -> switchyard.v1.MoveBucketsRequest
-	31, // 61: switchyard.v1.ClusterService.CancelMoves:input_type -> switchyard.v1.CancelMovesRequest
-	33, // 62: switchyard.v1.ClusterService.UpdateBuckets:input_type -> switchyard.v1.UpdateBucketsRequest
-	35, // 63: switchyard.v1.ClusterService.UpdateReplicaSet:input_type -> switchyard.v1.UpdateReplicaSetRequest
-	37, // 64: switchyard.v1.ClusterService.AddReplica:input_type -> switchyard.v1.AddReplicaRequest
-	39, // 65: switchyard.v1.ClusterService.RemoveReplica:input_type -> switchyard.v1.RemoveReplicaRequest
-	41, // 66: switchyard.v1.ClusterService.ChangeMaster:input_type -> switchyard.v1.ChangeMasterRequest
-	71, // 67: switchyard.v1.ClusterService.ReloadConfig:input_type -> switchyard.v1.ReloadConfigRequest
-	69, // 68: switchyard.v1.ClusterService.TestAlerts:input_type -> switchyard.v1.TestAlertsRequest
-	43, // 69: switchyard.v1.ClusterService.SetRebalancing:input_type -> switchyard.v1.SetRebalancingRequest
-	45, // 70: switchyard.v1.ClusterService.DescribeRebalancing:input_type -> switchyard.v1.DescribeRebalancingRequest
-	7,  // 71: switchyard.v1.ClusterService.SetPlacement:input_type -> switchyard.v1.SetPlacementRequest
-	55, // 72: switchyard.v1.ClusterService.StartBucketSplit:input_type -> switchyard.v1.StartBucketSplitRequest
-	57, // 73: switchyard.v1.ClusterService.DescribeBucketSplit:input_type -> switchyard.v1.DescribeBucketSplitRequest
-	59, // 74: switchyard.v1.ClusterService.FinishBucketSplit:input_type -> switchyard.v1.FinishBucketSplitRequest
-	61, // 75: switchyard.v1.ClusterService.StartDoubling:input_type -> switchyard.v1.StartDoublingRequest
-	63, // 76: switchyard.v1.ClusterService.DescribeDoubling:input_type -> switchyard.v1.DescribeDoublingRequest
-	65, // 77: switchyard.v1.ClusterService.FinishDoubling:input_type -> switchyard.v1.FinishDoublingRequest
-	47, // 78: switchyard.v1.ClusterService.CallFunction:input_type -> switchyard.v1.CallFunctionRequest
-	49, // 79: switchyard.v1.ClusterService.MapFunction:input_type -> switchyard.v1.MapFunctionRequest
-	51, // 80: switchyard.v1.ClusterService.CheckStore:input_type -> switchyard.v1.CheckStoreRequest
-	67, // 81: switchyard.v1.ClusterService.RepairQueue:input_type -> switchyard.v1.RepairQueueRequest
-	5,  // 82: switchyard.v1.ClusterService.DescribeCluster:output_type -> switchyard.v1.DescribeClusterResponse
-	12, // 83: switchyard.v1.ClusterService.BootstrapCluster:output_type -> switchyard.v1.BootstrapClusterResponse
-	14, // 84: switchyard.v1.ClusterService.AddReplicaSet:output_type -> switchyard.v1.AddReplicaSetResponse
-	16, // 85: switchyard.v1.ClusterService.RemoveReplicaSet:output_type -> switchyard.v1.RemoveReplicaSetResponse
-	21, // 86: switchyard.v1.ClusterService.DescribeStore:output_type -> switchyard.v1.DescribeStoreResponse
-	24, // 87: switchyard.v1.ClusterService.DescribeBuckets:output_type -> switchyard.v1.DescribeBucketsResponse
-	27, // 88: switchyard.v1.ClusterService.LocateKey:output_type -> switchyard.v1.LocateKeyResponse
-	30, // 89: switchyard.v1.ClusterService.MoveBuckets:output_type -> switchyard.v1.MoveBucketsResponse
-	32, // 90: switchyard.v1.ClusterService.CancelMoves:output_type -> switchyard.v1.CancelMovesResponse
-	34, // 91: switchyard.v1.ClusterService.UpdateBuckets:output_type -> switchyard.v1.UpdateBucketsResponse
-	36, // 92: switchyard.v1.ClusterService.UpdateReplicaSet:output_type -> switchyard.v1.UpdateReplicaSetResponse
-	38, // 93: switchyard.v1.ClusterService.AddReplica:output_type -> switchyard.v1.AddReplicaResponse
-	40, // 94: switchyard.v1.ClusterService.RemoveReplica:output_type -> switchyard.v1.RemoveReplicaResponse
-	42, // 95: switchyard.v1.ClusterService.ChangeMaster:output_type -> switchyard.v1.ChangeMasterResponse
-	72, // 96: switchyard.v1.ClusterService.ReloadConfig:output_type -> switchyard.v1.ReloadConfigResponse
-	70, // 97: switchyard.v1.ClusterService.TestAlerts:output_type -> switchyard.v1.TestAlertsResponse
-	44, // 98: switchyard.v1.ClusterService.SetRebalancing:output_type -> switchyard.v1.SetRebalancingResponse
-	46, // 99: switchyard.v1.ClusterService.DescribeRebalancing:output_type -> switchyard.v1.DescribeRebalancingResponse
-	8,  // 100: switchyard.v1.ClusterService.SetPlacement:output_type -> switchyard.v1.SetPlacementResponse
-	56, // 101: switchyard.v1.ClusterService.StartBucketSplit:output_type -> switchyard.v1.StartBucketSplitResponse
-	58, // 102: switchyard.v1.ClusterService.DescribeBucketSplit:output_type -> switchyard.v1.DescribeBucketSplitResponse
-	60, // 103: switchyard.v1.ClusterService.FinishBucketSplit:output_type -> switchyard.v1.FinishBucketSplitResponse
-	62, // 104: switchyard.v1.ClusterService.StartDoubling:output_type -> switchyard.v1.StartDoublingResponse
-	64, // 105: switchyard.v1.ClusterService.DescribeDoubling:output_type -> switchyard.v1.DescribeDoublingResponse
-	66, // 106: switchyard.v1.ClusterService.FinishDoubling:output_type -> switchyard.v1.FinishDoublingResponse
-	48, // 107: switchyard.v1.ClusterService.CallFunction:output_type -> switchyard.v1.CallFunctionResponse
-	50, // 108: switchyard.v1.ClusterService.MapFunction:output_type -> switchyard.v1.MapFunctionResponse
-	53, // 109: switchyard.v1.ClusterService.CheckStore:output_type -> switchyard.v1.CheckStoreResponse
-	68, // 110: switchyard.v1.ClusterService.RepairQueue:output_type -> switchyard.v1.RepairQueueResponse
-	82, // [82:111] is the sub-list for method output_type
-	53, // [53:82] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	90, // 32: switchyard.v1.UpdateBucketsRequest.change:type_name -> switchyard.v1.BucketChange
+	86, // 33: switchyard.v1.DescribeRebalancingResponse.eta:type_name -> google.protobuf.Duration
+	86, // 34: switchyard.v1.DescribeRebalancingResponse.took:type_name -> google.protobuf.Duration
+	80, // 35: switchyard.v1.DescribeRebalancingResponse.load:type_name -> switchyard.v1.DescribeRebalancingResponse.LoadEntry
+	49, // 36: switchyard.v1.ListFunctionsResponse.functions:type_name -> switchyard.v1.StoreFunction
+	1,  // 37: switchyard.v1.CallFunctionRequest.mode:type_name -> switchyard.v1.CallMode
+	25, // 38: switchyard.v1.CallFunctionRequest.key:type_name -> switchyard.v1.ShardingKey
+	1,  // 39: switchyard.v1.MapFunctionRequest.mode:type_name -> switchyard.v1.CallMode
+	10, // 40: switchyard.v1.MapFunctionRequest.buckets:type_name -> switchyard.v1.BucketSpan
+	81, // 41: switchyard.v1.MapFunctionResponse.results:type_name -> switchyard.v1.MapFunctionResponse.Result
+	29, // 42: switchyard.v1.MapFunctionResponse.failed:type_name -> switchyard.v1.BucketFailure
+	10, // 43: switchyard.v1.CheckStoreRequest.buckets:type_name -> switchyard.v1.BucketSpan
+	10, // 44: switchyard.v1.StoreFinding.buckets:type_name -> switchyard.v1.BucketSpan
+	55, // 45: switchyard.v1.CheckStoreResponse.findings:type_name -> switchyard.v1.StoreFinding
+	57, // 46: switchyard.v1.CheckStoreResponse.summary:type_name -> switchyard.v1.CheckStoreSummary
+	86, // 47: switchyard.v1.CheckStoreSummary.took:type_name -> google.protobuf.Duration
+	82, // 48: switchyard.v1.DescribeBucketSplitResponse.members:type_name -> switchyard.v1.DescribeBucketSplitResponse.Member
+	83, // 49: switchyard.v1.DescribeDoublingResponse.members:type_name -> switchyard.v1.DescribeDoublingResponse.Member
+	91, // 50: switchyard.v1.RepairQueueResponse.report:type_name -> switchyard.v1.RepairReport
+	84, // 51: switchyard.v1.TestAlertsResponse.receivers:type_name -> switchyard.v1.TestAlertsResponse.Receiver
+	76, // 52: switchyard.v1.ReloadConfigResponse.changes:type_name -> switchyard.v1.SettingChange
+	86, // 53: switchyard.v1.TestAlertsResponse.Receiver.duration:type_name -> google.protobuf.Duration
+	2,  // 54: switchyard.v1.ClusterService.DescribeCluster:input_type -> switchyard.v1.DescribeClusterRequest
+	11, // 55: switchyard.v1.ClusterService.BootstrapCluster:input_type -> switchyard.v1.BootstrapClusterRequest
+	13, // 56: switchyard.v1.ClusterService.AddReplicaSet:input_type -> switchyard.v1.AddReplicaSetRequest
+	15, // 57: switchyard.v1.ClusterService.RemoveReplicaSet:input_type -> switchyard.v1.RemoveReplicaSetRequest
+	17, // 58: switchyard.v1.ClusterService.DescribeStore:input_type -> switchyard.v1.DescribeStoreRequest
+	22, // 59: switchyard.v1.ClusterService.DescribeBuckets:input_type -> switchyard.v1.DescribeBucketsRequest
+	26, // 60: switchyard.v1.ClusterService.LocateKey:input_type -> switchyard.v1.LocateKeyRequest
+	28, // 61: switchyard.v1.ClusterService.MoveBuckets:input_type -> switchyard.v1.MoveBucketsRequest
+	31, // 62: switchyard.v1.ClusterService.CancelMoves:input_type -> switchyard.v1.CancelMovesRequest
+	33, // 63: switchyard.v1.ClusterService.UpdateBuckets:input_type -> switchyard.v1.UpdateBucketsRequest
+	35, // 64: switchyard.v1.ClusterService.UpdateReplicaSet:input_type -> switchyard.v1.UpdateReplicaSetRequest
+	37, // 65: switchyard.v1.ClusterService.AddReplica:input_type -> switchyard.v1.AddReplicaRequest
+	39, // 66: switchyard.v1.ClusterService.RemoveReplica:input_type -> switchyard.v1.RemoveReplicaRequest
+	41, // 67: switchyard.v1.ClusterService.ChangeMaster:input_type -> switchyard.v1.ChangeMasterRequest
+	74, // 68: switchyard.v1.ClusterService.ReloadConfig:input_type -> switchyard.v1.ReloadConfigRequest
+	72, // 69: switchyard.v1.ClusterService.TestAlerts:input_type -> switchyard.v1.TestAlertsRequest
+	43, // 70: switchyard.v1.ClusterService.SetRebalancing:input_type -> switchyard.v1.SetRebalancingRequest
+	45, // 71: switchyard.v1.ClusterService.DescribeRebalancing:input_type -> switchyard.v1.DescribeRebalancingRequest
+	7,  // 72: switchyard.v1.ClusterService.SetPlacement:input_type -> switchyard.v1.SetPlacementRequest
+	58, // 73: switchyard.v1.ClusterService.StartBucketSplit:input_type -> switchyard.v1.StartBucketSplitRequest
+	60, // 74: switchyard.v1.ClusterService.DescribeBucketSplit:input_type -> switchyard.v1.DescribeBucketSplitRequest
+	62, // 75: switchyard.v1.ClusterService.FinishBucketSplit:input_type -> switchyard.v1.FinishBucketSplitRequest
+	64, // 76: switchyard.v1.ClusterService.StartDoubling:input_type -> switchyard.v1.StartDoublingRequest
+	66, // 77: switchyard.v1.ClusterService.DescribeDoubling:input_type -> switchyard.v1.DescribeDoublingRequest
+	68, // 78: switchyard.v1.ClusterService.FinishDoubling:input_type -> switchyard.v1.FinishDoublingRequest
+	47, // 79: switchyard.v1.ClusterService.ListFunctions:input_type -> switchyard.v1.ListFunctionsRequest
+	50, // 80: switchyard.v1.ClusterService.CallFunction:input_type -> switchyard.v1.CallFunctionRequest
+	52, // 81: switchyard.v1.ClusterService.MapFunction:input_type -> switchyard.v1.MapFunctionRequest
+	54, // 82: switchyard.v1.ClusterService.CheckStore:input_type -> switchyard.v1.CheckStoreRequest
+	70, // 83: switchyard.v1.ClusterService.RepairQueue:input_type -> switchyard.v1.RepairQueueRequest
+	5,  // 84: switchyard.v1.ClusterService.DescribeCluster:output_type -> switchyard.v1.DescribeClusterResponse
+	12, // 85: switchyard.v1.ClusterService.BootstrapCluster:output_type -> switchyard.v1.BootstrapClusterResponse
+	14, // 86: switchyard.v1.ClusterService.AddReplicaSet:output_type -> switchyard.v1.AddReplicaSetResponse
+	16, // 87: switchyard.v1.ClusterService.RemoveReplicaSet:output_type -> switchyard.v1.RemoveReplicaSetResponse
+	21, // 88: switchyard.v1.ClusterService.DescribeStore:output_type -> switchyard.v1.DescribeStoreResponse
+	24, // 89: switchyard.v1.ClusterService.DescribeBuckets:output_type -> switchyard.v1.DescribeBucketsResponse
+	27, // 90: switchyard.v1.ClusterService.LocateKey:output_type -> switchyard.v1.LocateKeyResponse
+	30, // 91: switchyard.v1.ClusterService.MoveBuckets:output_type -> switchyard.v1.MoveBucketsResponse
+	32, // 92: switchyard.v1.ClusterService.CancelMoves:output_type -> switchyard.v1.CancelMovesResponse
+	34, // 93: switchyard.v1.ClusterService.UpdateBuckets:output_type -> switchyard.v1.UpdateBucketsResponse
+	36, // 94: switchyard.v1.ClusterService.UpdateReplicaSet:output_type -> switchyard.v1.UpdateReplicaSetResponse
+	38, // 95: switchyard.v1.ClusterService.AddReplica:output_type -> switchyard.v1.AddReplicaResponse
+	40, // 96: switchyard.v1.ClusterService.RemoveReplica:output_type -> switchyard.v1.RemoveReplicaResponse
+	42, // 97: switchyard.v1.ClusterService.ChangeMaster:output_type -> switchyard.v1.ChangeMasterResponse
+	75, // 98: switchyard.v1.ClusterService.ReloadConfig:output_type -> switchyard.v1.ReloadConfigResponse
+	73, // 99: switchyard.v1.ClusterService.TestAlerts:output_type -> switchyard.v1.TestAlertsResponse
+	44, // 100: switchyard.v1.ClusterService.SetRebalancing:output_type -> switchyard.v1.SetRebalancingResponse
+	46, // 101: switchyard.v1.ClusterService.DescribeRebalancing:output_type -> switchyard.v1.DescribeRebalancingResponse
+	8,  // 102: switchyard.v1.ClusterService.SetPlacement:output_type -> switchyard.v1.SetPlacementResponse
+	59, // 103: switchyard.v1.ClusterService.StartBucketSplit:output_type -> switchyard.v1.StartBucketSplitResponse
+	61, // 104: switchyard.v1.ClusterService.DescribeBucketSplit:output_type -> switchyard.v1.DescribeBucketSplitResponse
+	63, // 105: switchyard.v1.ClusterService.FinishBucketSplit:output_type -> switchyard.v1.FinishBucketSplitResponse
+	65, // 106: switchyard.v1.ClusterService.StartDoubling:output_type -> switchyard.v1.StartDoublingResponse
+	67, // 107: switchyard.v1.ClusterService.DescribeDoubling:output_type -> switchyard.v1.DescribeDoublingResponse
+	69, // 108: switchyard.v1.ClusterService.FinishDoubling:output_type -> switchyard.v1.FinishDoublingResponse
+	48, // 109: switchyard.v1.ClusterService.ListFunctions:output_type -> switchyard.v1.ListFunctionsResponse
+	51, // 110: switchyard.v1.ClusterService.CallFunction:output_type -> switchyard.v1.CallFunctionResponse
+	53, // 111: switchyard.v1.ClusterService.MapFunction:output_type -> switchyard.v1.MapFunctionResponse
+	56, // 112: switchyard.v1.ClusterService.CheckStore:output_type -> switchyard.v1.CheckStoreResponse
+	71, // 113: switchyard.v1.ClusterService.RepairQueue:output_type -> switchyard.v1.RepairQueueResponse
+	84, // [84:114] is the sub-list for method output_type
+	54, // [54:84] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_cluster_proto_init() }
@@ -5836,8 +6035,9 @@ func file_switchyard_v1_cluster_proto_init() {
 	file_switchyard_v1_cluster_proto_msgTypes[17].OneofWrappers = []any{}
 	file_switchyard_v1_cluster_proto_msgTypes[18].OneofWrappers = []any{}
 	file_switchyard_v1_cluster_proto_msgTypes[33].OneofWrappers = []any{}
-	file_switchyard_v1_cluster_proto_msgTypes[65].OneofWrappers = []any{}
-	file_switchyard_v1_cluster_proto_msgTypes[74].OneofWrappers = []any{
+	file_switchyard_v1_cluster_proto_msgTypes[47].OneofWrappers = []any{}
+	file_switchyard_v1_cluster_proto_msgTypes[68].OneofWrappers = []any{}
+	file_switchyard_v1_cluster_proto_msgTypes[77].OneofWrappers = []any{
 		(*ShardingKey_Part_Text)(nil),
 		(*ShardingKey_Part_Number)(nil),
 		(*ShardingKey_Part_Bytes)(nil),
@@ -5848,7 +6048,7 @@ func file_switchyard_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_cluster_proto_rawDesc), len(file_switchyard_v1_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   80,
+			NumMessages:   83,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -44,6 +44,7 @@ const (
 	ClusterService_StartDoubling_FullMethodName       = "/switchyard.v1.ClusterService/StartDoubling"
 	ClusterService_DescribeDoubling_FullMethodName    = "/switchyard.v1.ClusterService/DescribeDoubling"
 	ClusterService_FinishDoubling_FullMethodName      = "/switchyard.v1.ClusterService/FinishDoubling"
+	ClusterService_ListFunctions_FullMethodName       = "/switchyard.v1.ClusterService/ListFunctions"
 	ClusterService_CallFunction_FullMethodName        = "/switchyard.v1.ClusterService/CallFunction"
 	ClusterService_MapFunction_FullMethodName         = "/switchyard.v1.ClusterService/MapFunction"
 	ClusterService_CheckStore_FullMethodName          = "/switchyard.v1.ClusterService/CheckStore"
@@ -122,6 +123,8 @@ type ClusterServiceClient interface {
 	// Deprecated: Do not use.
 	// FinishDoubling is the former name of FinishBucketSplit.
 	FinishDoubling(ctx context.Context, in *FinishDoublingRequest, opts ...grpc.CallOption) (*FinishDoublingResponse, error)
+	// ListFunctions lists the functions that can be called.
+	ListFunctions(ctx context.Context, in *ListFunctionsRequest, opts ...grpc.CallOption) (*ListFunctionsResponse, error)
 	// CallFunction calls a function on a bucket.
 	CallFunction(ctx context.Context, in *CallFunctionRequest, opts ...grpc.CallOption) (*CallFunctionResponse, error)
 	// MapFunction calls a function on many buckets.
@@ -404,6 +407,16 @@ func (c *clusterServiceClient) FinishDoubling(ctx context.Context, in *FinishDou
 	return out, nil
 }
 
+func (c *clusterServiceClient) ListFunctions(ctx context.Context, in *ListFunctionsRequest, opts ...grpc.CallOption) (*ListFunctionsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListFunctionsResponse)
+	err := c.cc.Invoke(ctx, ClusterService_ListFunctions_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterServiceClient) CallFunction(ctx context.Context, in *CallFunctionRequest, opts ...grpc.CallOption) (*CallFunctionResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(CallFunctionResponse)
@@ -543,6 +556,8 @@ type ClusterServiceServer interface {
 	// Deprecated: Do not use.
 	// FinishDoubling is the former name of FinishBucketSplit.
 	FinishDoubling(context.Context, *FinishDoublingRequest) (*FinishDoublingResponse, error)
+	// ListFunctions lists the functions that can be called.
+	ListFunctions(context.Context, *ListFunctionsRequest) (*ListFunctionsResponse, error)
 	// CallFunction calls a function on a bucket.
 	CallFunction(context.Context, *CallFunctionRequest) (*CallFunctionResponse, error)
 	// MapFunction calls a function on many buckets.
@@ -637,6 +652,9 @@ func (UnimplementedClusterServiceServer) DescribeDoubling(context.Context, *Desc
 }
 func (UnimplementedClusterServiceServer) FinishDoubling(context.Context, *FinishDoublingRequest) (*FinishDoublingResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FinishDoubling not implemented")
+}
+func (UnimplementedClusterServiceServer) ListFunctions(context.Context, *ListFunctionsRequest) (*ListFunctionsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListFunctions not implemented")
 }
 func (UnimplementedClusterServiceServer) CallFunction(context.Context, *CallFunctionRequest) (*CallFunctionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CallFunction not implemented")
@@ -1114,6 +1132,24 @@ func _ClusterService_FinishDoubling_Handler(srv interface{}, ctx context.Context
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ClusterService_ListFunctions_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListFunctionsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).ListFunctions(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_ListFunctions_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).ListFunctions(ctx, req.(*ListFunctionsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _ClusterService_CallFunction_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(CallFunctionRequest)
 	if err := dec(in); err != nil {
@@ -1267,6 +1303,10 @@ var ClusterService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "FinishDoubling",
 			Handler:    _ClusterService_FinishDoubling_Handler,
+		},
+		{
+			MethodName: "ListFunctions",
+			Handler:    _ClusterService_ListFunctions_Handler,
 		},
 		{
 			MethodName: "CallFunction",

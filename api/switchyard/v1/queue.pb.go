@@ -2027,7 +2027,9 @@ type PartitionDescription struct {
 	// The replica set that stores it. Unset outside of a cluster, and without the right "operate".
 	ReplicaSet *string `protobuf:"bytes,14,opt,name=replica_set,json=replicaSet,proto3,oneof" json:"replica_set,omitempty"`
 	// Its bucket, likewise.
-	Bucket        *uint32 `protobuf:"varint,15,opt,name=bucket,proto3,oneof" json:"bucket,omitempty"`
+	Bucket *uint32 `protobuf:"varint,15,opt,name=bucket,proto3,oneof" json:"bucket,omitempty"`
+	// With allow_partial: why it cannot be reached. It then has no counts.
+	Unavailable   *string `protobuf:"bytes,16,opt,name=unavailable,proto3,oneof" json:"unavailable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2165,6 +2167,13 @@ func (x *PartitionDescription) GetBucket() uint32 {
 		return *x.Bucket
 	}
 	return 0
+}
+
+func (x *PartitionDescription) GetUnavailable() string {
+	if x != nil && x.Unavailable != nil {
+		return *x.Unavailable
+	}
+	return ""
 }
 
 // PriorityStats has statistics about the tasks of one priority. Priorities without recent tasks are
@@ -2384,8 +2393,11 @@ type DescribeQueueRequest struct {
 	IncludeWorkers bool `protobuf:"varint,10,opt,name=include_workers,json=includeWorkers,proto3" json:"include_workers,omitempty"`
 	// Also count the ready tasks by fairness key. That reads up to about 20,000 tasks from the store.
 	IncludeFairnessKeys bool `protobuf:"varint,20,opt,name=include_fairness_keys,json=includeFairnessKeys,proto3" json:"include_fairness_keys,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// Describe what can be reached while a replica set is down, instead of failing. The sums then lack the partitions
+	// that are marked unavailable.
+	AllowPartial  *bool `protobuf:"varint,21,opt,name=allow_partial,json=allowPartial,proto3,oneof" json:"allow_partial,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DescribeQueueRequest) Reset() {
@@ -2453,6 +2465,13 @@ func (x *DescribeQueueRequest) GetIncludeFairnessKeys() bool {
 	return false
 }
 
+func (x *DescribeQueueRequest) GetAllowPartial() bool {
+	if x != nil && x.AllowPartial != nil {
+		return *x.AllowPartial
+	}
+	return false
+}
+
 type DescribeQueueResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Queue  *Queue                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
@@ -2473,9 +2492,11 @@ type DescribeQueueResponse struct {
 	// Set with include_fairness_keys.
 	FairnessKeys *FairnessKeyCounts `protobuf:"bytes,21,opt,name=fairness_keys,json=fairnessKeys,proto3" json:"fairness_keys,omitempty"`
 	// Unset if nothing is kept.
-	Kept          *KeptCounts `protobuf:"bytes,22,opt,name=kept,proto3" json:"kept,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Kept *KeptCounts `protobuf:"bytes,22,opt,name=kept,proto3" json:"kept,omitempty"`
+	// With allow_partial: why the queue's own record cannot be read. Then settings is unset, and queue has only its name and partitions.
+	SettingsUnavailable *string `protobuf:"bytes,23,opt,name=settings_unavailable,json=settingsUnavailable,proto3,oneof" json:"settings_unavailable,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *DescribeQueueResponse) Reset() {
@@ -2590,6 +2611,13 @@ func (x *DescribeQueueResponse) GetKept() *KeptCounts {
 		return x.Kept
 	}
 	return nil
+}
+
+func (x *DescribeQueueResponse) GetSettingsUnavailable() string {
+	if x != nil && x.SettingsUnavailable != nil {
+		return *x.SettingsUnavailable
+	}
+	return ""
 }
 
 type PauseQueueRequest struct {
@@ -4136,7 +4164,7 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x06silent\x18\x06 \x01(\x05R\x06silent\x12\x1f\n" +
 	"\vpolls_ended\x18\a \x01(\bR\n" +
 	"pollsEnded\x12\x1b\n" +
-	"\tfail_rate\x18\b \x01(\x01R\bfailRate\"\xe6\x04\n" +
+	"\tfail_rate\x18\b \x01(\x01R\bfailRate\"\x9d\x05\n" +
 	"\x14PartitionDescription\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x122\n" +
 	"\x06counts\x18\x02 \x01(\v2\x1a.switchyard.v1.QueueCountsR\x06counts\x12\x19\n" +
@@ -4156,10 +4184,12 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x04kept\x18\r \x01(\v2\x19.switchyard.v1.KeptCountsR\x04kept\x12$\n" +
 	"\vreplica_set\x18\x0e \x01(\tH\x01R\n" +
 	"replicaSet\x88\x01\x01\x12\x1b\n" +
-	"\x06bucket\x18\x0f \x01(\rH\x02R\x06bucket\x88\x01\x01B\t\n" +
+	"\x06bucket\x18\x0f \x01(\rH\x02R\x06bucket\x88\x01\x01\x12%\n" +
+	"\vunavailable\x18\x10 \x01(\tH\x03R\vunavailable\x88\x01\x01B\t\n" +
 	"\a_parentB\x0e\n" +
 	"\f_replica_setB\t\n" +
-	"\a_bucket\"\xe7\x01\n" +
+	"\a_bucketB\x0e\n" +
+	"\f_unavailable\"\xe7\x01\n" +
 	"\rPriorityStats\x12\x1a\n" +
 	"\bpriority\x18\x01 \x01(\x05R\bpriority\x12\x14\n" +
 	"\x05ready\x18\x02 \x01(\x03R\x05ready\x12:\n" +
@@ -4179,14 +4209,16 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x10sync_match_share\x18\x06 \x01(\x01R\x0esyncMatchShare\x12!\n" +
 	"\frate_limited\x18\a \x01(\bR\vrateLimited\x12/\n" +
 	"\x13concurrency_limited\x18\b \x01(\bR\x12concurrencyLimited\x12)\n" +
-	"\x10recently_expired\x18\t \x01(\x03R\x0frecentlyExpired\"\xd2\x01\n" +
+	"\x10recently_expired\x18\t \x01(\x03R\x0frecentlyExpired\"\x8e\x02\n" +
 	"\x14DescribeQueueRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12)\n" +
 	"\x10include_outgoing\x18\x03 \x01(\bR\x0fincludeOutgoing\x12'\n" +
 	"\x0finclude_workers\x18\n" +
 	" \x01(\bR\x0eincludeWorkers\x122\n" +
-	"\x15include_fairness_keys\x18\x14 \x01(\bR\x13includeFairnessKeys\"\x94\x06\n" +
+	"\x15include_fairness_keys\x18\x14 \x01(\bR\x13includeFairnessKeys\x12(\n" +
+	"\rallow_partial\x18\x15 \x01(\bH\x00R\fallowPartial\x88\x01\x01B\x10\n" +
+	"\x0e_allow_partial\"\xe5\x06\n" +
 	"\x15DescribeQueueResponse\x12*\n" +
 	"\x05queue\x18\x01 \x01(\v2\x14.switchyard.v1.QueueR\x05queue\x122\n" +
 	"\x06counts\x18\x02 \x01(\v2\x1a.switchyard.v1.QueueCountsR\x06counts\x12/\n" +
@@ -4205,10 +4237,12 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\vlast_change\x18\x14 \x01(\v2\x1d.switchyard.v1.SettingsChangeR\n" +
 	"lastChange\x12E\n" +
 	"\rfairness_keys\x18\x15 \x01(\v2 .switchyard.v1.FairnessKeyCountsR\ffairnessKeys\x12-\n" +
-	"\x04kept\x18\x16 \x01(\v2\x19.switchyard.v1.KeptCountsR\x04kept\x1a;\n" +
+	"\x04kept\x18\x16 \x01(\v2\x19.switchyard.v1.KeptCountsR\x04kept\x126\n" +
+	"\x14settings_unavailable\x18\x17 \x01(\tH\x00R\x13settingsUnavailable\x88\x01\x01\x1a;\n" +
 	"\rOutgoingEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"G\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01B\x17\n" +
+	"\x15_settings_unavailable\"G\n" +
 	"\x11PauseQueueRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\"@\n" +
@@ -4558,6 +4592,8 @@ func file_switchyard_v1_queue_proto_init() {
 	file_switchyard_v1_queue_proto_msgTypes[6].OneofWrappers = []any{}
 	file_switchyard_v1_queue_proto_msgTypes[7].OneofWrappers = []any{}
 	file_switchyard_v1_queue_proto_msgTypes[23].OneofWrappers = []any{}
+	file_switchyard_v1_queue_proto_msgTypes[26].OneofWrappers = []any{}
+	file_switchyard_v1_queue_proto_msgTypes[27].OneofWrappers = []any{}
 	file_switchyard_v1_queue_proto_msgTypes[33].OneofWrappers = []any{}
 	file_switchyard_v1_queue_proto_msgTypes[37].OneofWrappers = []any{}
 	type x struct{}
