@@ -21,6 +21,8 @@ type ShardingKey struct {
 	made bool
 	// numbered says that it stands for the bucket hash+1, which must exist.
 	numbered bool
+	// count, if not 0, is the bucket_count that the arguments of the call assume.
+	count uint32
 	// newDecimal says that rows with this key need feature.DecimalSpellings.
 	newDecimal bool
 }
@@ -56,6 +58,7 @@ func Double(f float64) any { return shard.Double(f) }
 
 // BucketKey returns a key that names a bucket by its number, as
 // vshard.router.call does. Use it wherever a key is expected, also in [Tx.Put].
+// A typed function can then use the rows of all sharding keys in the bucket.
 // A call on a bucket that does not exist fails with [InvalidArguments].
 //
 // Rows that are put with it stay in that bucket when bucket_count is doubled,
@@ -69,6 +72,9 @@ func BucketKey(b Bucket) ShardingKey {
 
 // bucket returns the bucket of a valid key.
 func (k ShardingKey) bucket(count uint32) (shard.BucketID, error) {
+	if k.count != 0 && k.count != count {
+		return 0, &shard.Error{Code: shard.InvalidArguments, Reason: fmt.Sprintf("bucket_count has become %d during the call; choose the bucket again", count)}
+	}
 	if k.numbered && k.hash >= count {
 		return 0, &shard.Error{Code: shard.InvalidArguments, Reason: fmt.Sprintf("there is no bucket %d; use 1 to %d", k.hash+1, count)}
 	}

@@ -183,7 +183,7 @@ func openMember(ctx context.Context, p Prepared, reg prometheus.Registerer) (_ C
 		return nil, err
 	}
 	operators, err := admin.New(admin.Options{
-		Router: n.Router, Members: n.Members, ClusterID: c.ClusterID, Forget: t.forget, Internal: functions.Internal, Logger: logger,
+		Router: n.Router, Members: n.Members, ClusterID: c.ClusterID, Forget: t.forget, Internal: functions.Internal, Functions: functions.Callable(), Logger: logger,
 		RepairQueue: n.RepairQueue, Level: &n.level, Created: n.upgrades.BeginAtNewest, Placement: c.Placement, NotReady: n.Neighbours.notReady,
 	})
 	if err != nil {

@@ -83,7 +83,7 @@ func openSingle(ctx context.Context, p Prepared, reg prometheus.Registerer) (_ C
 	if err != nil {
 		return nil, err
 	}
-	operators, err := admin.New(admin.Options{Router: r, Level: level, Internal: functions.Internal, RepairQueue: queues.RepairQueue, Logger: logger})
+	operators, err := admin.New(admin.Options{Router: r, Level: level, Internal: functions.Internal, Functions: functions.Callable(), RepairQueue: queues.RepairQueue, Logger: logger})
 	if err != nil {
 		return nil, errors.Join(err, queues.Stop(ctx))
 	}

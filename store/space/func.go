@@ -7,7 +7,10 @@ import (
 	"hash/crc32"
 	"reflect"
 	"sync"
+	"sync/atomic"
 
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/spaces/crud"
 	"github.com/switchyard-dev/switchyard/internal/spaces/storehook"
 	"github.com/switchyard-dev/switchyard/internal/spaces/table"
@@ -18,13 +21,16 @@ import (
 // Func is a function that runs on the nodes, with arguments of type A and a result of type R. Both
 // can have the same types as fields; use struct{} for none.
 type Func[A, R any] struct {
-	schema  *Schema
-	version int
-	writes  bool
-	fn      func(*Tx, A) (R, error)
+	schema   *Schema
+	declared string
+	version  int
+	writes   bool
+	fn       func(*Tx, A) (R, error)
 	// These wait for the first use, by which time all spaces are declared.
 	formats func() map[string]table.Ref
 	name    func() string
+	// upgraded is the last client whose cluster is known to have feature.BucketCalls.
+	upgraded atomic.Pointer[store.Client]
 }
 
 // NewWrite declares a function that changes rows with one sharding key, in any of the schema's
@@ -54,7 +60,7 @@ func newFunc[A, R any](schema *Schema, name string, version int, writes bool, fn
 	must(err)
 	result, err := tuple.Describe(reflect.TypeFor[R](), version)
 	must(err)
-	f := &Func[A, R]{schema: schema, version: version, writes: writes, fn: fn}
+	f := &Func[A, R]{schema: schema, declared: name, version: version, writes: writes, fn: fn}
 	f.formats = sync.OnceValue(func() map[string]table.Ref {
 		schema.used.Store(true)
 		return schema.formats(version)
@@ -69,22 +75,17 @@ func newFunc[A, R any](schema *Schema, name string, version int, writes bool, fn
 	return f
 }
 
-// invocation is what a caller sends.
-type invocation[A any] struct {
-	Hash *uint32 // of the sharding key; nil for Map
-	Args A
-}
-
 func (f *Func[A, R]) register(to *store.Functions) {
 	if f.writes {
 		to.Register(f.name(), func(tx store.Tx, args []byte) ([]byte, error) {
-			return f.run(&Tx{rows: storehook.Tx(tx), writes: true, time: tx.Time().UTC()}, args)
+			return f.run(&Tx{rows: storehook.Tx(tx), bucket: tx.Bucket(), writes: true, require: storehook.Require(tx), time: tx.Time().UTC()}, args)
 		})
 	} else {
 		to.RegisterRead(f.name(), func(v store.View, args []byte) ([]byte, error) {
-			return f.run(&Tx{rows: storehook.View(v)}, args)
+			return f.run(&Tx{rows: storehook.View(v), bucket: v.Bucket()}, args)
 		})
 	}
+	storehook.Registry(to).SetTypes(f.name(), f.types())
 }
 
 func (f *Func[A, R]) run(tx *Tx, args []byte) ([]byte, error) {
@@ -93,8 +94,12 @@ func (f *Func[A, R]) run(tx *Tx, args []byte) ([]byte, error) {
 		return nil, err
 	}
 	tx.schema, tx.formats, tx.keys = f.schema, f.formats(), map[uint32]bool{}
-	if tx.mapped = call.Hash == nil; !tx.mapped {
-		tx.keys[*call.Hash] = true
+	tx.scope = call.scope()
+	if tx.scope.BucketCount != 0 && tx.writes {
+		// A member of an earlier release has refused the arguments, so all members must.
+		if err := tx.require(feature.BucketCalls); err != nil {
+			return nil, err
+		}
 	}
 	result, err := f.fn(tx, call.Args)
 	if err != nil {
@@ -104,9 +109,13 @@ func (f *Func[A, R]) run(tx *Tx, args []byte) ([]byte, error) {
 }
 
 // Call runs the function on the bucket of a key, like [store.Client.Call] or [store.Client.Read].
+// With a [store.BucketKey], it can use the rows of all sharding keys in that bucket.
 func (f *Func[A, R]) Call(ctx context.Context, c *store.Client, key store.ShardingKey, args A, options ...store.CallOption) (none R, err error) {
-	hash, _ := key.Hash() // the client reports an invalid key
-	b, err := f.encode(invocation[A]{&hash, args})
+	key, scope, err := f.scopeOf(ctx, c, key)
+	if err != nil {
+		return none, err
+	}
+	b, err := f.encode(invoke(scope, args))
 	if err != nil {
 		return none, err
 	}
@@ -118,6 +127,23 @@ func (f *Func[A, R]) Call(ctx context.Context, c *store.Client, key store.Shardi
 		return none, explain(err)
 	}
 	return decode[R](b, f.version)
+}
+
+// scopeOf returns the rows that a call with a key may use, and the key for that call.
+func (f *Func[A, R]) scopeOf(ctx context.Context, c *store.Client, key store.ShardingKey) (store.ShardingKey, storage.Scope, error) {
+	hash, _ := key.Hash() // the client reports an invalid key
+	count := uint32(c.BucketCount())
+	counted, numbered := storehook.Counted(key, count).(store.ShardingKey)
+	if !numbered {
+		return key, storage.Scope{Hash: &hash}, nil
+	}
+	if f.upgraded.Load() != c {
+		if has, err := crud.HasBucketCalls(ctx, c, key); !has {
+			return key, storage.Scope{Hash: &hash}, err
+		}
+		f.upgraded.Store(c)
+	}
+	return counted, storage.Scope{BucketCount: count}, nil
 }
 
 // Map runs the function on every bucket, with one request to each replica set. Results and errors

@@ -4,7 +4,10 @@ import (
 	"iter"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/spaces/table"
+	"github.com/switchyard-dev/switchyard/store"
 )
 
 // maxWritePages limits what All collects in a write function: 16,000 rows or about 64 MiB.
@@ -18,9 +21,11 @@ type Tx struct {
 	rows    table.Reader
 	writes  bool
 	time    time.Time
-	// keys are the hashes of the sharding keys that the function may use.
-	keys   map[uint32]bool
-	mapped bool // the call has no sharding key
+	require func(feature string) error // nil in a read function
+	bucket  store.Bucket
+	scope   storage.Scope
+	// keys are the hashes of the sharding keys that the function may use beyond its scope.
+	keys map[uint32]bool
 }
 
 // Time returns when the master accepted the call of a write function, in UTC. It is the same on
@@ -31,7 +36,8 @@ func (tx *Tx) Time() time.Time { return tx.time }
 // and see the function's own writes.
 //
 // A function can get and write only rows with the sharding key of its call, or under Map, with that
-// of a row that it has selected. Other keys cause [ErrInvalid], and so do writes in a read function.
+// of a row that it has selected. A call by bucket number allows all keys of that bucket.
+// Other keys cause [ErrInvalid], and so do writes in a read function.
 // Queries cover the whole bucket, which many sharding keys share: use [Eq] to select one.
 type Rows[T any] struct {
 	tx     *Tx
@@ -87,7 +93,10 @@ func (r Rows[T]) do(op operation) (none T, err error) {
 		return none, err
 	}
 	// Another key may be in this bucket by chance, but only until bucket_count is doubled.
-	if !r.tx.keys[q.Row.Hash] {
+	if scope := r.tx.scope; !r.tx.keys[q.Row.Hash] && !scope.Allows(shard.BucketID(r.tx.bucket), q.Row.Hash) {
+		if scope.BucketCount != 0 {
+			return none, invalid("the row of space %s belongs in bucket %d, not %d", q.Ref.Space, shard.BucketOf(q.Row.Hash, scope.BucketCount), r.tx.bucket)
+		}
 		return none, invalid("the row of space %s has another sharding key than the call", q.Ref.Space)
 	}
 	row, err := r.tx.schema.catalog.Do(r.tx.rows, q)
@@ -111,7 +120,7 @@ func (r Rows[T]) Select(query Query) (none Page[T], err error) {
 	if err != nil {
 		return none, err
 	}
-	if r.tx.mapped {
+	if r.tx.scope == (storage.Scope{}) {
 		for _, m := range page.Matches {
 			r.tx.keys[m.Row.Hash] = true
 		}

@@ -67,6 +67,9 @@ const StagedRestores = "staged_restores"
 // AbandonedPolls is the feature that stores the polls which were abandoned last, so that a partition's next owner refuses them too.
 const AbandonedPolls = "abandoned_polls"
 
+// BucketCalls is the feature that lets a typed function of the store use all rows of a bucket that its caller has named by number.
+const BucketCalls = "bucket_calls"
+
 // CancelUnique is the feature that cancels all unfinished tasks with a unique value.
 const CancelUnique = "cancel_unique"
 
@@ -214,6 +217,7 @@ var All = []Feature{
 	{CancelUnique, Sixth},
 	{QueueFiles, Sixth},
 	{DeferredTimeouts, Sixth},
+	{BucketCalls, Sixth},
 }
 
 // Named returns the feature of a name, if this program has it.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -38,17 +39,32 @@ func (s *Service) CallFunction(ctx context.Context, req *v1.CallFunctionRequest)
 		if (bucket == 0) == (req.GetKey() == nil) {
 			return nil, invalid("set either a bucket or a key")
 		}
+		fn, err := resolve(s.functions, req.GetFunction(), req.GetMode())
+		if err != nil {
+			return nil, err
+		}
+		var scope storage.Scope
 		if req.GetKey() != nil {
 			hash, err := hashOf(req.GetKey())
 			if err != nil {
 				return nil, err
 			}
 			bucket = uint32(shard.BucketOf(hash, s.router.BucketCount()))
+			scope.Hash = &hash
+		} else if s.level.Level() >= feature.Sixth {
+			scope.BucketCount = s.router.BucketCount()
 		}
 		if err := s.checkHash(req.GetFunction(), req.GetArgs(), shard.BucketID(bucket)); err != nil {
 			return nil, err
 		}
-		result, err := s.router.Call(ctx, shard.BucketID(bucket), mode, req.GetFunction(), req.GetArgs())
+		args, err := fn.encode(req.GetArgs(), scope)
+		if err != nil {
+			return nil, err
+		}
+		result, err := s.router.Call(ctx, shard.BucketID(bucket), mode, fn.name, args)
+		if err == nil {
+			result, err = fn.decode(result)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -92,13 +108,20 @@ func (s *Service) mapFunction(ctx context.Context, req *v1.MapFunctionRequest, s
 			return err
 		}
 	}
+	fn, err := resolve(s.functions, req.GetFunction(), req.GetMode())
+	if err != nil {
+		return err
+	}
+	args, err := fn.encode(req.GetArgs(), storage.Scope{})
+	if err != nil {
+		return err
+	}
 	var results map[shard.BucketID][]byte
-	var err error
 	switch req.GetMode() {
 	case v1.CallMode_CALL_MODE_RW:
-		results, err = s.router.MapCallRW(ctx, buckets, req.GetFunction(), req.GetArgs())
+		results, err = s.router.MapCallRW(ctx, buckets, fn.name, args)
 	case v1.CallMode_CALL_MODE_RO:
-		results, err = s.router.MapCallRO(ctx, buckets, req.GetFunction(), req.GetArgs())
+		results, err = s.router.MapCallRO(ctx, buckets, fn.name, args)
 	default:
 		return invalid("the mode of a map call must be rw or ro")
 	}
@@ -113,6 +136,9 @@ func (s *Service) mapFunction(ctx context.Context, req *v1.MapFunctionRequest, s
 				return err
 			}
 			resp, size = &v1.MapFunctionResponse{}, 0
+		}
+		if results[b], err = fn.decode(results[b]); err != nil {
+			return err
 		}
 		resp.Results = append(resp.Results, &v1.MapFunctionResponse_Result{Bucket: uint32(b), Result: results[b]})
 		size += len(results[b]) + 16

@@ -13,6 +13,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/membership"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/retry"
 )
 
@@ -37,6 +38,8 @@ type Options struct {
 	Forget func(replicaSet string)
 	// Internal reports whether operators may not call a function. With nil, they may call all.
 	Internal func(function string) bool
+	// Functions are those that operators can call on this node.
+	Functions []storage.Function
 	// RepairQueue carries out the call of that name. A service without queues leaves it nil, and answers UNIMPLEMENTED.
 	RepairQueue RepairFunc
 	// Level is the node's feature level; nil for the newest.
@@ -63,6 +66,7 @@ type Service struct {
 	clusterID string
 	forget    func(string)
 	internal  func(string) bool
+	functions []storage.Function
 	repair    RepairFunc
 	level     *feature.Gate
 	created   func(context.Context)
@@ -86,7 +90,7 @@ func New(o Options) (*Service, error) {
 		o.Forget = func(string) {}
 	}
 	return &Service{router: o.Router, members: o.Members, clusterID: o.ClusterID, forget: o.Forget, internal: o.Internal, repair: o.RepairQueue, log: o.Logger,
-		level: o.Level, created: o.Created, placement: o.Placement, notReady: o.NotReady,
+		functions: o.Functions, level: o.Level, created: o.Created, placement: o.Placement, notReady: o.NotReady,
 		retrier:     o.Router.Retries().Doubling("admin", retryPause, retryPause),
 		sendRetrier: o.Router.Retries().Doubling("admin", sendPause, sendPause)}, nil
 }

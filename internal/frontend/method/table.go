@@ -91,6 +91,7 @@ var All = []*Method{
 	{Name: v1.ClusterService_DescribeCluster_FullMethodName, Right: access.Operate, Scope: ToCluster, Redact: None},
 	{Name: v1.ClusterService_DescribeStore_FullMethodName, Right: access.Operate, Scope: ToCluster, Redact: None},
 	{Name: v1.ClusterService_DescribeBuckets_FullMethodName, Right: access.Operate, Scope: ToCluster, Redact: None},
+	{Name: v1.ClusterService_ListFunctions_FullMethodName, Right: access.Operate, Scope: ToCluster, Redact: None},
 	{Name: v1.ClusterService_LocateKey_FullMethodName, Right: access.Operate, Scope: ToCluster, Redact: None},
 	{Name: v1.ClusterService_DescribeRebalancing_FullMethodName, Right: access.Operate, Scope: ToCluster, Redact: None},
 	{Name: v1.ClusterService_DescribeBucketSplit_FullMethodName, Right: access.Operate, Scope: ToCluster, Redact: None},

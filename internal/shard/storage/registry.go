@@ -60,12 +60,14 @@ type Registry struct {
 	listeners []func(shard.BucketID, shard.State)
 
 	internal map[string]bool // see MarkInternal
-	users    []string        // the functions registered after MarkInternal, sorted
+	typed    map[string]*Typed
+	users    []string // the functions registered after MarkInternal, sorted
 }
 
 // NewRegistry returns a registry with the built-in functions.
 func NewRegistry() *Registry {
-	r := &Registry{writes: map[string]writeFunc{}, reads: map[string]ReadFunc{}, setWrites: map[string]SetWriteFunc{}, setReads: map[string]SetReadFunc{}, retired: map[string]writeFunc{}}
+	r := &Registry{writes: map[string]writeFunc{}, reads: map[string]ReadFunc{}, setWrites: map[string]SetWriteFunc{}, setReads: map[string]SetReadFunc{}, retired: map[string]writeFunc{},
+		typed: map[string]*Typed{}}
 	registerKV(r)
 	return r
 }

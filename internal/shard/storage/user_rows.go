@@ -17,6 +17,9 @@ func (v *View) ForUser() UserView {
 	return UserView{v}
 }
 
+// Level returns the feature level of the replica set.
+func (v *View) Level() (feature.Level, error) { return storedLevel(v.r) }
+
 // UserTx is a Tx for a user's function. It sees its own writes, and neither sees nor changes the rows of tasks in the users' spaces.
 type UserTx struct {
 	*Tx

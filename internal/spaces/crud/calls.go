@@ -2,10 +2,12 @@ package crud
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/spaces/storehook"
 	"github.com/switchyard-dev/switchyard/internal/spaces/table"
 	"github.com/switchyard-dev/switchyard/internal/spaces/table/tuple"
@@ -30,6 +32,15 @@ func results[T any](sets []store.SetResult, err error) ([]T, error) {
 		all[i], err = tuple.Unmarshal[T](sets[i].Result)
 	}
 	return all, ReceiveError(err)
+}
+
+// HasBucketCalls reports whether the replica set of a key has feature.BucketCalls.
+func HasBucketCalls(ctx context.Context, c *store.Client, key store.ShardingKey) (bool, error) {
+	level, err := result[feature.Level](c.Read(ctx, key, fnLevel, nil))
+	if errors.Is(err, store.FunctionNotFound) {
+		return false, nil
+	}
+	return level >= feature.Sixth, err
 }
 
 // Do carries out a request. Insert and Replace return no row.

@@ -1,6 +1,7 @@
 package crud
 
 import (
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/spaces/storehook"
 	"github.com/switchyard-dev/switchyard/internal/spaces/table"
 	"github.com/switchyard-dev/switchyard/internal/spaces/table/tuple"
@@ -16,6 +17,7 @@ const (
 	fnWriteMany = "space.write_many"
 	fnDecide    = "space.decide"
 	fnMigrate   = "space.migrate"
+	fnLevel     = "space.level"
 )
 
 // Register adds the functions to a node.
@@ -54,6 +56,7 @@ func Register(f *store.Functions) {
 		}
 		return behind, nil
 	}))
+	f.RegisterRead(fnLevel, handle(func(v store.View, _ struct{}) (feature.Level, error) { return storehook.View(v).Level() }))
 	f.Register(fnDecide, handle(func(tx store.Tx, schema []byte) (table.Migration, error) {
 		return catalog.Decide(storehook.Tx(tx), schema)
 	}))

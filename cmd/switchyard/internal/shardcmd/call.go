@@ -87,6 +87,10 @@ func newShardCallCommand(a *cli.App) *cobra.Command {
 		Short: "Call a function on a bucket",
 		Long: `Call a registered function on the bucket that --bucket or --key selects, and
 print its result. ARGS is text; use --hex or --file for binary arguments.
+"shard functions" lists the functions.
+
+A typed function takes and returns JSON. Call it as NAME, or as SCHEMA.NAME or
+SCHEMA.NAME.vVERSION if that is ambiguous.
 
 The built-in functions accept and print readable values. Unless you set --bucket
 or --key, they use the bucket of KEY:

@@ -30,7 +30,7 @@ BUCKETS is a list of numbers and ranges, such as 7 or 1-100,205.`,
 		newShardPinCommand(a), newShardUnpinCommand(a), newShardReadOnlyCommand(a), newShardForceCreateCommand(a), newShardForceDropCommand(a),
 		newShardWeightCommand(a), newShardLockCommand(a), newShardUnlockCommand(a),
 		newShardAddMemberCommand(a), newShardRemoveMemberCommand(a), newShardHandOverCommand(a),
-		newShardCallCommand(a), newShardMapCallCommand(a),
+		newShardFunctionsCommand(a), newShardCallCommand(a), newShardMapCallCommand(a),
 	)
 }
 
