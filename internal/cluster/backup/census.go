@@ -17,6 +17,8 @@ const maxCensus = 10_000
 type Census struct {
 	// Tasks are by the key of the queue's root. They tell a Salvage what each queue has lost.
 	Tasks map[string]int64
+	// Kept counts the ended tasks that are kept whole.
+	Kept int64
 	// Frozen counts the queues that are.
 	Frozen int
 	// SequenceCeiling is the highest fanout.SequenceCeiling.
@@ -56,6 +58,8 @@ func (c *Census) Add(records []byte) error {
 			id, _ := routing.ParseKey(string(key))
 			uid, _, _, _ := rows.MetaIdentity(value)
 			c.roots[uid] = id.Sibling(0).Key()
+		case rows.SpaceKeptBodies:
+			c.Kept++
 		case rows.SpaceBacklog, rows.SpaceDeferred:
 			if uid, _ := rows.UIDOf(space, key); c.roots[uid] != "" {
 				c.count(c.roots[uid], 1)

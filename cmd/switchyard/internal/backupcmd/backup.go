@@ -147,6 +147,7 @@ type backupView struct {
 	BucketCount  uint32     `json:"bucket_count"`
 	Encrypted    bool       `json:"encrypted"`
 	Tasks        int64      `json:"tasks"`
+	KeptTasks    int64      `json:"kept_tasks,omitempty"`
 	Queues       int64      `json:"queues"`
 	APIKeys      int64      `json:"api_keys"`
 	Rows         int64      `json:"rows"`
@@ -160,7 +161,7 @@ type backupView struct {
 func viewOf(m *archive.Manifest) backupView {
 	return backupView{
 		ID: m.ID, Time: &m.Time, Cluster: m.Cluster, Store: m.Store, Version: m.Version, FeatureLevel: m.FeatureLevel, BucketCount: m.BucketCount, Encrypted: m.Encrypted(),
-		Tasks: m.Tasks, Queues: m.Queues, APIKeys: m.APIKeys, Rows: m.Rows, Bytes: m.Bytes, StoredBytes: m.Stored, AddedBytes: m.Added,
+		Tasks: m.Tasks, KeptTasks: m.Kept, Queues: m.Queues, APIKeys: m.APIKeys, Rows: m.Rows, Bytes: m.Bytes, StoredBytes: m.Stored, AddedBytes: m.Added,
 		RestoredFrom: m.RestoredFrom,
 	}
 }
@@ -177,7 +178,11 @@ func viewEntry(e archive.Entry) backupView {
 }
 
 func contents(m *archive.Manifest) string {
-	return text.Plural(m.Tasks, "task") + " in " + text.Plural(m.Queues, "queue")
+	all := text.Plural(m.Tasks, "task") + " in " + text.Plural(m.Queues, "queue")
+	if m.Kept > 0 {
+		all += " and " + text.Plural(m.Kept, "ended task") + " in history"
+	}
+	return all
 }
 
 func newKeyCommand(a *cli.App) *cobra.Command {

@@ -162,7 +162,8 @@ func fetch(ctx context.Context, client v1.BackupServiceClient, rate int64, s *ar
 		err = errors.New("the node ended the backup early")
 	}
 	s.SequenceCeiling = census.SequenceCeiling
-	*n = archive.Counts{Rows: counts.GetRows(), Tasks: counts.GetTasks(), Queues: counts.GetQueues(), APIKeys: counts.GetApiKeys(), ByQueue: census.Tasks}
+	*n = archive.Counts{Rows: counts.GetRows(), Tasks: counts.GetTasks(), Queues: counts.GetQueues(), APIKeys: counts.GetApiKeys(),
+		Kept: census.Kept, ByQueue: census.Tasks}
 	return cmp.Or(context.Cause(ctx), err)
 }
 

@@ -37,17 +37,25 @@ SIZE is that of the rows. ADDED is what the backup wrote, after compression.`,
 	}
 }
 
+// keptText cannot tell an older backup from one without history.
+func keptText(m *archive.Manifest) string {
+	if m.Kept == 0 {
+		return "-"
+	}
+	return text.Count(m.Kept)
+}
+
 func printList(a *cli.App, ar *archive.Archive, all []archive.Entry) error {
 	if a.JSON() || len(all) == 0 {
 		return a.Done(append([]backupView{}, cli.Map(all, viewEntry)...), "%s has no backups", cli.Printable(ar.Location.String(), cli.Unlimited))
 	}
-	t := a.NewTable("ID", "TIME", "CLUSTER/STORE", "QUEUES", "TASKS", "SIZE", "ADDED", "ENCRYPTED")
+	t := a.NewTable("ID", "TIME", "CLUSTER/STORE", "QUEUES", "TASKS", "SIZE", "ADDED", "ENCRYPTED", "KEPT TASKS")
 	for _, e := range all {
 		if m := e.Manifest; m != nil {
 			t.Row(m.ID, cli.TimeText(&m.Time), cli.Printable(m.Origin(), 80), text.Count(m.Queues), text.Count(m.Tasks), size(m.Bytes), size(m.Added),
-				map[bool]string{true: "yes", false: "no"}[m.Encrypted()])
+				map[bool]string{true: "yes", false: "no"}[m.Encrypted()], keptText(m))
 		} else {
-			t.Row(e.ID, "-", "-", "-", "-", "-", "-", "-")
+			t.Row(e.ID, "-", "-", "-", "-", "-", "-", "-", "-")
 			defer ar.Notify(e.Err.Error())
 		}
 	}

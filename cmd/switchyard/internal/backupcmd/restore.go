@@ -282,6 +282,7 @@ func (s *source) printRestored(begin *v1.RestoreBackupRequest_Begin) error {
 	left := *m
 	if loss != nil {
 		left.Tasks = m.Tasks - loss.Tasks
+		left.Kept = 0 // How many are left is not known.
 		left.Queues = m.Queues - loss.UnknownQueues
 		left.APIKeys = m.APIKeys - loss.APIKeys
 		notes += "\n" + lossText(loss)

@@ -67,6 +67,8 @@ type Counts struct {
 	Tasks   int64 `json:"tasks"`
 	Queues  int64 `json:"queues"`
 	APIKeys int64 `json:"api_keys"`
+	// Kept counts the ended tasks that are kept whole. Backups of release 0.5 and earlier do not say.
+	Kept int64 `json:"kept_tasks,omitempty"`
 	// ByQueue has the tasks of some or all queues of a new backup. Archive.Census reads it back.
 	ByQueue map[string]int64 `json:"-"`
 }

@@ -28,10 +28,8 @@ func NewQuery(f Filter, text string, readsPayloads bool, m *rows.Meta) *Query {
 
 // Sources returns where matches can be.
 func (q *Query) Sources() rows.Sources {
-	f := &q.filter
-	s := f.sources()
+	s := q.filter.sources()
 	s.Ended = false
-	s.Kept = f.states()&Ended != 0 && !f.needsError() && f.Step == ""
 	return s
 }
 

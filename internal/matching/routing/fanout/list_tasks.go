@@ -132,13 +132,16 @@ func (q *Queues) fillPage(ctx context.Context, resp *v1.ListTasksResponse, req *
 			began := time.Now()
 			page, err := q.ScanPartition(ctx, id, s)
 			if err == nil {
-				err = cmp.Or(q.readErrorTypes(ctx, id, page.Tasks), q.ReadSteps(ctx, id, page.Tasks))
+				err = cmp.Or(q.readErrorTypes(ctx, id, page.Tasks), q.readEndings(ctx, id, page.Tasks), q.ReadSteps(ctx, id, page.Tasks))
 			}
 			if err != nil {
 				return nil, err
 			}
 			for i := range page.Tasks {
 				task := convert.TaskProto(&page.Tasks[i], id, maxAttempts, page.Clock)
+				if task.State == v1.TaskState_TASK_STATE_MOVED {
+					task.Death = nil // as in GetTask
+				}
 				if !s.Payloads {
 					task.Payload, task.PayloadFormat, task.JsonBytes = nil, nil, nil // An empty payload is not valid in every format.
 				}
@@ -172,6 +175,27 @@ func (q *Queues) readErrorTypes(ctx context.Context, id routing.Partition, tasks
 	}
 	typed, err := views.Stored(ctx, q, id, func(v *storage.View, uid uint64) ([]rows.Found, error) { return rows.WithErrorTypes(v, uid, tasks) })
 	copy(tasks, typed)
+	return err
+}
+
+// readEndings completes the kept tasks of a scan, which come without their successors and errors.
+func (q *Queues) readEndings(ctx context.Context, id routing.Partition, tasks []rows.Found) error {
+	if !slices.ContainsFunc(tasks, func(f rows.Found) bool { return f.Kept != nil && f.Ended != rows.EndingNone }) {
+		return nil
+	}
+	whole, err := views.Stored(ctx, q, id, func(v *storage.View, uid uint64) ([]rows.Found, error) {
+		all := slices.Clone(tasks)
+		for i := range all {
+			if all[i].Kept == nil {
+				continue
+			}
+			if err := cmp.Or(all[i].ReadEnding(v, uid), all[i].ReadKeptError(v, uid)); err != nil {
+				return nil, err
+			}
+		}
+		return all, nil
+	})
+	copy(tasks, whole)
 	return err
 }
 
