@@ -233,3 +233,14 @@ func TestHolder_namesNoTimeWhenWaitingCannotHelp(t *testing.T) {
 		require.Equal(t, &Refusal{Resource: r, Limit: limit}, refusal)
 	}
 }
+
+func TestLedger_whatACountCannotReachStaysAsItWas(t *testing.T) {
+	l := NewLedger(0)
+	for _, step := range []struct {
+		found int64
+		whole bool
+		want  int64
+	}{{100, true, 100}, {70, false, 100}, {10, false, 40}, {90, false, 120}, {5, true, 5}, {50, false, 50}} {
+		require.Equal(t, step.want, l.Complete(Amounts{Tasks: step.found}, step.whole)[Tasks])
+	}
+}

@@ -37,6 +37,10 @@ type Ledger struct {
 	pause             time.Duration
 	sinceCount        Amounts // spent since countBegan
 
+	// whole is the result of the last count that has reached everything. unseen is what of it the counts since cannot reach.
+	whole  Amounts
+	unseen *Amounts
+
 	windowBegan   time.Duration
 	window, rates Amounts
 }
@@ -59,6 +63,7 @@ func (l *Ledger) Answer(now time.Duration, p *Report) Grant {
 	if len(l.holders) == 0 {
 		// Another ledger may have been in charge since the last count.
 		l.counted, l.pause = false, 0
+		l.unseen = nil
 	}
 	a := l.holders[p.Holder]
 	if a == nil {
@@ -180,6 +185,33 @@ func (l *Ledger) BeginCount(now time.Duration) bool {
 	}
 	l.counting, l.tight, l.countBegan, l.sinceCount = true, false, now, Amounts{}
 	return true
+}
+
+// Assume takes the usage that another ledger has reported in place of a whole count, unless counts are being completed already.
+func (l *Ledger) Assume(usage Amounts) {
+	if l.unseen == nil {
+		l.whole = usage
+	}
+}
+
+// Complete returns the result of a count for EndCount. While part of the store is down, counts are not whole, and what the
+// first of them has missed of the last whole one is taken to stay as it is.
+func (l *Ledger) Complete(found Amounts, whole bool) Amounts {
+	if whole {
+		l.whole = found
+		l.unseen = nil
+		return found
+	}
+	if l.unseen == nil {
+		l.unseen = &Amounts{}
+		for r := Queues; r.Stored(); r++ {
+			l.unseen[r] = max(l.whole[r]-found[r], 0)
+		}
+	}
+	for r, n := range l.unseen {
+		found[r] += n
+	}
+	return found
 }
 
 // EndCount takes the result of a count. If it has failed, the ledger continues with its estimate, which only grows.

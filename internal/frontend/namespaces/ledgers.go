@@ -1,6 +1,7 @@
 package namespaces
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"maps"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/internal/access/quota"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/fanout"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -37,6 +39,17 @@ type ledger struct {
 	used time.Duration
 }
 
+// ledgerIsDown reports whether the replica set that keeps a namespace's ledger can have no master.
+func (s *Service) ledgerIsDown(namespace string) bool {
+	return s.router.CheckMajority(s.queues.NamespaceBucket(namespace)) != nil
+}
+
+// grantAlone answers a report from a ledger on this node, while the real one is down. known is what that has said last, or nil.
+func (s *Service) grantAlone(namespace string, p *quota.Report, known *quota.Amounts) (*quota.Grant, error) {
+	g, err := s.grant(namespace, p, known)
+	return &g, err
+}
+
 // send is the caller's side of fnReport.
 func (s *Service) send(ctx context.Context, namespace string, p *quota.Report) (*quota.Grant, error) {
 	args, err := binary.Append([]byte{reportVersion}, binary.BigEndian, p)
@@ -62,14 +75,14 @@ func (s *Service) answer(_ *storage.View, args []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	g, err := s.grant(string(args[1+n:]), &p)
+	g, err := s.grant(string(args[1+n:]), &p, nil)
 	if err != nil {
 		return nil, err
 	}
 	return binary.Append(nil, binary.BigEndian, &g)
 }
 
-func (s *Service) grant(namespace string, p *quota.Report) (quota.Grant, error) {
+func (s *Service) grant(namespace string, p *quota.Report, known *quota.Amounts) (quota.Grant, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ledgers == nil {
@@ -86,6 +99,9 @@ func (s *Service) grant(namespace string, p *quota.Report) (quota.Grant, error) 
 		return quota.Grant{Usage: l.Usage(now)}, nil
 	}
 	g := l.Answer(now, p)
+	if known != nil {
+		l.Assume(*known)
+	}
 	if l.BeginCount(now) {
 		s.background(func() { s.recount(namespace, l) })
 	}
@@ -95,22 +111,30 @@ func (s *Service) grant(namespace string, p *quota.Report) (quota.Grant, error) 
 func (s *Service) recount(namespace string, l *ledger) {
 	ctx, cancel := context.WithTimeout(s.ctx, countTime)
 	defer cancel()
-	var found quota.Amounts
-	err := s.count(ctx, namespace, &found)
+	u, err := s.queues.Usage(ctx, namespace)
 	if err != nil {
 		s.logger.Debug("cannot count the tasks of a namespace", "namespace", namespace, "err", err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	var found quota.Amounts
+	setStored(&found, u)
+	if err == nil {
+		found = l.Complete(found, u.Outage == nil)
+	}
 	l.EndCount(s.now(), found, err == nil)
 }
 
 // count sets the stored resources in a.
 func (s *Service) count(ctx context.Context, namespace string, a *quota.Amounts) error {
 	u, err := s.queues.Usage(ctx, namespace)
+	setStored(a, u)
+	return cmp.Or(err, u.Outage)
+}
+
+func setStored(a *quota.Amounts, u fanout.Usage) {
 	a[quota.Queues], a[quota.Tasks], a[quota.Bytes] = u.Queues, u.Tasks, u.Bytes
 	a[quota.Partitions], a[quota.StickyQueues] = u.Partitions, u.StickyQueues
-	return err
 }
 
 func (s *Service) dropIdleLedgers() {

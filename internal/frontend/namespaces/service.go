@@ -1,6 +1,7 @@
 package namespaces
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"slices"
@@ -223,8 +224,8 @@ func (s *Service) DeleteNamespace(ctx context.Context, req *v1.DeleteNamespaceRe
 		if err != nil {
 			return nil, err
 		}
-		if u, err := s.queues.Usage(ctx, n.Name); err != nil {
-			return nil, err
+		if u, err := s.queues.Usage(ctx, n.Name); cmp.Or(err, u.Outage) != nil {
+			return nil, cmp.Or(err, u.Outage)
 		} else if u.Queues > 0 {
 			return nil, reason.New(codes.FailedPrecondition, reason.NamespaceNotEmpty, map[string]string{"namespace": n.Name},
 				"namespace %q still has queues; delete them first", n.Name)

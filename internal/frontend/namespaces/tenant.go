@@ -38,6 +38,7 @@ type tenant struct {
 	retired     bool
 	used        time.Duration
 	usage       *quota.Amounts // of the cluster; nil while this node does not report
+	told        *quota.Amounts // the last usage from the real ledger
 }
 
 func newTenant(s *Service, name string, limits quota.Amounts) *tenant {
@@ -160,15 +161,26 @@ func (t *tenant) report(ctx context.Context) bool {
 	defer cancel()
 	t.mu.Lock()
 	p := t.holder.Report(t.service.now())
+	known := t.told
 	t.mu.Unlock()
 
-	g, err := t.service.send(ctx, t.name, &p)
+	var g *quota.Grant
+	var err error
+	alone := t.service.ledgerIsDown(t.name)
+	if alone {
+		g, err = t.service.grantAlone(t.name, &p, known)
+	} else {
+		g, err = t.service.send(ctx, t.name, &p)
+	}
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.failure = err; err == nil {
 		t.holder.Granted(t.service.now(), &p, g)
 		t.usage = &g.Usage
+		if !alone {
+			t.told = t.usage
+		}
 	}
 	// Another report at once would give the credit back before the waiting requests have taken it. Those that are still
 	// short ask again.

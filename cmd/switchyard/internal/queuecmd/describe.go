@@ -29,12 +29,16 @@ func newQueueDescribeCommand(a *cli.App) *cobra.Command {
 		Args:    cli.ExactArgs("QUEUE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.Call(c.Context(), func(ctx context.Context, conn *cli.Conn) error {
-				resp, err := conn.Queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: a.Namespace, Queue: args[0], IncludeOutgoing: true, IncludeFairnessKeys: fairnessKeys, IncludeWorkers: workers})
+				resp, err := conn.Queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: a.Namespace, Queue: args[0], IncludeOutgoing: true, IncludeFairnessKeys: fairnessKeys, IncludeWorkers: workers,
+					AllowPartial: new(true)})
 				if err != nil {
 					return err
 				}
 				if a.JSON() {
-					return a.PrintJSON(viewDescription(resp))
+					return cmp.Or(a.PrintJSON(viewDescription(resp)), incomplete(resp))
+				}
+				if partly := incomplete(resp); partly != nil {
+					return cmp.Or(printDescription(a, resp), partly)
 				}
 				var hint hints.Failures
 				hint.Add(args[0], resp.GetCounts())
@@ -48,15 +52,34 @@ func newQueueDescribeCommand(a *cli.App) *cobra.Command {
 	return c
 }
 
+// incomplete returns an error if a description lacks something, so that no script takes its counts for all tasks.
+func incomplete(d *v1.DescribeQueueResponse) error {
+	var missing []string
+	if down := slices.DeleteFunc(slices.Clone(d.GetPartitions()), func(p *v1.PartitionDescription) bool { return p.GetUnavailable() == "" }); len(down) > 0 {
+		missing = append(missing, fmt.Sprintf("the tasks in %d of its %s", len(down), text.Plural(len(d.GetPartitions()), "partition")))
+	}
+	if d.GetSettingsUnavailable() != "" {
+		missing = append(missing, "its state and settings")
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	return cli.Exitf(cli.ExitUnavailable, "part of the store is down, so the description of the queue lacks %s", strings.Join(missing, ", and "))
+}
+
 func printDescription(a *cli.App, d *v1.DescribeQueueResponse) error {
 	q, n, s := d.GetQueue(), d.GetCounts(), d.GetStats()
 	t := a.NewTable()
 	t.Field("Queue", q.GetName())
 	t.Field("Namespace", q.GetNamespace())
-	t.Field("State", queueState(q))
-	t.Field("Created", cli.TimeText(cli.ViewTime(q.GetCreatedAt())))
-	changeFields(t, d)
-	printSettings(t, q.GetConfig(), d.GetSettings())
+	if why := d.GetSettingsUnavailable(); why != "" {
+		t.Field("State", "unknown: "+cli.Printable(why, 400))
+	} else {
+		t.Field("State", queueState(q))
+		t.Field("Created", cli.TimeText(cli.ViewTime(q.GetCreatedAt())))
+		changeFields(t, d)
+		printSettings(t, q.GetConfig(), d.GetSettings())
+	}
 	if w, r := q.GetWritePartitions(), q.GetReadPartitions(); w == r {
 		t.Field("Partitions", text.Count(w))
 	} else {
@@ -91,7 +114,9 @@ func printDescription(a *cli.App, d *v1.DescribeQueueResponse) error {
 		t.Field("Rate limit", "reached; tasks are waiting")
 	}
 	for _, p := range d.GetPartitions() {
-		if p.GetFailure() != "" {
+		if p.GetUnavailable() != "" {
+			t.Field("Partition "+text.Count(p.GetPartition()), "not counted: "+cli.Printable(p.GetUnavailable(), 400))
+		} else if p.GetFailure() != "" {
 			t.Field("Partition "+text.Count(p.GetPartition()), cli.Printable(p.GetFailure(), 400))
 		}
 	}
@@ -276,6 +301,9 @@ func printPartitions(a *cli.App, all []*v1.PartitionDescription) error {
 				row = append(row, "-", "-", "-", "-")
 			}
 			row = append(row, text.Count(p.GetLoadedTasks()), text.Count(p.GetWaitingPolls()))
+			if p.GetUnavailable() != "" {
+				row = append(row[:1], slices.Repeat([]string{"?"}, len(row)-1)...)
+			}
 			if placed {
 				row = append(row, cmp.Or(p.GetNode(), "-"), cmp.Or(p.GetReplicaSet(), "-"), bucketText(p.GetBucket()))
 			}

@@ -70,6 +70,7 @@ type loadView struct {
 }
 
 type partitionView struct {
+	Unavailable  string     `json:"unavailable,omitempty"`
 	Partition    int32      `json:"partition"`
 	Counts       countsView `json:"counts"`
 	RangeID      int64      `json:"range_id"`
@@ -87,6 +88,7 @@ type partitionView struct {
 }
 
 type descriptionView struct {
+	SettingsUnavailable string `json:"settings_unavailable,omitempty"`
 	queueView
 	Stats      statsView          `json:"stats"`
 	Priorities []priorityView     `json:"priorities"`
@@ -157,6 +159,8 @@ func viewDescription(d *v1.DescribeQueueResponse) descriptionView {
 		Partitions: []partitionView{},
 		Settings:   viewConfig(d.GetSettings()),
 		Outgoing:   d.GetOutgoing(),
+
+		SettingsUnavailable: d.GetSettingsUnavailable(),
 	}
 	v.Counts = new(viewCounts(d.GetCounts()))
 	if k := d.GetKept(); k != nil {
@@ -167,7 +171,7 @@ func viewDescription(d *v1.DescribeQueueResponse) descriptionView {
 		w := partitionView{
 			Partition: p.GetPartition(), Counts: viewCounts(p.GetCounts()), RangeID: p.GetRangeId(),
 			LoadedTasks: p.GetLoadedTasks(), WaitingPolls: p.GetWaitingPolls(), Loaded: p.GetLoaded(), Failure: p.GetFailure(), Node: p.GetNode(),
-			ReplicaSet: p.GetReplicaSet(), Bucket: p.GetBucket(),
+			ReplicaSet: p.GetReplicaSet(), Bucket: p.GetBucket(), Unavailable: p.GetUnavailable(),
 		}
 		if p.GetLoaded() {
 			w.Stats, w.Priorities, w.Pollers = new(viewStats(p.GetStats())), viewPriorities(p.GetPriorities()), viewPollers(p.GetPollers())

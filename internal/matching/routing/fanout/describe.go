@@ -28,10 +28,14 @@ import (
 
 // describePartitions asks all partitions of a queue how they are; those that are not
 // in memory are read from the store. The root is loaded.
-func (q *Queues) describePartitions(ctx context.Context, row *v1.StoredQueue, workers bool) ([]*v1.DescribePartitionResponse, error) {
+func (q *Queues) describePartitions(ctx context.Context, row *v1.StoredQueue, req *v1.DescribeQueueRequest) ([]*v1.DescribePartitionResponse, error) {
 	all := make([]*v1.DescribePartitionResponse, queuerow.CountsOf(row).GetRead())
 	err := q.each(ctx, int32(len(all)), func(ctx context.Context, n int32) (err error) {
-		all[n], err = q.describePartition(ctx, row, n, n == 0, workers)
+		if req.GetAllowPartial() {
+			all[n], err = q.describeIfUp(ctx, row, n, n == 0, req.GetIncludeWorkers())
+		} else {
+			all[n], err = q.describePartition(ctx, row, n, n == 0, req.GetIncludeWorkers())
+		}
 		return err
 	})
 	return all, err
@@ -73,25 +77,16 @@ func (q *Queues) countTasks(ctx context.Context, queues ...*v1.StoredQueue) ([]*
 // DescribeQueue tells a queue's condition; see QueueService.
 func (q *Queues) DescribeQueue(ctx context.Context, req *v1.DescribeQueueRequest) (*v1.DescribeQueueResponse, error) {
 	row, err := q.GetRow(ctx, req.GetNamespace(), req.GetQueue())
+	if req.GetAllowPartial() && isOutage(err) {
+		return q.describeWithoutRow(ctx, req, err)
+	} else if err != nil {
+		return nil, err
+	}
+	all, err := q.describePartitions(ctx, row, req)
 	if err != nil {
 		return nil, err
 	}
-	all, err := q.describePartitions(ctx, row, req.GetIncludeWorkers())
-	if err != nil {
-		return nil, err
-	}
-	resp := &v1.DescribeQueueResponse{Queue: q.public(row), Counts: mergeCounts(all), Stats: mergeStats(all), Pollers: mergePollers(all)}
-	for _, d := range all {
-		if n, ok := routing.Parent(d.GetPartition().GetPartition()); ok && d.GetPartition() != nil {
-			d.Partition.Parent = &n
-		}
-		resp.Partitions = append(resp.Partitions, d.GetPartition())
-		if k := d.GetPartition().GetKept(); k != nil {
-			resp.Kept = &v1.KeptCounts{Tasks: resp.Kept.GetTasks() + k.Tasks, CompletedBytes: resp.Kept.GetCompletedBytes() + k.CompletedBytes}
-		}
-	}
-	resp.Priorities = mergePriorities(all)
-	resp.Scaling = all[0].GetScaling()
+	resp := q.sumUp(ctx, row, all)
 	resp.Settings = inForce(resp.GetQueue().GetConfig())
 	if d := q.keepCompletedOf(resp.Settings); d > 0 {
 		resp.Settings.KeepCompleted = durationpb.New(d)
@@ -106,18 +101,10 @@ func (q *Queues) DescribeQueue(ctx context.Context, req *v1.DescribeQueueRequest
 	}
 	resp.Settings.Partitions = resp.GetQueue().GetWritePartitions()
 	resp.LastChange = row.GetLastChange()
-	// Names of nodes belong to the state of the cluster, which not every reader of a queue may see.
-	names, _ := q.peers.(OwnerNamer)
 	var backlogs []routing.Partition
 	for _, p := range resp.Partitions {
-		id := routing.Partition{Namespace: row.GetNamespace(), Queue: row.GetName(), Number: p.GetPartition()}
-		if p != nil && names != nil && access.Viewer(ctx).Has(access.Operate) {
-			p.Node = names.OwnerName(id)
-			p.ReplicaSet = q.replicaSetOf(id)
-			p.Bucket = new(uint32(q.BucketOf(id)))
-		}
 		if p.GetCounts().GetReady() > 0 {
-			backlogs = append(backlogs, id)
+			backlogs = append(backlogs, routing.Partition{Namespace: row.GetNamespace(), Queue: row.GetName(), Number: p.GetPartition()})
 		}
 	}
 	if req.GetIncludeFairnessKeys() {
@@ -126,11 +113,39 @@ func (q *Queues) DescribeQueue(ctx context.Context, req *v1.DescribeQueueRequest
 		}
 	}
 	if req.GetIncludeOutgoing() {
-		if resp.Outgoing, err = q.outgoing(ctx, row); err != nil {
+		if resp.Outgoing, err = q.outgoing(ctx, row); err != nil && !(req.GetAllowPartial() && isOutage(err)) {
 			return nil, err
 		}
 	}
 	return resp, nil
+}
+
+// sumUp returns what follows from the descriptions of the partitions.
+func (q *Queues) sumUp(ctx context.Context, row *v1.StoredQueue, all []*v1.DescribePartitionResponse) *v1.DescribeQueueResponse {
+	resp := &v1.DescribeQueueResponse{Queue: q.public(row), Counts: mergeCounts(all), Stats: mergeStats(all), Pollers: mergePollers(all),
+		Priorities: mergePriorities(all), Scaling: all[0].GetScaling()}
+	// Names of nodes belong to the state of the cluster, which not every reader of a queue may see.
+	names, _ := q.peers.(OwnerNamer)
+	for _, d := range all {
+		p := d.GetPartition()
+		resp.Partitions = append(resp.Partitions, p)
+		if p == nil {
+			continue
+		}
+		if n, ok := routing.Parent(p.GetPartition()); ok {
+			p.Parent = &n
+		}
+		if k := p.GetKept(); k != nil {
+			resp.Kept = &v1.KeptCounts{Tasks: resp.Kept.GetTasks() + k.Tasks, CompletedBytes: resp.Kept.GetCompletedBytes() + k.CompletedBytes}
+		}
+		if names != nil && access.Viewer(ctx).Has(access.Operate) {
+			id := routing.Partition{Namespace: row.GetNamespace(), Queue: row.GetName(), Number: p.GetPartition()}
+			p.Node = names.OwnerName(id)
+			p.ReplicaSet = q.replicaSetOf(id)
+			p.Bucket = new(uint32(q.BucketOf(id)))
+		}
+	}
+	return resp
 }
 
 // replicaSetOf returns the name of the replica set that stores a partition, or nil if it is not known.
