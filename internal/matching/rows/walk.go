@@ -333,6 +333,7 @@ func (w *walker) kept() error {
 		}
 		w.entry = Entry{w: w, row: value, haveState: true, haveHead: !k.Whole()}
 		w.entry.setKept(&k)
+		w.entry.void = w.entry.Ended != EndingNone // The lists of ended tasks have the others.
 		return w.offer(sectionKept, key[8:])
 	})
 }
@@ -392,15 +393,23 @@ func (e *Entry) beginEnded(w *walker, id routing.TaskID, seq uint64) error {
 	err = e.setEnded(value)
 	// The id may belong to a later task by now. Merged adds are in the lists too, but have never been tasks.
 	e.void = e.Seq != seq || e.Ended == EndingMerged
-	if err != nil || e.void || !w.Kept || w.m.Kept.Tasks == 0 {
+	return err
+}
+
+// ReadKept adds what is kept of a task that the walk has found in the lists of ended tasks.
+func (e *Entry) ReadKept() error {
+	if !e.Gone || e.Kept != nil || e.w.m.Kept.Tasks == 0 {
+		return nil
+	}
+	bare := *e
+	bare.row = bytes.Clone(e.row) // It does not survive the next read.
+	found, err := e.readKept()
+	if err != nil || !found || !e.Kept.Whole() {
+		*e = bare
 		return err
 	}
-	// A kept task is visited with the other kept ones. The value does not survive the read.
-	w.timer = append(w.timer[:0], value...)
-	e.row = w.timer
-	w.key = appendSeqKey(w.key[:0], w.m.UID, seq)
-	_, e.void, err = w.get(SpaceKept)
-	return err
+	e.haveHead = false
+	return e.ReadHead()
 }
 
 func (f *Found) setEnded(value []byte) error {

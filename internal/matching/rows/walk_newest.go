@@ -68,6 +68,16 @@ func (walk Walk) RunNewest(v View, m *Meta, part Part, seq uint64, visit func(*E
 	return w.Progress, cmp.Or(err, w.err)
 }
 
+// LongBacklog reports whether there may be fresh tasks that PartTail leaves out.
+func (m *Meta) LongBacklog() bool {
+	return m.Counts.Fresh > 0 && (m.Counts.Fresh+m.Counts.Leased >= tailTasks || m.Bytes >= tailBytes)
+}
+
+// Behind returns where a reverse walk goes on after a fresh task.
+func (e *Entry) Behind() Cursor {
+	return append(Cursor{sectionFresh}, e.Loc.AppendBodyKey(nil, 0, e.Seq)[8:]...)
+}
+
 // scanTail calls fn for the tail of a priority. It returns the first key of the tail, or nil if there is nothing before that.
 func (w *walker) scanTail(priority uint8, fn func(Position)) (start []byte, err error) {
 	p := &w.m.Priorities[priority]

@@ -50,8 +50,9 @@ are printed as they are found, up to --limit. A summary goes to standard error.
 Without QUEUE, this is "task search": all queues and states, the newest first.
 
 A task that has ended is remembered for 10 minutes, with only its ID, state and
-creation time. With --keep-completed of "add" or of its queue, it is kept
-whole, and the filters apply to it.`,
+creation time. With --keep-completed of "add" or of its queue, it is shown
+whole, and a completed one stays in the list and meets all filters.
+"task search" covers all kept tasks.`,
 		Example: `  switchyard task list thumbnails --state retrying,dead
   switchyard task list thumbnails --kind resize --header customer=acme --older-than 1h
   switchyard task list mails --state completed --payload-contains ann@example.com
@@ -156,7 +157,7 @@ func (l *taskList) run(ctx context.Context, a *cli.App, conn *cli.Conn, req *v1.
 	}
 	// Otherwise "has this batch run?" would always read as no.
 	if err == nil && l.filter.missesEnded() {
-		fmt.Fprintln(a.Stderr, "Ended tasks were not searched unless they are kept, as with --keep-completed.")
+		fmt.Fprintln(a.Stderr, "Ended tasks were not searched unless they are completed and kept, as with --keep-completed. \"task search\" covers all kept tasks.")
 	}
 	if f := req.GetFilter(); err == nil && len(f.GetStates()) == 0 && (f.GetPayloadContains() != "" || l.matched.Load() == 0 && l.filter.Given()) {
 		fmt.Fprintln(a.Stderr, "Completed tasks were not searched; add --state completed or --state all for those that are kept.")

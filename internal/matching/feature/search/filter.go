@@ -86,7 +86,7 @@ func (f *Filter) sources() rows.Sources {
 		Dead:      s.Has(Dead),
 		Held:      s.Has(Held),
 		Ended:     s&Ended != 0 && !f.needsTask(),
-		Kept:      s&Ended != 0 && !f.needsError() && f.Step == "",
+		Kept:      s.Has(Completed) && !f.needsError() && f.Step == "",
 	}
 }
 

@@ -21,7 +21,13 @@ type Item struct {
 	// Unreadable says that this is its verdict. Such a task takes its turn like a match, because a step reads further than a
 	// page goes, and only so is it counted on exactly one page. It is not among the Fields.
 	Unreadable bool
+	// Behind is where PartFront goes on after the task, and empty in other parts. It is not among the Fields.
+	Behind string
 }
+
+// PartFront has the fresh tasks that rows.PartTail leaves out, and is walked as it is stored. That is the order of the adds unless
+// fairness or priorities change it, so it continues the tail. It has a cursor of its own, and lists each task in any order.
+const PartFront = rows.Parts
 
 // missed reports whether the item only says how far the step has come.
 func (it *Item) missed() bool { return it.Match == "" && !it.Unreadable }
@@ -75,9 +81,12 @@ type Source struct {
 	Before   uint64
 	NotAfter int64
 
+	// Front is where PartFront continues.
+	Front string
+
 	at    int64 // of the next item, or an upper bound while a part has to be read
-	items [rows.Parts][]Item
-	done  [rows.Parts]bool
+	items [PartFront + 1][]Item
+	done  [PartFront + 1]bool
 }
 
 // Skip says that a part is empty.
@@ -90,7 +99,7 @@ func (s *Source) unread() (rows.Part, bool) {
 			return part, true
 		}
 	}
-	return 0, false
+	return PartFront, len(s.items[rows.PartTail])+len(s.items[PartFront]) == 0 && !s.done[PartFront]
 }
 
 // peek returns the next item, whose Seq is 0 if there is none. Of a task that has gone on between two reads, the later state counts.
@@ -107,10 +116,11 @@ func (s *Source) take() Item {
 	next := s.peek()
 	for part, items := range s.items {
 		if len(items) > 0 && items[0].Seq == next.Seq {
+			s.Front = cmp.Or(items[0].Behind, s.Front)
 			s.items[part] = items[1:]
 		}
 	}
-	s.Before = next.Seq
+	s.Before = min(s.Before, next.Seq)
 	return next
 }
 
@@ -123,7 +133,7 @@ func (s *Source) skipMisses() {
 			return
 		}
 		s.take()
-		if next.AddedAt <= s.NotAfter {
+		if next.AddedAt <= s.NotAfter && next.Behind == "" {
 			s.NotAfter = rows.Never
 		}
 	}
@@ -191,10 +201,12 @@ func (m *Merge) Take() Item {
 	s := m.sources[0]
 	item := s.take()
 	m.reorder()
-	if item.AddedAt > s.NotAfter {
-		return Item{}
+	if item.Behind == "" {
+		if item.AddedAt > s.NotAfter {
+			return Item{}
+		}
+		s.NotAfter = rows.Never
 	}
-	s.NotAfter = rows.Never
 	if item.AddedAt < m.place.At || (item.AddedAt == m.place.At && s.UID < m.place.UID) {
 		m.place = Place{At: item.AddedAt, UID: s.UID}
 	}

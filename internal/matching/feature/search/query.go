@@ -28,8 +28,10 @@ func NewQuery(f Filter, text string, readsPayloads bool, m *rows.Meta) *Query {
 
 // Sources returns where matches can be.
 func (q *Query) Sources() rows.Sources {
-	s := q.filter.sources()
+	f := &q.filter
+	s := f.sources()
 	s.Ended = false
+	s.Kept = f.states()&Ended != 0 && !f.needsError() && f.Step == ""
 	return s
 }
 

@@ -90,3 +90,28 @@ func TestSearchTasks_reachesTheFrontOfALongBacklog(t *testing.T) {
 		require.Equal(f, want, matchingtest.ListedIDs(searchAll(f, &v1.SearchTasksRequest{PageSize: 300}, nil)))
 	})
 }
+
+func TestSearchTasks_mergesLongBacklogsWithOlderTasks(t *testing.T) {
+	for _, tenants := range []int{0, 3} {
+		matchingtest.WithEnds(t, matchingtest.Keeping(2), func(f *matchingtest.Fixture) {
+			var want []string
+			for round := range 24 {
+				time.Sleep(time.Second)
+				specs := matchingtest.PlainSpecs(250)
+				for _, s := range specs {
+					want = append(want, s.Id)
+					if tenants > 0 {
+						s.FairnessKey = fmt.Sprint(round * tenants / 24)
+					}
+				}
+				f.Add("q", specs...)
+			}
+			for range 4 {
+				f.Complete("q", f.Poll("q", 50, time.Second, time.Hour)...)
+			}
+			got := searchAll(f, &v1.SearchTasksRequest{PageSize: 170}, nil)
+			require.Equal(f, slices.Sorted(slices.Values(want)), slices.Sorted(slices.Values(matchingtest.ListedIDs(got))))
+			require.True(f, tenants > 0 || slices.IsSortedFunc(got, newestFirst))
+		})
+	}
+}

@@ -41,6 +41,9 @@ func (s *Step) Run(v rows.View, m *rows.Meta, found func(*rows.Entry) (bool, err
 		case err != nil:
 			return true, err
 		case verdict == Match:
+			if err := e.ReadKept(); err != nil {
+				return true, err
+			}
 			return found(e)
 		case verdict == Unreadable && s.Unreadable != nil:
 			s.Unreadable(e)

@@ -1,6 +1,7 @@
 package warnings
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -12,9 +13,10 @@ import (
 
 // Facts are what the rules need to know beyond the settings.
 type Facts struct {
-	// Retry and KeepCompleted are the server's defaults.
+	// Retry, KeepCompleted and Partitions are the server's defaults.
 	Retry         rows.RetryPolicy
 	KeepCompleted time.Duration
+	Partitions    int32
 	// Scaled says that scaling has taken over the partitions. It has then set their number, if the user had not.
 	Scaled bool
 	// Changed has the paths of the settings that were changed last.
@@ -50,6 +52,7 @@ func OfQueue(c *v1.QueueConfig, facts Facts) []*v1.SettingWarning {
 	l.retention(c, facts)
 	l.scaling(c)
 	l.partitions(c, facts)
+	l.backlogCap(c, facts)
 	return l
 }
 
@@ -109,7 +112,6 @@ func (l *list) retention(c *v1.QueueConfig, facts Facts) {
 	}
 }
 
-// scaling leaves out backlog_cap, which works in every mode.
 func (l *list) scaling(c *v1.QueueConfig) {
 	s := c.Scaling
 	if s == nil {
@@ -131,7 +133,7 @@ func (l *list) scaling(c *v1.QueueConfig) {
 	bounds := scalingBounds(s)
 	switch {
 	case off:
-		set["fixed_partitions"] = s.FixedPartitions > 0
+		set["fixed_partitions"] = s.FixedPartitions > 0 && s.BacklogCap == 0
 		each("while scaling is off", set)
 	case s.FixedPartitions > 0:
 		each("with scaling.fixed_partitions", set)
@@ -141,6 +143,20 @@ func (l *list) scaling(c *v1.QueueConfig) {
 		l.add("scaling.up", "also turns off the default of scaling.down, so a lower rate removes no partitions; set both")
 	case len(s.Down) > 0 && len(s.Up) == 0:
 		l.add("scaling.down", "also turns off the default of scaling.up, so a higher rate adds no partitions; set both")
+	}
+}
+
+func (l *list) backlogCap(c *v1.QueueConfig, facts Facts) {
+	s := c.Scaling
+	byUser := !facts.Scaled || slices.Contains(facts.Changed, "partitions")
+	switch {
+	case s.GetBacklogCap() == 0 || s.Mode == v1.QueueScaling_MODE_ON:
+	case s.Mode == v1.QueueScaling_MODE_SHADOW:
+		l.add("scaling.backlog_cap", "has no effect in shadow mode; it works with scaling on or off")
+	case cmp.Or(s.FixedPartitions, c.Partitions, facts.Partitions) == 1:
+		l.add("scaling.backlog_cap", "has no effect with a single partition")
+	case s.FixedPartitions > 0 && c.Partitions > 0 && c.Partitions != s.FixedPartitions && byUser:
+		l.add("partitions", "has no effect with scaling.fixed_partitions and scaling.backlog_cap")
 	}
 }
 

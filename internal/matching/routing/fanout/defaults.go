@@ -46,7 +46,8 @@ func (q *Queues) withScalersPartitions(c *v1.QueueConfig, row *v1.StoredQueue) *
 
 // warnings says which settings would have no effect in the queue of a row, which may be nil. changed has the paths of the latest ones.
 func (q *Queues) warnings(c *v1.QueueConfig, row *v1.StoredQueue, changed []string) []*v1.SettingWarning {
-	return warnings.OfQueue(c, warnings.Facts{Retry: partition.DefaultSettings().Retry, KeepCompleted: q.keep, Scaled: queuerow.Managed(row), Changed: changed})
+	return warnings.OfQueue(c, warnings.Facts{Retry: partition.DefaultSettings().Retry, KeepCompleted: q.keep, Partitions: int32(q.partitions),
+		Scaled: queuerow.Managed(row), Changed: changed})
 }
 
 func (q *Queues) warningTexts(row *v1.StoredQueue) []string {

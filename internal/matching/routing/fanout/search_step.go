@@ -28,9 +28,6 @@ const fnSearch = "matching.search"
 // feature.FullSearch and feature.UnreadablePayloads.
 const fnSearchFull = "matching.search_full"
 
-// partFront stands for the fresh tasks that rows.PartTail leaves out. They are walked as they are stored.
-const partFront = rows.Parts
-
 // searchStepBytes bounds the items of a step.
 const searchStepBytes = 64 << 10
 
@@ -45,7 +42,7 @@ type searchArgs struct {
 	part                    rows.Part
 	before                  uint64 // as in search.Source
 	notAfter                int64  // as in search.Source
-	cursor                  string // in partFront
+	cursor                  string // in search.PartFront
 	matches                 int32  // at most
 
 	// full selects the form of fnSearchFull, which alone has failedWith.
@@ -66,7 +63,7 @@ func (a *searchArgs) Fields() []any {
 type searchResult struct {
 	done            bool
 	scanned, effort int64
-	cursor          string // in partFront
+	cursor          string // in search.PartFront
 	items           string // each with its length
 }
 
@@ -77,7 +74,7 @@ func (r *searchResult) Fields() []any {
 // countingItem is the form in which fnSearchFull returns an item.
 type countingItem struct{ *search.Item }
 
-func (it countingItem) Fields() []any { return append(it.Item.Fields(), &it.Unreadable) }
+func (it countingItem) Fields() []any { return append(it.Item.Fields(), &it.Unreadable, &it.Behind) }
 
 func itemRecord(item *search.Item, counting bool) rows.Record {
 	if counting {
@@ -157,7 +154,7 @@ func runSearchStep(v *storage.View, encoded []byte, full bool) ([]byte, error) {
 
 func (s *searchStep) walk(m *rows.Meta) (rows.Progress, error) {
 	w := rows.Walk{Sources: s.query.Sources(), MaxTasks: math.MaxInt, MaxEffort: search.StepEffort, Reverse: true}
-	if s.part == partFront {
+	if s.part == search.PartFront {
 		w.Sources = rows.Sources{Fresh: true}
 		w.SkipTail = true
 		w.From = rows.Cursor(s.cursor)
@@ -180,13 +177,16 @@ func (s *searchStep) visit(e *rows.Entry) (bool, error) {
 	if err := e.ReadHead(); err != nil {
 		return false, err
 	}
-	if s.part != partFront && e.AddedAt < s.addedFrom-clockSkew {
+	if s.part != search.PartFront && e.AddedAt < s.addedFrom-clockSkew {
 		s.tooOld = true
 		return false, nil
 	}
 	s.last = search.Item{Seq: e.Seq, AddedAt: e.AddedAt}
-	if s.part == partFront && e.AddedAt > s.notAfter {
-		return true, nil
+	if s.part == search.PartFront {
+		s.last.Behind = string(e.Behind())
+		if e.AddedAt > s.notAfter {
+			return true, nil
+		}
 	}
 	verdict, err := s.judge(e)
 	if verdict == search.Unreadable && s.full {

@@ -3,6 +3,7 @@ package fanout
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"fmt"
 	"maps"
 	"slices"
@@ -28,14 +29,46 @@ type searchToken struct {
 	search.Place
 	// newest is when the last task was added before the first page.
 	newest int64
-	// inFronts says that the merge is over. The list goes on with the partFront of each partition, by uid.
+	// inFronts says that the merge is over. The list goes on with what is left of the search.PartFront of each partition, by uid.
 	inFronts    bool
 	frontUID    uint64
 	frontCursor string
+	// merged says how far the merge has come in some fronts. It is encoded only with full, since older nodes do not know it.
+	merged frontCursors
+	full   bool
 }
 
 func (t *searchToken) Fields() []any {
-	return []any{&t.Place, &t.newest, &t.inFronts, &t.frontUID, &t.frontCursor}
+	fields := []any{&t.Place, &t.newest, &t.inFronts, &t.frontUID, &t.frontCursor}
+	if t.full {
+		return append(fields, (*string)(&t.merged))
+	}
+	return fields
+}
+
+// mergedFronts is how many fronts take part in the merge, since a token is part of a URL.
+const mergedFronts = 32
+
+// frontCursors is a list of uid 8 | length 1 | cursor.
+type frontCursors string
+
+func (c frontCursors) decode() map[uint64]string {
+	all := map[uint64]string{}
+	for r := (rows.Reader{Rest: []byte(c)}); len(r.Rest) > 0 && !r.Bad; {
+		uid := r.U64()
+		all[uid] = string(r.Bytes(int(r.Byte())))
+	}
+	return all
+}
+
+func encodeFronts(all map[uint64]string) frontCursors {
+	var b []byte
+	for _, uid := range slices.Sorted(maps.Keys(all)) {
+		if cursor := all[uid]; cursor != "" {
+			b = append(append(binary.BigEndian.AppendUint64(b, uid), byte(len(cursor))), cursor...)
+		}
+	}
+	return frontCursors(b)
 }
 
 // firstMatches is how many matches a partition is first asked for. Most partitions add little to a page, so it doubles from there.
@@ -63,6 +96,7 @@ type taskSearch struct {
 	bytes      int // of resp
 	partitions map[uint64]*searchedPartition
 	sources    []*search.Source
+	fronts     map[uint64]string // the cursors of those in the merge, by uid
 }
 
 // SearchTasks lists the newest tasks that match; see TaskService.
@@ -79,9 +113,11 @@ func (q *Queues) SearchTasks(ctx context.Context, req *v1.SearchTasksRequest) (*
 	}
 	// The frontend has refused these if the level is too low. Ignoring them would list other tasks.
 	s.full = q.level.Level() >= feature.Sixth || req.FailedWith != nil || req.GetFilter().GetNoChildren()
+	s.token.full = s.full
 	if b, err := readPageToken(req.GetPageToken(), list); err != nil || (b != nil && rows.Decode(b, &s.token) != nil) {
 		return nil, errPageToken
 	}
+	s.fronts = s.token.merged.decode()
 	if err := s.open(ctx); err != nil {
 		return nil, err
 	}
@@ -157,6 +193,13 @@ func (s *taskSearch) openPartition(ctx context.Context, row *v1.StoredQueue, id 
 			source.Skip(part)
 		}
 	}
+	cursor, begun := s.fronts[m.UID]
+	if p.hasFresh && (begun || (s.full && m.LongBacklog() && len(s.fronts) < mergedFronts)) {
+		s.fronts[m.UID] = cursor
+		source.Front = cursor
+	} else {
+		source.Skip(search.PartFront)
+	}
 	s.resp.Total += tasks
 	if s.req.GetPageToken() == "" {
 		s.token.newest = max(s.token.newest, m.LastAdded)
@@ -204,6 +247,10 @@ func (s *taskSearch) merge(ctx context.Context) error {
 		p.args.part = part
 		p.args.before = source.Before
 		p.args.notAfter = source.NotAfter
+		if part == search.PartFront {
+			p.args.notAfter = s.token.newest
+			p.args.cursor = source.Front
+		}
 		res, items, err := s.step(ctx, p)
 		if err != nil {
 			return err
@@ -214,6 +261,12 @@ func (s *taskSearch) merge(ctx context.Context) error {
 		}
 	}
 	s.token.Place = m.Place()
+	for _, source := range s.sources {
+		if source.Front != "" {
+			s.fronts[source.UID] = source.Front
+		}
+	}
+	s.token.merged = encodeFronts(s.fronts)
 	s.token.inFronts = m.Done()
 	return nil
 }
@@ -229,9 +282,9 @@ func (s *taskSearch) listFronts(ctx context.Context) (bool, error) {
 		}
 		if uid > t.frontUID {
 			t.frontUID = uid
-			t.frontCursor = ""
+			t.frontCursor = s.fronts[uid]
 		}
-		p.args.part = partFront
+		p.args.part = search.PartFront
 		p.args.notAfter = t.newest
 		for done := false; !done; advanced = true {
 			if advanced && time.Now().After(s.until) {
