@@ -2,19 +2,17 @@ package httpclient
 
 import (
 	"context"
-	"encoding/binary"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"net/netip"
 	"net/url"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/miekg/dns"
 	"github.com/stretchr/testify/require"
-	"golang.org/x/net/dns/dnsmessage"
 
 	"github.com/switchyard-dev/switchyard/balance"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
@@ -33,33 +31,26 @@ func (z *zone) set(addresses ...string) {
 	z.addresses = addresses
 }
 
-func (z *zone) serve(conn net.Conn) {
+func (z *zone) serve(pipe net.Conn) {
+	conn := &dns.Conn{Conn: pipe}
 	defer conn.Close()
-	var size uint16
-	if binary.Read(conn, binary.BigEndian, &size) != nil {
-		return
-	}
-	query, _ := io.ReadAll(io.LimitReader(conn, int64(size)))
-	var m dnsmessage.Message
-	if m.Unpack(query) != nil {
+	query, err := conn.ReadMsg()
+	if err != nil {
 		return
 	}
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	m.Response = true
+	m := new(dns.Msg).SetReply(query)
 	m.Authoritative = true
 	if len(z.addresses) == 0 {
-		m.RCode = dnsmessage.RCodeNameError
+		m.Rcode = dns.RcodeNameError
 	}
 	for _, a := range z.addresses {
-		if q := m.Questions[0]; q.Type == dnsmessage.TypeA {
-			m.Answers = append(m.Answers, dnsmessage.Resource{
-				Header: dnsmessage.ResourceHeader{Name: q.Name, Class: q.Class}, Body: &dnsmessage.AResource{A: netip.MustParseAddr(a).As4()},
-			})
+		if q := query.Question[0]; q.Qtype == dns.TypeA {
+			m.Answer = append(m.Answer, &dns.A{Hdr: dns.RR_Header{Name: q.Name, Rrtype: q.Qtype, Class: q.Qclass}, A: net.ParseIP(a)})
 		}
 	}
-	answer, _ := m.Pack()
-	_, _ = conn.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(answer))), answer...))
+	_ = conn.WriteMsg(m)
 }
 
 // newZone starts servers with a certificate for *.example.com, which answer with their addresses.
