@@ -37,6 +37,7 @@ func newQueueDescribeCommand(a *cli.App) *cobra.Command {
 				if a.JSON() {
 					return cmp.Or(a.PrintJSON(viewDescription(resp)), incomplete(resp))
 				}
+				defer warnOfSettings(a, resp.GetQueue())
 				if partly := incomplete(resp); partly != nil {
 					return cmp.Or(printDescription(a, resp), partly)
 				}
