@@ -65,7 +65,7 @@ var settings = []setting{
 	{flag: "backlog-base", path: "scaling.backlog_base", label: "Backlog base", usage: "scaling: add a partition for each one whose backlog exceeds this"},
 	{flag: "backlog-reset", path: "scaling.backlog_reset", label: "Backlog reset",
 		usage: "scaling: remove an added partition when the backlog falls below this (default half of --backlog-base)"},
-	{flag: "backlog-cap", path: "scaling.backlog_cap", label: "Backlog cap", usage: "scaling: send new tasks to other partitions above this backlog, and poll by backlog"},
+	{flag: "backlog-cap", path: "scaling.backlog_cap", label: "Backlog cap", usage: "send new tasks to other partitions from this backlog on, and poll by backlog"},
 
 	{flag: "rate-limit", path: "rate_limit", label: "Rate limit", parser: parseRateLimit,
 		show:  func(c *v1.QueueConfig) []string { return lineIf(c.RateLimit != nil, text.PerSecond(c.GetRateLimit())) },
