@@ -45,6 +45,22 @@ def wait_for(file):
         time.sleep(0.02)
 
 
+@app.batch_task(size=4, wait=3600, max_attempts=1, retry_singly=True)
+def singly(items):
+    if len(items) > 1 or items[0].payload == "bad":
+        raise ValueError("a bad row")
+    if items[0].payload == "hang":
+        wait_for("never")
+    return [items[0].payload]
+
+
+@app.batch_task(size=4, wait=3600, max_attempts=1, retry_singly=True)
+async def singly_async(items):
+    if len(items) == 1 and items[0].payload == "hang":
+        await asyncio.sleep(3600)
+    return singly.fn(items)
+
+
 def put(name, data):
     if b"y" in data:
         wait_for("writable")

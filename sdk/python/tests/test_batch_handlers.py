@@ -240,3 +240,35 @@ def test_a_worker_warns_once_of_what_undoes_a_batch_handler(yard, tmp_path, even
     assert log.read_text().count("tasks of undeclared have one attempt") == 1
     assert log.read_text().count("wait of undeclared") == 1
     assert "of split" not in log.read_text()
+
+
+@pytest.mark.parametrize("task", [batches.singly, batches.singly_async], ids=["function", "coroutine"])
+def test_a_single_call_that_hangs_holds_up_no_earlier_outcome(yard, tmp_path, eventually, task):
+    done, bad, hung, last = batches.app.add_many(map(task.prepare, ["done", "bad", "hang", "last"]))
+    yard.start_worker("batches:app", *batches.FLAGS, "--stop-timeout=0", cwd=tmp_path)
+    assert done.result(120) == "done"
+    eventually(lambda: bad.info().state == "dead")
+    assert "a bad row" in bad.info().last_error
+    assert [hung.info().state, last.info().state] == ["leased"] * 2
+
+
+def test_middleware_is_left_in_reverse_order_around_single_calls(app, yard):
+    stack = []
+    calls = []
+
+    @app.middleware
+    def bind(job):
+        stack.append(job.id)
+        try:
+            yield
+        finally:
+            calls.append(stack.pop() == job.id)
+
+    @app.batch_task(retry_singly=True, max_attempts=1)
+    def insert(items):
+        calls.append([item.payload for item in items])
+        return [1 / item.payload for item in items]
+
+    app.add_many(map(insert.prepare, [1, 0, 2]))
+    yard.drain(app, allow_dead=True)
+    assert calls == [[1, 0, 2], [1], True, [0], True, [2], True]

@@ -37,9 +37,7 @@ async def execute_batch_async(
 
     async def run(ready: list[Job], finish: Report) -> None:
         for group in _groups(ready):
-            outcomes = await _Call(task, group, result_bytes, context).execute(blocking)
-            for job in group:
-                finish(job, outcomes[job])
+            await _Call(task, group, result_bytes, context).execute(blocking, finish)
 
     for job in jobs:
         job._task.journal = None
@@ -61,7 +59,7 @@ def _groups(jobs: list[Job]) -> list[list[Job]]:
 
 
 class _Call:
-    """After `enter`, each job has either an outcome or a paused attempt. After `leave`, all have an outcome."""
+    """After `enter`, each job has either an outcome or a paused attempt. `leave` gives those an outcome too."""
 
     def __init__(self, task: Task[..., Any], jobs: list[Job], result_bytes: int, context: NewContext) -> None:
         assert task._batching
@@ -71,8 +69,9 @@ class _Call:
         self._result_bytes = result_bytes
         self._new_context = context
         self._outcomes: dict[Job, Outcome] = {}
-        self._paused: list[tuple[contextvars.Context, Generator[BatchItem[Any], object]]] = []
+        self._paused: dict[Job, tuple[contextvars.Context, Generator[BatchItem[Any], object]]] = {}
         self._stack = contextlib.ExitStack()
+        self._thread: ThreadPoolExecutor | None = None
 
     @contextlib.contextmanager
     def scope(self) -> Iterator[None]:
@@ -80,19 +79,36 @@ class _Call:
         with scope(self._jobs[0]) if scope else contextlib.nullcontext():
             yield
 
-    async def execute(self, blocking: bool) -> dict[Job, Outcome]:
-        if not blocking:
-            self.leave(await self.run_async(self.enter()))
-        elif self._task.app.middlewares:
+    async def execute(self, blocking: bool, finish: Report) -> None:
+        if blocking and self._task.app.middlewares:
             # The function must not see what one task's middleware binds to a thread. If that were a transaction, the
             # failure of this task would roll back the work of those that complete.
-            with ThreadPoolExecutor(1, "switchyard-middleware") as thread:
-                items = thread.submit(self.enter).result()
-                results = self.run(items, scoped=True)
-                thread.submit(_threads.with_cleanup, self.leave, results).result()
+            with ThreadPoolExecutor(1, "switchyard-middleware") as self._thread:
+                await self._run(blocking, finish)
         else:
-            self.leave(self.run(self.enter()))
-        return self._outcomes
+            await self._run(blocking, finish)
+        self._report(finish)
+
+    async def _run(self, blocking: bool, finish: Report) -> None:
+        items = self._in_middleware(self.enter)
+        results = await self._call(items, blocking)
+        if results is not None:
+            self._in_middleware(self.leave, {item.job: result for item, result in zip(items, results, strict=True)})
+            return
+        for item in items:  # Each is reported at once, since a later call may hang or use up the timeout.
+            self._report(finish)
+            cancelled = _cancellation(item)
+            results = [cancelled] if cancelled else await self._call((item,), blocking)
+            assert results
+            self._in_middleware(self.leave, {item.job: results[0]})
+
+    def _in_middleware[R](self, function: Callable[..., R], *args: object) -> R:
+        return self._thread.submit(function, *args).result() if self._thread else function(*args)
+
+    def _report(self, finish: Report) -> None:
+        for job in self._jobs if self._outcomes else ():
+            if job in self._outcomes:
+                finish(job, self._outcomes.pop(job))
 
     def enter(self) -> Items:
         try:
@@ -100,32 +116,28 @@ class _Call:
         except Exception as error:
             self._outcomes = {job: execute.raised(job, error) for job in self._jobs}
         items = []
-        for job in self._jobs:
+        # Middleware is left in the reverse order, which must be that of the single calls.
+        order = -1 if self._batching.retry_singly else 1
+        for job in self._jobs[::order]:
             if job in self._outcomes:
                 continue
             context = self._new_context()
             attempt = self._attempt(job)
             with contextlib.suppress(StopIteration):
                 items.append(context.run(attempt.send, None))
-                self._paused.append((context, attempt))
-        return tuple(items)
+                self._paused[job] = context, attempt
+        return tuple(items[::order])
 
-    def run(self, items: Items, scoped: bool = False) -> Sequence[object]:
+    async def _call(self, items: Items, blocking: bool) -> Sequence[object] | None:
+        """Return None if the items are to be retried singly."""
         try:
-            with self.scope() if scoped else contextlib.nullcontext():
-                return _results(items, self._batching.fn(items)) if items else ()
+            with self.scope() if self._thread else contextlib.nullcontext():
+                if not items:
+                    return ()
+                returned = self._batching.fn(items)
+                return _results(items, returned if blocking else await returned)
         except BaseException as error:
-            if not self._retries_singly(items, error):
-                return _fail_all(items, error)
-        return [_cancellation(item) or self.run((item,), scoped)[0] for item in items]
-
-    async def run_async(self, items: Items) -> Sequence[object]:
-        try:
-            return _results(items, await self._batching.fn(items)) if items else ()
-        except BaseException as error:
-            if not self._retries_singly(items, error):
-                return _fail_all(items, error)
-        return [_cancellation(item) or (await self.run_async((item,)))[0] for item in items]
+            return None if self._retries_singly(items, error) else _fail_all(items, error)
 
     def _retries_singly(self, items: Items, error: BaseException) -> bool:
         if not (self._batching.retry_singly and len(items) > 1 and batching.may_be_of_one_item(error)):
@@ -134,13 +146,24 @@ class _Call:
         execute.log.warning("a batch of %d tasks of %s has failed; retrying them singly: %r", len(items), kind, error)
         return True
 
-    def leave(self, results: Sequence[object]) -> None:
-        for (context, attempt), result in zip(reversed(self._paused), reversed(results), strict=True):
+    def leave(self, results: dict[Job, object]) -> None:
+        """Resume the attempts that were paused last."""
+        for _ in results:
+            job, (context, attempt) = self._paused.popitem()
+            result = results[job]
             frames = result.__traceback__ if isinstance(result, BaseException) else None
             with contextlib.suppress(StopIteration):
                 context.run(attempt.send, result)
             if isinstance(result, BaseException):  # Tasks can share it, and each would add its frames.
                 result.__traceback__ = frames
+        if self._paused:
+            return
+        if self._thread:
+            _threads.with_cleanup(self._close)
+        else:
+            self._close()
+
+    def _close(self) -> None:
         try:
             self._stack.close()
         except Exception:
