@@ -38,6 +38,12 @@ def disable():
     logging.disable()
 
 
+def filtered():
+    """Django's console handler is like this, unless DEBUG is set."""
+    logging.basicConfig(level="INFO")
+    logging.root.handlers[0].addFilter(lambda record: False)
+
+
 SETUPS = {
     "none": lambda: None,
     "basic": lambda: logging.basicConfig(level="INFO"),
@@ -51,6 +57,9 @@ SETUPS = {
     "forward": lambda: logging.basicConfig(level="INFO", handlers=[Forward()]),
     "queue": through_a_queue,
     "disable": disable,
+    "null": lambda: logging.basicConfig(level="INFO", handlers=[logging.NullHandler()]),
+    "file": lambda: logging.basicConfig(level="INFO", filename=os.devnull),
+    "filter": filtered,
 }
 
 app = App(strict=True)

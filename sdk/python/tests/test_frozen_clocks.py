@@ -106,3 +106,19 @@ def sleep_under_freezegun():
 def test_freezegun_can_replace_datetime_before_the_sdk_is_used_or_imported(request, first):
     program = first + "from test_frozen_clocks import sleep_under_freezegun as run; run()"
     subprocess.run([sys.executable, "-c", program], cwd=request.path.parent, check=True, timeout=120)
+
+
+@pytest.mark.parametrize("advances", [False, True])
+def test_a_delay_counts_from_where_the_test_has_moved_its_clock(advances):
+    app = App(strict=True)
+    task = app.task(kind="remind")(lambda: None)
+    with freezegun.freeze_time("2031-02-03") as clock, Yard() as yard:
+        yard.drain()
+        clock.tick(DAY)
+        if advances:
+            yard.advance(DAY)
+        handle = task.using(delay=3600).add()
+        assert handle.info().added_at.day == 4
+        assert not yard.drain(skip_delays=False)
+        clock.tick(3700)
+        assert len(yard.drain(skip_delays=False)) == 1

@@ -7,7 +7,8 @@ import pytest
 
 from switchyard_sdk import TaskFailed
 
-AT_IMPORT = "none", "basic", "dict", "own handlers", "no propagation", "device", "forward", "queue", "disable"
+AT_IMPORT = "none", "basic", "dict", "own handlers", "no propagation", "device", "forward", "queue"
+SILENT = "disable", "null", "file", "filter"
 LATER = [
     ("force", "start"),
     ("dict", "start"),
@@ -26,7 +27,7 @@ def read_until(worker, text):
     return "".join(lines)
 
 
-@pytest.mark.parametrize(("setup", "when"), [*((setup, "import") for setup in AT_IMPORT), *LATER])
+@pytest.mark.parametrize(("setup", "when"), [*((setup, "import") for setup in AT_IMPORT + SILENT), *LATER])
 def test_each_line_appears_once(yard, setup, when):
     env = {"LOGGING": setup, "WHEN": when}
     worker = yard.start_worker("logged:app", env=env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
@@ -41,7 +42,7 @@ def test_each_line_appears_once(yard, setup, when):
     output += worker.stdout.read()
 
     once = ["working on", f"fail {failed.id} has", f"crash {crashed.id} has", "stopping;", "stopped;"]
-    expected = dict.fromkeys(once, 1) | {"a line of the app": int(setup != "disable")}
+    expected = dict.fromkeys(once, 1) | {"a line of the app": int(setup not in SILENT)}
     assert {text: output.count(text) for text in expected} == expected, output
 
 

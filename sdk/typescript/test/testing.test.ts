@@ -90,6 +90,7 @@ test.for(["2001-02-03T04:05:06Z", "2090-01-01T00:00:00Z"])("the clock follows a 
   vi.advanceTimersByTime(day); // The server is there already.
   expect(await due()).toBe(0);
   vi.setSystemTime(Date.now() + day);
+  await yard.client.add(task, 3, { delay: "1h" });
   expect(await due()).toBe(1);
 });
 

@@ -15,6 +15,8 @@ from ._config import Settings
 
 # A test fixture sets this, to send all apps to its own server and namespace.
 override: Callable[[], Settings] | None = None
+# It also sets this, which runs before each use of a client.
+before_use: Callable[[], None] | None = None
 
 _QUEUES = 1024
 _FEATURE_CHECK_SECONDS = 1
@@ -79,4 +81,7 @@ class Client:
 
     def current(self) -> bool:
         # Servers such as uWSGI fork without calling the hooks of os.register_at_fork.
-        return self.pid == os.getpid() and self.override is override
+        current = self.pid == os.getpid() and self.override is override
+        if current and before_use:
+            before_use()
+        return current

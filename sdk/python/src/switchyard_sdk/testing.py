@@ -3,12 +3,15 @@
 import asyncio
 import contextlib
 import logging
+import math
 import os
 import shutil
 import subprocess
 import sys
 import sysconfig
 import tempfile
+import threading
+import time
 from pathlib import Path
 from typing import Any, Self
 
@@ -48,6 +51,8 @@ class Yard:
         self._relay = Relay()
         self._dead: set[str] = set()
         self._advanced = 0.0
+        self._followed_at = 0.0
+        self._following = threading.RLock()
 
     def __enter__(self) -> Self:
         _origin.note()
@@ -57,6 +62,8 @@ class Yard:
             stack.callback(self._server.stop)
             stack.callback(setattr, _client, "override", _client.override)
             _client.override = self._settings
+            stack.callback(setattr, _client, "before_use", _client.before_use)
+            _client.before_use = self._follow_large_move
             stack.callback(_close_apps)
             for observer in self._added.append, self._relay.note:
                 observers.append(observer)
@@ -90,6 +97,7 @@ class Yard:
     def advance(self, by: options.Duration) -> None:
         """Move the server's clock, and wait until it has done what is due."""
         duration = _rules.duration(by)
+        self._followed_at = max(self._followed_at, time.time())  # The test may have moved its own clock by as much.
         self._own.client.transport.json("POST", "/v1/clock:advance", {"by": duration})
         self._advanced += _wire.seconds(duration) or 0
 
@@ -152,19 +160,28 @@ class Yard:
         return worker
 
     def _settings(self) -> Settings:
+        self._follow_large_move()
         return Settings(address=self.address, namespace="default", request_timeout=60)
+
+    def _follow_large_move(self) -> None:
+        """A delay counts from the server's time, so that must not wait for the next drain."""
+        if time.time() >= self._followed_at + 1:
+            self._follow_clock()
 
     def _follow_clock(self) -> None:
         """A test may have moved its clock since the server has started."""
-        behind = self._server.jumped() - self._advanced
-        if behind < 0.001:
-            return
-        try:
-            self.advance(behind)
-        except ServerError as error:
-            if error.reason != "INVALID_DURATION":
-                raise
-            log.warning("the server's clock cannot follow the test's: %s", error)
+        with self._following:
+            self._followed_at = math.inf  # Advancing uses a client too.
+            try:
+                behind = self._server.jumped() - self._advanced
+                if behind >= 0.001:
+                    self.advance(behind)
+            except ServerError as error:
+                if error.reason != "INVALID_DURATION":
+                    raise
+                log.warning("the server's clock cannot follow the test's: %s", error)
+            finally:
+                self._followed_at = time.time()
 
 
 def _close_apps() -> None:

@@ -4,6 +4,9 @@ import { ServerError } from "../errors.js";
 import type { TaskInfo } from "../info.js";
 import * as r from "../rules.js";
 import { warn } from "../warnings.js";
+import type { TestTime } from "./test-time.js";
+
+const ADVANCE = "/v1/clock:advance";
 
 /** A ready task is waited for no longer than this, since its limit may be 0. */
 const LONGEST_LIMIT = 25 * 3600_000;
@@ -22,8 +25,25 @@ export class Clock {
 
   constructor(private readonly client: Client) {}
 
+  /** A delay counts from the server's time, so requests wait until that has followed a move of the test's clock. */
+  followBeforeRequests(time: TestTime): void {
+    const { transport } = this.client.connection;
+    const request = transport.request.bind(transport);
+    let followedAt = time.start;
+    let following: Promise<void> | undefined;
+    transport.request = async <T>(...args: Parameters<typeof request>): Promise<T> => {
+      if (args[1] === ADVANCE) return request<T>(...args);
+      if (Date.now() >= followedAt + 1000) {
+        followedAt = Date.now();
+        following = Promise.allSettled([following]).then(() => this.follow(time.jumped()));
+      }
+      if (following) await Promise.allSettled([following]); // A drain reports the failure.
+      return request<T>(...args);
+    };
+  }
+
   async advance(by: r.Duration): Promise<void> {
-    await this.client.connection.transport.request("POST", "/v1/clock:advance", { by: r.duration(by) });
+    await this.client.connection.transport.request("POST", ADVANCE, { by: r.duration(by) });
     this.skipped += r.span(by);
   }
 

@@ -85,6 +85,7 @@ class TestServer {
     connection.strict = strict ?? connection.strict;
     this.client = Client.on(connection, options);
     this.#clock = new Clock(this.client);
+    if (process.testTime) this.#clock.followBeforeRequests(process.testTime);
     if (takeOver) overrides().push(connection);
   }
 

@@ -37,8 +37,11 @@ def _is_console(stream: Any) -> bool:
         return False
 
 
+_watching = threading.RLock()
+
+
 class Watch:
-    """Notices whether this thread prints."""
+    """Notices whether this thread prints. Threads take turns at that."""
 
     def __init__(self) -> None:
         self.written = False
@@ -46,6 +49,7 @@ class Watch:
         self._undo = contextlib.ExitStack()
 
     def __enter__(self) -> Self:
+        self._undo.enter_context(_watching)
         # The streams themselves are changed, since handlers hold on to them.
         for stream in (sys.stdout, sys.stderr):
             if hasattr(stream, "__dict__") and "write" not in vars(stream):

@@ -50,6 +50,10 @@ def _printable(value: object) -> object:
 class _Default(logging.StreamHandler):  # type: ignore[type-arg]
     """Prints what the program's own handlers do not, whenever those were set up."""
 
+    def emit(self, record: logging.LogRecord) -> None:
+        record._accepted = True
+        super().emit(record)
+
     def filter(self, record: logging.LogRecord) -> bool:
         if hasattr(record, "_relayed") or any(console.prints(h) for h in logging.root.handlers if h is not self):
             return False
@@ -78,6 +82,17 @@ class _NeverMuted(_NeverDisabled):
 
     def isEnabledFor(self, level: int) -> bool:
         return level >= self.getEffectiveLevel()
+
+    def callHandlers(self, record: logging.LogRecord) -> None:
+        """Print the record if no handler does."""
+        for handler in own_handlers(self.name):
+            if console.prints(handler):
+                handler.addFilter(_print_once)
+        with console.Watch() as watch:
+            super().callHandlers(record)
+        if watch.written:
+            record._accepted = True
+        _print_unless_printed(record)
 
 
 def keep_loggers_enabled() -> None:
@@ -135,27 +150,19 @@ def replay(log: Log) -> None:
     """Give a record of the supervisor to the handlers of this process, and see to it that it is printed once."""
     record = logging.makeLogRecord(log.fields | {"_relayed": True, "_printed": log.printed})
     logger = logging.getLogger(record.name)
-    for handler in own_handlers(record.name):
-        if console.prints(handler):
-            handler.addFilter(_print_once)
-    if log.printed:
-        _handle(logger, record)
-        return
-    with console.Watch() as watch:
-        _handle(logger, record)
-    if not watch.written and not hasattr(record, "_accepted"):
+    if logger.isEnabledFor(record.levelno):
+        logger.handle(record)
+    _print_unless_printed(record)
+
+
+def _print_unless_printed(record: logging.LogRecord) -> None:
+    if not hasattr(record, "_accepted") and not getattr(record, "_printed", False):
         with _default.lock or contextlib.nullcontext():
             _default.emit(record)
 
 
-def _handle(logger: logging.Logger, record: logging.LogRecord) -> None:
-    if logger.isEnabledFor(record.levelno):
-        logger.handle(record)
-
-
 def _print_once(record: logging.LogRecord) -> bool:
     """The last filter of each handler that prints. The supervisor may not have known of that handler yet."""
-    if not hasattr(record, "_relayed"):
-        return True
-    record._accepted = True
+    if record.name.startswith("switchyard.worker"):
+        record._accepted = True
     return not getattr(record, "_printed", False)
