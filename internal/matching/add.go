@@ -14,7 +14,6 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
-	"github.com/switchyard-dev/switchyard/internal/matching/feature/autoscale"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/dependencies"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/queuelength"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/steps/journal"
@@ -322,7 +321,7 @@ func (e *Engine) addTo(ctx context.Context, r *runner.Runner, a *partition.Add) 
 			continue
 		}
 		if !undecided {
-			autoscale.CountAdds(r, here)
+			e.scaler.CountAdds(r, here)
 			if a.Overflowed {
 				e.DropOverflow(ctx, r)
 			}

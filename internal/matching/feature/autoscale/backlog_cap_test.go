@@ -7,8 +7,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/autoscale"
 	"github.com/switchyard-dev/switchyard/internal/matching/matchingtest"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/homes"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows/queuerow"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
@@ -62,4 +65,50 @@ func TestBacklogCap_theCountFollowsTheConfiguration(t *testing.T) {
 	}
 	f.SetScaling("q", nil)
 	await.True(t, "the count is no longer managed", func() bool { return f.HasPartitions("q", 68, false) })
+}
+
+func TestBacklogCap_worksWhileOnlyAnotherPartitionThanTheRootIsUsed(t *testing.T) {
+	f := matchingtest.NewFixture(t, matchingtest.NewStore(t, ""), matchingtest.QuickScaling)
+	f.CreateWith("q", &v1.QueueConfig{Partitions: 4, Scaling: &v1.QueueScaling{BacklogCap: 100}})
+	f.Add("q", tasksAt(2, 150)...)
+	await.True(t, "the backlog is known", func() bool { return f.QueueRow("q").GetPlacement().GetBacklogCap() > 0 })
+}
+
+func TestBacklogCap_addsGoOnBesideAPartitionThatIsLost(t *testing.T) {
+	ring, nodes := matchingtest.NewCluster(t, 1, func(routing.Partition) int { return 0 }, matchingtest.QuickScaling)
+	f := nodes[0]
+	f.CreateWith("q", &v1.QueueConfig{Partitions: 4, Scaling: &v1.QueueScaling{BacklogCap: 1000}})
+	await.True(t, "the queue has its partitions", func() bool { return f.HasPartitions("q", 4, true) })
+	f.Add("q", matchingtest.Specs(20)...)
+	f.AddTo("q", 2, matchingtest.PlainSpecs(400)...)
+	await.True(t, "the partitions have confirmed a new placement", func() bool {
+		placement := queuerow.PlacementOf(f.QueueRow("q"))
+		return placement.Outline().Reach > 0 && confirmed(f, placement, 2)
+	})
+
+	ring.Mu.Lock()
+	ring.Place = func(id routing.Partition) int { return -int(id.Number / 3) }
+	ring.Mu.Unlock()
+	root := f.Present(routing.Root("default", "q"))
+	awaitRounds := func() {
+		n := autoscale.Rounds(root)
+		await.True(t, "the root has asked twice", func() bool { return autoscale.Rounds(root) >= n+2 })
+	}
+	awaitRounds()
+	before := f.QueueRow("q").GetPlacement().GetVersion()
+	f.AddTo("q", 1, matchingtest.PlainSpecs(400)...)
+	awaitRounds()
+	require.Equal(t, before, f.QueueRow("q").GetPlacement().GetVersion())
+}
+
+// confirmed reports whether a partition would take new tasks without asking another.
+func confirmed(f *matchingtest.Fixture, placement routing.Placement, n int32) bool {
+	var items []partition.AddItem
+	for len(items) < 100 {
+		if id := routing.TaskID(uuid.Must(uuid.NewV7())); placement.Home(id) == n {
+			items = append(items, partition.AddItem{ID: id, Result: partition.NeedsLookup})
+		}
+	}
+	p := f.Present(routing.Root("default", "q").Sibling(n))
+	return p.Counts().GetBacklog()[n] > 0 && len(homes.WhomToAsk(p, items, f.Now())) == 0
 }

@@ -206,7 +206,10 @@ func (s *scaler) round(ctx context.Context) {
 			s.missed[int32(n)] = before[int32(n)] + 1
 		}
 	}
-	s.tellBacklogs(ctx)
+	// Under a new placement, adds would wait until the silent partitions have confirmed it.
+	if len(s.missed) == 0 {
+		s.tellBacklogs(ctx)
+	}
 }
 
 // counts returns the current counts in their wire form.

@@ -61,7 +61,13 @@ func New(n *background.Node, o Options) *Service {
 
 // Scale tells a root's scaler that the queue's row has changed, and starts it if necessary.
 func (svc *Service) Scale(root Root, q *v1.StoredQueue) {
-	if !root.ID().IsRoot() || q.GetFrozenAt() != 0 {
+	if q.GetFrozenAt() != 0 {
+		return
+	}
+	if !root.ID().IsRoot() {
+		if set := queuerow.ScalingSettings(q, svc.options.Partitions); set.Mode == scaling.On && set.BacklogCap > 0 && !queuerow.Managed(q) {
+			svc.loadRoot(root)
+		}
 		return
 	}
 	s := scalerOf(root).Load()
@@ -82,9 +88,24 @@ func (svc *Service) Scale(root Root, q *v1.StoredQueue) {
 	s.ring()
 }
 
+// rootLoadedAt is when a partition has last had its root loaded, by the monotonic clock.
+type rootLoadedAt struct{ atomic.Int64 }
+
+// loadRoot keeps the root in memory while another partition is used, because only the root collects the backlogs.
+func (svc *Service) loadRoot(p background.Partition) {
+	last := background.State[rootLoadedAt](p)
+	at, now := last.Load(), svc.Monotonic()
+	if (at == 0 || now-at >= int64(time.Minute)) && p.ID().Sticky == "" && last.CompareAndSwap(at, now) {
+		svc.Background(func(ctx context.Context) { svc.LoadPartitions(ctx, []routing.Partition{p.ID().Sibling(0)}) })
+	}
+}
+
 // CountAdds counts tasks that clients have added to the partition.
-func CountAdds(p background.Partition, n int) {
+func (svc *Service) CountAdds(p background.Partition, n int) {
 	if !p.ID().IsRoot() {
+		if p.Counts().GetBacklogCap() > 0 {
+			svc.loadRoot(p)
+		}
 		return
 	}
 	s := scalerOf(p).Load()

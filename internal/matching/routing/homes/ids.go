@@ -78,8 +78,35 @@ func (svc *Service) Place(r *runner.Runner, q *v1.StoredQueue) {
 		if old.keys == h.keys {
 			h.formerKeyHomes = old.formerKeyHomes
 		}
+		if old.version < h.version && r.Counts().GetBacklogCap() > 0 {
+			defer svc.Background(func(ctx context.Context) { svc.confirmEarly(ctx, r, h) })
+		}
 	}
 	current(r).Store(h)
+}
+
+// earlyReach bounds the former homes on each side that confirmEarly asks.
+const earlyReach = 16
+
+// confirmEarly has the former homes confirm a placement before an add needs that. Backlogs change it all the time, and a home that
+// goes down before it has confirmed the last one holds up the adds of its neighbours.
+func (svc *Service) confirmEarly(ctx context.Context, r *runner.Runner, h *placement) {
+	ctx, cancel := context.WithTimeout(ctx, background.StoreTimeout)
+	defer cancel()
+	own, self := h.Outline(), r.ID().Number
+	var reach int32
+	for _, p := range h.past {
+		if !queuerow.Forgotten(p, svc.Early()) {
+			reach = max(reach, min(own.Reach+p.GetReach(), earlyReach))
+		}
+	}
+	neighbours := background.Siblings(r.ID(), max(self-reach, 0), min(self+reach+1, own.Partitions))
+	_ = background.Each(svc.Node, neighbours, func(n int32, id routing.Partition) error {
+		if n != self && current(r).Load().version == h.version {
+			_ = svc.awaitConfirmation(ctx, id, h) // An add asks again.
+		}
+		return nil
+	})
 }
 
 // LearnPlacement reads the queue's row if the partition's placement is older than a version.
