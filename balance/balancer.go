@@ -73,7 +73,7 @@ func New(config Config) (*Balancer, error) {
 		return nil, err
 	}
 	for _, text := range config.Warnings() {
-		advice.Give(text)
+		advice.Give(text, config.Name)
 	}
 	c := config.withDefaults()
 	b := &Balancer{

@@ -29,8 +29,8 @@ func (c Config) Warnings() (all []string) {
 	if turns && c.Load != LeastLoaded {
 		all = append(all, "balance: Load has no effect with RoundRobin")
 	}
-	if c.Decay != 0 && c.Load != PeakEWMA && c.SuccessBias == 0 {
-		all = append(all, "balance: Decay has no effect without PeakEWMA or SuccessBias")
+	if c.Decay != 0 && (turns || (c.Load != PeakEWMA && c.SuccessBias == 0)) {
+		all = append(all, "balance: Decay has no effect with RoundRobin, or without PeakEWMA or SuccessBias")
 	}
 	if (turns || heap) && c.Panic != PanicDefault {
 		all = append(all, "balance: Panic has no effect with Heap or RoundRobin")

@@ -91,7 +91,7 @@ func (t *Transport) newMethod(settings Method) (m method, err error) {
 		m.Classify = t.config.Classify
 	}
 	for _, text := range policy.Warnings() { // Its retriers are made only when they are first used.
-		advice.Give(text)
+		advice.Give(text, t.config.Service)
 	}
 	if m.ReadTimeout < 0 {
 		return m, fmt.Errorf("read timeout is %v; it must not be negative", m.ReadTimeout)

@@ -29,7 +29,7 @@ func NewRetrier(p Policy, budget *Budget, observer Observer, draw func() float64
 		return nil, errors.New("retry: no source of random numbers")
 	}
 	for _, text := range p.Warnings() {
-		advice.Give(text)
+		advice.Give(text, "")
 	}
 	if budget == nil {
 		budget = EmptyBudget()

@@ -129,8 +129,12 @@ func (p Policy) Check() error {
 	return p.checkDeprecated()
 }
 
-// Warnings describes what a policy turns off by leaving it out. NewRetrier logs them. A policy that began as DefaultPolicy has none.
-func (p Policy) Warnings() []string {
+// Warnings describes the fields that have no effect and, unless the policy began as DefaultPolicy, what it turns off. NewRetrier
+// logs them.
+func (p Policy) Warnings() (all []string) {
+	if p.Total > 0 && p.PerAttempt > p.Total {
+		all = append(all, "retry: PerAttempt has no effect above Total")
+	}
 	var off []string
 	if p.rule() == nil {
 		off = append(off, "retries (Retry)")
@@ -142,9 +146,9 @@ func (p Policy) Warnings() []string {
 		off = append(off, "new attempts after failed HTTP connections (MaxConnects)")
 	}
 	if p.preset || len(off) == 0 {
-		return nil
+		return all
 	}
-	return []string{"retry: the policy turns off " + strings.Join(off, ", ") + "; start from retry.DefaultPolicy()"}
+	return append(all, "retry: the policy turns off "+strings.Join(off, ", ")+"; start from retry.DefaultPolicy()")
 }
 
 // share is the most requeues that a balance allows one request.

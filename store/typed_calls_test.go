@@ -91,6 +91,7 @@ func TestTypedFunction_isListedAndCalledByNameWithJSON(t *testing.T) {
 			{"theatre.put", `[{"Hall": 1, "ID": 2}]`, rw, false, `{"Hall":1,"ID":2,"Guest":0}`, ""},
 			{"put", `[{"Hall": 1, "Gest": 9}]`, rw, true, "", `unknown field "Gest"`},
 			{"put", `[{"Hall": 1}] []`, rw, true, "", "after top-level value"},
+			{"put", `[{"Hall": 2}]`, rw, true, "", "InvalidArgument"},
 			{"put", ``, rw, true, "", "must be JSON such as"},
 			{"put", `[]`, ro, true, "", "needs the mode rw"},
 			{"count", ``, ro, false, "", "theatre.count.v1, theatre.count.v2"},

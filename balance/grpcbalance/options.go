@@ -219,7 +219,7 @@ func parseObject(raw json.RawMessage, prefix string, fields map[string]field) er
 			read, ok = fields[successor]
 		}
 		if !ok {
-			advice.Give(fmt.Sprintf("grpcbalance: the option %.100q is ignored, since the policy does not have it", prefix+name))
+			advice.Give(fmt.Sprintf("grpcbalance: the option %.100q is ignored, since the policy does not have it", prefix+name), "")
 			continue
 		}
 		if err := read(object[name]); err != nil {

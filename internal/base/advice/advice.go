@@ -8,20 +8,26 @@ import (
 // maxTexts bounds what is remembered, in case texts quote names from outside.
 const maxTexts = 1000
 
+type advice struct{ text, service string }
+
 var (
 	mu    sync.Mutex
-	given = map[string]bool{}
+	given = map[advice]bool{}
 )
 
-// Give logs a warning with the default logger, once for each text.
-func Give(text string) {
+// Give logs a warning with the default logger, once for each text and service. Without a service, it also leaves out a text that was
+// given for one.
+func Give(text, service string) {
 	mu.Lock()
-	first := !given[text] && len(given) < maxTexts
+	first := !given[advice{text, service}] && len(given) < maxTexts
 	if first {
-		given[text] = true
+		given[advice{text, service}] = true
+		given[advice{text, ""}] = true
 	}
 	mu.Unlock()
-	if first {
+	if first && service != "" {
+		slog.Warn(text, "service", service)
+	} else if first {
 		slog.Warn(text)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"sort"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -58,7 +59,7 @@ func YAML(text string) (*yaml.Node, error) {
 		case errors.Is(err, io.EOF):
 			return doc.Content[0], nil
 		case err != nil:
-			return nil, withCause(text, err)
+			return nil, withCause(text, withLine(text, err))
 		case next.Content[0].Tag == "!!null":
 		case !doc.IsZero():
 			return nil, fmt.Errorf("the file has more than one YAML document; the second begins at line %d", next.Line)
@@ -81,6 +82,22 @@ func lineOf(pattern *regexp.Regexp, text string) int {
 		return 0
 	}
 	return 1 + strings.Count(text[:at[0]], "\n")
+}
+
+var libraryLine = regexp.MustCompile(`^yaml: (line \d+: )?`)
+
+// withLine names the first line up to which the text has a syntax error. The library names the beginning of the enclosing block.
+func withLine(text string, err error) error {
+	lines := strings.SplitAfter(text, "\n")
+	at := sort.Search(len(lines), func(n int) bool {
+		dec := yaml.NewDecoder(strings.NewReader(strings.Join(lines[:n+1], "")))
+		for {
+			if got := dec.Decode(new(yaml.Node)); got != nil {
+				return got.Error() == err.Error()
+			}
+		}
+	})
+	return fmt.Errorf("yaml: line %d: %s", at+1, libraryLine.ReplaceAllString(err.Error(), ""))
 }
 
 // withCause adds the causes that the library does not name.

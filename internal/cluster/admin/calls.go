@@ -62,10 +62,10 @@ func (s *Service) CallFunction(ctx context.Context, req *v1.CallFunctionRequest)
 			return nil, err
 		}
 		result, err := s.router.Call(ctx, shard.BucketID(bucket), mode, fn.name, args)
-		if err == nil {
-			result, err = fn.decode(result)
-		}
 		if err != nil {
+			return nil, fn.explain(err)
+		}
+		if result, err = fn.decode(result); err != nil {
 			return nil, err
 		}
 		set, _ := s.router.Route(shard.BucketID(bucket)) // it has just answered

@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -84,6 +85,16 @@ func (c callee) encode(args []byte, scope storage.Scope) ([]byte, error) {
 		return nil, invalid("%s: %.500v", typedName(c.typed), err)
 	}
 	return args, nil
+}
+
+// explain keeps a refusal by a typed space, such as that of a duplicate, from looking like a fault of the server.
+func (c callee) explain(err error) error {
+	_, kinded := errors.AsType[storage.KindedError](err)
+	remote, isRemote := errors.AsType[*storage.RemoteError](err)
+	if c.typed != nil && (kinded || (isRemote && remote.Kind != "")) {
+		return invalid("%s: %.500v", typedName(c.typed), err)
+	}
+	return err
 }
 
 func (c callee) decode(result []byte) ([]byte, error) {

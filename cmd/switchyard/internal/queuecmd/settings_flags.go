@@ -55,8 +55,12 @@ func addSettingFlags(c *cobra.Command, create bool) func() (*v1.QueueConfig, []s
 				return nil, nil, err
 			}
 		}
-		// The cap works without scaling.
-		if s := cfg.Scaling; create && s != nil && s.Mode == v1.QueueScaling_MODE_UNSPECIFIED && !proto.Equal(s, &v1.QueueScaling{BacklogCap: s.BacklogCap}) {
+		// The cap works without scaling, and so do fixed partitions beside it.
+		working := &v1.QueueScaling{BacklogCap: cfg.Scaling.GetBacklogCap()}
+		if working.BacklogCap > 0 {
+			working.FixedPartitions = cfg.Scaling.GetFixedPartitions()
+		}
+		if s := cfg.Scaling; create && s != nil && s.Mode == v1.QueueScaling_MODE_UNSPECIFIED && !proto.Equal(s, working) {
 			return nil, nil, errors.New("add --scaling on, off or shadow: the other scaling flags have no effect without it")
 		}
 		return cfg, slices.Compact(paths), nil

@@ -154,6 +154,7 @@ func TestParse_namesTheLineOfAMistake(t *testing.T) {
 		{"queues:\n  - name: q\n", "line 1: queues must be followed by indented lines"},
 		{"queues: {}\n---\nqueues: {}\n", "the second begins at line 2"},
 		{"queues:\n  q:\n  q:\n", `line 3: "q" is repeated; it is also in line 2`},
+		{"queues:\n  p:\n    ttl: 1h\n  q:\n    ttl: 1h\n   ordered: true\n  r:\n", "line 6: did not find expected key"},
 		{"queues:\n\tq:\n", "line 2 is indented with a tab"},
 		{"queues:\n  q: *missing\n", "line 2 has the alias *missing"},
 		{"queues: &a\n  q: *a\n", "an alias refers to itself"},

@@ -121,7 +121,7 @@ func writeFairnessLimits(c *v1.QueueConfig) *yaml.Node {
 		if k.RateLimit == nil {
 			return nil
 		}
-		return decimal(*k.RateLimit, 64)
+		return formatRate(*k.RateLimit)
 	})
 }
 

@@ -2,6 +2,7 @@ package queuefile
 
 import (
 	"errors"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -127,7 +128,7 @@ var (
 	size     = valueType{untyped(input.Size[int64]), formatSize}
 	number   = valueType{untyped(input.Number), func(v protoreflect.Value) *yaml.Node { return decimal(v.Float(), 64) }}
 	weight   = valueType{parseWeight, func(v protoreflect.Value) *yaml.Node { return decimal(v.Float(), 32) }}
-	rate     = valueType{untyped(input.Rate), number.format}.or(cli.None, nil)
+	rate     = valueType{untyped(input.Rate), func(v protoreflect.Value) *yaml.Node { return formatRate(v.Float()) }}.or(cli.None, nil)
 	limit    = count.or(cli.None, nil)
 	attempts = count.or(cli.UnlimitedAttempts, int32(api.UnlimitedAttempts))
 	flag     = valueType{parseFlag, formatFlag}
@@ -225,4 +226,17 @@ func retryKeys[M proto.Message](prefix, jitter, path string) []key[M] {
 		single[M](prefix+jitter, path+".jitter", number),
 		single[M](prefix+"no-backoff", path+".no_backoff", flag),
 	}
+}
+
+// formatRate writes a whole number for each second, minute, hour or day, if that means exactly the same.
+func formatRate(perSecond float64) *yaml.Node {
+	for _, per := range []struct {
+		suffix  string
+		seconds float64
+	}{{"", 1}, {"/m", 60}, {"/h", 3600}, {"/24h", 86400}} {
+		if n := math.Round(perSecond * per.seconds); n/per.seconds == perSecond && (per.seconds == 1 || len(decimal(perSecond, 64).Value) > 8) {
+			return word(decimal(n, 64).Value + per.suffix)
+		}
+	}
+	return decimal(perSecond, 64)
 }

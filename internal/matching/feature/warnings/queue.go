@@ -64,6 +64,10 @@ func (l *list) rates(c *v1.QueueConfig) {
 	if limit := c.GetRateLimit(); limit > 0 && c.GetKeyRateLimit() > limit {
 		l.add("key_rate_limit", "is above the queue's rate_limit of %g, so it limits only fairness keys with a weight below 1", limit)
 	}
+	above := slices.IndexFunc(c.FairnessKeys, func(k *v1.FairnessKey) bool { return k.GetRateLimit() > c.GetRateLimit() })
+	if c.GetRateLimit() > 0 && above >= 0 {
+		l.add("fairness_keys", "has a rate_limit for %q that has no effect above the queue's %g", c.FairnessKeys[above].GetKey(), c.GetRateLimit())
+	}
 	idle := slices.IndexFunc(c.FairnessKeys, func(k *v1.FairnessKey) bool { return k.GetWeight() == 0 && k.RateLimit == nil })
 	if idle >= 0 {
 		l.add("fairness_keys", "has no effect on %q, which has neither a weight nor a rate_limit", c.FairnessKeys[idle].GetKey())
@@ -81,6 +85,10 @@ func (l *list) keys(c *v1.QueueConfig) {
 	above := slices.IndexFunc(c.KeyOverrides, func(o *v1.KeyOverride) bool { return o.GetConcurrency() > 1 })
 	if c.Ordered && above >= 0 {
 		l.add("key_overrides", "has no effect above 1, as for %q, because %s", c.KeyOverrides[above].GetKey(), oneAtATime)
+	}
+	above = slices.IndexFunc(c.KeyOverrides, func(o *v1.KeyOverride) bool { return o.GetConcurrency() > c.GetConcurrency() })
+	if !c.Ordered && c.GetConcurrency() > 0 && above >= 0 {
+		l.add("key_overrides", "has no effect above the queue's concurrency of %d, as for %q", c.GetConcurrency(), c.KeyOverrides[above].GetKey())
 	}
 }
 

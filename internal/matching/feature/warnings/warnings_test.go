@@ -52,6 +52,8 @@ func TestOfQueue_namesTheSettingsThatHaveNoEffect(t *testing.T) {
 		{"retry{max_backoff{seconds:60} multiplier:1}", "retry.max_backoff"},
 		{"lease_time{seconds:60} timeout{seconds:59}", "lease_time"},
 		{"timeout{seconds:5}", ""},
+		{`rate_limit:1 fairness_keys{key:"a" rate_limit:100}`, "fairness_keys"},
+		{`concurrency:2 key_overrides{key:"a" concurrency:10}`, "key_overrides"},
 		{"scaling{backlog_cap:100}", ""},
 		{"scaling{backlog_cap:100 fixed_partitions:4}", ""},
 		{"partitions:1 scaling{backlog_cap:100}", "scaling.backlog_cap"},

@@ -3,6 +3,7 @@ package fanout
 import (
 	"context"
 	"math"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
@@ -49,6 +50,9 @@ func (q *Queues) planSchedules(ctx context.Context, namespace string, d *v1.Decl
 		plan, err := planSchedule(root, old, s, seesContent)
 		if err != nil {
 			return nil, apierr.OfDeclared(err, root.Queue, s.GetName())
+		}
+		if end := s.GetSpec().GetEndAt(); end != nil && end.GetSeconds() < q.now()/int64(time.Second) {
+			plan.Warnings = append(plan.Warnings, "its end_at is over, so it never fires")
 		}
 		plans = append(plans, plan)
 		if plan.Change == v1.PlannedChange_PLANNED_CHANGE_NONE {
