@@ -46,10 +46,14 @@ func TestBacklogCap_aFullPartitionGetsNoTasksAndMostPolls(t *testing.T) {
 }
 
 // tasksAt returns tasks for one of four partitions that have the same room.
-func tasksAt(partition int32, n int) (tasks []*v1.TaskSpec) {
+func tasksAt(partition int32, n int) []*v1.TaskSpec {
+	return tasksUnder(routing.NewPlacement(4, nil, 0), partition, n)
+}
+
+func tasksUnder(placement routing.Placement, partition int32, n int) (tasks []*v1.TaskSpec) {
 	for len(tasks) < n {
 		s := matchingtest.Spec("x")
-		if routing.NewPlacement(4, nil, 0).Home(routing.TaskID(uuid.MustParse(s.GetId()))) == partition {
+		if placement.Home(routing.TaskID(uuid.MustParse(s.GetId()))) == partition {
 			tasks = append(tasks, s)
 		}
 	}
@@ -79,11 +83,12 @@ func TestBacklogCap_addsGoOnBesideAPartitionThatIsLost(t *testing.T) {
 	f := nodes[0]
 	f.CreateWith("q", &v1.QueueConfig{Partitions: 4, Scaling: &v1.QueueScaling{BacklogCap: 1000}})
 	await.True(t, "the queue has its partitions", func() bool { return f.HasPartitions("q", 4, true) })
-	f.Add("q", matchingtest.Specs(20)...)
-	f.AddTo("q", 2, matchingtest.PlainSpecs(400)...)
+	f.Add("q", tasksAt(1, 1)...)
+	f.Add("q", tasksAt(2, 400)...)
+	var placement routing.Placement
 	await.True(t, "the partitions have confirmed a new placement", func() bool {
-		placement := queuerow.PlacementOf(f.QueueRow("q"))
-		return placement.Outline().Reach > 0 && confirmed(f, placement, 2)
+		placement = queuerow.PlacementOf(f.QueueRow("q"))
+		return placement.Outline().Reach > 0 && confirmed(f, placement, 2) && confirmed(f, placement, 1)
 	})
 
 	ring.Mu.Lock()
@@ -96,7 +101,7 @@ func TestBacklogCap_addsGoOnBesideAPartitionThatIsLost(t *testing.T) {
 	}
 	awaitRounds()
 	before := f.QueueRow("q").GetPlacement().GetVersion()
-	f.AddTo("q", 1, matchingtest.PlainSpecs(400)...)
+	f.Add("q", tasksUnder(placement, 1, 400)...)
 	awaitRounds()
 	require.Equal(t, before, f.QueueRow("q").GetPlacement().GetVersion())
 }
@@ -110,5 +115,5 @@ func confirmed(f *matchingtest.Fixture, placement routing.Placement, n int32) bo
 		}
 	}
 	p := f.Present(routing.Root("default", "q").Sibling(n))
-	return p.Counts().GetBacklog()[n] > 0 && len(homes.WhomToAsk(p, items, f.Now())) == 0
+	return queuerow.HasBacklog(p.Counts()) && len(homes.WhomToAsk(p, items, f.Now())) == 0
 }

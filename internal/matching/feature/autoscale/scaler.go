@@ -173,6 +173,7 @@ func (s *scaler) round(ctx context.Context) {
 	counts := s.counts()
 	reports := make([]*scaling.Report, read)
 	missed := make([]bool, read)
+	var silent atomic.Bool
 	var g errgroup.Group
 	g.SetLimit(background.FanOut)
 	for n := range read {
@@ -182,7 +183,7 @@ func (s *scaler) round(ctx context.Context) {
 			defer svc.Catch(&err)
 			ctx, cancel := context.WithTimeout(ctx, askTimeout)
 			defer cancel()
-			r, err := svc.askPartition(ctx, s.root.ID().Sibling(n), counts, draining, look)
+			r, err := svc.askPartition(ctx, s.root.ID().Sibling(n), counts, draining, look, &silent)
 			if err != nil {
 				missed[n] = true
 				svc.Log.Debug("a partition did not report its state", "partition", s.root.ID().Sibling(n).String(), "err", err)
@@ -207,7 +208,7 @@ func (s *scaler) round(ctx context.Context) {
 		}
 	}
 	// Under a new placement, adds would wait until the silent partitions have confirmed it.
-	if len(s.missed) == 0 {
+	if !silent.Load() {
 		s.tellBacklogs(ctx)
 	}
 }
@@ -260,8 +261,8 @@ func (s *scaler) place(ctx context.Context, c scaling.Counts) bool {
 
 // askPartition sends a partition the counts and returns its report. One that is not in
 // memory, or was not reached for long (look), is looked up in the store; one that is
-// to be emptied (draining) is dropped if it is empty.
-func (svc *Service) askPartition(ctx context.Context, id routing.Partition, counts *v1.PartitionCounts, draining, look bool) (*scaling.Report, error) {
+// to be emptied (draining) is dropped if it is empty. silent is set if its owner does not answer.
+func (svc *Service) askPartition(ctx context.Context, id routing.Partition, counts *v1.PartitionCounts, draining, look bool, silent *atomic.Bool) (*scaling.Report, error) {
 	r := &scaling.Report{Partition: id.Number, Read: counts.GetRead(), Write: counts.GetWrite(), Version: counts.GetVersion()}
 	peer, _, err := svc.Peers.Owner(id)
 	if err == nil {
@@ -278,6 +279,9 @@ func (svc *Service) askPartition(ctx context.Context, id routing.Partition, coun
 			}
 			return r, nil
 		}
+	}
+	if err != nil {
+		silent.Store(true)
 	}
 	if err != nil && !look {
 		return nil, err
