@@ -27,7 +27,7 @@ func TestBacklogCap_aFullPartitionGetsNoTasksAndMostPolls(t *testing.T) {
 			_, nodes := matchingtest.NewCluster(t, 3, func(id routing.Partition) int { return int(id.Number) % 3 }, matchingtest.QuickScaling)
 			f := nodes[0]
 			f.CreateWith("q", c)
-			await.True(t, "the queue has its partitions", func() bool { return f.HasPartitions("q", 4, true) })
+			await.True(t, "the queue has its partitions", func() bool { return f.Describe("q").GetScaling().GetTarget() == 4 })
 			f.Add("q", tasksAt(full, backlog)...)
 			await.True(t, "the backlog is known", func() bool { return f.QueueRow("q").GetPlacement().GetBacklogCap() == limit })
 			ready := func() int64 { return f.Describe("q").GetPartitions()[full].GetCounts().GetReady() }
@@ -82,7 +82,7 @@ func TestBacklogCap_addsGoOnBesideAPartitionThatIsLost(t *testing.T) {
 	ring, nodes := matchingtest.NewCluster(t, 1, func(routing.Partition) int { return 0 }, matchingtest.QuickScaling)
 	f := nodes[0]
 	f.CreateWith("q", &v1.QueueConfig{Partitions: 4, Scaling: &v1.QueueScaling{BacklogCap: 1000}})
-	await.True(t, "the queue has its partitions", func() bool { return f.HasPartitions("q", 4, true) })
+	await.True(t, "the queue has its partitions", func() bool { return f.Describe("q").GetScaling().GetTarget() == 4 })
 	f.Add("q", tasksAt(1, 1)...)
 	f.Add("q", tasksAt(2, 400)...)
 	var placement routing.Placement
