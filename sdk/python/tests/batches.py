@@ -1,6 +1,7 @@
 """The app of the tests that run batch handlers in real workers. Only a full batch starts in time."""
 
 import asyncio
+import ctypes
 import os
 import time
 
@@ -51,6 +52,8 @@ def singly(items):
         raise ValueError("a bad row")
     if items[0].payload == "hang":
         wait_for("never")
+    if items[0].payload == "freeze":
+        ctypes.PyDLL(None).sleep(3600)  # It keeps the GIL.
     return [items[0].payload]
 
 
@@ -82,6 +85,11 @@ def slow_function(items):
 @slow.batch_task(size=3, wait=3600)
 async def slow_coroutine(items):
     return slow_function.fn(items)
+
+
+@slow.batch_task(size=2, wait=3600, max_attempts=1, retry_singly=True)
+async def large_singly(items):
+    return [payload * 2000 for payload in singly.fn(items)]
 
 
 hasty = App()

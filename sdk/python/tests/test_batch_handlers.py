@@ -272,3 +272,20 @@ def test_middleware_is_left_in_reverse_order_around_single_calls(app, yard):
     app.add_many(map(insert.prepare, [1, 0, 2]))
     yard.drain(app, allow_dead=True)
     assert calls == [[1, 0, 2], [1], True, [0], True, [2], True]
+
+
+@pytest.mark.parametrize("task", [batches.singly, batches.singly_async], ids=["function", "coroutine"])
+def test_a_single_call_that_freezes_its_process_is_killed_and_loses_no_earlier_outcome(
+    yard, tmp_path, eventually, task
+):
+    done = batches.app.add_many(map(task.prepare, "abc"))
+    frozen = task.using(timeout=1).add("freeze")
+    yard.start_worker("batches:app", *batches.FLAGS, cwd=tmp_path)
+    assert batches.app.results(done, 120) == list("abc")
+    eventually(lambda: frozen.info().state == "dead")
+
+
+def test_a_large_result_is_stored_before_the_next_single_call(yard, tmp_path, eventually):
+    done, _ = batches.slow.add_many(map(batches.large_singly.prepare, ["a", "freeze"]))
+    yard.start_worker("batches:slow", *batches.FLAGS, "--stop-timeout=0", cwd=tmp_path)
+    eventually(lambda: done.info().state == "completed")

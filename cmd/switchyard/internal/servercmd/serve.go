@@ -71,6 +71,7 @@ when the suite is killed.`,
 					set()
 				}
 			}
+			a.WarnUnused(c, cfg.Memory && !testClock, "in memory", "data")
 			a.WarnUnused(c, cfg.Memory || testClock, "in memory", "durability", "sync-interval")
 			a.WarnUnused(c, !cfg.Memory && !testClock && cfg.Durability != server.DurabilityInterval, "without --durability interval", "sync-interval")
 			test := serverhook.Options{Development: true}

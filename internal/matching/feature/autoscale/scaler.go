@@ -208,7 +208,7 @@ func (s *scaler) round(ctx context.Context) {
 		}
 	}
 	// Under a new placement, adds would wait until the silent partitions have confirmed it.
-	if !silent.Load() {
+	if !silent.Load() && len(s.missed) == 0 {
 		s.tellBacklogs(ctx)
 	}
 }

@@ -62,11 +62,11 @@ func (l *list) rates(c *v1.QueueConfig) {
 	}
 	// A limit of 0 is a stop, which is usually lifted again.
 	if limit := c.GetRateLimit(); limit > 0 && c.GetKeyRateLimit() > limit {
-		l.add("key_rate_limit", "is above the queue's rate_limit of %g, so it limits only fairness keys with a weight below 1", limit)
+		l.add("key_rate_limit", "is above the queue's rate_limit of %.4g per second, so it limits only fairness keys with a weight below 1", limit)
 	}
 	above := slices.IndexFunc(c.FairnessKeys, func(k *v1.FairnessKey) bool { return k.GetRateLimit() > c.GetRateLimit() })
 	if c.GetRateLimit() > 0 && above >= 0 {
-		l.add("fairness_keys", "has a rate_limit for %q that has no effect above the queue's %g", c.FairnessKeys[above].GetKey(), c.GetRateLimit())
+		l.add("fairness_keys", "has a rate_limit for %q that has no effect above the queue's %.4g per second", c.FairnessKeys[above].GetKey(), c.GetRateLimit())
 	}
 	idle := slices.IndexFunc(c.FairnessKeys, func(k *v1.FairnessKey) bool { return k.GetWeight() == 0 && k.RateLimit == nil })
 	if idle >= 0 {

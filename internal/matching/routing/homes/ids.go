@@ -78,11 +78,10 @@ func (svc *Service) Place(r *runner.Runner, q *v1.StoredQueue) {
 		if old.keys == h.keys {
 			h.formerKeyHomes = old.formerKeyHomes
 		}
-		if old.version < h.version && r.Counts().GetBacklogCap() > 0 {
-			defer svc.Background(func(ctx context.Context) { svc.confirmEarly(ctx, r, h) })
-		}
 	}
-	current(r).Store(h)
+	if old := current(r).Swap(h); (old == nil || old.version < h.version) && r.Counts().GetBacklogCap() > 0 && len(h.past) > 0 {
+		svc.Background(func(ctx context.Context) { svc.confirmEarly(ctx, r, h) })
+	}
 }
 
 // earlyReach bounds the former homes on each side that confirmEarly asks.

@@ -24,6 +24,7 @@ Report = Callable[[Job, Outcome], None]
 
 _MAX_THREADS = 16
 _MAX_WAIT = 1.0
+_WRITE_WAITS = 5
 
 
 class BatchValues:
@@ -38,6 +39,7 @@ class BatchValues:
         self._readers = futures.ThreadPoolExecutor(_MAX_THREADS, "switchyard-read")
         self._writers = futures.ThreadPoolExecutor(_MAX_THREADS, "switchyard-write")
         self._writes: list[futures.Future[None]] = []
+        self._awaited = 0
         self._retries = True
         self._unreadable: set[Job] = set()
         self.untaken: dict[Job, futures.Future[None] | None] = dict.fromkeys(jobs)
@@ -61,6 +63,15 @@ class BatchValues:
             self._write(job, outcome)
         else:
             self._writes.append(self._writers.submit(_threads.with_cleanup, self._write, job, outcome))
+
+    async def await_writes(self) -> None:
+        """Wait for the results so far, but let no slow store take much of the others' time."""
+        unfinished = [write for write in self._writes[self._awaited :] if not write.done()]
+        self._awaited = len(self._writes)
+        await self._wait(unfinished, self._max_wait * _WRITE_WAITS)
+        if not self._blocking:
+            with contextlib.suppress(asyncio.CancelledError):
+                await asyncio.sleep(0)  # Threads report through the loop.
 
     async def close(self) -> None:
         while not all(write.done() for write in self._writes):

@@ -2,7 +2,7 @@
 
 import contextlib
 import contextvars
-from collections.abc import Callable, Generator, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Generator, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -20,24 +20,33 @@ from .batch_values import BatchValues, Report
 from .report import Outcome
 
 NewContext = Callable[[], contextvars.Context]
+Flush = Callable[[], None] | None
+"""Gets the outcomes that were reported out of the process."""
 Items = tuple[BatchItem[Any], ...]
 
 
 def execute_batch(
-    task: Task[..., Any], jobs: list[Job], result_bytes: int, context: NewContext, report: Report
+    task: Task[..., Any], jobs: list[Job], result_bytes: int, context: NewContext, report: Report, flush: Flush = None
 ) -> None:
-    block(execute_batch_async(task, jobs, result_bytes, context, report))
+    block(execute_batch_async(task, jobs, result_bytes, context, report, flush))
 
 
 async def execute_batch_async(
-    task: Task[..., Any], jobs: list[Job], result_bytes: int, context: NewContext, report: Report
+    task: Task[..., Any], jobs: list[Job], result_bytes: int, context: NewContext, report: Report, flush: Flush = None
 ) -> None:
     """Report each outcome as soon as it is known, since the job's timeout is running."""
     blocking = not task.is_async
+    values: BatchValues | None = None
+
+    async def secure() -> None:
+        if values:
+            await values.await_writes()
+        if flush:
+            flush()
 
     async def run(ready: list[Job], finish: Report) -> None:
         for group in _groups(ready):
-            await _Call(task, group, result_bytes, context).execute(blocking, finish)
+            await _Call(task, group, result_bytes, context).execute(blocking, finish, secure)
 
     for job in jobs:
         job._task.journal = None
@@ -79,24 +88,25 @@ class _Call:
         with scope(self._jobs[0]) if scope else contextlib.nullcontext():
             yield
 
-    async def execute(self, blocking: bool, finish: Report) -> None:
+    async def execute(self, blocking: bool, finish: Report, secure: Callable[[], Awaitable[None]]) -> None:
         if blocking and self._task.app.middlewares:
             # The function must not see what one task's middleware binds to a thread. If that were a transaction, the
             # failure of this task would roll back the work of those that complete.
             with ThreadPoolExecutor(1, "switchyard-middleware") as self._thread:
-                await self._run(blocking, finish)
+                await self._run(blocking, finish, secure)
         else:
-            await self._run(blocking, finish)
+            await self._run(blocking, finish, secure)
         self._report(finish)
 
-    async def _run(self, blocking: bool, finish: Report) -> None:
+    async def _run(self, blocking: bool, finish: Report, secure: Callable[[], Awaitable[None]]) -> None:
         items = self._in_middleware(self.enter)
         results = await self._call(items, blocking)
         if results is not None:
             self._in_middleware(self.leave, {item.job: result for item, result in zip(items, results, strict=True)})
             return
-        for item in items:  # Each is reported at once, since a later call may hang or use up the timeout.
+        for item in items:  # Each is reported at once, since a later call may hang, crash or use up the timeout.
             self._report(finish)
+            await secure()
             cancelled = _cancellation(item)
             results = [cancelled] if cancelled else await self._call((item,), blocking)
             assert results

@@ -128,8 +128,13 @@ def start_timeout(lease: Lease, t: Timing, now: float) -> None:
 
 def batch_goes_on(lease: Lease) -> bool:
     """A call has to stop only when all its tasks have to. The time that it gets counts from the last of them."""
-    others = (other for other in reversed(lease.batch) if not other.reported)
+    others = (other for other in reversed(lease.batch) if not (other.reported or _has_ended(other)))
     return any(not other.stop or other.stopped_at > lease.stopped_at for other in others)
+
+
+def _has_ended(lease: Lease) -> bool:
+    """Its outcome may never leave a child that is frozen."""
+    return lease.process is not None and lease.process.scoreboard.state[lease.slot] == ENDED
 
 
 def start_anew(lease: Lease, t: Timing, since: float, now: float) -> None:

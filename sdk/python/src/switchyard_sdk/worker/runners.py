@@ -83,7 +83,7 @@ class Threads:
         jobs = list(filter(child.begin, batch))
         if jobs:
             task = child.app.tasks[jobs[0].kind]
-            child.context().run(execute_batch, task, jobs, child.result_bytes, child.context, child.end)
+            child.context().run(execute_batch, task, jobs, child.result_bytes, child.context, child.end, child.flush)
 
 
 class Alone:
@@ -220,7 +220,9 @@ class Coroutines:
             else:
                 self._loop.call_soon_threadsafe(end_from_thread, job, outcome)
 
-        await execute_batch_async(child.app.tasks[jobs[0].kind], jobs, child.result_bytes, child.context, end)
+        await execute_batch_async(
+            child.app.tasks[jobs[0].kind], jobs, child.result_bytes, child.context, end, child.flush
+        )
 
     def _batch_ended(self, call: asyncio.Task[None]) -> None:
         del self._batches[call]
