@@ -15,7 +15,7 @@ async function attach(url: string) {
   await once(socket, "open");
   const until = async (wanted: (message: { id?: number; method?: string }) => boolean) => {
     for (;;) {
-      const message = JSON.parse((await events.next()).value[0].data);
+      const message = JSON.parse((await events.next()).value?.[0].data);
       if (wanted(message)) return message;
     }
   };
@@ -40,7 +40,7 @@ test.for(["none", "process"])(
       for (;;) {
         const { value, done } = await lines.next();
         expect(done).toBe(false);
-        const match = pattern.exec(value);
+        const match = pattern.exec(value ?? "");
         if (match) return match[0];
       }
     };
