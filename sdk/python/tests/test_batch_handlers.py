@@ -285,7 +285,9 @@ def test_a_single_call_that_freezes_its_process_is_killed_and_loses_no_earlier_o
     eventually(lambda: frozen.info().state == "dead")
 
 
-def test_a_large_result_is_stored_before_the_next_single_call(yard, tmp_path, eventually):
-    done, _ = batches.slow.add_many(map(batches.large_singly.prepare, ["a", "freeze"]))
+def test_a_large_result_is_stored_before_the_next_single_call(yard, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "readable").touch()
+    done, _ = batches.slow.add_many(map(batches.large_singly.prepare, ["x", "freeze"]))
     yard.start_worker("batches:slow", *batches.FLAGS, "--stop-timeout=0", cwd=tmp_path)
-    eventually(lambda: done.info().state == "completed")
+    assert done.result(120) == "x" * 2000
