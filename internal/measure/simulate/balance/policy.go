@@ -35,7 +35,6 @@ func newChooser(config core.Config, deterministic bool) func(Env) Chooser {
 		c.Policy = config.Policy
 		c.Load = config.Load
 		c.Decay = config.Decay
-		c.ReadsDecay = config.ReadsDecay
 		c.SuccessBias = config.SuccessBias
 		c.Accrual = config.Accrual
 		c.FailFast = config.FailFast
