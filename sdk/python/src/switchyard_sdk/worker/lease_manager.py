@@ -131,7 +131,7 @@ class LeaseManager:
         if self._untold:
             self._tell_after_debugging(now)
         for lease in list(self.leases.values()):
-            if lease.timing is None and now < lease.received + TICK:
+            if lease.timing is None and now < lease.received - lease.filled_for + TICK:
                 continue
             t = self.timing(lease)
             queue = lease.subscription.queue

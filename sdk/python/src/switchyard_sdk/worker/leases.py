@@ -89,6 +89,8 @@ class Lease(msgspec.Struct, eq=False):
     """Until when it waits for its batch to fill. It is 0 for a task that runs singly, as every suspect does."""
     deferred: bool = False
     """Its timeout starts with the call of its batch. Each renewal defers that of the server, if it has one."""
+    filled_for: float = 0
+    """By how much `start_timeout` has moved `received`."""
     batch: Sequence[Lease] = ()
     """The leases that its child has got for the same call, including itself."""
     weight: int = 1
@@ -100,17 +102,15 @@ def timing(lease: Lease, own_timeout: float | None) -> Timing:
     lease_time = (lease.task.lease_deadline - lease.server_time).total_seconds()
     timeout = _wire.seconds(lease.task.timeout) or own_timeout or math.inf
     # A timeout counts from the start of the lease, so little of it may be spent waiting.
-    start_by = lease.received + min(_MAX_WAIT + lease.subscription.batch_wait, timeout / 10)
+    granted = lease.received - lease.filled_for
+    start_by = granted + min(_MAX_WAIT + lease.subscription.batch_wait, timeout / 10)
     if lease.deferred:
-        start_by = lease.received + lease.subscription.batch_wait + min(_MAX_WAIT, timeout / 10)
-    t = Timing(lease_time, lease.received + lease_time, 0, timeout, start_by)
-    t.renew_at = lease.received + t.interval
+        start_by = granted + lease.subscription.batch_wait + min(_MAX_WAIT, timeout / 10)
+    t = Timing(lease_time, granted + lease_time, 0, timeout, start_by)
+    t.renew_at = granted + t.interval
+    if lease.filled_for:
+        _follow_start(t, lease.received)
     return t
-
-
-def fill_by(lease: Lease, t: Timing) -> float:
-    wait = lease.subscription.batch_wait
-    return lease.received + (wait if lease.deferred else min(wait, longest_fill(t.timeout)))
 
 
 def longest_fill(timeout: float) -> float:
@@ -118,9 +118,15 @@ def longest_fill(timeout: float) -> float:
     return timeout / 20
 
 
-def start_timeout(lease: Lease, t: Timing, now: float) -> None:
+def start_timeout(lease: Lease, now: float) -> None:
     """The batch of a deferred lease goes to a child."""
+    lease.filled_for += now - lease.received
     lease.received = now
+    if lease.timing:
+        _follow_start(lease.timing, now)
+
+
+def _follow_start(t: Timing, now: float) -> None:
     t.start_by = min(t.start_by, now + t.timeout / 10)
     # A lease is no longer than its timeout, so the shortest can seem to run out between two renewals.
     t.expires = max(t.expires, now + min(t.timeout, _SHORTEST_RENEWED))

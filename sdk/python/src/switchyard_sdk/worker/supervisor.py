@@ -358,7 +358,7 @@ class Supervisor:
                 self._lease_manager.settle(lease, Outcome(0, "released"))
                 continue
             if lease.deferred:
-                leases.start_timeout(lease, self._lease_manager.timing(lease), now)
+                leases.start_timeout(lease, now)
             batch.append(lease)
         if batch:
             process.give(batch)
@@ -392,11 +392,13 @@ class Supervisor:
         task = lease.task
         kind = self._lease_manager.kinds[task.kind]
         lease.deferred = not task.timeout or self._polls.sender.has_feature(_features.DEFERRED_TIMEOUTS)
-        t = self._lease_manager.timing(lease)
-        lease.fill_by = leases.fill_by(lease, t)
-        self._batch_warnings.check_attempts(kind, task.max_attempts)
+        wait = lease.subscription.batch_wait
         if not lease.deferred:
-            self._batch_warnings.check_wait(kind, t.timeout)
+            timeout = self._lease_manager.timing(lease).timeout
+            wait = min(wait, leases.longest_fill(timeout))
+            self._batch_warnings.check_wait(kind, timeout)
+        lease.fill_by = lease.received + wait
+        self._batch_warnings.check_attempts(kind, task.max_attempts)
 
     def _fail(self, problem: str) -> None:
         log.error("%s", problem)
