@@ -79,6 +79,9 @@ const QueueFiles = "queue_files"
 // DeferredTimeouts is the feature that lets a worker defer the timeout of a task in a batch handler.
 const DeferredTimeouts = "deferred_timeouts"
 
+// SeparateBodies is the feature that stores a large body under one key for its whole life, and large values in blob files.
+const SeparateBodies = "separate_bodies"
+
 // The features that build on Steps.
 const (
 	// ParallelWaits is version 2 of journals: waits run together, and steps end in a recorded order.
@@ -218,6 +221,7 @@ var All = []Feature{
 	{QueueFiles, Sixth},
 	{DeferredTimeouts, Sixth},
 	{BucketCalls, Sixth},
+	{SeparateBodies, Sixth},
 }
 
 // Named returns the feature of a name, if this program has it.

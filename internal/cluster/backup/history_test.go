@@ -19,7 +19,7 @@ import (
 	"github.com/switchyard-dev/switchyard/server"
 )
 
-var largePayload = strings.Repeat("needle ", 100)
+var largePayload = strings.Repeat("needle ", 200)
 
 // keep completes a task with a large payload and a result in a queue that keeps it for an hour, and returns its ID.
 func (n *node) keep(queue string) string {

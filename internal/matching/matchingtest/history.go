@@ -31,7 +31,7 @@ func (f *Fixture) RequireNothingKept() {
 		if err == nil && (m.Bytes != 0 || m.Kept != rows.KeptCounts{}) {
 			err = fmt.Errorf("%d bytes and %+v are counted", m.Bytes, m.Kept)
 		}
-		for _, space := range []storage.Space{rows.SpaceKept, rows.SpaceKeptBodies, rows.SpaceResults, rows.SpaceKeptDue, rows.SpaceReaders, rows.SpaceCheckpoints, rows.SpaceJournals, rows.SpaceAttempts} {
+		for _, space := range []storage.Space{rows.SpaceKept, rows.SpaceKeptBodies, rows.SpaceBodies, rows.SpaceResults, rows.SpaceKeptDue, rows.SpaceReaders, rows.SpaceCheckpoints, rows.SpaceJournals, rows.SpaceAttempts} {
 			require.NoError(f, v.Scan(space, rows.UIDEnd(uid-1), rows.UIDEnd(uid), false, func(_, _ []byte) bool {
 				err = fmt.Errorf("space %#x has a row", space)
 				return false

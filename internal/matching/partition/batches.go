@@ -66,6 +66,7 @@ func (c *Partition) newBatch() *Batch {
 	c.batches++
 	b.number = c.batches
 	b.Begin(c.hash, c.m.UID, c.m.RangeID, c.key)
+	b.SeparateBodies = c.separatesBodies
 	return b
 }
 

@@ -87,7 +87,8 @@ func (c stepper) changeLease(b *Batch, l *heldLease, e *rows.JournalEdit) {
 	}
 	was := l.Lease
 	if e.Body != nil {
-		b.ReplaceBody(l.Loc, c.m.UID, l.seq, e.Body)
+		b.ReplaceBody(l.Loc, c.m.UID, l.seq, int(l.Size), e.Body)
+		c.leases.dropBody(l)
 		c.replaced.update(l.seq, e.Body, b)
 		c.countBytes(len(e.Body) - int(l.Size))
 		l.Constraints = l.Constraints.With(e.Flags)

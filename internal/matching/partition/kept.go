@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"bytes"
 	"cmp"
 	"time"
 
@@ -20,6 +21,18 @@ type Completion struct {
 	// Attempt is the one that has completed the task.
 	Attempt rows.Attempt
 	Kind    string
+	Body    []byte // nil: only the store has it
+}
+
+// maxHeldBodyBytes limits the bodies that the leases of a partition hold.
+const maxHeldBodyBytes = 2 << 20
+
+// holdBody keeps a small body with its new lease if the task is going to be kept. Sending it through the log again costs less than
+// a read on each member.
+func (c *Partition) holdBody(l *heldLease, body []byte, o rows.Options) {
+	if len(body) < rows.SeparateBytes && c.leases.bodyBytes < maxHeldBodyBytes && c.keeps(nil, o) {
+		l.body = bytes.Clone(body)
+	}
 }
 
 func (c *Partition) keepsExtras() bool { return c.keepsHistory && !c.disk.isFull() }
@@ -69,8 +82,9 @@ func (c *Partition) name(b *Batch, t *rows.StoredTask, k *rows.Kept, how rows.En
 	}
 }
 
-// keepWhole keeps the body and the attempts of a task that ends, for d nanoseconds. last is the attempt that ends with it, if any.
-func (c *Partition) keepWhole(b *Batch, k *rows.Kept, t *rows.StoredTask, last rows.Attempt, d int64, r rows.Retention) {
+// keepWhole keeps the body and the attempts of a task that ends, for d nanoseconds. body may be nil. last is the attempt that ends
+// with the task, if any.
+func (c *Partition) keepWhole(b *Batch, k *rows.Kept, t *rows.StoredTask, body []byte, last rows.Attempt, d int64, r rows.Retention) {
 	k.BodyUntil = max(c.wall, c.now) + d
 	k.BodySize = int64(t.Size)
 	k.Failures = t.EndedAttempts()
@@ -85,8 +99,8 @@ func (c *Partition) keepWhole(b *Batch, k *rows.Kept, t *rows.StoredTask, last r
 		r.Flags |= rows.Unmeasured
 	}
 	k.SetRetention(r)
-	b.KeepBody(t.Loc, c.m.UID, t.Seq)
-	b.moved += t.Size
+	b.KeepBody(t.Loc, c.m.UID, t.Seq, body)
+	b.moved += t.Size - len(body)
 	c.disk.grow(t.Size)
 }
 
@@ -97,7 +111,7 @@ func (c *Partition) keepUnfinished(b *Batch, t *rows.StoredTask, last rows.Attem
 		return false
 	}
 	k := c.newKept(t, t.Attempt)
-	c.keepWhole(b, k, t, last, d, rows.Retention{Ending: how, Flags: rows.ExtraBody})
+	c.keepWhole(b, k, t, nil, last, d, rows.Retention{Ending: how, Flags: rows.ExtraBody})
 	c.name(b, t, k, how)
 	c.changeKept(b, nil, k)
 	return true
@@ -106,7 +120,7 @@ func (c *Partition) keepUnfinished(b *Batch, t *rows.StoredTask, last rows.Attem
 // deleteWhole deletes what keepWhole would keep.
 func (c *Partition) deleteWhole(b *Batch, t *rows.StoredTask) {
 	b.DeleteAttempts(c.m.UID, t.Seq, t.EndedAttempts())
-	b.DeleteBody(t.Loc, c.m.UID, t.Seq)
+	b.DeleteBody(t.Loc, c.m.UID, t.Seq, t.Size)
 	if t.Seq <= c.m.LastArchived {
 		b.DeleteArchive(c.m.UID, t.Seq)
 	}
@@ -129,7 +143,7 @@ func (c *Partition) keep(b *Batch, t *rows.StoredTask, done *Completion) {
 		if c.keepsHistory && done.Result != nil && done.Options.KeepResult == 0 && !c.queue.KeepResultSet {
 			r.Flags |= rows.ResultFollowsBody
 		}
-		c.keepWhole(b, k, t, done.Attempt, whole, r)
+		c.keepWhole(b, k, t, done.Body, done.Attempt, whole, r)
 	} else {
 		c.deleteWhole(b, t)
 		if c.keepsHistory && t.Constraints.GetUnique() != "" {

@@ -218,7 +218,7 @@ func (c *Partition) admit(k *keygate.Key, t *rows.InLine) bool {
 	// Unlike the timer index, the backlog keeps priority and fairness among any number of ready tasks.
 	priority, fairKey, weight := rows.BodyShare(t.Body)
 	loc := rows.Location{Priority: priority, Pass: c.ready.AssignPass(&b.Batch, priority, fairKey, weight)}
-	c.rewriteBody(b, t.Seq, t.Body, t.Loc, loc)
+	b.MoveBody(t.Loc, loc, c.m.UID, t.Seq, t.Body)
 	// A body in the backlog can be found only by its position, which the id row has to follow.
 	b.PutID(c.m.UID, t.ID, &rows.IDRow{Seq: t.Seq, AddedAt: t.AddedAt, Loc: loc, Sequence: t.Constraints.Sequence, AdmittedAt: c.wall})
 	c.m.Count(priority, 1)

@@ -227,14 +227,8 @@ func (c *Partition) sentBack(b *Batch, t *ready.Task, constraints *rows.Constrai
 		// Every body in the backlog counts as a ready task, so this one has to leave, and reads under way must not
 		// bring it back.
 		c.hideFresh(t.Seq, b)
-		c.rewriteBody(b, t.Seq, t.Body, t.Loc, rows.Location{Deferred: true})
+		b.MoveBody(t.Loc, rows.Location{Deferred: true}, c.m.UID, t.Seq, t.Body)
 	}
 	c.holdForKey(b, t, t.Ref())
 	return true
-}
-
-// rewriteBody moves a body that is in memory. Unlike a move by the store, this works any number of times in one batch.
-func (c *Partition) rewriteBody(b *Batch, seq uint64, body []byte, from, to rows.Location) {
-	b.DeleteBody(from, c.m.UID, seq)
-	b.PutBody(to, c.m.UID, seq, body)
 }

@@ -123,7 +123,7 @@ func (s *keySim) step() {
 		}
 		if n > 12 {
 			// The size shows in the counts if an old body comes back.
-			b.Constraints.Unique, b.Payload = "value", make([]byte, s.rng.IntN(50))
+			b.Constraints.Unique, b.Payload = "value", make([]byte, s.rng.IntN(50)*rows.SeparateBytes/25)
 		}
 		rule := &unique.Rule{Mode: []unique.Mode{unique.Replace, unique.Debounce, unique.RunAgain}[n%3], Quiet: 5 * time.Millisecond}
 		s.ids = append(s.ids, s.AddBy(rule, nil, b).Items[0].ID)

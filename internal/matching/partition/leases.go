@@ -26,6 +26,8 @@ type heldLease struct {
 	// kind is that of the task. It is not stored, so it is zero for a lease of a previous owner.
 	kind     unique.Handle[string]
 	progress *Progress
+	// body is a copy for the history, or nil; see holdBody.
+	body []byte
 	rows.Lease
 }
 
@@ -55,6 +57,8 @@ func (c *Partition) ranFor(l *heldLease) int64 { return max(c.time()-l.StartedAt
 type leaseTable struct {
 	bySeq map[uint64]*heldLease
 	heap  leaseHeap
+	// bodyBytes is the size of their bodies.
+	bodyBytes int
 	// extendedAt has the groups whose worker got several leases and still has some, with the time of its last extension.
 	extendedAt map[string]int64
 }
@@ -70,12 +74,20 @@ func (t *leaseTable) add(l *heldLease) {
 		panic("matching: task leased twice")
 	}
 	t.bySeq[l.seq] = l
+	t.bodyBytes += len(l.body)
 	heap.Push(&t.heap, l)
 }
 
 func (t *leaseTable) remove(l *heldLease) {
 	delete(t.bySeq, l.seq)
+	t.bodyBytes -= len(l.body)
 	heap.Remove(&t.heap, int(l.pos))
+}
+
+// dropBody forgets the body of a lease in the table.
+func (t *leaseTable) dropBody(l *heldLease) {
+	t.bodyBytes -= len(l.body)
+	l.body = nil
 }
 
 // moved restores the order after l.ends has changed.

@@ -204,7 +204,8 @@ func (c *Partition) lease(b *Batch, t *ready.Task, constraints *rows.Constraints
 	// A random nonce keeps workers from guessing the tokens of others, and an old token from matching a later lease.
 	l.Nonce, l.StartedAt, l.Duration, l.Deadline = c.rng.Uint64(), c.time(), int64(d), c.time()+int64(d)
 	// There is no grace: this partition has measured the whole lease itself. See loadLeases.
-	timeout := c.setOptions(l, t.Body).Timeout
+	options := c.setOptions(l, t.Body)
+	c.holdBody(l, t.Body, options)
 	suspect := p.Isolates && c.isolate(l)
 	l.ends = l.endAt(l.Deadline, timeoutGrace)
 	b.PutRow(rows.SpaceLeases, c.m.UID, t.Seq, &l.Lease)
@@ -218,7 +219,7 @@ func (c *Partition) lease(b *Batch, t *ready.Task, constraints *rows.Constraints
 	b.granted += weight
 	c.grantedBytes += weight
 	p.Granted = append(p.Granted, grant{Seq: t.Seq, Nonce: l.Nonce, Attempt: l.Attempt, Deadline: c.now + c.timeLeft(l),
-		Timeout: time.Duration(timeout), HasCheckpoint: c.checkpoints[t.Seq] > 0, HasSteps: constraints.Has(rows.FlagSteps), Suspect: suspect, Alone: suspect && l.Isolation()&rows.Alone != 0,
+		Timeout: time.Duration(options.Timeout), HasCheckpoint: c.checkpoints[t.Seq] > 0, HasSteps: constraints.Has(rows.FlagSteps), Suspect: suspect, Alone: suspect && l.Isolation()&rows.Alone != 0,
 		ReadyAt: t.ReadyAt, LastError: t.LastError, Body: t.Body, MaxAttempts: c.maxAttempts(l)})
 }
 

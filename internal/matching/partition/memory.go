@@ -17,7 +17,7 @@ const (
 func (c *Partition) bytes() int64 {
 	n := EmptyBytes + c.ready.Bytes() + c.schedules.bytes
 	n += idBytes*(len(c.ids.cur)+len(c.ids.prev)) + keyBytes*(c.keys.Len()+c.ready.Keys()+c.kindStats.Len())
-	n += leaseBytes*c.leases.len() + timerBytes*(c.timers.Len(timers.Delays)+c.timers.Len(timers.Pauses))
+	n += leaseBytes*c.leases.len() + c.leases.bodyBytes + timerBytes*(c.timers.Len(timers.Delays)+c.timers.Len(timers.Pauses))
 	n += c.unique.Bytes()
 	for _, b := range c.free {
 		n += cap(b.Args)

@@ -85,6 +85,8 @@ type Partition struct {
 	evicting, evicted int64
 	// keepsHistory says that the rows of feature.History may be written.
 	keepsHistory bool
+	// separatesBodies is the same for feature.SeparateBodies.
+	separatesBodies bool
 	// journalTimersSince is the earliest time of a journal timer that was added since the last ReviewJournalTimers, or 0.
 	journalTimersSince int64
 	operation          uint64 // the number of the one whose page is being applied
@@ -208,6 +210,7 @@ func (c *Partition) UseLevel(level feature.Level) {
 	c.unique.datesContent = level >= feature.Fifth
 	c.abandonedPolls.stored = level >= feature.Sixth
 	c.notesFirstStarts = level >= feature.Sixth
+	c.separatesBodies = level >= feature.Sixth
 	// From this level on, every root can lend.
 	if level >= feature.ExtensibleRows {
 		_, hasParent := c.id.Parent()

@@ -25,7 +25,7 @@ func (c *Partition) setPriority(b *Batch, f *rows.Found, priority uint8) {
 		c.requeue(b, t, next.Constraints, body)
 		return
 	}
-	b.ReplaceBody(t.Loc, c.m.UID, t.Seq, body)
+	b.ReplaceBody(t.Loc, c.m.UID, t.Seq, t.Size, body)
 	switch {
 	case t.State == rows.StoredScheduled:
 		// If it is due, memory has the old body. Scheduling it anew has the new one read, once that is durable.
@@ -52,8 +52,8 @@ func (c *Partition) requeue(b *Batch, t *rows.StoredTask, constraints *rows.Cons
 	}
 	priority, key, weight := rows.BodyShare(body)
 	loc := rows.Location{Priority: priority, Pass: c.ready.AssignPass(&b.Batch, priority, key, weight)}
-	b.DeleteBody(t.Loc, c.m.UID, t.Seq)
-	b.ReplaceBody(loc, c.m.UID, t.Seq, body)
+	b.DeleteBody(t.Loc, c.m.UID, t.Seq, t.Size)
+	b.ReplaceBody(loc, c.m.UID, t.Seq, 0, body)
 	b.PutID(c.m.UID, t.ID, &rows.IDRow{Seq: t.Seq, AddedAt: t.AddedAt, Loc: loc, Sequence: constraints.GetSequence()})
 	c.m.Count(priority, 1)
 	// Reads must ignore the task at its old position, but not at this one.

@@ -44,6 +44,9 @@ func (s *sim) add() {
 			s.order = append(s.order, st)
 		}
 		b := rows.Body{ID: st.id, AddedAt: s.Now(), Kind: st.kind, Payload: make([]byte, s.rng.IntN(100))}
+		if len(b.Payload)%10 == 0 {
+			b.Payload = make([]byte, rows.SeparateBytes)
+		}
 		if s.rng.IntN(2) == 0 {
 			b.Priority, b.Weight = uint8(s.rng.IntN(rows.MaxPriority+1)), float32(s.rng.IntN(4))
 			b.FairKey = []string{"", "a", "b", "c", string(rune('d' + s.rng.IntN(20)))}[s.rng.IntN(5)]

@@ -85,7 +85,7 @@ func (c *Partition) takeContent(b *Batch, t *claims.Task, newer *rows.Body) {
 
 // storeBody replaces the body of a waiting task, whose priority and keys stay the same.
 func (c *Partition) storeBody(b *Batch, t *rows.StoredTask, body []byte) {
-	b.ReplaceBody(t.Loc, c.m.UID, t.Seq, body)
+	b.ReplaceBody(t.Loc, c.m.UID, t.Seq, t.Size, body)
 	c.countBytes(len(body) - t.Size)
 	t.Size = len(body)
 	c.watchExpiry(t.Constraints, body)

@@ -110,20 +110,26 @@ var versionsOfBase = map[string]any{
 
 // writes are the rows that a Batch encodes by itself, and the keys of all.
 var writes = map[string]func(*Batch){
-	"backlog":             func(b *Batch) { b.PutBody(inBacklog, 1, 2, []byte("body")) },
-	"deferred":            func(b *Batch) { b.PutBody(deferred, 1, 2, []byte("body")) },
-	"move":                func(b *Batch) { b.ParkBody(inBacklog, 1, 2) },
-	"deletion":            func(b *Batch) { b.DeleteBody(inBacklog, 1, 2) },
-	"range":               func(b *Batch) { b.DeleteExpiries(1, []byte("end")) },
-	"timer":               func(b *Batch) { b.PutTimer(1, 3+OwnTime, 2, &Scheduled{}) },
-	"id":                  func(b *Batch) { b.PutID(1, sampleID, &IDRow{}) },
-	"pass":                func(b *Batch) { b.PutPass(1, 2, "tenant", 300) },
-	"late":                func(b *Batch) { b.PutRow(SpaceLate, 1, 2, Late(3)) },
-	"late with a timeout": func(b *Batch) { b.PutRow(SpaceLate, 1, 2, TimedLate{3, 4}) },
-	"clock":               func(b *Batch) { b.Change(Change{SpaceClock, nil, TimeNote{1, 2, 3}.Append(nil)}) },
-	"expiry":              func(b *Batch) { b.PutExpiry(1, 3, 2, sampleID) },
-	"attempt":             func(b *Batch) { b.PutAttempt(1, 2, &Attempt{Number: 13}) },
-	"line":                func(b *Batch) { b.PutInLine(1, "key", Position{Priority: 2, Pass: 3, Seq: 4}, sampleID, true) },
+	"backlog":  func(b *Batch) { b.PutBody(inBacklog, 1, 2, []byte("body")) },
+	"deferred": func(b *Batch) { b.PutBody(deferred, 1, 2, []byte("body")) },
+	"move":     func(b *Batch) { b.ParkBody(inBacklog, 1, 2) },
+	"deletion": func(b *Batch) { b.DeleteBody(inBacklog, 1, 2, 0) },
+	"separate body": func(b *Batch) {
+		b.SeparateBodies = true
+		b.PutBody(inBacklog, 1, 2, make([]byte, SeparateBytes))
+		b.Args = b.Args[:len(b.Args)-SeparateBytes]
+	},
+	"deletion of a separate body": func(b *Batch) { b.DeleteBody(inBacklog, 1, 2, SeparateBytes) },
+	"range":                       func(b *Batch) { b.DeleteExpiries(1, []byte("end")) },
+	"timer":                       func(b *Batch) { b.PutTimer(1, 3+OwnTime, 2, &Scheduled{}) },
+	"id":                          func(b *Batch) { b.PutID(1, sampleID, &IDRow{}) },
+	"pass":                        func(b *Batch) { b.PutPass(1, 2, "tenant", 300) },
+	"late":                        func(b *Batch) { b.PutRow(SpaceLate, 1, 2, Late(3)) },
+	"late with a timeout":         func(b *Batch) { b.PutRow(SpaceLate, 1, 2, TimedLate{3, 4}) },
+	"clock":                       func(b *Batch) { b.Change(Change{SpaceClock, nil, TimeNote{1, 2, 3}.Append(nil)}) },
+	"expiry":                      func(b *Batch) { b.PutExpiry(1, 3, 2, sampleID) },
+	"attempt":                     func(b *Batch) { b.PutAttempt(1, 2, &Attempt{Number: 13}) },
+	"line":                        func(b *Batch) { b.PutInLine(1, "key", Position{Priority: 2, Pass: 3, Seq: 4}, sampleID, true) },
 	"key": func(b *Batch) {
 		second := &Lane{Number: 4, Admitted: 1, Last: 9, Low: 8, Others: &[Flows]uint64{5: 12}}
 		b.Change(Change{SpaceKeys, nil, (&KeyRow{Tasks: 3, Epoch: 4, Lanes: Lane{Number: 2, Flow: 1, Waiting: 2, Last: 7, Low: 5, Next: second}}).Append(nil)})
@@ -151,7 +157,7 @@ var writes = map[string]func(*Batch){
 		b.PutKeyTokens(1, "tenant", KeyTokens{0.25, 7, 2})
 	},
 	"kept": func(b *Batch) {
-		b.KeepBody(inBacklog, 1, 2)
+		b.KeepBody(inBacklog, 1, 2, nil)
 		b.PutRow(SpaceResults, 1, 2, &Value{2, []byte("{}")})
 		b.ChangeKept(1, nil, &Kept{Seq: 2, ResultUntil: 3, ResultSize: 4, BodyUntil: 5, BodySize: 6})
 		b.Change(Delete(1, &ResultReader{Seq: 2, Token: 3}))

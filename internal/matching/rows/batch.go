@@ -4,9 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
-	"fmt"
-	"math"
-	"slices"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
@@ -30,6 +27,8 @@ type Batch struct {
 	Args  []byte
 	Ops   int // number of operations
 	opsAt int // where they start in Args
+	// SeparateBodies says that large bodies are written to the space bodies. It needs feature.SeparateBodies.
+	SeparateBodies bool
 	// replaced has the bodies that ReplaceBody has written, by sequence number.
 	replaced map[uint64][]byte
 	// parked has where the bodies were that the store is to park, by sequence number.
@@ -131,60 +130,6 @@ func (b *Batch) EndValue(valueAt int) {
 	binary.BigEndian.PutUint32(b.Args[valueAt-4:], uint32(len(b.Args)-valueAt))
 }
 
-// PutBody writes an encoded body. stored is the copy in the batch, which the caller may still change until the next
-// operation moves Args.
-func (b *Batch) PutBody(loc Location, uid, seq uint64, body []byte) (stored []byte) {
-	k := b.Op(OpPut, loc.Space())
-	b.Args = loc.AppendBodyKey(b.Args, uid, seq)
-	b.EndKey(k)
-	v := b.BeginValue()
-	b.Args = append(b.Args, body...)
-	b.EndValue(v)
-	return b.Args[v:]
-}
-
-// DeleteBody deletes the body at loc.
-func (b *Batch) DeleteBody(loc Location, uid, seq uint64) {
-	k := b.Op(opDelete, loc.Space())
-	b.Args = loc.AppendBodyKey(b.Args, uid, seq)
-	b.EndKey(k)
-}
-
-// ParkBody moves the body of a task that is no longer fresh out of the backlog.
-func (b *Batch) ParkBody(from Location, uid, seq uint64) { b.moveBody(from, SpaceDeferred, uid, seq) }
-
-// KeepBody moves the body of an ended task to those that are kept.
-func (b *Batch) KeepBody(from Location, uid, seq uint64) { b.moveBody(from, SpaceKeptBodies, uid, seq) }
-
-func (b *Batch) moveBody(from Location, to keyspace.Space, uid, seq uint64) {
-	// A move would take the row as it was before the batch.
-	if body, ok := b.replaced[seq]; ok {
-		b.DeleteBody(from, uid, seq)
-		b.Change(Change{to, appendSeqKey(nil, uid, seq), body})
-		return
-	}
-	// For the same reason, a second move starts where the first did.
-	if origin, ok := b.parked[seq]; ok && from.Deferred {
-		b.DeleteBody(from, uid, seq)
-		from = origin
-	}
-	if to == SpaceDeferred {
-		if b.parked == nil {
-			b.parked = map[uint64]Location{}
-		}
-		b.parked[seq] = from
-	}
-	// The store moves the row, because the partition no longer has the body: it was handed to the worker. It would also
-	// be a waste to send it through the log a second time.
-	k := b.Op(opMove, from.Space())
-	b.Args = from.AppendBodyKey(b.Args, uid, seq)
-	b.EndKey(k)
-	v := b.BeginValue()
-	b.Args = append(b.Args, byte(to))
-	b.Args = appendSeqKey(b.Args, uid, seq)
-	b.EndValue(v)
-}
-
 // PutPass writes how far a fairness key has advanced.
 func (b *Batch) PutPass(uid uint64, priority uint8, key string, pass uint64) {
 	k := b.Op(OpPut, SpacePasses)
@@ -258,22 +203,18 @@ func (b *Batch) DeleteTimer(uid uint64, at int64, seq uint64) {
 	b.DeleteRow(SpaceWhen, uid, seq)
 }
 
-// ReplaceBody overwrites the body of a task. The batch refers to body until the next Begin.
-func (b *Batch) ReplaceBody(loc Location, uid, seq uint64, body []byte) {
-	b.PutBody(loc, uid, seq, body)
-	// A move in the store takes the row as it was before the batch. ParkBody needs the new body, or a move later in
-	// this batch would bring back the old one.
-	if b.replaced == nil {
-		b.replaced = map[uint64][]byte{}
-	}
-	b.replaced[seq] = body
-}
-
 // Operations is a part of a batch's Args that consists of whole operations. As a View it has only the rows that they
 // put, which is enough to find a task that they add before it is stored.
 type Operations []byte
 
 func (o Operations) Get(space keyspace.Space, key []byte) (value []byte, ok bool, err error) {
+	if value, ok, err = o.get(space, key); ok && keyspace.IsReference(space, key, value) {
+		return o.get(SpaceBodies, keyspace.AppendReferredKey(nil, key))
+	}
+	return value, ok, err
+}
+
+func (o Operations) get(space keyspace.Space, key []byte) (value []byte, ok bool, err error) {
 	for w := (Write{Ops: o}); len(w.Ops) > 0; {
 		kind, s, k, v, err := w.Next()
 		if err != nil {
@@ -290,148 +231,4 @@ func (o Operations) Get(space keyspace.Space, key []byte) (value []byte, ok bool
 // Scan fails, because operations are not ordered by key.
 func (Operations) Scan(keyspace.Space, []byte, []byte, bool, func(key, value []byte) bool) error {
 	return errors.ErrUnsupported
-}
-
-// Write is a Batch as the store receives it. All slices alias the arguments. internal/matching/functions.go checks the
-// range id and the batch number, writes the meta row, and then calls Apply.
-type Write struct {
-	Hash                uint32
-	UID, RangeID, Batch uint64
-	Key, Meta           []byte // of the partition's meta row, and its new value
-	// Ops are the operations that Next has not returned yet.
-	Ops []byte
-}
-
-// Decode splits the arguments. It does not look into the operations.
-func (w *Write) Decode(args []byte) error {
-	r := Reader{Rest: args}
-	// The master refuses an unknown version before the call enters the log, and a member that finds one there stops;
-	// see knownWrite in package matching. This check protects those that apply writes without a registry, such as
-	// simulations.
-	if v := r.Byte(); v < WriteVersion || v > ArchiveVersion {
-		return fmt.Errorf("matching: write has version %d, but this program supports %d", v, ArchiveVersion)
-	}
-	w.Hash, w.UID, w.RangeID, w.Batch = r.U32(), r.U64(), r.U64(), r.U64()
-	n := int(r.U32())
-	w.Key = r.Bytes(int(r.U16()))
-	w.Ops = r.Bytes(n)
-	w.Meta = r.Rest
-	if r.Bad {
-		return Corrupt("write")
-	}
-	return nil
-}
-
-// Writer is the transaction that a write is applied to. It copies keys and values.
-type Writer interface {
-	Get(space keyspace.Space, key []byte) (value []byte, ok bool, err error)
-	Put(space keyspace.Space, key, value []byte) error
-	Delete(space keyspace.Space, key []byte) error
-	DeleteRange(space keyspace.Space, from, to []byte) error
-}
-
-// Apply carries out the operations, those of each space in order. It runs on every member of the replica set, so its
-// effect may depend only on the arguments and the rows. After an error, the caller must discard the transaction.
-func (w *Write) Apply(to Writer) error {
-	// A batch alternates between spaces, task by task. The store inserts a row much faster right behind the previous
-	// one, so stretches of operations are sorted by space. Each element has a space, and below it an offset.
-	stretch := make([]uint64, 0, 512)
-	for rest := (Write{Ops: w.Ops}); len(rest.Ops) > 0; {
-		at := len(w.Ops) - len(rest.Ops)
-		kind, space, _, _, err := rest.Next()
-		if err != nil {
-			return err
-		}
-		order := uint64(space)
-		twoSpaces := kind == opMove || kind == opAttach || kind == opArchive
-		if twoSpaces {
-			order = math.MaxUint32 // It ends the stretch and stays last.
-		}
-		stretch = append(stretch, order<<32|uint64(at))
-		if !twoSpaces && len(stretch) < cap(stretch) && len(rest.Ops) > 0 {
-			continue
-		}
-		slices.Sort(stretch)
-		for _, op := range stretch {
-			if err := w.applyAt(to, uint32(op)); err != nil {
-				return err
-			}
-		}
-		stretch = stretch[:0]
-	}
-	return nil
-}
-
-// applyAt carries out the operation at an offset of w.Ops.
-func (w *Write) applyAt(to Writer, at uint32) error {
-	op := Write{Ops: w.Ops[at:]}
-	kind, space, key, value, _ := op.Next() // Apply has read it before
-	switch kind {
-	case OpPut:
-		return to.Put(space, key, value)
-	case opDelete:
-		return to.Delete(space, key)
-	case OpDeleteRange:
-		return to.DeleteRange(space, key, value)
-	case opMove:
-		// It may need a row that an earlier operation of this batch has put.
-		return moveRow(to, w.Ops[:at], space, key, value)
-	case opArchive:
-		return archiveRows(to, key, value)
-	case opAttach:
-		return attachRow(to, w.Ops[:at], space, key, value)
-	}
-	// A newer program would have announced a new kind of operation by a new version of the arguments.
-	return Corrupt("operation")
-}
-
-// moveRow gives a row another space and key. before are the operations of the same batch that precede the move.
-func moveRow(to Writer, before []byte, space keyspace.Space, key, target []byte) error {
-	if len(target) == 0 {
-		return Corrupt("operation")
-	}
-	row, ok, err := to.Get(space, key)
-	if err != nil {
-		return err
-	}
-	// A transaction reads the rows as they were before the command. While earlier writes are slow, a task can be added
-	// and leased, and its lease can expire, all in one batch. Its body is then still among the operations.
-	if !ok {
-		for w := (Write{Ops: before}); len(w.Ops) > 0; {
-			kind, s, k, v, err := w.Next()
-			if err != nil {
-				return err
-			}
-			if kind == OpPut && s == space && bytes.Equal(k, key) {
-				row, ok = v, true
-			}
-		}
-	}
-	// The task would be lost without a trace if this were ignored.
-	if !ok {
-		return Corrupt("missing row to move")
-	}
-	// The value that Get returned is valid only until the next call.
-	if err := to.Put(keyspace.Space(target[0]), target[1:], bytes.Clone(row)); err != nil {
-		return err
-	}
-	// If the row came from this batch, it is both put and deleted by it, and the later operation counts.
-	return to.Delete(space, key)
-}
-
-// Next removes the first operation from w.Ops and returns it.
-func (w *Write) Next() (kind byte, space keyspace.Space, key, value []byte, err error) {
-	r := Reader{Rest: w.Ops}
-	kind = r.Byte()
-	space = keyspace.Space(r.Byte())
-	key = r.Bytes(int(r.U16()))
-	if kind != opDelete {
-		value = r.Bytes(int(r.U32()))
-	}
-	// A reader that has run out of bytes returns zeros and remembers it, so one check covers all fields.
-	if r.Bad {
-		return 0, 0, nil, nil, Corrupt("operation")
-	}
-	w.Ops = r.Rest
-	return kind, space, key, value, nil
 }

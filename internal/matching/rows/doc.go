@@ -7,6 +7,7 @@
 //	meta      partition key               uid, range id, next sequence number, watermarks, counts; see also TimerCounts
 //	backlog   uid priority pass seq       body of a task that is ready and has never been leased
 //	deferred  uid seq                     body of a task that was delayed or held, or that outlived its first lease
+//	bodies    uid seq                     a large body, to which the row in backlog, deferred or kept bodies refers
 //	leases    uid seq                     lease: attempt, deadline, nonce, worker
 //	stopping  uid seq                     the lease of a cancelled task that keeps its slot until the work has stopped
 //	late      uid seq                     the nonce of a task's last lease, if that has expired
@@ -47,8 +48,7 @@
 //
 // The state of a task is recorded in at most one small row beside its body: none while the task is fresh in the backlog,
 // then one in leases, timers (with when), held or dead. So a change of state does not send the payload through the log
-// again. A body is rewritten only if an add with its unique value replaces it, or if the task goes between the line of
-// its key and the backlog.
+// again. A small body is copied when its task leaves the backlog, and a large one stays where it is; see body_places.go.
 //
 // "Key" has three meanings here: the key of a row (spaces.go), a task's fairness key (Position), and the task's own
 // key, which limits concurrency or forms an ordered group (keys.go).

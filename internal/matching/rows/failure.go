@@ -83,6 +83,9 @@ func attachRow(to Writer, before []byte, space keyspace.Space, key, target []byt
 		return Corrupt("operation")
 	}
 	row, err := currentRow(to, before, space, key)
+	if err == nil {
+		row, err = wholeBody(to, before, space, key, row)
+	}
 	if err != nil {
 		return err
 	}

@@ -171,11 +171,7 @@ func hasWithdrawals(v View, uid uint64) (bool, error) {
 
 // KeepCancelled keeps the body of a cancelled task for PutCancellation. The batch must not have changed that body.
 func (b *Batch) KeepCancelled(from Location, uid, seq uint64) {
-	k := b.Op(opMove, from.Space())
-	b.Args = from.AppendBodyKey(b.Args, uid, seq)
-	b.EndKey(k)
-	v := b.BeginValue()
-	b.Args = append(b.Args, byte(SpaceJournals))
+	v := b.beginMove(from, SpaceJournals, uid, seq)
 	b.Args = append(b.Args, waitsKey(uid, journalCancelled, seq)...)
 	b.EndValue(v)
 }

@@ -163,6 +163,7 @@ func (b *Batch) ChangeKept(uid uint64, old, now *Kept) {
 	}
 	if old.Whole() && !now.Whole() {
 		b.DeleteRow(SpaceKeptBodies, uid, seq)
+		b.deleteSeparate(uid, seq, int(old.BodySize))
 		b.DeleteAttempts(uid, seq, old.Failures)
 	}
 }

@@ -51,6 +51,7 @@ const (
 	SpaceCheckpoints = keyspace.Checkpoints
 	SpaceJournals    = keyspace.Journals
 	SpaceHistory     = keyspace.History
+	SpaceBodies      = keyspace.Bodies
 )
 
 // spaces are those whose keys start with a partition's uid, each with the function that checks its rows. Deleting a
@@ -101,6 +102,7 @@ var spaces = []struct {
 	{"suspects", SpaceSuspects, (*checker).suspect},
 	{"journals", SpaceJournals, (*checker).journal},
 	{"history", SpaceHistory, (*checker).history},
+	{"bodies", SpaceBodies, (*checker).separateBody},
 }
 
 // PartitionSpaces are the numbers of those spaces.

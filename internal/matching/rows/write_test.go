@@ -26,16 +26,16 @@ func (j *journal) note(what string, space keyspace.Space, key []byte) error {
 	return nil
 }
 
-func TestApply_groupsRowsBySpace_butNotAcrossAMove(t *testing.T) {
+func TestApply_groupsRowsBySpace_andKeepsTheirOrderInEach(t *testing.T) {
 	var b Batch
 	fresh := Location{Priority: 1, Pass: 1}
 	b.PutBody(fresh, 1, 2, nil)
-	b.DeleteBody(deferred, 1, 2)
+	b.DeleteBody(deferred, 1, 2, 0)
 	b.PutBody(fresh, 1, 1, nil)
 	b.ParkBody(fresh, 1, 2)
-	b.DeleteBody(deferred, 1, 2)
+	b.DeleteBody(deferred, 1, 2, 0)
 	b.PutBody(fresh, 1, 2, nil)
 	var j journal
 	require.NoError(t, (&Write{Ops: b.Args}).Apply(&j))
-	require.Equal(t, "+b2 +b1 -d2 +d2 -b2 +b2 -d2 ", j.text)
+	require.Equal(t, "+b2 +b1 -b2 +b2 -d2 +d2 -d2 ", j.text)
 }

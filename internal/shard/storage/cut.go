@@ -13,6 +13,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 	"github.com/switchyard-dev/switchyard/internal/shard/record"
 )
 
@@ -109,7 +110,8 @@ func (s *Storage) ConfirmCut(ctx context.Context, id uint64) error {
 	return nil
 }
 
-// ReadCut returns the first records whose keys are at least from and below to, and the key of the next one.
+// ReadCut returns the first records whose keys are at least from and below to, and the key of the next one. Bodies take
+// the places of their references, so the records are the same however a task is stored.
 func (s *Storage) ReadCut(id uint64, from, to []byte) (rows, next []byte, err error) {
 	c, err := s.cuts.use(id)
 	if err != nil || bytes.Compare(from, to) >= 0 {
@@ -121,7 +123,12 @@ func (s *Storage) ReadCut(id uint64, from, to []byte) (rows, next []byte, err er
 		return nil, nil, errNoCut
 	}
 	rows = make([]byte, 0, cutPage+cutPage/8)
-	err = c.view.Scan(from, to, false, func(key, value []byte) bool {
+	reader := referenceReader{r: c.view}
+	err = reader.Scan(from, to, false, func(key, value []byte) bool {
+		if len(key) >= prefixLen && Space(key[prefixLen-1]) == keyspace.Bodies {
+			next = append(bytes.Clone(key[:prefixLen-1]), byte(keyspace.Bodies+1))
+			return false
+		}
 		// A large row gets a page of its own, which then fits into a message as its write did.
 		if len(rows) > 0 && len(rows)+len(key)+len(value) > cutPage {
 			next = bytes.Clone(key)

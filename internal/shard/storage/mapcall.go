@@ -114,7 +114,7 @@ func (s *Storage) viewMap(ctx context.Context, m *Map, fn func(views []*View, re
 		here, refused := make([]readable, 0, len(m.Buckets)), map[shard.BucketID]error{}
 		for _, b := range m.candidates() {
 			if before := s.table.load(b); before.state().CanRead() {
-				here = append(here, readable{View{rows{bucket: b, args: m.BucketArgs[uint32(b)]}}, before, split != nil && split.isDone(view, b)})
+				here = append(here, readable{View{rows: rows{bucket: b, args: m.BucketArgs[uint32(b)]}}, before, split != nil && split.isDone(view, b)})
 			} else if len(m.Buckets) > 0 {
 				refused[b] = before.state().CheckRead(b, s.table.destination(b))
 			}
@@ -127,12 +127,14 @@ func (s *Storage) viewMap(ctx context.Context, m *Map, fn func(views []*View, re
 				if s.table.load(h.bucket) != h.before || s.splits.state.Load() != split {
 					return errChanged
 				}
-				views[i], h.r = &h.View, r
+				own := r
 				if split != nil && !split.whole(view, h.done) {
-					if h.r, err = split.reader(r, view, h.bucket, h.done); err != nil {
+					if own, err = split.reader(r, view, h.bucket, h.done); err != nil {
 						return err
 					}
 				}
+				h.readFrom(own)
+				views[i] = &h.View
 			}
 			return fn(views, refused)
 		})

@@ -8,7 +8,7 @@ import (
 // NewView returns a view of a bucket whose rows r reads, by the keys and with the values
 // of the engine. It is how a view of a storage in another process is made.
 func NewView(bucket shard.BucketID, r engine.Reader) *View {
-	return &View{rows{bucket: bucket, r: r}}
+	return &View{rows: rows{bucket: bucket, r: r}}
 }
 
 // Reader returns what the view reads from, by the engine's keys: of all buckets. It is for

@@ -231,4 +231,13 @@ func (t *Tx) DeleteRange(space Space, from, to []byte) error {
 }
 
 // View is what a read function reads: rows of one bucket at one moment.
-type View struct{ rows }
+type View struct {
+	rows
+	references referenceReader
+}
+
+// readFrom makes v read the rows of this process from r.
+func (v *View) readFrom(r engine.Reader) {
+	v.references.r = r
+	v.r = &v.references
+}

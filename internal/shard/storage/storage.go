@@ -461,9 +461,10 @@ func (s *Storage) viewAny(ctx context.Context, count uint32, bucket shard.Bucket
 			// A pooled view must not keep the snapshot's reader alive, so the
 			// reader is removed first.
 			v := s.views.Get().(*View)
-			v.bucket, v.r = bucket, r
+			v.bucket = bucket
+			v.readFrom(r)
 			err = fn(v)
-			v.r = nil
+			v.readFrom(nil)
 			s.views.Put(v)
 			return err
 		})

@@ -4,9 +4,13 @@ package main
 
 import (
 	"encoding/base64"
+	"fmt"
+	"strings"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/envelope"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
 // cancelByPayload adds a task with an envelope, and starts the operation "customer", which looks for a text in it.
@@ -36,4 +40,17 @@ func (x *exerciser) unreadablePayloadsAreNotCounted() {
 	}
 	x.cancelByPayload("no such text")
 	x.await("QueueService/GetOperation", `"id":"customer"`, `"operation":{"state":"STATE_DONE","unreadablePayloads":null}`)
+}
+
+func (x *exerciser) separateBodies() (check func()) {
+	x.create(`"keepCompleted":` + anHour)
+	payload := fmt.Sprintf(`"payload":%q`, strings.Repeat("body", rows.SeparateBytes))
+	kept := x.leased(payload)
+	x.complete(kept)
+	leased := x.leased(payload)
+	return func() {
+		for _, task := range []*v1.LeasedTask{kept, leased} {
+			x.expect(x.call("TaskService/GetTask", `"id":%q`, task.GetId()), `"task":{%s}`, payload)
+		}
+	}
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
 const (
@@ -329,8 +330,16 @@ func (r *run) millis(from ...int) *durationpb.Duration {
 	return durationpb.New(time.Duration(pick(r.r, from...))*time.Millisecond + time.Duration(r.r.IntN(1000))*time.Microsecond)
 }
 
+// payloadOf makes every third payload so large that it is stored separately.
+func payloadOf(n int) []byte {
+	if n%3 == 0 {
+		return fmt.Appendf(nil, "%-*d", rows.SeparateBytes, n)
+	}
+	return fmt.Append(nil, n)
+}
+
 func (r *run) spec() *v1.TaskSpec {
-	s := &v1.TaskSpec{Kind: "k", Payload: fmt.Append(nil, r.r.Uint32())}
+	s := &v1.TaskSpec{Kind: "k", Payload: payloadOf(int(r.r.Uint32()))}
 	random := make([]byte, 16)
 	for i := range random {
 		random[i] = byte(r.r.Uint32())

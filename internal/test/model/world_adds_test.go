@@ -29,7 +29,7 @@ func (t *trial) uses(j *job, feature string) bool {
 // newJob makes a job with the options that the task of a schedule can have too.
 func (t *trial) newJob(s *site) *job {
 	j := &job{site: s, added: time.Now(), met: map[string]bool{}, TaskSpec: &v1.TaskSpec{
-		Kind: "k", Payload: fmt.Append(nil, t.r.IntN(1000)), Key: pick(t.r, "", "x", "x", "x", "y", "z"),
+		Kind: "k", Payload: payloadOf(t.r.IntN(1000)), Key: pick(t.r, "", "x", "x", "x", "y", "z"),
 		MaxAttempts: pick[int32](t.r, 1, 2, 3, api.UnlimitedAttempts), Retry: pick(t.r, nil, &v1.RetryPolicy{NoBackoff: true}),
 	}}
 	if t.uses(j, "priority") {

@@ -10,6 +10,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 )
 
 // Store holds rows in memory, in order. The zero value is empty. Take and Write do what the store's functions
@@ -63,7 +64,15 @@ func (s *Store) Write(args []byte) error {
 	if err := s.Put(rows.SpaceMeta, w.Key, w.Meta); err != nil {
 		return err
 	}
-	return w.Apply(s)
+	return w.Apply(writer{s})
+}
+
+// writer is a Store that does not follow references, like a transaction.
+type writer struct{ *Store }
+
+func (w writer) Get(space shard.Space, key []byte) ([]byte, bool, error) {
+	value, ok := w.get(space, key)
+	return value, ok, nil
 }
 
 // Meta is the row that stands for a partition.
@@ -88,15 +97,34 @@ func (s *space) find(key string) (block, i int, ok bool) {
 
 // Get implements rows.View and rows.Writer.
 func (s *Store) Get(space shard.Space, key []byte) ([]byte, bool, error) {
+	value, ok := s.get(space, key)
+	return s.follow(space, key, value), ok, nil
+}
+
+func (s *Store) get(space shard.Space, key []byte) ([]byte, bool) {
 	sp := &s.spaces[space]
 	b, i, ok := sp.find(string(key))
 	if !ok {
-		return nil, false, nil
+		return nil, false
 	}
-	return sp.blocks[b][i].value, true, nil
+	return sp.blocks[b][i].value, true
+}
+
+// follow returns the body that a row stands for, or else its own value.
+func (s *Store) follow(space shard.Space, key, value []byte) []byte {
+	if keyspace.IsReference(space, key, value) {
+		if body, ok := s.get(rows.SpaceBodies, keyspace.AppendReferredKey(nil, key)); ok {
+			return body
+		}
+	}
+	return value
 }
 
 func (s *Store) Scan(space shard.Space, from, to []byte, reverse bool, fn func(key, value []byte) bool) error {
+	return s.scan(space, from, to, reverse, func(key, value []byte) bool { return fn(key, s.follow(space, key, value)) })
+}
+
+func (s *Store) scan(space shard.Space, from, to []byte, reverse bool, fn func(key, value []byte) bool) error {
 	sp := &s.spaces[space]
 	if reverse {
 		b, i, _ := sp.find(string(to))

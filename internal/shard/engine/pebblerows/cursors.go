@@ -11,9 +11,10 @@ import (
 // cursors are the iterators that a reader keeps from one read to the next. Most of the cost of a short read goes into
 // opening tables and finding a block, and an iterator that is already near the row saves both.
 type cursors struct {
-	// keep is set only for views. An iterator would not see what a transaction's predecessors write, and in a reader
-	// that lives long it would hold on to memtables.
+	// keep is not set in a reader that lives long, where an iterator would hold on to memtables.
 	keep bool
+	// applies is set in a transaction, which closes its iterators after each command.
+	applies bool
 	// There are two, because a scan's function may get rows.
 	scans, points *pebble.Iterator
 	reads         int
@@ -28,7 +29,7 @@ const yieldEvery = 16
 
 func (c *cursors) countRead() {
 	c.reads++
-	if c.keep && c.reads%yieldEvery == 0 {
+	if c.keep && !c.applies && c.reads%yieldEvery == 0 {
 		runtime.Gosched()
 	}
 }
@@ -84,6 +85,6 @@ func (c *cursors) close() (err error) {
 			err = errors.Join(err, it.Close())
 		}
 	}
-	*c = cursors{}
+	*c = cursors{keep: c.applies, applies: c.applies}
 	return err
 }

@@ -5,6 +5,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
+
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 )
 
 // Format is Pebble's format of the rows. Pebble raises the format of a store when it opens it, and for good. So this is
@@ -49,6 +51,27 @@ func Options(cacheBytes int64, memTableBytes uint64) *pebble.Options {
 	po.Experimental.DeletionSizeRatioThreshold = 0.3
 	po.Experimental.TombstoneDenseCompactionThreshold = 0.5
 	return po
+}
+
+const (
+	// minBlobValue is the size from which a value goes to a blob file.
+	minBlobValue = 1024
+	// Beyond this many blob files under one table, a compaction rewrites the values. Bodies are read in the order in which they
+	// were written, so they gain little from that.
+	maxBlobDepth = 100
+	// Blob files are rewritten while more than this share of their values belongs to no row.
+	maxBlobGarbage = 0.25
+)
+
+// SeparateValues keeps large values out of compactions, once the replica set's level allows blob files. Earlier releases would
+// neither verify those nor store them in PostgreSQL.
+func SeparateValues(o *pebble.Options, level func() feature.Level) {
+	o.Experimental.ValueSeparationPolicy = func() pebble.ValueSeparationPolicy {
+		// There is no minimum age, because an idle store would not notice when it is reached.
+		return pebble.ValueSeparationPolicy{
+			Enabled: level() >= feature.Sixth, MinimumSize: minBlobValue, MaxBlobReferenceDepth: maxBlobDepth, TargetGarbageRatio: maxBlobGarbage,
+		}
+	}
 }
 
 // SetTableLayout sets the blocks and filters of tables.

@@ -42,7 +42,7 @@ type Tx struct {
 func NewTx(db *pebble.DB, commit func() error) Tx {
 	// The batch keeps its buffer after commits of the usual size.
 	batch := db.NewBatch(pebble.WithInitialSizeBytes(64<<10), pebble.WithMaxRetainedSizeBytes(2*MaxBatchBytes))
-	return Tx{Reader: Reader{src: db}, Batch: batch, commit: commit}
+	return Tx{Reader: Reader{src: db, cursors: cursors{keep: true, applies: true}}, Batch: batch, commit: commit}
 }
 
 // SetSource replaces the source of the transaction's reads, so that tests can make them fail.
@@ -125,7 +125,8 @@ func (t *Tx) settle() error {
 
 // End must follow each command. If that has failed, its writes are removed from the batch.
 func (t *Tx) End(failed bool) error {
-	err := t.Release()
+	// The next command has to see what this one has written.
+	err := errors.Join(t.Release(), t.cursors.close())
 	switch {
 	case !t.wrote():
 	case failed:

@@ -9,6 +9,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/base/cadence"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/election"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
 )
 
 // A store that has filled its disk can only be emptied while it runs, and that takes space: a
@@ -237,8 +238,7 @@ func (e *Engine) tableBytes() uint64 {
 		return 0
 	}
 	defer rows.views.Leave()
-	m := rows.db.Metrics()
-	return uint64(m.Total().TablesSize)
+	return pebblerows.DataBytes(rows.db.Metrics())
 }
 
 // inMemory returns the bytes of rows that have yet to be written to tables.

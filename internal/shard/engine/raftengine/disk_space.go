@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
 )
 
 // roomLimits are limits in bytes. Except for start, the reserve counts as free.
@@ -318,12 +319,25 @@ type compactionFS struct {
 	room *room
 }
 
-// compactionCategory is how Pebble labels files that compactions write.
-const compactionCategory = "pebble-compaction"
+// This is how Pebble labels files that compactions write.
+const (
+	compactionCategory  = "pebble-compaction"
+	blobRewriteCategory = "pebble-blob-file-rewrite"
+)
+
+// Remove counts the blob files that compactions have replaced, since their events do not name them.
+func (f compactionFS) Remove(name string) error {
+	if pebblerows.IsBlobFile(name) {
+		if info, err := f.Stat(name); err == nil {
+			f.room.replaced.Add(info.Size())
+		}
+	}
+	return f.FS.Remove(name)
+}
 
 func (f compactionFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	// Flushes are never held back: the log can be truncated only after them.
-	if category != compactionCategory {
+	if category != compactionCategory && category != blobRewriteCategory {
 		return f.FS.Create(name, category)
 	}
 	if !f.room.mayBeginTable() {

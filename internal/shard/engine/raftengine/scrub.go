@@ -1,6 +1,7 @@
 package raftengine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
@@ -25,7 +27,7 @@ const (
 	reportTime = time.Second
 )
 
-// VerifyFiles verifies the tables of the rows and of the newest snapshot, and then
+// VerifyFiles verifies the tables and blob files of the rows and of the newest snapshot, and then
 // those of the log. It goes from the newest table to the oldest, so that it ends however fast new ones are written.
 func (e *Engine) VerifyFiles(ctx context.Context, from, rate uint64) (v engine.Verified, err error) {
 	if v.RowsDamage = e.damageNow(); v.RowsDamage != "" {
@@ -52,8 +54,9 @@ func (e *Engine) VerifyFiles(ctx context.Context, from, rate uint64) (v engine.V
 		return e.verifySides(v, from&^sideCursor, pace)
 	}
 	all := slices.Concat(live, kept)
-	slices.Sort(all)
-	for _, n := range slices.Backward(slices.Compact(all)) {
+	slices.SortFunc(all, func(a, b string) int { return cmp.Or(cmp.Compare(fileNumber(a), fileNumber(b)), cmp.Compare(a, b)) })
+	for _, name := range slices.Backward(slices.Compact(all)) {
+		n := fileNumber(name)
 		if from > 0 && n > from {
 			continue
 		}
@@ -61,16 +64,16 @@ func (e *Engine) VerifyFiles(ctx context.Context, from, rate uint64) (v engine.V
 			v.Next = n
 			return v, nil
 		}
-		path := e.fs.PathJoin(snapshot, tableName(n))
-		if slices.Contains(live, n) {
-			if v.RowsDamage, err = e.verifyLive(dir, n, pace); v.RowsDamage != "" || err != nil {
+		path := e.fs.PathJoin(snapshot, name)
+		if slices.Contains(live, name) {
+			if v.RowsDamage, err = e.verifyLive(dir, name, pace); v.RowsDamage != "" || err != nil {
 				return v, err
 			}
-			if sameFile(path, e.fs.PathJoin(dir, tableName(n))) {
+			if sameFile(path, e.fs.PathJoin(dir, name)) {
 				continue
 			}
 		}
-		if !slices.Contains(kept, n) {
+		if !slices.Contains(kept, name) {
 			continue
 		}
 		// The snapshot may have been replaced in the meantime.
@@ -84,6 +87,11 @@ func (e *Engine) VerifyFiles(ctx context.Context, from, rate uint64) (v engine.V
 	return e.verifySides(v, math.MaxUint64, pace)
 }
 
+func fileNumber(name string) uint64 {
+	number, _ := pebblerows.FileNumber(name)
+	return number
+}
+
 // sameFile reports whether two paths are known to be links to one file.
 func sameFile(a, b string) bool {
 	x, errA := os.Stat(a)
@@ -92,7 +100,7 @@ func sameFile(a, b string) bool {
 }
 
 // liveTables returns the directory of the rows, and the tables that they use at the moment.
-func (e *Engine) liveTables() (dir string, numbers []uint64, err error) {
+func (e *Engine) liveTables() (dir string, names []string, err error) {
 	if err := e.failure(); err != nil {
 		return "", nil, err
 	}
@@ -101,13 +109,13 @@ func (e *Engine) liveTables() (dir string, numbers []uint64, err error) {
 		return "", nil, errClosed()
 	}
 	defer r.views.Leave()
-	numbers, err = tablesOf(r.db)
-	return r.dir, numbers, err
+	names, err = pebblerows.DataFiles(r.db)
+	return r.dir, names, err
 }
 
 // verifyLive verifies a table of the rows. If it is damaged, it says how, and has this member rebuilt.
-func (e *Engine) verifyLive(dir string, number uint64, pace func(int) error) (string, error) {
-	err := verifyTable(e.fs, e.fs.PathJoin(dir, tableName(number)), pace)
+func (e *Engine) verifyLive(dir, name string, pace func(int) error) (string, error) {
+	err := verifyTable(e.fs, e.fs.PathJoin(dir, name), pace)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = damage(err)
 	}
@@ -115,7 +123,7 @@ func (e *Engine) verifyLive(dir string, number uint64, pace func(int) error) (st
 		return "", err
 	}
 	// Nothing keeps a table from being compacted, or the rows from being replaced, while it is read.
-	if now, live, err := e.liveTables(); err != nil || now != dir || !slices.Contains(live, number) {
+	if now, live, err := e.liveTables(); err != nil || now != dir || !slices.Contains(live, name) {
 		return "", err
 	}
 	text := shorten(err.Error())
@@ -135,9 +143,8 @@ func (e *Engine) verifyLive(dir string, number uint64, pace func(int) error) (st
 // sendFailed handles damage that was found in a file of a snapshot that was being sent. Snapshots share
 // tables with the rows, so a new one helps only if the rows do not have the same damage.
 func (e *Engine) sendFailed(name string, cause error) {
-	number, _ := tableNumber(name)
 	// After an error, the next attempt to send a snapshot leads here again.
-	if text, err := e.verifyLive(e.rows.Load().dir, number, nil); text == "" && err == nil {
+	if text, err := e.verifyLive(e.rows.Load().dir, name, nil); text == "" && err == nil {
 		e.replaceSnapshot(cause)
 	}
 }
@@ -148,18 +155,13 @@ func (e *Engine) replaceSnapshot(cause error) {
 }
 
 // tables returns the directory and the tables of the newest snapshot.
-func (s *snapshotStore) tables() (dir string, numbers []uint64, err error) {
+func (s *snapshotStore) tables() (dir string, names []string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.newest == nil {
 		return "", nil, nil
 	}
 	dir = s.fs.PathJoin(s.dir, s.newest.ID, snapshotRows)
-	names, err := s.fs.List(dir)
-	for _, name := range names {
-		if n, ok := tableNumber(name); ok {
-			numbers = append(numbers, n)
-		}
-	}
-	return dir, numbers, err
+	names, err = s.fs.List(dir)
+	return dir, slices.DeleteFunc(names, func(name string) bool { return !pebblerows.IsDataFile(name) }), err
 }

@@ -44,12 +44,12 @@ func TestVerifyTable_findsDamageInEveryKindOfBlock(t *testing.T) {
 	require.NoError(t, db.Set([]byte("a"), []byte("new"), pebble.NoSync))
 	require.NoError(t, db.DeleteRange([]byte("b"), []byte("c"), pebble.NoSync))
 	require.NoError(t, db.Flush())
-	tables, err := tablesOf(db)
+	tables, err := pebblerows.DataFiles(db)
 	require.NoError(t, err)
 	require.NoError(t, reader.Close())
 	require.NoError(t, db.Close())
 
-	name := tableName(tables[0])
+	name := tables[0]
 	require.NoError(t, verifyTable(mem, name, nil))
 	b, err := mem.UnsafeGetFileDataBuffer(name)
 	require.NoError(t, err)
@@ -63,7 +63,7 @@ func TestVerifyTable_findsDamageInEveryKindOfBlock(t *testing.T) {
 
 func TestReceiver_refusesADamagedTable(t *testing.T) {
 	table := make([]byte, 100)
-	v := receiver{fs: vfs.NewMem(), header: &streamHeader{Files: []streamFile{{tableName(1), 100}}}}
+	v := receiver{fs: vfs.NewMem(), header: &streamHeader{Files: []streamFile{{"000001.sst", 100}}}}
 	require.NoError(t, v.begin())
 	_, err := v.Write(binary.BigEndian.AppendUint32(table, crc32.Checksum(table, castagnoli)))
 	require.ErrorContains(t, err, "is corrupt")
