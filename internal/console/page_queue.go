@@ -9,6 +9,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/console/show"
+	diagnosis "github.com/switchyard-dev/switchyard/internal/diagnose/finding"
 )
 
 // The rows of the tables on the page of a queue.
@@ -33,6 +34,8 @@ type oneQueue struct {
 	Tally                             []stateCount
 	Flow                              *flow
 	Rates, Failures, Waiting, Present show.Plot
+	// ShortHistory says how far back the history reaches, if tasks were removed early.
+	ShortHistory string
 	// Errors are the most frequent ones of the dead and retrying tasks.
 	Errors []*errorRow
 	// The lists of the description, cut to what is shown. MorePollers and its like count what is left out.
@@ -89,6 +92,8 @@ func queuePage(r *request) (*view, error) {
 	if d.GetKept().GetCompletedBytes() > 0 {
 		q.Tally = append(q.Tally, stateCount{"Ended and kept", "done", "check", tasks("completed,cancelled,expired,moved,superseded"), d.GetKept().GetTasks()})
 	}
+
+	q.ShortHistory = diagnosis.ShortHistory(d.GetKept(), r.Now)
 
 	q.Flow = flowOf(q.queueRow)
 	if q.Flow.HasFailures() || counts.GetDead()+counts.GetRetrying() > 0 {

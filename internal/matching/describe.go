@@ -98,6 +98,7 @@ func (e *Engine) describeStored(ctx context.Context, id routing.Partition) (*v1.
 		outgoing int64
 		use      rows.Use
 		kept     rows.KeptCounts
+		trimmed  *rows.Trimmed
 	}
 	now := e.Now()
 	found, err := views.Rows(ctx, e.Router, e.BucketOf(id), router.CallMR, func(v *storage.View) (s stored, err error) {
@@ -106,6 +107,7 @@ func (e *Engine) describeStored(ctx context.Context, id routing.Partition) (*v1.
 			return s, err
 		}
 		s.rangeID, s.use, s.kept = m.RangeID, m.Use(now), m.Kept
+		s.trimmed = m.Trimmed.At(now)
 		if s.outgoing, err = rows.CountMoving(v, m.UID, api.CountedOutgoing); err != nil {
 			return s, err
 		}
@@ -131,7 +133,7 @@ func (e *Engine) describeStored(ctx context.Context, id routing.Partition) (*v1.
 	failure, _ := e.Panics.Of(id, e.Monotonic())
 	return &v1.DescribePartitionResponse{
 		DeadLetters: found.use.Letters, Worked: found.use.Worked,
-		Partition: &v1.PartitionDescription{Partition: id.Number, Counts: stateCountsProto(c), RangeId: int64(found.rangeID), Failure: failure, Kept: keptProto(found.kept)},
+		Partition: &v1.PartitionDescription{Partition: id.Number, Counts: stateCountsProto(c), RangeId: int64(found.rangeID), Failure: failure, Kept: keptProto(found.kept, found.trimmed)},
 		Stats:     stats, Outgoing: found.outgoing,
 	}, nil
 }
@@ -140,7 +142,7 @@ func (e *Engine) describeStored(ctx context.Context, id routing.Partition) (*v1.
 func describeProto(d *partition.Describe, id routing.Partition) (*v1.PartitionDescription, *v1.QueueStats, []*v1.Poller) {
 	p := &v1.PartitionDescription{
 		Partition: id.Number, Counts: stateCountsProto(d.Counts), RangeId: int64(d.RangeID), LoadedTasks: int64(d.Loaded), WaitingPolls: int32(d.Waiting),
-		Kept: keptProto(d.Kept),
+		Kept: keptProto(d.Kept, d.Trimmed),
 	}
 	s := &v1.QueueStats{
 		AddRate: d.Rates[partition.StatAdded], DispatchRate: d.Rates[partition.StatDispatched], CompleteRate: d.Rates[partition.StatCompleted],
@@ -184,9 +186,19 @@ func stateCountsProto(c partition.StateCounts) *v1.QueueCounts {
 	return &v1.QueueCounts{Ready: c.Ready, Delayed: c.Delayed, Retrying: c.Retrying, Leased: c.Leased, Dead: c.Dead, Held: c.Held, Dependents: c.Dependents}
 }
 
-func keptProto(k rows.KeptCounts) *v1.KeptCounts {
-	if k.Tasks == 0 {
+var keptLimits = map[rows.TrimCause]v1.KeptCounts_Limit{
+	rows.TrimmedBySize:   v1.KeptCounts_LIMIT_KEEP_COMPLETED_BYTES,
+	rows.TrimmedForSpace: v1.KeptCounts_LIMIT_DISK_SPACE,
+}
+
+func keptProto(k rows.KeptCounts, trimmed *rows.Trimmed) *v1.KeptCounts {
+	if k.Tasks == 0 && trimmed == nil {
 		return nil
 	}
-	return &v1.KeptCounts{Tasks: k.Tasks, CompletedBytes: k.LimitedBytes()}
+	kept := &v1.KeptCounts{Tasks: k.Tasks, CompletedBytes: k.LimitedBytes()}
+	if trimmed != nil {
+		kept.CompleteSince = convert.Timestamp(trimmed.EndedAt)
+		kept.LimitedBy = keptLimits[trimmed.Cause].Enum()
+	}
+	return kept
 }

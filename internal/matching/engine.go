@@ -20,6 +20,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/calls"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/dependencies"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/failurehandlers"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/history"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/history/eviction"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/messaging"
@@ -146,6 +147,7 @@ type Engine struct {
 	*explain.Explainer
 	*callService
 	*dependentService
+	history *history.Service
 	*evictionService
 	*homeService
 	*limitService
@@ -243,6 +245,7 @@ func (e *Engine) wire() {
 	})
 	e.trimService = queuelength.New(n)
 	e.evictionService = eviction.New(n)
+	e.history = history.New(n, e.dependentService)
 	e.homeService = homes.New(e.Table, e.addTo)
 	e.limitService = limits.New(e.Table)
 	e.scaler = autoscale.New(n, autoscale.Options{Scaling: o.Scaling, Partitions: o.Partitions, DropStored: e.DropStored})

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/feature/history"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
@@ -34,7 +33,7 @@ func (h *host) Job(j partition.Job) (next background.Round, ended func()) {
 	case partition.VerifyWatches:
 		next = e.VerifyWatches(r)
 	case partition.ForgetKept:
-		next = history.Job(e.dependentService, r)
+		next = e.history.Job(r)
 	case partition.Withdraw:
 		next = e.Withdraw(r)
 	case partition.FireJournalTimers:

@@ -137,6 +137,58 @@ func (QueueScaling_Mode) EnumDescriptor() ([]byte, []int) {
 	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{3, 0}
 }
 
+type KeptCounts_Limit int32
+
+const (
+	// No task that should still be kept was removed early.
+	KeptCounts_LIMIT_UNSPECIFIED KeptCounts_Limit = 0
+	// The queue has reached its keep_completed_bytes.
+	KeptCounts_LIMIT_KEEP_COMPLETED_BYTES KeptCounts_Limit = 1
+	// Disks were low on space.
+	KeptCounts_LIMIT_DISK_SPACE KeptCounts_Limit = 2
+)
+
+// Enum value maps for KeptCounts_Limit.
+var (
+	KeptCounts_Limit_name = map[int32]string{
+		0: "LIMIT_UNSPECIFIED",
+		1: "LIMIT_KEEP_COMPLETED_BYTES",
+		2: "LIMIT_DISK_SPACE",
+	}
+	KeptCounts_Limit_value = map[string]int32{
+		"LIMIT_UNSPECIFIED":          0,
+		"LIMIT_KEEP_COMPLETED_BYTES": 1,
+		"LIMIT_DISK_SPACE":           2,
+	}
+)
+
+func (x KeptCounts_Limit) Enum() *KeptCounts_Limit {
+	p := new(KeptCounts_Limit)
+	*p = x
+	return p
+}
+
+func (x KeptCounts_Limit) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (KeptCounts_Limit) Descriptor() protoreflect.EnumDescriptor {
+	return file_switchyard_v1_queue_proto_enumTypes[2].Descriptor()
+}
+
+func (KeptCounts_Limit) Type() protoreflect.EnumType {
+	return &file_switchyard_v1_queue_proto_enumTypes[2]
+}
+
+func (x KeptCounts_Limit) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use KeptCounts_Limit.Descriptor instead.
+func (KeptCounts_Limit) EnumDescriptor() ([]byte, []int) {
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{20, 0}
+}
+
 // QueueConfig has the settings of a queue, and defaults for its tasks. Empty fields select the
 // server's defaults.
 type QueueConfig struct {
@@ -1748,8 +1800,13 @@ type KeptCounts struct {
 	Tasks int64 `protobuf:"varint,1,opt,name=tasks,proto3" json:"tasks,omitempty"`
 	// Size of those that are kept whole, which keep_completed_bytes limits. It does not include results.
 	CompletedBytes int64 `protobuf:"varint,2,opt,name=completed_bytes,json=completedBytes,proto3" json:"completed_bytes,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Set while the history is shorter than its retention. No task that ended after this time was removed early. Needs the
+	// feature history_reach.
+	CompleteSince *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=complete_since,json=completeSince,proto3" json:"complete_since,omitempty"`
+	// What has removed the tasks before complete_since.
+	LimitedBy     *KeptCounts_Limit `protobuf:"varint,4,opt,name=limited_by,json=limitedBy,proto3,enum=switchyard.v1.KeptCounts_Limit,oneof" json:"limited_by,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *KeptCounts) Reset() {
@@ -1794,6 +1851,20 @@ func (x *KeptCounts) GetCompletedBytes() int64 {
 		return x.CompletedBytes
 	}
 	return 0
+}
+
+func (x *KeptCounts) GetCompleteSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CompleteSince
+	}
+	return nil
+}
+
+func (x *KeptCounts) GetLimitedBy() KeptCounts_Limit {
+	if x != nil && x.LimitedBy != nil {
+		return *x.LimitedBy
+	}
+	return KeptCounts_LIMIT_UNSPECIFIED
 }
 
 type Poller struct {
@@ -4136,11 +4207,19 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\bretrying\x18\x06 \x01(\x03R\bretrying\x12\x1e\n" +
 	"\n" +
 	"dependents\x18\a \x01(\x03R\n" +
-	"dependents\"K\n" +
+	"dependents\"\xb8\x02\n" +
 	"\n" +
 	"KeptCounts\x12\x14\n" +
 	"\x05tasks\x18\x01 \x01(\x03R\x05tasks\x12'\n" +
-	"\x0fcompleted_bytes\x18\x02 \x01(\x03R\x0ecompletedBytes\"\x87\x02\n" +
+	"\x0fcompleted_bytes\x18\x02 \x01(\x03R\x0ecompletedBytes\x12A\n" +
+	"\x0ecomplete_since\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\rcompleteSince\x12C\n" +
+	"\n" +
+	"limited_by\x18\x04 \x01(\x0e2\x1f.switchyard.v1.KeptCounts.LimitH\x00R\tlimitedBy\x88\x01\x01\"T\n" +
+	"\x05Limit\x12\x15\n" +
+	"\x11LIMIT_UNSPECIFIED\x10\x00\x12\x1e\n" +
+	"\x1aLIMIT_KEEP_COMPLETED_BYTES\x10\x01\x12\x14\n" +
+	"\x10LIMIT_DISK_SPACE\x10\x02B\r\n" +
+	"\v_limited_by\"\x87\x02\n" +
 	"\x06Poller\x12\x1a\n" +
 	"\bidentity\x18\x01 \x01(\tR\bidentity\x12<\n" +
 	"\flast_poll_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
@@ -4371,208 +4450,211 @@ func file_switchyard_v1_queue_proto_rawDescGZIP() []byte {
 	return file_switchyard_v1_queue_proto_rawDescData
 }
 
-var file_switchyard_v1_queue_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_switchyard_v1_queue_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
 var file_switchyard_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
 var file_switchyard_v1_queue_proto_goTypes = []any{
 	(PlannedChange)(0),                 // 0: switchyard.v1.PlannedChange
 	(QueueScaling_Mode)(0),             // 1: switchyard.v1.QueueScaling.Mode
-	(*QueueConfig)(nil),                // 2: switchyard.v1.QueueConfig
-	(*KeyOverride)(nil),                // 3: switchyard.v1.KeyOverride
-	(*FairnessKey)(nil),                // 4: switchyard.v1.FairnessKey
-	(*QueueScaling)(nil),               // 5: switchyard.v1.QueueScaling
-	(*QueueScalingStatus)(nil),         // 6: switchyard.v1.QueueScalingStatus
-	(*Queue)(nil),                      // 7: switchyard.v1.Queue
-	(*QueueHold)(nil),                  // 8: switchyard.v1.QueueHold
-	(*HoldQueueRequest)(nil),           // 9: switchyard.v1.HoldQueueRequest
-	(*HoldQueueResponse)(nil),          // 10: switchyard.v1.HoldQueueResponse
-	(*SettingsChange)(nil),             // 11: switchyard.v1.SettingsChange
-	(*FairnessKeyCounts)(nil),          // 12: switchyard.v1.FairnessKeyCounts
-	(*CreateQueueRequest)(nil),         // 13: switchyard.v1.CreateQueueRequest
-	(*CreateQueueResponse)(nil),        // 14: switchyard.v1.CreateQueueResponse
-	(*UpdateQueueRequest)(nil),         // 15: switchyard.v1.UpdateQueueRequest
-	(*UpdateQueueResponse)(nil),        // 16: switchyard.v1.UpdateQueueResponse
-	(*DeleteQueueRequest)(nil),         // 17: switchyard.v1.DeleteQueueRequest
-	(*DeleteQueueResponse)(nil),        // 18: switchyard.v1.DeleteQueueResponse
-	(*ListQueuesRequest)(nil),          // 19: switchyard.v1.ListQueuesRequest
-	(*ListQueuesResponse)(nil),         // 20: switchyard.v1.ListQueuesResponse
-	(*QueueCounts)(nil),                // 21: switchyard.v1.QueueCounts
-	(*KeptCounts)(nil),                 // 22: switchyard.v1.KeptCounts
-	(*Poller)(nil),                     // 23: switchyard.v1.Poller
-	(*WorkerLoad)(nil),                 // 24: switchyard.v1.WorkerLoad
-	(*PartitionDescription)(nil),       // 25: switchyard.v1.PartitionDescription
-	(*PriorityStats)(nil),              // 26: switchyard.v1.PriorityStats
-	(*QueueStats)(nil),                 // 27: switchyard.v1.QueueStats
-	(*DescribeQueueRequest)(nil),       // 28: switchyard.v1.DescribeQueueRequest
-	(*DescribeQueueResponse)(nil),      // 29: switchyard.v1.DescribeQueueResponse
-	(*PauseQueueRequest)(nil),          // 30: switchyard.v1.PauseQueueRequest
-	(*PauseQueueResponse)(nil),         // 31: switchyard.v1.PauseQueueResponse
-	(*ResumeQueueRequest)(nil),         // 32: switchyard.v1.ResumeQueueRequest
-	(*ResumeQueueResponse)(nil),        // 33: switchyard.v1.ResumeQueueResponse
-	(*PurgeQueueRequest)(nil),          // 34: switchyard.v1.PurgeQueueRequest
-	(*PurgeQueueResponse)(nil),         // 35: switchyard.v1.PurgeQueueResponse
-	(*ListDeadTasksRequest)(nil),       // 36: switchyard.v1.ListDeadTasksRequest
-	(*ListDeadTasksResponse)(nil),      // 37: switchyard.v1.ListDeadTasksResponse
-	(*RedriveDeadTasksRequest)(nil),    // 38: switchyard.v1.RedriveDeadTasksRequest
-	(*RedriveDeadTasksResponse)(nil),   // 39: switchyard.v1.RedriveDeadTasksResponse
-	(*EndWorkerPollsRequest)(nil),      // 40: switchyard.v1.EndWorkerPollsRequest
-	(*EndWorkerPollsResponse)(nil),     // 41: switchyard.v1.EndWorkerPollsResponse
-	(*DeclaredQueue)(nil),              // 42: switchyard.v1.DeclaredQueue
-	(*DeclaredSchedule)(nil),           // 43: switchyard.v1.DeclaredSchedule
-	(*PlanQueuesRequest)(nil),          // 44: switchyard.v1.PlanQueuesRequest
-	(*PlanQueuesResponse)(nil),         // 45: switchyard.v1.PlanQueuesResponse
-	(*QueuePlan)(nil),                  // 46: switchyard.v1.QueuePlan
-	(*SchedulePlan)(nil),               // 47: switchyard.v1.SchedulePlan
-	(*SettingWarning)(nil),             // 48: switchyard.v1.SettingWarning
-	(*QueueScaling_Rule)(nil),          // 49: switchyard.v1.QueueScaling.Rule
-	(*FairnessKeyCounts_Count)(nil),    // 50: switchyard.v1.FairnessKeyCounts.Count
-	(*ListQueuesResponse_Entry)(nil),   // 51: switchyard.v1.ListQueuesResponse.Entry
-	nil,                                // 52: switchyard.v1.DescribeQueueResponse.OutgoingEntry
-	(*durationpb.Duration)(nil),        // 53: google.protobuf.Duration
-	(*RetryPolicy)(nil),                // 54: switchyard.v1.RetryPolicy
-	(*timestamppb.Timestamp)(nil),      // 55: google.protobuf.Timestamp
-	(*fieldmaskpb.FieldMask)(nil),      // 56: google.protobuf.FieldMask
-	(*Task)(nil),                       // 57: switchyard.v1.Task
-	(*ScheduleSpec)(nil),               // 58: switchyard.v1.ScheduleSpec
-	(*ExplainQueueRequest)(nil),        // 59: switchyard.v1.ExplainQueueRequest
-	(*GetQueueHistoryRequest)(nil),     // 60: switchyard.v1.GetQueueHistoryRequest
-	(*ListQueueHistoriesRequest)(nil),  // 61: switchyard.v1.ListQueueHistoriesRequest
-	(*UpdateTasksRequest)(nil),         // 62: switchyard.v1.UpdateTasksRequest
-	(*GetOperationRequest)(nil),        // 63: switchyard.v1.GetOperationRequest
-	(*ListOperationsRequest)(nil),      // 64: switchyard.v1.ListOperationsRequest
-	(*StopOperationRequest)(nil),       // 65: switchyard.v1.StopOperationRequest
-	(*ListKindStatsRequest)(nil),       // 66: switchyard.v1.ListKindStatsRequest
-	(*ListErrorGroupsRequest)(nil),     // 67: switchyard.v1.ListErrorGroupsRequest
-	(*UpdateErrorGroupRequest)(nil),    // 68: switchyard.v1.UpdateErrorGroupRequest
-	(*ExplainQueueResponse)(nil),       // 69: switchyard.v1.ExplainQueueResponse
-	(*GetQueueHistoryResponse)(nil),    // 70: switchyard.v1.GetQueueHistoryResponse
-	(*ListQueueHistoriesResponse)(nil), // 71: switchyard.v1.ListQueueHistoriesResponse
-	(*UpdateTasksResponse)(nil),        // 72: switchyard.v1.UpdateTasksResponse
-	(*GetOperationResponse)(nil),       // 73: switchyard.v1.GetOperationResponse
-	(*ListOperationsResponse)(nil),     // 74: switchyard.v1.ListOperationsResponse
-	(*StopOperationResponse)(nil),      // 75: switchyard.v1.StopOperationResponse
-	(*ListKindStatsResponse)(nil),      // 76: switchyard.v1.ListKindStatsResponse
-	(*ListErrorGroupsResponse)(nil),    // 77: switchyard.v1.ListErrorGroupsResponse
-	(*UpdateErrorGroupResponse)(nil),   // 78: switchyard.v1.UpdateErrorGroupResponse
+	(KeptCounts_Limit)(0),              // 2: switchyard.v1.KeptCounts.Limit
+	(*QueueConfig)(nil),                // 3: switchyard.v1.QueueConfig
+	(*KeyOverride)(nil),                // 4: switchyard.v1.KeyOverride
+	(*FairnessKey)(nil),                // 5: switchyard.v1.FairnessKey
+	(*QueueScaling)(nil),               // 6: switchyard.v1.QueueScaling
+	(*QueueScalingStatus)(nil),         // 7: switchyard.v1.QueueScalingStatus
+	(*Queue)(nil),                      // 8: switchyard.v1.Queue
+	(*QueueHold)(nil),                  // 9: switchyard.v1.QueueHold
+	(*HoldQueueRequest)(nil),           // 10: switchyard.v1.HoldQueueRequest
+	(*HoldQueueResponse)(nil),          // 11: switchyard.v1.HoldQueueResponse
+	(*SettingsChange)(nil),             // 12: switchyard.v1.SettingsChange
+	(*FairnessKeyCounts)(nil),          // 13: switchyard.v1.FairnessKeyCounts
+	(*CreateQueueRequest)(nil),         // 14: switchyard.v1.CreateQueueRequest
+	(*CreateQueueResponse)(nil),        // 15: switchyard.v1.CreateQueueResponse
+	(*UpdateQueueRequest)(nil),         // 16: switchyard.v1.UpdateQueueRequest
+	(*UpdateQueueResponse)(nil),        // 17: switchyard.v1.UpdateQueueResponse
+	(*DeleteQueueRequest)(nil),         // 18: switchyard.v1.DeleteQueueRequest
+	(*DeleteQueueResponse)(nil),        // 19: switchyard.v1.DeleteQueueResponse
+	(*ListQueuesRequest)(nil),          // 20: switchyard.v1.ListQueuesRequest
+	(*ListQueuesResponse)(nil),         // 21: switchyard.v1.ListQueuesResponse
+	(*QueueCounts)(nil),                // 22: switchyard.v1.QueueCounts
+	(*KeptCounts)(nil),                 // 23: switchyard.v1.KeptCounts
+	(*Poller)(nil),                     // 24: switchyard.v1.Poller
+	(*WorkerLoad)(nil),                 // 25: switchyard.v1.WorkerLoad
+	(*PartitionDescription)(nil),       // 26: switchyard.v1.PartitionDescription
+	(*PriorityStats)(nil),              // 27: switchyard.v1.PriorityStats
+	(*QueueStats)(nil),                 // 28: switchyard.v1.QueueStats
+	(*DescribeQueueRequest)(nil),       // 29: switchyard.v1.DescribeQueueRequest
+	(*DescribeQueueResponse)(nil),      // 30: switchyard.v1.DescribeQueueResponse
+	(*PauseQueueRequest)(nil),          // 31: switchyard.v1.PauseQueueRequest
+	(*PauseQueueResponse)(nil),         // 32: switchyard.v1.PauseQueueResponse
+	(*ResumeQueueRequest)(nil),         // 33: switchyard.v1.ResumeQueueRequest
+	(*ResumeQueueResponse)(nil),        // 34: switchyard.v1.ResumeQueueResponse
+	(*PurgeQueueRequest)(nil),          // 35: switchyard.v1.PurgeQueueRequest
+	(*PurgeQueueResponse)(nil),         // 36: switchyard.v1.PurgeQueueResponse
+	(*ListDeadTasksRequest)(nil),       // 37: switchyard.v1.ListDeadTasksRequest
+	(*ListDeadTasksResponse)(nil),      // 38: switchyard.v1.ListDeadTasksResponse
+	(*RedriveDeadTasksRequest)(nil),    // 39: switchyard.v1.RedriveDeadTasksRequest
+	(*RedriveDeadTasksResponse)(nil),   // 40: switchyard.v1.RedriveDeadTasksResponse
+	(*EndWorkerPollsRequest)(nil),      // 41: switchyard.v1.EndWorkerPollsRequest
+	(*EndWorkerPollsResponse)(nil),     // 42: switchyard.v1.EndWorkerPollsResponse
+	(*DeclaredQueue)(nil),              // 43: switchyard.v1.DeclaredQueue
+	(*DeclaredSchedule)(nil),           // 44: switchyard.v1.DeclaredSchedule
+	(*PlanQueuesRequest)(nil),          // 45: switchyard.v1.PlanQueuesRequest
+	(*PlanQueuesResponse)(nil),         // 46: switchyard.v1.PlanQueuesResponse
+	(*QueuePlan)(nil),                  // 47: switchyard.v1.QueuePlan
+	(*SchedulePlan)(nil),               // 48: switchyard.v1.SchedulePlan
+	(*SettingWarning)(nil),             // 49: switchyard.v1.SettingWarning
+	(*QueueScaling_Rule)(nil),          // 50: switchyard.v1.QueueScaling.Rule
+	(*FairnessKeyCounts_Count)(nil),    // 51: switchyard.v1.FairnessKeyCounts.Count
+	(*ListQueuesResponse_Entry)(nil),   // 52: switchyard.v1.ListQueuesResponse.Entry
+	nil,                                // 53: switchyard.v1.DescribeQueueResponse.OutgoingEntry
+	(*durationpb.Duration)(nil),        // 54: google.protobuf.Duration
+	(*RetryPolicy)(nil),                // 55: switchyard.v1.RetryPolicy
+	(*timestamppb.Timestamp)(nil),      // 56: google.protobuf.Timestamp
+	(*fieldmaskpb.FieldMask)(nil),      // 57: google.protobuf.FieldMask
+	(*Task)(nil),                       // 58: switchyard.v1.Task
+	(*ScheduleSpec)(nil),               // 59: switchyard.v1.ScheduleSpec
+	(*ExplainQueueRequest)(nil),        // 60: switchyard.v1.ExplainQueueRequest
+	(*GetQueueHistoryRequest)(nil),     // 61: switchyard.v1.GetQueueHistoryRequest
+	(*ListQueueHistoriesRequest)(nil),  // 62: switchyard.v1.ListQueueHistoriesRequest
+	(*UpdateTasksRequest)(nil),         // 63: switchyard.v1.UpdateTasksRequest
+	(*GetOperationRequest)(nil),        // 64: switchyard.v1.GetOperationRequest
+	(*ListOperationsRequest)(nil),      // 65: switchyard.v1.ListOperationsRequest
+	(*StopOperationRequest)(nil),       // 66: switchyard.v1.StopOperationRequest
+	(*ListKindStatsRequest)(nil),       // 67: switchyard.v1.ListKindStatsRequest
+	(*ListErrorGroupsRequest)(nil),     // 68: switchyard.v1.ListErrorGroupsRequest
+	(*UpdateErrorGroupRequest)(nil),    // 69: switchyard.v1.UpdateErrorGroupRequest
+	(*ExplainQueueResponse)(nil),       // 70: switchyard.v1.ExplainQueueResponse
+	(*GetQueueHistoryResponse)(nil),    // 71: switchyard.v1.GetQueueHistoryResponse
+	(*ListQueueHistoriesResponse)(nil), // 72: switchyard.v1.ListQueueHistoriesResponse
+	(*UpdateTasksResponse)(nil),        // 73: switchyard.v1.UpdateTasksResponse
+	(*GetOperationResponse)(nil),       // 74: switchyard.v1.GetOperationResponse
+	(*ListOperationsResponse)(nil),     // 75: switchyard.v1.ListOperationsResponse
+	(*StopOperationResponse)(nil),      // 76: switchyard.v1.StopOperationResponse
+	(*ListKindStatsResponse)(nil),      // 77: switchyard.v1.ListKindStatsResponse
+	(*ListErrorGroupsResponse)(nil),    // 78: switchyard.v1.ListErrorGroupsResponse
+	(*UpdateErrorGroupResponse)(nil),   // 79: switchyard.v1.UpdateErrorGroupResponse
 }
 var file_switchyard_v1_queue_proto_depIdxs = []int32{
-	53, // 0: switchyard.v1.QueueConfig.lease_time:type_name -> google.protobuf.Duration
-	54, // 1: switchyard.v1.QueueConfig.retry:type_name -> switchyard.v1.RetryPolicy
-	53, // 2: switchyard.v1.QueueConfig.time_to_live:type_name -> google.protobuf.Duration
-	4,  // 3: switchyard.v1.QueueConfig.fairness_keys:type_name -> switchyard.v1.FairnessKey
-	5,  // 4: switchyard.v1.QueueConfig.scaling:type_name -> switchyard.v1.QueueScaling
-	3,  // 5: switchyard.v1.QueueConfig.key_overrides:type_name -> switchyard.v1.KeyOverride
-	53, // 6: switchyard.v1.QueueConfig.dead_max_age:type_name -> google.protobuf.Duration
-	53, // 7: switchyard.v1.QueueConfig.timeout:type_name -> google.protobuf.Duration
-	53, // 8: switchyard.v1.QueueConfig.keep_result:type_name -> google.protobuf.Duration
-	53, // 9: switchyard.v1.QueueConfig.keep_completed:type_name -> google.protobuf.Duration
+	54, // 0: switchyard.v1.QueueConfig.lease_time:type_name -> google.protobuf.Duration
+	55, // 1: switchyard.v1.QueueConfig.retry:type_name -> switchyard.v1.RetryPolicy
+	54, // 2: switchyard.v1.QueueConfig.time_to_live:type_name -> google.protobuf.Duration
+	5,  // 3: switchyard.v1.QueueConfig.fairness_keys:type_name -> switchyard.v1.FairnessKey
+	6,  // 4: switchyard.v1.QueueConfig.scaling:type_name -> switchyard.v1.QueueScaling
+	4,  // 5: switchyard.v1.QueueConfig.key_overrides:type_name -> switchyard.v1.KeyOverride
+	54, // 6: switchyard.v1.QueueConfig.dead_max_age:type_name -> google.protobuf.Duration
+	54, // 7: switchyard.v1.QueueConfig.timeout:type_name -> google.protobuf.Duration
+	54, // 8: switchyard.v1.QueueConfig.keep_result:type_name -> google.protobuf.Duration
+	54, // 9: switchyard.v1.QueueConfig.keep_completed:type_name -> google.protobuf.Duration
 	1,  // 10: switchyard.v1.QueueScaling.mode:type_name -> switchyard.v1.QueueScaling.Mode
-	49, // 11: switchyard.v1.QueueScaling.up:type_name -> switchyard.v1.QueueScaling.Rule
-	49, // 12: switchyard.v1.QueueScaling.down:type_name -> switchyard.v1.QueueScaling.Rule
-	2,  // 13: switchyard.v1.Queue.config:type_name -> switchyard.v1.QueueConfig
-	55, // 14: switchyard.v1.Queue.created_at:type_name -> google.protobuf.Timestamp
-	55, // 15: switchyard.v1.Queue.updated_at:type_name -> google.protobuf.Timestamp
-	55, // 16: switchyard.v1.Queue.paused_at:type_name -> google.protobuf.Timestamp
-	8,  // 17: switchyard.v1.Queue.holds:type_name -> switchyard.v1.QueueHold
-	55, // 18: switchyard.v1.QueueHold.until:type_name -> google.protobuf.Timestamp
-	53, // 19: switchyard.v1.HoldQueueRequest.duration:type_name -> google.protobuf.Duration
-	55, // 20: switchyard.v1.HoldQueueResponse.until:type_name -> google.protobuf.Timestamp
-	55, // 21: switchyard.v1.SettingsChange.changed_at:type_name -> google.protobuf.Timestamp
-	2,  // 22: switchyard.v1.SettingsChange.previous:type_name -> switchyard.v1.QueueConfig
-	50, // 23: switchyard.v1.FairnessKeyCounts.top:type_name -> switchyard.v1.FairnessKeyCounts.Count
-	2,  // 24: switchyard.v1.CreateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
-	7,  // 25: switchyard.v1.CreateQueueResponse.queue:type_name -> switchyard.v1.Queue
-	2,  // 26: switchyard.v1.UpdateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
-	56, // 27: switchyard.v1.UpdateQueueRequest.update_mask:type_name -> google.protobuf.FieldMask
-	7,  // 28: switchyard.v1.UpdateQueueResponse.queue:type_name -> switchyard.v1.Queue
-	51, // 29: switchyard.v1.ListQueuesResponse.queues:type_name -> switchyard.v1.ListQueuesResponse.Entry
-	55, // 30: switchyard.v1.Poller.last_poll_at:type_name -> google.protobuf.Timestamp
-	24, // 31: switchyard.v1.Poller.load:type_name -> switchyard.v1.WorkerLoad
-	21, // 32: switchyard.v1.PartitionDescription.counts:type_name -> switchyard.v1.QueueCounts
-	27, // 33: switchyard.v1.PartitionDescription.stats:type_name -> switchyard.v1.QueueStats
-	26, // 34: switchyard.v1.PartitionDescription.priorities:type_name -> switchyard.v1.PriorityStats
-	23, // 35: switchyard.v1.PartitionDescription.pollers:type_name -> switchyard.v1.Poller
-	22, // 36: switchyard.v1.PartitionDescription.kept:type_name -> switchyard.v1.KeptCounts
-	53, // 37: switchyard.v1.PriorityStats.backlog_age:type_name -> google.protobuf.Duration
-	53, // 38: switchyard.v1.QueueStats.backlog_age:type_name -> google.protobuf.Duration
-	7,  // 39: switchyard.v1.DescribeQueueResponse.queue:type_name -> switchyard.v1.Queue
-	21, // 40: switchyard.v1.DescribeQueueResponse.counts:type_name -> switchyard.v1.QueueCounts
-	27, // 41: switchyard.v1.DescribeQueueResponse.stats:type_name -> switchyard.v1.QueueStats
-	23, // 42: switchyard.v1.DescribeQueueResponse.pollers:type_name -> switchyard.v1.Poller
-	25, // 43: switchyard.v1.DescribeQueueResponse.partitions:type_name -> switchyard.v1.PartitionDescription
-	26, // 44: switchyard.v1.DescribeQueueResponse.priorities:type_name -> switchyard.v1.PriorityStats
-	6,  // 45: switchyard.v1.DescribeQueueResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
-	2,  // 46: switchyard.v1.DescribeQueueResponse.settings:type_name -> switchyard.v1.QueueConfig
-	52, // 47: switchyard.v1.DescribeQueueResponse.outgoing:type_name -> switchyard.v1.DescribeQueueResponse.OutgoingEntry
-	11, // 48: switchyard.v1.DescribeQueueResponse.last_change:type_name -> switchyard.v1.SettingsChange
-	12, // 49: switchyard.v1.DescribeQueueResponse.fairness_keys:type_name -> switchyard.v1.FairnessKeyCounts
-	22, // 50: switchyard.v1.DescribeQueueResponse.kept:type_name -> switchyard.v1.KeptCounts
-	7,  // 51: switchyard.v1.PauseQueueResponse.queue:type_name -> switchyard.v1.Queue
-	7,  // 52: switchyard.v1.ResumeQueueResponse.queue:type_name -> switchyard.v1.Queue
-	57, // 53: switchyard.v1.ListDeadTasksResponse.tasks:type_name -> switchyard.v1.Task
-	2,  // 54: switchyard.v1.DeclaredQueue.config:type_name -> switchyard.v1.QueueConfig
-	43, // 55: switchyard.v1.DeclaredQueue.schedules:type_name -> switchyard.v1.DeclaredSchedule
-	58, // 56: switchyard.v1.DeclaredSchedule.spec:type_name -> switchyard.v1.ScheduleSpec
-	42, // 57: switchyard.v1.PlanQueuesRequest.queues:type_name -> switchyard.v1.DeclaredQueue
-	46, // 58: switchyard.v1.PlanQueuesResponse.queues:type_name -> switchyard.v1.QueuePlan
-	0,  // 59: switchyard.v1.QueuePlan.change:type_name -> switchyard.v1.PlannedChange
-	2,  // 60: switchyard.v1.QueuePlan.previous:type_name -> switchyard.v1.QueueConfig
-	48, // 61: switchyard.v1.QueuePlan.warnings:type_name -> switchyard.v1.SettingWarning
-	47, // 62: switchyard.v1.QueuePlan.schedules:type_name -> switchyard.v1.SchedulePlan
-	0,  // 63: switchyard.v1.SchedulePlan.change:type_name -> switchyard.v1.PlannedChange
-	53, // 64: switchyard.v1.QueueScaling.Rule.window:type_name -> google.protobuf.Duration
-	7,  // 65: switchyard.v1.ListQueuesResponse.Entry.queue:type_name -> switchyard.v1.Queue
-	21, // 66: switchyard.v1.ListQueuesResponse.Entry.counts:type_name -> switchyard.v1.QueueCounts
-	13, // 67: switchyard.v1.QueueService.CreateQueue:input_type -> switchyard.v1.CreateQueueRequest
-	15, // 68: switchyard.v1.QueueService.UpdateQueue:input_type -> switchyard.v1.UpdateQueueRequest
-	44, // 69: switchyard.v1.QueueService.PlanQueues:input_type -> switchyard.v1.PlanQueuesRequest
-	17, // 70: switchyard.v1.QueueService.DeleteQueue:input_type -> switchyard.v1.DeleteQueueRequest
-	19, // 71: switchyard.v1.QueueService.ListQueues:input_type -> switchyard.v1.ListQueuesRequest
-	28, // 72: switchyard.v1.QueueService.DescribeQueue:input_type -> switchyard.v1.DescribeQueueRequest
-	59, // 73: switchyard.v1.QueueService.ExplainQueue:input_type -> switchyard.v1.ExplainQueueRequest
-	60, // 74: switchyard.v1.QueueService.GetQueueHistory:input_type -> switchyard.v1.GetQueueHistoryRequest
-	61, // 75: switchyard.v1.QueueService.ListQueueHistories:input_type -> switchyard.v1.ListQueueHistoriesRequest
-	30, // 76: switchyard.v1.QueueService.PauseQueue:input_type -> switchyard.v1.PauseQueueRequest
-	32, // 77: switchyard.v1.QueueService.ResumeQueue:input_type -> switchyard.v1.ResumeQueueRequest
-	34, // 78: switchyard.v1.QueueService.PurgeQueue:input_type -> switchyard.v1.PurgeQueueRequest
-	36, // 79: switchyard.v1.QueueService.ListDeadTasks:input_type -> switchyard.v1.ListDeadTasksRequest
-	38, // 80: switchyard.v1.QueueService.RedriveDeadTasks:input_type -> switchyard.v1.RedriveDeadTasksRequest
-	62, // 81: switchyard.v1.QueueService.UpdateTasks:input_type -> switchyard.v1.UpdateTasksRequest
-	63, // 82: switchyard.v1.QueueService.GetOperation:input_type -> switchyard.v1.GetOperationRequest
-	64, // 83: switchyard.v1.QueueService.ListOperations:input_type -> switchyard.v1.ListOperationsRequest
-	65, // 84: switchyard.v1.QueueService.StopOperation:input_type -> switchyard.v1.StopOperationRequest
-	66, // 85: switchyard.v1.QueueService.ListKindStats:input_type -> switchyard.v1.ListKindStatsRequest
-	67, // 86: switchyard.v1.QueueService.ListErrorGroups:input_type -> switchyard.v1.ListErrorGroupsRequest
-	68, // 87: switchyard.v1.QueueService.UpdateErrorGroup:input_type -> switchyard.v1.UpdateErrorGroupRequest
-	9,  // 88: switchyard.v1.QueueService.HoldQueue:input_type -> switchyard.v1.HoldQueueRequest
-	40, // 89: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
-	14, // 90: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
-	16, // 91: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
-	45, // 92: switchyard.v1.QueueService.PlanQueues:output_type -> switchyard.v1.PlanQueuesResponse
-	18, // 93: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
-	20, // 94: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
-	29, // 95: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
-	69, // 96: switchyard.v1.QueueService.ExplainQueue:output_type -> switchyard.v1.ExplainQueueResponse
-	70, // 97: switchyard.v1.QueueService.GetQueueHistory:output_type -> switchyard.v1.GetQueueHistoryResponse
-	71, // 98: switchyard.v1.QueueService.ListQueueHistories:output_type -> switchyard.v1.ListQueueHistoriesResponse
-	31, // 99: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
-	33, // 100: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
-	35, // 101: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
-	37, // 102: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
-	39, // 103: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
-	72, // 104: switchyard.v1.QueueService.UpdateTasks:output_type -> switchyard.v1.UpdateTasksResponse
-	73, // 105: switchyard.v1.QueueService.GetOperation:output_type -> switchyard.v1.GetOperationResponse
-	74, // 106: switchyard.v1.QueueService.ListOperations:output_type -> switchyard.v1.ListOperationsResponse
-	75, // 107: switchyard.v1.QueueService.StopOperation:output_type -> switchyard.v1.StopOperationResponse
-	76, // 108: switchyard.v1.QueueService.ListKindStats:output_type -> switchyard.v1.ListKindStatsResponse
-	77, // 109: switchyard.v1.QueueService.ListErrorGroups:output_type -> switchyard.v1.ListErrorGroupsResponse
-	78, // 110: switchyard.v1.QueueService.UpdateErrorGroup:output_type -> switchyard.v1.UpdateErrorGroupResponse
-	10, // 111: switchyard.v1.QueueService.HoldQueue:output_type -> switchyard.v1.HoldQueueResponse
-	41, // 112: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
-	90, // [90:113] is the sub-list for method output_type
-	67, // [67:90] is the sub-list for method input_type
-	67, // [67:67] is the sub-list for extension type_name
-	67, // [67:67] is the sub-list for extension extendee
-	0,  // [0:67] is the sub-list for field type_name
+	50, // 11: switchyard.v1.QueueScaling.up:type_name -> switchyard.v1.QueueScaling.Rule
+	50, // 12: switchyard.v1.QueueScaling.down:type_name -> switchyard.v1.QueueScaling.Rule
+	3,  // 13: switchyard.v1.Queue.config:type_name -> switchyard.v1.QueueConfig
+	56, // 14: switchyard.v1.Queue.created_at:type_name -> google.protobuf.Timestamp
+	56, // 15: switchyard.v1.Queue.updated_at:type_name -> google.protobuf.Timestamp
+	56, // 16: switchyard.v1.Queue.paused_at:type_name -> google.protobuf.Timestamp
+	9,  // 17: switchyard.v1.Queue.holds:type_name -> switchyard.v1.QueueHold
+	56, // 18: switchyard.v1.QueueHold.until:type_name -> google.protobuf.Timestamp
+	54, // 19: switchyard.v1.HoldQueueRequest.duration:type_name -> google.protobuf.Duration
+	56, // 20: switchyard.v1.HoldQueueResponse.until:type_name -> google.protobuf.Timestamp
+	56, // 21: switchyard.v1.SettingsChange.changed_at:type_name -> google.protobuf.Timestamp
+	3,  // 22: switchyard.v1.SettingsChange.previous:type_name -> switchyard.v1.QueueConfig
+	51, // 23: switchyard.v1.FairnessKeyCounts.top:type_name -> switchyard.v1.FairnessKeyCounts.Count
+	3,  // 24: switchyard.v1.CreateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
+	8,  // 25: switchyard.v1.CreateQueueResponse.queue:type_name -> switchyard.v1.Queue
+	3,  // 26: switchyard.v1.UpdateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
+	57, // 27: switchyard.v1.UpdateQueueRequest.update_mask:type_name -> google.protobuf.FieldMask
+	8,  // 28: switchyard.v1.UpdateQueueResponse.queue:type_name -> switchyard.v1.Queue
+	52, // 29: switchyard.v1.ListQueuesResponse.queues:type_name -> switchyard.v1.ListQueuesResponse.Entry
+	56, // 30: switchyard.v1.KeptCounts.complete_since:type_name -> google.protobuf.Timestamp
+	2,  // 31: switchyard.v1.KeptCounts.limited_by:type_name -> switchyard.v1.KeptCounts.Limit
+	56, // 32: switchyard.v1.Poller.last_poll_at:type_name -> google.protobuf.Timestamp
+	25, // 33: switchyard.v1.Poller.load:type_name -> switchyard.v1.WorkerLoad
+	22, // 34: switchyard.v1.PartitionDescription.counts:type_name -> switchyard.v1.QueueCounts
+	28, // 35: switchyard.v1.PartitionDescription.stats:type_name -> switchyard.v1.QueueStats
+	27, // 36: switchyard.v1.PartitionDescription.priorities:type_name -> switchyard.v1.PriorityStats
+	24, // 37: switchyard.v1.PartitionDescription.pollers:type_name -> switchyard.v1.Poller
+	23, // 38: switchyard.v1.PartitionDescription.kept:type_name -> switchyard.v1.KeptCounts
+	54, // 39: switchyard.v1.PriorityStats.backlog_age:type_name -> google.protobuf.Duration
+	54, // 40: switchyard.v1.QueueStats.backlog_age:type_name -> google.protobuf.Duration
+	8,  // 41: switchyard.v1.DescribeQueueResponse.queue:type_name -> switchyard.v1.Queue
+	22, // 42: switchyard.v1.DescribeQueueResponse.counts:type_name -> switchyard.v1.QueueCounts
+	28, // 43: switchyard.v1.DescribeQueueResponse.stats:type_name -> switchyard.v1.QueueStats
+	24, // 44: switchyard.v1.DescribeQueueResponse.pollers:type_name -> switchyard.v1.Poller
+	26, // 45: switchyard.v1.DescribeQueueResponse.partitions:type_name -> switchyard.v1.PartitionDescription
+	27, // 46: switchyard.v1.DescribeQueueResponse.priorities:type_name -> switchyard.v1.PriorityStats
+	7,  // 47: switchyard.v1.DescribeQueueResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
+	3,  // 48: switchyard.v1.DescribeQueueResponse.settings:type_name -> switchyard.v1.QueueConfig
+	53, // 49: switchyard.v1.DescribeQueueResponse.outgoing:type_name -> switchyard.v1.DescribeQueueResponse.OutgoingEntry
+	12, // 50: switchyard.v1.DescribeQueueResponse.last_change:type_name -> switchyard.v1.SettingsChange
+	13, // 51: switchyard.v1.DescribeQueueResponse.fairness_keys:type_name -> switchyard.v1.FairnessKeyCounts
+	23, // 52: switchyard.v1.DescribeQueueResponse.kept:type_name -> switchyard.v1.KeptCounts
+	8,  // 53: switchyard.v1.PauseQueueResponse.queue:type_name -> switchyard.v1.Queue
+	8,  // 54: switchyard.v1.ResumeQueueResponse.queue:type_name -> switchyard.v1.Queue
+	58, // 55: switchyard.v1.ListDeadTasksResponse.tasks:type_name -> switchyard.v1.Task
+	3,  // 56: switchyard.v1.DeclaredQueue.config:type_name -> switchyard.v1.QueueConfig
+	44, // 57: switchyard.v1.DeclaredQueue.schedules:type_name -> switchyard.v1.DeclaredSchedule
+	59, // 58: switchyard.v1.DeclaredSchedule.spec:type_name -> switchyard.v1.ScheduleSpec
+	43, // 59: switchyard.v1.PlanQueuesRequest.queues:type_name -> switchyard.v1.DeclaredQueue
+	47, // 60: switchyard.v1.PlanQueuesResponse.queues:type_name -> switchyard.v1.QueuePlan
+	0,  // 61: switchyard.v1.QueuePlan.change:type_name -> switchyard.v1.PlannedChange
+	3,  // 62: switchyard.v1.QueuePlan.previous:type_name -> switchyard.v1.QueueConfig
+	49, // 63: switchyard.v1.QueuePlan.warnings:type_name -> switchyard.v1.SettingWarning
+	48, // 64: switchyard.v1.QueuePlan.schedules:type_name -> switchyard.v1.SchedulePlan
+	0,  // 65: switchyard.v1.SchedulePlan.change:type_name -> switchyard.v1.PlannedChange
+	54, // 66: switchyard.v1.QueueScaling.Rule.window:type_name -> google.protobuf.Duration
+	8,  // 67: switchyard.v1.ListQueuesResponse.Entry.queue:type_name -> switchyard.v1.Queue
+	22, // 68: switchyard.v1.ListQueuesResponse.Entry.counts:type_name -> switchyard.v1.QueueCounts
+	14, // 69: switchyard.v1.QueueService.CreateQueue:input_type -> switchyard.v1.CreateQueueRequest
+	16, // 70: switchyard.v1.QueueService.UpdateQueue:input_type -> switchyard.v1.UpdateQueueRequest
+	45, // 71: switchyard.v1.QueueService.PlanQueues:input_type -> switchyard.v1.PlanQueuesRequest
+	18, // 72: switchyard.v1.QueueService.DeleteQueue:input_type -> switchyard.v1.DeleteQueueRequest
+	20, // 73: switchyard.v1.QueueService.ListQueues:input_type -> switchyard.v1.ListQueuesRequest
+	29, // 74: switchyard.v1.QueueService.DescribeQueue:input_type -> switchyard.v1.DescribeQueueRequest
+	60, // 75: switchyard.v1.QueueService.ExplainQueue:input_type -> switchyard.v1.ExplainQueueRequest
+	61, // 76: switchyard.v1.QueueService.GetQueueHistory:input_type -> switchyard.v1.GetQueueHistoryRequest
+	62, // 77: switchyard.v1.QueueService.ListQueueHistories:input_type -> switchyard.v1.ListQueueHistoriesRequest
+	31, // 78: switchyard.v1.QueueService.PauseQueue:input_type -> switchyard.v1.PauseQueueRequest
+	33, // 79: switchyard.v1.QueueService.ResumeQueue:input_type -> switchyard.v1.ResumeQueueRequest
+	35, // 80: switchyard.v1.QueueService.PurgeQueue:input_type -> switchyard.v1.PurgeQueueRequest
+	37, // 81: switchyard.v1.QueueService.ListDeadTasks:input_type -> switchyard.v1.ListDeadTasksRequest
+	39, // 82: switchyard.v1.QueueService.RedriveDeadTasks:input_type -> switchyard.v1.RedriveDeadTasksRequest
+	63, // 83: switchyard.v1.QueueService.UpdateTasks:input_type -> switchyard.v1.UpdateTasksRequest
+	64, // 84: switchyard.v1.QueueService.GetOperation:input_type -> switchyard.v1.GetOperationRequest
+	65, // 85: switchyard.v1.QueueService.ListOperations:input_type -> switchyard.v1.ListOperationsRequest
+	66, // 86: switchyard.v1.QueueService.StopOperation:input_type -> switchyard.v1.StopOperationRequest
+	67, // 87: switchyard.v1.QueueService.ListKindStats:input_type -> switchyard.v1.ListKindStatsRequest
+	68, // 88: switchyard.v1.QueueService.ListErrorGroups:input_type -> switchyard.v1.ListErrorGroupsRequest
+	69, // 89: switchyard.v1.QueueService.UpdateErrorGroup:input_type -> switchyard.v1.UpdateErrorGroupRequest
+	10, // 90: switchyard.v1.QueueService.HoldQueue:input_type -> switchyard.v1.HoldQueueRequest
+	41, // 91: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
+	15, // 92: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
+	17, // 93: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
+	46, // 94: switchyard.v1.QueueService.PlanQueues:output_type -> switchyard.v1.PlanQueuesResponse
+	19, // 95: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
+	21, // 96: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
+	30, // 97: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
+	70, // 98: switchyard.v1.QueueService.ExplainQueue:output_type -> switchyard.v1.ExplainQueueResponse
+	71, // 99: switchyard.v1.QueueService.GetQueueHistory:output_type -> switchyard.v1.GetQueueHistoryResponse
+	72, // 100: switchyard.v1.QueueService.ListQueueHistories:output_type -> switchyard.v1.ListQueueHistoriesResponse
+	32, // 101: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
+	34, // 102: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
+	36, // 103: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
+	38, // 104: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
+	40, // 105: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
+	73, // 106: switchyard.v1.QueueService.UpdateTasks:output_type -> switchyard.v1.UpdateTasksResponse
+	74, // 107: switchyard.v1.QueueService.GetOperation:output_type -> switchyard.v1.GetOperationResponse
+	75, // 108: switchyard.v1.QueueService.ListOperations:output_type -> switchyard.v1.ListOperationsResponse
+	76, // 109: switchyard.v1.QueueService.StopOperation:output_type -> switchyard.v1.StopOperationResponse
+	77, // 110: switchyard.v1.QueueService.ListKindStats:output_type -> switchyard.v1.ListKindStatsResponse
+	78, // 111: switchyard.v1.QueueService.ListErrorGroups:output_type -> switchyard.v1.ListErrorGroupsResponse
+	79, // 112: switchyard.v1.QueueService.UpdateErrorGroup:output_type -> switchyard.v1.UpdateErrorGroupResponse
+	11, // 113: switchyard.v1.QueueService.HoldQueue:output_type -> switchyard.v1.HoldQueueResponse
+	42, // 114: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
+	92, // [92:115] is the sub-list for method output_type
+	69, // [69:92] is the sub-list for method input_type
+	69, // [69:69] is the sub-list for extension type_name
+	69, // [69:69] is the sub-list for extension extendee
+	0,  // [0:69] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_queue_proto_init() }
@@ -4591,6 +4673,7 @@ func file_switchyard_v1_queue_proto_init() {
 	file_switchyard_v1_queue_proto_msgTypes[2].OneofWrappers = []any{}
 	file_switchyard_v1_queue_proto_msgTypes[6].OneofWrappers = []any{}
 	file_switchyard_v1_queue_proto_msgTypes[7].OneofWrappers = []any{}
+	file_switchyard_v1_queue_proto_msgTypes[20].OneofWrappers = []any{}
 	file_switchyard_v1_queue_proto_msgTypes[23].OneofWrappers = []any{}
 	file_switchyard_v1_queue_proto_msgTypes[26].OneofWrappers = []any{}
 	file_switchyard_v1_queue_proto_msgTypes[27].OneofWrappers = []any{}
@@ -4601,7 +4684,7 @@ func file_switchyard_v1_queue_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_queue_proto_rawDesc), len(file_switchyard_v1_queue_proto_rawDesc)),
-			NumEnums:      2,
+			NumEnums:      3,
 			NumMessages:   51,
 			NumExtensions: 0,
 			NumServices:   1,

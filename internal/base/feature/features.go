@@ -82,6 +82,9 @@ const DeferredTimeouts = "deferred_timeouts"
 // SeparateBodies is the feature that stores a large body under one key for its whole life, and large values in blob files.
 const SeparateBodies = "separate_bodies"
 
+// HistoryReach is the feature that stores how far back a partition's history is complete, and what has cut it short.
+const HistoryReach = "history_reach"
+
 // The features that build on Steps.
 const (
 	// ParallelWaits is version 2 of journals: waits run together, and steps end in a recorded order.
@@ -222,6 +225,7 @@ var All = []Feature{
 	{DeferredTimeouts, Sixth},
 	{BucketCalls, Sixth},
 	{SeparateBodies, Sixth},
+	{HistoryReach, Sixth},
 }
 
 // Named returns the feature of a name, if this program has it.

@@ -24,6 +24,7 @@ type Describe struct {
 
 	Counts  StateCounts
 	Kept    rows.KeptCounts
+	Trimmed *rows.Trimmed
 	Use     rows.Use
 	RangeID uint64
 	Loaded  int // ready tasks in memory
@@ -101,6 +102,7 @@ func (c *Partition) describe(d *Describe) {
 	}
 	d.Counts = c.stateCounts(due.Tasks, c.m.Timers.Retries-due.Retries)
 	d.RangeID, d.Use, d.Kept = c.m.RangeID, c.m.Use(c.wall), c.m.Kept
+	d.Trimmed = c.m.Trimmed.At(c.wall)
 	d.Loaded = c.ready.Len()
 	d.Waiting = c.pollers.n
 	d.Now = c.wall

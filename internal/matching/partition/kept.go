@@ -262,6 +262,23 @@ type ChangeKept struct {
 	Readers []rows.ResultReader
 	// Next is the first time in each index that the round has left as it was, or 0.
 	Next [rows.KeptIndexes]int64
+	// Trimmed is a result: the size of the bodies that keep_completed_bytes has removed early.
+	Trimmed int64
+}
+
+// noteTrimmed records a change that removes a body before its time.
+func (r *ChangeKept) noteTrimmed(c *Partition, change KeptChange) {
+	if !change.Old.Whole() || change.New.Whole() || change.Old.BodyUntil <= max(c.wall, c.now) {
+		return
+	}
+	cause := rows.TrimmedForSpace
+	if c.evicting == 0 {
+		cause = rows.TrimmedBySize
+		r.Trimmed += change.Old.BodySize
+	}
+	if c.notesTrimming {
+		c.m.Trimmed = c.m.Trimmed.With(change.Old, cause)
+	}
 }
 
 func (r *ChangeKept) step(c *Partition) {
@@ -271,6 +288,7 @@ func (r *ChangeKept) step(c *Partition) {
 	}
 	for _, change := range r.Changes {
 		b := c.open()
+		r.noteTrimmed(c, change)
 		if c.changeKept(b, change.Old, change.New); change.New == nil && change.HasID {
 			c.forgetID(b, change.Old.ID)
 		}

@@ -87,6 +87,8 @@ type Partition struct {
 	keepsHistory bool
 	// separatesBodies is the same for feature.SeparateBodies.
 	separatesBodies bool
+	// notesTrimming is the same for feature.HistoryReach.
+	notesTrimming bool
 	// journalTimersSince is the earliest time of a journal timer that was added since the last ReviewJournalTimers, or 0.
 	journalTimersSince int64
 	operation          uint64 // the number of the one whose page is being applied
@@ -211,6 +213,7 @@ func (c *Partition) UseLevel(level feature.Level) {
 	c.abandonedPolls.stored = level >= feature.Sixth
 	c.notesFirstStarts = level >= feature.Sixth
 	c.separatesBodies = level >= feature.Sixth
+	c.notesTrimming = level >= feature.Sixth
 	// From this level on, every root can lend.
 	if level >= feature.ExtensibleRows {
 		_, hasParent := c.id.Parent()

@@ -70,6 +70,7 @@ var versionsWithExtensions = map[string]any{
 	"lease 7, with all":           sample(plainLease, retried, constrainedLease, extended, heartbeat, extendLease),
 	"meta 7":                      sample(plainMeta, tagged),
 	"meta 7, with polls":          sample(plainMeta, tagged, func(m *Meta) { m.Abandoned.Add(PollIDOf("poll"), 1) }),
+	"meta 7, trimmed":             sample(plainMeta, tagged, func(m *Meta) { m.Trimmed = &Trimmed{1, 2, TrimmedBySize} }),
 	"meta 7, with timers":         sample(plainMeta, tagged, uncounted),
 	"meta 7, with everything":     sample(plainMeta, tagged, sized, held, timers, letters, func(m *Meta) { m.Extensions = sampleExtensions }),
 	"dead 2, failed":              &DeadRow{Attempt: 2, Loc: deferred, DeadAt: 3, LastError: "error", Cause: Cause{Kind: CauseFailed}},

@@ -59,6 +59,7 @@ type Meta struct {
 	LastArchived uint64
 	StatsHour    int64
 	Abandoned    Abandoned
+	Trimmed      *Trimmed
 	// Tagged says that the row is stored in its last version, which needs feature.ExtensibleRows. Only that version
 	// has Extensions: those of its tagged fields that have no field here.
 	Tagged     bool
@@ -316,6 +317,9 @@ func (m *Meta) appendTagged(b []byte) []byte {
 	if m.Abandoned.ids != "" {
 		b = appendExtension(b, metaTagAbandoned, m.Abandoned.append(value))
 	}
+	if m.Trimmed != nil {
+		b = appendExtension(b, metaTagTrimmed, m.Trimmed.append(value))
+	}
 	return append(b, m.Extensions...)
 }
 
@@ -410,6 +414,8 @@ func (m *Meta) readTagged(r *Reader) bool {
 			m.StatsHour = in.varint()
 		case metaTagAbandoned:
 			valid = m.Abandoned.read(&in)
+		case metaTagTrimmed:
+			m.Trimmed = readTrimmed(&in)
 		default:
 			m.Extensions = r.lastExtensions()
 			return true

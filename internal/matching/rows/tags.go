@@ -47,6 +47,7 @@ const (
 	metaTagLastArchived      Tag = 13
 	metaTagStatsHour         Tag = 14
 	metaTagAbandoned         Tag = 15
+	metaTagTrimmed           Tag = 16
 )
 
 // The tags of a journal's head.

@@ -12,9 +12,10 @@ const (
 	clientCPU
 	serverMemory
 	clientMemory
+	serverWritten
 )
 
-var measures = [...]string{"server µs/task", "client µs/task", "server MB", "client MB"}
+var measures = [...]string{"server µs/task", "client µs/task", "server MB", "client MB", "server KB written/task"}
 
 // sample has each of the measures for one run.
 type sample [len(measures)]float64

@@ -1,5 +1,5 @@
 // Command cost compares the working tree with a commit: the CPU time per task and the peak resident memory (without
-// mapped files) of the server and of its clients. For three nodes, the server's figures are their sums.
+// mapped files) of the server and of its clients, and the bytes that the server writes. For three nodes, the server's figures are their sums.
 //
 // `make cost` runs it. It needs Linux and the repository's history.
 //
@@ -52,6 +52,27 @@ var scenarios = []scenario{
 	{"full-workers-3", "three nodes, full tasks, 8 producers, 64 workers", 2_000},
 	{"full-batches-3", "three nodes, full tasks, batches of 1,000", 30_000},
 	{"full-drain-3", "three nodes, full tasks, drain", 15_000},
+	{"drain-history-3", "three nodes, history, drain", 50_000},
+	{"full-drain-history-3", "three nodes, history, full tasks, drain", 15_000},
+	{"batches-8k-history-3", "three nodes, history, 8 KB, batches of 100", 20_000},
+	{"drain-8k-history-3", "three nodes, history, 8 KB, drain", 20_000},
+	{"full-drain-8k-history-3", "three nodes, history, 8 KB, full tasks, drain", 15_000},
+}
+
+// These parts of a scenario's name are not for the load program.
+const (
+	large      = "-8k"
+	history    = "-history"
+	threeNodes = "-3"
+)
+
+func (s scenario) has(part string) bool { return strings.Contains(s.name, part) }
+
+func (s scenario) payloadBytes() int {
+	if s.has(large) {
+		return 8 << 10
+	}
+	return 256
 }
 
 // full reports whether the tasks have keys, unique values, fairness keys and results.
@@ -59,10 +80,11 @@ func (s scenario) full() bool { return strings.HasPrefix(s.name, "full-") }
 
 // load returns the load program's name for the scenario, and the number of nodes.
 func (s scenario) load() (name string, nodes int) {
-	if name, ok := strings.CutSuffix(s.name, "-3"); ok {
+	name = strings.NewReplacer(large, "", history, "", threeNodes, "").Replace(s.name)
+	if s.has(threeNodes) {
 		return name, 3
 	}
-	return s.name, 1
+	return name, 1
 }
 
 func main() {

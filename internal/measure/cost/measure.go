@@ -18,7 +18,7 @@ import (
 
 const runTimeout = 2 * time.Minute
 
-// measure runs a scenario once, on a new server. The start and the preparation do not count towards CPU time.
+// measure runs a scenario once, on a new server. The start and the preparation do not count towards CPU time or bytes.
 func (p programs) measure(ctx context.Context, s scenario, scratch string) (sample, error) {
 	ctx, cancel := context.WithTimeout(ctx, runTimeout)
 	defer cancel()
@@ -37,6 +37,9 @@ func (p programs) measure(ctx context.Context, s scenario, scratch string) (samp
 		}
 	}()
 	cluster.Set("LOG_LEVEL=error")
+	if s.has(history) {
+		cluster.Set("MATCHING_KEEP_COMPLETED=168h")
+	}
 	if err := cluster.Start(ctx); err != nil {
 		return sample{}, err
 	}
@@ -47,7 +50,7 @@ func (p programs) measure(ctx context.Context, s scenario, scratch string) (samp
 	for _, n := range cluster {
 		addrs = append(addrs, n.Addr)
 	}
-	load := harness.Command(ctx, p.load, strings.Join(addrs, ","), name, strconv.Itoa(s.tasks))
+	load := harness.Command(ctx, p.load, strings.Join(addrs, ","), name, strconv.Itoa(s.tasks), strconv.Itoa(s.payloadBytes()))
 	load.Stderr = os.Stderr
 	input, err := load.StdinPipe()
 	if err != nil {
@@ -72,7 +75,7 @@ func (p programs) measure(ctx context.Context, s scenario, scratch string) (samp
 		return sample{}, err
 	}
 	after, err := readAtPause(lines, cluster, client)
-	for _, i := range []int{serverCPU, clientCPU} {
+	for _, i := range []int{serverCPU, clientCPU, serverWritten} {
 		after[i] = (after[i] - before[i]) / float64(s.tasks)
 	}
 	return after, err
@@ -87,9 +90,23 @@ func readAtPause(lines *bufio.Scanner, cluster harness.Cluster, client *harness.
 		if err := addUsage(n.Pid(), &s[serverCPU], &s[serverMemory]); err != nil {
 			return s, err
 		}
+		if err := addWritten(n.Pid(), &s[serverWritten]); err != nil {
+			return s, err
+		}
 	}
 	err = addUsage(client.Pid(), &s[clientCPU], &s[clientMemory])
 	return s, err
+}
+
+// addWritten counts what a process has given to the disk, even if that is still in the page cache.
+func addWritten(pid int, kilobytes *float64) error {
+	process, err := procfs.NewProc(pid)
+	if err != nil {
+		return err
+	}
+	counts, err := process.IO()
+	*kilobytes += float64(counts.WriteBytes) / 1e3
+	return err
 }
 
 func addUsage(pid int, micros, megabytes *float64) error {

@@ -16,6 +16,7 @@ import (
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/hints"
 	"github.com/switchyard-dev/switchyard/internal/base/text"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/finding"
 	"github.com/switchyard-dev/switchyard/internal/matching/observe/meter"
 )
 
@@ -95,6 +96,9 @@ func printDescription(a *cli.App, d *v1.DescribeQueueResponse) error {
 	t.Field("Dead", text.Count(n.GetDead()))
 	if k := d.GetKept(); k != nil {
 		t.Field("Kept", fmt.Sprintf("%s, %s without results", text.Plural(k.GetTasks(), "ended task"), cli.BytesText(uint64(k.GetCompletedBytes()))))
+	}
+	if short := finding.ShortHistory(d.GetKept(), time.Now()); short != "" {
+		t.Field("History", strings.TrimPrefix(short, "is "))
 	}
 	for _, to := range slices.Sorted(maps.Keys(d.GetOutgoing())) {
 		t.Field("Outgoing", fmt.Sprintf("%s to queue %s", text.Count(d.GetOutgoing()[to]), to))

@@ -1,6 +1,7 @@
 package queuecmd
 
 import (
+	"strings"
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -107,6 +108,9 @@ type descriptionView struct {
 type keptView struct {
 	Tasks          int64 `json:"tasks"`
 	CompletedBytes int64 `json:"completed_bytes"`
+	// These are set while tasks are missing that the retention would still keep.
+	CompleteSince *time.Time `json:"complete_since,omitempty"`
+	LimitedBy     string     `json:"limited_by,omitempty"`
 }
 
 func viewCounts(c *v1.QueueCounts) countsView {
@@ -164,7 +168,11 @@ func viewDescription(d *v1.DescribeQueueResponse) descriptionView {
 	}
 	v.Counts = new(viewCounts(d.GetCounts()))
 	if k := d.GetKept(); k != nil {
-		v.Kept = &keptView{k.GetTasks(), k.GetCompletedBytes()}
+		v.Kept = &keptView{Tasks: k.GetTasks(), CompletedBytes: k.GetCompletedBytes()}
+		if k.GetCompleteSince() != nil {
+			v.Kept.CompleteSince = new(k.GetCompleteSince().AsTime())
+			v.Kept.LimitedBy = strings.ToLower(strings.TrimPrefix(k.GetLimitedBy().String(), "LIMIT_"))
+		}
 	}
 	v.LastChange, v.ReadyByFairnessKey = viewSettingsChange(d.GetLastChange()), viewFairnessCounts(d.GetFairnessKeys())
 	for _, p := range d.GetPartitions() {

@@ -8,7 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/finding"
 	"github.com/switchyard-dev/switchyard/internal/matching/matchingtest"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
 func TestEvictHistory_removesTheOldestExtrasAndNothingElse(t *testing.T) {
@@ -36,6 +38,7 @@ func TestEvictHistory_removesTheOldestExtrasAndNothingElse(t *testing.T) {
 			cancelled = append(cancelled, end(cancel))
 		}
 		require.Zero(f, f.LastEviction())
+		require.Nil(f, f.Describe("q").GetKept().GetCompleteSince())
 		require.InDelta(f, 4*size, evict(6*size+size/2), size/10)
 		require.Zero(f, evict(6*size+size/2), "a repeated call")
 		cancelled = append(cancelled, end(cancel))
@@ -46,5 +49,30 @@ func TestEvictHistory_removesTheOldestExtrasAndNothingElse(t *testing.T) {
 		require.InDelta(f, 7*size, evict(0), size/10)
 		require.True(f, isKept(completed))
 		require.NotZero(f, f.LastEviction())
+		require.Equal(f, v1.KeptCounts_LIMIT_DISK_SPACE, f.Describe("q").GetKept().GetLimitedBy())
+	})
+}
+
+func TestDescribe_saysHowFarBackATrimmedHistoryIsComplete(t *testing.T) {
+	config := matchingtest.Keeping(1)
+	config.KeepCompletedBytes = 35_000
+	matchingtest.WithEnds(t, config, func(f *matchingtest.Fixture) {
+		var ends []time.Time
+		for range 5 {
+			f.Add("q", matchingtest.Spec(strings.Repeat("x", 10_000)))
+			f.Complete("q", f.Next())
+			ends = append(ends, time.Now())
+			time.Sleep(time.Minute)
+		}
+		require.NoError(f, f.WhileUnloaded(f.Ctx, routing.Root("default", "q"), func() error { return nil }))
+		kept := f.Describe("q").GetKept()
+		require.Equal(f, v1.KeptCounts_LIMIT_KEEP_COMPLETED_BYTES, kept.GetLimitedBy())
+		require.WithinDuration(f, ends[1], kept.GetCompleteSince().AsTime(), time.Second)
+		require.Equal(f, "is complete only for the last 4m00s, because the queue has reached its size limit for kept tasks", finding.ShortHistory(kept, time.Now()))
+
+		time.Sleep(matchingtest.KeptFor - 7*time.Minute/2)
+		kept = f.Describe("q").GetKept()
+		require.Positive(f, kept.GetCompletedBytes())
+		require.Nil(f, kept.GetCompleteSince(), "the removed tasks would have gone by now")
 	})
 }

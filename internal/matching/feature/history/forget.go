@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/dependencies"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
@@ -16,15 +18,31 @@ import (
 // readersAtOnce bounds the dependents that one round looks up, because the partition makes no plan meanwhile.
 const readersAtOnce = 200
 
+// Service serves all partitions of a node.
+type Service struct {
+	dependencies *dependencies.Service
+	trimmed      prometheus.Counter
+}
+
+// New returns the service of a node.
+func New(n *background.Node, d *dependencies.Service) *Service {
+	return &Service{dependencies: d, trimmed: background.Metric(n, prometheus.NewCounter(prometheus.CounterOpts{
+		Name: "switchyard_matching_history_trimmed_bytes_total",
+		Help: "Bytes of history that were removed before their time, because their queues had reached keep_completed_bytes.",
+	}))}
+}
+
 // forgetter is the job of one partition.
 type forgetter struct {
 	background.Partition
-	svc *dependencies.Service
+	svc     *dependencies.Service
+	trimmed prometheus.Counter
 }
 
 // Job returns the job ForgetKept.
-func Job(svc *dependencies.Service, p background.Partition) background.Round {
-	f := &forgetter{Partition: p, svc: svc}
+func (s *Service) Job(p background.Partition) background.Round {
+	svc := s.dependencies
+	f := &forgetter{Partition: p, svc: svc, trimmed: s.trimmed}
 	return func(ctx context.Context, _ *uint64) (idle bool, err error) {
 		err = svc.BetweenPlans(ctx, p, func() error { return f.round(ctx) })
 		// The partition starts the job again for as long as something is due.
@@ -78,7 +96,11 @@ func (f *forgetter) round(ctx context.Context) error {
 		next := t.remainder(index, now, t.watched || ended < len(t.readers))
 		change.Changes = append(change.Changes, partition.KeptChange{Old: t.Kept, New: next, HasID: t.hasID, Names: t.names})
 	}
-	return f.Request(change)
+	if err := f.Request(change); err != nil {
+		return err
+	}
+	f.trimmed.Add(float64(change.Trimmed))
+	return nil
 }
 
 // read returns the tasks of an index whose time has come, or that have to make room.

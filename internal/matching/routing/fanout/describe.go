@@ -136,7 +136,7 @@ func (q *Queues) sumUp(ctx context.Context, row *v1.StoredQueue, all []*v1.Descr
 			p.Parent = &n
 		}
 		if k := p.GetKept(); k != nil {
-			resp.Kept = &v1.KeptCounts{Tasks: resp.Kept.GetTasks() + k.Tasks, CompletedBytes: resp.Kept.GetCompletedBytes() + k.CompletedBytes}
+			resp.Kept = mergeKept(resp.Kept, k)
 		}
 		if names != nil && access.Viewer(ctx).Has(access.Operate) {
 			id := routing.Partition{Namespace: row.GetNamespace(), Queue: row.GetName(), Number: p.GetPartition()}
@@ -160,6 +160,18 @@ func (q *Queues) replicaSetOf(id routing.Partition) *string {
 func hasRateLimit(c *v1.QueueConfig) bool {
 	limited := func(k *v1.FairnessKey) bool { return k.RateLimit != nil }
 	return c != nil && (c.RateLimit != nil || c.KeyRateLimit != nil || slices.ContainsFunc(c.FairnessKeys, limited))
+}
+
+// mergeKept adds up two counts, of which a may be nil. The history is complete only as far back as that of every partition.
+func mergeKept(a, b *v1.KeptCounts) *v1.KeptCounts {
+	shorter := b
+	if a.GetCompleteSince().AsTime().After(b.GetCompleteSince().AsTime()) {
+		shorter = a
+	}
+	return &v1.KeptCounts{
+		Tasks: a.GetTasks() + b.GetTasks(), CompletedBytes: a.GetCompletedBytes() + b.GetCompletedBytes(),
+		CompleteSince: shorter.CompleteSince, LimitedBy: shorter.LimitedBy,
+	}
 }
 
 // keepCompletedOf returns for how long a queue keeps its ended tasks.

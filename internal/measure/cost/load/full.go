@@ -27,7 +27,7 @@ func (full) queueConfig() *switchyard.QueueConfig {
 }
 
 func (f full) newTask() switchyard.Task {
-	t := task
+	t := nextTask()
 	t.Key = "account-" + strconv.Itoa(rand.N(100_000))
 	t.Unique = switchyard.KeepFirst(strconv.FormatUint(rand.Uint64(), 10))
 	t.FairnessKey = "tenant-" + strconv.Itoa(rand.N(1000))

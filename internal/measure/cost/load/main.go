@@ -1,7 +1,7 @@
 // Command load is the client side of `make cost`. It is built against the SDK of each commit that is compared, so
 // this file uses only what the first release had.
 //
-//	load ADDRESS[,ADDRESS...] SCENARIO TASKS
+//	load ADDRESS[,ADDRESS...] SCENARIO TASKS PAYLOAD_BYTES
 //
 // It prepares the scenario, prints "ready" and waits for a line. Then it does the work, prints "done" and waits for the
 // end of its input. The caller reads its counters during both pauses.
@@ -11,6 +11,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"crypto/rand"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -35,6 +36,8 @@ import (
 const (
 	queue     = "cost"
 	batchSize = 1000
+	// largeBatchSize keeps a request with large payloads within its limit.
+	largeBatchSize = 100
 )
 
 var task = switchyard.Task{Kind: "cost", Payload: make([]byte, 256)}
@@ -63,7 +66,7 @@ type workload interface {
 type bare struct{}
 
 func (bare) queueConfig() *switchyard.QueueConfig { return nil }
-func (bare) newTask() switchyard.Task             { return task }
+func (bare) newTask() switchyard.Task             { return nextTask() }
 func (bare) handle(*switchyard.Job)               {}
 
 var scenarios = map[string]scenario{
@@ -82,13 +85,20 @@ var scenarios = map[string]scenario{
 
 func main() {
 	log.SetFlags(0)
-	if len(os.Args) != 4 {
-		log.Fatal("usage: load ADDRESS[,ADDRESS...] SCENARIO TASKS")
+	if len(os.Args) != 5 {
+		log.Fatal("usage: load ADDRESS[,ADDRESS...] SCENARIO TASKS PAYLOAD_BYTES")
 	}
 	s, ok := scenarios[os.Args[2]]
 	tasks, err := strconv.ParseInt(os.Args[3], 10, 64)
 	if !ok || err != nil {
 		log.Fatalf("no scenario %q with %q tasks", os.Args[2], os.Args[3])
+	}
+	payloadBytes, err := strconv.Atoi(os.Args[4])
+	if err != nil {
+		log.Fatal(err)
+	}
+	if payloadBytes != len(task.Payload) {
+		s.useLargePayloads(payloadBytes)
 	}
 	if s.workload == nil {
 		s.workload = bare{}
@@ -96,6 +106,32 @@ func main() {
 	if err := s.run(os.Args[1], tasks); err != nil {
 		log.Fatal(err)
 	}
+}
+
+// useLargePayloads gives the SDK's tasks random bytes, since the store would compress zeros to nothing.
+func (s *scenario) useLargePayloads(size int) {
+	payloads = make([][]byte, 64)
+	for i := range payloads {
+		payloads[i] = make([]byte, size)
+		_, _ = rand.Read(payloads[i]) // It has no errors.
+	}
+	backlogBatch = largeBatchSize
+	if s.adders > 0 {
+		s.batch = min(s.batch, largeBatchSize)
+	}
+}
+
+var (
+	payloads     = [][]byte{task.Payload}
+	payloadsUsed atomic.Uint64
+	backlogBatch = batchSize
+)
+
+// nextTask returns a task with the next of the payloads.
+func nextTask() switchyard.Task {
+	t := task
+	t.Payload = payloads[payloadsUsed.Add(1)%uint64(len(payloads))]
+	return t
 }
 
 func (s scenario) run(address string, tasks int64) error {
@@ -130,7 +166,7 @@ func (s scenario) run(address string, tasks int64) error {
 		}
 	}
 	if s.backlog {
-		if err := (scenario{batch: batchSize}).add(ctx, first, counter(tasks)); err != nil {
+		if err := (scenario{batch: backlogBatch}).add(ctx, first, counter(tasks)); err != nil {
 			return err
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"io"
 	"io/fs"
 	"sync"
+	"sync/atomic"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -27,19 +29,38 @@ func damaged(name string, cause error) error {
 	return fmt.Errorf("blob file %s is %w: %s", name, errDamaged, cause.Error())
 }
 
-// guardBlobFiles changes options accordingly.
-func guardBlobFiles(o *pebble.Options) {
+// guardBlobFiles changes options accordingly. The caller must call release once it has tried to open the store.
+func guardBlobFiles(o *pebble.Options) (release func()) {
 	var events pebble.EventListener
 	if o.EventListener != nil {
 		events = *o.EventListener
 	}
 	o.FS = blobFS{FS: o.FS, report: events.DataCorruption}
-	// Pebble would repeat a failed rewrite for ever, and tell nobody.
+	o.EnsureDefaults()
+	files := pebble.NewFileCache(o.Experimental.FileCacheShards, pebble.FileCacheSize(o.MaxOpenFiles))
+	o.FileCache = files
+	var failed atomic.Bool
+	policy := o.Experimental.ValueSeparationPolicy
+	o.Experimental.ValueSeparationPolicy = func() pebble.ValueSeparationPolicy {
+		p := policy()
+		if failed.Load() || !p.Enabled {
+			p.TargetGarbageRatio = 1 // No file is rewritten.
+		}
+		return p
+	}
+	// Pebble tells nobody of a failed rewrite. If it could not read, it also never releases the file, and closing the cache would panic.
 	o.AddEventListener(pebble.EventListener{BlobFileRewriteEnd: func(info pebble.BlobFileRewriteInfo) {
-		if info.Err != nil && events.BackgroundError != nil {
+		if info.Err == nil || errors.Is(info.Err, pebble.ErrCancelledCompaction) {
+			return
+		}
+		if !errors.Is(info.Err, syscall.ENOSPC) && !failed.Swap(true) {
+			files.Ref()
+		}
+		if events.BackgroundError != nil {
 			events.BackgroundError(info.Err)
 		}
 	}})
+	return files.Unref
 }
 
 // findBlobFiles returns an error unless all blob files of a store exist and have their sizes.

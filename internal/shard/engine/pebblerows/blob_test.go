@@ -217,6 +217,8 @@ func TestDamagedBlobFile_failsReadsAndRewritesWithoutAPanic(t *testing.T) {
 			s.thin(100)
 			s.compact()
 			await.True(t, "the rewrite is reported", func() bool { return s.failures.Load() > 0 })
+			_ = s.Close() // It may complain of the file that the rewrite still holds.
+			s.DB = nil
 		})
 	}
 }

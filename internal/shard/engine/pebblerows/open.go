@@ -21,7 +21,8 @@ func Open(dir string, o *pebble.Options) (*pebble.DB, error) {
 	}
 	o = o.Clone()
 	pauseAfterFailures(o)
-	guardBlobFiles(o)
+	release := guardBlobFiles(o)
+	defer release()
 	db, err := pebble.Open(dir, o)
 	if err != nil {
 		return nil, err

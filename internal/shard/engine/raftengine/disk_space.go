@@ -325,6 +325,10 @@ const (
 	blobRewriteCategory = "pebble-blob-file-rewrite"
 )
 
+func isCompaction(category vfs.DiskWriteCategory) bool {
+	return category == compactionCategory || category == blobRewriteCategory
+}
+
 // Remove counts the blob files that compactions have replaced, since their events do not name them.
 func (f compactionFS) Remove(name string) error {
 	if pebblerows.IsBlobFile(name) {
@@ -337,7 +341,7 @@ func (f compactionFS) Remove(name string) error {
 
 func (f compactionFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	// Flushes are never held back: the log can be truncated only after them.
-	if category != compactionCategory && category != blobRewriteCategory {
+	if !isCompaction(category) {
 		return f.FS.Create(name, category)
 	}
 	if !f.room.mayBeginTable() {

@@ -132,6 +132,7 @@ func (f *fsm) apply(l *raft.Log, p *proposal) error {
 		return nil
 	}
 	f.e.logged.Add(int64(len(l.Data) + len(l.Extensions)))
+	f.e.metrics.written.log.Add(int64(len(l.Data) + len(l.Extensions)))
 	f.tx.Mark()
 	switch l.Type {
 	case raft.LogConfiguration:

@@ -27,6 +27,7 @@ type metrics struct {
 	deposed      atomic.Int64
 	barriers     atomic.Int64
 	diskStalls   atomic.Int64
+	written      writtenBytes
 
 	// lastSync is the duration of the latest sync of the log or of a vote.
 	lastSync atomic.Int64
@@ -154,6 +155,9 @@ var (
 	descTombstones = desc("tombstones", "Deleted rows whose space has not been reclaimed.")
 )
 
+var descWritten = prometheus.NewDesc("switchyard_store_written_bytes_total",
+	"Bytes of commands in the log, and of the files that flushes and compactions have written.", []string{"by"}, nil)
+
 func desc(name, help string) *prometheus.Desc {
 	return prometheus.NewDesc("switchyard_store_"+name, help, nil, nil)
 }
@@ -184,6 +188,9 @@ func (e *Engine) Collect(ch chan<- prometheus.Metric) {
 	count(descCommits, m.commits.Load())
 	count(descCommitB, m.commitBytes.Load())
 	count(descIngested, e.Ingested())
+	ch <- prometheus.MustNewConstMetric(descWritten, prometheus.CounterValue, float64(m.written.log.Load()), "log")
+	ch <- prometheus.MustNewConstMetric(descWritten, prometheus.CounterValue, float64(m.written.flushes.Load()), "flush")
+	ch <- prometheus.MustNewConstMetric(descWritten, prometheus.CounterValue, float64(m.written.compactions.Load()), "compaction")
 	count(descStalls, m.stalls.Load())
 	count(descSnapshots, m.snapshots.Load())
 	count(descSnapFail, m.snapshotFail.Load())

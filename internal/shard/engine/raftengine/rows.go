@@ -31,7 +31,7 @@ type rows struct {
 func (e *Engine) openRows(dir string) (*rows, error) {
 	r := &rows{dir: dir, gone: make(chan struct{})}
 	var err error
-	o := e.pebbleOptions(compactionFS{e.fs, e.room}, r)
+	o := e.pebbleOptions(compactionFS{writtenFS{e.fs, &e.metrics.written}, e.room}, r)
 	e.room.fitTables(o)
 	o.AddEventListener(pebble.EventListener{CompactionEnd: e.room.compactionEnded})
 	r.db, err = pebblerows.Open(dir, o)

@@ -35,7 +35,9 @@ func flip(t *testing.T, dir, pattern string, at int64) string {
 
 func TestVerifyTable_findsDamageInEveryKindOfBlock(t *testing.T) {
 	mem := vfs.NewMem()
-	o := new(Engine).pebbleOptions(mem, nil)
+	e := new(Engine)
+	e.meta.Store(&meta{})
+	o := e.pebbleOptions(mem, nil)
 	o.Logger, o.EventListener = pebblerows.NoLog{}, nil
 	db, err := pebble.Open("", o)
 	require.NoError(t, err)
