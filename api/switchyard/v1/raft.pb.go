@@ -1630,10 +1630,11 @@ const file_switchyard_v1_raft_proto_rawDesc = "" +
 	"\x06sender\x18\x01 \x01(\v2\x19.switchyard.v1.RaftSenderR\x06sender\x12\x16\n" +
 	"\x06origin\x18\x02 \x01(\tR\x06origin\".\n" +
 	"\x16ListKeptTablesResponse\x12\x14\n" +
-	"\x05names\x18\x01 \x03(\tR\x05names2\xa8\x06\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names2\x83\a\n" +
 	"\vRaftService\x12^\n" +
 	"\rAppendEntries\x12#.switchyard.v1.AppendEntriesRequest\x1a$.switchyard.v1.AppendEntriesResponse(\x010\x01\x12N\n" +
-	"\tHeartbeat\x12\x1f.switchyard.v1.HeartbeatRequest\x1a .switchyard.v1.HeartbeatResponse\x12N\n" +
+	"\tHeartbeat\x12\x1f.switchyard.v1.HeartbeatRequest\x1a .switchyard.v1.HeartbeatResponse\x12Y\n" +
+	"\x10StreamHeartbeats\x12\x1f.switchyard.v1.HeartbeatRequest\x1a .switchyard.v1.HeartbeatResponse(\x010\x01\x12N\n" +
 	"\tReadIndex\x12\x1f.switchyard.v1.ReadIndexRequest\x1a .switchyard.v1.ReadIndexResponse\x12T\n" +
 	"\vRequestVote\x12!.switchyard.v1.RequestVoteRequest\x1a\".switchyard.v1.RequestVoteResponse\x12Q\n" +
 	"\n" +
@@ -1695,24 +1696,26 @@ var file_switchyard_v1_raft_proto_depIdxs = []int32{
 	0,  // 11: switchyard.v1.ListKeptTablesRequest.sender:type_name -> switchyard.v1.RaftSender
 	8,  // 12: switchyard.v1.RaftService.AppendEntries:input_type -> switchyard.v1.AppendEntriesRequest
 	10, // 13: switchyard.v1.RaftService.Heartbeat:input_type -> switchyard.v1.HeartbeatRequest
-	12, // 14: switchyard.v1.RaftService.ReadIndex:input_type -> switchyard.v1.ReadIndexRequest
-	14, // 15: switchyard.v1.RaftService.RequestVote:input_type -> switchyard.v1.RequestVoteRequest
-	16, // 16: switchyard.v1.RaftService.TimeoutNow:input_type -> switchyard.v1.TimeoutNowRequest
-	2,  // 17: switchyard.v1.RaftService.Identify:input_type -> switchyard.v1.IdentifyRequest
-	5,  // 18: switchyard.v1.RaftService.ReportForgotten:input_type -> switchyard.v1.ReportForgottenRequest
-	18, // 19: switchyard.v1.RaftService.InstallSnapshot:input_type -> switchyard.v1.InstallSnapshotRequest
-	20, // 20: switchyard.v1.RaftService.ListKeptTables:input_type -> switchyard.v1.ListKeptTablesRequest
-	9,  // 21: switchyard.v1.RaftService.AppendEntries:output_type -> switchyard.v1.AppendEntriesResponse
-	11, // 22: switchyard.v1.RaftService.Heartbeat:output_type -> switchyard.v1.HeartbeatResponse
-	13, // 23: switchyard.v1.RaftService.ReadIndex:output_type -> switchyard.v1.ReadIndexResponse
-	15, // 24: switchyard.v1.RaftService.RequestVote:output_type -> switchyard.v1.RequestVoteResponse
-	17, // 25: switchyard.v1.RaftService.TimeoutNow:output_type -> switchyard.v1.TimeoutNowResponse
-	3,  // 26: switchyard.v1.RaftService.Identify:output_type -> switchyard.v1.IdentifyResponse
-	6,  // 27: switchyard.v1.RaftService.ReportForgotten:output_type -> switchyard.v1.ReportForgottenResponse
-	19, // 28: switchyard.v1.RaftService.InstallSnapshot:output_type -> switchyard.v1.InstallSnapshotResponse
-	21, // 29: switchyard.v1.RaftService.ListKeptTables:output_type -> switchyard.v1.ListKeptTablesResponse
-	21, // [21:30] is the sub-list for method output_type
-	12, // [12:21] is the sub-list for method input_type
+	10, // 14: switchyard.v1.RaftService.StreamHeartbeats:input_type -> switchyard.v1.HeartbeatRequest
+	12, // 15: switchyard.v1.RaftService.ReadIndex:input_type -> switchyard.v1.ReadIndexRequest
+	14, // 16: switchyard.v1.RaftService.RequestVote:input_type -> switchyard.v1.RequestVoteRequest
+	16, // 17: switchyard.v1.RaftService.TimeoutNow:input_type -> switchyard.v1.TimeoutNowRequest
+	2,  // 18: switchyard.v1.RaftService.Identify:input_type -> switchyard.v1.IdentifyRequest
+	5,  // 19: switchyard.v1.RaftService.ReportForgotten:input_type -> switchyard.v1.ReportForgottenRequest
+	18, // 20: switchyard.v1.RaftService.InstallSnapshot:input_type -> switchyard.v1.InstallSnapshotRequest
+	20, // 21: switchyard.v1.RaftService.ListKeptTables:input_type -> switchyard.v1.ListKeptTablesRequest
+	9,  // 22: switchyard.v1.RaftService.AppendEntries:output_type -> switchyard.v1.AppendEntriesResponse
+	11, // 23: switchyard.v1.RaftService.Heartbeat:output_type -> switchyard.v1.HeartbeatResponse
+	11, // 24: switchyard.v1.RaftService.StreamHeartbeats:output_type -> switchyard.v1.HeartbeatResponse
+	13, // 25: switchyard.v1.RaftService.ReadIndex:output_type -> switchyard.v1.ReadIndexResponse
+	15, // 26: switchyard.v1.RaftService.RequestVote:output_type -> switchyard.v1.RequestVoteResponse
+	17, // 27: switchyard.v1.RaftService.TimeoutNow:output_type -> switchyard.v1.TimeoutNowResponse
+	3,  // 28: switchyard.v1.RaftService.Identify:output_type -> switchyard.v1.IdentifyResponse
+	6,  // 29: switchyard.v1.RaftService.ReportForgotten:output_type -> switchyard.v1.ReportForgottenResponse
+	19, // 30: switchyard.v1.RaftService.InstallSnapshot:output_type -> switchyard.v1.InstallSnapshotResponse
+	21, // 31: switchyard.v1.RaftService.ListKeptTables:output_type -> switchyard.v1.ListKeptTablesResponse
+	22, // [22:32] is the sub-list for method output_type
+	12, // [12:22] is the sub-list for method input_type
 	12, // [12:12] is the sub-list for extension type_name
 	12, // [12:12] is the sub-list for extension extendee
 	0,  // [0:12] is the sub-list for field type_name

@@ -19,15 +19,16 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	RaftService_AppendEntries_FullMethodName   = "/switchyard.v1.RaftService/AppendEntries"
-	RaftService_Heartbeat_FullMethodName       = "/switchyard.v1.RaftService/Heartbeat"
-	RaftService_ReadIndex_FullMethodName       = "/switchyard.v1.RaftService/ReadIndex"
-	RaftService_RequestVote_FullMethodName     = "/switchyard.v1.RaftService/RequestVote"
-	RaftService_TimeoutNow_FullMethodName      = "/switchyard.v1.RaftService/TimeoutNow"
-	RaftService_Identify_FullMethodName        = "/switchyard.v1.RaftService/Identify"
-	RaftService_ReportForgotten_FullMethodName = "/switchyard.v1.RaftService/ReportForgotten"
-	RaftService_InstallSnapshot_FullMethodName = "/switchyard.v1.RaftService/InstallSnapshot"
-	RaftService_ListKeptTables_FullMethodName  = "/switchyard.v1.RaftService/ListKeptTables"
+	RaftService_AppendEntries_FullMethodName    = "/switchyard.v1.RaftService/AppendEntries"
+	RaftService_Heartbeat_FullMethodName        = "/switchyard.v1.RaftService/Heartbeat"
+	RaftService_StreamHeartbeats_FullMethodName = "/switchyard.v1.RaftService/StreamHeartbeats"
+	RaftService_ReadIndex_FullMethodName        = "/switchyard.v1.RaftService/ReadIndex"
+	RaftService_RequestVote_FullMethodName      = "/switchyard.v1.RaftService/RequestVote"
+	RaftService_TimeoutNow_FullMethodName       = "/switchyard.v1.RaftService/TimeoutNow"
+	RaftService_Identify_FullMethodName         = "/switchyard.v1.RaftService/Identify"
+	RaftService_ReportForgotten_FullMethodName  = "/switchyard.v1.RaftService/ReportForgotten"
+	RaftService_InstallSnapshot_FullMethodName  = "/switchyard.v1.RaftService/InstallSnapshot"
+	RaftService_ListKeptTables_FullMethodName   = "/switchyard.v1.RaftService/ListKeptTables"
 )
 
 // RaftServiceClient is the client API for RaftService service.
@@ -44,6 +45,9 @@ type RaftServiceClient interface {
 	AppendEntries(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[AppendEntriesRequest, AppendEntriesResponse], error)
 	// Heartbeat tells a member who the master is. It never waits for a disk.
 	Heartbeat(ctx context.Context, in *HeartbeatRequest, opts ...grpc.CallOption) (*HeartbeatResponse, error)
+	// StreamHeartbeats answers one heartbeat after the other, which costs less than a call for
+	// each. A refusal ends the stream. Needs the feature heartbeat_streams.
+	StreamHeartbeats(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[HeartbeatRequest, HeartbeatResponse], error)
 	// ReadIndex asks the master which entry a member must have applied to have
 	// every write that was acknowledged before the call.
 	ReadIndex(ctx context.Context, in *ReadIndexRequest, opts ...grpc.CallOption) (*ReadIndexResponse, error)
@@ -93,6 +97,19 @@ func (c *raftServiceClient) Heartbeat(ctx context.Context, in *HeartbeatRequest,
 	}
 	return out, nil
 }
+
+func (c *raftServiceClient) StreamHeartbeats(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[HeartbeatRequest, HeartbeatResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &RaftService_ServiceDesc.Streams[1], RaftService_StreamHeartbeats_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[HeartbeatRequest, HeartbeatResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type RaftService_StreamHeartbeatsClient = grpc.BidiStreamingClient[HeartbeatRequest, HeartbeatResponse]
 
 func (c *raftServiceClient) ReadIndex(ctx context.Context, in *ReadIndexRequest, opts ...grpc.CallOption) (*ReadIndexResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
@@ -146,7 +163,7 @@ func (c *raftServiceClient) ReportForgotten(ctx context.Context, in *ReportForgo
 
 func (c *raftServiceClient) InstallSnapshot(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[InstallSnapshotRequest, InstallSnapshotResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &RaftService_ServiceDesc.Streams[1], RaftService_InstallSnapshot_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &RaftService_ServiceDesc.Streams[2], RaftService_InstallSnapshot_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -181,6 +198,9 @@ type RaftServiceServer interface {
 	AppendEntries(grpc.BidiStreamingServer[AppendEntriesRequest, AppendEntriesResponse]) error
 	// Heartbeat tells a member who the master is. It never waits for a disk.
 	Heartbeat(context.Context, *HeartbeatRequest) (*HeartbeatResponse, error)
+	// StreamHeartbeats answers one heartbeat after the other, which costs less than a call for
+	// each. A refusal ends the stream. Needs the feature heartbeat_streams.
+	StreamHeartbeats(grpc.BidiStreamingServer[HeartbeatRequest, HeartbeatResponse]) error
 	// ReadIndex asks the master which entry a member must have applied to have
 	// every write that was acknowledged before the call.
 	ReadIndex(context.Context, *ReadIndexRequest) (*ReadIndexResponse, error)
@@ -213,6 +233,9 @@ func (UnimplementedRaftServiceServer) AppendEntries(grpc.BidiStreamingServer[App
 }
 func (UnimplementedRaftServiceServer) Heartbeat(context.Context, *HeartbeatRequest) (*HeartbeatResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Heartbeat not implemented")
+}
+func (UnimplementedRaftServiceServer) StreamHeartbeats(grpc.BidiStreamingServer[HeartbeatRequest, HeartbeatResponse]) error {
+	return status.Error(codes.Unimplemented, "method StreamHeartbeats not implemented")
 }
 func (UnimplementedRaftServiceServer) ReadIndex(context.Context, *ReadIndexRequest) (*ReadIndexResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReadIndex not implemented")
@@ -280,6 +303,13 @@ func _RaftService_Heartbeat_Handler(srv interface{}, ctx context.Context, dec fu
 	}
 	return interceptor(ctx, in, info, handler)
 }
+
+func _RaftService_StreamHeartbeats_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(RaftServiceServer).StreamHeartbeats(&grpc.GenericServerStream[HeartbeatRequest, HeartbeatResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type RaftService_StreamHeartbeatsServer = grpc.BidiStreamingServer[HeartbeatRequest, HeartbeatResponse]
 
 func _RaftService_ReadIndex_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ReadIndexRequest)
@@ -436,6 +466,12 @@ var RaftService_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "AppendEntries",
 			Handler:       _RaftService_AppendEntries_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
+		},
+		{
+			StreamName:    "StreamHeartbeats",
+			Handler:       _RaftService_StreamHeartbeats_Handler,
 			ServerStreams: true,
 			ClientStreams: true,
 		},

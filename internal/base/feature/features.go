@@ -85,6 +85,9 @@ const SeparateBodies = "separate_bodies"
 // HistoryReach is the feature that stores how far back a partition's history is complete, and what has cut it short.
 const HistoryReach = "history_reach"
 
+// HeartbeatStreams is the feature that sends a master's heartbeats over a stream.
+const HeartbeatStreams = "heartbeat_streams"
+
 // The features that build on Steps.
 const (
 	// ParallelWaits is version 2 of journals: waits run together, and steps end in a recorded order.
@@ -226,6 +229,7 @@ var All = []Feature{
 	{BucketCalls, Sixth},
 	{SeparateBodies, Sixth},
 	{HistoryReach, Sixth},
+	{HeartbeatStreams, Sixth},
 }
 
 // Named returns the feature of a name, if this program has it.

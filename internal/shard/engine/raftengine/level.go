@@ -89,3 +89,8 @@ func (o *Options) adopt(dir string, found *meta) (*meta, error) {
 	}
 	return &m, nil
 }
+
+var _ raftrpc.HeartbeatStreamer = (*Engine)(nil)
+
+// StreamsHeartbeats implements raftrpc.HeartbeatStreamer.
+func (e *Engine) StreamsHeartbeats() bool { return e.meta.Load().level() >= feature.Sixth }

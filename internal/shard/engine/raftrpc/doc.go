@@ -9,7 +9,7 @@
 // There are two connections to each member. One is for heartbeats and votes, which must not wait
 // behind large entries. The other one is for entries and snapshots. If heartbeats time out, both
 // connections are closed and opened again. After a network failure, a new connection works long
-// before an old one has noticed that it is broken.
+// before an old one has noticed that it is broken. From feature level 6 on, heartbeats share a stream.
 //
 // A [Prober] has a third connection, with which a replica tests that it can call its master.
 //

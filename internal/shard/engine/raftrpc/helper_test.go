@@ -109,6 +109,7 @@ type node struct {
 	fsm       *sums
 	server    *grpc.Server
 	stalled   atomic.Bool
+	oldLevel  atomic.Bool
 	mu        sync.Mutex
 	cluster   string
 	group     atomic.Pointer[string]
@@ -124,6 +125,7 @@ func (n *node) ClusterID() string {
 func (n *node) Claim() engine.Claim { return engine.Claim{Group: n.Group()} }
 
 func (n *node) CanSpare(string, uint64) bool { return false }
+func (n *node) StreamsHeartbeats() bool      { return !n.oldLevel.Load() }
 func (n *node) HoldsBack() bool              { return false }
 
 func (n *node) Group() string { return *n.group.Load() }

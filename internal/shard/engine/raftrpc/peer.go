@@ -27,6 +27,8 @@ type peer struct {
 	t  *Transport
 	id raft.ServerID
 
+	heartbeats heartbeatStream
+
 	mu      sync.Mutex
 	address string
 	control *grpc.ClientConn // heartbeats and votes
@@ -196,10 +198,14 @@ func (t *Transport) heartbeat(id raft.ServerID, address raft.ServerAddress, term
 	if err := t.silent(); err != nil {
 		return nil, err
 	}
+	p, err := t.peer(id, address)
+	if err != nil {
+		return nil, err
+	}
 	stamp := t.progress.begin()
 	var resp *v1.HeartbeatResponse
-	_, err := t.control(id, address, t.opts.HeartbeatTimeout, func(ctx context.Context, c v1.RaftServiceClient) (err error) {
-		resp, err = c.Heartbeat(ctx, &v1.HeartbeatRequest{Sender: t.heartbeatSender(id), Term: term})
+	_, err = t.control(id, address, t.opts.HeartbeatTimeout, func(ctx context.Context, c v1.RaftServiceClient) (err error) {
+		resp, err = p.sendHeartbeat(ctx, c, &v1.HeartbeatRequest{Sender: t.heartbeatSender(id), Term: term})
 		return err
 	})
 	if err != nil {
