@@ -93,7 +93,9 @@ func queuePage(r *request) (*view, error) {
 		q.Tally = append(q.Tally, stateCount{"Ended and kept", "done", "check", tasks("completed,cancelled,expired,moved,superseded"), d.GetKept().GetTasks()})
 	}
 
-	q.ShortHistory = diagnosis.ShortHistory(d.GetKept(), r.Now)
+	if k := d.GetKept(); k.GetCompleteSince() != nil {
+		q.ShortHistory = diagnosis.ShortHistory(r.Now.Sub(k.GetCompleteSince().AsTime()), k.GetLimitedBy() == v1.KeptCounts_LIMIT_DISK_SPACE)
+	}
 
 	q.Flow = flowOf(q.queueRow)
 	if q.Flow.HasFailures() || counts.GetDead()+counts.GetRetrying() > 0 {

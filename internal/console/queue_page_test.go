@@ -2,6 +2,7 @@ package console_test
 
 import (
 	"net/http"
+	"regexp"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/console/consoletest"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 const undoLink = `href="/console/(queue/undo[^"]*)"`
@@ -118,4 +120,17 @@ func TestQueue_showsWhatItsWorkersHold(t *testing.T) {
 	_, err := n.Tasks.PollTasks(t.Context(), &v1.PollTasksRequest{Queue: "mail", Identity: "mailer", MaxTasks: 1, Wait: durationpb.New(10 * time.Second)})
 	require.NoError(t, err)
 	require.Contains(t, n.Browser().Get("queue?queue=mail").Text(), "mailer holds 1 task and ")
+}
+
+func TestQueue_saysThatItsHistoryIsCutShort(t *testing.T) {
+	n := consoletest.Start(t)
+	_, err := n.Queues.CreateQueue(t.Context(), &v1.CreateQueueRequest{Queue: "mail", Config: &v1.QueueConfig{KeepCompleted: durationpb.New(time.Hour), KeepCompletedBytes: 1}})
+	require.NoError(t, err)
+	b := n.Browser()
+	require.NotContains(t, b.Get("queue?queue=mail").Text(), "Its history")
+	fill(t, n, "mail", 1)
+	workOff(t, n, "mail", "")
+	await.True(t, "the page says so", func() bool {
+		return regexp.MustCompile(`Its history is complete only for the last \d+s, because the queue has reached its size limit`).MatchString(b.Get("queue?queue=mail").Text())
+	})
 }

@@ -3,18 +3,14 @@ package finding
 import (
 	"time"
 
-	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/text"
 )
 
-// ShortHistory says how far back a queue's history reaches and why, as a predicate of it. It is empty if nothing was removed early.
-func ShortHistory(k *v1.KeptCounts, now time.Time) string {
-	if k.GetCompleteSince() == nil {
-		return ""
+// ShortHistory describes a history from which tasks were removed early, either for low space or by the queue's limit.
+func ShortHistory(reach time.Duration, lowSpace bool) string {
+	cause := "the queue has reached its size limit for kept tasks"
+	if lowSpace {
+		cause = "disks were low on space"
 	}
-	reach := "is complete only for the last " + text.Age(max(now.Sub(k.GetCompleteSince().AsTime()), time.Second))
-	if k.GetLimitedBy() == v1.KeptCounts_LIMIT_DISK_SPACE {
-		return reach + ", because disks were low on space"
-	}
-	return reach + ", because the queue has reached its size limit for kept tasks"
+	return "complete only for the last " + text.Age(max(reach, time.Second)) + ", because " + cause
 }

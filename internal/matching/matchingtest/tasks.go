@@ -1,7 +1,9 @@
 package matchingtest
 
 import (
+	"encoding/binary"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -47,7 +49,18 @@ func SharedSpecs(n int, key string, priority int32) []*v1.TaskSpec {
 }
 
 func Spec(payload string) *v1.TaskSpec {
-	return &v1.TaskSpec{Id: uuid.Must(uuid.NewV7()).String(), Kind: "k", Payload: []byte(payload)}
+	return &v1.TaskSpec{Id: newID(), Kind: "k", Payload: []byte(payload)}
+}
+
+var idsMade atomic.Uint32
+
+// newID returns a UUID of version 7 with the present time. That of uuid.NewV7 never goes back, so in virtual time it would depend on
+// how far earlier tests have got.
+func newID() string {
+	id := uuid.New()
+	binary.BigEndian.PutUint64(id[:], uint64(time.Now().UnixMilli())<<16|0x7000)
+	binary.BigEndian.PutUint32(id[8:], 1<<31|idsMade.Add(1))
+	return id.String()
 }
 
 func (f *Fixture) Add(queue string, tasks ...*v1.TaskSpec) []*v1.AddTasksResponse_Result {

@@ -97,8 +97,8 @@ func printDescription(a *cli.App, d *v1.DescribeQueueResponse) error {
 	if k := d.GetKept(); k != nil {
 		t.Field("Kept", fmt.Sprintf("%s, %s without results", text.Plural(k.GetTasks(), "ended task"), cli.BytesText(uint64(k.GetCompletedBytes()))))
 	}
-	if short := finding.ShortHistory(d.GetKept(), time.Now()); short != "" {
-		t.Field("History", strings.TrimPrefix(short, "is "))
+	if k := d.GetKept(); k.GetCompleteSince() != nil {
+		t.Field("History", finding.ShortHistory(a.Now().Sub(k.GetCompleteSince().AsTime()), k.GetLimitedBy() == v1.KeptCounts_LIMIT_DISK_SPACE))
 	}
 	for _, to := range slices.Sorted(maps.Keys(d.GetOutgoing())) {
 		t.Field("Outgoing", fmt.Sprintf("%s to queue %s", text.Count(d.GetOutgoing()[to]), to))

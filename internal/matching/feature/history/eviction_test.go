@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/diagnose/finding"
 	"github.com/switchyard-dev/switchyard/internal/matching/matchingtest"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
@@ -68,7 +67,6 @@ func TestDescribe_saysHowFarBackATrimmedHistoryIsComplete(t *testing.T) {
 		kept := f.Describe("q").GetKept()
 		require.Equal(f, v1.KeptCounts_LIMIT_KEEP_COMPLETED_BYTES, kept.GetLimitedBy())
 		require.WithinDuration(f, ends[1], kept.GetCompleteSince().AsTime(), time.Second)
-		require.Equal(f, "is complete only for the last 4m00s, because the queue has reached its size limit for kept tasks", finding.ShortHistory(kept, time.Now()))
 
 		time.Sleep(matchingtest.KeptFor - 7*time.Minute/2)
 		kept = f.Describe("q").GetKept()
