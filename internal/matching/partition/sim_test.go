@@ -4,6 +4,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -291,6 +292,8 @@ func (s *sim) drain() {
 			switch space {
 			case rows.SpaceIDs, rows.SpaceDead, rows.SpaceDeferred:
 				want = r.Observe().Counts.Dead
+			case rows.SpaceBodies:
+				want = largeBodiesOfDead(r)
 			case rows.SpaceLate:
 				want = diedOfExpiry(r)
 			case rows.SpaceAttempts:
@@ -422,6 +425,15 @@ func (s *sim) lastingHistory(r *partitiontest.Runner) int64 {
 			s.fatalf("archive: %v", err)
 		}
 		if len(archive.Attempts)+len(archive.Redrives) > 0 {
+			n++
+		}
+	}
+	return n
+}
+
+func largeBodiesOfDead(r *partitiontest.Runner) (n int64) {
+	for _, dead := range r.Select(rows.Sources{Dead: true}, math.MaxInt) {
+		if dead.Size >= rows.SeparateBytes && r.Queue.Level >= feature.Sixth {
 			n++
 		}
 	}
