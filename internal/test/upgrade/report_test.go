@@ -81,6 +81,22 @@ func dropLaterFields(answer any) {
 	}
 }
 
+// dropQueueWarnings takes out the empty lists that later messages have given to the queues of releases up to 0.5, which had no warnings.
+func dropQueueWarnings(answer any) {
+	switch v := answer.(type) {
+	case map[string]any:
+		queue, _ := v["queue"].(map[string]any)
+		if warnings, ok := queue["warnings"].([]any); ok && len(warnings) == 0 {
+			delete(queue, "warnings")
+		}
+		dropQueueWarnings(v["queues"])
+	case []any:
+		for _, item := range v {
+			dropQueueWarnings(item)
+		}
+	}
+}
+
 // dropKeptBytes takes the size of the history out of a queue's description. From the fifth release on, it grows with time
 // alone: earlier attempts are measured a while after their task has ended, and a result counts once its own hour is over.
 func dropKeptBytes(answer any) {

@@ -109,6 +109,7 @@ func (u upgraded) compare(wanted func(exchange) bool) {
 			dropKeptBytes(e.Answer)
 		}
 		correctKeepResult(e.Answer, answer)
+		dropQueueWarnings(e.Answer)
 		assert.Empty(u.t, changes("", lasting(e.Answer), answer), "%s%s %s", e.Command, e.Method, e.Request)
 	}
 }

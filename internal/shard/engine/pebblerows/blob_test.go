@@ -26,6 +26,7 @@ type blobStore struct {
 	t                 *testing.T
 	fs                vfs.FS
 	level             feature.Level
+	lowOnSpace        atomic.Bool
 	failures, damages atomic.Int64
 }
 
@@ -38,7 +39,7 @@ func newBlobStore(t *testing.T, fs vfs.FS, level feature.Level) *blobStore {
 
 func (s *blobStore) open() (err error) {
 	o := Options(1<<20, 16<<20)
-	SeparateValues(o, func() feature.Level { return s.level })
+	SeparateValues(o, func() feature.Level { return s.level }, s.lowOnSpace.Load)
 	o.FS = BufferTables(s.fs)
 	o.Logger = NoLog{}
 	o.EventListener = &pebble.EventListener{
@@ -184,6 +185,21 @@ func TestBlobFiles_giveBackTheSpaceOfDeletedRows(t *testing.T) {
 			}))
 		})
 	}
+}
+
+func TestBlobFiles_keepLittleGarbageOnADiskThatIsLowOnSpace(t *testing.T) {
+	const n = 1000
+	s := newBlobStore(t, vfs.NewMem(), feature.Sixth)
+	s.lowOnSpace.Store(true)
+	s.set(0, n)
+	s.compact()
+	s.thin(n / 5)
+	var shrinker Shrinker
+	await.True(t, "the space is back", func() bool {
+		require.NoError(t, shrinker.Shrink(t.Context(), s.DB, 1, 1))
+		_, size := s.blobFiles()
+		return size < n*largeBytes*85/100
+	})
 }
 
 func TestVerifyFile_findsDamageAnywhereInABlobFile(t *testing.T) {

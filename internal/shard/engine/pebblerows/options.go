@@ -59,18 +59,22 @@ const (
 	// Beyond this many blob files under one table, a compaction rewrites the values. Bodies are read in the order in which they
 	// were written, so they gain little from that.
 	maxBlobDepth = 100
-	// Blob files are rewritten while more than this share of their values belongs to no row.
-	maxBlobGarbage = 0.25
+	// Blob files are rewritten while more than this share of their values belongs to no row: usually, and on a disk that is low on space.
+	maxBlobGarbage, maxScarceGarbage = 0.25, 0.02
 )
 
 // SeparateValues keeps large values out of compactions, once the replica set's level allows blob files. Earlier releases would
-// neither verify those nor store them in PostgreSQL.
-func SeparateValues(o *pebble.Options, level func() feature.Level) {
+// neither verify those nor store them in PostgreSQL. Pebble holds its lock while it calls level and lowOnSpace.
+func SeparateValues(o *pebble.Options, level func() feature.Level, lowOnSpace func() bool) {
 	o.Experimental.ValueSeparationPolicy = func() pebble.ValueSeparationPolicy {
 		// There is no minimum age, because an idle store would not notice when it is reached.
-		return pebble.ValueSeparationPolicy{
+		policy := pebble.ValueSeparationPolicy{
 			Enabled: level() >= feature.Sixth, MinimumSize: minBlobValue, MaxBlobReferenceDepth: maxBlobDepth, TargetGarbageRatio: maxBlobGarbage,
 		}
+		if lowOnSpace() {
+			policy.TargetGarbageRatio = maxScarceGarbage
+		}
+		return policy
 	}
 }
 

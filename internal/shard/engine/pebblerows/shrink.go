@@ -55,7 +55,7 @@ func (s *Shrinker) ShrinkNow(ctx context.Context, db *pebble.DB, position uint64
 	for i := 0; i < len(tables) && live < liveTables && err == nil; i++ {
 		from, to := tables[i].first, append(slices.Clone(tables[i].last), 0)
 		var dead bool
-		if dead, err = mostlyDead(ctx, db, from, to, tables[i]); dead {
+		if dead, err = worthCompacting(ctx, db, from, to, tables[i]); dead {
 			found = true
 			err = db.Compact(ctx, from, to, false)
 		} else {
@@ -68,8 +68,8 @@ func (s *Shrinker) ShrinkNow(ctx context.Context, db *pebble.DB, position uint64
 	return err
 }
 
-// mostlyDead reports whether most rows of a table are deleted. It has the keys in [from, to).
-func mostlyDead(ctx context.Context, db *pebble.DB, from, to []byte, table dataFile) (bool, error) {
+// worthCompacting reports whether enough rows of a table are deleted. It has the keys in [from, to).
+func worthCompacting(ctx context.Context, db *pebble.DB, from, to []byte, table dataFile) (bool, error) {
 	rows, err := db.NewIterWithContext(ctx, &pebble.IterOptions{LowerBound: from, UpperBound: to})
 	if err != nil {
 		return false, err
@@ -77,7 +77,7 @@ func mostlyDead(ctx context.Context, db *pebble.DB, from, to []byte, table dataF
 	inBlobs := table.referred > table.size
 	enough := uint64(sampleBytes)
 	if inBlobs {
-		enough = table.referred / 2
+		enough = table.referred - table.referred/8 // Its compaction is cheap, since the values stay where they are.
 	}
 	var live uint64
 	more := rows.First()

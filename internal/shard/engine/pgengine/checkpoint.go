@@ -102,7 +102,7 @@ func (t *term) openCheckpoint() error {
 
 func (t *term) pebbleOptions(cacheBytes int64, memTableBytes uint64) *pebble.Options {
 	o := pebblerows.Options(cacheBytes, memTableBytes)
-	pebblerows.SeparateValues(o, t.e.level)
+	pebblerows.SeparateValues(o, t.e.level, func() bool { return false })
 	o.FS, o.Logger, o.MaxManifestFileSize = t.fs, pebblerows.NoLog{}, maxManifestBytes
 	// Pebble holds its lock during these calls.
 	o.EventListener = &pebble.EventListener{

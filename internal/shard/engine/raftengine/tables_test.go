@@ -35,7 +35,7 @@ func flip(t *testing.T, dir, pattern string, at int64) string {
 
 func TestVerifyTable_findsDamageInEveryKindOfBlock(t *testing.T) {
 	mem := vfs.NewMem()
-	e := new(Engine)
+	e := &Engine{room: new(room)}
 	e.meta.Store(&meta{})
 	o := e.pebbleOptions(mem, nil)
 	o.Logger, o.EventListener = pebblerows.NoLog{}, nil
