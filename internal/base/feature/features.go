@@ -79,7 +79,7 @@ const QueueFiles = "queue_files"
 // DeferredTimeouts is the feature that lets a worker defer the timeout of a task in a batch handler.
 const DeferredTimeouts = "deferred_timeouts"
 
-// SeparateBodies is the feature that stores a large body under one key for its whole life, and large values in blob files.
+// SeparateBodies is the feature that stores a large body under one key for its whole life.
 const SeparateBodies = "separate_bodies"
 
 // HistoryReach is the feature that stores how far back a partition's history is complete, and what has cut it short.

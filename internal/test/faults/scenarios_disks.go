@@ -234,9 +234,8 @@ func (r *run) handOver(n *node) {
 
 // damageable returns the files of a node's directory that a kind of damage may hit.
 func damageable(data, kind string) []string {
-	const dataFiles = "rows*/*.[sb][sl][to]*" // .sst and .blob
 	patterns := map[string]string{
-		"log": "log/*.seg", "log-end": "log/*.seg", "table": dataFiles, "table-cut": dataFiles,
+		"log": "log/*.seg", "log-end": "log/*.seg", "table": "rows*/*.sst", "table-cut": "rows*/*.sst",
 		"snapshot": "snapshots/[0-9]*/snapshot.json", "snapshot-rows": "snapshots/[0-9]*/rows/*", "manifest": "rows*/MANIFEST*", "meta": "meta.json",
 	}
 	files, _ := filepath.Glob(filepath.Join(data, patterns[kind])) // fails only for a bad pattern

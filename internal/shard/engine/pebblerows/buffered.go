@@ -3,6 +3,7 @@ package pebblerows
 import (
 	"bufio"
 	"errors"
+	"strings"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -10,7 +11,7 @@ import (
 
 const writeBytes = 256 << 10
 
-// BufferTables makes Pebble write data files in large, aligned pieces, which cost the page cache much less. On its own it takes two
+// BufferTables makes Pebble write tables in large, aligned pieces, which cost the page cache much less. On its own it takes two
 // system calls for each block.
 func BufferTables(fs vfs.FS) vfs.FS { return bufferedFS{fs} }
 
@@ -20,7 +21,7 @@ func (fs bufferedFS) Unwrap() vfs.FS { return fs.FS }
 
 func (fs bufferedFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := fs.FS.Create(name, category)
-	if err != nil || !IsDataFile(name) {
+	if err != nil || !strings.HasSuffix(name, ".sst") {
 		return f, err
 	}
 	return bufferedTable{f, bufio.NewWriterSize(f, writeBytes), sync.OnceValue(f.Close)}, nil

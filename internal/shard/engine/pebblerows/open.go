@@ -1,11 +1,9 @@
 package pebblerows
 
 import (
-	"errors"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // emptyPebbleLog is the size of a write-ahead log of Pebble that was closed without a record.
@@ -16,35 +14,18 @@ const emptyPebbleLog = 11
 // Pebble leaves an empty write-ahead log even though that is disabled. When it finds one, it flushes, which begins any
 // compaction that is due, and then waits for that to end. After a crash under load, this takes seconds.
 func Open(dir string, o *pebble.Options) (*pebble.DB, error) {
-	if !o.ReadOnly {
-		removeEmptyLogs(o.FS, dir)
-	}
-	o = o.Clone()
-	pauseAfterFailures(o)
-	release := guardBlobFiles(o)
-	defer release()
-	db, err := pebble.Open(dir, o)
-	if err != nil {
-		return nil, err
-	}
-	if err := findBlobFiles(db, o.FS, dir); err != nil {
-		return nil, errors.Join(err, db.Close())
-	}
-	return db, nil
-}
-
-// removeEmptyLogs ignores errors. They only make the start slower, or else Pebble meets them too.
-func removeEmptyLogs(fs vfs.FS, dir string) {
-	names, _ := fs.List(dir)
+	// An error here only makes the start slower, or else Pebble meets it too.
+	names, _ := o.FS.List(dir)
 	for _, name := range names {
 		if !strings.HasSuffix(name, ".log") {
 			continue
 		}
-		path := fs.PathJoin(dir, name)
-		if info, err := fs.Stat(path); err == nil && info.Size() <= emptyPebbleLog {
-			_ = fs.Remove(path)
+		path := o.FS.PathJoin(dir, name)
+		if info, err := o.FS.Stat(path); err == nil && info.Size() <= emptyPebbleLog {
+			_ = o.FS.Remove(path)
 		}
 	}
+	return pebble.Open(dir, pauseAfterFailures(o))
 }
 
 // unusedKey is in the engines' own space, and never has a row.

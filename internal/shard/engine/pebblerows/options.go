@@ -5,8 +5,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
-
-	"github.com/switchyard-dev/switchyard/internal/base/feature"
 )
 
 // Format is Pebble's format of the rows. Pebble raises the format of a store when it opens it, and for good. So this is
@@ -51,31 +49,6 @@ func Options(cacheBytes int64, memTableBytes uint64) *pebble.Options {
 	po.Experimental.DeletionSizeRatioThreshold = 0.3
 	po.Experimental.TombstoneDenseCompactionThreshold = 0.5
 	return po
-}
-
-const (
-	// minBlobValue is the size from which a value goes to a blob file.
-	minBlobValue = 1024
-	// Beyond this many blob files under one table, a compaction rewrites the values. Bodies are read in the order in which they
-	// were written, so they gain little from that.
-	maxBlobDepth = 100
-	// Blob files are rewritten while more than this share of their values belongs to no row: usually, and on a disk that is low on space.
-	maxBlobGarbage, maxScarceGarbage = 0.25, 0.02
-)
-
-// SeparateValues keeps large values out of compactions, once the replica set's level allows blob files. Earlier releases would
-// neither verify those nor store them in PostgreSQL. Pebble holds its lock while it calls level and lowOnSpace.
-func SeparateValues(o *pebble.Options, level func() feature.Level, lowOnSpace func() bool) {
-	o.Experimental.ValueSeparationPolicy = func() pebble.ValueSeparationPolicy {
-		// There is no minimum age, because an idle store would not notice when it is reached.
-		policy := pebble.ValueSeparationPolicy{
-			Enabled: level() >= feature.Sixth, MinimumSize: minBlobValue, MaxBlobReferenceDepth: maxBlobDepth, TargetGarbageRatio: maxBlobGarbage,
-		}
-		if lowOnSpace() {
-			policy.TargetGarbageRatio = maxScarceGarbage
-		}
-		return policy
-	}
 }
 
 // SetTableLayout sets the blocks and filters of tables.

@@ -2,6 +2,7 @@ package pebblerows
 
 import (
 	"errors"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -12,16 +13,18 @@ import (
 // failurePause is the time between two attempts to write a table.
 const failurePause = 100 * time.Millisecond
 
-// pauseAfterFailures changes options so that Pebble does not repeat a failed flush or compaction at once. On a broken or
+// pauseAfterFailures returns options with which Pebble does not repeat a failed flush or compaction at once. On a broken or
 // full disk, it would create thousands of files a second until the engine has stopped.
-func pauseAfterFailures(o *pebble.Options) {
+func pauseAfterFailures(o *pebble.Options) *pebble.Options {
 	fs := &pausingFS{FS: o.FS}
+	o = o.Clone()
 	o.FS = fs
 	o.AddEventListener(pebble.EventListener{BackgroundError: func(err error) {
 		if !errors.Is(err, pebble.ErrCancelledCompaction) && !errors.Is(err, vfs.ErrUnsupported) {
 			fs.failed.Store(true)
 		}
 	}})
+	return o
 }
 
 // pausingFS pauses in Create, because Pebble holds its lock while it reports the failure.
@@ -33,7 +36,7 @@ type pausingFS struct {
 func (p *pausingFS) Unwrap() vfs.FS { return p.FS }
 
 func (p *pausingFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
-	if IsDataFile(name) && p.failed.Swap(false) {
+	if strings.HasSuffix(name, ".sst") && p.failed.Swap(false) {
 		time.Sleep(failurePause)
 	}
 	return p.FS.Create(name, category)

@@ -77,11 +77,6 @@ func (r *Reader) get(key []byte) ([]byte, bool, error) {
 		}
 		return nil, false, err
 	}
-	// If a blob file cannot be read, Pebble returns an empty value, and the error only at the end.
-	if len(v) == 0 {
-		err := closer.Close()
-		return nil, err == nil, err
-	}
 	r.closer = closer
 	return v, true, nil
 }

@@ -15,8 +15,6 @@ import (
 const (
 	// A table is taken to be in use once sampleBytes of live rows were read from its range.
 	sampleBytes = 256 << 10
-	// For a table whose values are mostly in blob files, it is sampleRows rows, since their values need not be read.
-	sampleRows = 1 << 15
 	// liveTables is after how many of those a pass ends.
 	liveTables = 8
 )
@@ -28,7 +26,7 @@ type Shrinker struct {
 	clean   uint64
 }
 
-// Shrink makes a pass if the data files have at least worth bytes, and writes have not caused a flush since the last call. position
+// Shrink makes a pass if the tables have at least worth bytes, and writes have not caused a flush since the last call. position
 // must change with every write.
 func (s *Shrinker) Shrink(ctx context.Context, db *pebble.DB, position uint64, worth int64) error {
 	defer func() { s.flushes = db.Metrics().Flush.Count }()
@@ -41,21 +39,18 @@ func (s *Shrinker) Shrink(ctx context.Context, db *pebble.DB, position uint64, w
 // ShrinkNow is Shrink for a store that cannot wait for its writes to stop.
 func (s *Shrinker) ShrinkNow(ctx context.Context, db *pebble.DB, position uint64, worth int64) error {
 	// A snapshot may keep the rows alive.
-	if m := db.Metrics(); position == s.clean || DataBytes(m) < uint64(worth) || m.Snapshots.Count > 0 {
+	if m := db.Metrics(); position == s.clean || m.Total().TablesSize < worth || m.Snapshots.Count > 0 {
 		return nil
 	}
-	var tables []dataFile
-	err := withFiles(db, func(files []dataFile) error {
-		tables = slices.DeleteFunc(files, func(f dataFile) bool { return IsBlobFile(f.name) || f.size+f.referred < 4*sampleBytes })
-		return nil
-	})
+	levels, err := db.SSTables()
+	tables := slices.DeleteFunc(slices.Concat(levels...), func(t pebble.SSTableInfo) bool { return t.Size < 4*sampleBytes })
 	rand.Shuffle(len(tables), func(i, j int) { tables[i], tables[j] = tables[j], tables[i] })
 	live := 0
 	found := false
 	for i := 0; i < len(tables) && live < liveTables && err == nil; i++ {
-		from, to := tables[i].first, append(slices.Clone(tables[i].last), 0)
+		from, to := tables[i].Smallest.UserKey, append(slices.Clone(tables[i].Largest.UserKey), 0)
 		var dead bool
-		if dead, err = worthCompacting(ctx, db, from, to, tables[i]); dead {
+		if dead, err = mostlyDead(ctx, db, from, to, tables[i].Size); dead {
 			found = true
 			err = db.Compact(ctx, from, to, false)
 		} else {
@@ -68,31 +63,19 @@ func (s *Shrinker) ShrinkNow(ctx context.Context, db *pebble.DB, position uint64
 	return err
 }
 
-// worthCompacting reports whether enough rows of a table are deleted. It has the keys in [from, to).
-func worthCompacting(ctx context.Context, db *pebble.DB, from, to []byte, table dataFile) (bool, error) {
+// mostlyDead reports whether a reader of a range passes half a table's size in deleted rows before it finds many live ones.
+func mostlyDead(ctx context.Context, db *pebble.DB, from, to []byte, size uint64) (bool, error) {
 	rows, err := db.NewIterWithContext(ctx, &pebble.IterOptions{LowerBound: from, UpperBound: to})
 	if err != nil {
 		return false, err
 	}
-	inBlobs := table.referred > table.size
-	enough := uint64(sampleBytes)
-	if inBlobs {
-		enough = table.referred - table.referred/8 // Its compaction is cheap, since the values stay where they are.
-	}
 	var live uint64
-	more := rows.First()
-	for n := 0; more && live < enough && n < sampleRows; n++ {
-		value := rows.LazyValue()
-		live += uint64(len(rows.Key()) + value.Len())
-		more = rows.Next()
+	for ok := rows.First(); ok; ok = live < sampleBytes && rows.Next() {
+		live += uint64(len(rows.Key()) + len(rows.Value()))
 	}
 	read := rows.Stats().InternalStats
 	if err := cmp.Or(rows.Close(), ctx.Err()); err != nil {
 		return false, err
 	}
-	if inBlobs {
-		return !more && live < enough, nil
-	}
-	// The reader has passed half the table's size in deleted rows before it found many live ones.
-	return read.BlockBytes >= table.size/2 && read.KeyBytes+read.ValueBytes > 4*live, nil
+	return read.BlockBytes >= size/2 && read.KeyBytes+read.ValueBytes > 4*live, nil
 }

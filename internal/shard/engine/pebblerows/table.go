@@ -79,8 +79,10 @@ func (t *Tx) PutTable(table []byte) (err error) {
 	return it.Error()
 }
 
-// verifyTable does not use Pebble's ValidateBlockChecksums, which skips value blocks and decompresses all others.
-func verifyTable(f vfs.File, pace func(bytes int) error) error {
+// VerifyTable verifies all checksums of a table, bypassing the block cache, and closes f. Unless pace is nil, it is
+// called with the size of each block, and its error ends the work. Pebble's own ValidateBlockChecksums skips
+// value blocks, and decompresses all others.
+func VerifyTable(f vfs.File, pace func(bytes int) error) error {
 	readable, err := sstable.NewSimpleReadable(f)
 	if err != nil {
 		return errors.Join(err, f.Close())
@@ -115,8 +117,10 @@ func verifyTable(f vfs.File, pace func(bytes int) error) error {
 		if err := block.ValidateChecksum(r.BlockReader().ChecksumType(), buf, b); err != nil {
 			return err
 		}
-		if err := pace(size); err != nil {
-			return err
+		if pace != nil {
+			if err := pace(size); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

@@ -226,10 +226,3 @@ func (e *Engine) checkLevel() error {
 	e.known.level = max(e.known.level, level)
 	return nil
 }
-
-// level returns the highest level that checkLevel has noted.
-func (e *Engine) level() feature.Level {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.known.level
-}

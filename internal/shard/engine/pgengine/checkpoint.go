@@ -16,7 +16,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine/pgdb"
 )
 
-// The body of a checkpoint has the name and the content of each of Pebble's files. For a data file, the content is the number of
+// The body of a checkpoint has the name and the content of each of Pebble's files. For a table, the content is the number of
 // its file in the database and its size, in 8 bytes each.
 
 const (
@@ -102,7 +102,6 @@ func (t *term) openCheckpoint() error {
 
 func (t *term) pebbleOptions(cacheBytes int64, memTableBytes uint64) *pebble.Options {
 	o := pebblerows.Options(cacheBytes, memTableBytes)
-	pebblerows.SeparateValues(o, t.e.level, func() bool { return false })
 	o.FS, o.Logger, o.MaxManifestFileSize = t.fs, pebblerows.NoLog{}, maxManifestBytes
 	// Pebble holds its lock during these calls.
 	o.EventListener = &pebble.EventListener{
@@ -117,7 +116,7 @@ func (t *term) pebbleOptions(cacheBytes int64, memTableBytes uint64) *pebble.Opt
 }
 
 func (t *term) restoreFile(name string, content []byte, present []int64) error {
-	if !pebblerows.IsDataFile(name) {
+	if !isTable(name) {
 		return t.fs.put(name, content)
 	}
 	if len(content) != 16 {
@@ -238,7 +237,7 @@ func (t *term) copyRows(c *pgdb.Checkpoint) (files map[int64]int64, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if pebblerows.IsDataFile(name) {
+		if isTable(name) {
 			info, err := t.fs.Stat(path)
 			if err != nil {
 				return nil, err
@@ -256,7 +255,7 @@ func (t *term) copyRows(c *pgdb.Checkpoint) (files map[int64]int64, err error) {
 func (t *term) checkCopy() error {
 	o := t.pebbleOptions(1<<20, 1<<20)
 	o.ReadOnly = true
-	rows, err := pebblerows.Open(copyDir, o)
+	rows, err := pebble.Open(copyDir, o)
 	if err != nil {
 		return err
 	}

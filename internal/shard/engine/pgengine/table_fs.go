@@ -7,12 +7,12 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine/pgdb"
 )
 
@@ -24,8 +24,8 @@ const (
 	cachedExtents = 128
 )
 
-// tableFS is the file system of Pebble during one term. It is in memory, but a table or a blob file is only a stub there, which
-// has the number of a file in the database. Nothing else needs to be durable, because a checkpoint has a copy of it.
+// tableFS is the file system of Pebble during one term. It is in memory, but a table is only a stub there, which has the number
+// of a file in the database. Nothing else needs to be durable, because a checkpoint has a copy of it.
 type tableFS struct {
 	vfs.FS
 	t *term
@@ -48,6 +48,8 @@ func newTableFS(t *term) *tableFS {
 	// Each term has its own numbers, so one that has ended cannot write into the files of the next.
 	return &tableFS{FS: vfs.NewMem(), t: t, last: t.first.Term << 32, sizes: map[int64]int64{}}
 }
+
+func isTable(name string) bool { return strings.HasSuffix(name, ".sst") }
 
 func (fs *tableFS) setSize(file, size int64) {
 	fs.mu.Lock()
@@ -119,7 +121,7 @@ func (fs *tableFS) tables(dir string) (map[int64]string, error) {
 	names, err := fs.List(dir)
 	paths := map[int64]string{}
 	for _, name := range names {
-		if !pebblerows.IsDataFile(name) {
+		if !isTable(name) {
 			continue
 		}
 		// Pebble may just be creating or removing it.
@@ -134,7 +136,7 @@ func (fs *tableFS) tables(dir string) (map[int64]string, error) {
 }
 
 func (fs *tableFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
-	if !pebblerows.IsDataFile(name) {
+	if !isTable(name) {
 		return fs.FS.Create(name, category)
 	}
 	fs.mu.Lock()
@@ -148,7 +150,7 @@ func (fs *tableFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File
 }
 
 func (fs *tableFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
-	if !pebblerows.IsDataFile(name) {
+	if !isTable(name) {
 		return fs.FS.Open(name, opts...)
 	}
 	f, err := fs.table(name)

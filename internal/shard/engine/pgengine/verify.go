@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine/pgdb"
@@ -47,11 +49,11 @@ func (e *Engine) VerifyFiles(ctx context.Context, from, rate uint64) (v engine.V
 		f, err := t.fs.table(paths[file])
 		if err == nil {
 			f.uncached = new(atomic.Pointer[extent])
-			err = pebblerows.VerifyFile(paths[file], f, throttle)
+			err = pebblerows.VerifyTable(f, throttle)
 		}
 		switch {
 		case err == nil, errors.Is(err, os.ErrNotExist), !t.isSaved(file): // It has been compacted meanwhile.
-		case t.ctx.Err() == nil && (pebblerows.IsDamage(err) || errors.Is(err, pgdb.ErrMissing)):
+		case t.ctx.Err() == nil && (pebble.IsCorruptionError(err) || errors.Is(err, pgdb.ErrMissing)):
 			v.RowsDamage = fmt.Sprintf("file %d in %s is damaged: %.200s", file, e.db, err)
 			t.damage.Store(&v.RowsDamage)
 			return v, nil

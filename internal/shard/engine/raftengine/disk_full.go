@@ -9,7 +9,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/base/cadence"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/election"
-	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
 )
 
 // A store that has filled its disk can only be emptied while it runs, and that takes space: a
@@ -238,7 +237,8 @@ func (e *Engine) tableBytes() uint64 {
 		return 0
 	}
 	defer rows.views.Leave()
-	return pebblerows.DataBytes(rows.db.Metrics())
+	m := rows.db.Metrics()
+	return uint64(m.Total().TablesSize)
 }
 
 // inMemory returns the bytes of rows that have yet to be written to tables.

@@ -14,7 +14,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
-	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
 )
 
 // roomLimits are limits in bytes. Except for start, the reserve counts as free.
@@ -319,29 +318,12 @@ type compactionFS struct {
 	room *room
 }
 
-// This is how Pebble labels files that compactions write.
-const (
-	compactionCategory  = "pebble-compaction"
-	blobRewriteCategory = "pebble-blob-file-rewrite"
-)
-
-func isCompaction(category vfs.DiskWriteCategory) bool {
-	return category == compactionCategory || category == blobRewriteCategory
-}
-
-// Remove counts the blob files that compactions have replaced, since their events do not name them.
-func (f compactionFS) Remove(name string) error {
-	if pebblerows.IsBlobFile(name) {
-		if info, err := f.Stat(name); err == nil {
-			f.room.replaced.Add(info.Size())
-		}
-	}
-	return f.FS.Remove(name)
-}
+// compactionCategory is how Pebble labels files that compactions write.
+const compactionCategory = "pebble-compaction"
 
 func (f compactionFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	// Flushes are never held back: the log can be truncated only after them.
-	if !isCompaction(category) {
+	if category != compactionCategory {
 		return f.FS.Create(name, category)
 	}
 	if !f.room.mayBeginTable() {

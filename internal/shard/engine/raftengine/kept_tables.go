@@ -10,7 +10,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
-	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 )
 
@@ -73,11 +72,11 @@ func (k *keptTables) resume(h *streamHeader, dir string) error {
 	return errors.Join(err, k.fs.MkdirAll(k.dir, 0o700))
 }
 
-// add keeps a file of dir if it is a table or a blob file. One that cannot be linked is sent again after an interruption.
+// add keeps a file of dir if it is a table. One that cannot be linked is sent again after an interruption.
 func (k *keptTables) add(dir string, f streamFile) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if !pebblerows.IsDataFile(f.Name) || k.origin == "" {
+	if _, table := tableNumber(f.Name); !table || k.origin == "" {
 		return
 	}
 	if k.fs.Link(k.fs.PathJoin(dir, f.Name), k.fs.PathJoin(k.dir, f.Name)) == nil {

@@ -9,7 +9,7 @@ import (
 
 func TestKeptTables_serveOnlyTheSameTableOfTheSameOrigin(t *testing.T) {
 	k := &keptTables{fs: vfs.NewMem(), dir: keptDir}
-	table := streamFile{"000001.sst", 1}
+	table := streamFile{tableName(1), 1}
 	require.NoError(t, k.fs.MkdirAll("first", 0o700))
 	require.NoError(t, k.fs.MkdirAll("second", 0o700))
 	require.NoError(t, k.resume(&streamHeader{Origin: "a"}, "first"))

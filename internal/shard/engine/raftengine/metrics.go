@@ -156,7 +156,7 @@ var (
 )
 
 var descWritten = prometheus.NewDesc("switchyard_store_written_bytes_total",
-	"Bytes of commands in the log, and of the files that flushes and compactions have written.", []string{"by"}, nil)
+	"Bytes of commands in the log, and of the tables that flushes and compactions have written.", []string{"by"}, nil)
 
 func desc(name, help string) *prometheus.Desc {
 	return prometheus.NewDesc("switchyard_store_"+name, help, nil, nil)

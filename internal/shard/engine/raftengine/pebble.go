@@ -9,13 +9,11 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
 )
 
 func (e *Engine) pebbleOptions(fsys vfs.FS, r *rows) *pebble.Options {
 	o := pebblerows.Options(e.opts.CacheBytes, e.opts.MemTableBytes)
-	pebblerows.SeparateValues(o, func() feature.Level { return e.meta.Load().level() }, func() bool { return e.room.low.Load() })
 	fsys = progressFS{manifestFS{fsys, &e.manifestBusy}, &e.tablesWritten}
 	o.FS = pebblerows.BufferTables(fsys)
 	o.Logger = pebbleLog{e}

@@ -13,11 +13,11 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
-	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/wal"
 )
@@ -55,7 +55,7 @@ func isDamage(err error) bool {
 	if errors.As(err, &p) && p.Op == "read" && errors.Is(p, syscall.EIO) {
 		return true // a part of the disk has become unreadable
 	}
-	return errors.Is(err, errDamaged) || errors.Is(err, wal.ErrCorrupt) || pebblerows.IsDamage(err)
+	return errors.Is(err, errDamaged) || errors.Is(err, wal.ErrCorrupt) || pebble.IsCorruptionError(err)
 }
 
 // rowsDamage marks an error of opening the rows in dir as damage if files are missing or too short.

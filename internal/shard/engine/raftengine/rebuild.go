@@ -4,10 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
 )
 
 // rebuildRows restores the rows from the newest snapshot if their directory is missing. The log
@@ -52,7 +51,7 @@ func (e *Engine) linkRows(from, to string) (err error) {
 	}
 	for _, name := range names {
 		move := vfs.LinkOrCopy
-		if !pebblerows.IsDataFile(name) {
+		if !strings.HasSuffix(name, ".sst") && !strings.HasSuffix(name, ".blob") {
 			move = func(fsys vfs.FS, from, to string) error { return vfs.Copy(fsys, from, to) }
 		}
 		if err := move(e.fs, e.fs.PathJoin(from, name), e.fs.PathJoin(tmp, name)); err != nil {

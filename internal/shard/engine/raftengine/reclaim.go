@@ -54,7 +54,7 @@ func (e *Engine) reclaim(r *reclaimer) {
 	}
 	defer rows.views.Leave()
 	m := rows.db.Metrics()
-	flush, snapshot := r.next(pebblerows.DataBytes(m), m.Flush.Count)
+	flush, snapshot := r.next(uint64(m.Total().TablesSize), m.Flush.Count)
 	if logged := e.logged.Load(); flush && logged != r.logged {
 		r.logged = logged
 		_, _ = rows.db.AsyncFlush() // A flush that fails is reported as a background error.

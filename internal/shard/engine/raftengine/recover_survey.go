@@ -166,7 +166,7 @@ func (r *recovery) openRows(dir string, readOnly bool) (*pebble.DB, error) {
 	if readOnly {
 		fsys = unlockedFS{fsys}
 	}
-	db, err := pebblerows.Open(dir, &pebble.Options{
+	db, err := pebble.Open(dir, &pebble.Options{
 		FS: fsys, Logger: pebblerows.NoLog{}, FormatMajorVersion: pebblerows.Format, DisableWAL: true, ReadOnly: readOnly, ErrorIfNotExists: readOnly,
 		// Reads return the corruption too. Without a listener, Pebble makes it fatal for the process.
 		EventListener: &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}},

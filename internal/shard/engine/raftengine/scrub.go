@@ -1,7 +1,6 @@
 package raftengine
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,7 +11,6 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
-	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
@@ -27,7 +25,7 @@ const (
 	reportTime = time.Second
 )
 
-// VerifyFiles verifies the tables and blob files of the rows and of the newest snapshot, and then
+// VerifyFiles verifies the tables of the rows and of the newest snapshot, and then
 // those of the log. It goes from the newest table to the oldest, so that it ends however fast new ones are written.
 func (e *Engine) VerifyFiles(ctx context.Context, from, rate uint64) (v engine.Verified, err error) {
 	if v.RowsDamage = e.damageNow(); v.RowsDamage != "" {
@@ -54,9 +52,8 @@ func (e *Engine) VerifyFiles(ctx context.Context, from, rate uint64) (v engine.V
 		return e.verifySides(v, from&^sideCursor, pace)
 	}
 	all := slices.Concat(live, kept)
-	slices.SortFunc(all, func(a, b string) int { return cmp.Or(cmp.Compare(fileNumber(a), fileNumber(b)), cmp.Compare(a, b)) })
-	for _, name := range slices.Backward(slices.Compact(all)) {
-		n := fileNumber(name)
+	slices.Sort(all)
+	for _, n := range slices.Backward(slices.Compact(all)) {
 		if from > 0 && n > from {
 			continue
 		}
@@ -64,16 +61,16 @@ func (e *Engine) VerifyFiles(ctx context.Context, from, rate uint64) (v engine.V
 			v.Next = n
 			return v, nil
 		}
-		path := e.fs.PathJoin(snapshot, name)
-		if slices.Contains(live, name) {
-			if v.RowsDamage, err = e.verifyLive(dir, name, pace); v.RowsDamage != "" || err != nil {
+		path := e.fs.PathJoin(snapshot, tableName(n))
+		if slices.Contains(live, n) {
+			if v.RowsDamage, err = e.verifyLive(dir, n, pace); v.RowsDamage != "" || err != nil {
 				return v, err
 			}
-			if sameFile(path, e.fs.PathJoin(dir, name)) {
+			if sameFile(path, e.fs.PathJoin(dir, tableName(n))) {
 				continue
 			}
 		}
-		if !slices.Contains(kept, name) {
+		if !slices.Contains(kept, n) {
 			continue
 		}
 		// The snapshot may have been replaced in the meantime.
@@ -87,11 +84,6 @@ func (e *Engine) VerifyFiles(ctx context.Context, from, rate uint64) (v engine.V
 	return e.verifySides(v, math.MaxUint64, pace)
 }
 
-func fileNumber(name string) uint64 {
-	number, _ := pebblerows.FileNumber(name)
-	return number
-}
-
 // sameFile reports whether two paths are known to be links to one file.
 func sameFile(a, b string) bool {
 	x, errA := os.Stat(a)
@@ -100,7 +92,7 @@ func sameFile(a, b string) bool {
 }
 
 // liveTables returns the directory of the rows, and the tables that they use at the moment.
-func (e *Engine) liveTables() (dir string, names []string, err error) {
+func (e *Engine) liveTables() (dir string, numbers []uint64, err error) {
 	if err := e.failure(); err != nil {
 		return "", nil, err
 	}
@@ -109,13 +101,13 @@ func (e *Engine) liveTables() (dir string, names []string, err error) {
 		return "", nil, errClosed()
 	}
 	defer r.views.Leave()
-	names, err = pebblerows.DataFiles(r.db)
-	return r.dir, names, err
+	numbers, err = tablesOf(r.db)
+	return r.dir, numbers, err
 }
 
 // verifyLive verifies a table of the rows. If it is damaged, it says how, and has this member rebuilt.
-func (e *Engine) verifyLive(dir, name string, pace func(int) error) (string, error) {
-	err := verifyTable(e.fs, e.fs.PathJoin(dir, name), pace)
+func (e *Engine) verifyLive(dir string, number uint64, pace func(int) error) (string, error) {
+	err := verifyTable(e.fs, e.fs.PathJoin(dir, tableName(number)), pace)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = damage(err)
 	}
@@ -123,7 +115,7 @@ func (e *Engine) verifyLive(dir, name string, pace func(int) error) (string, err
 		return "", err
 	}
 	// Nothing keeps a table from being compacted, or the rows from being replaced, while it is read.
-	if now, live, err := e.liveTables(); err != nil || now != dir || !slices.Contains(live, name) {
+	if now, live, err := e.liveTables(); err != nil || now != dir || !slices.Contains(live, number) {
 		return "", err
 	}
 	text := shorten(err.Error())
@@ -143,8 +135,9 @@ func (e *Engine) verifyLive(dir, name string, pace func(int) error) (string, err
 // sendFailed handles damage that was found in a file of a snapshot that was being sent. Snapshots share
 // tables with the rows, so a new one helps only if the rows do not have the same damage.
 func (e *Engine) sendFailed(name string, cause error) {
+	number, _ := tableNumber(name)
 	// After an error, the next attempt to send a snapshot leads here again.
-	if text, err := e.verifyLive(e.rows.Load().dir, name, nil); text == "" && err == nil {
+	if text, err := e.verifyLive(e.rows.Load().dir, number, nil); text == "" && err == nil {
 		e.replaceSnapshot(cause)
 	}
 }
@@ -155,13 +148,18 @@ func (e *Engine) replaceSnapshot(cause error) {
 }
 
 // tables returns the directory and the tables of the newest snapshot.
-func (s *snapshotStore) tables() (dir string, names []string, err error) {
+func (s *snapshotStore) tables() (dir string, numbers []uint64, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.newest == nil {
 		return "", nil, nil
 	}
 	dir = s.fs.PathJoin(s.dir, s.newest.ID, snapshotRows)
-	names, err = s.fs.List(dir)
-	return dir, slices.DeleteFunc(names, func(name string) bool { return !pebblerows.IsDataFile(name) }), err
+	names, err := s.fs.List(dir)
+	for _, name := range names {
+		if n, ok := tableNumber(name); ok {
+			numbers = append(numbers, n)
+		}
+	}
+	return dir, numbers, err
 }

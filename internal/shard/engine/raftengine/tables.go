@@ -6,19 +6,44 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
 )
 
-// verifyTable verifies all checksums of a table or a blob file; see pebblerows.VerifyFile.
+func tableName(number uint64) string { return fmt.Sprintf("%06d.sst", number) }
+
+// tableNumber returns the number in the name of a file, and whether the file is a table.
+func tableNumber(name string) (uint64, bool) {
+	digits, ok := strings.CutSuffix(name, ".sst")
+	number, err := strconv.ParseUint(digits, 10, 64)
+	return number, ok && err == nil
+}
+
+// tablesOf returns the numbers of the tables that a store uses. Its directory may have others, which
+// are obsolete or not complete.
+func tablesOf(db *pebble.DB) (numbers []uint64, err error) {
+	levels, err := db.SSTables()
+	for _, t := range slices.Concat(levels...) {
+		numbers = append(numbers, uint64(t.BackingSSTNum))
+	}
+	slices.Sort(numbers)
+	return slices.Compact(numbers), err
+}
+
+// verifyTable verifies all checksums of a table, bypassing the block cache. Unless pace is nil, it is
+// called with the size of each block, and its error ends the work.
 func verifyTable(fsys vfs.FS, path string, pace func(bytes int) error) error {
 	f, err := fsys.Open(path, vfs.SequentialReadsOption)
 	if err != nil {
 		return err
 	}
-	err = pebblerows.VerifyFile(path, f, pace)
+	err = pebblerows.VerifyTable(f, pace)
 	if isDamage(err) {
 		return damage(fmt.Errorf("table %s is corrupt: %w", path, err))
 	}
@@ -27,7 +52,7 @@ func verifyTable(fsys vfs.FS, path string, pace func(bytes int) error) error {
 
 // verifyIfTable is verifyTable for any file of a snapshot. The others are verified when it is opened.
 func verifyIfTable(fsys vfs.FS, dir, name string) error {
-	if !pebblerows.IsDataFile(name) {
+	if _, ok := tableNumber(name); !ok {
 		return nil
 	}
 	return verifyTable(fsys, fsys.PathJoin(dir, name), nil)
@@ -60,13 +85,13 @@ func (r *recovery) readTables(dir string) (index uint64, err error) {
 	defer func() { err = errors.Join(err, db.Close()) }()
 	// The error of a table is preferred, because it names the file.
 	at, atErr := loadPosition(db)
-	tables, err := pebblerows.DataFiles(db)
+	tables, err := tablesOf(db)
 	if err != nil {
 		return at.index, rowsDamage(r.fs, dir, err)
 	}
-	for _, name := range tables {
+	for _, n := range tables {
 		// Pebble has just seen every table. One that is gone now was compacted by a running server.
-		if err := verifyTable(r.fs, r.fs.PathJoin(dir, name), nil); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := verifyTable(r.fs, r.fs.PathJoin(dir, tableName(n)), nil); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return at.index, err
 		}
 	}

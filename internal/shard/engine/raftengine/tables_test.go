@@ -35,9 +35,7 @@ func flip(t *testing.T, dir, pattern string, at int64) string {
 
 func TestVerifyTable_findsDamageInEveryKindOfBlock(t *testing.T) {
 	mem := vfs.NewMem()
-	e := &Engine{room: new(room)}
-	e.meta.Store(&meta{})
-	o := e.pebbleOptions(mem, nil)
+	o := new(Engine).pebbleOptions(mem, nil)
 	o.Logger, o.EventListener = pebblerows.NoLog{}, nil
 	db, err := pebble.Open("", o)
 	require.NoError(t, err)
@@ -46,12 +44,12 @@ func TestVerifyTable_findsDamageInEveryKindOfBlock(t *testing.T) {
 	require.NoError(t, db.Set([]byte("a"), []byte("new"), pebble.NoSync))
 	require.NoError(t, db.DeleteRange([]byte("b"), []byte("c"), pebble.NoSync))
 	require.NoError(t, db.Flush())
-	tables, err := pebblerows.DataFiles(db)
+	tables, err := tablesOf(db)
 	require.NoError(t, err)
 	require.NoError(t, reader.Close())
 	require.NoError(t, db.Close())
 
-	name := tables[0]
+	name := tableName(tables[0])
 	require.NoError(t, verifyTable(mem, name, nil))
 	b, err := mem.UnsafeGetFileDataBuffer(name)
 	require.NoError(t, err)
@@ -65,7 +63,7 @@ func TestVerifyTable_findsDamageInEveryKindOfBlock(t *testing.T) {
 
 func TestReceiver_refusesADamagedTable(t *testing.T) {
 	table := make([]byte, 100)
-	v := receiver{fs: vfs.NewMem(), header: &streamHeader{Files: []streamFile{{"000001.sst", 100}}}}
+	v := receiver{fs: vfs.NewMem(), header: &streamHeader{Files: []streamFile{{tableName(1), 100}}}}
 	require.NoError(t, v.begin())
 	_, err := v.Write(binary.BigEndian.AppendUint32(table, crc32.Checksum(table, castagnoli)))
 	require.ErrorContains(t, err, "is corrupt")

@@ -1,14 +1,12 @@
 package grouptest
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
@@ -68,27 +66,4 @@ func spoilTables(t *testing.T, pattern string) {
 		}
 		return spoiled
 	})
-}
-
-func TestDamage_ofABlobFileIsFoundByTheScrubAndAtAStart(t *testing.T) {
-	r := newRebuild(t, 8<<10, feature.Newest, smallLog)
-	r.write(4 << 20)
-	var kept []string
-	await.True(t, "a snapshot has a blob file", func() bool {
-		kept, _ = filepath.Glob(filepath.Join(r.master.dir, "snapshots", "[0-9]*", "rows", "*.blob"))
-		return len(kept) > 0
-	})
-	path := filepath.Join(r.master.dir, "rows", filepath.Base(kept[0]))
-	f, err := os.OpenFile(path, os.O_WRONLY, 0)
-	require.NoError(t, err)
-	_, err = f.WriteAt([]byte("damage"), 100)
-	require.NoError(t, errors.Join(err, f.Close()))
-
-	v, err := r.master.engine.VerifyFiles(t.Context(), 0, 0)
-	require.NoError(t, err)
-	require.Contains(t, v.RowsDamage, path)
-	require.NoError(t, os.Remove(path))
-	rows, _, err := raftengine.CheckTables(filepath.Join(r.master.dir, "log"))
-	require.NoError(t, err)
-	require.Contains(t, rows, path)
 }
