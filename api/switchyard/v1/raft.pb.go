@@ -926,6 +926,94 @@ func (x *HeartbeatResponse) GetLackingBytes() uint64 {
 	return 0
 }
 
+type StreamHeartbeatsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Heartbeat     *HeartbeatRequest      `protobuf:"bytes,1,opt,name=heartbeat,proto3" json:"heartbeat,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StreamHeartbeatsRequest) Reset() {
+	*x = StreamHeartbeatsRequest{}
+	mi := &file_switchyard_v1_raft_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StreamHeartbeatsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StreamHeartbeatsRequest) ProtoMessage() {}
+
+func (x *StreamHeartbeatsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_raft_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StreamHeartbeatsRequest.ProtoReflect.Descriptor instead.
+func (*StreamHeartbeatsRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *StreamHeartbeatsRequest) GetHeartbeat() *HeartbeatRequest {
+	if x != nil {
+		return x.Heartbeat
+	}
+	return nil
+}
+
+type StreamHeartbeatsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Answer        *HeartbeatResponse     `protobuf:"bytes,1,opt,name=answer,proto3" json:"answer,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StreamHeartbeatsResponse) Reset() {
+	*x = StreamHeartbeatsResponse{}
+	mi := &file_switchyard_v1_raft_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StreamHeartbeatsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StreamHeartbeatsResponse) ProtoMessage() {}
+
+func (x *StreamHeartbeatsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_raft_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StreamHeartbeatsResponse.ProtoReflect.Descriptor instead.
+func (*StreamHeartbeatsResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *StreamHeartbeatsResponse) GetAnswer() *HeartbeatResponse {
+	if x != nil {
+		return x.Answer
+	}
+	return nil
+}
+
 type ReadIndexRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Sender        *RaftSender            `protobuf:"bytes,1,opt,name=sender,proto3" json:"sender,omitempty"`
@@ -935,7 +1023,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[12]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -947,7 +1035,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[12]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -960,7 +1048,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{12}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ReadIndexRequest) GetSender() *RaftSender {
@@ -979,7 +1067,7 @@ type ReadIndexResponse struct {
 
 func (x *ReadIndexResponse) Reset() {
 	*x = ReadIndexResponse{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[13]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -991,7 +1079,7 @@ func (x *ReadIndexResponse) String() string {
 func (*ReadIndexResponse) ProtoMessage() {}
 
 func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[13]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1004,7 +1092,7 @@ func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResponse.ProtoReflect.Descriptor instead.
 func (*ReadIndexResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{13}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ReadIndexResponse) GetIndex() uint64 {
@@ -1030,7 +1118,7 @@ type RequestVoteRequest struct {
 
 func (x *RequestVoteRequest) Reset() {
 	*x = RequestVoteRequest{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[14]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1042,7 +1130,7 @@ func (x *RequestVoteRequest) String() string {
 func (*RequestVoteRequest) ProtoMessage() {}
 
 func (x *RequestVoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[14]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1055,7 +1143,7 @@ func (x *RequestVoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestVoteRequest.ProtoReflect.Descriptor instead.
 func (*RequestVoteRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{14}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RequestVoteRequest) GetSender() *RaftSender {
@@ -1114,7 +1202,7 @@ type RequestVoteResponse struct {
 
 func (x *RequestVoteResponse) Reset() {
 	*x = RequestVoteResponse{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[15]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1126,7 +1214,7 @@ func (x *RequestVoteResponse) String() string {
 func (*RequestVoteResponse) ProtoMessage() {}
 
 func (x *RequestVoteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[15]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1139,7 +1227,7 @@ func (x *RequestVoteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestVoteResponse.ProtoReflect.Descriptor instead.
 func (*RequestVoteResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{15}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RequestVoteResponse) GetTerm() uint64 {
@@ -1179,7 +1267,7 @@ type TimeoutNowRequest struct {
 
 func (x *TimeoutNowRequest) Reset() {
 	*x = TimeoutNowRequest{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[16]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1191,7 +1279,7 @@ func (x *TimeoutNowRequest) String() string {
 func (*TimeoutNowRequest) ProtoMessage() {}
 
 func (x *TimeoutNowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[16]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1204,7 +1292,7 @@ func (x *TimeoutNowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeoutNowRequest.ProtoReflect.Descriptor instead.
 func (*TimeoutNowRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{16}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *TimeoutNowRequest) GetSender() *RaftSender {
@@ -1222,7 +1310,7 @@ type TimeoutNowResponse struct {
 
 func (x *TimeoutNowResponse) Reset() {
 	*x = TimeoutNowResponse{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[17]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1234,7 +1322,7 @@ func (x *TimeoutNowResponse) String() string {
 func (*TimeoutNowResponse) ProtoMessage() {}
 
 func (x *TimeoutNowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[17]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1247,7 +1335,7 @@ func (x *TimeoutNowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeoutNowResponse.ProtoReflect.Descriptor instead.
 func (*TimeoutNowResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{17}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{19}
 }
 
 // InstallSnapshotRequest is the beginning of a snapshot, or a chunk of it.
@@ -1270,7 +1358,7 @@ type InstallSnapshotRequest struct {
 
 func (x *InstallSnapshotRequest) Reset() {
 	*x = InstallSnapshotRequest{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[18]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1282,7 +1370,7 @@ func (x *InstallSnapshotRequest) String() string {
 func (*InstallSnapshotRequest) ProtoMessage() {}
 
 func (x *InstallSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[18]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1295,7 +1383,7 @@ func (x *InstallSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*InstallSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{18}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *InstallSnapshotRequest) GetSender() *RaftSender {
@@ -1371,7 +1459,7 @@ type InstallSnapshotResponse struct {
 
 func (x *InstallSnapshotResponse) Reset() {
 	*x = InstallSnapshotResponse{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[19]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1383,7 +1471,7 @@ func (x *InstallSnapshotResponse) String() string {
 func (*InstallSnapshotResponse) ProtoMessage() {}
 
 func (x *InstallSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[19]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1396,7 +1484,7 @@ func (x *InstallSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*InstallSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{19}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *InstallSnapshotResponse) GetTerm() uint64 {
@@ -1424,7 +1512,7 @@ type ListKeptTablesRequest struct {
 
 func (x *ListKeptTablesRequest) Reset() {
 	*x = ListKeptTablesRequest{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[20]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1436,7 +1524,7 @@ func (x *ListKeptTablesRequest) String() string {
 func (*ListKeptTablesRequest) ProtoMessage() {}
 
 func (x *ListKeptTablesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[20]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1449,7 +1537,7 @@ func (x *ListKeptTablesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeptTablesRequest.ProtoReflect.Descriptor instead.
 func (*ListKeptTablesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{20}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListKeptTablesRequest) GetSender() *RaftSender {
@@ -1475,7 +1563,7 @@ type ListKeptTablesResponse struct {
 
 func (x *ListKeptTablesResponse) Reset() {
 	*x = ListKeptTablesResponse{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[21]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1487,7 +1575,7 @@ func (x *ListKeptTablesResponse) String() string {
 func (*ListKeptTablesResponse) ProtoMessage() {}
 
 func (x *ListKeptTablesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[21]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1500,7 +1588,7 @@ func (x *ListKeptTablesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeptTablesResponse.ProtoReflect.Descriptor instead.
 func (*ListKeptTablesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{21}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListKeptTablesResponse) GetNames() []string {
@@ -1590,7 +1678,11 @@ const file_switchyard_v1_raft_proto_rawDesc = "" +
 	"\ano_room\x18\x05 \x01(\bR\x06noRoom\x12%\n" +
 	"\x0emisses_members\x18\x06 \x01(\bR\rmissesMembers\x12\x16\n" +
 	"\x06health\x18\a \x01(\rR\x06health\x12#\n" +
-	"\rlacking_bytes\x18\b \x01(\x04R\flackingBytesJ\x04\b\x04\x10\x05R\bno_voice\"E\n" +
+	"\rlacking_bytes\x18\b \x01(\x04R\flackingBytesJ\x04\b\x04\x10\x05R\bno_voice\"X\n" +
+	"\x17StreamHeartbeatsRequest\x12=\n" +
+	"\theartbeat\x18\x01 \x01(\v2\x1f.switchyard.v1.HeartbeatRequestR\theartbeat\"T\n" +
+	"\x18StreamHeartbeatsResponse\x128\n" +
+	"\x06answer\x18\x01 \x01(\v2 .switchyard.v1.HeartbeatResponseR\x06answer\"E\n" +
 	"\x10ReadIndexRequest\x121\n" +
 	"\x06sender\x18\x01 \x01(\v2\x19.switchyard.v1.RaftSenderR\x06sender\")\n" +
 	"\x11ReadIndexResponse\x12\x14\n" +
@@ -1630,11 +1722,11 @@ const file_switchyard_v1_raft_proto_rawDesc = "" +
 	"\x06sender\x18\x01 \x01(\v2\x19.switchyard.v1.RaftSenderR\x06sender\x12\x16\n" +
 	"\x06origin\x18\x02 \x01(\tR\x06origin\".\n" +
 	"\x16ListKeptTablesResponse\x12\x14\n" +
-	"\x05names\x18\x01 \x03(\tR\x05names2\x83\a\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names2\x91\a\n" +
 	"\vRaftService\x12^\n" +
 	"\rAppendEntries\x12#.switchyard.v1.AppendEntriesRequest\x1a$.switchyard.v1.AppendEntriesResponse(\x010\x01\x12N\n" +
-	"\tHeartbeat\x12\x1f.switchyard.v1.HeartbeatRequest\x1a .switchyard.v1.HeartbeatResponse\x12Y\n" +
-	"\x10StreamHeartbeats\x12\x1f.switchyard.v1.HeartbeatRequest\x1a .switchyard.v1.HeartbeatResponse(\x010\x01\x12N\n" +
+	"\tHeartbeat\x12\x1f.switchyard.v1.HeartbeatRequest\x1a .switchyard.v1.HeartbeatResponse\x12g\n" +
+	"\x10StreamHeartbeats\x12&.switchyard.v1.StreamHeartbeatsRequest\x1a'.switchyard.v1.StreamHeartbeatsResponse(\x010\x01\x12N\n" +
 	"\tReadIndex\x12\x1f.switchyard.v1.ReadIndexRequest\x1a .switchyard.v1.ReadIndexResponse\x12T\n" +
 	"\vRequestVote\x12!.switchyard.v1.RequestVoteRequest\x1a\".switchyard.v1.RequestVoteResponse\x12Q\n" +
 	"\n" +
@@ -1656,30 +1748,32 @@ func file_switchyard_v1_raft_proto_rawDescGZIP() []byte {
 	return file_switchyard_v1_raft_proto_rawDescData
 }
 
-var file_switchyard_v1_raft_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_switchyard_v1_raft_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_switchyard_v1_raft_proto_goTypes = []any{
-	(*RaftSender)(nil),              // 0: switchyard.v1.RaftSender
-	(*RaftStretch)(nil),             // 1: switchyard.v1.RaftStretch
-	(*IdentifyRequest)(nil),         // 2: switchyard.v1.IdentifyRequest
-	(*IdentifyResponse)(nil),        // 3: switchyard.v1.IdentifyResponse
-	(*RaftReport)(nil),              // 4: switchyard.v1.RaftReport
-	(*ReportForgottenRequest)(nil),  // 5: switchyard.v1.ReportForgottenRequest
-	(*ReportForgottenResponse)(nil), // 6: switchyard.v1.ReportForgottenResponse
-	(*RaftEntry)(nil),               // 7: switchyard.v1.RaftEntry
-	(*AppendEntriesRequest)(nil),    // 8: switchyard.v1.AppendEntriesRequest
-	(*AppendEntriesResponse)(nil),   // 9: switchyard.v1.AppendEntriesResponse
-	(*HeartbeatRequest)(nil),        // 10: switchyard.v1.HeartbeatRequest
-	(*HeartbeatResponse)(nil),       // 11: switchyard.v1.HeartbeatResponse
-	(*ReadIndexRequest)(nil),        // 12: switchyard.v1.ReadIndexRequest
-	(*ReadIndexResponse)(nil),       // 13: switchyard.v1.ReadIndexResponse
-	(*RequestVoteRequest)(nil),      // 14: switchyard.v1.RequestVoteRequest
-	(*RequestVoteResponse)(nil),     // 15: switchyard.v1.RequestVoteResponse
-	(*TimeoutNowRequest)(nil),       // 16: switchyard.v1.TimeoutNowRequest
-	(*TimeoutNowResponse)(nil),      // 17: switchyard.v1.TimeoutNowResponse
-	(*InstallSnapshotRequest)(nil),  // 18: switchyard.v1.InstallSnapshotRequest
-	(*InstallSnapshotResponse)(nil), // 19: switchyard.v1.InstallSnapshotResponse
-	(*ListKeptTablesRequest)(nil),   // 20: switchyard.v1.ListKeptTablesRequest
-	(*ListKeptTablesResponse)(nil),  // 21: switchyard.v1.ListKeptTablesResponse
+	(*RaftSender)(nil),               // 0: switchyard.v1.RaftSender
+	(*RaftStretch)(nil),              // 1: switchyard.v1.RaftStretch
+	(*IdentifyRequest)(nil),          // 2: switchyard.v1.IdentifyRequest
+	(*IdentifyResponse)(nil),         // 3: switchyard.v1.IdentifyResponse
+	(*RaftReport)(nil),               // 4: switchyard.v1.RaftReport
+	(*ReportForgottenRequest)(nil),   // 5: switchyard.v1.ReportForgottenRequest
+	(*ReportForgottenResponse)(nil),  // 6: switchyard.v1.ReportForgottenResponse
+	(*RaftEntry)(nil),                // 7: switchyard.v1.RaftEntry
+	(*AppendEntriesRequest)(nil),     // 8: switchyard.v1.AppendEntriesRequest
+	(*AppendEntriesResponse)(nil),    // 9: switchyard.v1.AppendEntriesResponse
+	(*HeartbeatRequest)(nil),         // 10: switchyard.v1.HeartbeatRequest
+	(*HeartbeatResponse)(nil),        // 11: switchyard.v1.HeartbeatResponse
+	(*StreamHeartbeatsRequest)(nil),  // 12: switchyard.v1.StreamHeartbeatsRequest
+	(*StreamHeartbeatsResponse)(nil), // 13: switchyard.v1.StreamHeartbeatsResponse
+	(*ReadIndexRequest)(nil),         // 14: switchyard.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil),        // 15: switchyard.v1.ReadIndexResponse
+	(*RequestVoteRequest)(nil),       // 16: switchyard.v1.RequestVoteRequest
+	(*RequestVoteResponse)(nil),      // 17: switchyard.v1.RequestVoteResponse
+	(*TimeoutNowRequest)(nil),        // 18: switchyard.v1.TimeoutNowRequest
+	(*TimeoutNowResponse)(nil),       // 19: switchyard.v1.TimeoutNowResponse
+	(*InstallSnapshotRequest)(nil),   // 20: switchyard.v1.InstallSnapshotRequest
+	(*InstallSnapshotResponse)(nil),  // 21: switchyard.v1.InstallSnapshotResponse
+	(*ListKeptTablesRequest)(nil),    // 22: switchyard.v1.ListKeptTablesRequest
+	(*ListKeptTablesResponse)(nil),   // 23: switchyard.v1.ListKeptTablesResponse
 }
 var file_switchyard_v1_raft_proto_depIdxs = []int32{
 	1,  // 0: switchyard.v1.RaftSender.stretches:type_name -> switchyard.v1.RaftStretch
@@ -1689,36 +1783,38 @@ var file_switchyard_v1_raft_proto_depIdxs = []int32{
 	0,  // 4: switchyard.v1.AppendEntriesRequest.sender:type_name -> switchyard.v1.RaftSender
 	7,  // 5: switchyard.v1.AppendEntriesRequest.entries:type_name -> switchyard.v1.RaftEntry
 	0,  // 6: switchyard.v1.HeartbeatRequest.sender:type_name -> switchyard.v1.RaftSender
-	0,  // 7: switchyard.v1.ReadIndexRequest.sender:type_name -> switchyard.v1.RaftSender
-	0,  // 8: switchyard.v1.RequestVoteRequest.sender:type_name -> switchyard.v1.RaftSender
-	0,  // 9: switchyard.v1.TimeoutNowRequest.sender:type_name -> switchyard.v1.RaftSender
-	0,  // 10: switchyard.v1.InstallSnapshotRequest.sender:type_name -> switchyard.v1.RaftSender
-	0,  // 11: switchyard.v1.ListKeptTablesRequest.sender:type_name -> switchyard.v1.RaftSender
-	8,  // 12: switchyard.v1.RaftService.AppendEntries:input_type -> switchyard.v1.AppendEntriesRequest
-	10, // 13: switchyard.v1.RaftService.Heartbeat:input_type -> switchyard.v1.HeartbeatRequest
-	10, // 14: switchyard.v1.RaftService.StreamHeartbeats:input_type -> switchyard.v1.HeartbeatRequest
-	12, // 15: switchyard.v1.RaftService.ReadIndex:input_type -> switchyard.v1.ReadIndexRequest
-	14, // 16: switchyard.v1.RaftService.RequestVote:input_type -> switchyard.v1.RequestVoteRequest
-	16, // 17: switchyard.v1.RaftService.TimeoutNow:input_type -> switchyard.v1.TimeoutNowRequest
-	2,  // 18: switchyard.v1.RaftService.Identify:input_type -> switchyard.v1.IdentifyRequest
-	5,  // 19: switchyard.v1.RaftService.ReportForgotten:input_type -> switchyard.v1.ReportForgottenRequest
-	18, // 20: switchyard.v1.RaftService.InstallSnapshot:input_type -> switchyard.v1.InstallSnapshotRequest
-	20, // 21: switchyard.v1.RaftService.ListKeptTables:input_type -> switchyard.v1.ListKeptTablesRequest
-	9,  // 22: switchyard.v1.RaftService.AppendEntries:output_type -> switchyard.v1.AppendEntriesResponse
-	11, // 23: switchyard.v1.RaftService.Heartbeat:output_type -> switchyard.v1.HeartbeatResponse
-	11, // 24: switchyard.v1.RaftService.StreamHeartbeats:output_type -> switchyard.v1.HeartbeatResponse
-	13, // 25: switchyard.v1.RaftService.ReadIndex:output_type -> switchyard.v1.ReadIndexResponse
-	15, // 26: switchyard.v1.RaftService.RequestVote:output_type -> switchyard.v1.RequestVoteResponse
-	17, // 27: switchyard.v1.RaftService.TimeoutNow:output_type -> switchyard.v1.TimeoutNowResponse
-	3,  // 28: switchyard.v1.RaftService.Identify:output_type -> switchyard.v1.IdentifyResponse
-	6,  // 29: switchyard.v1.RaftService.ReportForgotten:output_type -> switchyard.v1.ReportForgottenResponse
-	19, // 30: switchyard.v1.RaftService.InstallSnapshot:output_type -> switchyard.v1.InstallSnapshotResponse
-	21, // 31: switchyard.v1.RaftService.ListKeptTables:output_type -> switchyard.v1.ListKeptTablesResponse
-	22, // [22:32] is the sub-list for method output_type
-	12, // [12:22] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	10, // 7: switchyard.v1.StreamHeartbeatsRequest.heartbeat:type_name -> switchyard.v1.HeartbeatRequest
+	11, // 8: switchyard.v1.StreamHeartbeatsResponse.answer:type_name -> switchyard.v1.HeartbeatResponse
+	0,  // 9: switchyard.v1.ReadIndexRequest.sender:type_name -> switchyard.v1.RaftSender
+	0,  // 10: switchyard.v1.RequestVoteRequest.sender:type_name -> switchyard.v1.RaftSender
+	0,  // 11: switchyard.v1.TimeoutNowRequest.sender:type_name -> switchyard.v1.RaftSender
+	0,  // 12: switchyard.v1.InstallSnapshotRequest.sender:type_name -> switchyard.v1.RaftSender
+	0,  // 13: switchyard.v1.ListKeptTablesRequest.sender:type_name -> switchyard.v1.RaftSender
+	8,  // 14: switchyard.v1.RaftService.AppendEntries:input_type -> switchyard.v1.AppendEntriesRequest
+	10, // 15: switchyard.v1.RaftService.Heartbeat:input_type -> switchyard.v1.HeartbeatRequest
+	12, // 16: switchyard.v1.RaftService.StreamHeartbeats:input_type -> switchyard.v1.StreamHeartbeatsRequest
+	14, // 17: switchyard.v1.RaftService.ReadIndex:input_type -> switchyard.v1.ReadIndexRequest
+	16, // 18: switchyard.v1.RaftService.RequestVote:input_type -> switchyard.v1.RequestVoteRequest
+	18, // 19: switchyard.v1.RaftService.TimeoutNow:input_type -> switchyard.v1.TimeoutNowRequest
+	2,  // 20: switchyard.v1.RaftService.Identify:input_type -> switchyard.v1.IdentifyRequest
+	5,  // 21: switchyard.v1.RaftService.ReportForgotten:input_type -> switchyard.v1.ReportForgottenRequest
+	20, // 22: switchyard.v1.RaftService.InstallSnapshot:input_type -> switchyard.v1.InstallSnapshotRequest
+	22, // 23: switchyard.v1.RaftService.ListKeptTables:input_type -> switchyard.v1.ListKeptTablesRequest
+	9,  // 24: switchyard.v1.RaftService.AppendEntries:output_type -> switchyard.v1.AppendEntriesResponse
+	11, // 25: switchyard.v1.RaftService.Heartbeat:output_type -> switchyard.v1.HeartbeatResponse
+	13, // 26: switchyard.v1.RaftService.StreamHeartbeats:output_type -> switchyard.v1.StreamHeartbeatsResponse
+	15, // 27: switchyard.v1.RaftService.ReadIndex:output_type -> switchyard.v1.ReadIndexResponse
+	17, // 28: switchyard.v1.RaftService.RequestVote:output_type -> switchyard.v1.RequestVoteResponse
+	19, // 29: switchyard.v1.RaftService.TimeoutNow:output_type -> switchyard.v1.TimeoutNowResponse
+	3,  // 30: switchyard.v1.RaftService.Identify:output_type -> switchyard.v1.IdentifyResponse
+	6,  // 31: switchyard.v1.RaftService.ReportForgotten:output_type -> switchyard.v1.ReportForgottenResponse
+	21, // 32: switchyard.v1.RaftService.InstallSnapshot:output_type -> switchyard.v1.InstallSnapshotResponse
+	23, // 33: switchyard.v1.RaftService.ListKeptTables:output_type -> switchyard.v1.ListKeptTablesResponse
+	24, // [24:34] is the sub-list for method output_type
+	14, // [14:24] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_raft_proto_init() }
@@ -1732,7 +1828,7 @@ func file_switchyard_v1_raft_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_raft_proto_rawDesc), len(file_switchyard_v1_raft_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   22,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

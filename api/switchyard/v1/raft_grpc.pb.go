@@ -47,7 +47,7 @@ type RaftServiceClient interface {
 	Heartbeat(ctx context.Context, in *HeartbeatRequest, opts ...grpc.CallOption) (*HeartbeatResponse, error)
 	// StreamHeartbeats answers one heartbeat after the other, which costs less than a call for
 	// each. A refusal ends the stream. Needs the feature heartbeat_streams.
-	StreamHeartbeats(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[HeartbeatRequest, HeartbeatResponse], error)
+	StreamHeartbeats(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[StreamHeartbeatsRequest, StreamHeartbeatsResponse], error)
 	// ReadIndex asks the master which entry a member must have applied to have
 	// every write that was acknowledged before the call.
 	ReadIndex(ctx context.Context, in *ReadIndexRequest, opts ...grpc.CallOption) (*ReadIndexResponse, error)
@@ -98,18 +98,18 @@ func (c *raftServiceClient) Heartbeat(ctx context.Context, in *HeartbeatRequest,
 	return out, nil
 }
 
-func (c *raftServiceClient) StreamHeartbeats(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[HeartbeatRequest, HeartbeatResponse], error) {
+func (c *raftServiceClient) StreamHeartbeats(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[StreamHeartbeatsRequest, StreamHeartbeatsResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &RaftService_ServiceDesc.Streams[1], RaftService_StreamHeartbeats_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
-	x := &grpc.GenericClientStream[HeartbeatRequest, HeartbeatResponse]{ClientStream: stream}
+	x := &grpc.GenericClientStream[StreamHeartbeatsRequest, StreamHeartbeatsResponse]{ClientStream: stream}
 	return x, nil
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type RaftService_StreamHeartbeatsClient = grpc.BidiStreamingClient[HeartbeatRequest, HeartbeatResponse]
+type RaftService_StreamHeartbeatsClient = grpc.BidiStreamingClient[StreamHeartbeatsRequest, StreamHeartbeatsResponse]
 
 func (c *raftServiceClient) ReadIndex(ctx context.Context, in *ReadIndexRequest, opts ...grpc.CallOption) (*ReadIndexResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
@@ -200,7 +200,7 @@ type RaftServiceServer interface {
 	Heartbeat(context.Context, *HeartbeatRequest) (*HeartbeatResponse, error)
 	// StreamHeartbeats answers one heartbeat after the other, which costs less than a call for
 	// each. A refusal ends the stream. Needs the feature heartbeat_streams.
-	StreamHeartbeats(grpc.BidiStreamingServer[HeartbeatRequest, HeartbeatResponse]) error
+	StreamHeartbeats(grpc.BidiStreamingServer[StreamHeartbeatsRequest, StreamHeartbeatsResponse]) error
 	// ReadIndex asks the master which entry a member must have applied to have
 	// every write that was acknowledged before the call.
 	ReadIndex(context.Context, *ReadIndexRequest) (*ReadIndexResponse, error)
@@ -234,7 +234,7 @@ func (UnimplementedRaftServiceServer) AppendEntries(grpc.BidiStreamingServer[App
 func (UnimplementedRaftServiceServer) Heartbeat(context.Context, *HeartbeatRequest) (*HeartbeatResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Heartbeat not implemented")
 }
-func (UnimplementedRaftServiceServer) StreamHeartbeats(grpc.BidiStreamingServer[HeartbeatRequest, HeartbeatResponse]) error {
+func (UnimplementedRaftServiceServer) StreamHeartbeats(grpc.BidiStreamingServer[StreamHeartbeatsRequest, StreamHeartbeatsResponse]) error {
 	return status.Error(codes.Unimplemented, "method StreamHeartbeats not implemented")
 }
 func (UnimplementedRaftServiceServer) ReadIndex(context.Context, *ReadIndexRequest) (*ReadIndexResponse, error) {
@@ -305,11 +305,11 @@ func _RaftService_Heartbeat_Handler(srv interface{}, ctx context.Context, dec fu
 }
 
 func _RaftService_StreamHeartbeats_Handler(srv interface{}, stream grpc.ServerStream) error {
-	return srv.(RaftServiceServer).StreamHeartbeats(&grpc.GenericServerStream[HeartbeatRequest, HeartbeatResponse]{ServerStream: stream})
+	return srv.(RaftServiceServer).StreamHeartbeats(&grpc.GenericServerStream[StreamHeartbeatsRequest, StreamHeartbeatsResponse]{ServerStream: stream})
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type RaftService_StreamHeartbeatsServer = grpc.BidiStreamingServer[HeartbeatRequest, HeartbeatResponse]
+type RaftService_StreamHeartbeatsServer = grpc.BidiStreamingServer[StreamHeartbeatsRequest, StreamHeartbeatsResponse]
 
 func _RaftService_ReadIndex_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ReadIndexRequest)

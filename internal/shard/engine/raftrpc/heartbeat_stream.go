@@ -42,7 +42,7 @@ func (p *peer) sendHeartbeat(ctx context.Context, c v1.RaftServiceClient, req *v
 }
 
 // exchange ends the stream unless it gets an answer within ctx. A new stream lasts as long as lifetime.
-func (s *heartbeatStream) exchange(ctx, lifetime context.Context, c v1.RaftServiceClient, req *v1.HeartbeatRequest) (resp *v1.HeartbeatResponse, err error) {
+func (s *heartbeatStream) exchange(ctx, lifetime context.Context, c v1.RaftServiceClient, req *v1.HeartbeatRequest) (_ *v1.HeartbeatResponse, err error) {
 	if s.stream == nil {
 		lifetime, s.cancel = context.WithCancel(lifetime)
 	}
@@ -50,8 +50,9 @@ func (s *heartbeatStream) exchange(ctx, lifetime context.Context, c v1.RaftServi
 	if s.stream == nil {
 		s.stream, err = c.StreamHeartbeats(lifetime)
 	}
+	var resp *v1.StreamHeartbeatsResponse
 	if err == nil {
-		_ = s.stream.Send(req) // Recv has the reason of a failure.
+		_ = s.stream.Send(&v1.StreamHeartbeatsRequest{Heartbeat: req}) // Recv has the reason of a failure.
 		resp, err = s.stream.Recv()
 	}
 	if !stop() {
@@ -62,7 +63,7 @@ func (s *heartbeatStream) exchange(ctx, lifetime context.Context, c v1.RaftServi
 		s.stream = nil
 		return nil, err
 	}
-	return resp, nil
+	return resp.GetAnswer(), nil
 }
 
 func (s *server) StreamHeartbeats(stream v1.RaftService_StreamHeartbeatsServer) error {
@@ -74,11 +75,11 @@ func (s *server) StreamHeartbeats(stream v1.RaftService_StreamHeartbeatsServer) 
 		if err != nil {
 			return err
 		}
-		resp, err := s.Heartbeat(stream.Context(), req)
+		resp, err := s.Heartbeat(stream.Context(), req.GetHeartbeat())
 		if err != nil {
 			return err
 		}
-		if err := stream.Send(resp); err != nil {
+		if err := stream.Send(&v1.StreamHeartbeatsResponse{Answer: resp}); err != nil {
 			return err
 		}
 	}
