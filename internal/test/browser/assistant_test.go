@@ -10,7 +10,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/test/assistant"
 	"github.com/switchyard-dev/switchyard/internal/test/assistant/audit"
-	"github.com/switchyard-dev/switchyard/internal/test/shop"
+	shoptest "github.com/switchyard-dev/switchyard/internal/test/shop"
 )
 
 // product is a scene with examples/assistant.
@@ -22,7 +22,7 @@ type product struct {
 
 func startProduct(t *testing.T) *product {
 	s := prepare(t, "dev").start()
-	app, err := assistant.Start(t.Context(), shop.Cluster{Addresses: []string{s.Addr}}, t.TempDir(), assistant.Version{})
+	app, err := assistant.Start(t.Context(), shoptest.Cluster{Addresses: []string{s.Addr}}, t.TempDir(), assistant.Version{})
 	s.must(err)
 	t.Cleanup(func() { s.must(app.Close()) })
 	return &product{scene: s, app: app}
