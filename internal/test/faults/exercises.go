@@ -98,7 +98,7 @@ var exercises = map[string][]exercise{
 	feature.LargeGathers:       {{begin: (*exerciser).largeGathers}},
 	feature.CancelUnique:       {{begin: (*exerciser).cancelUnique}},
 	feature.QueueFiles:         {{begin: (*exerciser).queueFiles}},
-	feature.SeparateBodies:     {{begin: (*exerciser).separateBodies}},
+	feature.SeparateBodies:     {{begin: (*exerciser).separateBodies, tooEarly: (*exerciser).largeBodiesStayInPlace}},
 	feature.HistoryReach:       {{omitted: "no call asks for it; the tests of package history trim a queue and reload it"}},
 	feature.HeartbeatStreams:   {{omitted: "no call asks for it; every master uses it once the upgrade is finished"}},
 	feature.DeferredTimeouts:   {{omitted: "nothing is refused without it; the tests of package frontend send the field at both levels"}},

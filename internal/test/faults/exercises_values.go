@@ -44,7 +44,7 @@ func (x *exerciser) unreadablePayloadsAreNotCounted() {
 
 func (x *exerciser) separateBodies() (check func()) {
 	x.create(`"keepCompleted":` + anHour)
-	payload := fmt.Sprintf(`"payload":%q`, strings.Repeat("body", rows.SeparateBytes))
+	payload := fmt.Sprintf(`"kind":"large","payload":%q`, strings.Repeat("body", rows.SeparateBytes))
 	kept := x.leased(payload)
 	x.complete(kept)
 	leased := x.leased(payload)
@@ -54,3 +54,6 @@ func (x *exerciser) separateBodies() (check func()) {
 		}
 	}
 }
+
+// largeBodiesStayInPlace expects no refusal: below the level, such tasks are stored as before, and every node can read them.
+func (x *exerciser) largeBodiesStayInPlace() { x.separateBodies()() }
