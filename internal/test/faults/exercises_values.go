@@ -45,9 +45,9 @@ func (x *exerciser) unreadablePayloadsAreNotCounted() {
 func (x *exerciser) separateBodies() (check func()) {
 	x.create(`"keepCompleted":` + anHour)
 	payload := fmt.Sprintf(`"kind":"large","payload":%q`, strings.Repeat("body", rows.SeparateBytes))
-	kept := x.leased(payload)
+	kept := x.leased("%s", payload)
 	x.complete(kept)
-	leased := x.leased(payload)
+	leased := x.leased("%s", payload)
 	return func() {
 		for _, task := range []*v1.LeasedTask{kept, leased} {
 			x.expect(x.call("TaskService/GetTask", `"id":%q`, task.GetId()), `"task":{%s}`, payload)
