@@ -103,3 +103,27 @@ func TestFullDisk_aFailingBacklogSlowsDownUntilItsTasksSucceed(t *testing.T) {
 		require.True(t, r.complete(got[0]))
 	}
 }
+
+func TestFullDisk_aTaskThatCannotBeKeptShortensTheHistory(t *testing.T) {
+	for name, result := range map[string]*rows.Value{"without a result": nil, "with a result": {Bytes: []byte("done")}} {
+		for _, keep := range []time.Duration{0, time.Hour} {
+			r := newRig(t, partition.Limits{KeepCompleted: keep})
+			r.UseLevel(feature.Newest)
+			r.add(rows.Body{})
+			r.DiskFull = true
+			r.rest()
+			e := partitiontest.Settle(r.pollNow(1)[0])
+			e.Items[0].Value = result
+			r.call(e)
+			trimmed := r.meta().Trimmed
+			if keep == 0 {
+				require.Nil(t, trimmed, name)
+				continue
+			}
+			require.NotNil(t, trimmed, name)
+			require.Equal(t, rows.TrimmedForSpace, trimmed.Cause, name)
+			require.InDelta(t, r.Queue.Now(), trimmed.EndedAt, float64(time.Second), name)
+			require.InDelta(t, keep, trimmed.Until-trimmed.EndedAt, float64(time.Second), name)
+		}
+	}
+}

@@ -40,16 +40,32 @@ func (c *Partition) keepsExtras() bool { return c.keepsHistory && !c.disk.isFull
 // retention returns for how long a task with its own setting is kept whole after an ending, in nanoseconds, and whether that is
 // extra; see rows.Retention.
 func (c *Partition) retention(own int64, how rows.Ending) (d int64, extra bool) {
+	d, extra = c.wantedRetention(own, how)
+	if d <= 0 || (extra && !c.keepsExtras()) {
+		return 0, false
+	}
+	return d, extra
+}
+
+// wantedRetention is retention by the settings alone.
+func (c *Partition) wantedRetention(own int64, how rows.Ending) (d int64, extra bool) {
 	d = cmp.Or(own, int64(c.queue.KeepCompleted))
 	extra = how != rows.EndingNone
 	if d == 0 && !c.queue.KeepCompletedSet {
 		d = int64(c.limits.KeepCompleted)
 		extra = true
 	}
-	if d <= 0 || (extra && !c.keepsExtras()) {
-		return 0, false
-	}
 	return d, extra
+}
+
+// noteUnkept is called for a task that ends without being kept whole. If the disk is the reason, the history has a gap.
+func (c *Partition) noteUnkept(own int64, how rows.Ending) {
+	if !c.disk.isFull() || !c.notesTrimming || c.id.Sticky != "" {
+		return
+	}
+	if d, _ := c.wantedRetention(own, how); d > 0 {
+		c.m.Trimmed = c.m.Trimmed.With(c.wall, max(c.wall, c.now)+d, rows.TrimmedForSpace)
+	}
 }
 
 // keeps reports whether anything stays of a completed task. Nobody could find it in a sticky queue.
@@ -108,6 +124,7 @@ func (c *Partition) keepWhole(b *Batch, k *rows.Kept, t *rows.StoredTask, body [
 func (c *Partition) keepUnfinished(b *Batch, t *rows.StoredTask, last rows.Attempt, how rows.Ending) bool {
 	d, _ := c.retention(t.KeepCompleted, how)
 	if d == 0 {
+		c.noteUnkept(t.KeepCompleted, how)
 		return false
 	}
 	k := c.newKept(t, t.Attempt)
@@ -146,6 +163,7 @@ func (c *Partition) keep(b *Batch, t *rows.StoredTask, done *Completion) {
 		c.keepWhole(b, k, t, done.Body, done.Attempt, whole, r)
 	} else {
 		c.deleteWhole(b, t)
+		c.noteUnkept(done.Options.KeepCompleted, rows.EndingNone)
 		if c.keepsHistory && t.Constraints.GetUnique() != "" {
 			k.Extensions = k.Extensions.WithKind(done.Kind)
 		}
@@ -277,7 +295,7 @@ func (r *ChangeKept) noteTrimmed(c *Partition, change KeptChange) {
 		r.Trimmed += change.Old.BodySize
 	}
 	if c.notesTrimming {
-		c.m.Trimmed = c.m.Trimmed.With(change.Old, cause)
+		c.m.Trimmed = c.m.Trimmed.With(change.Old.CompletedAt, change.Old.BodyUntil, cause)
 	}
 }
 

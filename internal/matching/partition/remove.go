@@ -92,6 +92,7 @@ func (c *Partition) completeStored(t *rows.StoredTask, done *Completion) {
 	c.countKind(b, done.Kind, rows.KindCounts{Completed: 1}) // The run was counted when its lease expired.
 	c.beginWithdrawal(b, t.Seq, t.Cause.Handler)
 	if !c.keeps(done.Result, done.Options) {
+		c.noteUnkept(done.Options.KeepCompleted, rows.EndingNone)
 		c.endStoredIn(b, t, rows.EndingNone)
 		return
 	}

@@ -187,10 +187,12 @@ func (c *Partition) complete(l *heldLease, result *rows.Value) {
 	c.countLeaseEnd(b, l, rows.KindCounts{Completed: 1})
 	t := rows.StoredTask{Seq: l.seq, ID: l.ID, AddedAt: l.AddedAt, Loc: l.Loc, Size: int(l.Size), ErrorSize: len(l.LastError),
 		Attempt: l.Attempt, State: rows.StoredLeased, Constraints: l.Constraints}
-	if o := l.Extensions.Options(); c.keeps(result, o) {
+	o := l.Extensions.Options()
+	if c.keeps(result, o) {
 		c.keep(b, &t, &Completion{Result: result, Options: o, Attempt: c.runningAttempt(l), Kind: l.Extensions.Kind(), Body: l.body})
 		return
 	}
+	c.noteUnkept(o.KeepCompleted, rows.EndingNone)
 	c.erase(b, &t, rows.Attempt{}, rows.EndingNone)
 }
 

@@ -8,7 +8,7 @@ type TrimCause uint8
 const (
 	// TrimmedBySize stands for the queue's keep_completed_bytes.
 	TrimmedBySize TrimCause = iota + 1
-	// TrimmedForSpace stands for disks that were low on space.
+	// TrimmedForSpace stands for disks that were low on space, or full when a task ended.
 	TrimmedForSpace
 )
 
@@ -21,9 +21,9 @@ type Trimmed struct {
 	Cause TrimCause
 }
 
-// With returns what is true once task k has lost its body early. t may be nil.
-func (t *Trimmed) With(k *Kept, cause TrimCause) *Trimmed {
-	next := &Trimmed{EndedAt: k.CompletedAt, Until: k.BodyUntil, Cause: cause}
+// With returns what is true once a task is missing that has ended at endedAt, and was to stay until a later time. t may be nil.
+func (t *Trimmed) With(endedAt, until int64, cause TrimCause) *Trimmed {
+	next := &Trimmed{EndedAt: endedAt, Until: until, Cause: cause}
 	if t != nil {
 		next.EndedAt = max(next.EndedAt, t.EndedAt)
 		next.Until = max(next.Until, t.Until)
