@@ -25,7 +25,12 @@ func Open(dir string, o *pebble.Options) (*pebble.DB, error) {
 			_ = o.FS.Remove(path)
 		}
 	}
-	return pebble.Open(dir, pauseAfterFailures(o))
+	o = pauseAfterFailures(o)
+	var bounds tableBounds
+	bounds.attach(o)
+	db, err := pebble.Open(dir, o)
+	bounds.db.Store(db)
+	return db, err
 }
 
 // unusedKey is in the engines' own space, and never has a row.
