@@ -18,10 +18,15 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/membership"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // lookEvery is how often a node compares its level with those of its member and of the other nodes.
-const lookEvery = 100 * time.Millisecond
+// It does so less often once its member has the newest level.
+const (
+	lookEvery           = 100 * time.Millisecond
+	lookEveryWhenNewest = 500 * time.Millisecond
+)
 
 // Options of New.
 type Options struct {
@@ -57,6 +62,8 @@ type Service struct {
 	progress progress
 	// unmigrated is the name of a replica set whose migration is not finished, or "".
 	unmigrated atomic.Pointer[string]
+	// newest says that the node's member has the newest level.
+	newest atomic.Bool
 
 	mu       sync.Mutex
 	roster   Roster
@@ -78,9 +85,9 @@ func New(o Options) *Service {
 	s.look()
 	ctx, stop := context.WithCancel(context.Background())
 	s.stop = stop
-	s.running.Go(func() { every(ctx, s.look) })
+	s.running.Go(func() { s.every(ctx, s.look) })
 	if o.Storage != nil {
-		s.running.Go(func() { every(ctx, func() { s.catchUp(ctx) }) })
+		s.running.Go(func() { s.every(ctx, func() { s.catchUp(ctx) }) })
 	}
 	return s
 }
@@ -94,17 +101,17 @@ func (s *Service) Stop() {
 	s.running.Wait()
 }
 
-func every(ctx context.Context, fn func()) {
-	tick := cadence.Next(lookEvery)
-	for {
-		select {
-		case <-tick:
-			tick = cadence.Next(lookEvery)
-			fn()
-		case <-ctx.Done():
-			return
-		}
+func (s *Service) every(ctx context.Context, fn func()) {
+	for pace.Sleep(ctx, cadence.Until(s.period())) {
+		fn()
 	}
+}
+
+func (s *Service) period() time.Duration {
+	if s.newest.Load() && s.unmigrated.Load() == nil {
+		return lookEveryWhenNewest
+	}
+	return lookEvery
 }
 
 // Levels raises the gate to the level of a node's member, which may be nil, and returns what the node should announce.
@@ -136,7 +143,9 @@ func (s *Service) nodes() []membership.Node {
 func (s *Service) look() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if m, levels := s.o.Members, Levels(s.o.Gate, s.o.Storage); m != nil && m.Self().Levels != levels {
+	levels := Levels(s.o.Gate, s.o.Storage)
+	s.newest.Store(levels.Stored == feature.Newest)
+	if m := s.o.Members; m != nil && m.Self().Levels != levels {
 		_ = m.Announce(func(n *membership.Node) { n.Levels = levels }) // It fails only once the node is stopping.
 	}
 	nodes, now := s.nodes(), time.Now()

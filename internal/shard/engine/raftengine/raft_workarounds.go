@@ -214,7 +214,7 @@ func (e *Engine) sendHeartbeat(to raft.Server, term uint64) {
 	}
 	e.background.Go(func() {
 		defer e.lead.heartbeats.Delete(to.ID)
-		_ = e.opts.Transport.Heartbeat(string(to.ID), string(to.Address), term) // The next tick tries again.
+		_ = e.opts.Transport.RegularHeartbeat(to, term) // The next tick tries again.
 	})
 }
 

@@ -27,8 +27,12 @@ type heartbeatStream struct {
 // sendHeartbeat has the results of the call Heartbeat.
 func (p *peer) sendHeartbeat(ctx context.Context, c v1.RaftServiceClient, req *v1.HeartbeatRequest) (*v1.HeartbeatResponse, error) {
 	s := &p.heartbeats
+	if host, ok := p.t.attached().(HeartbeatStreamer); !ok || !host.StreamsHeartbeats() {
+		return c.Heartbeat(ctx, req)
+	}
 	// A heartbeat never waits for another one.
-	if host, ok := p.t.attached().(HeartbeatStreamer); !ok || !host.StreamsHeartbeats() || !s.busy.TryLock() {
+	locked := s.busy.TryLock()
+	if !locked {
 		return c.Heartbeat(ctx, req)
 	}
 	defer s.busy.Unlock()

@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/base/cadence"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
@@ -35,6 +34,7 @@ type peer struct {
 	data    *grpc.ClientConn // entries and snapshots
 	misses  int
 	beatDue time.Time // see awaitBeat
+	beat    answeredBeat
 }
 
 // peer returns the member id, which the group knows under address.
@@ -148,9 +148,14 @@ func (t *Transport) controlWithin(ctx context.Context, id raft.ServerID, address
 	if err != nil {
 		return nil, err
 	}
+	return p, p.call(ctx, timeout, do)
+}
+
+// call makes a short call.
+func (p *peer) call(ctx context.Context, timeout time.Duration, do func(context.Context, v1.RaftServiceClient) error) error {
 	c, err := p.controlClient()
 	if err != nil {
-		return p, err
+		return err
 	}
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -159,61 +164,7 @@ func (t *Transport) controlWithin(ctx context.Context, id raft.ServerID, address
 	if ctx.Err() == nil {
 		p.heard(err)
 	}
-	return p, err
-}
-
-// PaceHeartbeats makes Raft's heartbeats to all members leave together, once in each period. Call it before Raft starts.
-func (t *Transport) PaceHeartbeats(period time.Duration) { t.beatEvery = period }
-
-// awaitBeat holds one of Raft's heartbeats back until the period of the last one is over.
-func (t *Transport) awaitBeat(id raft.ServerID, address raft.ServerAddress, term uint64) error {
-	p, err := t.peer(id, address)
-	if err != nil || t.beatEvery == 0 {
-		return err
-	}
-	p.mu.Lock()
-	due := p.beatDue
-	p.mu.Unlock()
-	if !pace.Sleep(t.ctx, time.Until(due)) {
-		return errClosed
-	}
-	if !t.attached().Leads(term) {
-		return errDeposed
-	}
-	left := cadence.Until(t.beatEvery)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.beatDue = time.Now().Add(left)
-	return nil
-}
-
-// Heartbeat asks a member whether it takes this one for the master of that term, and
-// notes the answer for Confirmed. It may be called beside Raft's own heartbeats.
-func (t *Transport) Heartbeat(id string, address string, term uint64) error {
-	_, err := t.heartbeat(raft.ServerID(id), raft.ServerAddress(address), term)
 	return err
-}
-
-func (t *Transport) heartbeat(id raft.ServerID, address raft.ServerAddress, term uint64) (*v1.HeartbeatResponse, error) {
-	if err := t.silent(); err != nil {
-		return nil, err
-	}
-	p, err := t.peer(id, address)
-	if err != nil {
-		return nil, err
-	}
-	stamp := t.progress.begin()
-	var resp *v1.HeartbeatResponse
-	_, err = t.control(id, address, t.opts.HeartbeatTimeout, func(ctx context.Context, c v1.RaftServiceClient) (err error) {
-		resp, err = p.sendHeartbeat(ctx, c, &v1.HeartbeatRequest{Sender: t.heartbeatSender(id), Term: term})
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	t.progress.answer(id, term, stamp, 0, resp.GetSuccess() && resp.GetTerm() == term)
-	t.progress.condition(id, resp)
-	return resp, nil
 }
 
 // ReadIndex calls Host.ReadIndex on another member.
@@ -277,10 +228,7 @@ func (t *Transport) identify(name, address string) (r *v1.IdentifyResponse, err 
 
 func (t *Transport) AppendEntries(id raft.ServerID, address raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if len(req.Entries) == 0 && req.PrevLogEntry == 0 && req.LeaderCommitIndex == 0 {
-		if err := t.awaitBeat(id, address, req.Term); err != nil {
-			return err
-		}
-		r, err := t.heartbeat(id, address, req.Term)
+		r, err := t.raftHeartbeat(id, address, req.Term)
 		if err != nil {
 			return err
 		}

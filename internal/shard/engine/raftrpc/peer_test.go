@@ -60,11 +60,13 @@ func TestPeer_getsOneHeartbeatInEachPeriod(t *testing.T) {
 		tr.Attach(&node{})
 		const period = 60 * time.Millisecond
 		tr.PaceHeartbeats(period)
+		p, err := tr.peer("b", "b")
+		require.NoError(t, err)
 		for _, raftsPause := range []time.Duration{period / 2, period - 1} {
 			beats := 0
 			for end := time.Now().Add(100 * period); time.Now().Before(end); beats++ {
 				time.Sleep(raftsPause)
-				require.NoError(t, tr.awaitBeat("b", "b", 1))
+				require.NoError(t, p.awaitBeat(1))
 			}
 			require.InDelta(t, 100, beats, 2)
 		}
