@@ -21,6 +21,9 @@ type clusterLine struct {
 var clusterLines = []clusterLine{
 	{"64 adders", "add-64", scenario.Rate},
 	{"8 producers, 8 workers of 8 handlers", "workers", scenario.Rate},
+	{"drain, 64 workers", "drain", scenario.Rate},
+	{"64 adders, 8 KB", "add-8k", scenario.Rate},
+	{"drain, 8 KB", "drain-8k", scenario.Rate},
 	{"64 adders, TLS; Switchyard by HTTP with an API key", "tls-key", scenario.Rate},
 	{"64 adders, unique values or message IDs", "add-unique", scenario.Rate},
 	{"servers' CPU per add", "add-64", scenario.ServerCPU},
@@ -62,11 +65,16 @@ func (f *File) cluster(w io.Writer) {
 	markdown(w, []string{"", "Switchyard", "NATS JetStream", "NATS, all clients at its leader", "RabbitMQ"}, lines)
 }
 
+var costRows = []string{
+	"add-64", "add-queues", "add-8k", "add-large", "tls-key", "add-unique", "add-full", "workers", "fleet", "fleet-full", "batch",
+	"drain", "drain-8k", "drain-full", "drain-full-8k",
+}
+
 // costs writes what sizing a cluster needs.
 func (f *File) costs(w io.Writer) {
 	var lines [][]string
 	for _, row := range scenario.Rows() {
-		if !slices.Contains([]string{"add-64", "add-queues", "add-large", "tls-key", "add-unique", "add-full", "workers", "fleet", "fleet-full", "batch", "drain"}, row.Name) {
+		if !slices.Contains(costRows, row.Name) {
 			continue
 		}
 		for _, s := range f.systems() {

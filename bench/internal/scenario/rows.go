@@ -15,6 +15,7 @@ const (
 	producers   = 8
 	workers     = 64
 	batchSize   = 1000
+	payload8K   = 8 << 10
 	handlerRate = 500 // adds per second
 	openLoad    = 0.8 // of the capacity
 
@@ -53,7 +54,7 @@ func Rows() []Row {
 	rate, latency := []Figure{Rate}, []Figure{P50, P99}
 	queues := []Figure{Rate, ResidentMB, IdleCPU, ListPage, ConsolePage}
 	embedded, postgres := []string{system.Switchyard, system.Before}, []string{system.Postgres}
-	three := []string{system.Replicas, system.ReplicasBefore}
+	three := []string{system.Replicas, system.NoHistory, system.ReplicasBefore}
 	withNATS := []string{system.Replicas, system.ReplicasBefore, system.NATS3, system.NATS3Leader}
 	cores := []Figure{Cores}
 	phases := []Figure{Rate.In(Batches), Rate.In(Drain)}
@@ -65,6 +66,7 @@ func Rows() []Row {
 		{Name: "add-1000", Title: "1,000 connections", Figures: rate, Connections: 1000, run: closedLoop(1000)},
 		{Name: "slow", Title: "64, syncs 1 ms slower", Figures: rate, SlowSync: true, run: closedLoop(adders)},
 		{Name: "delay", Title: "64, 1 ms between nodes", Figures: rate, SlowNetwork: true, run: closedLoop(adders)},
+		{Name: "add-8k", Title: "64, 8 KB", Figures: rate, payload: payload8K, run: closedLoop(adders)},
 		{Name: "add-large", Title: "64, 25 KB", Figures: rate, payload: 25_000, run: closedLoop(adders)},
 		{Name: "add-queues", Title: "64, a queue each", Figures: rate, queues: adders, run: closedLoop(adders)},
 		{Name: "tls", Title: "64, TLS", Figures: rate, TLS: true, run: closedLoop(adders)},
@@ -87,6 +89,10 @@ func Rows() []Row {
 		{Name: "handler", Title: "add to handler, p50 / p99", Figures: latency, Workers: true, run: addToHandler},
 		{Name: "batch", Title: "batches of 1,000", Figures: rate, run: batchAdd},
 		{Name: "drain", Title: "drain, 64 workers", Figures: rate, Workers: true, run: drain},
+		{Name: "drain-8k", Title: "drain, 64 workers, 8 KB", Figures: rate, Workers: true, payload: payload8K, run: drain},
+		{Name: "drain-full", Title: "drain, full tasks", Figures: rate, Workers: true, workload: system.Full, only: three, run: drain},
+		{Name: "drain-full-8k", Title: "drain, full tasks of 8 KB", Figures: rate, Workers: true, workload: system.Full, payload: payload8K,
+			only: three, run: drain},
 		{Name: "drain-shared", Title: "drain, one shared client", Figures: rate, Workers: true, shared: true, run: drain},
 		{Name: "add-shared", Title: "64 callers, one shared client", Figures: rate, shared: true, run: closedLoop(adders)},
 		{Name: "idle", Title: "idle and empty", Figures: []Figure{IdleCPU}, Fresh: true, run: idle},

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -17,6 +18,7 @@ import (
 type form struct {
 	layout                      harness.Layout // zero for a single server
 	grpc, http, postgres, older bool
+	noHistory                   bool
 }
 
 func (f form) system(name, settings string) System {
@@ -34,11 +36,12 @@ func switchyardSystems() []System {
 		form{grpc: true}.system(GRPC, "the Go SDK with WithGRPCOnly"),
 		form{http: true}.system(HTTP, "HTTP/JSON with a lean keep-alive HTTP/1.1 client; a separate worker polls for up to 32 tasks a handler, "+
 			"and one process polls for 500 on each of 4 connections"),
-		form{layout: three}.system(Replicas, "one replica set of three nodes on the same cores and disk, with the defaults; each client has all addresses"),
+		form{layout: three}.system(Replicas, "one replica set of three nodes on the same cores and disk, with history and otherwise the defaults; each client has all addresses"),
+		form{layout: three, noHistory: true}.system(NoHistory, "three nodes that keep no ended tasks"),
 		form{layout: three, http: true}.system(ReplicasHTTP, "three nodes; the HTTP clients are spread evenly, and follow no hints"),
 		form{layout: harness.Layout{Sets: 1}}.system(OneSet, "a cluster with one replica set of one member"),
 		form{layout: harness.Layout{Sets: 4}}.system(FourSets, "four replica sets of one member; each client has all addresses"),
-		form{postgres: true}.system(Postgres, "one node with the defaults, on "+postgresSettings),
+		form{postgres: true}.system(Postgres, "one node with history and otherwise the defaults, on "+postgresSettings),
 		form{older: true}.system(Before, "an older server, with the present Go SDK"),
 		form{layout: three, older: true}.system(ReplicasBefore, "three older nodes, with the present Go SDK"),
 	}
@@ -95,13 +98,18 @@ func (s *SwitchyardServer) prepare(ctx context.Context) (err error) {
 	if s.env.Durability == Relaxed && s.db == nil {
 		durability = "interval"
 	}
+	history := "168h" // as in the files of "cluster init"
+	if s.form.noHistory {
+		history = "0s"
+	}
 	for _, n := range s.cluster {
 		if layout == (harness.Layout{}) { // "dev" has its console at the address for clients, and no admin address.
 			n.Args = []string{"dev", "--listen", n.Addr}
 			n.Env = nil
 		}
 		// Unlike in tests, the user's variables count: they are the way to measure other settings.
-		n.Under, n.Env = s.env.Supervise, append(os.Environ(), n.Env...)
+		n.Under = s.env.Supervise
+		n.Env = slices.Concat([]string{"SWITCHYARD_MATCHING_KEEP_COMPLETED=" + history}, os.Environ(), n.Env)
 		n.Set("DATA_DIR=switchyard-data", "DURABILITY="+durability, "LOG_LEVEL=warn")
 		if cert := s.env.TLS; cert != nil {
 			n.Set("TLS_CERT="+cert.Cert, "TLS_KEY="+cert.Key)

@@ -125,6 +125,7 @@ const (
 
 	ReplicasHTTP   = "switchyard-3-http"
 	ReplicasBefore = "switchyard-3-before"
+	NoHistory      = "switchyard-3-no-history"
 	OneSet         = "switchyard-1-set"
 	FourSets       = "switchyard-4-sets"
 	NATS3          = "nats-3"
