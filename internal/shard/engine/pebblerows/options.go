@@ -22,8 +22,10 @@ func Options(cacheBytes int64, memTableBytes uint64) *pebble.Options {
 		DisableWAL:         true, // the engine's log is the write-ahead log
 		// Pebble takes the memtables out of the cache. If they left nothing, each read would load whole Bloom filters, and so
 		// slow down the very flush that it is waiting for.
-		CacheSize:    cacheBytes + maxMemTables*int64(memTableBytes),
-		MemTableSize: memTableBytes,
+		CacheSize: cacheBytes + maxMemTables*int64(memTableBytes),
+		// Pebble's memtables double from 256 KiB, and are first flushed when they add up to half of this size. With a power of two, that
+		// takes one more of them. For 64 MiB, its list of memtables then has room to spare, and keeps them all from being collected.
+		MemTableSize: memTableBytes - memTableBytes/64,
 		// While a flush waits for a busy disk, a few more memtables keep applying from stopping
 		// immediately.
 		MemTableStopWritesThreshold: maxMemTables,
