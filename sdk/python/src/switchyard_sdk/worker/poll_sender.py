@@ -14,7 +14,7 @@ from .. import _threads, _wire
 from .._transport._http import FAILOVER_SECONDS, Transport, retryable
 from .._transport._pool import Interrupt
 from .._transport._retries import backoff
-from ..errors import ServerError
+from ..errors import ServerError, Unavailable
 from .reports import try_timeout
 
 log = logging.getLogger("switchyard.worker")
@@ -55,9 +55,10 @@ class PollSender:
         """The queue and the interrupt of each poll that is under way."""
         self._lost: dict[str, list[str]] = {}
         """The IDs to abandon, by queue. Each entry has a thread."""
+        self._stopped = False
 
     def send(self, queue: str, request: Mapping[str, object], wait: float, interrupt: Interrupt) -> _wire.Polled:
-        """Poll once."""
+        """Poll once, unless the polls of `interrupt` have been stopped."""
         if time.monotonic() < self._busy_until.get(queue, 0):
             wait = min(wait, _BUSY_WAIT)
         if not self.has_feature(_FEATURE):
@@ -65,7 +66,11 @@ class PollSender:
         poll_id = f"{self._prefix}{next(self._numbers):x}"
         promise = min(wait + self._grace + _ABANDON_SECONDS, _MAX_PROMISE)
         request = {**request, "pollId": poll_id, "abandonSeconds": math.ceil(promise)}
-        self._open[poll_id] = queue, interrupt
+        with self._changed:
+            # Its thread may start after a stop, which has then abandoned only the polls before it.
+            if self._stopped or interrupt.fired:
+                raise Unavailable("polling has stopped")
+            self._open[poll_id] = queue, interrupt
         lost = True
         # A late poll has probably lost its connection, and is cheap to abandon. If the server is slow, the next waits.
         start = time.monotonic()
@@ -99,8 +104,12 @@ class PollSender:
             time.sleep(pause)
 
     def abandon_open(self, interrupt: Interrupt | None = None) -> None:
-        """Abandon the polls that are under way, or those of one interrupt. No task that they still bring may start."""
+        """Abandon the open polls and refuse later ones: all, or those of one interrupt that has fired.
+
+        No task that they still bring may start.
+        """
         with self._changed:
+            self._stopped |= interrupt is None
             for poll_id, (queue, its_interrupt) in self._open.copy().items():
                 if interrupt in (None, its_interrupt):
                     del self._open[poll_id]
