@@ -4,9 +4,10 @@ import (
 	"encoding/json"
 	"maps"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 )
 
 // DroppedFields returns the sorted paths of the fields in some JSON that decoding it into a t ignores. A path has * for the keys of
@@ -31,7 +32,17 @@ func hasStruct(t reflect.Type, depth int) bool {
 	return t.Kind() == reflect.Struct
 }
 
-var identifier = regexp.MustCompile(`^[\pL_][\pL\d_]{0,63}$`)
+// isIdentifier tells the name of a field from a key that may be data. A regular expression for it takes 2.5 MB to compile.
+func isIdentifier(key string) bool {
+	const maxLetters = 64
+	for i, r := range key {
+		laterDigit := i > 0 && '0' <= r && r <= '9'
+		if !unicode.IsLetter(r) && r != '_' && !laterDigit {
+			return false
+		}
+	}
+	return key != "" && utf8.RuneCountInString(key) <= maxLetters
+}
 
 func findDropped(value any, t reflect.Type, path string, dropped map[string]bool) {
 	for t.Kind() == reflect.Pointer {
@@ -57,7 +68,7 @@ func findDropped(value any, t reflect.Type, path string, dropped map[string]bool
 				findDropped(item, inner, path+"."+name, dropped)
 				continue
 			}
-			if !identifier.MatchString(key) {
+			if !isIdentifier(key) {
 				key = "*"
 			}
 			dropped[strings.TrimPrefix(path+"."+key, ".")] = true

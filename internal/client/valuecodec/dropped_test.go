@@ -3,6 +3,7 @@ package valuecodec
 import (
 	"encoding/json"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
@@ -31,7 +32,9 @@ func TestDroppedFields(t *testing.T) {
 		`{"users": {"ann@example.com": [{"allow": 1}, {"allow": 2}]}}`:    {"Users.*.*.allow"},
 		`{"consent": {"ann@example.com": true}}`:                          {"Consent.*"},
 		`{"Secret": "", "internal": "", "Stamp": {}, "Inner": 1, "-": 1}`: {"*", "Inner", "Secret", "Stamp", "internal"},
-		`not JSON`: nil,
+		`{"größe_2": 1, "2nd": 1, "": 1}`:                                 {"*", "größe_2"},
+		`{"` + strings.Repeat("a", 65) + `": 1}`:                          {"*"},
+		`not JSON`:                                                        nil,
 	} {
 		require.Equal(t, want, DroppedFields([]byte(stored), reflect.TypeOf(&account{internal: ""})), stored)
 	}
