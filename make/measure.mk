@@ -12,8 +12,8 @@ bench: ## Go benchmarks of the packages (the comparison with others: bench/READM
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
 .PHONY: cost
-cost: ## CPU per task and memory of server and clients, against a commit: make cost BASE=main PAIRS=5 ONLY=caller,drain
-	@$(GO) run ./internal/measure/cost -base '$(or $(BASE),HEAD)' -pairs $(or $(PAIRS),5) -only '$(ONLY)'
+cost: ## CPU per task and memory of server and clients, against a commit: make cost BASE=main PAIRS=5 SCALE=1 ONLY=caller,drain
+	@$(GO) run ./internal/measure/cost -base '$(or $(BASE),HEAD)' -pairs $(or $(PAIRS),5) -scale $(or $(SCALE),1) -only '$(ONLY)'
 
 .PHONY: bench-moves
 bench-moves: ## What moves cost those who use the bucket, and what happens when members die meanwhile

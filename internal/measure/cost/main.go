@@ -96,13 +96,14 @@ func main() {
 		names = append(names, s.name)
 	}
 	only := flag.String("only", "", "comma-separated scenarios: "+strings.Join(names, ", ")+" (default all)")
+	scale := flag.Int("scale", 1, "multiplies the number of tasks, so that it matters less whether a flush falls into a run")
 	tolerance := flag.Float64("tolerance", 0.03, "the rise that every pair must exceed to count")
 	asJSON := flag.Bool("json", false, "print JSON")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
 
-	figures, err := compare(ctx, *base, *only, *pairs, *tolerance)
+	figures, err := compare(ctx, *base, *only, *pairs, *scale, *tolerance)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -119,9 +120,9 @@ func main() {
 	}
 }
 
-func compare(ctx context.Context, base, only string, pairs int, tolerance float64) ([]figure, error) {
-	if pairs < 1 {
-		return nil, errors.New("-pairs must be at least 1")
+func compare(ctx context.Context, base, only string, pairs, scale int, tolerance float64) ([]figure, error) {
+	if pairs < 1 || scale < 1 {
+		return nil, errors.New("-pairs and -scale must be at least 1")
 	}
 	commit, err := resolve(ctx, base)
 	if err != nil {
@@ -150,6 +151,7 @@ func compare(ctx context.Context, base, only string, pairs int, tolerance float6
 	}
 	var figures []figure
 	for _, s := range chosen {
+		s.tasks *= scale
 		samples := make([][2]sample, pairs)
 		for i := range samples {
 			log.Printf("%s: pair %d of %d", s.title, i+1, pairs)
