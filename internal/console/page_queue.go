@@ -90,7 +90,7 @@ func queuePage(r *request) (*view, error) {
 	}
 	q.Tally = append(q.Tally, stateCount{"Dead", "dead", "x", r.URL("dead", "queue", name), counts.GetDead()})
 	if d.GetKept().GetCompletedBytes() > 0 {
-		q.Tally = append(q.Tally, stateCount{"Ended and kept", "done", "check", tasks("completed,cancelled,expired,moved,superseded"), d.GetKept().GetTasks()})
+		q.Tally = append(q.Tally, stateCount{"Ended and kept", "done", "check", tasks("completed,cancelled,expired,moved,superseded"), d.GetKept().GetTasks() - d.GetKept().GetEmptied()})
 	}
 
 	if k := d.GetKept(); k.GetCompleteSince() != nil {

@@ -196,6 +196,9 @@ func keptProto(k rows.KeptCounts, trimmed *rows.Trimmed) *v1.KeptCounts {
 		return nil
 	}
 	kept := &v1.KeptCounts{Tasks: k.Tasks, CompletedBytes: k.LimitedBytes()}
+	if k.Emptied > 0 {
+		kept.Emptied = &k.Emptied
+	}
 	if trimmed != nil {
 		kept.CompleteSince = convert.Timestamp(trimmed.EndedAt)
 		kept.LimitedBy = keptLimits[trimmed.Cause].Enum()

@@ -142,7 +142,7 @@ type KeptCounts_Limit int32
 const (
 	// No task that should still be kept was removed early.
 	KeptCounts_LIMIT_UNSPECIFIED KeptCounts_Limit = 0
-	// The queue has reached its keep_completed_bytes.
+	// A partition had reached its share of keep_completed_bytes.
 	KeptCounts_LIMIT_KEEP_COMPLETED_BYTES KeptCounts_Limit = 1
 	// Disks were low on space.
 	KeptCounts_LIMIT_DISK_SPACE KeptCounts_Limit = 2
@@ -1798,13 +1798,16 @@ type KeptCounts struct {
 	// Completed tasks that have a result or are kept whole. Each counts for at least 10 minutes after its
 	// completion, even if both have gone earlier.
 	Tasks int64 `protobuf:"varint,1,opt,name=tasks,proto3" json:"tasks,omitempty"`
-	// Size of those that are kept whole, which keep_completed_bytes limits. It does not include results.
+	// What keep_completed_bytes limits: the size of those that are kept whole. A result counts from the end of its first
+	// hour, and never if keep_result is set.
 	CompletedBytes int64 `protobuf:"varint,2,opt,name=completed_bytes,json=completedBytes,proto3" json:"completed_bytes,omitempty"`
 	// Set while the history is shorter than its retention. No task that ended after this time was removed early. Needs the
 	// feature history_reach.
 	CompleteSince *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=complete_since,json=completeSince,proto3" json:"complete_since,omitempty"`
 	// What has removed the tasks before complete_since.
-	LimitedBy     *KeptCounts_Limit `protobuf:"varint,4,opt,name=limited_by,json=limitedBy,proto3,enum=switchyard.v1.KeptCounts_Limit,oneof" json:"limited_by,omitempty"`
+	LimitedBy *KeptCounts_Limit `protobuf:"varint,4,opt,name=limited_by,json=limitedBy,proto3,enum=switchyard.v1.KeptCounts_Limit,oneof" json:"limited_by,omitempty"`
+	// How many of the tasks have neither their content nor a result any more. Needs the feature history_reach.
+	Emptied       *int64 `protobuf:"varint,5,opt,name=emptied,proto3,oneof" json:"emptied,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1865,6 +1868,13 @@ func (x *KeptCounts) GetLimitedBy() KeptCounts_Limit {
 		return *x.LimitedBy
 	}
 	return KeptCounts_LIMIT_UNSPECIFIED
+}
+
+func (x *KeptCounts) GetEmptied() int64 {
+	if x != nil && x.Emptied != nil {
+		return *x.Emptied
+	}
+	return 0
 }
 
 type Poller struct {
@@ -4207,19 +4217,22 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\bretrying\x18\x06 \x01(\x03R\bretrying\x12\x1e\n" +
 	"\n" +
 	"dependents\x18\a \x01(\x03R\n" +
-	"dependents\"\xb8\x02\n" +
+	"dependents\"\xe3\x02\n" +
 	"\n" +
 	"KeptCounts\x12\x14\n" +
 	"\x05tasks\x18\x01 \x01(\x03R\x05tasks\x12'\n" +
 	"\x0fcompleted_bytes\x18\x02 \x01(\x03R\x0ecompletedBytes\x12A\n" +
 	"\x0ecomplete_since\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\rcompleteSince\x12C\n" +
 	"\n" +
-	"limited_by\x18\x04 \x01(\x0e2\x1f.switchyard.v1.KeptCounts.LimitH\x00R\tlimitedBy\x88\x01\x01\"T\n" +
+	"limited_by\x18\x04 \x01(\x0e2\x1f.switchyard.v1.KeptCounts.LimitH\x00R\tlimitedBy\x88\x01\x01\x12\x1d\n" +
+	"\aemptied\x18\x05 \x01(\x03H\x01R\aemptied\x88\x01\x01\"T\n" +
 	"\x05Limit\x12\x15\n" +
 	"\x11LIMIT_UNSPECIFIED\x10\x00\x12\x1e\n" +
 	"\x1aLIMIT_KEEP_COMPLETED_BYTES\x10\x01\x12\x14\n" +
 	"\x10LIMIT_DISK_SPACE\x10\x02B\r\n" +
-	"\v_limited_by\"\x87\x02\n" +
+	"\v_limited_byB\n" +
+	"\n" +
+	"\b_emptied\"\x87\x02\n" +
 	"\x06Poller\x12\x1a\n" +
 	"\bidentity\x18\x01 \x01(\tR\bidentity\x12<\n" +
 	"\flast_poll_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +

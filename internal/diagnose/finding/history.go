@@ -8,7 +8,7 @@ import (
 
 // ShortHistory describes a history from which tasks were removed early, either for low space or by the queue's limit.
 func ShortHistory(reach time.Duration, lowSpace bool) string {
-	cause := "the queue has reached its size limit for kept tasks"
+	cause := "a partition had used up its share of the size limit"
 	if lowSpace {
 		cause = "disks were low on space"
 	}

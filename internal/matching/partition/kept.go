@@ -182,6 +182,9 @@ func (c *Partition) changeKept(b *Batch, old, now *rows.Kept) {
 	b.ChangeKept(c.m.UID, old, now)
 	count := func(k *rows.Kept, n int64) {
 		c.m.Kept.Tasks += n
+		if k.Retention().Has(rows.Emptied) {
+			c.m.Kept.Emptied += n
+		}
 		sizes := k.Sizes()
 		c.m.Kept.BodyBytes += n * sizes.Body
 		c.m.Kept.ExtraBytes += n * sizes.Extra
@@ -280,7 +283,7 @@ type ChangeKept struct {
 	Readers []rows.ResultReader
 	// Next is the first time in each index that the round has left as it was, or 0.
 	Next [rows.KeptIndexes]int64
-	// Trimmed is a result: the size of the bodies that keep_completed_bytes has removed early.
+	// Trimmed is a result: how many bytes keep_completed_bytes has removed early.
 	Trimmed int64
 }
 
@@ -292,10 +295,19 @@ func (r *ChangeKept) noteTrimmed(c *Partition, change KeptChange) {
 	cause := rows.TrimmedForSpace
 	if c.evicting == 0 {
 		cause = rows.TrimmedBySize
-		r.Trimmed += change.Old.BodySize
+		r.Trimmed += change.Old.LimitedBytes() - change.New.LimitedBytes()
 	}
 	if c.notesTrimming {
 		c.m.Trimmed = c.m.Trimmed.With(change.Old.CompletedAt, change.Old.BodyUntil, cause)
+	}
+}
+
+// markIfEmptied has a task of which nothing is left counted apart. k may be nil.
+func (c *Partition) markIfEmptied(k *rows.Kept) {
+	if k != nil && !k.Whole() && !k.HasResult() && c.notesTrimming {
+		r := k.Retention()
+		r.Flags |= rows.Emptied
+		k.SetRetention(r)
 	}
 }
 
@@ -307,6 +319,7 @@ func (r *ChangeKept) step(c *Partition) {
 	for _, change := range r.Changes {
 		b := c.open()
 		r.noteTrimmed(c, change)
+		c.markIfEmptied(change.New)
 		if c.changeKept(b, change.Old, change.New); change.New == nil && change.HasID {
 			c.forgetID(b, change.Old.ID)
 		}
@@ -332,6 +345,7 @@ func (r *ChangeKept) step(c *Partition) {
 	}
 	if k.First == [rows.KeptIndexes]int64{} {
 		k.Tasks = 0
+		k.Emptied = 0
 	}
 	if c.evicting > 0 {
 		removed := max(extraBefore-k.ExtraBytes, 0)

@@ -214,6 +214,7 @@ type Census struct {
 	LastSeq uint64
 	// As in Meta. FirstChore is its FirstJournalTimer, under the name that nodes send each other in JSON.
 	Kept, KeptBodyBytes, Checkpoints, FirstChore int64
+	Emptied                                      int64 `json:",omitempty"`
 	ExtraBytes                                   int64
 	LastArchived                                 uint64
 	// Backlog has the fresh tasks of each priority, with their lowest and highest pass.
@@ -246,7 +247,7 @@ func (c *Census) Correct(key string, stored []byte, now int64) (m Meta, findings
 		report("it counts %v, but the rows have %v", m.Counts, c.Counts)
 	} else if m.Tagged && m.Blocked != c.Blocked {
 		report("it counts %d tasks that wait for other tasks, but there are %d", m.Blocked, c.Blocked)
-	} else if m.Kept.Tasks != c.Kept || m.Kept.BodyBytes != c.KeptBodyBytes || m.Kept.ExtraBytes != c.ExtraBytes || m.Checkpoints != c.Checkpoints {
+	} else if m.Kept.Tasks != c.Kept || m.Kept.Emptied != c.Emptied || m.Kept.BodyBytes != c.KeptBodyBytes || m.Kept.ExtraBytes != c.ExtraBytes || m.Checkpoints != c.Checkpoints {
 		report("its counts do not fit the %d completed tasks that are kept, or the %d checkpoints", c.Kept, c.Checkpoints)
 	} else if m.Bytes != c.Bytes {
 		report("it counts %d bytes, but the rows have %d", m.Bytes, c.Bytes)
@@ -276,7 +277,7 @@ func (c *Census) Correct(key string, stored []byte, now int64) (m Meta, findings
 	// The marks start from the beginning, and the next owner counts the due tasks again.
 	m.Counts, m.Timers, m.Bytes, m.Blocked = c.Counts, TimerCounts{Retries: c.Retries}, c.Bytes, c.Blocked
 	if m.Kept, m.Checkpoints = (KeptCounts{}), c.Checkpoints; c.Kept > 0 {
-		m.Kept = KeptCounts{c.Kept, c.KeptBodyBytes, [KeptIndexes]int64{1, 1, min(c.ExtraBytes, 1)}, c.ExtraBytes}
+		m.Kept = KeptCounts{c.Kept, c.KeptBodyBytes, [KeptIndexes]int64{1, 1, min(c.ExtraBytes, 1)}, c.ExtraBytes, c.Emptied}
 	}
 	m.LastArchived = max(m.LastArchived, c.LastArchived)
 	if c.FirstChore != 0 && (m.FirstJournalTimer == 0 || m.FirstJournalTimer > c.FirstChore) {

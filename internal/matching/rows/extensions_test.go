@@ -39,8 +39,12 @@ var versionsWithExtensions = map[string]any{
 	}),
 	"meta 7, with kept tasks": sample(plainMeta, tagged, func(m *Meta) {
 		m.LastEnded = 1
-		m.Kept = KeptCounts{2, 3, [KeptIndexes]int64{4, 5}, 0}
+		m.Kept = KeptCounts{2, 3, [KeptIndexes]int64{4, 5}, 0, 0}
 		m.Checkpoints = 6
+	}),
+	"meta 7, with a trimmed history": sample(plainMeta, tagged, func(m *Meta) {
+		m.Kept = KeptCounts{Tasks: 2, Emptied: 1}
+		m.Trimmed = &Trimmed{EndedAt: 3, Until: 4, Cause: TrimmedBySize}
 	}),
 	"kept 1":                 &Kept{1, sampleID, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, "worker", "v1", ""},
 	"fires 2, with an owner": sample(ScheduleState{CreatedAt: 1}, func(s *ScheduleState) { s.SetOwner("shop", 2) }),

@@ -107,6 +107,8 @@ type KeptCounts struct {
 	First [KeptIndexes]int64
 	// ExtraBytes is the size of the extra parts, which BodyBytes leaves out; see retention.go.
 	ExtraBytes int64
+	// Emptied counts the Tasks that only wait for the end of their OutcomeWindow. It has a tag of its own.
+	Emptied int64
 }
 
 // LimitedBytes returns what keep_completed_bytes limits.
@@ -270,7 +272,7 @@ func (c *checker) kept(key, _ []byte) {
 	if _, k.BodySize = placeholderOf(body); k.BodyUntil == 0 || new(Body).Decode(body) != nil {
 		k.BodyUntil, k.BodySize = 0, 0
 		r := k.Retention()
-		k.SetRetention(Retention{Ending: r.Ending, Flags: r.Flags & ExtraResult})
+		k.SetRetention(Retention{Ending: r.Ending, Flags: r.Flags & (ExtraResult | Emptied)})
 	}
 	if k != stored {
 		c.report("the result or the content of a completed task is missing or damaged", "keep the rest")
@@ -284,6 +286,9 @@ func (c *checker) kept(key, _ []byte) {
 	}
 	sizes := k.Sizes()
 	c.Census.Kept++
+	if k.Retention().Has(Emptied) {
+		c.Census.Emptied++
+	}
 	c.Census.KeptBodyBytes += sizes.Body
 	c.Census.ExtraBytes += sizes.Extra
 	c.Census.Bytes += sizes.Total

@@ -320,6 +320,9 @@ func (m *Meta) appendTagged(b []byte) []byte {
 	if m.Trimmed != nil {
 		b = appendExtension(b, metaTagTrimmed, m.Trimmed.append(value))
 	}
+	if m.Kept.Emptied != 0 {
+		b = appendExtension(b, metaTagEmptied, binary.AppendVarint(value, m.Kept.Emptied))
+	}
 	return append(b, m.Extensions...)
 }
 
@@ -416,6 +419,8 @@ func (m *Meta) readTagged(r *Reader) bool {
 			valid = m.Abandoned.read(&in)
 		case metaTagTrimmed:
 			m.Trimmed = readTrimmed(&in)
+		case metaTagEmptied:
+			m.Kept.Emptied = in.varint()
 		default:
 			m.Extensions = r.lastExtensions()
 			return true

@@ -5,7 +5,7 @@ import "encoding/binary"
 // Releases before feature.History kept only completed tasks, and only on request. All that is kept beyond that is *extra*: it is
 // evicted first, and counts towards no quota, so that it never costs an application an add.
 
-// RetentionFlags say which parts of a kept task are extra. The numbers are on disk.
+// RetentionFlags say which parts of a kept task are extra, and how it is counted. The numbers are on disk.
 type RetentionFlags uint8
 
 const (
@@ -19,6 +19,8 @@ const (
 	MayHaveArchive
 	// Unmeasured says that JournalSize and ArchiveSize have yet to be read. The partition knows neither when a task ends.
 	Unmeasured
+	// Emptied says that neither a body nor a result is left, and that KeptCounts.Emptied counts it. It needs feature.HistoryReach.
+	Emptied
 )
 
 // Retention is what feature.History adds to a kept task.
@@ -71,6 +73,15 @@ func (k *Kept) Sizes() KeptSizes {
 		s.Extra += k.ResultSize
 	}
 	return s
+}
+
+// LimitedBytes returns the task's share in KeptCounts.LimitedBytes. k may be nil.
+func (k *Kept) LimitedBytes() int64 {
+	if k == nil {
+		return 0
+	}
+	sizes := k.Sizes()
+	return sizes.Body + sizes.Extra
 }
 
 // ResultDue returns when the result has to be looked at in ResultIndex, or 0.

@@ -48,6 +48,7 @@ const (
 	metaTagStatsHour         Tag = 14
 	metaTagAbandoned         Tag = 15
 	metaTagTrimmed           Tag = 16
+	metaTagEmptied           Tag = 17
 )
 
 // The tags of a journal's head.

@@ -95,7 +95,8 @@ func printDescription(a *cli.App, d *v1.DescribeQueueResponse) error {
 	t.Field("Leased", text.Count(n.GetLeased()))
 	t.Field("Dead", text.Count(n.GetDead()))
 	if k := d.GetKept(); k != nil {
-		t.Field("Kept", fmt.Sprintf("%s, %s without results", text.Plural(k.GetTasks(), "ended task"), cli.BytesText(uint64(k.GetCompletedBytes()))))
+		tasks := text.Plural(k.GetTasks()-k.GetEmptied(), "ended task")
+		t.Field("Kept", fmt.Sprintf("%s, %s towards the size limit", tasks, cli.BytesText(uint64(k.GetCompletedBytes()))))
 	}
 	if k := d.GetKept(); k.GetCompleteSince() != nil {
 		t.Field("History", finding.ShortHistory(a.Now().Sub(k.GetCompleteSince().AsTime()), k.GetLimitedBy() == v1.KeptCounts_LIMIT_DISK_SPACE))

@@ -108,6 +108,8 @@ type descriptionView struct {
 type keptView struct {
 	Tasks          int64 `json:"tasks"`
 	CompletedBytes int64 `json:"completed_bytes"`
+	// Emptied counts the tasks of which only the outcome is left.
+	Emptied int64 `json:"emptied,omitempty"`
 	// These are set while tasks are missing that the retention would still keep.
 	CompleteSince *time.Time `json:"complete_since,omitempty"`
 	LimitedBy     string     `json:"limited_by,omitempty"`
@@ -168,7 +170,7 @@ func viewDescription(d *v1.DescribeQueueResponse) descriptionView {
 	}
 	v.Counts = new(viewCounts(d.GetCounts()))
 	if k := d.GetKept(); k != nil {
-		v.Kept = &keptView{Tasks: k.GetTasks(), CompletedBytes: k.GetCompletedBytes()}
+		v.Kept = &keptView{Tasks: k.GetTasks(), CompletedBytes: k.GetCompletedBytes(), Emptied: k.GetEmptied()}
 		if k.GetCompleteSince() != nil {
 			v.Kept.CompleteSince = new(k.GetCompleteSince().AsTime())
 			v.Kept.LimitedBy = strings.ToLower(strings.TrimPrefix(k.GetLimitedBy().String(), "LIMIT_"))

@@ -66,11 +66,27 @@ func TestDescribe_saysHowFarBackATrimmedHistoryIsComplete(t *testing.T) {
 		require.NoError(f, f.WhileUnloaded(f.Ctx, routing.Root("default", "q"), func() error { return nil }))
 		kept := f.Describe("q").GetKept()
 		require.Equal(f, v1.KeptCounts_LIMIT_KEEP_COMPLETED_BYTES, kept.GetLimitedBy())
+		require.Equal(f, []int64{5, 2}, []int64{kept.GetTasks(), kept.GetEmptied()})
 		require.WithinDuration(f, ends[1], kept.GetCompleteSince().AsTime(), time.Second)
 
 		time.Sleep(matchingtest.KeptFor - 7*time.Minute/2)
 		kept = f.Describe("q").GetKept()
 		require.Positive(f, kept.GetCompletedBytes())
+		require.Zero(f, kept.GetEmptied())
 		require.Nil(f, kept.GetCompleteSince(), "the removed tasks would have gone by now")
+	})
+}
+
+func TestUpdateQueue_aLowerLimitTrimsAPartitionThatIsNotLoaded(t *testing.T) {
+	matchingtest.WithEnds(t, matchingtest.Keeping(1), func(f *matchingtest.Fixture) {
+		for range 5 {
+			f.Add("q", matchingtest.Spec(strings.Repeat("x", 10_000)))
+			f.Complete("q", f.Next())
+		}
+		time.Sleep(time.Minute)
+		f.UnloadAll("q", 1)
+		f.Update("q", &v1.QueueConfig{KeepCompletedBytes: 25_000}, "keep_completed_bytes")
+		time.Sleep(time.Minute)
+		require.InDelta(f, 20_000, f.Describe("q").GetKept().GetCompletedBytes(), 1000)
 	})
 }

@@ -12,7 +12,7 @@ var (
 	pausedOf    = prometheus.NewDesc("switchyard_matching_queue_paused", "1 if a queue with tasks is paused; no series otherwise.", labels, nil)
 	lettersOf   = prometheus.NewDesc("switchyard_matching_queue_dead_letters", "1 if a queue with tasks has taken in dead letters, and workers have taken none of them for an hour and never another task; no series otherwise.", labels, nil)
 	keptOf      = prometheus.NewDesc("switchyard_matching_kept_tasks", "Ended tasks of a queue that have a result or are kept whole; no series if there are none.", labels, nil)
-	keptBytesOf = prometheus.NewDesc("switchyard_matching_kept_completed_bytes", "Size of the ended tasks that a queue keeps whole, without results; no series if it keeps nothing.", labels, nil)
+	keptBytesOf = prometheus.NewDesc("switchyard_matching_kept_completed_bytes", "Size of the ended tasks that a queue keeps, as far as keep_completed_bytes limits it; no series if it keeps nothing.", labels, nil)
 	leftOut     = prometheus.NewDesc("switchyard_matching_queues_summed", "Queues with tasks, or kept ones, that are summed up as "+OtherQueues+", because there are more than matching.metric_backlogs.", nil, nil)
 	countedAt   = prometheus.NewDesc("switchyard_matching_tasks_counted_timestamp_seconds", "When the tasks of all queues were last counted.", nil, nil)
 )

@@ -29,7 +29,7 @@ func Settings(q *v1.StoredQueue) partition.Settings {
 	s.KeepResult = cmp.Or(c.GetKeepResult().AsDuration(), s.KeepResult)
 	s.KeepResultSet = c.GetKeepResult().AsDuration() > 0
 	s.KeepCompletedSet = c.GetKeepCompleted() != nil
-	s.KeepBytes = cmp.Or(c.GetKeepCompletedBytes(), s.KeepBytes) / int64(max(q.GetWritePartitions(), 1))
+	s.KeepBytes = KeepBytes(q)
 	s.KeyLimits, s.Ordered, s.SkipDead = keyLimitsOf(c), c.GetOrdered(), c.GetSkipDead()
 	s.Fairness = fairnessOf(c)
 	s.Burst = c.GetRateBurst()
@@ -91,4 +91,9 @@ func keyLimitsOf(c *v1.QueueConfig) keygate.Limits {
 		}
 	}
 	return l
+}
+
+// KeepBytes returns each partition's share of a queue's keep_completed_bytes.
+func KeepBytes(q *v1.StoredQueue) int64 {
+	return cmp.Or(q.GetConfig().GetKeepCompletedBytes(), partition.DefaultSettings().KeepBytes) / int64(max(q.GetWritePartitions(), 1))
 }

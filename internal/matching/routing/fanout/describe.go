@@ -168,10 +168,14 @@ func mergeKept(a, b *v1.KeptCounts) *v1.KeptCounts {
 	if a.GetCompleteSince().AsTime().After(b.GetCompleteSince().AsTime()) {
 		shorter = a
 	}
-	return &v1.KeptCounts{
+	sum := &v1.KeptCounts{
 		Tasks: a.GetTasks() + b.GetTasks(), CompletedBytes: a.GetCompletedBytes() + b.GetCompletedBytes(),
 		CompleteSince: shorter.CompleteSince, LimitedBy: shorter.LimitedBy,
 	}
+	if emptied := a.GetEmptied() + b.GetEmptied(); emptied > 0 {
+		sum.Emptied = &emptied
+	}
+	return sum
 }
 
 // keepCompletedOf returns for how long a queue keeps its ended tasks.

@@ -63,7 +63,8 @@ func (s *Shrinker) ShrinkNow(ctx context.Context, db *pebble.DB, position uint64
 	return err
 }
 
-// mostlyDead reports whether a reader of a range passes half a table's size in deleted rows before it finds many live ones.
+// mostlyDead reports whether the range of a table has few live rows, or a reader passes half the table's size in deleted rows before
+// it finds many. A reader skips deleted ranges without counting them.
 func mostlyDead(ctx context.Context, db *pebble.DB, from, to []byte, size uint64) (bool, error) {
 	rows, err := db.NewIterWithContext(ctx, &pebble.IterOptions{LowerBound: from, UpperBound: to})
 	if err != nil {
@@ -77,5 +78,5 @@ func mostlyDead(ctx context.Context, db *pebble.DB, from, to []byte, size uint64
 	if err := cmp.Or(rows.Close(), ctx.Err()); err != nil {
 		return false, err
 	}
-	return read.BlockBytes >= size/2 && read.KeyBytes+read.ValueBytes > 4*live, nil
+	return live < sampleBytes || (read.BlockBytes >= size/2 && read.KeyBytes+read.ValueBytes > 4*live), nil
 }

@@ -12,7 +12,10 @@ import (
 
 func TestShrink_dropsADrainedBacklogAndLeavesALiveOne(t *testing.T) {
 	const rows, rowBytes = 400, 16 << 10
-	for _, deleted := range []int{rows / 20, rows} {
+	for _, c := range []struct {
+		deleted int
+		asRange bool
+	}{{rows / 20, false}, {rows, false}, {rows / 20, true}, {rows, true}} {
 		o := Options(1<<20, 16<<20)
 		o.FS = vfs.NewMem()
 		o.Logger = NoLog{}
@@ -26,15 +29,19 @@ func TestShrink_dropsADrainedBacklogAndLeavesALiveOne(t *testing.T) {
 			require.NoError(t, db.Set(key(i), value, pebble.NoSync))
 		}
 		require.NoError(t, db.Flush())
-		for i := range deleted {
-			require.NoError(t, db.Delete(key(i), pebble.NoSync))
+		if c.asRange {
+			require.NoError(t, db.DeleteRange(key(0), key(c.deleted), pebble.NoSync))
+		} else {
+			for i := range c.deleted {
+				require.NoError(t, db.Delete(key(i), pebble.NoSync))
+			}
 		}
 		var s Shrinker
 		for range 2 {
 			require.NoError(t, s.Shrink(t.Context(), db, 1, 1))
 		}
 		m := db.Metrics()
-		if deleted == rows {
+		if c.deleted == rows {
 			require.Less(t, m.Total().TablesSize, int64(rowBytes))
 		} else {
 			require.Zero(t, m.Compact.Count)
