@@ -45,7 +45,7 @@ func (c *Client) add(ctx context.Context, queue string, task *Task) (AddResult, 
 		return AddResult{}, err
 	}
 	if c.opts.codecs != nil {
-		encoded, err := c.encodeTask(ctx, *task, c.opts.codecs.Encode)
+		encoded, err := c.encodeTask(ctx, queue, *task, c.opts.codecs.Encode)
 		if err != nil {
 			return AddResult{}, err
 		}

@@ -12,7 +12,7 @@ func init() {
 	divert.Add = func(ctx context.Context, client any, queue string, task any, store divert.Store) (any, error) {
 		c := client.(*Client)
 		results, err := c.wrapAdd(func(ctx context.Context, queue string, tasks []Task) (results []AddResult, _ error) {
-			tasks, err := c.encodeTasks(ctx, tasks, c.opts.codecs.Encode)
+			tasks, err := c.encodeTasks(ctx, queue, tasks, c.opts.codecs.Encode)
 			if err != nil {
 				return nil, err
 			}

@@ -50,7 +50,7 @@ func (c *Client) addMany(ctx context.Context, queue string, tasks []Task) ([]Add
 			return nil, err
 		}
 	}
-	tasks, err = c.encodeTasks(ctx, tasks, c.opts.codecs.Encode)
+	tasks, err = c.encodeTasks(ctx, queue, tasks, c.opts.codecs.Encode)
 	if err != nil {
 		return nil, err
 	}

@@ -97,7 +97,7 @@ func (c *Client) AddSticky(ctx context.Context, queue, worker string, tasks ...T
 }
 
 func (c *Client) addSticky(ctx context.Context, queue, worker string, tasks []Task) ([]AddResult, error) {
-	tasks, err := c.encodeTasks(ctx, tasks, c.opts.codecs.Encode)
+	tasks, err := c.encodeTasks(ctx, queue, tasks, c.opts.codecs.Encode)
 	if err != nil {
 		return nil, err
 	}

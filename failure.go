@@ -94,6 +94,7 @@ const (
 	FailureInvalidStep      = api.ErrorInvalidStep
 	FailureValueUnavailable = api.ErrorValueUnavailable
 	FailureInvalidEnvelope  = api.ErrorInvalidEnvelope
+	FailureKeyDestroyed     = api.ErrorKeyDestroyed
 	FailurePanic            = "panic"
 )
 

@@ -146,7 +146,7 @@ func (s Schedules) PutOwned(ctx context.Context, owner, queue, name string, sche
 }
 
 func (s Schedules) put(ctx context.Context, queue, name, owner string, schedule *Schedule) (*ScheduleInfo, error) {
-	task, err := s.c.encodeTask(ctx, schedule.Task, s.c.opts.codecs.Encode)
+	task, err := s.c.encodeTask(ctx, queue, schedule.Task, s.c.opts.codecs.Encode)
 	if err != nil {
 		return nil, err
 	}

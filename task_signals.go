@@ -3,6 +3,7 @@ package switchyard
 import (
 	"context"
 
+	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/client/rpc"
 	"github.com/switchyard-dev/switchyard/internal/client/valuecodec"
@@ -50,8 +51,8 @@ func (c *Client) Answer(ctx context.Context, task TaskRef, address string, value
 // signal completes and sends a request that has a name or an address.
 func (c *Client) signal(ctx context.Context, feature string, task TaskRef, request *v1.SignalTaskRequest, value any) (Signaled, error) {
 	receiver := request.Name + request.Address
-	encoded, err := c.encodeSent(ctx, feature, "signal", receiver, value, func(ctx context.Context, v valuecodec.Value) (valuecodec.Value, error) {
-		return c.opts.codecs.EncodeSignal(ctx, task.ID, receiver, v)
+	encoded, err := c.encodeSent(ctx, feature, task, api.RoleSignal, receiver, value, func(ctx context.Context, v valuecodec.Value, info ValueInfo) (valuecodec.Value, error) {
+		return c.opts.codecs.EncodeSignal(ctx, receiver, v, info)
 	})
 	if err != nil {
 		return Signaled{}, err

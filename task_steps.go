@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/envelope"
@@ -23,7 +24,8 @@ import (
 func (c *Client) StepService() v1.StepServiceClient { return c.steps }
 
 // encodeSent encodes the value of a signal or a message.
-func (c *Client) encodeSent(ctx context.Context, feature, what, name string, value any, encode valuecodec.EncodeFunc) (_ Value, err error) {
+func (c *Client) encodeSent(ctx context.Context, feature string, task TaskRef, role api.ValueRole, name string, value any, encode valuecodec.EncodeFunc) (_ Value, err error) {
+	what := string(role)
 	encoded, ok := value.(Value)
 	if !ok {
 		if encoded, err = JSONValue(value); err != nil {
@@ -33,7 +35,7 @@ func (c *Client) encodeSent(ctx context.Context, feature, what, name string, val
 	if err := c.rpc.Require(ctx, feature, what+"s"); err != nil {
 		return Value{}, err
 	}
-	encoded, err = c.encodeValue(ctx, "the "+what, encoded, encode)
+	encoded, err = c.encodeFor(ctx, task, role, encoded, encode)
 	if err != nil {
 		return Value{}, err
 	}
@@ -69,7 +71,7 @@ func (c *Client) Send(ctx context.Context, task TaskRef, name string, value any)
 
 // SendWith is like Send, with options.
 func (c *Client) SendWith(ctx context.Context, task TaskRef, name string, value any, opts SendOptions) (Sent, error) {
-	encoded, err := c.encodeSent(ctx, rpc.FeatureMessages, "message", name, value, c.opts.codecs.Encode)
+	encoded, err := c.encodeSent(ctx, rpc.FeatureMessages, task, api.RoleMessage, name, value, c.opts.codecs.Encode)
 	if err != nil {
 		return Sent{}, err
 	}

@@ -21,15 +21,21 @@ func quote(s string) string { return fmt.Sprintf("%q", s) }
 // for as long as it or its result is kept. After that, the error is
 // ErrTaskNotFound.
 func (c *Client) Get(ctx context.Context, queue, id string, opts ...FindOption) (*TaskInfo, error) {
-	var info *TaskInfo
-	err := c.rpc.Do(ctx, "get task", id+" of queue "+quote(queue), func(ctx context.Context, _ bool) error {
-		response, err := c.rpc.Tasks.GetTask(ctx, &v1.GetTaskRequest{Namespace: c.opts.namespace, Queue: queue, Id: id, Key: keyOf(opts)})
-		if err == nil {
-			info = c.decodeInfo(ctx, taskInfoOf(response.GetTask()))
-		}
+	response, err := c.getTask(ctx, &v1.GetTaskRequest{Namespace: c.opts.namespace, Queue: queue, Id: id, Key: keyOf(opts)})
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := c.rpc.Bounded(ctx)
+	defer cancel()
+	return c.decodeInfo(ctx, taskInfoOf(response.GetTask())), nil
+}
+
+func (c *Client) getTask(ctx context.Context, request *v1.GetTaskRequest) (response *v1.GetTaskResponse, err error) {
+	err = c.rpc.Do(ctx, "get task", request.Id+" of queue "+quote(request.Queue), func(ctx context.Context, _ bool) (err error) {
+		response, err = c.rpc.Tasks.GetTask(ctx, request)
 		return err
 	})
-	return info, err
+	return response, err
 }
 
 // Cancel removes a task that has not been completed, whatever its state, and

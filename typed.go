@@ -58,7 +58,7 @@ func decodePayload[T any](codec Codec, job *Job) (T, error) {
 	if err := codec.Unmarshal(job.Payload, &value); err != nil {
 		if job.worker != nil && job.worker.client.opts.codecs != nil {
 			err = withoutValues[T](err)
-		} else if (jobView{job}).Enveloped() {
+		} else if _, isEnvelope := (jobView{job}).Envelope(); isEnvelope {
 			return value, errNoCodecs
 		}
 		err = taskerr.Typed(FailureInvalidPayload, fmt.Errorf("cannot decode the payload as %T: %w", value, err))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/client/valuecodec"
 )
@@ -27,12 +28,30 @@ type ValueCodec interface {
 	Decode(ctx context.Context, data []byte) ([]byte, error)
 }
 
+// A TaskValueCodec is a codec that learns which task a value belongs to, for
+// example to choose a key. A value can be read in other places, as a child's result
+// is by its parent, so Decode must find all that it needs in the data.
+//
+// To send a signal or a message, the client then looks up the task, which takes the
+// rights "read" and "payloads".
+type TaskValueCodec interface {
+	ValueCodec
+	// EncodeFor is called instead of Encode.
+	EncodeFor(ctx context.Context, data []byte, info ValueInfo) ([]byte, error)
+}
+
+// ValueInfo says which task a value belongs to, and what it is to that task.
+type ValueInfo = api.ValueInfo
+
 // The errors of value codecs, for comparisons with errors.Is.
 var (
 	// ErrValueUnavailable means that a codec, a key or a store is missing or has failed.
 	ErrValueUnavailable = valuecodec.ErrUnavailable
 	// ErrInvalidEnvelope means that a value is damaged, forged or refused. It makes a task dead.
 	ErrInvalidEnvelope = valuecodec.ErrInvalid
+	// ErrKeyDestroyed means that the key of a value is gone for good. It makes a task
+	// dead, and also matches ErrInvalidEnvelope.
+	ErrKeyDestroyed = valuecodec.ErrDestroyed
 )
 
 // WithValueCodecs passes all stored values through codecs, in this order. Plain
@@ -49,7 +68,7 @@ func WithValueCodecs(codecs ...ValueCodec) DialOption {
 // DecodeValue passes a stored value through the client's codecs. Only what comes
 // from the generated clients needs that.
 func (c *Client) DecodeValue(ctx context.Context, stored Value) (Value, error) {
-	return c.decodeValue(ctx, "a value", stored)
+	return c.decodeValue(ctx, "a value", stored, valuecodec.AnyRole)
 }
 
 func (v Value) forCodecs() valuecodec.Value {
@@ -58,18 +77,27 @@ func (v Value) forCodecs() valuecodec.Value {
 
 func fromCodecs(v valuecodec.Value) Value { return Value{v.Data, Format(v.Format)} }
 
-func (c *Client) decodeValue(ctx context.Context, what string, stored Value) (Value, error) {
-	v, err := c.opts.codecs.Read(ctx, what, stored.forCodecs())
+func (c *Client) decodeValue(ctx context.Context, what string, stored Value, role api.ValueRole) (Value, error) {
+	v, err := c.opts.codecs.Read(ctx, what, stored.forCodecs(), role)
 	return fromCodecs(v), err
 }
 
-func (c *Client) encodeValue(ctx context.Context, what string, v Value, encode valuecodec.EncodeFunc) (Value, error) {
-	stored, err := c.opts.codecs.Write(ctx, what, v.forCodecs(), encode)
+// encodeFor encodes a signal or a message for a task.
+func (c *Client) encodeFor(ctx context.Context, task TaskRef, role api.ValueRole, v Value, encode valuecodec.EncodeFunc) (Value, error) {
+	if v.IsZero() {
+		return v, nil
+	}
+	lookup := &v1.GetTaskRequest{Namespace: c.opts.namespace, Queue: task.Queue, Id: task.ID, Key: task.Key}
+	info, err := c.opts.codecs.Receiver(ctx, role, lookup, c.getTask)
+	if err != nil {
+		return Value{}, err
+	}
+	stored, err := c.opts.codecs.Write(ctx, "the "+string(role), v.forCodecs(), info, encode)
 	return fromCodecs(stored), err
 }
 
 // encodeTask returns a copy of a task with its payload in the stored form.
-func (c *Client) encodeTask(ctx context.Context, task Task, encode valuecodec.EncodeFunc) (Task, error) {
+func (c *Client) encodeTask(ctx context.Context, queue string, task Task, encode valuecodec.EncodeFunc) (Task, error) {
 	if c.opts.codecs == nil {
 		return task, nil
 	}
@@ -77,7 +105,10 @@ func (c *Client) encodeTask(ctx context.Context, task Task, encode valuecodec.En
 	if !task.JSON || !payload.valid() { // The server, too, ignores a wrong mark.
 		payload.Format = FormatBytes
 	}
-	stored, err := encode(ctx, payload.forCodecs())
+	stored, err := encode(ctx, payload.forCodecs(), ValueInfo{
+		Role: api.RolePayload, Namespace: c.opts.namespace, Queue: queue,
+		ID: task.ID, Kind: task.Kind, Key: task.Key, FairnessKey: task.FairnessKey, Headers: task.Headers,
+	})
 	if err != nil {
 		return Task{}, valuecodec.Failure("encode", "the payload", err)
 	}
@@ -87,13 +118,13 @@ func (c *Client) encodeTask(ctx context.Context, task Task, encode valuecodec.En
 }
 
 // encodeTasks is encodeTask for all tasks of a call, before any is sent.
-func (c *Client) encodeTasks(ctx context.Context, tasks []Task, encode valuecodec.EncodeFunc) (encoded []Task, err error) {
+func (c *Client) encodeTasks(ctx context.Context, queue string, tasks []Task, encode valuecodec.EncodeFunc) (encoded []Task, err error) {
 	if c.opts.codecs == nil {
 		return tasks, nil
 	}
 	encoded = make([]Task, len(tasks))
 	for i, task := range tasks {
-		encoded[i], err = c.encodeTask(ctx, task, encode)
+		encoded[i], err = c.encodeTask(ctx, queue, task, encode)
 		if err != nil {
 			return nil, err
 		}
@@ -106,18 +137,18 @@ func (c *Client) decodeInfo(ctx context.Context, t *TaskInfo) *TaskInfo {
 	if c.opts.codecs == nil || t == nil {
 		return t
 	}
-	decode := func(what string, stored Value) Value {
-		v, err := c.decodeValue(ctx, what+" of task "+t.ID, stored)
+	decode := func(role api.ValueRole, stored Value) Value {
+		v, err := c.decodeValue(ctx, "the "+string(role)+" of task "+t.ID, stored, role)
 		t.ValueErr = cmp.Or(t.ValueErr, err)
 		return v
 	}
 	if len(t.Payload) > 0 {
-		payload := decode("the payload", Value{t.Payload, t.Format})
+		payload := decode(api.RolePayload, Value{t.Payload, t.Format})
 		t.Payload = payload.Data
 		t.Format = payload.Format
 	}
-	t.Result = decode("the result", t.Result)
-	t.Checkpoint = decode("the checkpoint", t.Checkpoint)
+	t.Result = decode(api.RoleResult, t.Result)
+	t.Checkpoint = decode(api.RoleCheckpoint, t.Checkpoint)
 	return t
 }
 
@@ -138,7 +169,7 @@ func (c *Client) decodeSchedule(ctx context.Context, s *ScheduleInfo) *ScheduleI
 	if s.Task.JSON {
 		payload.Format = FormatJSON
 	}
-	payload, s.ValueErr = c.decodeValue(ctx, "the payload of schedule "+quote(s.Name), payload)
+	payload, s.ValueErr = c.decodeValue(ctx, "the payload of schedule "+quote(s.Name), payload, api.RolePayload)
 	s.Task.Payload = payload.Data
 	s.Task.JSON = payload.Format == FormatJSON
 	return s

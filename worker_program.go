@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 	"github.com/switchyard-dev/switchyard/internal/client/valuecodec"
@@ -78,7 +79,7 @@ func (program) RetryPolicy(policy any) *v1.RetryPolicy { return policy.(*RetryPo
 
 func (p program) AddChildren(ctx context.Context, queue string, tasks any, encode valuecodec.EncodeFunc, add func([]*v1.TaskSpec) ([]string, error)) error {
 	_, err := p.client.wrapAdd(func(ctx context.Context, _ string, tasks []Task) (_ []AddResult, err error) {
-		tasks, err = p.client.encodeTasks(ctx, tasks, encode)
+		tasks, err = p.client.encodeTasks(ctx, queue, tasks, encode)
 		if err != nil {
 			return nil, err
 		}
@@ -128,16 +129,20 @@ func (v jobView) MaxAttempts() int    { return v.job.MaxAttempts }
 func (v jobView) LastAttempt() bool   { return v.job.LastAttempt() }
 func (v jobView) Restart()            { v.job.Attempt = 1 }
 
-func (v jobView) Enveloped() bool {
-	_, isEnvelope := envelope.Parse(v.job.Payload)
-	return isEnvelope && v.job.Format != FormatText
+func (v jobView) Headers() map[string]string { return v.job.Headers }
+
+func (v jobView) Envelope() (envelope.Envelope, bool) {
+	if v.job.Format == FormatText {
+		return envelope.Envelope{}, false
+	}
+	return envelope.Parse(v.job.Payload)
 }
 
 func (v jobView) DecodePayload(ctx context.Context) error {
 	j := v.job
 	payload := BytesValue(j.Payload) // An empty payload is still a value, which a codec may refuse.
 	payload.Format = j.Format
-	payload, err := j.worker.client.decodeValue(ctx, "the payload", payload)
+	payload, err := j.worker.client.decodeValue(ctx, "the payload", payload, api.RolePayload)
 	if err == nil {
 		j.Payload = payload.Data
 		j.Format = payload.Format

@@ -19,6 +19,8 @@ const (
 	ErrorValueUnavailable = "ValueUnavailable"
 	// ErrorInvalidEnvelope says that an encoded value is damaged or forged, or that a plain one is refused.
 	ErrorInvalidEnvelope = "InvalidEnvelope"
+	// ErrorKeyDestroyed says that the key of a value was destroyed.
+	ErrorKeyDestroyed = "KeyDestroyed"
 	// ErrorCancelled and ErrorExpired are the failures of a child that was removed, or that no worker has started in time.
 	ErrorCancelled = "Cancelled"
 	ErrorExpired   = "Expired"

@@ -24,8 +24,21 @@ const (
 type key struct {
 	// header is the length of the ID, and the ID.
 	header    []byte
+	secret    []byte
 	cipher    cipher.AEAD
 	digestKey []byte
+}
+
+func (k *key) id() string { return string(k.header[1:]) }
+
+// findKey returns the key with an ID, or nil. An empty ID stands for the first.
+func findKey(keys []*key, id string) *key {
+	for _, k := range keys {
+		if id == "" || k.id() == id {
+			return k
+		}
+	}
+	return nil
 }
 
 // parseKeys never quotes its input in an error, since any part of it may be a secret.
@@ -75,15 +88,19 @@ func parseKey(entry string) (*key, error) {
 	if err != nil || len(secret) != keyBytes {
 		return nil, fmt.Errorf(`must be %d bytes in base64, as "openssl rand -base64 %[1]d" prints them`, keyBytes)
 	}
-	block, err := aes.NewCipher(mac(secret, []byte("switchyard encryption")))
+	gcm, err := newCipher(mac(secret, []byte("switchyard encryption")))
 	if err != nil {
 		return nil, err
 	}
-	gcm, err := cipher.NewGCMWithRandomNonce(block)
+	return &key{header: append([]byte{byte(len(id))}, id...), secret: secret, cipher: gcm, digestKey: mac(secret, []byte("switchyard digest"))}, nil
+}
+
+func newCipher(key []byte) (cipher.AEAD, error) {
+	block, err := aes.NewCipher(key)
 	if err != nil {
 		return nil, err
 	}
-	return &key{header: append([]byte{byte(len(id))}, id...), cipher: gcm, digestKey: mac(secret, []byte("switchyard digest"))}, nil
+	return cipher.NewGCMWithRandomNonce(block)
 }
 
 func mac(key, data []byte) []byte {

@@ -1,6 +1,7 @@
 package values_test
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 	"github.com/switchyard-dev/switchyard/internal/client/valuecodec"
@@ -29,9 +31,10 @@ func encryption(t *testing.T, keys string) switchyard.ValueCodec {
 
 func TestCodecs_agreeWithTheSharedVectors(t *testing.T) {
 	var vectors struct {
-		Keys   string
-		Store  map[string][]byte
-		Signal struct {
+		Keys    string
+		Tenants map[string]string
+		Store   map[string][]byte
+		Signal  struct {
 			Task, Name, JSON string
 			Digests          []string
 		}
@@ -51,13 +54,17 @@ func TestCodecs_agreeWithTheSharedVectors(t *testing.T) {
 	for name, data := range vectors.Store {
 		require.NoError(t, store.Put(t.Context(), name, data))
 	}
-	chain := valuecodec.Chain{encryption(t, vectors.Keys), values.Offload(store, values.OffloadOptions{})}
+	tenants := &values.Tenants{Keys: func(_ context.Context, tenant string) (string, error) { return vectors.Tenants[tenant], nil }}
+	codec, err := values.Encryption(vectors.Keys, values.EncryptionOptions{Tenants: tenants})
+	require.NoError(t, err)
+	chain := valuecodec.Chain{codec, values.Offload(store, values.OffloadOptions{})}
 	const asJSON = v1.PayloadFormat_PAYLOAD_FORMAT_JSON
 	for _, v := range vectors.Values {
-		got, err := chain.Decode(t.Context(), valuecodec.Value{Data: v.Stored, Format: asJSON})
+		got, err := chain.Decode(t.Context(), valuecodec.Value{Data: v.Stored, Format: asJSON}, api.RolePayload)
 		if v.Error != "" {
 			require.Error(t, err, v.Name)
-			require.Equal(t, v.Error == switchyard.FailureInvalidEnvelope, errors.Is(err, switchyard.ErrInvalidEnvelope), v.Name)
+			require.Equal(t, v.Error != switchyard.FailureValueUnavailable, errors.Is(err, switchyard.ErrInvalidEnvelope), v.Name)
+			require.Equal(t, v.Error == switchyard.FailureKeyDestroyed, errors.Is(err, switchyard.ErrKeyDestroyed), v.Name)
 			continue
 		}
 		require.NoError(t, err, v.Name)
@@ -66,7 +73,7 @@ func TestCodecs_agreeWithTheSharedVectors(t *testing.T) {
 	}
 
 	s := vectors.Signal
-	stored, err := chain.EncodeSignal(t.Context(), strings.ToUpper(s.Task), s.Name, valuecodec.Value{Data: []byte(" " + s.JSON), Format: asJSON})
+	stored, err := chain.EncodeSignal(t.Context(), s.Name, valuecodec.Value{Data: []byte(" " + s.JSON), Format: asJSON}, api.ValueInfo{Role: api.RoleSignal, ID: strings.ToUpper(s.Task)})
 	require.NoError(t, err)
 	e, _ := envelope.Parse(stored.Data)
 	require.Equal(t, s.Digests, e.Digests)

@@ -4472,8 +4472,10 @@ type Task struct {
 	// About 160 bytes of its headers as NAME=VALUE, without those of Switchyard and of tracing. It may have
 	// control characters. It needs the right "payloads".
 	HeaderExcerpt *string `protobuf:"bytes,68,opt,name=header_excerpt,json=headerExcerpt,proto3,oneof" json:"header_excerpt,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Its payload and headers are left out, because the caller lacks the right "payloads".
+	ContentWithheld *bool `protobuf:"varint,69,opt,name=content_withheld,json=contentWithheld,proto3,oneof" json:"content_withheld,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
@@ -4980,6 +4982,13 @@ func (x *Task) GetHeaderExcerpt() string {
 		return *x.HeaderExcerpt
 	}
 	return ""
+}
+
+func (x *Task) GetContentWithheld() bool {
+	if x != nil && x.ContentWithheld != nil {
+		return *x.ContentWithheld
+	}
+	return false
 }
 
 // SearchMatch is the first place in a task that has a text.
@@ -7976,7 +7985,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x0eOUTCOME_FAILED\x10\x02\x12\x19\n" +
 	"\x15OUTCOME_LEASE_EXPIRED\x10\x03\x12\x15\n" +
 	"\x11OUTCOME_COMPLETED\x10\x04\x12\x15\n" +
-	"\x11OUTCOME_CANCELLED\x10\x05\"\xf9\x1b\n" +
+	"\x11OUTCOME_CANCELLED\x10\x05\"\xbe\x1c\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -8064,7 +8073,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"text_match\x18B \x01(\v2\x1a.switchyard.v1.SearchMatchH\x10R\ttextMatch\x88\x01\x01\x12@\n" +
 	"\verror_match\x18C \x01(\v2\x1a.switchyard.v1.SearchMatchH\x11R\n" +
 	"errorMatch\x88\x01\x01\x12*\n" +
-	"\x0eheader_excerpt\x18D \x01(\tH\x12R\rheaderExcerpt\x88\x01\x01\x1a:\n" +
+	"\x0eheader_excerpt\x18D \x01(\tH\x12R\rheaderExcerpt\x88\x01\x01\x12.\n" +
+	"\x10content_withheld\x18E \x01(\bH\x13R\x0fcontentWithheld\x88\x01\x01\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
@@ -8087,7 +8097,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\v_total_timeB\r\n" +
 	"\v_text_matchB\x0e\n" +
 	"\f_error_matchB\x11\n" +
-	"\x0f_header_excerpt\"Q\n" +
+	"\x0f_header_excerptB\x13\n" +
+	"\x11_content_withheld\"Q\n" +
 	"\vSearchMatch\x12\x14\n" +
 	"\x05place\x18\x01 \x01(\tR\x05place\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +

@@ -12,8 +12,9 @@ import (
 
 // The names of the built-in codecs.
 const (
-	Encryption = "aes-gcm"
-	Offload    = "offload"
+	Encryption  = "aes-gcm"
+	Encryption2 = "aes-gcm-2"
+	Offload     = "offload"
 )
 
 // OffloadAdvice ends the errors of values that are too large.
@@ -32,7 +33,9 @@ type Envelope struct {
 	// Codecs are in the order in which they were applied.
 	Codecs  []string
 	Digests []string
-	base64  []byte
+	// Tenant repeats that of the Header, which later codecs can hide.
+	Tenant string
+	base64 []byte
 }
 
 // Data returns the output of the last codec.
@@ -40,9 +43,14 @@ func (e Envelope) Data() ([]byte, error) { return base64.StdEncoding.AppendDecod
 
 // Marshal returns the stored form of the output of some codecs, whose names must be valid.
 func Marshal(codecs []string, data []byte, digests []string) []byte {
+	return Envelope{Codecs: codecs, Digests: digests}.Marshal(data)
+}
+
+// Marshal returns the stored form of the envelope with some data.
+func (e Envelope) Marshal(data []byte) []byte {
 	out := make([]byte, 0, base64.StdEncoding.EncodedLen(len(data))+64)
 	out = append(out, `["`+marker+`",{"codecs":[`...)
-	for i, name := range codecs {
+	for i, name := range e.Codecs {
 		if i > 0 {
 			out = append(out, ',')
 		}
@@ -51,8 +59,13 @@ func Marshal(codecs []string, data []byte, digests []string) []byte {
 	out = append(out, `],"data":"`...)
 	out = base64.StdEncoding.AppendEncode(out, data)
 	out = append(out, '"')
-	if len(digests) > 0 {
-		list, _ := json.Marshal(digests) // Strings always have an encoding.
+	if e.Tenant != "" {
+		tenant, _ := json.Marshal(e.Tenant)
+		out = append(out, `,"tenant":`...)
+		out = append(out, tenant...)
+	}
+	if len(e.Digests) > 0 {
+		list, _ := json.Marshal(e.Digests) // Strings always have an encoding.
 		out = append(out, `,"digests":`...)
 		out = append(out, list...)
 	}
@@ -82,8 +95,8 @@ func Resembles(value []byte) bool {
 
 // Parse reports whether a value is an envelope, and returns it.
 func Parse(value []byte) (Envelope, bool) {
-	if data, ok := cutEncrypted(value); ok {
-		return Envelope{Codecs: []string{Encryption}, base64: data}, true
+	if name, tenant, data, ok := cutEncrypted(value); ok {
+		return Envelope{Codecs: []string{name}, Tenant: string(tenant), base64: data}, true
 	}
 	// This comes before the variable, which costs an allocation. A search asks about every payload.
 	if !Resembles(value) {
@@ -100,7 +113,8 @@ func Parse(value []byte) (Envelope, bool) {
 		return Envelope{}, false
 	}
 	digests, _ := stringList(fields["digests"])
-	return Envelope{Codecs: codecs, Digests: digests, base64: []byte(data)}, true
+	tenant, _ := fields["tenant"].(string)
+	return Envelope{Codecs: codecs, Digests: digests, Tenant: tenant, base64: []byte(data)}, true
 }
 
 // Is reports whether a value is an envelope.
@@ -121,14 +135,23 @@ func stringList(value any) (list []string, ok bool) {
 	return list, ok
 }
 
-// cutEncrypted returns the data of the most common envelope, many times faster than package json would.
-func cutEncrypted(value []byte) (data []byte, ok bool) {
-	data, ok = bytes.CutPrefix(value, []byte(`["`+marker+`",{"codecs":["`+Encryption+`"],"data":"`))
+// cutEncrypted returns the parts of the most common envelopes, many times faster than package json would.
+func cutEncrypted(value []byte) (name string, tenant, data []byte, ok bool) {
+	const before, after = `["` + marker + `",{"codecs":["`, `"],"data":"`
+	name = Encryption
+	data, ok = bytes.CutPrefix(value, []byte(before+Encryption+after))
 	if !ok {
-		return nil, false
+		name = Encryption2
+		data, ok = bytes.CutPrefix(value, []byte(before+Encryption2+after))
+	}
+	if !ok {
+		return "", nil, nil, false
 	}
 	data, ok = bytes.CutSuffix(data, []byte(`"}]`))
-	return data, ok && needsNoEscapes(data)
+	if name == Encryption2 {
+		data, tenant, _ = bytes.Cut(data, []byte(`","tenant":"`))
+	}
+	return name, tenant, data, ok && needsNoEscapes(data) && needsNoEscapes(tenant)
 }
 
 // needsNoEscapes reports whether text is ASCII from '+' on, without a backslash. Base64 is.
@@ -149,7 +172,7 @@ func needsNoEscapes(text []byte) bool {
 
 // ValidJSON is json.Valid, but faster for encrypted values.
 func ValidJSON(value []byte) bool {
-	_, ok := cutEncrypted(value)
+	_, _, _, ok := cutEncrypted(value)
 	return ok || json.Valid(value)
 }
 

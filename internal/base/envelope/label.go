@@ -20,11 +20,16 @@ func Label(value []byte) string {
 	var parts []string
 	for i, name := range e.Codecs {
 		id, hasID := KeyID(data)
+		header, _, hasHeader := CutHeader(data)
 		isLast := i == len(e.Codecs)-1 // Only the last codec's output can be seen.
 		switch {
+		case name == Encryption2 && e.Tenant != "":
+			parts = append(parts, fmt.Sprintf("encrypted for tenant %.64q", e.Tenant))
+		case name == Encryption2 && isLast && hasHeader:
+			parts = append(parts, fmt.Sprintf("encrypted with key %q", header.KeyID))
 		case name == Encryption && isLast && hasID:
 			parts = append(parts, fmt.Sprintf("encrypted with key %.64q", id))
-		case name == Encryption:
+		case IsEncryption(name):
 			parts = append(parts, "encrypted")
 		case name == Offload && isLast:
 			parts = append(parts, fmt.Sprintf("offloaded as %.64q", data))

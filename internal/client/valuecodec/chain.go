@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 )
@@ -20,6 +21,14 @@ type Codec interface {
 
 // ErrInvalid marks the errors that another try would repeat.
 var ErrInvalid = errors.New("the value is invalid")
+
+// ErrDestroyed marks the errors of a key that is gone for good. It is also an ErrInvalid.
+var ErrDestroyed error = destroyedError{}
+
+type destroyedError struct{}
+
+func (destroyedError) Error() string { return "the key was destroyed" }
+func (destroyedError) Unwrap() error { return ErrInvalid }
 
 // Value is data in a format.
 type Value struct {
@@ -46,7 +55,7 @@ func (c Chain) Check() error {
 			return fmt.Errorf("the name of the value codec %q must be 1 to 64 letters, digits, dots, hyphens and underscores", codec.Name())
 		case c[:i].named(codec.Name()) != nil:
 			return fmt.Errorf("two value codecs have the name %q", codec.Name())
-		case codec.Name() == envelope.Encryption && c[:i].named(envelope.Offload) != nil:
+		case envelope.IsEncryption(codec.Name()) && c[:i].named(envelope.Offload) != nil:
 			return errors.New("encryption must come before offloading, or the store would get plain values")
 		}
 	}
@@ -62,32 +71,65 @@ func (c Chain) named(name string) Codec {
 	return nil
 }
 
-// Encode returns the stored form of a value.
-func (c Chain) Encode(ctx context.Context, v Value) (Value, error) { return c.encode(ctx, v, nil) }
-
-func (c Chain) encode(ctx context.Context, v Value, digests []string) (Value, error) {
-	data := frame(v)
-	applied := make([]string, 0, envelope.MaxCodecs)
+// reader returns the codec that decodes what is stored under a name, or nil.
+func (c Chain) reader(name string) Codec {
+	if codec := c.named(name); codec != nil {
+		return codec
+	}
 	for _, codec := range c {
-		encoded, err := call(ctx, codec.Encode, data)
+		if other := otherVersion(codec); other.Name() == name {
+			return other
+		}
+	}
+	return nil
+}
+
+// otherVersion returns the version that the built-in encryption reads but does not write. Any other codec has only one.
+func otherVersion(codec Codec) Codec {
+	if builtIn, ok := codec.(interface{ OtherVersion() Codec }); ok {
+		return builtIn.OtherVersion()
+	}
+	return codec
+}
+
+// Encode returns the stored form of a value.
+func (c Chain) Encode(ctx context.Context, v Value, info api.ValueInfo) (Value, error) {
+	return c.encode(ctx, v, info, nil)
+}
+
+func (c Chain) encode(ctx context.Context, v Value, info api.ValueInfo, digests []string) (Value, error) {
+	data := frame(v)
+	e := envelope.Envelope{Codecs: make([]string, 0, envelope.MaxCodecs), Digests: digests}
+	for _, codec := range c {
+		encoded, err := call(func() ([]byte, error) {
+			if forTask, ok := codec.(taskCodec); ok {
+				return forTask.EncodeFor(ctx, data, info)
+			}
+			return codec.Encode(ctx, data)
+		})
 		if err != nil {
 			return Value{}, fmt.Errorf("codec %s: %w", codec.Name(), err)
 		}
-		if encoded != nil {
-			data = encoded
-			applied = append(applied, codec.Name())
+		if encoded == nil {
+			continue
+		}
+		data = encoded
+		e.Codecs = append(e.Codecs, codec.Name())
+		if codec.Name() == envelope.Encryption2 {
+			header, _, _ := envelope.CutHeader(data)
+			e.Tenant = header.Tenant
 		}
 	}
-	if len(applied) == 0 && !envelope.Resembles(v.Data) {
+	if len(e.Codecs) == 0 && !envelope.Resembles(v.Data) {
 		return v, nil
 	}
-	return Value{envelope.Marshal(applied, data, digests), v1.PayloadFormat_PAYLOAD_FORMAT_JSON}, nil
+	return Value{e.Marshal(data), v1.PayloadFormat_PAYLOAD_FORMAT_JSON}, nil
 }
 
 func frame(v Value) []byte { return slices.Concat([]byte{formatBytes[v.Format]}, v.Data) }
 
 // Decode returns the value that a stored one stands for.
-func (c Chain) Decode(ctx context.Context, stored Value) (Value, error) {
+func (c Chain) Decode(ctx context.Context, stored Value, role api.ValueRole) (Value, error) {
 	e, isEnvelope := envelope.Parse(stored.Data)
 	if !isEnvelope || stored.Format == v1.PayloadFormat_PAYLOAD_FORMAT_TEXT {
 		return stored, c.accepts(nil)
@@ -100,7 +142,12 @@ func (c Chain) Decode(ctx context.Context, stored Value) (Value, error) {
 		return Value{}, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	for _, name := range slices.Backward(e.Codecs) {
-		data, err = call(ctx, c.named(name).Decode, data)
+		if name == envelope.Encryption2 {
+			if err := checkHeader(data, role, e); err != nil {
+				return Value{}, err
+			}
+		}
+		data, err = call(func() ([]byte, error) { return c.reader(name).Decode(ctx, data) })
 		if err != nil {
 			return Value{}, fmt.Errorf("codec %s: %w", name, err)
 		}
@@ -114,13 +161,13 @@ func (c Chain) Decode(ctx context.Context, stored Value) (Value, error) {
 // accepts returns why the chain does not decode a value to which these codecs were applied.
 func (c Chain) accepts(applied []string) error {
 	for _, name := range applied {
-		if c.named(name) == nil {
+		if c.reader(name) == nil {
 			return fmt.Errorf("it needs the value codec %.64q, which this client does not have", name)
 		}
 	}
 	for _, codec := range c {
 		optional, ok := codec.(interface{ Required() bool })
-		if ok && optional.Required() && !slices.Contains(applied, codec.Name()) {
+		if ok && optional.Required() && !slices.Contains(applied, codec.Name()) && !slices.Contains(applied, otherVersion(codec).Name()) {
 			return fmt.Errorf("%w: this client refuses plain values, and it has not passed the codec %s", ErrInvalid, codec.Name())
 		}
 	}
@@ -128,11 +175,11 @@ func (c Chain) accepts(applied []string) error {
 }
 
 // call keeps a panic in a user's codec or store from ending the worker.
-func call(ctx context.Context, f func(context.Context, []byte) ([]byte, error), data []byte) (_ []byte, err error) {
+func call(f func() ([]byte, error)) (_ []byte, err error) {
 	defer func() {
 		if value := recover(); value != nil {
 			err = fmt.Errorf("panic: %v", value)
 		}
 	}()
-	return f(ctx, data)
+	return f()
 }

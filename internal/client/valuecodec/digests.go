@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
@@ -24,12 +25,12 @@ func (c Chain) digests(data []byte) []string {
 
 // EncodeSignal is Encode with digests, by which the server recognises a repeated signal. They cover the task and the name, so that
 // they do not show which tasks have got equal values.
-func (c Chain) EncodeSignal(ctx context.Context, taskID, name string, v Value) (Value, error) {
+func (c Chain) EncodeSignal(ctx context.Context, name string, v Value, info api.ValueInfo) (Value, error) {
 	var compact bytes.Buffer
 	if v.Format == v1.PayloadFormat_PAYLOAD_FORMAT_JSON && json.Compact(&compact, v.Data) == nil {
 		v.Data = compact.Bytes()
 	}
-	return c.encode(ctx, v, c.digests(fmt.Appendf(nil, "signal\n%s\n%s\n%s", strings.ToLower(taskID), name, frame(v))))
+	return c.encode(ctx, v, info, c.digests(fmt.Appendf(nil, "signal\n%s\n%s\n%s", strings.ToLower(info.ID), name, frame(v))))
 }
 
 // keyTags returns what the digests of children start with under each key.

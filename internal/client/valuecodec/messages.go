@@ -3,6 +3,7 @@ package valuecodec
 import (
 	"context"
 
+	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
@@ -15,12 +16,12 @@ func FromProto(p *v1.Value) (Value, bool) {
 func (v Value) Proto() *v1.Value { return &v1.Value{Payload: v.Data, PayloadFormat: &v.Format} }
 
 // DecodeProto decodes a value in place, if there is one. After an error it is unchanged.
-func (c Chain) DecodeProto(ctx context.Context, p *v1.Value) error {
+func (c Chain) DecodeProto(ctx context.Context, p *v1.Value, role api.ValueRole) error {
 	stored, present := FromProto(p)
 	if !present || len(c) == 0 {
 		return nil
 	}
-	v, err := c.Decode(ctx, stored)
+	v, err := c.Decode(ctx, stored, role)
 	if err != nil {
 		return err
 	}

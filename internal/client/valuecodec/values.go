@@ -47,6 +47,9 @@ func FormatName(f v1.PayloadFormat) string {
 
 // Failure gives an error of the codecs its type.
 func Failure(verb, what string, err error) error {
+	if errors.Is(err, ErrDestroyed) {
+		return taskerr.NotRetryable(taskerr.Typed(api.ErrorKeyDestroyed, fmt.Errorf("cannot %s %s: %w", verb, what, err)))
+	}
 	if errors.Is(err, ErrInvalid) {
 		return taskerr.NotRetryable(taskerr.Typed(api.ErrorInvalidEnvelope, fmt.Errorf("cannot %s %s: %w", verb, what, err)))
 	}
@@ -54,11 +57,11 @@ func Failure(verb, what string, err error) error {
 }
 
 // Read is Decode for a value that may be absent. Its error is a Failure that names the value as what.
-func (c Chain) Read(ctx context.Context, what string, stored Value) (Value, error) {
+func (c Chain) Read(ctx context.Context, what string, stored Value, role api.ValueRole) (Value, error) {
 	if c == nil || stored.IsZero() {
 		return stored, nil
 	}
-	v, err := c.Decode(ctx, stored)
+	v, err := c.Decode(ctx, stored, role)
 	if err != nil {
 		return Value{}, Failure("decode", what, err)
 	}
@@ -66,10 +69,10 @@ func (c Chain) Read(ctx context.Context, what string, stored Value) (Value, erro
 }
 
 // EncodeFunc is Chain.Encode, or something that repeats it.
-type EncodeFunc func(context.Context, Value) (Value, error)
+type EncodeFunc func(context.Context, Value, api.ValueInfo) (Value, error)
 
 // Write is the reverse of Read. It also checks the value's format, which the server cannot do inside an envelope.
-func (c Chain) Write(ctx context.Context, what string, v Value, encode EncodeFunc) (Value, error) {
+func (c Chain) Write(ctx context.Context, what string, v Value, info api.ValueInfo, encode EncodeFunc) (Value, error) {
 	if c == nil || v.IsZero() {
 		return v, nil
 	}
@@ -77,7 +80,7 @@ func (c Chain) Write(ctx context.Context, what string, v Value, encode EncodeFun
 		invalid := fmt.Errorf("%s is not valid in the format %s", what, FormatName(v.Format))
 		return Value{}, taskerr.NotRetryable(taskerr.Typed(api.ErrorInvalidResult, invalid))
 	}
-	stored, err := encode(ctx, v)
+	stored, err := encode(ctx, v, info)
 	if err != nil {
 		return Value{}, Failure("encode", what, err)
 	}

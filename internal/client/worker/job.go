@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/envelope"
@@ -53,6 +54,8 @@ type Job struct {
 type jobExtras struct {
 	result, checkpoint valuecodec.Value
 	after              []*v1.TaskRef
+	// tenant is the one whose key encrypted the payload.
+	tenant string
 	// payloadErr says why a failure handler runs without its payload.
 	payloadErr error
 	// run is set for a turn of a batch handler, which waits for a slot like a job.
@@ -172,7 +175,7 @@ func (s *source) storeCheckpoint(ctx context.Context, job *Job, checkpoint value
 			return err
 		}
 	}
-	checkpoint, err := c.Codecs.Write(ctx, "the checkpoint", checkpoint, s.worker.encodeWithRetries)
+	checkpoint, err := c.Codecs.Write(ctx, "the checkpoint", checkpoint, job.valueInfo(api.RoleCheckpoint), s.worker.encodeWithRetries)
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 	"github.com/switchyard-dev/switchyard/internal/client/valuecodec"
 	"github.com/switchyard-dev/switchyard/internal/client/wire"
 )
@@ -33,6 +34,7 @@ type View interface {
 	Kind() string
 	Key() string
 	FairnessKey() string
+	Headers() map[string]string
 	LastError() string
 	Attempt() int
 	MaxAttempts() int
@@ -40,8 +42,8 @@ type View interface {
 	// Restart makes this attempt the first.
 	Restart()
 
-	// Enveloped reports whether the payload was encoded by value codecs, and DecodePayload passes it through those of the client.
-	Enveloped() bool
+	// Envelope reports whether the payload was encoded by value codecs, and DecodePayload passes it through those of the client.
+	Envelope() (envelope.Envelope, bool)
 	DecodePayload(ctx context.Context) error
 	// Mourns returns the type of the error of the task whose failure the job handles, if it is a failure handler.
 	Mourns() (errorType string, ok bool)

@@ -112,7 +112,7 @@ func (w *Worker) handleInTime(ctx context.Context, job *Job) error {
 
 // checkResult encodes the result. It turns one that cannot be stored into an error, or drops it if the server stores none.
 func (w *Worker) checkResult(ctx context.Context, job *Job) error {
-	result, err := w.client.Codecs.Write(ctx, "the result", job.Result(), w.encodeWithRetries)
+	result, err := w.client.Codecs.Write(ctx, "the result", job.Result(), job.valueInfo(api.RoleResult), w.encodeWithRetries)
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/envelope"
@@ -312,8 +313,9 @@ func (r *recorder) Describe(err error) (*v1.TaskError, bool) {
 
 func (r *recorder) AddChildren(ctx context.Context, queue string, tasks any, add func([]*v1.TaskSpec) ([]string, error)) error {
 	// The codecs go on for as long as the attempt does.
-	encode := func(_ context.Context, v valuecodec.Value) (valuecodec.Value, error) {
-		return r.worker.encodeWithRetries(r.ctx, v)
+	encode := func(_ context.Context, v valuecodec.Value, child api.ValueInfo) (valuecodec.Value, error) {
+		child.Parent = new(r.job.valueInfo(api.RolePayload))
+		return r.worker.encodeWithRetries(r.ctx, v, child)
 	}
 	return r.worker.program.AddChildren(ctx, cmp.Or(queue, r.queue), tasks, encode, add)
 }

@@ -30,11 +30,15 @@ const (
 // decodeJob decodes the payload and the checkpoint of a job.
 func (w *Worker) decodeJob(ctx context.Context, job *Job) error {
 	codecs := w.client.Codecs
+	stored, isEnvelope := job.Envelope()
 	if codecs == nil {
-		if job.Enveloped() {
+		if isEnvelope {
 			w.log.Write(slog.LevelWarn, "envelope", "a payload was encoded by value codecs, but this worker has none", "id", job.ID(), "kind", job.Kind())
 		}
 		return nil
+	}
+	if stored.Tenant != "" {
+		job.extras().tenant = stored.Tenant
 	}
 	ctx, cancel := job.readContext(ctx)
 	defer cancel()
@@ -45,12 +49,24 @@ func (w *Worker) decodeJob(ctx context.Context, job *Job) error {
 		err = nil
 	}
 	if err == nil && job.more != nil {
-		job.more.checkpoint, err = codecs.Read(ctx, "the checkpoint", job.more.checkpoint)
+		job.more.checkpoint, err = codecs.Read(ctx, "the checkpoint", job.more.checkpoint, api.RoleCheckpoint)
 	}
 	if err != nil {
 		return taskerr.Unread{Err: err}
 	}
 	return nil
+}
+
+// valueInfo describes a value of the job to the codecs.
+func (j *Job) valueInfo(role api.ValueRole) api.ValueInfo {
+	info := api.ValueInfo{
+		Role: role, Namespace: j.source.worker.client.Namespace, Queue: j.Queue(),
+		ID: j.ID(), Kind: j.Kind(), Key: j.Key(), FairnessKey: j.FairnessKey(), Headers: j.Headers(),
+	}
+	if j.more != nil {
+		info.Tenant = j.more.tenant
+	}
+	return info
 }
 
 // mournsWithoutPayload reports whether the job is a failure handler whose payload, which is that of the failed task, is gone.
@@ -91,11 +107,11 @@ func (w *Worker) postponeIfUnreadable(job *Job, err error) error {
 }
 
 // encodeWithRetries is the valuecodec.EncodeFunc for what a handler has produced.
-func (w *Worker) encodeWithRetries(ctx context.Context, v valuecodec.Value) (valuecodec.Value, error) {
+func (w *Worker) encodeWithRetries(ctx context.Context, v valuecodec.Value, info api.ValueInfo) (valuecodec.Value, error) {
 	began := time.Now()
 	pause := pace.Jittered(100*time.Millisecond, 5*time.Second)
 	for {
-		stored, err := w.client.Codecs.Encode(ctx, v)
+		stored, err := w.client.Codecs.Encode(ctx, v, info)
 		if err == nil || errors.Is(err, valuecodec.ErrInvalid) || time.Since(began) > encodeRetryTime {
 			return stored, err
 		}
@@ -113,7 +129,8 @@ func (r *recorder) decodeSteps(steps ...*v1.Step) error {
 	ctx, cancel := r.job.readContext(r.ctx)
 	defer cancel()
 	for _, s := range steps {
-		if err := cmp.Or(codecs.DecodeProto(ctx, s.GetValue()), codecs.CheckChildDigest(s.GetDigest())); err != nil {
+		role := valuecodec.RoleInJournal(s.GetType())
+		if err := cmp.Or(codecs.DecodeProto(ctx, s.GetValue(), role), codecs.CheckChildDigest(s.GetDigest())); err != nil {
 			return taskerr.Unread{Err: valuecodec.Failure("decode", "step "+strconv.Quote(s.GetName()), err)}
 		}
 	}
@@ -126,7 +143,7 @@ func (r *recorder) encodeRecord(record *v1.RecordStepsRequest_Record) (*v1.Recor
 	if !present || !r.job.hasCodecs() {
 		return record, nil
 	}
-	stored, err := r.worker.encodeWithRetries(r.ctx, value)
+	stored, err := r.worker.encodeWithRetries(r.ctx, value, r.job.valueInfo(valuecodec.RoleInJournal(record.Type)))
 	if err != nil {
 		return nil, valuecodec.Failure("encode", "step "+strconv.Quote(record.Name), err)
 	}

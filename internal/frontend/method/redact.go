@@ -61,6 +61,7 @@ var foundContent = &Redaction{func(id *access.Identity, namespace, _ string, res
 }}
 
 func hideContent(t *v1.Task) {
+	t.ContentWithheld = new(true)
 	t.PayloadExcerpt = nil
 	t.HeaderExcerpt = nil
 	if slices.Contains([]string{api.PlaceHeader, api.PlacePayload, api.PlaceResult}, t.GetTextMatch().GetPlace()) {

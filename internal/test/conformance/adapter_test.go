@@ -24,16 +24,17 @@ type settings struct {
 	address, key                           string
 	timeout, slots, stopTimeout, killAfter int
 	// These set its value codecs.
-	valueKeys, store, refusePlain string
+	valueKeys, tenantKeys, store, refusePlain string
 	// env overrides its environment.
 	env []string
 }
 
 type task struct {
-	Kind      string `json:"kind"`
-	Payload   any    `json:"payload"`
-	Timeout   int    `json:"timeout,omitzero"`
-	OnFailure string `json:"on_failure,omitzero"`
+	Kind        string `json:"kind"`
+	Payload     any    `json:"payload"`
+	Timeout     int    `json:"timeout,omitzero"`
+	OnFailure   string `json:"on_failure,omitzero"`
+	FairnessKey string `json:"fairness_key,omitzero"`
 }
 
 func echo(value any) task { return task{Kind: "echo", Payload: object{"value": value}} }
@@ -69,6 +70,7 @@ func (s *scene) adapter(with settings) *adapter {
 		"SWITCHYARD_API_KEY=" + cmp.Or(with.key, s.server.Key),
 		"SWITCHYARD_NAMESPACE=" + s.client.Namespace(),
 		"CONFORMANCE_KEYS=" + with.valueKeys,
+		"CONFORMANCE_TENANT_KEYS=" + with.tenantKeys,
 		"CONFORMANCE_STORE=" + with.store,
 		"CONFORMANCE_REFUSE_PLAIN=" + with.refusePlain,
 		fmt.Sprint("CONFORMANCE_TIMEOUT=", cmp.Or(with.timeout, int(await.Limit.Seconds()))),

@@ -31,7 +31,10 @@ def prepare(task: Message) -> Prepared[Any]:
     if task["kind"] == "typed":
         arguments = {"record": msgspec.convert(arguments["record"], Record)}
     on_failure = app.tasks.get(task.get("on_failure", ""))
-    return app.tasks[task["kind"]].using(timeout=task.get("timeout"), on_failure=on_failure).prepare(**arguments)
+    configured = app.tasks[task["kind"]].using(
+        timeout=task.get("timeout"), on_failure=on_failure, fairness_key=task.get("fairness_key")
+    )
+    return configured.prepare(**arguments)
 
 
 def added(result: Handle[Any] | ServerError) -> Message:

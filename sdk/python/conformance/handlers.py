@@ -13,13 +13,15 @@ from decimal import Decimal
 from typing import Any
 
 from switchyard_sdk import App, BatchItem, HoldFairnessKey, HoldQueue, NotRetryable, RetryAfter, Snooze, current_job
-from switchyard_sdk.values import Encryption, Offload, ValueCodec
+from switchyard_sdk.values import Encryption, Offload, Tenants, ValueCodec
 
 from .script import script, script_async
 
 codecs: list[ValueCodec] = []
 if keys := os.environ.get("CONFORMANCE_KEYS"):
-    codecs.append(Encryption(keys, refuse_plain=bool(os.environ.get("CONFORMANCE_REFUSE_PLAIN"))))
+    tenant_keys = os.environ.get("CONFORMANCE_TENANT_KEYS")
+    tenants = Tenants.directory(tenant_keys) if tenant_keys else None
+    codecs.append(Encryption(keys, refuse_plain=bool(os.environ.get("CONFORMANCE_REFUSE_PLAIN")), tenants=tenants))
 if store := os.environ.get("CONFORMANCE_STORE"):
     codecs.append(Offload.directory(store))
 

@@ -15,7 +15,7 @@ import test_transactions
 
 from switchyard_sdk import App, BatchItem, InvalidArguments, NotRetryable, Retry, ServerError, _wire, current_job
 from switchyard_sdk.steps import _digests
-from switchyard_sdk.values import Encryption, InvalidEnvelope, Offload, ValueUnavailable
+from switchyard_sdk.values import Encryption, InvalidEnvelope, Offload, Tenants, ValueInfo, ValueUnavailable
 
 VECTORS = json.loads((snippets.REPOSITORY / "internal/test/conformance/testdata/envelopes.json").read_bytes())
 BOTH = VECTORS["keys"]
@@ -47,7 +47,8 @@ def test_the_shared_vectors_decode(vector, as_bytes):
     store = {name: base64.b64decode(data) for name, data in VECTORS["store"].items()}
     data = msgspec.json.encode(vector["stored"])
     stored = _wire.Value(payload=data) if as_bytes else _wire.Value(msgspec.Raw(data))
-    value = encrypting(BOTH, in_memory(store))._codecs.decode_or_defer(stored)
+    codecs = [Encryption(BOTH, tenants=Tenants(VECTORS["tenants"].get)), in_memory(store)]
+    value = App(value_codecs=codecs)._codecs.decode_or_defer(stored, "payload")
     if "error" in vector:
         assert type(value.error).__name__ == vector["error"]
     else:
@@ -58,7 +59,9 @@ def test_the_shared_vectors_decode(vector, as_bytes):
 def test_digests_match_the_shared_vectors():
     codecs = encrypting(BOTH)._codecs
     signal = VECTORS["signal"]
-    stored = codecs.encode_signal(signal["task"].upper(), signal["name"], msgspec.Raw(signal["json"]))
+    stored = codecs.encode_signal(
+        signal["name"], msgspec.Raw(signal["json"]), ValueInfo("signal", id=signal["task"].upper())
+    )
     assert json.loads(bytes(stored))[1]["digests"] == signal["digests"]
     plain = VECTORS["child"]["plain"]
     new, old = VECTORS["child"]["keyed"]
@@ -67,13 +70,13 @@ def test_digests_match_the_shared_vectors():
         _digests.keyed(encrypting(NEW)._codecs, [plain], [old])
 
 
-@pytest.mark.parametrize("above", [0, 10_000])
+@pytest.mark.parametrize(("above", "version"), [(0, 1), (10_000, 1), (10_000, 2)])
 @pytest.mark.parametrize("restart", [False, True])
-def test_no_value_reaches_the_server_or_the_store_readable(yard, monkeypatch, above, restart):
+def test_no_value_reaches_the_server_or_the_store_readable(yard, monkeypatch, above, version, restart):
     store = {}
     sent = []
     heard = []
-    app = encrypting(OLD, in_memory(store, above=above), refuse_plain=True)
+    app = App(strict=True, value_codecs=[Encryption(OLD, True, version=version), in_memory(store, above=above)])
     transport = type(app.client.transport)
     exchange = transport._exchange
     monkeypatch.setattr(transport, "_exchange", lambda *args: sent.append(args[4] or b"") or exchange(*args))

@@ -3,19 +3,21 @@ import process from "node:process";
 import { createInterface } from "node:readline";
 import { BatchError, Client, ServerError, TaskFailed } from "@switchyard/sdk";
 import { followLog } from "@switchyard/sdk/steps";
+import { KeyDestroyed } from "@switchyard/sdk/values";
 import { tasks } from "./tasks.js";
 import { values } from "./values.js";
 
 const { CONFORMANCE_TIMEOUT, CONFORMANCE_FETCH } = process.env;
 const client = new Client({ requestTimeout: 1000 * CONFORMANCE_TIMEOUT, fetch: CONFORMANCE_FETCH && fetch, values });
 
-const argumentsOf = ({ payload, timeout, on_failure }) => [
+const argumentsOf = ({ payload, timeout, on_failure, fairness_key }) => [
   payload,
-  { timeout: timeout && 1000 * timeout, onFailure: tasks[on_failure] },
+  { timeout: timeout && 1000 * timeout, onFailure: tasks[on_failure], fairnessKey: fairness_key },
 ];
 const handleOf = (id) => client.handleOf({ queue: "default" }, id);
 
 function refused(error) {
+  if (error instanceof KeyDestroyed) return { error: error.message };
   if (!(error instanceof ServerError)) throw error;
   return { reason: error.reason, error: error.message };
 }

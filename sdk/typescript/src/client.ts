@@ -108,7 +108,7 @@ export class Client {
       const token = connection.transport.token && (await connection.transport.credential());
       const enqueue = (payloads?: Map<Prepared, string>): Promise<Answer> =>
         connection.adds(one.queue, one.stickyWorker, token).add(one.encode(payloads));
-      const answer = await (this.values?.addInOrder(one, enqueue) ?? enqueue());
+      const answer = await (this.values?.addInOrder(one, connection.namespace, enqueue) ?? enqueue());
       const added = this.#added(connection, one, answer);
       if (added instanceof ServerError) throw added;
       return added;
@@ -195,7 +195,7 @@ export class Client {
   ): Promise<TaskHandle[]> {
     return this.around(tasks, async () => {
       const { connection } = this;
-      const payloads = this.values && (await this.values.encodeInputs(tasks));
+      const payloads = this.values && (await this.values.encodeInputs(tasks, connection.namespace));
       const target =
         tasks.find((task) => task.transaction)?.transaction?.adds(connection, tasks, more, payloads) ?? connection;
       const added = new Map<Prepared, TaskHandle | ServerError>();

@@ -23,6 +23,10 @@ export class Connection {
     this.transport = new Transport(settings, send, builtin, report, token);
   }
 
+  get namespace(): string {
+    return this.transport.settings.namespace;
+  }
+
   /** Only callers with the same `token` share requests. */
   adds(queue: string, sticky: string, token = ""): Adds {
     hooks.adding?.(queue);

@@ -107,7 +107,7 @@ export class TaskHandle<Result = unknown> implements TaskRef {
     const problem = `task ${this.id} is completed, but its result`;
     if (resultState === "RESULT_STATE_EXPIRED") throw new ResultUnavailable(`${problem} has expired; raise keepResult`);
     if (resultState === "RESULT_STATE_WITHHELD") throw new ResultUnavailable(`${problem} needs the right "payloads"`);
-    const value = (await this.#client.values?.decode(result)) ?? result;
+    const value = (await this.#client.values?.decode(result, "result")) ?? result;
     if (checksNothing(this.#output)) return (wire.decode(value) ?? null) as Result;
     try {
       return (await read(this.#output, wire.parse(value, null), "the schema refuses it")) as Result;
@@ -136,8 +136,12 @@ export class TaskHandle<Result = unknown> implements TaskRef {
 
   /** Returns the task's state, progress and error, without waiting. */
   async info(): Promise<TaskInfo> {
-    const { task } = await this.call<{ task: wire.Task }>(`?key=${encodeURIComponent(this.key)}`);
+    const task = await this.#get();
     return this.#client.values?.infoOf(task) ?? infoOf(task);
+  }
+
+  async #get(): Promise<wire.Task> {
+    return (await this.call<{ task: wire.Task }>(`?key=${encodeURIComponent(this.key)}`)).task;
   }
 
   /** Cancels the task, and aborts the signal of its handler. It returns false if the task had ended in another way. */
@@ -220,7 +224,9 @@ export class TaskHandle<Result = unknown> implements TaskRef {
 
   async #namedValue(what: "signal" | "message", name: string, value: unknown): Promise<r.Fields> {
     const json = stringify(value, `${what} ${r.text(name)}`);
-    const stored = (await this.#client.values?.encodeSent(what, this.id, name, json)) ?? json;
+    const { queue, id, key } = this;
+    const to = { namespace: this.#client.connection.namespace, queue, id, key, lookUp: () => this.#get() };
+    const stored = (await this.#client.values?.encodeSent(what, to, name, json)) ?? json;
     return { name, value: { json: JSON.parse(stored) as unknown } };
   }
 

@@ -80,7 +80,7 @@ export class Schedules {
     r.expect(!!(schedule as Partial<Schedule> | null)?.times, "what task.schedule() returns", schedule);
     const { queue, name, task, times } = schedule;
     await task.check(this.#client.strict, `the input of schedule ${name}`);
-    const payloads = await this.#client.values?.encodeInputs([task]);
+    const payloads = await this.#client.values?.encodeInputs([task], this.#client.connection.namespace);
     const spec = { ...times, task: JSON.parse(task.encode(payloads, { id: undefined })) as unknown };
     const body = { spec, ...r.render(options, { owner: r.queueName }) };
     const put = await this.#call<{ schedule?: { warnings?: string[] } }>("POST", queue, name, ":put", body);

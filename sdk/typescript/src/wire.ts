@@ -54,6 +54,8 @@ export interface Task extends Common {
   runAt?: string;
   completedAt?: string;
   errorHeadline?: string;
+  fairnessKey?: string;
+  contentWithheld?: boolean;
   errorParts?: ErrorParts;
   death?: { error: string; attempts?: number };
   progress?: Progress;

@@ -44,7 +44,10 @@ function memory(beforePut?: () => unknown) {
 test("the shared vectors are read, and one that fails does not break a list", async ({ client }) => {
   const get = (name: string) => vectors.store[name] && Buffer.from(vectors.store[name], "base64");
   for (const { name, stored } of vectors.values) await client.add(echo, stored, { headers: { name } });
-  const tasks = await all(clientWith(encryption(vectors.keys), offload({ put() {}, get })).queues.tasks("default"));
+  const tenants = { keys: (tenant: string) => vectors.tenants[tenant] };
+  const tasks = await all(
+    clientWith(encryption(vectors.keys, { tenants }), offload({ put() {}, get })).queues.tasks("default"),
+  );
   for (const { name, format, data, error } of vectors.values) {
     const { input, valueError, state } = tasks.find(({ headers }) => headers.name === name)!;
     expect([state, input, valueError?.name], name).toEqual([

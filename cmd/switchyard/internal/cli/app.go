@@ -35,9 +35,11 @@ type App struct {
 	Profile    string
 	profileTLS bool // Only the TLS settings of the current profile apply.
 
-	valueKeys   string
-	refusePlain bool
-	encryption  switchyard.ValueCodec // nil without valueKeys
+	valueKeys    string
+	tenantKeys   string
+	valueVersion int
+	refusePlain  bool
+	encryption   switchyard.ValueCodec // nil without valueKeys
 
 	globals *pflag.FlagSet // to check which global flags were given
 
@@ -71,6 +73,8 @@ func (a *App) Bind(root *cobra.Command) {
 	f.StringVar(&a.key, "client-key", a.Getenv("SWITCHYARD_CLIENT_KEY"), "`FILE` with the private key of --client-cert (env SWITCHYARD_CLIENT_KEY)")
 	f.StringVar(&a.keyFile, keyFileFlag, a.Getenv("SWITCHYARD_API_KEY_FILE"), "`FILE` with the API key or token, reloaded when it changes (env SWITCHYARD_API_KEY_FILE)")
 	f.StringVar(&a.valueKeys, "value-keys", a.Getenv("SWITCHYARD_VALUE_KEYS_FILE"), "`FILE` with the keys that encrypt and decrypt payloads and other values (env SWITCHYARD_VALUE_KEYS_FILE)")
+	f.StringVar(&a.tenantKeys, "tenant-keys", a.Getenv("SWITCHYARD_TENANT_KEYS_DIR"), "with --value-keys, `DIR` with a key file for each fairness key (env SWITCHYARD_TENANT_KEYS_DIR)")
+	f.IntVar(&a.valueVersion, "encryption-version", 0, "with --value-keys, the `VERSION` to write: 1, or 2, which is the default with --tenant-keys")
 	f.BoolVar(&a.refusePlain, "refuse-plain-values", false, "with --value-keys, treat values that are not encrypted as invalid")
 	f.StringVarP(&a.Namespace, "namespace", "n", cmp.Or(a.Getenv("SWITCHYARD_NAMESPACE"), switchyard.DefaultNamespace), "namespace of the queue (env SWITCHYARD_NAMESPACE)")
 	f.VarP(NewChoice(&a.output, "table", "json"), "output", "o", "output `FORMAT`: table or json")
@@ -110,7 +114,7 @@ func (a *App) warnOfTimeout(flags *pflag.FlagSet) {
 
 // expandFiles expands ~ in the names of files that come from the environment.
 func (a *App) expandFiles() (err error) {
-	for _, file := range []*string{&a.ca, &a.Cert, &a.key, &a.keyFile, &a.valueKeys} {
+	for _, file := range []*string{&a.ca, &a.Cert, &a.key, &a.keyFile, &a.valueKeys, &a.tenantKeys} {
 		if *file, err = textfile.ExpandHome(*file); err != nil {
 			return &ExitError{Code: ExitUsage, Err: err}
 		}

@@ -5,11 +5,13 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/textfile"
 	"github.com/switchyard-dev/switchyard/internal/client/valuecodec"
@@ -25,6 +27,9 @@ func (a *App) loadValueKeys() error {
 		if a.refusePlain {
 			return Usagef("--refuse-plain-values needs --value-keys")
 		}
+		if a.tenantKeys != "" || a.valueVersion != 0 {
+			return Usagef("--tenant-keys and --encryption-version need --value-keys")
+		}
 		return nil
 	}
 	keys, err := textfile.Read(a.valueKeys)
@@ -34,11 +39,34 @@ func (a *App) loadValueKeys() error {
 	if err != nil {
 		return Exitf(ExitUsage, "--value-keys: %v", err)
 	}
-	a.encryption, err = values.Encryption(keys, values.EncryptionOptions{RefusePlain: a.refusePlain})
+	opts, err := a.encryptionOptions()
+	if err != nil {
+		return err
+	}
+	a.encryption, err = values.Encryption(keys, opts)
 	if err != nil {
 		return Exitf(ExitUsage, "%s: %v", a.valueKeys, err)
 	}
 	return nil
+}
+
+func (a *App) encryptionOptions() (values.EncryptionOptions, error) {
+	opts := values.EncryptionOptions{RefusePlain: a.refusePlain, Version: a.valueVersion}
+	switch {
+	case a.globals.Changed("encryption-version") && a.valueVersion != 1 && a.valueVersion != 2:
+		return opts, Usagef("--encryption-version must be 1 or 2")
+	case a.tenantKeys == "" && a.globals.Changed("tenant-keys"):
+		return opts, Usagef("--tenant-keys is empty")
+	case a.tenantKeys == "":
+		return opts, nil
+	case a.valueVersion == 1:
+		return opts, Usagef("--tenant-keys needs version 2 of the encryption")
+	}
+	if dir, err := os.Stat(a.tenantKeys); err != nil || !dir.IsDir() {
+		return opts, Exitf(ExitUsage, "--tenant-keys must name a directory")
+	}
+	opts.Tenants = &values.Tenants{Keys: values.KeyDirectory(a.tenantKeys)}
+	return opts, nil
 }
 
 // Encrypts reports whether the command has keys for values.
@@ -79,20 +107,34 @@ func (c valueConn) encode(ctx context.Context, req any) (any, error) {
 	switch req := req.(type) {
 	case *v1.SignalTaskRequest:
 		if value, present := valuecodec.FromProto(req.Value); present {
-			stored, err := c.codecs.EncodeSignal(ctx, req.Id, req.Name+req.Address, value)
+			info, err := c.receiver(ctx, api.RoleSignal, &v1.GetTaskRequest{Namespace: req.Namespace, Queue: req.Queue, Id: req.Id, Key: req.Key})
+			if err != nil {
+				return nil, err
+			}
+			stored, err := c.codecs.EncodeSignal(ctx, req.Name+req.Address, value, info)
 			req = proto.CloneOf(req)
 			req.Value = stored.Proto()
 			return req, err
 		}
 	case *v1.SendMessageRequest:
 		if value, present := valuecodec.FromProto(req.Value); present {
-			stored, err := c.codecs.Encode(ctx, value)
+			info, err := c.receiver(ctx, api.RoleMessage, &v1.GetTaskRequest{Namespace: req.Namespace, Queue: req.Queue, Id: req.Id, Key: req.Key})
+			if err != nil {
+				return nil, err
+			}
+			stored, err := c.codecs.Encode(ctx, value, info)
 			req = proto.CloneOf(req)
 			req.Value = stored.Proto()
 			return req, err
 		}
 	}
 	return req, nil
+}
+
+func (c valueConn) receiver(ctx context.Context, role api.ValueRole, task *v1.GetTaskRequest) (api.ValueInfo, error) {
+	return c.codecs.Receiver(ctx, role, task, func(ctx context.Context, task *v1.GetTaskRequest) (*v1.GetTaskResponse, error) {
+		return v1.NewTaskServiceClient(c.ClientConnInterface).GetTask(ctx, task)
+	})
 }
 
 // decode decodes the values of a response in place, and returns the first error.
@@ -106,7 +148,7 @@ func (c valueConn) decode(ctx context.Context, resp any) (err error) {
 		}
 	case *v1.ListStepsResponse:
 		for _, step := range resp.GetSteps() {
-			err = cmp.Or(err, c.codecs.DecodeProto(ctx, step.GetValue()))
+			err = cmp.Or(err, c.codecs.DecodeProto(ctx, step.GetValue(), valuecodec.RoleInJournal(step.GetType())))
 		}
 	}
 	return err
@@ -115,9 +157,9 @@ func (c valueConn) decode(ctx context.Context, resp any) (err error) {
 func (c valueConn) decodeTask(ctx context.Context, t *v1.Task) (err error) {
 	if len(t.GetPayload()) > 0 {
 		payload := &v1.Value{Payload: t.Payload, PayloadFormat: t.PayloadFormat}
-		err = c.codecs.DecodeProto(ctx, payload)
+		err = c.codecs.DecodeProto(ctx, payload, api.RolePayload)
 		t.Payload = payload.Payload
 		t.PayloadFormat = payload.PayloadFormat
 	}
-	return cmp.Or(err, c.codecs.DecodeProto(ctx, t.GetResult()), c.codecs.DecodeProto(ctx, t.GetCheckpoint()))
+	return cmp.Or(err, c.codecs.DecodeProto(ctx, t.GetResult(), api.RoleResult), c.codecs.DecodeProto(ctx, t.GetCheckpoint(), api.RoleCheckpoint))
 }

@@ -162,7 +162,7 @@ func (p *application) readSchedules(ctx context.Context) error {
 			p.stored[scheduleName{d.Name, s.GetName()}] = s
 		}
 		for _, s := range d.Schedules {
-			warning, err := encodePayload(ctx, p.a.ValueCodecs(), s.Spec.Task, p.stored[scheduleName{d.Name, s.Name}])
+			warning, err := encodePayload(ctx, p.a, d.Name, s.Spec.Task, p.stored[scheduleName{d.Name, s.Name}])
 			if err != nil {
 				return p.errorAt(p.file.Find(d.Name, s.Name, "payload"), err)
 			}

@@ -29,10 +29,11 @@ type command struct {
 	Op, ID, Name string
 	Value        any
 	Tasks        []struct {
-		Kind      string
-		Payload   json.RawMessage
-		Timeout   seconds
-		OnFailure string `json:"on_failure"`
+		Kind        string
+		Payload     json.RawMessage
+		Timeout     seconds
+		OnFailure   string `json:"on_failure"`
+		FairnessKey string `json:"fairness_key"`
 	}
 	KeepDeadLetters bool    `json:"keep_dead_letters"`
 	RateLimit       float64 `json:"rate_limit"`
@@ -58,7 +59,11 @@ func main() {
 		options = append(options, switchyard.WithTLSFiles(files))
 	}
 	if keys := os.Getenv("CONFORMANCE_KEYS"); keys != "" {
-		encryption, err := values.Encryption(keys, values.EncryptionOptions{RefusePlain: os.Getenv("CONFORMANCE_REFUSE_PLAIN") != ""})
+		opts := values.EncryptionOptions{RefusePlain: os.Getenv("CONFORMANCE_REFUSE_PLAIN") != ""}
+		if dir := os.Getenv("CONFORMANCE_TENANT_KEYS"); dir != "" {
+			opts.Tenants = &values.Tenants{Keys: values.KeyDirectory(dir)}
+		}
+		encryption, err := values.Encryption(keys, opts)
 		check(err)
 		options = append(options, switchyard.WithValueCodecs(encryption))
 	}
@@ -158,6 +163,7 @@ func tasks(c command) (tasks []switchyard.Task) {
 		task, err := switchyard.NewTask(t.Kind, payload)
 		check(err)
 		task.Timeout = t.Timeout.duration()
+		task.FairnessKey = t.FairnessKey
 		if t.OnFailure != "" {
 			task.OnFailure = &switchyard.FailureHandler{Kind: t.OnFailure}
 		}

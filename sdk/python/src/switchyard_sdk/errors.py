@@ -115,6 +115,14 @@ class InvalidEnvelope(SwitchyardError, NotRetryable):
         super().__init__(message, type="InvalidEnvelope")
 
 
+class KeyDestroyed(InvalidEnvelope):
+    """The key of a value is gone for good. It makes a task dead."""
+
+    def __init__(self, message: str = "") -> None:
+        super().__init__(message)
+        self.type = "KeyDestroyed"
+
+
 class _ValueTooLarge(InvalidArguments):
     """A value is too large even to be offloaded."""
 

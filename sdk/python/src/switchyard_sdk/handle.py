@@ -19,7 +19,7 @@ import msgspec
 from . import _outbox, _rules, _threads, _unique, _wire, history
 from ._awaits import Awaited
 from ._codec import Codec, Mismatch, dump
-from ._encoded import _envelope, _views
+from ._encoded import _envelope, _info, _views
 from ._ids import new_id
 from ._json import _changes, _values
 from ._running import current
@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from uuid import UUID
 
     from .app import App
+    from .values._chain import Chain
 
 
 _ADDRESS = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}(\.[\w-]+){1,2}")
@@ -191,8 +192,23 @@ class Handle[R]:
         codecs = self._app._codecs
         stored = _encode("signal", target, value, redact=bool(codecs))
         if codecs:
-            stored.json = codecs.encode_signal(self.id, target, stored.json)
+            stored.json = codecs.encode_signal(target, stored.json, self._receiver(codecs, _info.SIGNAL))
         return msgspec.convert(self._post(":signal", **{field: target}, value=stored), _wire.Signaled)
+
+    def _receiver(self, codecs: Chain, role: str) -> _info.ValueInfo:
+        """Describe a signal or a message to the codecs. The task is looked up only if one of them needs that."""
+        transport = self._app.client.transport
+        namespace = transport.settings.namespace
+        if not codecs.needs_task:
+            return _info.ValueInfo(role, namespace, self.queue, self.id, key=self.key)
+        got: dict[str, Any] = transport.json("GET", self._path(f"?key={quote(self.key)}"))
+        task = got["task"]
+        if task.get("contentWithheld"):
+            problem = f'the value codecs need to know the task that gets the {role}, which takes the right "payloads"'
+            raise ServerError("ACCESS_DENIED", problem)
+        stored = _envelope.parse(msgspec.json.decode(_wire.encode(task), type=_wire.Value))
+        info = _info.of_fields(role, namespace, self.queue, task)
+        return msgspec.structs.replace(info, tenant=_envelope.tenant_in(stored))
 
     def send(self, name: str, value: object = None, *, id: str | int | UUID | None = None) -> _wire.Sent:
         """Send the task a message, which queues up behind the others of its name.
@@ -204,7 +220,7 @@ class Handle[R]:
         codecs = self._app._codecs
         stored = _encode("message", name, value, redact=bool(codecs))
         if codecs:
-            stored.json = codecs.encode(stored.json)
+            stored.json = codecs.encode(stored.json, self._receiver(codecs, _info.MESSAGE))
         sent = self._post(":send", name=name, value=stored, messageId=message_id)
         return msgspec.convert(sent, _wire.Sent)
 

@@ -9,6 +9,7 @@ from urllib.parse import urlencode
 import msgspec
 
 from . import _wire
+from ._encoded._info import role_in_journal
 from ._json._times import datetime
 from .errors import InvalidArguments
 
@@ -85,7 +86,7 @@ def steps(handle: Handle[Any]) -> Iterator[StepInfo]:
         page: _wire.Journal = handle._app.client.transport.json("GET", path, into=_wire.Journal)
         if codecs := handle._app._codecs:
             for step in page.steps:
-                step.value = codecs.decode_or_defer(step.value)
+                step.value = codecs.decode_or_defer(step.value, role_in_journal(step.type))
         yield from map(_info, page.steps)
         if not (token := page.next_page_token):
             return

@@ -16,7 +16,7 @@ import msgspec
 
 from . import _parents, _task_log, _threads, _wire
 from ._codec import Codec, Mismatch, dump
-from ._encoded import _envelope, _job_values
+from ._encoded import _envelope, _info, _job_values
 from ._json import _changes
 from ._running import current, step_timed_out
 from .errors import Cancelled, CancelReason, InvalidArguments, NotRetryable, ServerError
@@ -70,6 +70,7 @@ class Job:
         "_steps",
         "_task",
         "_tasks",
+        "_tenant",
         "_thread",
         "queue",
     )
@@ -81,6 +82,7 @@ class Job:
         self._slot = slot
         self._noticed = False
         self._decoded = False
+        self._tenant = ""
         self._exception: BaseException | None = None
         self._headers: dict[str, str] | None = None
         self._steps: Steps | None = None
@@ -227,8 +229,10 @@ class Job:
         data = dump(value)
         _changes.warn_of_lost_numbers(f"the checkpoint of {self.kind}", value, data)
         saved = _wire.Value(msgspec.Raw(data))
-        codecs = _job_values.codecs_of(self)
-        stored = _wire.Value(_job_values.encode(codecs, self, saved.json, self.sleep)) if codecs else saved
+        stored = saved
+        if codecs := _job_values.codecs_of(self):
+            info = _job_values.info_of(self, _info.CHECKPOINT)
+            stored = _wire.Value(_job_values.encode(codecs, self, saved.json, info, self.sleep))
         self._host.save_checkpoint(self, stored)
         self._task.checkpoint = saved
 

@@ -11,6 +11,7 @@ from urllib.parse import quote
 import msgspec
 
 from . import _rules, _wire
+from ._encoded import _info
 from .errors import InvalidArguments
 from .options import Duration
 
@@ -55,11 +56,12 @@ class Schedule(msgspec.Struct, frozen=True):
     name: str
     spec: str
 
-    def encoded(self, encode: Callable[[msgspec.Raw], msgspec.Raw]) -> Schedule:
+    def encoded(self, namespace: str, encode: Callable[[msgspec.Raw, _info.ValueInfo], msgspec.Raw]) -> Schedule:
         """A declared schedule has a plain payload, so that importing an app needs no store."""
         spec = msgspec.json.decode(self.spec, type=dict[str, msgspec.Raw])
         task = msgspec.json.decode(spec["task"], type=dict[str, msgspec.Raw])
-        task["json"] = encode(task["json"])
+        info = _info.of_fields(_info.PAYLOAD, namespace, self.queue, msgspec.json.decode(spec["task"]))
+        task["json"] = encode(task["json"], info)
         return Schedule(self.queue, self.name, _wire.encode({**spec, "task": task}).decode())
 
     def put(self, transport: Transport, owner: str) -> None:

@@ -16,6 +16,7 @@ from ._adds import _add_order
 from ._batch_signature import BatchSignature
 from ._codec import Mismatch, Signature
 from ._database import _commit, _sql
+from ._encoded import _info
 from ._ids import new_id
 from ._rules import render
 from .errors import InvalidArguments, Unavailable
@@ -128,7 +129,7 @@ class Prepared(Generic[R_co]):  # noqa: UP046
     def _stored(self) -> msgspec.Raw:
         """Return the payload as the server gets it."""
         codecs = self.task.app._codecs
-        return codecs.encode(self.payload) if codecs else msgspec.Raw(self.payload)
+        return codecs.encode(self.payload, self._value_info()) if codecs else msgspec.Raw(self.payload)
 
     async def _stored_async(self) -> msgspec.Raw:
         task = self.task
@@ -137,8 +138,13 @@ class Prepared(Generic[R_co]):  # noqa: UP046
             return msgspec.Raw(self.payload)
         group = self._order_group()
         if group:
-            return await _add_order.encode(codecs, self.payload, (task.queue, group))
-        return await codecs.encode_async(self.payload)
+            return await _add_order.encode(codecs, self.payload, self._value_info(), (task.queue, group))
+        return await codecs.encode_async(self.payload, self._value_info())
+
+    def _value_info(self) -> _info.ValueInfo:
+        task = self.task
+        fields = task.fields | {"id": self.handle.id, "kind": task.kind, "headers": self.headers}
+        return _info.of_fields(_info.PAYLOAD, task.app.client.transport.settings.namespace, task.queue, fields)
 
     def _order_group(self) -> str | None:
         """Adds with one key or unique value must keep their order."""

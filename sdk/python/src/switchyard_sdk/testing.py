@@ -90,8 +90,9 @@ class Yard:
 
     def put_schedules(self, app: App) -> None:
         """Store the app's schedules, as a worker would, so that `advance` makes them fire."""
+        namespace = app.client.transport.settings.namespace
         for schedule in app.schedules:
-            stored = schedule.encoded(app._codecs.encode) if app._codecs else schedule
+            stored = schedule.encoded(namespace, app._codecs.encode) if app._codecs else schedule
             stored.put(app.client.transport, app.name)
 
     def advance(self, by: options.Duration) -> None:

@@ -67,7 +67,7 @@ export async function listSteps(handle: TaskHandle): Promise<StepInfo[]> {
     const page = await get<wire.Journal>(handle, "steps", { pageToken });
     for (const step of page.steps ?? []) {
       const info = stepOf(step);
-      await handle.client.values?.decodeInto(info, { value: step.value });
+      await handle.client.values?.decodeInto(info, { step });
       steps.push(info);
     }
     pageToken = page.nextPageToken ?? "";

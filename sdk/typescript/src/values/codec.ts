@@ -3,6 +3,7 @@ import { isUint8Array } from "node:util/types";
 import { InvalidInput, messageOf } from "../errors.js";
 import { typeName } from "../json.js";
 import { InvalidEnvelope, ValueUnavailable } from "./errors.js";
+import type { ValueInfo } from "./info.js";
 
 /** One stage on the way of a value to the server. Its errors are retried, unless they are an InvalidEnvelope. */
 export interface Codec {
@@ -12,9 +13,19 @@ export interface Codec {
   readonly required?: boolean;
   /** Returns new bytes, or nothing to leave this value alone. */
   encode(data: Uint8Array): Uint8Array | undefined | PromiseLike<Uint8Array | undefined>;
+  /**
+   * Is called instead of `encode`, and learns which task the value belongs to. A value can be read in other places, as a
+   * child's result is by its parent, so `decode` must find all that it needs in the data. To send a signal or a message,
+   * the client then looks up the task, which takes the rights "read" and "payloads".
+   */
+  encodeFor?(data: Uint8Array, info: ValueInfo): Uint8Array | undefined | PromiseLike<Uint8Array | undefined>;
   decode(data: Uint8Array): Uint8Array | PromiseLike<Uint8Array>;
   /** For a codec whose output is random: a keyed hash in base64url for each key, that of the current one first. */
   digests?(data: Uint8Array): readonly string[];
+  /** @internal The version that the built-in encryption reads but does not write. */
+  readonly otherVersion?: Codec;
+  /** @internal Its `encodeFor` needs only the role. */
+  readonly roleOnly?: boolean;
 }
 
 /** @internal */

@@ -1,18 +1,32 @@
-import { createCipheriv, createDecipheriv, createHmac, randomBytes } from "node:crypto";
+import { createHmac } from "node:crypto";
 import { InvalidInput } from "../errors.js";
 import * as r from "../rules.js";
+import { open, seal, SEALED_BYTES } from "./cipher.js";
 import { bytesFrom, type Codec } from "./codec.js";
+import { Version2 } from "./encryption2.js";
 import { InvalidEnvelope, ValueUnavailable } from "./errors.js";
-import { type Key, KEY_ID, readKeys } from "./keys.js";
+import { KEY_ID, VERSION_2 } from "./header.js";
+import { type Key, readKeys } from "./keys.js";
+import { TenantKeys, type Tenants } from "./tenants.js";
 
-const NONCE_BYTES = 12;
-const TAG_BYTES = 16;
 const DIGEST_BYTES = 12;
 
 export interface EncryptionOptions {
   /** Refuses to read values that are not encrypted. Turn it on once the backlog of plain ones is gone. */
   refusePlain?: boolean;
+  /**
+   * The version to write; both are read. The default is 1, or 2 with `tenants`. Version 2 authenticates the role of a
+   * value, and has no practical limit on the values for one key. Releases before 0.6 cannot read it.
+   */
+  version?: 1 | 2;
+  tenants?: Tenants;
 }
+
+const RULES: r.Rules<EncryptionOptions> = {
+  refusePlain: r.flag,
+  version: r.integer(1, 2, "1 or 2"),
+  tenants: (tenants) => new TenantKeys(tenants as Tenants),
+};
 
 /** Encrypts with AES-256-GCM. `keys` has entries `ID:BASE64`, of which the first encrypts and all decrypt. */
 export function encryption(keys: string | Uint8Array | { file: string | URL }, options: EncryptionOptions = {}): Codec {
@@ -21,38 +35,38 @@ export function encryption(keys: string | Uint8Array | { file: string | URL }, o
   // Only the closures have the keys, so printing the codec does not show them.
   const byId = readKeys(keys);
   const all = [...byId.values()];
-  return {
-    name: "aes-gcm",
-    required: r.render(options, { refusePlain: r.flag }).refusePlain === true,
-    encode: (data) => encrypt(all[0] as Key, data),
-    decode: (data) => decrypt(byId, bytesFrom("decode", data)),
-    digests: (data) =>
+  const { refusePlain, tenants, version = tenants ? 2 : 1 } = r.render(options, RULES);
+  if (tenants && version === 1) throw new InvalidInput("tenants need version 2 of the encryption");
+  const common = {
+    required: refusePlain === true,
+    digests: (data: Uint8Array): string[] =>
       all.map((key) => createHmac("sha256", key.digest).update(data).digest().toString("base64url", 0, DIGEST_BYTES)),
   };
-}
-
-function encrypt(key: Key, data: Uint8Array): Buffer {
-  // A pool of nonces would be faster, but every copy of a snapshot of the process would use the same ones.
-  const nonce = randomBytes(NONCE_BYTES);
-  const cipher = createCipheriv("aes-256-gcm", key.cipher, nonce).setAAD(key.header);
-  return Buffer.concat([key.header, nonce, cipher.update(data), cipher.final(), cipher.getAuthTag()]);
+  const current = all[0] as Key;
+  const first: Codec = {
+    name: "aes-gcm",
+    encode: (data) => seal(current.cipher, current.header, data),
+    decode: (data) => decrypt(byId, bytesFrom("decode", data)),
+  };
+  const version2 = new Version2(byId, tenants as TenantKeys | undefined);
+  const second: Codec = {
+    name: VERSION_2,
+    encode: () => {
+      throw new InvalidInput("version 2 must know a value's role; a codec that wraps it has to pass encodeFor on");
+    },
+    encodeFor: (data, info) => version2.encrypt(data, info),
+    decode: (data) => version2.decrypt(bytesFrom("decode", data)),
+    roleOnly: !tenants,
+  };
+  return version === 1 ? { ...common, ...first, otherVersion: second } : { ...common, ...second, otherVersion: first };
 }
 
 function decrypt(keys: Map<string, Key>, data: Buffer): Buffer {
   const nonceAt = 1 + (data[0] ?? 0);
-  const textAt = nonceAt + NONCE_BYTES;
-  const tagAt = data.length - TAG_BYTES;
   const id = data.toString("latin1", 1, nonceAt);
-  if (tagAt < textAt || !KEY_ID.test(id)) throw new InvalidEnvelope("an encrypted value is malformed");
+  if (data.length < nonceAt + SEALED_BYTES || !KEY_ID.test(id))
+    throw new InvalidEnvelope("an encrypted value is malformed");
   const key = keys.get(id);
   if (!key) throw new ValueUnavailable(`the key ${id} is missing; add it to the keys of this client`);
-  const decipher = createDecipheriv("aes-256-gcm", key.cipher, data.subarray(nonceAt, textAt));
-  decipher.setAAD(key.header).setAuthTag(data.subarray(tagAt));
-  const plain = decipher.update(data.subarray(textAt, tagAt));
-  try {
-    decipher.final();
-  } catch {
-    throw new InvalidEnvelope(`a value fails authentication: it was changed, or written with another key named ${id}`);
-  }
-  return plain;
+  return open(key.cipher, id, data, nonceAt);
 }

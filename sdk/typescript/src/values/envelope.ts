@@ -8,6 +8,8 @@ export const MAX_CODECS = 8;
 export interface Envelope {
   codecs: string[];
   data: string;
+  /** It repeats that of an encrypted value's header, which later codecs can hide. */
+  tenant: string;
 }
 
 export const isAbsent = (value: wire.Value | undefined): boolean =>
@@ -16,17 +18,19 @@ export const isAbsent = (value: wire.Value | undefined): boolean =>
 /** `json` comes from JSON.stringify, which has only one way to write the marker. */
 export const startsWithMarker = (json: string): boolean => json.startsWith(`["${MARKER}"`);
 
-export function envelopeJson(codecs: string[], data: Buffer, digests: readonly string[]): string {
-  const rest = digests.length ? `,"digests":${JSON.stringify(digests)}` : "";
+export function envelopeJson(codecs: string[], data: Buffer, tenant: string, digests: readonly string[]): string {
+  let rest = tenant ? `,"tenant":${JSON.stringify(tenant)}` : "";
+  if (digests.length) rest += `,"digests":${JSON.stringify(digests)}`;
   return `["${MARKER}",{"codecs":${JSON.stringify(codecs)},"data":"${data.toString("base64")}"${rest}}]`;
 }
 
 export function envelopeIn(value: wire.Value): Envelope | undefined {
   const json = value.payload ? arrayIn(value.payload) : value.json;
   if (!Array.isArray(json) || json.length !== 2 || json[0] !== MARKER) return undefined;
-  const { codecs, data } = Object(json[1]) as Record<string, unknown>;
+  const { codecs, data, tenant } = Object(json[1]) as Record<string, unknown>;
   if (typeof data !== "string" || !Array.isArray(codecs) || codecs.length > MAX_CODECS) return undefined;
-  return codecs.every((name) => typeof name === "string") ? { codecs, data } : undefined;
+  if (!codecs.every((name) => typeof name === "string")) return undefined;
+  return { codecs, data, tenant: typeof tenant === "string" ? tenant : "" };
 }
 
 /** A producer need not mark its JSON as such. */

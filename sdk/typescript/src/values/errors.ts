@@ -19,6 +19,13 @@ export class InvalidEnvelope extends SwitchyardError {
   }
 }
 
+/** The key of a value is gone for good. A worker makes the task dead. */
+export class KeyDestroyed extends InvalidEnvelope {
+  static {
+    brand(this, "KeyDestroyed");
+  }
+}
+
 /** @internal */
 export const isValueError = (error: unknown): boolean =>
   error instanceof ValueUnavailable || error instanceof InvalidEnvelope;

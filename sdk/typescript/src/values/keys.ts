@@ -5,24 +5,28 @@ import { isUint8Array } from "node:util/types";
 import { InvalidInput } from "../errors.js";
 import { typeName } from "../json.js";
 import { fromBase64 } from "./envelope.js";
+import { KEY_ID } from "./header.js";
 
 const MAX_KEYS = 16;
 const KEY_BYTES = 32;
-export const KEY_ID = /^[\w.-]{1,64}$/;
 
 export interface Key {
   /** The length of the ID, and the ID. */
   header: Buffer;
+  secret: KeyObject;
   cipher: KeyObject;
   digest: KeyObject;
 }
 
-/** Returns at least one key by its ID, the current one first. */
-export function readKeys(source: unknown): Map<string, Key> {
-  const entries = textOf(source)
+export const entriesOf = (text: string): string[] =>
+  text
     .replace(/#[^\r\n]*/g, "")
     .split(/[\r\n,]/)
     .filter((entry) => entry.trim());
+
+/** Returns at least one key by its ID, the current one first. */
+export function readKeys(source: unknown): Map<string, Key> {
+  const entries = entriesOf(textOf(source));
   if (!entries.length || entries.length > MAX_KEYS) {
     throw new InvalidInput(`encryption needs 1 to ${MAX_KEYS} keys, got ${entries.length}`);
   }
@@ -38,6 +42,7 @@ export function readKeys(source: unknown): Map<string, Key> {
       throw invalid(`needs ${KEY_BYTES} bytes in base64`);
     keys.set(id, {
       header: Buffer.from([id.length, ...Buffer.from(id)]),
+      secret: createSecretKey(secret),
       cipher: derive(secret, "switchyard encryption"),
       digest: derive(secret, "switchyard digest"),
     });

@@ -151,7 +151,7 @@ async function completion(task: Task, value: unknown, resultBytes: number, job: 
   }
   if (values && value !== undefined) {
     try {
-      result = await job.retryEncoding(() => values.encode(result));
+      result = await job.retryEncoding(() => values.encode(result, job.valueInfo("result")));
     } catch (error) {
       throw misfit(job.client, error, "ResultTooLarge");
     }

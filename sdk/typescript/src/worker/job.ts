@@ -10,7 +10,9 @@ import type { HandlerSteps } from "../steps/types.js";
 import type { Handler, Task } from "../task.js";
 import { backoff, now, sleep } from "../retries.js";
 import type { Answer } from "../transport.js";
+import { envelopeIn } from "../values/envelope.js";
 import { ValueUnavailable } from "../values/errors.js";
+import { type ValueInfo, valueInfo, type ValueRole } from "../values/info.js";
 import type { ValueCodecs } from "../values/value-codecs.js";
 import { type AbortCode, NotRetryable, TaskAborted } from "../verdicts.js";
 import { advise } from "../warnings.js";
@@ -138,7 +140,8 @@ export class RunningJob implements HandlerJob {
     const { values } = this.client;
     if (!values) return this.#save(json, json);
     // A small checkpoint must not overtake a large one.
-    const save = async (): Promise<void> => this.#save(json, await this.retryEncoding(() => values.encode(json)));
+    const encode = (): Promise<string> => values.encode(json, this.valueInfo("checkpoint"));
+    const save = async (): Promise<void> => this.#save(json, await this.retryEncoding(encode));
     this.#lastSave = Promise.resolve(this.#lastSave).then(save, save);
     await this.#lastSave;
   };
@@ -165,7 +168,21 @@ export class RunningJob implements HandlerJob {
   }
 
   async decodeCheckpoint(values: ValueCodecs): Promise<void> {
-    this.#checkpoint = await values.decode(this.#task.checkpoint);
+    this.#checkpoint = await values.decode(this.#task.checkpoint, "checkpoint");
+  }
+
+  /** Describes a value of this task to the codecs. */
+  valueInfo(role: ValueRole): ValueInfo {
+    const { id, kind, key, headers } = this;
+    const known = {
+      id,
+      kind,
+      key,
+      headers,
+      fairnessKey: this.#task.fairnessKey,
+      tenant: envelopeIn(this.#task)?.tenant,
+    };
+    return valueInfo(role, this.client.connection.namespace, this.queue, known);
   }
 
   /** The work behind a value is done, so its encoding outlasts a short outage of a store. */

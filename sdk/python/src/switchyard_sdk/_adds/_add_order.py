@@ -11,6 +11,7 @@ from msgspec import Raw
 from .. import _threads, _wire
 
 if TYPE_CHECKING:
+    from .._encoded._info import ValueInfo
     from ..values._chain import Chain
     from ._senders import Adds
 
@@ -21,10 +22,10 @@ _newest: dict[Hashable, asyncio.Future[None]] = {}
 _held: dict[Hashable, list[tuple[bytes, asyncio.Future[_wire.Item]]]] = {}
 
 
-async def encode(codecs: Chain, payload: bytes, group: Hashable) -> Raw:
+async def encode(codecs: Chain, payload: bytes, info: ValueInfo, group: Hashable) -> Raw:
     """Return after the earlier calls of the group. The caller must enqueue its add before it awaits anything else."""
     if not _newest and codecs.encodes_inline(payload):
-        return codecs.encode(payload)
+        return codecs.encode(payload, info)
     loop = asyncio.get_running_loop()
     previous = _newest.get((loop, group))
     own = loop.create_future()
@@ -36,7 +37,7 @@ async def encode(codecs: Chain, payload: bytes, group: Hashable) -> Raw:
             del _newest[loop, group]
 
     try:
-        stored = await codecs.encode_async(payload)
+        stored = await codecs.encode_async(payload, info)
         if previous:
             await asyncio.shield(previous)
         return stored

@@ -17,6 +17,8 @@ NO_CODECS = f"is encrypted or offloaded, but this App has no value_codecs; see {
 class Envelope(msgspec.Struct, gc=False):
     codecs: Annotated[list[str], msgspec.Meta(max_length=MAX_CODECS)]
     data: str
+    tenant: object = ""
+    """Another type than a str counts as none, like any unknown field."""
 
     def content(self) -> bytes:
         try:
@@ -45,8 +47,14 @@ def has_marker(json: bytes | msgspec.Raw) -> bool:
     return bool(_may_have_marker(json) and msgspec.json.decode(json)[0] == "$switchyard")
 
 
-def write(codecs: list[str], data: bytes, digests: Sequence[str]) -> msgspec.Raw:
+def tenant_in(envelope: Envelope | None) -> str:
+    return envelope.tenant if envelope and isinstance(envelope.tenant, str) else ""
+
+
+def write(codecs: list[str], data: bytes, tenant: str, digests: Sequence[str]) -> msgspec.Raw:
     fields: dict[str, object] = {"codecs": codecs, "data": data}
+    if tenant:
+        fields["tenant"] = tenant
     if digests:
         fields["digests"] = digests
     return msgspec.Raw(_wire.encode(("$switchyard", fields)))

@@ -13,6 +13,7 @@ import msgspec
 
 from .. import _wire
 from ..errors import InvalidEnvelope, ValueUnavailable
+from . import _envelope, _info
 
 if TYPE_CHECKING:
     from ..job import Job
@@ -47,6 +48,14 @@ def codecs_of(job: Job) -> Chain | None:
     return job._app._codecs if job._task.lease_token else None
 
 
+def info_of(job: Job, role: str) -> _info.ValueInfo:
+    task = job._task
+    namespace = job._app.client.transport.settings.namespace
+    return _info.ValueInfo(
+        role, namespace, job.queue, task.id, task.kind, task.key, task.fairness_key, job.headers, job._tenant
+    )
+
+
 def decodes_inline(codecs: Chain, task: _wire.Leased) -> bool:
     if task.journal and not all(codecs.decodes_inline(step.value) for step in task.journal.steps):
         return False
@@ -61,9 +70,11 @@ def decode(codecs: Chain, job: Job, deadline: float | None = None) -> None:
     deadline = deadline or deadline_of(job)
     token = read_deadline.set(deadline)
     try:
+        if codecs.needs_task:
+            job._tenant = _envelope.tenant_in(_envelope.parse(task))
         payload = _payload(codecs, job)
         if task.checkpoint and task.checkpoint._is_present():
-            task.checkpoint = codecs.decode(task.checkpoint)
+            task.checkpoint = codecs.decode(task.checkpoint, _info.CHECKPOINT)
         task._assign(payload)
         job._decoded = True
         if task.journal:
@@ -78,7 +89,7 @@ def decode(codecs: Chain, job: Job, deadline: float | None = None) -> None:
 def _payload(codecs: Chain, job: Job) -> _wire.Value:
     """A failure handler has the payload of the failed task. If that is gone, one without parameters still runs."""
     try:
-        return codecs.decode(job._task)
+        return codecs.decode(job._task, _info.PAYLOAD)
     except ValueUnavailable as error:
         task = job._app.tasks.get(job.kind)
         mourned = _mourned_error(job._task)
@@ -103,15 +114,17 @@ def decode_steps(codecs: Chain, steps: Iterable[_wire.Step], deadline: float) ->
         if step.value and step.value._is_present():
             token = read_deadline.set(deadline)
             try:
-                step.value = codecs.decode(step.value)
+                step.value = codecs.decode(step.value, _info.role_in_journal(step.type))
             except InvalidEnvelope as error:  # It is fatal only if the handler asks for this step.
                 step.value = _wire.Unreadable.because(error)
             finally:
                 read_deadline.reset(token)
 
 
-def encode(codecs: Chain, job: Job, json: msgspec.Raw, sleep: Callable[[float], None]) -> msgspec.Raw:
+def encode(
+    codecs: Chain, job: Job, json: msgspec.Raw, info: _info.ValueInfo, sleep: Callable[[float], None]
+) -> msgspec.Raw:
     """The work behind the value is done, so a worker waits for its store. A test does not."""
     if getattr(job._host, "outlasts_outages", False):
-        return codecs.encode_with_retries(json, sleep)
-    return codecs.encode(json)
+        return codecs.encode_with_retries(json, info, sleep)
+    return codecs.encode(json, info)

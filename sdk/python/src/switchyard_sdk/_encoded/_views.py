@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from .. import _wire
+from . import _info
 
 if TYPE_CHECKING:
     from ..values._chain import Chain
@@ -15,10 +16,10 @@ if TYPE_CHECKING:
 def task(codecs: Chain | None, info: _wire.TaskInfo) -> _wire.TaskInfo:
     if codecs is None:
         return info
-    info.result = codecs.decode_or_defer(info.result)
+    info.result = codecs.decode_or_defer(info.result, _info.RESULT)
     if isinstance(info.result, _wire.Unreadable):
         info.value_error = str(info.result.error)
-    payload = codecs.decode_or_defer(info) or info
+    payload = codecs.decode_or_defer(info, _info.PAYLOAD) or info
     info._assign(payload)
     if isinstance(payload, _wire.Unreadable):
         info.value_error = str(payload.error)
@@ -31,7 +32,7 @@ def schedule(codecs: Chain | None, listed: dict[str, Any]) -> dict[str, Any]:
         return listed
     template = listed.get("spec", {}).get("task", {})
     stored = {name: template.pop(name) for name in _wire.Value.__struct_fields__ if name in template}
-    payload = codecs.decode_or_defer(msgspec.json.decode(_wire.encode(stored), type=_wire.Value))
+    payload = codecs.decode_or_defer(msgspec.json.decode(_wire.encode(stored), type=_wire.Value), _info.PAYLOAD)
     if isinstance(payload, _wire.Unreadable):
         listed["valueError"] = str(payload.error)
     else:

@@ -16,7 +16,7 @@ from .._arguments import arguments
 from .._codec import Mismatch
 from .._describe import error_parts as error_parts
 from .._describe import failed_step
-from .._encoded import _envelope, _job_values
+from .._encoded import _envelope, _info, _job_values
 from .._running import current
 from ..errors import (
     Cancelled,
@@ -96,13 +96,14 @@ async def encode_result(job: Job, outcome: Outcome, result_bytes: int, blocking:
     result = outcome.result
     if codecs is None or result is None:
         return
+    info = _job_values.info_of(job, _info.RESULT)
     try:
         if codecs.encodes_inline(result.json):
-            result.json = codecs.encode(result.json)
+            result.json = codecs.encode(result.json, info)
         else:
-            encode = partial(codecs.encode, result.json)
+            encode = partial(codecs.encode, result.json, info)
             if retries:
-                encode = partial(_job_values.encode, codecs, job, result.json, job.sleep)
+                encode = partial(_job_values.encode, codecs, job, result.json, info, job.sleep)
             result.json = encode() if blocking else await _threads.call(encode)
     except _ValueTooLarge as error:
         raise NotRetryable(str(error), type="ResultTooLarge") from None

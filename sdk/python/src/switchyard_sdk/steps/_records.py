@@ -6,6 +6,7 @@ from msgspec import Raw
 from msgspec.structs import replace
 
 from .. import _wire
+from .._encoded import _info
 from ..errors import _ValueTooLarge
 from ._journal import misuse
 
@@ -18,13 +19,19 @@ def values(records: Iterable[_wire.Record]) -> Iterator[Raw]:
             yield child.task["json"]
 
 
-def encoded(record: _wire.Record, encode: Callable[[Raw], Raw]) -> _wire.Record:
+def encoded(record: _wire.Record, step: _info.ValueInfo, encode: Callable[[Raw, _info.ValueInfo], Raw]) -> _wire.Record:
+    """`step` describes the value of a step of the running task."""
+
+    def with_stored_payload(child: _wire.Child) -> _wire.Child:
+        info = _info.of_fields(_info.PAYLOAD, step.namespace, child.queue or step.queue, child.task)
+        info = replace(info, parent=replace(step, role=_info.PAYLOAD))
+        return replace(child, task=child.task | {"json": encode(child.task["json"], info)})
+
     try:
         if record.value:
-            return replace(record, value=_wire.Value(encode(record.value.json)))
+            return replace(record, value=_wire.Value(encode(record.value.json, step)))
         if record.children:
-            children = [replace(one, task=one.task | {"json": encode(one.task["json"])}) for one in record.children]
-            return replace(record, children=children)
+            return replace(record, children=list(map(with_stored_payload, record.children)))
     except _ValueTooLarge as error:
         raise misuse(record.name, error) from None
     return record

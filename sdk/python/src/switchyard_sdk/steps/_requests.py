@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from .. import _features, _reasons, _threads, _wire
 from .._adds._senders import Records
-from .._encoded import _envelope, _job_values
+from .._encoded import _envelope, _info, _job_values
 from ..errors import Cancelled, NotRetryable, ServerError
 from . import _parts, _records
 from ._journal import RUN, misuse
@@ -201,7 +201,8 @@ class Server:
         """Encoding is part of the request. So it keeps the order of records, and the run is not idle meanwhile."""
         if self._codecs:
             encode = partial(_job_values.encode, self._codecs, self._job, sleep=self._sleep)
-            records = [_records.encoded(record, encode) for record in records]
+            step = _job_values.info_of(self._job, _info.STEP)
+            records = [_records.encoded(record, step, encode) for record in records]
         if self.detached:
             raise Cancelled("lease_lost")
         self._host.recording(self._job)

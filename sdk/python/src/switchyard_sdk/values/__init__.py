@@ -3,9 +3,21 @@
 docs/guides/values.md has the rules, and docs/reference/envelopes.md the stored form.
 """
 
-from ..errors import InvalidEnvelope, ValueUnavailable
-from ._chain import ValueCodec
+from .._encoded._info import ValueInfo
+from ..errors import InvalidEnvelope, KeyDestroyed, ValueUnavailable
+from ._chain import TaskValueCodec, ValueCodec
 from ._encryption import Encryption
 from ._offload import Offload
+from ._tenants import Tenants
 
-__all__ = ["Encryption", "InvalidEnvelope", "Offload", "ValueCodec", "ValueUnavailable"]
+__all__ = [
+    "Encryption",
+    "InvalidEnvelope",
+    "KeyDestroyed",
+    "Offload",
+    "TaskValueCodec",
+    "Tenants",
+    "ValueCodec",
+    "ValueInfo",
+    "ValueUnavailable",
+]

@@ -5,14 +5,18 @@ import logging
 import re
 import time
 from collections.abc import Callable, Iterable, Sequence
-from typing import Protocol
+from functools import partial
+from typing import Any, Protocol
 
 from msgspec import Raw
 
 from .. import _threads, _wire
 from .._encoded import _envelope
+from .._encoded._info import ValueInfo
 from ..errors import InvalidArguments, InvalidEnvelope, ValueUnavailable, _ValueTooLarge
-from ._encryption import MAX_OVERHEAD, Encryption
+from ._encryption import Encryption
+from ._encryption2 import MAX_OVERHEAD
+from ._header import VERSION_2, Header
 from ._offload import Offload
 
 log = logging.getLogger("switchyard")
@@ -40,12 +44,26 @@ class ValueCodec(Protocol):
         """Undo `encode`. Raise `InvalidEnvelope` if no retry can help."""
 
 
+class TaskValueCodec(ValueCodec, Protocol):
+    """A codec that learns which task a value belongs to, for example to choose a key.
+
+    A value can be read in other places, as a child's result is by its parent, so `decode` must find all that it needs
+    in the data. To send a signal or a message, the App looks up the task, which takes the rights `read` and `payloads`.
+    """
+
+    def encode_for(self, data: bytes, info: ValueInfo, /) -> bytes | None:
+        """Take the place of `encode`."""
+
+
 class Chain:
     """Its methods block, unless the value can be handled *inline*: quickly, and without I/O."""
 
     def __init__(self, codecs: Iterable[ValueCodec]) -> None:
         self._codecs = _by_name(codecs)
-        self._required = [name for name, codec in self._codecs.items() if getattr(codec, "required", False)]
+        self._readers = {other.name: other for other in map(_other_version, self._codecs.values())} | self._codecs
+        self._required = [codec for codec in self._codecs.values() if getattr(codec, "required", False)]
+        self.needs_task = any(map(_needs_task, self._codecs.values()))
+        """A codec wants to know more of a value than its role."""
         self._inline_bytes = min(map(_inline_bytes, self._codecs.values()), default=0)
 
     def encodes_inline(self, json: bytes | Raw) -> bool:
@@ -55,29 +73,36 @@ class Chain:
         data = (value.json or value.payload) if value else None
         return not data or (len(data) < self._inline_bytes and not _mentions_offload(data))
 
-    def encode(self, json: bytes | Raw, digests: Sequence[str] = ()) -> Raw:
+    def encode(self, json: bytes | Raw, info: ValueInfo, digests: Sequence[str] = ()) -> Raw:
         data = b"j" + json
         names = []
+        tenant = ""
         for name, codec in self._codecs.items():
-            encoded = _apply(name, codec.encode, data)
-            if encoded is not None:
-                data = encoded
-                names.append(name)
+            encode_for = getattr(codec, "encode_for", None)
+            encoded = _apply(name, encode_for, data, info) if encode_for else _apply(name, codec.encode, data)
+            if encoded is None:
+                continue
+            data = encoded
+            names.append(name)
+            if name == VERSION_2:
+                tenant = Header.read(data)[0].tenant
         if names or _envelope.has_marker(json):
-            return _envelope.write(names, data, digests)
+            return _envelope.write(names, data, tenant, digests)
         return Raw(json)
 
-    async def encode_async(self, json: bytes) -> Raw:
+    async def encode_async(self, json: bytes, info: ValueInfo) -> Raw:
         if self.encodes_inline(json):
-            return self.encode(json)
-        return await _threads.call(lambda: self.encode(json))
+            return self.encode(json, info)
+        return await _threads.call(partial(self.encode, json, info))
 
-    def encode_with_retries(self, json: bytes | Raw, sleep: Callable[[float], None] = time.sleep) -> Raw:
+    def encode_with_retries(
+        self, json: bytes | Raw, info: ValueInfo, sleep: Callable[[float], None] = time.sleep
+    ) -> Raw:
         deadline = time.monotonic() + _RETRY_SECONDS
         pause = 0.1
         while True:
             try:
-                return self.encode(json)
+                return self.encode(json, info)
             except ValueUnavailable as error:
                 if time.monotonic() + pause >= deadline:
                     raise
@@ -85,24 +110,26 @@ class Chain:
             sleep(pause)
             pause = min(2 * pause, 5)
 
-    def encode_signal(self, task_id: str, name: str, json: Raw) -> Raw:
-        return self.encode(json, self.digests(f"signal\n{task_id.lower()}\n{name}\nj".encode() + json))
+    def encode_signal(self, name: str, json: Raw, info: ValueInfo) -> Raw:
+        return self.encode(json, info, self.digests(f"signal\n{info.id.lower()}\n{name}\nj".encode() + json))
 
-    def decode(self, value: _wire.Value) -> _wire.Value:
+    def decode(self, value: _wire.Value, role: str) -> _wire.Value:
         envelope = _envelope.parse(value)
         names = envelope.codecs if envelope else []
         for name in names:
-            if name not in self._codecs:
+            if name not in self._readers:
                 raise _envelope.unreadable(f"the value needs the codec {name[:64]!r}, which this App lacks")
-        for name in self._required:
-            if name not in names:
-                raise InvalidEnvelope(f"the value is not encoded with {name!r}, which this App requires")
+        for codec in self._required:
+            if codec.name not in names and _other_version(codec).name not in names:
+                raise InvalidEnvelope(f"the value is not encoded with {codec.name!r}, which this App requires")
         if envelope is None:
             return value
         data = envelope.content()
         try:
             for name in reversed(names):
-                decoded = _apply(name, self._codecs[name].decode, data)
+                if name == VERSION_2:
+                    _check_header(data, role, _envelope.tenant_in(envelope))
+                decoded = _apply(name, self._readers[name].decode, data)
                 if decoded is None:
                     raise ValueUnavailable(f"the codec {name!r} has returned None from `decode`")
                 data = decoded
@@ -111,12 +138,12 @@ class Chain:
             raise
         return _envelope.from_frame(data)
 
-    def decode_or_defer(self, value: _wire.Value | None) -> _wire.Value | None:
+    def decode_or_defer(self, value: _wire.Value | None, role: str) -> _wire.Value | None:
         """An absent value stays absent, and one that cannot be decoded raises when it is read."""
         if value is None or not value._is_present():
             return value
         try:
-            return self.decode(value)
+            return self.decode(value, role)
         except (ValueUnavailable, InvalidEnvelope) as error:
             return _wire.Unreadable.because(error)
 
@@ -144,7 +171,7 @@ def _by_name(codecs: Iterable[ValueCodec]) -> dict[str, ValueCodec]:
             raise InvalidArguments(f"the codec {name!r} needs plain methods; the SDK calls them off the event loop")
         if name in found:
             raise InvalidArguments(f"two value codecs are named {name!r}")
-        if name == Encryption.name and Offload.name in found:
+        if name in (Encryption.name, VERSION_2) and Offload.name in found:
             raise InvalidArguments("put Encryption before Offload, or the store would get plain values")
         found[name] = codec
     if len(found) > _envelope.MAX_CODECS:
@@ -152,18 +179,37 @@ def _by_name(codecs: Iterable[ValueCodec]) -> dict[str, ValueCodec]:
     return found
 
 
+def _other_version(codec: ValueCodec) -> ValueCodec:
+    """Return the version that Encryption reads but does not write. Any other codec has only one."""
+    other: ValueCodec = getattr(codec, "_other_version", codec)
+    return other
+
+
+def _needs_task(codec: ValueCodec) -> bool:
+    return hasattr(codec, "encode_for") and not (type(codec) is Encryption and codec._role_only)
+
+
+def _check_header(data: bytes, role: str, tenant: str) -> None:
+    """Compare the header with the place where the value was found. The codec then authenticates it."""
+    header, _ = Header.read(data)
+    if header.tenant != tenant:
+        raise InvalidEnvelope("the header of the encrypted value is damaged")
+    if header.role != role:
+        raise InvalidEnvelope(f"the value was encrypted as a {header.role}, not as a {role}")
+
+
 def _inline_bytes(codec: ValueCodec) -> int:
     """Any other codec, even a subclass, may do I/O."""
-    if type(codec) is Encryption:
+    if type(codec) is Encryption and codec._role_only:
         return _MAX_INLINE_BYTES
     if type(codec) is Offload:
         return min(codec._above - MAX_OVERHEAD, _MAX_INLINE_BYTES)
     return 0
 
 
-def _apply(name: str, method: Callable[[bytes], object], data: bytes) -> bytes | None:
+def _apply(name: str, method: Callable[..., object], *args: Any) -> bytes | None:
     try:
-        result = method(data)
+        result = method(*args)
     except ValueUnavailable, InvalidEnvelope, _ValueTooLarge, MemoryError:
         raise
     except Exception as error:

@@ -1,23 +1,21 @@
-"""The codec `aes-gcm`, and its key files."""
+"""The codec `aes-gcm`, and the choice of its version."""
 
 import base64
 import hmac
 import os
 import re
-from typing import Self
+from types import SimpleNamespace
+from typing import Literal, Self
 
 from ..errors import InvalidArguments, InvalidEnvelope, ValueUnavailable
+from . import _keys
+from ._encryption2 import Version2
+from ._tenants import Tenants
 
-_MAX_KEYS = 16
-_MAX_FILE_BYTES = 1 << 20
 _NONCE_BYTES = 12
 _TAG_BYTES = 16
 _DIGEST_BYTES = 12
-_KEY_ID = re.compile(r"[A-Za-z0-9._-]{1,64}")
-_KEY = re.compile(r"[A-Za-z0-9+/]{43}=")
 _PART_OF_KEY = re.compile(r"[A-Za-z0-9+/]{43}=|:\s*[A-Za-z0-9+/]{32}")
-
-MAX_OVERHEAD = 1 + 64 + _NONCE_BYTES + _TAG_BYTES
 
 
 class Encryption:
@@ -25,18 +23,34 @@ class Encryption:
 
     `keys_text` has entries `ID:BASE64`, separated by line breaks or commas. The first key encrypts, and all decrypt.
     With `refuse_plain`, a value that is not encrypted is an `InvalidEnvelope`.
+
+    `version` is the one to write; both are read. The default is 1, or 2 with `tenants`. Version 2 authenticates the
+    role of a value, and has no practical limit on the values for one key. Releases before 0.6 cannot read it.
     """
 
     name = "aes-gcm"
 
-    def __init__(self, keys_text: str, refuse_plain: bool = False) -> None:
+    def __init__(
+        self,
+        keys_text: str,
+        refuse_plain: bool = False,
+        *,
+        version: Literal[1, 2] | None = None,
+        tenants: Tenants | None = None,
+    ) -> None:
         try:
             from cryptography.exceptions import InvalidTag
             from cryptography.hazmat.primitives.ciphers.aead import AESGCM
         except ImportError as error:
             raise ImportError("Encryption needs `cryptography`; install switchyard-sdk[encryption]") from error
 
-        keys = _parse(keys_text)
+        if version not in (None, 1, 2):
+            raise InvalidArguments("`version` must be 1 or 2")
+        if not isinstance(tenants, Tenants | None):
+            raise InvalidArguments("`tenants` must be Tenants(keys) or Tenants.directory(path)")
+        if tenants and version == 1:
+            raise InvalidArguments("`tenants` need version 2 of the encryption")
+        keys = _keys.parse(keys_text)
         self.required = bool(refuse_plain)
         self._invalid_tag = InvalidTag
         self._ciphers = {
@@ -46,30 +60,49 @@ class Encryption:
         """By the header of their ciphertexts."""
         self._header = next(iter(self._ciphers))
         self._digest_keys = [hmac.digest(key, b"switchyard digest", "sha256") for key in keys.values()]
+        self._role_only = tenants is None
+        second = Version2(keys, tenants)
+        self._version2 = second if tenants or version == 2 else None
+        self._other_version: object = second
+        if self._version2:
+            self.name = second.name
+            self.encode_for = second.encode_for  # Version 1 has none, so that wrappers of `encode` stay in use.
+            self._other_version = SimpleNamespace(name=Encryption.name, decode=self._decode1)
 
     @classmethod
-    def from_file(cls, path: str | os.PathLike[str], refuse_plain: bool = False) -> Self:
+    def from_file(
+        cls,
+        path: str | os.PathLike[str],
+        refuse_plain: bool = False,
+        *,
+        version: Literal[1, 2] | None = None,
+        tenants: Tenants | None = None,
+    ) -> Self:
         """Read the keys from a file, once."""
         try:
-            with open(path, "rb") as file:
-                data = file.read(_MAX_FILE_BYTES + 1)
+            text = _keys.read(path)
         except OSError as error:
             shown = "(its path looks like a key)" if _PART_OF_KEY.search(str(path)) else path
             raise InvalidArguments(f"cannot read the key file {shown}: {error.strerror}") from None
-        if len(data) > _MAX_FILE_BYTES:
-            raise InvalidArguments(f"{path} is too large for a key file")
-        return cls(data.decode(errors="replace"), refuse_plain)
+        if version is None and tenants is None:  # A subclass need not take them.
+            return cls(text, refuse_plain)
+        return cls(text, refuse_plain, version=version, tenants=tenants)
 
     def __repr__(self) -> str:
         return f"<Encryption with {len(self._ciphers)} keys>"
 
     def encode(self, data: bytes) -> bytes:
         """Encrypt with the first key and a random nonce."""
+        if self._version2:
+            raise InvalidEnvelope("version 2 must know a value's role; a wrapper has to pass `encode_for` on")
         nonce = os.urandom(_NONCE_BYTES)
         return self._header + nonce + self._ciphers[self._header].encrypt(nonce, data, self._header)
 
     def decode(self, data: bytes) -> bytes:
         """Authenticate and decrypt with the key that the data names."""
+        return self._version2.decode(data) if self._version2 else self._decode1(data)
+
+    def _decode1(self, data: bytes) -> bytes:
         nonce_at = 1 + data[0] if data else 1
         text_at = nonce_at + _NONCE_BYTES
         if len(data) < text_at + _TAG_BYTES:
@@ -92,26 +125,3 @@ class Encryption:
 
 def _id_in(header: bytes) -> str:
     return header[1:].decode(errors="replace")
-
-
-def _parse(text: str) -> dict[str, bytes]:
-    """No error quotes the text, since any part of it may be a key."""
-    if not isinstance(text, str):
-        raise InvalidArguments(f"the keys must be a str, not {type(text).__name__}; for a path, use from_file")
-    uncommented = re.sub(r"#[^\r\n]*", "", text.removeprefix("\ufeff"))
-    entries = [entry for entry in re.split(r"[,\r\n]", uncommented) if entry.strip()]
-    if not 1 <= len(entries) <= _MAX_KEYS:
-        raise InvalidArguments(f"expected 1 to {_MAX_KEYS} keys of the form ID:BASE64, got {len(entries)}")
-    keys: dict[str, bytes] = {}
-    for number, entry in enumerate(entries, 1):
-        id, colon, key = map(str.strip, entry.partition(":"))
-        if not colon:
-            raise InvalidArguments(f"entry {number} of the keys is not ID:BASE64; for a path, use from_file")
-        if not _KEY_ID.fullmatch(id):
-            raise InvalidArguments(f"entry {number} of the keys needs an ID of 1 to 64 letters, digits and . _ -")
-        if id in keys:
-            raise InvalidArguments(f"entry {number} of the keys repeats an ID")
-        if not _KEY.fullmatch(key):
-            raise InvalidArguments(f"entry {number} of the keys needs 32 bytes in base64")
-        keys[id] = base64.b64decode(key)
-    return keys

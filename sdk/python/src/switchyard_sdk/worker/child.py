@@ -91,9 +91,9 @@ class Child(StepHost, LogHost):
         interests = bool(app._hooks), app._hooks_want_completions, logs.console_level()
         queues = [*app._more_queues, *(kind.queue for kind in kinds)]
         schedules = app.schedules if self._first else []
-        if app._codecs:
-            schedules = [schedule.encoded(app._codecs.encode_with_retries) for schedule in schedules]
         settings = app.settings.completed()
+        if app._codecs:
+            schedules = [one.encoded(settings.namespace, app._codecs.encode_with_retries) for one in schedules]
         self._send(messages.Hello(app.name, settings, token, kinds, schedules, *interests, queues, app._start_warnings))
         if app.token:
             threading.Thread(target=self._renew_token, name="switchyard-token", daemon=True).start()

@@ -3,7 +3,7 @@
 import logging
 
 from .. import _reasons, _wire
-from .._encoded import _job_values
+from .._encoded import _info, _job_values
 from .._execution.report import Outcome
 from .._running import current
 from ..errors import InvalidEnvelope, ServerError, ValueUnavailable
@@ -73,4 +73,4 @@ def _decode(job: Job, result: _wire.Value | None) -> _wire.Value | None:
     except (ValueUnavailable, InvalidEnvelope) as error:
         job._task._assign(_wire.Value())
         job._task.checkpoint = _wire.Unreadable.because(error)
-    return codecs.decode_or_defer(result)
+    return codecs.decode_or_defer(result, _info.RESULT)

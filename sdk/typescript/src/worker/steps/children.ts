@@ -99,7 +99,9 @@ async function start(
       const head = fieldsOf({ queue: child.queue, digest: run.recorder.parallel ? digests[index] : undefined });
       return { index, json: `{${head},"task":${child.encode(payloads, { id: undefined })}}` };
     });
-  await client.around(await checked(children, client.strict), () =>
-    record(values ? run.job.retryEncoding(() => values.encodeInputs(children)).then(encode) : encode()),
-  );
+  await client.around(await checked(children, client.strict), () => {
+    if (!values) return record(encode());
+    const parent = run.job.valueInfo("payload");
+    return record(run.job.retryEncoding(() => values.encodeInputs(children, parent.namespace, parent)).then(encode));
+  });
 }

@@ -107,7 +107,9 @@ export class FunctionPlan implements Plan {
     const { values } = job.client;
     const common = this.commonFields();
     const fieldsWith = (stored: string): string => `"value":{"json":${stored}},${common}`;
-    const fields = values ? job.retryEncoding(() => values.encode(json)).then(fieldsWith) : fieldsWith(json);
+    const fields = values
+      ? job.retryEncoding(() => values.encode(json, job.valueInfo("step"))).then(fieldsWith)
+      : fieldsWith(json);
     return store(fields, { returned: { value: { json: JSON.parse(json) } } });
   }
 

@@ -4,6 +4,7 @@ import { headers } from "../../options.js";
 import * as r from "../../rules.js";
 import type { Schema } from "../../schema.js";
 import type { Prepared } from "../../task.js";
+import { valueInfo } from "../../values/info.js";
 import type { Plan } from "./call.js";
 import { fieldsOf, timeoutOf } from "./fields.js";
 import type { Run } from "./run.js";
@@ -58,7 +59,12 @@ export async function recordContinuation(run: Run, next: Prepared | undefined): 
   await next.check(client.strict);
   await client.around([next], async () => {
     const { values } = client;
-    const payload = values ? await run.job.retryEncoding(() => values.encode(next.payload)) : next.payload;
+    let { payload } = next;
+    if (values) {
+      const parent = run.job.valueInfo("payload");
+      const info = valueInfo("payload", parent.namespace, parent.queue, { kind, headers: next.headers, parent });
+      payload = await run.job.retryEncoding(() => values.encode(next.payload, info));
+    }
     const spec = `{${fieldsOf({ kind, headers: headers(next.headers) })},"json":${payload}}`;
     return run.record({ fields: `${type},"children":[{"task":${spec}}]` });
   });

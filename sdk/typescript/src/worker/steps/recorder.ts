@@ -8,6 +8,7 @@ import { STEPS } from "../../steps/call.js";
 import { backoff } from "../../retries.js";
 import { type Answer, fitting, own, retryable, type Transport } from "../../transport.js";
 import { forEachLimited } from "../../values/concurrency.js";
+import { roleInJournal } from "../../values/info.js";
 import type * as wire from "../../wire.js";
 import { diskFull } from "../disk-full.js";
 import type { RunningJob } from "../job.js";
@@ -125,7 +126,7 @@ export class Recorder {
   /** Values are decoded before the journal gets them, so the speed of a store cannot change the order of outcomes. */
   private decode(steps: wire.Step[]): Promise<void> {
     return forEachLimited(steps, async (step) => {
-      step.value = await this.job.client.values?.decode(step.value);
+      step.value = await this.job.client.values?.decode(step.value, roleInJournal(step.type));
     });
   }
 
