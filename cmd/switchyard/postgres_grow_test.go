@@ -88,5 +88,9 @@ func TestPostgres_oneServerWaitsHandsOverAndGrowsIntoACluster(t *testing.T) {
 		require.NoError(t, n.AwaitReady(t.Context()))
 		require.Contains(t, run(n, "task", "get", "q", ids[i]), ids[i])
 	}
+	await.NoError(t, "a deep check passes", func() error {
+		_, err := nodes[0].Run(t.Context(), "shard", "check", "--deep")
+		return err
+	})
 	require.ErrorContains(t, second.Start(t.Context()), "belongs to replica set s1")
 }

@@ -131,6 +131,6 @@ func TestQueue_saysThatItsHistoryIsCutShort(t *testing.T) {
 	fill(t, n, "mail", 1)
 	workOff(t, n, "mail", "")
 	await.True(t, "the page says so", func() bool {
-		return regexp.MustCompile(`Its history is complete only for the last \d+s, because the queue has reached its size limit`).MatchString(b.Get("queue?queue=mail").Text())
+		return regexp.MustCompile(`Its history is complete only for the last \d+s, because of its limit keep_completed_bytes`).MatchString(b.Get("queue?queue=mail").Text())
 	})
 }

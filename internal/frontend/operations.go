@@ -27,6 +27,11 @@ func (f *Frontend) UpdateTasks(ctx context.Context, req *v1.UpdateTasksRequest) 
 		if err := f.checkSparing(req); err != nil {
 			return err
 		}
+		if req.Purge != nil {
+			if err := f.require(feature.PurgingOperations); err != nil {
+				return err
+			}
+		}
 		if req.IncludeFailedDependents != nil {
 			if err := f.require(feature.DeathCauses); err != nil {
 				return err
@@ -102,6 +107,8 @@ func (l *limits) checkAction(req *v1.UpdateTasksRequest) error {
 	switch {
 	case req.FromStep != nil && req.Action != v1.TaskAction_TASK_ACTION_REDRIVE:
 		return invalid(reason.InvalidRequest, "from_step", "from_step is only for the action %v", v1.TaskAction_TASK_ACTION_REDRIVE)
+	case req.GetPurge() && req.Action != v1.TaskAction_TASK_ACTION_DROP:
+		return invalid(reason.InvalidRequest, "purge", "purge is only for the action %v", v1.TaskAction_TASK_ACTION_DROP)
 	case req.Priority < 0 || req.Priority > 5:
 		return invalid(reason.InvalidPriority, "priority", "priority is %d; it must be between 1 and 5", req.Priority)
 	case req.Action == v1.TaskAction_TASK_ACTION_RELEASE && req.RateLimit != 0:

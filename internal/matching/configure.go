@@ -7,7 +7,6 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
-	"github.com/switchyard-dev/switchyard/internal/matching/protocol/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows/queuerow"
 )
@@ -23,8 +22,6 @@ func (e *Engine) ConfigurePartition(ctx context.Context, req *v1.ConfigurePartit
 	var owners []*runner.Runner
 	if r := e.Present(id); r != nil {
 		owners = append(owners, r)
-	} else {
-		e.Background(func(ctx context.Context) { e.loadIfOverLimit(ctx, id) })
 	}
 	if id.IsRoot() {
 		for _, r := range e.All() {
@@ -44,24 +41,6 @@ func (e *Engine) ConfigurePartition(ctx context.Context, req *v1.ConfigurePartit
 		r.Follow(ctx, q)
 	}
 	return &v1.ConfigurePartitionResponse{}, nil
-}
-
-// loadIfOverLimit loads a partition that keeps more than its queue now allows. Its alarm knows only the former limit.
-func (e *Engine) loadIfOverLimit(ctx context.Context, id routing.Partition) {
-	m, _, err := e.StoredMeta(ctx, id)
-	if err == nil && m.Kept.LimitedBytes() == 0 {
-		return
-	}
-	var q *v1.StoredQueue
-	if err == nil {
-		q, err = e.GetRow(ctx, id.Namespace, id.Queue)
-	}
-	if err == nil && m.Kept.LimitedBytes() > convert.KeepBytes(q) {
-		err = e.With(ctx, id, func(background.Partition) error { return nil })
-	}
-	if err != nil {
-		e.Log.Debug("a partition follows a change of its queue only at its next use", "partition", id.String(), "err", err)
-	}
 }
 
 func (e *Engine) PublishCounts(_ context.Context, req *v1.PublishCountsRequest) (*v1.PublishCountsResponse, error) {

@@ -304,7 +304,10 @@ type UpdateTasksRequest struct {
 	// Needs the feature "handled_failures".
 	KeepStarted *bool `protobuf:"varint,16,opt,name=keep_started,json=keepStarted,proto3,oneof" json:"keep_started,omitempty"`
 	// For REDRIVE: as in RedriveFromStep. Tasks without that step are skipped. Needs the feature "step_operations".
-	FromStep      *string `protobuf:"bytes,17,opt,name=from_step,json=fromStep,proto3,oneof" json:"from_step,omitempty"`
+	FromStep *string `protobuf:"bytes,17,opt,name=from_step,json=fromStep,proto3,oneof" json:"from_step,omitempty"`
+	// For DROP: the history keeps nothing of the tasks, as after PurgeQueue. Only the record that they were cancelled stays, for
+	// 10 minutes. Needs the feature "purging_operations".
+	Purge         *bool `protobuf:"varint,18,opt,name=purge,proto3,oneof" json:"purge,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -456,6 +459,13 @@ func (x *UpdateTasksRequest) GetFromStep() string {
 		return *x.FromStep
 	}
 	return ""
+}
+
+func (x *UpdateTasksRequest) GetPurge() bool {
+	if x != nil && x.Purge != nil {
+		return *x.Purge
+	}
+	return false
 }
 
 type UpdateTasksResponse struct {
@@ -1115,7 +1125,7 @@ var File_switchyard_v1_operation_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_operation_proto_rawDesc = "" +
 	"\n" +
-	"\x1dswitchyard/v1/operation.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/task.proto\"\xc9\x05\n" +
+	"\x1dswitchyard/v1/operation.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/task.proto\"\xee\x05\n" +
 	"\x12UpdateTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12!\n" +
@@ -1135,12 +1145,14 @@ const file_switchyard_v1_operation_proto_rawDesc = "" +
 	"\x19include_failed_dependents\x18\x0e \x01(\bH\x00R\x17includeFailedDependents\x88\x01\x01\x12&\n" +
 	"\fskip_handled\x18\x0f \x01(\bH\x01R\vskipHandled\x88\x01\x01\x12&\n" +
 	"\fkeep_started\x18\x10 \x01(\bH\x02R\vkeepStarted\x88\x01\x01\x12 \n" +
-	"\tfrom_step\x18\x11 \x01(\tH\x03R\bfromStep\x88\x01\x01B\x1c\n" +
+	"\tfrom_step\x18\x11 \x01(\tH\x03R\bfromStep\x88\x01\x01\x12\x19\n" +
+	"\x05purge\x18\x12 \x01(\bH\x04R\x05purge\x88\x01\x01B\x1c\n" +
 	"\x1a_include_failed_dependentsB\x0f\n" +
 	"\r_skip_handledB\x0f\n" +
 	"\r_keep_startedB\f\n" +
 	"\n" +
-	"_from_step\"M\n" +
+	"_from_stepB\b\n" +
+	"\x06_purge\"M\n" +
 	"\x13UpdateTasksResponse\x126\n" +
 	"\toperation\x18\x01 \x01(\v2\x18.switchyard.v1.OperationR\toperation\"\xb9\x06\n" +
 	"\tOperation\x12\x0e\n" +

@@ -75,7 +75,8 @@ type QueueServiceClient interface {
 	PauseQueue(ctx context.Context, in *PauseQueueRequest, opts ...grpc.CallOption) (*PauseQueueResponse, error)
 	ResumeQueue(ctx context.Context, in *ResumeQueueRequest, opts ...grpc.CallOption) (*ResumeQueueResponse, error)
 	// PurgeQueue removes all waiting tasks (ready, delayed, retrying, held) and, if requested, the
-	// dead ones. Leased tasks are not removed.
+	// dead ones. Leased tasks are not removed. The history keeps nothing of the removed tasks; with keep_dead_letters or
+	// keep_started, that needs the feature "purging_operations".
 	PurgeQueue(ctx context.Context, in *PurgeQueueRequest, opts ...grpc.CallOption) (*PurgeQueueResponse, error)
 	ListDeadTasks(ctx context.Context, in *ListDeadTasksRequest, opts ...grpc.CallOption) (*ListDeadTasksResponse, error)
 	// RedriveDeadTasks makes dead tasks ready again, with all their attempts. In their own
@@ -379,7 +380,8 @@ type QueueServiceServer interface {
 	PauseQueue(context.Context, *PauseQueueRequest) (*PauseQueueResponse, error)
 	ResumeQueue(context.Context, *ResumeQueueRequest) (*ResumeQueueResponse, error)
 	// PurgeQueue removes all waiting tasks (ready, delayed, retrying, held) and, if requested, the
-	// dead ones. Leased tasks are not removed.
+	// dead ones. Leased tasks are not removed. The history keeps nothing of the removed tasks; with keep_dead_letters or
+	// keep_started, that needs the feature "purging_operations".
 	PurgeQueue(context.Context, *PurgeQueueRequest) (*PurgeQueueResponse, error)
 	ListDeadTasks(context.Context, *ListDeadTasksRequest) (*ListDeadTasksResponse, error)
 	// RedriveDeadTasks makes dead tasks ready again, with all their attempts. In their own

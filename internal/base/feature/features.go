@@ -82,6 +82,9 @@ const DeferredTimeouts = "deferred_timeouts"
 // SeparateBodies is the feature that stores a large body under one key for its whole life.
 const SeparateBodies = "separate_bodies"
 
+// PurgingOperations is the feature that lets an operation drop tasks without keeping them in the history.
+const PurgingOperations = "purging_operations"
+
 // HistoryReach is the feature that stores how far back a partition's history is complete, and what has cut it short.
 const HistoryReach = "history_reach"
 
@@ -229,6 +232,7 @@ var All = []Feature{
 	{BucketCalls, Sixth},
 	{SeparateBodies, Sixth},
 	{HistoryReach, Sixth},
+	{PurgingOperations, Sixth},
 	{HeartbeatStreams, Sixth},
 }
 

@@ -8,7 +8,7 @@ import (
 
 // ShortHistory describes a history from which tasks were removed early, either for low space or by the queue's limit.
 func ShortHistory(reach time.Duration, lowSpace bool) string {
-	cause := "a partition had used up its share of the size limit"
+	cause := "of its limit keep_completed_bytes, which is divided among its partitions"
 	if lowSpace {
 		cause = "disks were low on space"
 	}

@@ -14,6 +14,9 @@ import (
 // forgetLag is how long after the first kept task is due the job begins, so that each of its writes removes many.
 const forgetLag = int64(time.Second)
 
+// keepNothing is the retention of a task that is not kept, whatever its queue says.
+const keepNothing = -1
+
 // Completion is what a worker leaves of a task that it completes.
 type Completion struct {
 	Result  *rows.Value // nil: none

@@ -128,6 +128,9 @@ func (c *Partition) applyPage(b *Batch, u *UpdateTasks) {
 		tasks := int64(1)
 		switch u.Plan.Action {
 		case bulkrules.Cancel, bulkrules.Drop:
+			if u.Plan.Purge {
+				t.KeepCompleted = keepNothing
+			}
 			c.endStoredIn(b, &t.StoredTask, rows.EndingSelected)
 		case bulkrules.Release:
 			tasks = c.takeBack(b, c.leases.bySeq[t.Seq], &taken)

@@ -209,11 +209,15 @@ func (s *Storage) lookAll(ctx context.Context, from []byte, rate uint64) (*evide
 		return nil, err
 	}
 	st := s.Status()
+	members := slices.Clone(st.Members)
+	if !st.MembersHoldRows() {
+		members = slices.DeleteFunc(members, func(m engine.Member) bool { return m.ID != st.Member })
+	}
 	link, _ := s.opts.Link.(MemberLink)
 	var mu sync.Mutex
 	all := map[string]*v1.SumRowsResponse{}
 	var group sync.WaitGroup
-	for _, m := range st.Members {
+	for _, m := range members {
 		if m.ID == st.Member || link == nil {
 			continue
 		}
@@ -242,7 +246,7 @@ func (s *Storage) lookAll(ctx context.Context, from []byte, rate uint64) (*evide
 		return nil, err
 	}
 	all[st.Member] = ours
-	return &evidence{members: st.Members, sums: all, same: s.sameCopies(), outvoted: s.outvoted}, nil
+	return &evidence{members: members, sums: all, same: s.sameCopies(), outvoted: s.outvoted}, nil
 }
 
 // sendAway makes another member discard its rows.

@@ -42,6 +42,16 @@ func (x *exerciser) unreadablePayloadsAreNotCounted() {
 	x.await("QueueService/GetOperation", `"id":"customer"`, `"operation":{"state":"STATE_DONE","unreadablePayloads":null}`)
 }
 
+func (x *exerciser) purgingOperations() (check func()) {
+	x.create(`"keepCompleted":"3600s"`)
+	id := x.add(`"kind":"work","payload":"c2VjcmV0"`)
+	x.call("QueueService/UpdateTasks", `"operationId":"purge","all":true,"action":"TASK_ACTION_DROP","purge":true`)
+	return func() {
+		x.await("QueueService/GetOperation", `"id":"purge"`, `"operation":{"state":"STATE_DONE","changed":"1"}`)
+		x.await("TaskService/GetTask", fmt.Sprintf(`"id":%q`, id), `"task":{"state":"TASK_STATE_CANCELLED","payload":null}`)
+	}
+}
+
 func (x *exerciser) separateBodies() (check func()) {
 	x.create(`"keepCompleted":` + anHour)
 	payload := fmt.Sprintf(`"kind":"large","payload":%q`, strings.Repeat("body", rows.SeparateBytes))

@@ -2,6 +2,7 @@ package queuecmd
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/hints"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/taskcmd"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/base/text"
 	"github.com/switchyard-dev/switchyard/internal/matching/protocol/convert"
 )
@@ -19,8 +21,8 @@ func newQueuePurgeCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "purge QUEUE",
 		Short: "Delete all waiting tasks in a queue",
-		Long: `Delete a queue's ready, delayed, retrying and held tasks. They never run, but
-stay in the history as cancelled if the queue keeps ended tasks.
+		Long: `Delete a queue's ready, delayed, retrying and held tasks. They never run, and
+the history keeps nothing of them. Tasks that have already ended stay there.
 --include-dead also deletes dead tasks and dead letters. Leased tasks are kept.
 --keep-started also keeps tasks that are partway through their steps.
 The command asks for confirmation; scripts need --yes.
@@ -42,6 +44,15 @@ To delete only some tasks, use "task update --drop".`,
 			req := convert.DropWaiting(args[0])
 			if dead {
 				req.Filter, req.All = nil, true
+			}
+			info, err := a.ServerInfo(c.Context())
+			if err != nil {
+				return err
+			}
+			if slices.Contains(info.Features, feature.PurgingOperations) {
+				req.Purge = new(true)
+			} else if slices.Contains(info.Features, feature.History) {
+				defer fmt.Fprintln(a.Stderr, "warning: if the queue keeps ended tasks, these stay in its history with their payloads, because the server has not been upgraded")
 			}
 			if err := sparing.Apply(c.Context(), a, req); err != nil {
 				return err

@@ -222,6 +222,7 @@ func planOf(op *v1.Operation) (*bulkrules.Plan, error) {
 	p := &bulkrules.Plan{Action: bulkrules.Action(req.GetAction()), Priority: uint8(req.GetPriority()), DryRun: req.GetDryRun(), FailedDependents: req.IncludeFailedDependents}
 	p.SkipHandled = req.GetSkipHandled()
 	p.KeepStarted = req.GetKeepStarted()
+	p.Purge = req.GetPurge()
 	p.CountsUnreadable = op != nil && op.UnreadablePayloads != nil
 	// A newer frontend may have accepted more. Ignoring a condition would change too many tasks.
 	unknown := len(req.ProtoReflect().GetUnknown())+len(req.GetFilter().ProtoReflect().GetUnknown()) > 0

@@ -175,16 +175,20 @@ func TestFindTasks_neverFallsBackOnAnEarlierResult(t *testing.T) {
 }
 
 func TestRetention_keepsTheErrorOfARemovedDeadTaskAndNothingOfAPurgedOne(t *testing.T) {
-	matchingtest.WithEnds(t, matchingtest.Keeping(1), func(f *matchingtest.Fixture) {
-		dead, purged := matchingtest.Spec("dead"), matchingtest.Spec("secret")
-		f.Add("q", dead, purged)
-		killNext(f, "declined")
-		f.Cancel(dead)
-		_, err := f.PurgeQueue(f.Ctx, &v1.PurgeQueueRequest{Namespace: "default", Queue: "q"})
-		require.NoError(f, err)
-		require.Equal(f, "declined", f.Get("q", dead.Id).LastError)
-		require.Empty(f, f.Get("q", purged.Id).Payload)
-	})
+	for _, byOperation := range []bool{false, true} {
+		matchingtest.WithEnds(t, matchingtest.Keeping(1), func(f *matchingtest.Fixture) {
+			dead, purged := matchingtest.Spec("dead"), matchingtest.Spec(strings.Repeat("secret", 1000))
+			purged.KeepCompleted = durationpb.New(time.Hour)
+			f.Add("q", dead, purged)
+			killNext(f, "declined")
+			f.Cancel(dead)
+			_, err := f.PurgeQueue(f.Ctx, &v1.PurgeQueueRequest{Namespace: "default", Queue: "q", KeepDeadLetters: byOperation})
+			require.NoError(f, err)
+			require.Equal(f, "declined", f.Get("q", dead.Id).LastError)
+			require.Equal(f, v1.TaskState_TASK_STATE_CANCELLED, f.Get("q", purged.Id).State)
+			require.Empty(f, f.Get("q", purged.Id).Payload)
+		})
+	}
 }
 
 func TestRetention_showsTheAttemptsOfATaskThatIsBackFromADeadLetterQueue(t *testing.T) {

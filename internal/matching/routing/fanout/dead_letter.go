@@ -9,6 +9,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/protocol/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows/queuerow"
@@ -45,16 +46,24 @@ func (q *Queues) loadAffected(ctx context.Context, row *v1.StoredQueue) {
 	dead := c.GetDeadLetterQueue() != "" || c.GetDeadMaxAge() != nil || c.GetDeadMaxCount() > 0
 	_ = q.each(ctx, queuerow.CountsOf(row).GetRead(), func(ctx context.Context, n int32) error {
 		id := routing.Root(row.GetNamespace(), row.GetName()).Sibling(n)
-		if m, _, err := q.StoredMeta(ctx, id); err == nil && (m.Counts.Held > 0 || dead && m.Counts.Dead > 0 || c.GetDropOldest() && m.Counts.Waiting() > 0) {
+		m, _, err := q.StoredMeta(ctx, id)
+		if err != nil {
+			return nil // One that is missed acts when it is next used.
+		}
+		keepsTooMuch := m.Kept.LimitedBytes() > convert.KeepBytes(row)
+		if keepsTooMuch || m.Counts.Held > 0 || dead && m.Counts.Dead > 0 || c.GetDropOldest() && m.Counts.Waiting() > 0 {
 			q.LoadPartitions(ctx, []routing.Partition{id})
 		}
-		return nil // One that is missed acts when it is next used.
+		return nil
 	})
 }
 
 // purgeSome purges a queue with an operation, because only that tells dead letters and started runs from other waiting tasks.
 func (q *Queues) purgeSome(ctx context.Context, req *v1.PurgeQueueRequest) (*v1.PurgeQueueResponse, error) {
 	drop := convert.DropWaiting(req.GetQueue())
+	if q.level.Level() >= feature.Sixth {
+		drop.Purge = new(true)
+	}
 	if req.GetKeepStarted() {
 		drop.KeepStarted = new(true)
 	}

@@ -29,9 +29,12 @@ type reclaimer struct {
 	logged  int64  // Engine.logged when it last asked for one
 }
 
-// next takes the size of the tables and the number of flushes so far.
-func (r *reclaimer) next(size uint64, flushes int64) (flush, snapshot bool) {
-	flush, r.flushes, r.peak = flushes == r.flushes && size >= worthReclaiming, flushes, max(r.peak, size)
+// next takes the size of the tables, that of the last snapshot, and the number of flushes so far. The snapshot can be from before a
+// restart, or from a peak between two looks.
+func (r *reclaimer) next(size, snapshotSize uint64, flushes int64) (flush, snapshot bool) {
+	flush = flushes == r.flushes && size >= worthReclaiming
+	r.flushes = flushes
+	r.peak = max(r.peak, size, snapshotSize)
 	if snapshot = r.peak-size >= max(worthReclaiming, size/4); snapshot {
 		r.peak = size
 	}
@@ -54,7 +57,7 @@ func (e *Engine) reclaim(r *reclaimer) {
 	}
 	defer rows.views.Leave()
 	m := rows.db.Metrics()
-	flush, snapshot := r.next(uint64(m.Total().TablesSize), m.Flush.Count)
+	flush, snapshot := r.next(uint64(m.Total().TablesSize), e.snaps.tableBytes(), m.Flush.Count)
 	if logged := e.logged.Load(); flush && logged != r.logged {
 		r.logged = logged
 		_, _ = rows.db.AsyncFlush() // A flush that fails is reported as a background error.

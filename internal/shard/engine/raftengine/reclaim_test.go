@@ -22,7 +22,15 @@ func TestReclaim_flushesAQuietMemberAndSnapshotsWhenItsTablesHaveShrunk(t *testi
 		{20, 42, false, true},
 		{0, 42, false, false},
 	} {
-		flush, snapshot := r.next(step.megabytes<<20, step.flushes)
+		flush, snapshot := r.next(step.megabytes<<20, 0, step.flushes)
 		require.Equal(t, []bool{step.flush, step.snapshot}, []bool{flush, snapshot}, "step %d", i)
 	}
+}
+
+func TestReclaim_replacesALargeSnapshotWhoseTablesItHasNeverSeen(t *testing.T) {
+	var r reclaimer
+	_, snapshot := r.next(4<<20, 130<<20, 0)
+	require.True(t, snapshot)
+	_, snapshot = r.next(4<<20, 4<<20, 0)
+	require.False(t, snapshot)
 }

@@ -185,6 +185,27 @@ func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	return nil, nil
 }
 
+// tableBytes returns the size of the tables in the newest snapshot. It leaves out what cannot be read.
+func (s *snapshotStore) tableBytes() (total uint64) {
+	s.mu.Lock()
+	newest := s.newest
+	s.mu.Unlock()
+	if newest == nil {
+		return 0
+	}
+	dir := s.fs.PathJoin(s.dir, newest.ID, snapshotRows)
+	names, _ := s.fs.List(dir)
+	for _, name := range names {
+		if _, isTable := tableNumber(name); !isTable {
+			continue
+		}
+		if file, err := s.fs.Stat(s.fs.PathJoin(dir, name)); err == nil {
+			total += uint64(file.Size())
+		}
+	}
+	return total
+}
+
 // setLive sets the position of the rows while Raft starts, and nil afterwards.
 func (s *snapshotStore) setLive(m *raft.SnapshotMeta) {
 	s.mu.Lock()

@@ -35,8 +35,8 @@ type Plan struct {
 	DryRun     bool
 	// FailedDependents is include_failed_dependents of the request.
 	FailedDependents *bool
-	// SkipHandled and KeepStarted are as in the request.
-	SkipHandled, KeepStarted bool
+	// SkipHandled, KeepStarted and Purge are as in the request.
+	SkipHandled, KeepStarted, Purge bool
 	// CountsUnreadable makes the part count the tasks that are search.Unreadable. It needs feature.UnreadablePayloads.
 	CountsUnreadable bool
 	// FromStep is for Redrive, and may be empty.
