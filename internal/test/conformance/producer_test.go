@@ -177,6 +177,24 @@ func TestProducer_sharesNoConnectionAcrossAFork(t *testing.T) {
 	}, forks)
 }
 
+func TestAwait_asAClientsFirstCallOutlastsAnOutageLongerThanItsFirstPoll(t *testing.T) {
+	const outage = 6 * time.Second
+	eachProducer(t, func(s *scene) {
+		s.worker(settings{})
+		id := s.add("echo", object{"value": 1})
+		p := s.proxy()
+		p.always(page(http.StatusBadGateway), "await")
+		caller := s.adapter(settings{address: p.address})
+		caller.send(object{"op": "await", "id": id})
+		p.sees(1, "await")
+		time.Sleep(outage)
+		p.always(pass, "await")
+		answer := caller.receive()
+		require.Empty(s, answer.Error)
+		require.JSONEq(s, "1", string(answer.Result))
+	})
+}
+
 func TestAwaitAndWorker_outlastARestartOfTheServer(t *testing.T) {
 	eachProducer(t, func(s *scene) {
 		server := harness.Prepare(s, shared.Program, "dev", "--exit-with-parent")

@@ -144,14 +144,18 @@ export class Awaits {
       for (const { settle } of waiters) settle?.(error as Error);
       return;
     }
-    waiters.forEach(({ task, settle }, i) => {
+    waiters.forEach((waiter, i) => {
       const answer = answers[i] as Answer;
-      if (this.#over(task, answer)) settle?.(answer);
+      if (this.#over(waiter, answer)) waiter.settle?.(answer);
     });
   }
 
-  #over(task: Awaited, answer: Answer): boolean {
-    if (answer instanceof ServerError) return !retryable(answer) || now() > this.#transport.reachedAt + OUTAGE;
+  #over({ task, since }: Waiter, answer: Answer): boolean {
+    if (answer instanceof ServerError) {
+      // A client that has had no answer lately still tries for as long as with any other call.
+      const { reachedAt, settings } = this.#transport;
+      return !retryable(answer) || now() > Math.max(reachedAt + OUTAGE, since + settings.requestTimeout);
+    }
     const updatedAt = this.#progress ? answer.task?.progress?.updatedAt : undefined;
     return !!answer.done || (!!updatedAt && updatedAt !== task.progressAfter);
   }

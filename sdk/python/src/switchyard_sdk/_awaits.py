@@ -8,7 +8,7 @@ import threading
 import time
 from collections import deque
 from collections.abc import Awaitable, Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 lazy import asyncio
 
 from . import _outbox, _threads, _wire
@@ -31,6 +31,12 @@ class Awaited(_wire.Message):
     id: str
     key: str = ""
     progress_after: str | None = None
+
+
+class _Wait(NamedTuple):
+    task: Awaited
+    future: asyncio.Future[_wire.Item]
+    since: float
 
 
 def _poll_wait(waited: float) -> float:
@@ -58,7 +64,7 @@ class Awaits:
         self._path = transport.path(queue, "/tasks:await")
         self._progress = progress
         self._lock = threading.Lock()
-        self._waiting: deque[tuple[Awaited, asyncio.Future[_wire.Item]]] = deque()
+        self._waiting: deque[_Wait] = deque()
         self._polls = 0
 
     def wait(self, tasks: Sequence[Awaited], until: float = math.inf) -> list[_wire.Item]:
@@ -78,7 +84,7 @@ class Awaits:
                     if _unrelayed(tasks[i], answer):
                         now = time.monotonic()
                         pause = min(_pause(answer, now - missed.setdefault(i, now)), until - now)
-                    elif not self._passing(answer) or time.monotonic() >= until:
+                    elif not self._passing(answer, began) or time.monotonic() >= until:
                         raise answer
                 elif self._over(tasks[i], answer):
                     known[i] = answer
@@ -111,7 +117,7 @@ class Awaits:
     def _join(self, task: Awaited) -> asyncio.Future[_wire.Item]:
         waiter = _threads.future()
         with self._lock:
-            self._waiting.append((task, waiter))
+            self._waiting.append(_Wait(task, waiter, time.monotonic()))
             if self._polls >= _LONG_POLLS and len(self._waiting) % MAX_TASKS:
                 return waiter
             self._polls += 1
@@ -119,7 +125,7 @@ class Awaits:
         return waiter
 
     def _serve(self) -> None:
-        mine: list[tuple[Awaited, asyncio.Future[_wire.Item]]] = []
+        mine: list[_Wait] = []
         joined_at = time.monotonic()
         while True:
             with self._lock:
@@ -128,7 +134,7 @@ class Awaits:
                     joined_at = time.monotonic()
                 while self._waiting and len(mine) < MAX_TASKS:
                     mine.append(self._waiting.popleft())
-                mine = [(task, w) for task, w in mine if not w.done() and not w.get_loop().is_closed()]
+                mine = [w for w in mine if not w.future.done() and not w.future.get_loop().is_closed()]
                 if not mine and not self._waiting:
                     self._polls -= 1
                     return
@@ -139,22 +145,20 @@ class Awaits:
             if mine:
                 mine = self._step(mine, _SHORT_WAIT if short else _poll_wait(time.monotonic() - joined_at))
 
-    def _step(
-        self, waits: list[tuple[Awaited, asyncio.Future[_wire.Item]]], wait: float
-    ) -> list[tuple[Awaited, asyncio.Future[_wire.Item]]]:
+    def _step(self, waits: list[_Wait], wait: float) -> list[_Wait]:
         """Poll once, and return the waits that go on."""
         answers: Sequence[_wire.Item | Exception]
         try:
-            answers = self._poll([task for task, _ in waits], wait, every=False)
+            answers = self._poll([one.task for one in waits], wait, every=False)
         except Exception as error:  # A token source can raise anything.
             answers = [error] * len(waits)
         rest = []
         over = []
-        for (task, waiter), answer in zip(waits, answers, strict=True):
-            if self._over(task, answer) if isinstance(answer, _wire.Item) else not self._passing(answer):
-                over.append((waiter, copy.copy(answer) if isinstance(answer, ServerError) else answer))
+        for one, answer in zip(waits, answers, strict=True):
+            if self._over(one.task, answer) if isinstance(answer, _wire.Item) else not self._passing(answer, one.since):
+                over.append((one.future, copy.copy(answer) if isinstance(answer, ServerError) else answer))
             else:
-                rest.append((task, waiter))
+                rest.append(one)
         _threads.resolve(over)
         return rest
 
@@ -179,13 +183,9 @@ class Awaits:
         progress = answer.task.progress if self._progress and answer.task else None
         return answer.done or (progress is not None and progress.updated_at != task.progress_after)
 
-    def _passing(self, error: Exception) -> bool:
-        """A wait outlasts restarts and failovers, but not an outage."""
+    def _passing(self, error: Exception, since: float) -> bool:
+        """A wait outlasts restarts and failovers, but not an outage. Like any call, it has at least its timeout."""
         from ._transport._http import retryable
 
-        away = time.monotonic() - self._transport.reached_at
-        return (
-            isinstance(error, ServerError)
-            and retryable(error)
-            and away < _OUTAGE + self._transport.settings.request_timeout
-        )
+        until = max(self._transport.reached_at + _OUTAGE, since) + self._transport.settings.request_timeout
+        return isinstance(error, ServerError) and retryable(error) and time.monotonic() < until
