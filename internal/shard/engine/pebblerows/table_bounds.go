@@ -40,15 +40,16 @@ func firstKey(prefix uint64) []byte {
 	return binary.BigEndian.AppendUint64(nil, prefix)[8-prefixBytes:]
 }
 
-// largeBuckets returns them in ascending order. It counts only the tables that lie within one bucket.
+// largeBuckets returns them in ascending order. It counts only the tables that lie within one bucket, and not those of level 0.
+// Bounds above such a table would give the tombstones of a drain tables of their own, for which Pebble rewrites the whole level.
 func largeBuckets(levels [][]pebble.SSTableInfo) []uint64 {
 	var tables, total uint64
 	sizes := map[uint64]uint64{}
-	for _, level := range levels {
+	for number, level := range levels {
 		for _, t := range level {
 			tables++
 			total += t.Size
-			if bucket := bucketOf(t.Smallest.UserKey); bucket == bucketOf(t.Largest.UserKey) {
+			if bucket := bucketOf(t.Smallest.UserKey); number > 0 && bucket == bucketOf(t.Largest.UserKey) {
 				sizes[bucket] += t.Size
 			}
 		}
@@ -80,7 +81,7 @@ func tableEnd(large []uint64, start []byte) []byte {
 // tableBounds tells Pebble where to end its tables.
 type tableBounds struct {
 	db atomic.Pointer[pebble.DB] // nil while it opens
-	// current is false after a flush. The listener cannot look at the tables itself, because it runs under Pebble's lock.
+	// current is false after a flush or a compaction. The listener cannot look at the tables itself, because it runs under Pebble's lock.
 	current atomic.Bool
 
 	mu    sync.Mutex
@@ -90,7 +91,10 @@ type tableBounds struct {
 // attach changes o.
 func (b *tableBounds) attach(o *pebble.Options) {
 	o.Experimental.SpanPolicyFunc = b.policy
-	o.AddEventListener(pebble.EventListener{FlushEnd: func(pebble.FlushInfo) { b.current.Store(false) }})
+	o.AddEventListener(pebble.EventListener{
+		FlushEnd:      func(pebble.FlushInfo) { b.current.Store(false) },
+		CompactionEnd: func(pebble.CompactionInfo) { b.current.Store(false) },
+	})
 }
 
 func (b *tableBounds) policy(start []byte) (_ pebble.SpanPolicy, end []byte, _ error) {

@@ -58,7 +58,8 @@ func TestLargeBuckets_areTheLargestUnlessTablesAreTooMany(t *testing.T) {
 		info.Size = size
 		return info
 	}
-	large := func(tables ...pebble.SSTableInfo) []uint64 { return largeBuckets([][]pebble.SSTableInfo{tables}) }
+	large := func(tables ...pebble.SSTableInfo) []uint64 { return largeBuckets([][]pebble.SSTableInfo{nil, tables}) }
+	require.Empty(t, largeBuckets([][]pebble.SSTableInfo{{table(1, 1, largeBucket)}}), "level 0 does not count")
 	require.Empty(t, large(table(1, 1, largeBucket-1), table(2, 3, 10*largeBucket)))
 	require.Equal(t, []uint64{1, 5}, large(table(5, 5, 2*largeBucket), table(1, 1, largeBucket/2), table(1, 1, largeBucket/2)))
 
