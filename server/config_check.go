@@ -13,6 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/switchyard-dev/switchyard/internal/base/textfile"
+	"github.com/switchyard-dev/switchyard/internal/base/yamltext"
 	"github.com/switchyard-dev/switchyard/internal/shard/membership"
 )
 
@@ -91,7 +92,7 @@ func (k *configCheck) readLeniently(path string, environ []string) bool {
 		scratch := DefaultConfig()
 		whole := scratch.parse(text)
 		k.c.tildeDataDir = scratch.tildeDataDir
-		if root, _ := textfile.YAML(text); root != nil && root.Kind == yaml.MappingNode {
+		if root, _ := yamltext.Parse(text); root != nil && root.Kind == yaml.MappingNode {
 			k.decodeEach(root, reflect.ValueOf(&k.c).Elem(), "", map[string]int{})
 		} else if whole != nil {
 			k.fail(whole)

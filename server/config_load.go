@@ -16,6 +16,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/base/redact"
 	"github.com/switchyard-dev/switchyard/internal/base/safejson"
 	"github.com/switchyard-dev/switchyard/internal/base/textfile"
+	"github.com/switchyard-dev/switchyard/internal/base/yamltext"
 )
 
 // envPrefix begins the environment variable of every setting.
@@ -118,7 +119,7 @@ func readConfig(path string, environ []string) (Config, error) {
 
 // parse reads YAML into c. Keys that are not settings are errors.
 func (c *Config) parse(text string) error {
-	root, err := textfile.YAML(text)
+	root, err := yamltext.Parse(text)
 	if root == nil {
 		return err
 	}
@@ -319,7 +320,7 @@ func set(v reflect.Value, name, text string) (err error) {
 	case *[]AccessRule:
 		*p = nil
 		var root *yaml.Node
-		if root, err = textfile.YAML(text); root != nil {
+		if root, err = yamltext.Parse(text); root != nil {
 			err = decode(root, v, name, nil)
 		}
 		if err != nil {

@@ -20,23 +20,6 @@ func TestRead_decodesOrNamesTheFile(t *testing.T) {
 	require.ErrorContains(t, err, path+" is larger than")
 }
 
-func TestYAML_wantsOneDocumentIndentedWithSpaces(t *testing.T) {
-	_, err := YAML("log:\n\tlevel: warn\n")
-	require.ErrorContains(t, err, "line 2 is indented with a tab")
-	_, err = YAML("log:\n  level:\u00a0warn\n")
-	require.ErrorContains(t, err, "line 2 has a no-break space")
-	_, err = YAML("```yaml\na: 1\n```\n")
-	require.ErrorContains(t, err, "line 1 is a Markdown fence")
-	_, err = YAML("a: 1\n---\nb: 2\n")
-	require.ErrorContains(t, err, "more than one")
-	root, err := YAML("---\na: 1\n---\n")
-	require.NoError(t, err)
-	require.Equal(t, "a", root.Content[0].Value)
-	root, err = YAML("# nothing\n")
-	require.NoError(t, err)
-	require.Nil(t, root)
-}
-
 func TestExpandHome_leavesAPathThatHoldsDataAsItIsWritten(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("HOME", "/home/ann")

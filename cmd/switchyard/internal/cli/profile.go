@@ -18,6 +18,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/base/input"
 	"github.com/switchyard-dev/switchyard/internal/base/text"
 	"github.com/switchyard-dev/switchyard/internal/base/textfile"
+	"github.com/switchyard-dev/switchyard/internal/base/yamltext"
 )
 
 // profiles are saved connection settings: the values of profileFlags and of profileKey, by name.
@@ -67,7 +68,7 @@ func (a *App) loadProfiles() (*profiles, error) {
 }
 
 func (p *profiles) parse(text string, warnings io.Writer) error {
-	root, err := textfile.YAML(text)
+	root, err := yamltext.Parse(text)
 	if root == nil {
 		return err
 	}

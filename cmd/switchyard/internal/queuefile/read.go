@@ -13,7 +13,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
-	"github.com/switchyard-dev/switchyard/internal/base/textfile"
+	"github.com/switchyard-dev/switchyard/internal/base/yamltext"
 )
 
 // File is what a file declares.
@@ -39,7 +39,7 @@ const schedulesKey = "schedules"
 
 // Parse reads a file.
 func Parse(text string) (*File, error) {
-	root, err := textfile.YAML(joinSurrogates(text))
+	root, err := yamltext.Parse(joinSurrogates(text))
 	if err != nil {
 		return nil, explainSyntax(text, err)
 	}

@@ -1,0 +1,2 @@
+// Package yamltext parses the YAML that people write, and explains its usual mistakes.
+package yamltext
