@@ -56,6 +56,10 @@ http:
     - {selector: switchyard.v1.QueueService.GetOperation, get: "/v1/namespaces/{namespace}/queues/{queue}/operations/{id}"}
     - {selector: switchyard.v1.QueueService.ListOperations, get: "/v1/namespaces/{namespace}/operations"}
     - {selector: switchyard.v1.QueueService.StopOperation, post: "/v1/namespaces/{namespace}/queues/{queue}/operations/{id}:stop", body: "*"}
+    - {selector: switchyard.v1.QueueService.EraseTasks, post: "/v1/namespaces/{namespace}/tasks:erase", body: "*"}
+    - {selector: switchyard.v1.QueueService.GetErasure, get: "/v1/namespaces/{namespace}/erasures/{id}"}
+    - {selector: switchyard.v1.QueueService.ListErasures, get: "/v1/namespaces/{namespace}/erasures"}
+    - {selector: switchyard.v1.QueueService.StopErasure, post: "/v1/namespaces/{namespace}/erasures/{id}:stop", body: "*"}
     - {selector: switchyard.v1.QueueService.ListKindStats, get: "/v1/namespaces/{namespace}/kinds"}
     - {selector: switchyard.v1.QueueService.ListErrorGroups, get: "/v1/namespaces/{namespace}/queues/{queue}/errors"}
     - {selector: switchyard.v1.QueueService.UpdateErrorGroup, post: "/v1/namespaces/{namespace}/queues/{queue}/errors/{id}:update", body: "*"}

@@ -89,6 +89,10 @@ func (f *Frontend) authorize(ctx context.Context, m *method.Method, req any) (*a
 	case method.ToCluster:
 		where = "on the cluster"
 	case method.ToQueue:
+		if _, named := req.(interface{ GetQueue() string }); !named {
+			where = "on all queues " + where
+			break
+		}
 		where = fmt.Sprintf("on queue %.100q %s", queue, where)
 		meta["queue"] = cut(queue, 255)
 	}

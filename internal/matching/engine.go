@@ -19,6 +19,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/bulk"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/calls"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/dependencies"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/erasure"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/failurehandlers"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/history"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/history/eviction"
@@ -124,6 +125,7 @@ func (o Options) withDefaults() Options {
 type (
 	callService      = calls.Service
 	dependentService = dependencies.Service
+	erasureService   = erasure.Service
 	evictionService  = eviction.Service
 	homeService      = homes.Service
 	limitService     = limits.Service
@@ -148,6 +150,7 @@ type Engine struct {
 	*callService
 	*dependentService
 	history *history.Service
+	*erasureService
 	*evictionService
 	*homeService
 	*limitService
@@ -207,6 +210,7 @@ func New(o Options) (*Engine, error) {
 	e.Start()
 	e.Background(e.depths.Run)
 	e.Background(e.trends.Run)
+	e.Background(e.WatchErasures)
 	e.Background(func(ctx context.Context) { e.WatchShortages(ctx, func() bool { return e.Owns(counted) }) })
 	return e, nil
 }
@@ -243,6 +247,7 @@ func (e *Engine) wire() {
 		_, err := e.QueueToLoad(ctx, root, owner.ToCreate)
 		return err
 	})
+	e.erasureService = erasure.New(n, e.dependentService)
 	e.trimService = queuelength.New(n)
 	e.evictionService = eviction.New(n)
 	e.history = history.New(n, e.dependentService)

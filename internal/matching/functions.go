@@ -1,6 +1,7 @@
 package matching
 
 import (
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/erasure"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/history/eviction"
 	"github.com/switchyard-dev/switchyard/internal/matching/observe/depth"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/wakeup"
@@ -19,6 +20,7 @@ func RegisterFunctions(reg *storage.Registry) {
 	fanout.RegisterFunctions(reg, written)
 	wakeup.RegisterFunctions(reg)
 	eviction.RegisterFunctions(reg)
+	erasure.RegisterFunctions(reg)
 	fence.Register(reg, written)
 	reg.RegisterRead(repair.FnPage, func(v *storage.View, args []byte) ([]byte, error) { return repair.ReadPage(v, args) })
 }

@@ -9053,7 +9053,7 @@ var File_switchyard_v1_matching_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\n" +
-	"\x1cswitchyard/v1/matching.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/call.proto\x1a\x1dswitchyard/v1/operation.proto\x1a\x19switchyard/v1/queue.proto\x1a\x1aswitchyard/v1/repair.proto\x1a\x1cswitchyard/v1/schedule.proto\x1a\x18switchyard/v1/step.proto\x1a\x18switchyard/v1/task.proto\"\xb9\x01\n" +
+	"\x1cswitchyard/v1/matching.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/call.proto\x1a!switchyard/v1/erasure_steps.proto\x1a\x1dswitchyard/v1/operation.proto\x1a\x19switchyard/v1/queue.proto\x1a\x1aswitchyard/v1/repair.proto\x1a\x1cswitchyard/v1/schedule.proto\x1a\x18switchyard/v1/step.proto\x1a\x18switchyard/v1/task.proto\"\xb9\x01\n" +
 	"\x0fPartitionCounts\x12\x12\n" +
 	"\x04read\x18\x01 \x01(\x05R\x04read\x12\x14\n" +
 	"\x05write\x18\x02 \x01(\x05R\x05write\x12\x1f\n" +
@@ -9698,7 +9698,7 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\aForward\x12\x17\n" +
 	"\x13FORWARD_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11FORWARD_TO_PARENT\x10\x01\x12\x14\n" +
-	"\x10FORWARD_TO_CHILD\x10\x022\xe1.\n" +
+	"\x10FORWARD_TO_CHILD\x10\x022\x930\n" +
 	"\x0fMatchingService\x12f\n" +
 	"\x11PartitionAddTasks\x12'.switchyard.v1.PartitionAddTasksRequest\x1a(.switchyard.v1.PartitionAddTasksResponse\x12i\n" +
 	"\x12PartitionPollTasks\x12(.switchyard.v1.PartitionPollTasksRequest\x1a).switchyard.v1.PartitionPollTasksResponse\x12u\n" +
@@ -9743,7 +9743,9 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"SampleLoad\x12 .switchyard.v1.SampleLoadRequest\x1a!.switchyard.v1.SampleLoadResponse\x12]\n" +
 	"\x0eChangeSchedule\x12$.switchyard.v1.ChangeScheduleRequest\x1a%.switchyard.v1.ChangeScheduleResponse\x12`\n" +
 	"\x0fChangeOperation\x12%.switchyard.v1.ChangeOperationRequest\x1a&.switchyard.v1.ChangeOperationResponse\x12Z\n" +
-	"\rStepOperation\x12#.switchyard.v1.StepOperationRequest\x1a$.switchyard.v1.StepOperationResponse\x12`\n" +
+	"\rStepOperation\x12#.switchyard.v1.StepOperationRequest\x1a$.switchyard.v1.StepOperationResponse\x12Z\n" +
+	"\rChangeErasure\x12#.switchyard.v1.ChangeErasureRequest\x1a$.switchyard.v1.ChangeErasureResponse\x12T\n" +
+	"\vStepErasure\x12!.switchyard.v1.StepErasureRequest\x1a\".switchyard.v1.StepErasureResponse\x12`\n" +
 	"\x0fDeliverMessages\x12%.switchyard.v1.DeliverMessagesRequest\x1a&.switchyard.v1.DeliverMessagesResponse\x12Q\n" +
 	"\n" +
 	"CancelPoll\x12 .switchyard.v1.CancelPollRequest\x1a!.switchyard.v1.CancelPollResponse\x12f\n" +
@@ -9992,6 +9994,10 @@ var file_switchyard_v1_matching_proto_goTypes = []any{
 	(*UpdateTasksRequest)(nil),               // 206: switchyard.v1.UpdateTasksRequest
 	(*StopOperationRequest)(nil),             // 207: switchyard.v1.StopOperationRequest
 	(*ItemError)(nil),                        // 208: switchyard.v1.ItemError
+	(*ChangeErasureRequest)(nil),             // 209: switchyard.v1.ChangeErasureRequest
+	(*StepErasureRequest)(nil),               // 210: switchyard.v1.StepErasureRequest
+	(*ChangeErasureResponse)(nil),            // 211: switchyard.v1.ChangeErasureResponse
+	(*StepErasureResponse)(nil),              // 212: switchyard.v1.StepErasureResponse
 }
 var file_switchyard_v1_matching_proto_depIdxs = []int32{
 	1,   // 0: switchyard.v1.PartitionHeader.counts:type_name -> switchyard.v1.PartitionCounts
@@ -10171,89 +10177,93 @@ var file_switchyard_v1_matching_proto_depIdxs = []int32{
 	62,  // 174: switchyard.v1.MatchingService.ChangeSchedule:input_type -> switchyard.v1.ChangeScheduleRequest
 	129, // 175: switchyard.v1.MatchingService.ChangeOperation:input_type -> switchyard.v1.ChangeOperationRequest
 	131, // 176: switchyard.v1.MatchingService.StepOperation:input_type -> switchyard.v1.StepOperationRequest
-	64,  // 177: switchyard.v1.MatchingService.DeliverMessages:input_type -> switchyard.v1.DeliverMessagesRequest
-	72,  // 178: switchyard.v1.MatchingService.CancelPoll:input_type -> switchyard.v1.CancelPollRequest
-	74,  // 179: switchyard.v1.MatchingService.CancelWorkerPolls:input_type -> switchyard.v1.CancelWorkerPollsRequest
-	76,  // 180: switchyard.v1.MatchingService.ForceLoadPartition:input_type -> switchyard.v1.ForceLoadPartitionRequest
-	78,  // 181: switchyard.v1.MatchingService.ForceUnloadPartition:input_type -> switchyard.v1.ForceUnloadPartitionRequest
-	80,  // 182: switchyard.v1.MatchingService.ConfigurePartition:input_type -> switchyard.v1.ConfigurePartitionRequest
-	82,  // 183: switchyard.v1.MatchingService.ConfirmPlacement:input_type -> switchyard.v1.ConfirmPlacementRequest
-	84,  // 184: switchyard.v1.MatchingService.FindKeys:input_type -> switchyard.v1.FindKeysRequest
-	86,  // 185: switchyard.v1.MatchingService.PublishCounts:input_type -> switchyard.v1.PublishCountsRequest
-	88,  // 186: switchyard.v1.MatchingService.DropPartition:input_type -> switchyard.v1.DropPartitionRequest
-	125, // 187: switchyard.v1.MatchingService.RepairPartition:input_type -> switchyard.v1.RepairPartitionRequest
-	90,  // 188: switchyard.v1.MatchingService.DescribePartition:input_type -> switchyard.v1.DescribePartitionRequest
-	104, // 189: switchyard.v1.MatchingService.SurveyPartition:input_type -> switchyard.v1.SurveyPartitionRequest
-	106, // 190: switchyard.v1.MatchingService.PurgePartition:input_type -> switchyard.v1.PurgePartitionRequest
-	45,  // 191: switchyard.v1.MatchingService.TrimPartition:input_type -> switchyard.v1.TrimPartitionRequest
-	47,  // 192: switchyard.v1.MatchingService.EvictHistory:input_type -> switchyard.v1.EvictHistoryRequest
-	108, // 193: switchyard.v1.MatchingService.ListPartitionDeadTasks:input_type -> switchyard.v1.ListPartitionDeadTasksRequest
-	110, // 194: switchyard.v1.MatchingService.RedrivePartition:input_type -> switchyard.v1.RedrivePartitionRequest
-	112, // 195: switchyard.v1.MatchingService.WithdrawHandlers:input_type -> switchyard.v1.WithdrawHandlersRequest
-	114, // 196: switchyard.v1.MatchingService.PartitionCall:input_type -> switchyard.v1.PartitionCallRequest
-	116, // 197: switchyard.v1.MatchingService.PartitionPollCalls:input_type -> switchyard.v1.PartitionPollCallsRequest
-	118, // 198: switchyard.v1.MatchingService.PartitionAnswerCalls:input_type -> switchyard.v1.PartitionAnswerCallsRequest
-	4,   // 199: switchyard.v1.MatchingService.PartitionAddTasks:output_type -> switchyard.v1.PartitionAddTasksResponse
-	6,   // 200: switchyard.v1.MatchingService.PartitionPollTasks:output_type -> switchyard.v1.PartitionPollTasksResponse
-	8,   // 201: switchyard.v1.MatchingService.PartitionCompleteTasks:output_type -> switchyard.v1.PartitionCompleteTasksResponse
-	10,  // 202: switchyard.v1.MatchingService.PartitionFailTasks:output_type -> switchyard.v1.PartitionFailTasksResponse
-	12,  // 203: switchyard.v1.MatchingService.PartitionExtendLeases:output_type -> switchyard.v1.PartitionExtendLeasesResponse
-	14,  // 204: switchyard.v1.MatchingService.PartitionReleaseTasks:output_type -> switchyard.v1.PartitionReleaseTasksResponse
-	18,  // 205: switchyard.v1.MatchingService.PartitionGetTask:output_type -> switchyard.v1.PartitionGetTaskResponse
-	50,  // 206: switchyard.v1.MatchingService.PartitionRescheduleTask:output_type -> switchyard.v1.PartitionRescheduleTaskResponse
-	52,  // 207: switchyard.v1.MatchingService.PartitionCancelTask:output_type -> switchyard.v1.PartitionCancelTaskResponse
-	20,  // 208: switchyard.v1.MatchingService.PartitionReportProgress:output_type -> switchyard.v1.PartitionReportProgressResponse
-	40,  // 209: switchyard.v1.MatchingService.PartitionWatchLeases:output_type -> switchyard.v1.PartitionWatchLeasesResponse
-	42,  // 210: switchyard.v1.MatchingService.PartitionAwaitTasks:output_type -> switchyard.v1.PartitionAwaitTasksResponse
-	16,  // 211: switchyard.v1.MatchingService.PartitionAbandonPolls:output_type -> switchyard.v1.PartitionAbandonPollsResponse
-	22,  // 212: switchyard.v1.MatchingService.PartitionRecordSteps:output_type -> switchyard.v1.PartitionRecordStepsResponse
-	24,  // 213: switchyard.v1.MatchingService.PartitionReadJournal:output_type -> switchyard.v1.PartitionReadJournalResponse
-	26,  // 214: switchyard.v1.MatchingService.PartitionListSteps:output_type -> switchyard.v1.PartitionListStepsResponse
-	28,  // 215: switchyard.v1.MatchingService.PartitionSignalTask:output_type -> switchyard.v1.PartitionSignalTaskResponse
-	30,  // 216: switchyard.v1.MatchingService.PartitionSendMessage:output_type -> switchyard.v1.PartitionSendMessageResponse
-	32,  // 217: switchyard.v1.MatchingService.PartitionResumeTask:output_type -> switchyard.v1.PartitionResumeTaskResponse
-	34,  // 218: switchyard.v1.MatchingService.PartitionRedriveFromStep:output_type -> switchyard.v1.PartitionRedriveFromStepResponse
-	36,  // 219: switchyard.v1.MatchingService.PartitionAppendLogs:output_type -> switchyard.v1.PartitionAppendLogsResponse
-	38,  // 220: switchyard.v1.MatchingService.PartitionReadLog:output_type -> switchyard.v1.PartitionReadLogResponse
-	44,  // 221: switchyard.v1.MatchingService.LinkTasks:output_type -> switchyard.v1.LinkTasksResponse
-	54,  // 222: switchyard.v1.MatchingService.OfferTasks:output_type -> switchyard.v1.OfferTasksResponse
-	57,  // 223: switchyard.v1.MatchingService.TakeAllowance:output_type -> switchyard.v1.TakeAllowanceResponse
-	59,  // 224: switchyard.v1.MatchingService.ReturnAllowance:output_type -> switchyard.v1.ReturnAllowanceResponse
-	61,  // 225: switchyard.v1.MatchingService.LendTokens:output_type -> switchyard.v1.LendTokensResponse
-	67,  // 226: switchyard.v1.MatchingService.ShareSlots:output_type -> switchyard.v1.ShareSlotsResponse
-	69,  // 227: switchyard.v1.MatchingService.CollectSlots:output_type -> switchyard.v1.CollectSlotsResponse
-	71,  // 228: switchyard.v1.MatchingService.GrantSlots:output_type -> switchyard.v1.GrantSlotsResponse
-	96,  // 229: switchyard.v1.MatchingService.ReportActivity:output_type -> switchyard.v1.ReportActivityResponse
-	100, // 230: switchyard.v1.MatchingService.RankQueues:output_type -> switchyard.v1.RankQueuesResponse
-	102, // 231: switchyard.v1.MatchingService.ReadTrends:output_type -> switchyard.v1.ReadTrendsResponse
-	98,  // 232: switchyard.v1.MatchingService.SampleLoad:output_type -> switchyard.v1.SampleLoadResponse
-	63,  // 233: switchyard.v1.MatchingService.ChangeSchedule:output_type -> switchyard.v1.ChangeScheduleResponse
-	130, // 234: switchyard.v1.MatchingService.ChangeOperation:output_type -> switchyard.v1.ChangeOperationResponse
-	132, // 235: switchyard.v1.MatchingService.StepOperation:output_type -> switchyard.v1.StepOperationResponse
-	65,  // 236: switchyard.v1.MatchingService.DeliverMessages:output_type -> switchyard.v1.DeliverMessagesResponse
-	73,  // 237: switchyard.v1.MatchingService.CancelPoll:output_type -> switchyard.v1.CancelPollResponse
-	75,  // 238: switchyard.v1.MatchingService.CancelWorkerPolls:output_type -> switchyard.v1.CancelWorkerPollsResponse
-	77,  // 239: switchyard.v1.MatchingService.ForceLoadPartition:output_type -> switchyard.v1.ForceLoadPartitionResponse
-	79,  // 240: switchyard.v1.MatchingService.ForceUnloadPartition:output_type -> switchyard.v1.ForceUnloadPartitionResponse
-	81,  // 241: switchyard.v1.MatchingService.ConfigurePartition:output_type -> switchyard.v1.ConfigurePartitionResponse
-	83,  // 242: switchyard.v1.MatchingService.ConfirmPlacement:output_type -> switchyard.v1.ConfirmPlacementResponse
-	85,  // 243: switchyard.v1.MatchingService.FindKeys:output_type -> switchyard.v1.FindKeysResponse
-	87,  // 244: switchyard.v1.MatchingService.PublishCounts:output_type -> switchyard.v1.PublishCountsResponse
-	89,  // 245: switchyard.v1.MatchingService.DropPartition:output_type -> switchyard.v1.DropPartitionResponse
-	126, // 246: switchyard.v1.MatchingService.RepairPartition:output_type -> switchyard.v1.RepairPartitionResponse
-	91,  // 247: switchyard.v1.MatchingService.DescribePartition:output_type -> switchyard.v1.DescribePartitionResponse
-	105, // 248: switchyard.v1.MatchingService.SurveyPartition:output_type -> switchyard.v1.SurveyPartitionResponse
-	107, // 249: switchyard.v1.MatchingService.PurgePartition:output_type -> switchyard.v1.PurgePartitionResponse
-	46,  // 250: switchyard.v1.MatchingService.TrimPartition:output_type -> switchyard.v1.TrimPartitionResponse
-	48,  // 251: switchyard.v1.MatchingService.EvictHistory:output_type -> switchyard.v1.EvictHistoryResponse
-	109, // 252: switchyard.v1.MatchingService.ListPartitionDeadTasks:output_type -> switchyard.v1.ListPartitionDeadTasksResponse
-	111, // 253: switchyard.v1.MatchingService.RedrivePartition:output_type -> switchyard.v1.RedrivePartitionResponse
-	113, // 254: switchyard.v1.MatchingService.WithdrawHandlers:output_type -> switchyard.v1.WithdrawHandlersResponse
-	115, // 255: switchyard.v1.MatchingService.PartitionCall:output_type -> switchyard.v1.PartitionCallResponse
-	117, // 256: switchyard.v1.MatchingService.PartitionPollCalls:output_type -> switchyard.v1.PartitionPollCallsResponse
-	119, // 257: switchyard.v1.MatchingService.PartitionAnswerCalls:output_type -> switchyard.v1.PartitionAnswerCallsResponse
-	199, // [199:258] is the sub-list for method output_type
-	140, // [140:199] is the sub-list for method input_type
+	209, // 177: switchyard.v1.MatchingService.ChangeErasure:input_type -> switchyard.v1.ChangeErasureRequest
+	210, // 178: switchyard.v1.MatchingService.StepErasure:input_type -> switchyard.v1.StepErasureRequest
+	64,  // 179: switchyard.v1.MatchingService.DeliverMessages:input_type -> switchyard.v1.DeliverMessagesRequest
+	72,  // 180: switchyard.v1.MatchingService.CancelPoll:input_type -> switchyard.v1.CancelPollRequest
+	74,  // 181: switchyard.v1.MatchingService.CancelWorkerPolls:input_type -> switchyard.v1.CancelWorkerPollsRequest
+	76,  // 182: switchyard.v1.MatchingService.ForceLoadPartition:input_type -> switchyard.v1.ForceLoadPartitionRequest
+	78,  // 183: switchyard.v1.MatchingService.ForceUnloadPartition:input_type -> switchyard.v1.ForceUnloadPartitionRequest
+	80,  // 184: switchyard.v1.MatchingService.ConfigurePartition:input_type -> switchyard.v1.ConfigurePartitionRequest
+	82,  // 185: switchyard.v1.MatchingService.ConfirmPlacement:input_type -> switchyard.v1.ConfirmPlacementRequest
+	84,  // 186: switchyard.v1.MatchingService.FindKeys:input_type -> switchyard.v1.FindKeysRequest
+	86,  // 187: switchyard.v1.MatchingService.PublishCounts:input_type -> switchyard.v1.PublishCountsRequest
+	88,  // 188: switchyard.v1.MatchingService.DropPartition:input_type -> switchyard.v1.DropPartitionRequest
+	125, // 189: switchyard.v1.MatchingService.RepairPartition:input_type -> switchyard.v1.RepairPartitionRequest
+	90,  // 190: switchyard.v1.MatchingService.DescribePartition:input_type -> switchyard.v1.DescribePartitionRequest
+	104, // 191: switchyard.v1.MatchingService.SurveyPartition:input_type -> switchyard.v1.SurveyPartitionRequest
+	106, // 192: switchyard.v1.MatchingService.PurgePartition:input_type -> switchyard.v1.PurgePartitionRequest
+	45,  // 193: switchyard.v1.MatchingService.TrimPartition:input_type -> switchyard.v1.TrimPartitionRequest
+	47,  // 194: switchyard.v1.MatchingService.EvictHistory:input_type -> switchyard.v1.EvictHistoryRequest
+	108, // 195: switchyard.v1.MatchingService.ListPartitionDeadTasks:input_type -> switchyard.v1.ListPartitionDeadTasksRequest
+	110, // 196: switchyard.v1.MatchingService.RedrivePartition:input_type -> switchyard.v1.RedrivePartitionRequest
+	112, // 197: switchyard.v1.MatchingService.WithdrawHandlers:input_type -> switchyard.v1.WithdrawHandlersRequest
+	114, // 198: switchyard.v1.MatchingService.PartitionCall:input_type -> switchyard.v1.PartitionCallRequest
+	116, // 199: switchyard.v1.MatchingService.PartitionPollCalls:input_type -> switchyard.v1.PartitionPollCallsRequest
+	118, // 200: switchyard.v1.MatchingService.PartitionAnswerCalls:input_type -> switchyard.v1.PartitionAnswerCallsRequest
+	4,   // 201: switchyard.v1.MatchingService.PartitionAddTasks:output_type -> switchyard.v1.PartitionAddTasksResponse
+	6,   // 202: switchyard.v1.MatchingService.PartitionPollTasks:output_type -> switchyard.v1.PartitionPollTasksResponse
+	8,   // 203: switchyard.v1.MatchingService.PartitionCompleteTasks:output_type -> switchyard.v1.PartitionCompleteTasksResponse
+	10,  // 204: switchyard.v1.MatchingService.PartitionFailTasks:output_type -> switchyard.v1.PartitionFailTasksResponse
+	12,  // 205: switchyard.v1.MatchingService.PartitionExtendLeases:output_type -> switchyard.v1.PartitionExtendLeasesResponse
+	14,  // 206: switchyard.v1.MatchingService.PartitionReleaseTasks:output_type -> switchyard.v1.PartitionReleaseTasksResponse
+	18,  // 207: switchyard.v1.MatchingService.PartitionGetTask:output_type -> switchyard.v1.PartitionGetTaskResponse
+	50,  // 208: switchyard.v1.MatchingService.PartitionRescheduleTask:output_type -> switchyard.v1.PartitionRescheduleTaskResponse
+	52,  // 209: switchyard.v1.MatchingService.PartitionCancelTask:output_type -> switchyard.v1.PartitionCancelTaskResponse
+	20,  // 210: switchyard.v1.MatchingService.PartitionReportProgress:output_type -> switchyard.v1.PartitionReportProgressResponse
+	40,  // 211: switchyard.v1.MatchingService.PartitionWatchLeases:output_type -> switchyard.v1.PartitionWatchLeasesResponse
+	42,  // 212: switchyard.v1.MatchingService.PartitionAwaitTasks:output_type -> switchyard.v1.PartitionAwaitTasksResponse
+	16,  // 213: switchyard.v1.MatchingService.PartitionAbandonPolls:output_type -> switchyard.v1.PartitionAbandonPollsResponse
+	22,  // 214: switchyard.v1.MatchingService.PartitionRecordSteps:output_type -> switchyard.v1.PartitionRecordStepsResponse
+	24,  // 215: switchyard.v1.MatchingService.PartitionReadJournal:output_type -> switchyard.v1.PartitionReadJournalResponse
+	26,  // 216: switchyard.v1.MatchingService.PartitionListSteps:output_type -> switchyard.v1.PartitionListStepsResponse
+	28,  // 217: switchyard.v1.MatchingService.PartitionSignalTask:output_type -> switchyard.v1.PartitionSignalTaskResponse
+	30,  // 218: switchyard.v1.MatchingService.PartitionSendMessage:output_type -> switchyard.v1.PartitionSendMessageResponse
+	32,  // 219: switchyard.v1.MatchingService.PartitionResumeTask:output_type -> switchyard.v1.PartitionResumeTaskResponse
+	34,  // 220: switchyard.v1.MatchingService.PartitionRedriveFromStep:output_type -> switchyard.v1.PartitionRedriveFromStepResponse
+	36,  // 221: switchyard.v1.MatchingService.PartitionAppendLogs:output_type -> switchyard.v1.PartitionAppendLogsResponse
+	38,  // 222: switchyard.v1.MatchingService.PartitionReadLog:output_type -> switchyard.v1.PartitionReadLogResponse
+	44,  // 223: switchyard.v1.MatchingService.LinkTasks:output_type -> switchyard.v1.LinkTasksResponse
+	54,  // 224: switchyard.v1.MatchingService.OfferTasks:output_type -> switchyard.v1.OfferTasksResponse
+	57,  // 225: switchyard.v1.MatchingService.TakeAllowance:output_type -> switchyard.v1.TakeAllowanceResponse
+	59,  // 226: switchyard.v1.MatchingService.ReturnAllowance:output_type -> switchyard.v1.ReturnAllowanceResponse
+	61,  // 227: switchyard.v1.MatchingService.LendTokens:output_type -> switchyard.v1.LendTokensResponse
+	67,  // 228: switchyard.v1.MatchingService.ShareSlots:output_type -> switchyard.v1.ShareSlotsResponse
+	69,  // 229: switchyard.v1.MatchingService.CollectSlots:output_type -> switchyard.v1.CollectSlotsResponse
+	71,  // 230: switchyard.v1.MatchingService.GrantSlots:output_type -> switchyard.v1.GrantSlotsResponse
+	96,  // 231: switchyard.v1.MatchingService.ReportActivity:output_type -> switchyard.v1.ReportActivityResponse
+	100, // 232: switchyard.v1.MatchingService.RankQueues:output_type -> switchyard.v1.RankQueuesResponse
+	102, // 233: switchyard.v1.MatchingService.ReadTrends:output_type -> switchyard.v1.ReadTrendsResponse
+	98,  // 234: switchyard.v1.MatchingService.SampleLoad:output_type -> switchyard.v1.SampleLoadResponse
+	63,  // 235: switchyard.v1.MatchingService.ChangeSchedule:output_type -> switchyard.v1.ChangeScheduleResponse
+	130, // 236: switchyard.v1.MatchingService.ChangeOperation:output_type -> switchyard.v1.ChangeOperationResponse
+	132, // 237: switchyard.v1.MatchingService.StepOperation:output_type -> switchyard.v1.StepOperationResponse
+	211, // 238: switchyard.v1.MatchingService.ChangeErasure:output_type -> switchyard.v1.ChangeErasureResponse
+	212, // 239: switchyard.v1.MatchingService.StepErasure:output_type -> switchyard.v1.StepErasureResponse
+	65,  // 240: switchyard.v1.MatchingService.DeliverMessages:output_type -> switchyard.v1.DeliverMessagesResponse
+	73,  // 241: switchyard.v1.MatchingService.CancelPoll:output_type -> switchyard.v1.CancelPollResponse
+	75,  // 242: switchyard.v1.MatchingService.CancelWorkerPolls:output_type -> switchyard.v1.CancelWorkerPollsResponse
+	77,  // 243: switchyard.v1.MatchingService.ForceLoadPartition:output_type -> switchyard.v1.ForceLoadPartitionResponse
+	79,  // 244: switchyard.v1.MatchingService.ForceUnloadPartition:output_type -> switchyard.v1.ForceUnloadPartitionResponse
+	81,  // 245: switchyard.v1.MatchingService.ConfigurePartition:output_type -> switchyard.v1.ConfigurePartitionResponse
+	83,  // 246: switchyard.v1.MatchingService.ConfirmPlacement:output_type -> switchyard.v1.ConfirmPlacementResponse
+	85,  // 247: switchyard.v1.MatchingService.FindKeys:output_type -> switchyard.v1.FindKeysResponse
+	87,  // 248: switchyard.v1.MatchingService.PublishCounts:output_type -> switchyard.v1.PublishCountsResponse
+	89,  // 249: switchyard.v1.MatchingService.DropPartition:output_type -> switchyard.v1.DropPartitionResponse
+	126, // 250: switchyard.v1.MatchingService.RepairPartition:output_type -> switchyard.v1.RepairPartitionResponse
+	91,  // 251: switchyard.v1.MatchingService.DescribePartition:output_type -> switchyard.v1.DescribePartitionResponse
+	105, // 252: switchyard.v1.MatchingService.SurveyPartition:output_type -> switchyard.v1.SurveyPartitionResponse
+	107, // 253: switchyard.v1.MatchingService.PurgePartition:output_type -> switchyard.v1.PurgePartitionResponse
+	46,  // 254: switchyard.v1.MatchingService.TrimPartition:output_type -> switchyard.v1.TrimPartitionResponse
+	48,  // 255: switchyard.v1.MatchingService.EvictHistory:output_type -> switchyard.v1.EvictHistoryResponse
+	109, // 256: switchyard.v1.MatchingService.ListPartitionDeadTasks:output_type -> switchyard.v1.ListPartitionDeadTasksResponse
+	111, // 257: switchyard.v1.MatchingService.RedrivePartition:output_type -> switchyard.v1.RedrivePartitionResponse
+	113, // 258: switchyard.v1.MatchingService.WithdrawHandlers:output_type -> switchyard.v1.WithdrawHandlersResponse
+	115, // 259: switchyard.v1.MatchingService.PartitionCall:output_type -> switchyard.v1.PartitionCallResponse
+	117, // 260: switchyard.v1.MatchingService.PartitionPollCalls:output_type -> switchyard.v1.PartitionPollCallsResponse
+	119, // 261: switchyard.v1.MatchingService.PartitionAnswerCalls:output_type -> switchyard.v1.PartitionAnswerCallsResponse
+	201, // [201:262] is the sub-list for method output_type
+	140, // [140:201] is the sub-list for method input_type
 	140, // [140:140] is the sub-list for extension type_name
 	140, // [140:140] is the sub-list for extension extendee
 	0,   // [0:140] is the sub-list for field type_name
@@ -10265,6 +10275,7 @@ func file_switchyard_v1_matching_proto_init() {
 		return
 	}
 	file_switchyard_v1_call_proto_init()
+	file_switchyard_v1_erasure_steps_proto_init()
 	file_switchyard_v1_operation_proto_init()
 	file_switchyard_v1_queue_proto_init()
 	file_switchyard_v1_repair_proto_init()

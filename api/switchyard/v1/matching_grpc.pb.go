@@ -56,6 +56,8 @@ const (
 	MatchingService_ChangeSchedule_FullMethodName           = "/switchyard.v1.MatchingService/ChangeSchedule"
 	MatchingService_ChangeOperation_FullMethodName          = "/switchyard.v1.MatchingService/ChangeOperation"
 	MatchingService_StepOperation_FullMethodName            = "/switchyard.v1.MatchingService/StepOperation"
+	MatchingService_ChangeErasure_FullMethodName            = "/switchyard.v1.MatchingService/ChangeErasure"
+	MatchingService_StepErasure_FullMethodName              = "/switchyard.v1.MatchingService/StepErasure"
 	MatchingService_DeliverMessages_FullMethodName          = "/switchyard.v1.MatchingService/DeliverMessages"
 	MatchingService_CancelPoll_FullMethodName               = "/switchyard.v1.MatchingService/CancelPoll"
 	MatchingService_CancelWorkerPolls_FullMethodName        = "/switchyard.v1.MatchingService/CancelWorkerPolls"
@@ -149,6 +151,10 @@ type MatchingServiceClient interface {
 	// StepOperation, which changes the next tasks of one partition, until all of them are done.
 	ChangeOperation(ctx context.Context, in *ChangeOperationRequest, opts ...grpc.CallOption) (*ChangeOperationResponse, error)
 	StepOperation(ctx context.Context, in *StepOperationRequest, opts ...grpc.CallOption) (*StepOperationResponse, error)
+	// ChangeErasure starts or stops an erasure on the node that drives them. That node then calls
+	// StepErasure at the owners of partitions. Both need feature level 6.
+	ChangeErasure(ctx context.Context, in *ChangeErasureRequest, opts ...grpc.CallOption) (*ChangeErasureResponse, error)
+	StepErasure(ctx context.Context, in *StepErasureRequest, opts ...grpc.CallOption) (*StepErasureResponse, error)
 	// DeliverMessages brings messages from the outbox of another partition.
 	DeliverMessages(ctx context.Context, in *DeliverMessagesRequest, opts ...grpc.CallOption) (*DeliverMessagesResponse, error)
 	// CancelPoll ends a waiting poll by its id: the poll returns empty, or with
@@ -573,6 +579,26 @@ func (c *matchingServiceClient) StepOperation(ctx context.Context, in *StepOpera
 	return out, nil
 }
 
+func (c *matchingServiceClient) ChangeErasure(ctx context.Context, in *ChangeErasureRequest, opts ...grpc.CallOption) (*ChangeErasureResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ChangeErasureResponse)
+	err := c.cc.Invoke(ctx, MatchingService_ChangeErasure_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) StepErasure(ctx context.Context, in *StepErasureRequest, opts ...grpc.CallOption) (*StepErasureResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StepErasureResponse)
+	err := c.cc.Invoke(ctx, MatchingService_StepErasure_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *matchingServiceClient) DeliverMessages(ctx context.Context, in *DeliverMessagesRequest, opts ...grpc.CallOption) (*DeliverMessagesResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(DeliverMessagesResponse)
@@ -862,6 +888,10 @@ type MatchingServiceServer interface {
 	// StepOperation, which changes the next tasks of one partition, until all of them are done.
 	ChangeOperation(context.Context, *ChangeOperationRequest) (*ChangeOperationResponse, error)
 	StepOperation(context.Context, *StepOperationRequest) (*StepOperationResponse, error)
+	// ChangeErasure starts or stops an erasure on the node that drives them. That node then calls
+	// StepErasure at the owners of partitions. Both need feature level 6.
+	ChangeErasure(context.Context, *ChangeErasureRequest) (*ChangeErasureResponse, error)
+	StepErasure(context.Context, *StepErasureRequest) (*StepErasureResponse, error)
 	// DeliverMessages brings messages from the outbox of another partition.
 	DeliverMessages(context.Context, *DeliverMessagesRequest) (*DeliverMessagesResponse, error)
 	// CancelPoll ends a waiting poll by its id: the poll returns empty, or with
@@ -1026,6 +1056,12 @@ func (UnimplementedMatchingServiceServer) ChangeOperation(context.Context, *Chan
 }
 func (UnimplementedMatchingServiceServer) StepOperation(context.Context, *StepOperationRequest) (*StepOperationResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method StepOperation not implemented")
+}
+func (UnimplementedMatchingServiceServer) ChangeErasure(context.Context, *ChangeErasureRequest) (*ChangeErasureResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ChangeErasure not implemented")
+}
+func (UnimplementedMatchingServiceServer) StepErasure(context.Context, *StepErasureRequest) (*StepErasureResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method StepErasure not implemented")
 }
 func (UnimplementedMatchingServiceServer) DeliverMessages(context.Context, *DeliverMessagesRequest) (*DeliverMessagesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeliverMessages not implemented")
@@ -1780,6 +1816,42 @@ func _MatchingService_StepOperation_Handler(srv interface{}, ctx context.Context
 	return interceptor(ctx, in, info, handler)
 }
 
+func _MatchingService_ChangeErasure_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ChangeErasureRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).ChangeErasure(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_ChangeErasure_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).ChangeErasure(ctx, req.(*ChangeErasureRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_StepErasure_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(StepErasureRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).StepErasure(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_StepErasure_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).StepErasure(ctx, req.(*StepErasureRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _MatchingService_DeliverMessages_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(DeliverMessagesRequest)
 	if err := dec(in); err != nil {
@@ -2330,6 +2402,14 @@ var MatchingService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "StepOperation",
 			Handler:    _MatchingService_StepOperation_Handler,
+		},
+		{
+			MethodName: "ChangeErasure",
+			Handler:    _MatchingService_ChangeErasure_Handler,
+		},
+		{
+			MethodName: "StepErasure",
+			Handler:    _MatchingService_StepErasure_Handler,
 		},
 		{
 			MethodName: "DeliverMessages",

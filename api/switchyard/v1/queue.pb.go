@@ -4051,7 +4051,7 @@ var File_switchyard_v1_queue_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\n" +
-	"\x19switchyard/v1/queue.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1fswitchyard/v1/error_group.proto\x1a\x1eswitchyard/v1/kind_stats.proto\x1a\x1dswitchyard/v1/operation.proto\x1a\x1cswitchyard/v1/schedule.proto\x1a\x18switchyard/v1/task.proto\x1a\x19switchyard/v1/trend.proto\"\xa2\n" +
+	"\x19switchyard/v1/queue.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bswitchyard/v1/erasure.proto\x1a\x1fswitchyard/v1/error_group.proto\x1a\x1eswitchyard/v1/kind_stats.proto\x1a\x1dswitchyard/v1/operation.proto\x1a\x1cswitchyard/v1/schedule.proto\x1a\x18switchyard/v1/task.proto\x1a\x19switchyard/v1/trend.proto\"\xa2\n" +
 	"\n" +
 	"\vQueueConfig\x128\n" +
 	"\n" +
@@ -4421,7 +4421,7 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x13PLANNED_CHANGE_NONE\x10\x01\x12\x19\n" +
 	"\x15PLANNED_CHANGE_CREATE\x10\x02\x12\x19\n" +
 	"\x15PLANNED_CHANGE_UPDATE\x10\x03\x12\x19\n" +
-	"\x15PLANNED_CHANGE_DELETE\x10\x042\xb1\x10\n" +
+	"\x15PLANNED_CHANGE_DELETE\x10\x042\x86\x13\n" +
 	"\fQueueService\x12T\n" +
 	"\vCreateQueue\x12!.switchyard.v1.CreateQueueRequest\x1a\".switchyard.v1.CreateQueueResponse\x12T\n" +
 	"\vUpdateQueue\x12!.switchyard.v1.UpdateQueueRequest\x1a\".switchyard.v1.UpdateQueueResponse\x12Q\n" +
@@ -4444,7 +4444,13 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\vUpdateTasks\x12!.switchyard.v1.UpdateTasksRequest\x1a\".switchyard.v1.UpdateTasksResponse\x12W\n" +
 	"\fGetOperation\x12\".switchyard.v1.GetOperationRequest\x1a#.switchyard.v1.GetOperationResponse\x12]\n" +
 	"\x0eListOperations\x12$.switchyard.v1.ListOperationsRequest\x1a%.switchyard.v1.ListOperationsResponse\x12Z\n" +
-	"\rStopOperation\x12#.switchyard.v1.StopOperationRequest\x1a$.switchyard.v1.StopOperationResponse\x12Z\n" +
+	"\rStopOperation\x12#.switchyard.v1.StopOperationRequest\x1a$.switchyard.v1.StopOperationResponse\x12Q\n" +
+	"\n" +
+	"EraseTasks\x12 .switchyard.v1.EraseTasksRequest\x1a!.switchyard.v1.EraseTasksResponse\x12Q\n" +
+	"\n" +
+	"GetErasure\x12 .switchyard.v1.GetErasureRequest\x1a!.switchyard.v1.GetErasureResponse\x12W\n" +
+	"\fListErasures\x12\".switchyard.v1.ListErasuresRequest\x1a#.switchyard.v1.ListErasuresResponse\x12T\n" +
+	"\vStopErasure\x12!.switchyard.v1.StopErasureRequest\x1a\".switchyard.v1.StopErasureResponse\x12Z\n" +
 	"\rListKindStats\x12#.switchyard.v1.ListKindStatsRequest\x1a$.switchyard.v1.ListKindStatsResponse\x12`\n" +
 	"\x0fListErrorGroups\x12%.switchyard.v1.ListErrorGroupsRequest\x1a&.switchyard.v1.ListErrorGroupsResponse\x12c\n" +
 	"\x10UpdateErrorGroup\x12&.switchyard.v1.UpdateErrorGroupRequest\x1a'.switchyard.v1.UpdateErrorGroupResponse\x12N\n" +
@@ -4533,19 +4539,27 @@ var file_switchyard_v1_queue_proto_goTypes = []any{
 	(*GetOperationRequest)(nil),        // 64: switchyard.v1.GetOperationRequest
 	(*ListOperationsRequest)(nil),      // 65: switchyard.v1.ListOperationsRequest
 	(*StopOperationRequest)(nil),       // 66: switchyard.v1.StopOperationRequest
-	(*ListKindStatsRequest)(nil),       // 67: switchyard.v1.ListKindStatsRequest
-	(*ListErrorGroupsRequest)(nil),     // 68: switchyard.v1.ListErrorGroupsRequest
-	(*UpdateErrorGroupRequest)(nil),    // 69: switchyard.v1.UpdateErrorGroupRequest
-	(*ExplainQueueResponse)(nil),       // 70: switchyard.v1.ExplainQueueResponse
-	(*GetQueueHistoryResponse)(nil),    // 71: switchyard.v1.GetQueueHistoryResponse
-	(*ListQueueHistoriesResponse)(nil), // 72: switchyard.v1.ListQueueHistoriesResponse
-	(*UpdateTasksResponse)(nil),        // 73: switchyard.v1.UpdateTasksResponse
-	(*GetOperationResponse)(nil),       // 74: switchyard.v1.GetOperationResponse
-	(*ListOperationsResponse)(nil),     // 75: switchyard.v1.ListOperationsResponse
-	(*StopOperationResponse)(nil),      // 76: switchyard.v1.StopOperationResponse
-	(*ListKindStatsResponse)(nil),      // 77: switchyard.v1.ListKindStatsResponse
-	(*ListErrorGroupsResponse)(nil),    // 78: switchyard.v1.ListErrorGroupsResponse
-	(*UpdateErrorGroupResponse)(nil),   // 79: switchyard.v1.UpdateErrorGroupResponse
+	(*EraseTasksRequest)(nil),          // 67: switchyard.v1.EraseTasksRequest
+	(*GetErasureRequest)(nil),          // 68: switchyard.v1.GetErasureRequest
+	(*ListErasuresRequest)(nil),        // 69: switchyard.v1.ListErasuresRequest
+	(*StopErasureRequest)(nil),         // 70: switchyard.v1.StopErasureRequest
+	(*ListKindStatsRequest)(nil),       // 71: switchyard.v1.ListKindStatsRequest
+	(*ListErrorGroupsRequest)(nil),     // 72: switchyard.v1.ListErrorGroupsRequest
+	(*UpdateErrorGroupRequest)(nil),    // 73: switchyard.v1.UpdateErrorGroupRequest
+	(*ExplainQueueResponse)(nil),       // 74: switchyard.v1.ExplainQueueResponse
+	(*GetQueueHistoryResponse)(nil),    // 75: switchyard.v1.GetQueueHistoryResponse
+	(*ListQueueHistoriesResponse)(nil), // 76: switchyard.v1.ListQueueHistoriesResponse
+	(*UpdateTasksResponse)(nil),        // 77: switchyard.v1.UpdateTasksResponse
+	(*GetOperationResponse)(nil),       // 78: switchyard.v1.GetOperationResponse
+	(*ListOperationsResponse)(nil),     // 79: switchyard.v1.ListOperationsResponse
+	(*StopOperationResponse)(nil),      // 80: switchyard.v1.StopOperationResponse
+	(*EraseTasksResponse)(nil),         // 81: switchyard.v1.EraseTasksResponse
+	(*GetErasureResponse)(nil),         // 82: switchyard.v1.GetErasureResponse
+	(*ListErasuresResponse)(nil),       // 83: switchyard.v1.ListErasuresResponse
+	(*StopErasureResponse)(nil),        // 84: switchyard.v1.StopErasureResponse
+	(*ListKindStatsResponse)(nil),      // 85: switchyard.v1.ListKindStatsResponse
+	(*ListErrorGroupsResponse)(nil),    // 86: switchyard.v1.ListErrorGroupsResponse
+	(*UpdateErrorGroupResponse)(nil),   // 87: switchyard.v1.UpdateErrorGroupResponse
 }
 var file_switchyard_v1_queue_proto_depIdxs = []int32{
 	54, // 0: switchyard.v1.QueueConfig.lease_time:type_name -> google.protobuf.Duration
@@ -4635,36 +4649,44 @@ var file_switchyard_v1_queue_proto_depIdxs = []int32{
 	64, // 84: switchyard.v1.QueueService.GetOperation:input_type -> switchyard.v1.GetOperationRequest
 	65, // 85: switchyard.v1.QueueService.ListOperations:input_type -> switchyard.v1.ListOperationsRequest
 	66, // 86: switchyard.v1.QueueService.StopOperation:input_type -> switchyard.v1.StopOperationRequest
-	67, // 87: switchyard.v1.QueueService.ListKindStats:input_type -> switchyard.v1.ListKindStatsRequest
-	68, // 88: switchyard.v1.QueueService.ListErrorGroups:input_type -> switchyard.v1.ListErrorGroupsRequest
-	69, // 89: switchyard.v1.QueueService.UpdateErrorGroup:input_type -> switchyard.v1.UpdateErrorGroupRequest
-	10, // 90: switchyard.v1.QueueService.HoldQueue:input_type -> switchyard.v1.HoldQueueRequest
-	41, // 91: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
-	15, // 92: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
-	17, // 93: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
-	46, // 94: switchyard.v1.QueueService.PlanQueues:output_type -> switchyard.v1.PlanQueuesResponse
-	19, // 95: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
-	21, // 96: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
-	30, // 97: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
-	70, // 98: switchyard.v1.QueueService.ExplainQueue:output_type -> switchyard.v1.ExplainQueueResponse
-	71, // 99: switchyard.v1.QueueService.GetQueueHistory:output_type -> switchyard.v1.GetQueueHistoryResponse
-	72, // 100: switchyard.v1.QueueService.ListQueueHistories:output_type -> switchyard.v1.ListQueueHistoriesResponse
-	32, // 101: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
-	34, // 102: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
-	36, // 103: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
-	38, // 104: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
-	40, // 105: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
-	73, // 106: switchyard.v1.QueueService.UpdateTasks:output_type -> switchyard.v1.UpdateTasksResponse
-	74, // 107: switchyard.v1.QueueService.GetOperation:output_type -> switchyard.v1.GetOperationResponse
-	75, // 108: switchyard.v1.QueueService.ListOperations:output_type -> switchyard.v1.ListOperationsResponse
-	76, // 109: switchyard.v1.QueueService.StopOperation:output_type -> switchyard.v1.StopOperationResponse
-	77, // 110: switchyard.v1.QueueService.ListKindStats:output_type -> switchyard.v1.ListKindStatsResponse
-	78, // 111: switchyard.v1.QueueService.ListErrorGroups:output_type -> switchyard.v1.ListErrorGroupsResponse
-	79, // 112: switchyard.v1.QueueService.UpdateErrorGroup:output_type -> switchyard.v1.UpdateErrorGroupResponse
-	11, // 113: switchyard.v1.QueueService.HoldQueue:output_type -> switchyard.v1.HoldQueueResponse
-	42, // 114: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
-	92, // [92:115] is the sub-list for method output_type
-	69, // [69:92] is the sub-list for method input_type
+	67, // 87: switchyard.v1.QueueService.EraseTasks:input_type -> switchyard.v1.EraseTasksRequest
+	68, // 88: switchyard.v1.QueueService.GetErasure:input_type -> switchyard.v1.GetErasureRequest
+	69, // 89: switchyard.v1.QueueService.ListErasures:input_type -> switchyard.v1.ListErasuresRequest
+	70, // 90: switchyard.v1.QueueService.StopErasure:input_type -> switchyard.v1.StopErasureRequest
+	71, // 91: switchyard.v1.QueueService.ListKindStats:input_type -> switchyard.v1.ListKindStatsRequest
+	72, // 92: switchyard.v1.QueueService.ListErrorGroups:input_type -> switchyard.v1.ListErrorGroupsRequest
+	73, // 93: switchyard.v1.QueueService.UpdateErrorGroup:input_type -> switchyard.v1.UpdateErrorGroupRequest
+	10, // 94: switchyard.v1.QueueService.HoldQueue:input_type -> switchyard.v1.HoldQueueRequest
+	41, // 95: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
+	15, // 96: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
+	17, // 97: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
+	46, // 98: switchyard.v1.QueueService.PlanQueues:output_type -> switchyard.v1.PlanQueuesResponse
+	19, // 99: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
+	21, // 100: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
+	30, // 101: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
+	74, // 102: switchyard.v1.QueueService.ExplainQueue:output_type -> switchyard.v1.ExplainQueueResponse
+	75, // 103: switchyard.v1.QueueService.GetQueueHistory:output_type -> switchyard.v1.GetQueueHistoryResponse
+	76, // 104: switchyard.v1.QueueService.ListQueueHistories:output_type -> switchyard.v1.ListQueueHistoriesResponse
+	32, // 105: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
+	34, // 106: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
+	36, // 107: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
+	38, // 108: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
+	40, // 109: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
+	77, // 110: switchyard.v1.QueueService.UpdateTasks:output_type -> switchyard.v1.UpdateTasksResponse
+	78, // 111: switchyard.v1.QueueService.GetOperation:output_type -> switchyard.v1.GetOperationResponse
+	79, // 112: switchyard.v1.QueueService.ListOperations:output_type -> switchyard.v1.ListOperationsResponse
+	80, // 113: switchyard.v1.QueueService.StopOperation:output_type -> switchyard.v1.StopOperationResponse
+	81, // 114: switchyard.v1.QueueService.EraseTasks:output_type -> switchyard.v1.EraseTasksResponse
+	82, // 115: switchyard.v1.QueueService.GetErasure:output_type -> switchyard.v1.GetErasureResponse
+	83, // 116: switchyard.v1.QueueService.ListErasures:output_type -> switchyard.v1.ListErasuresResponse
+	84, // 117: switchyard.v1.QueueService.StopErasure:output_type -> switchyard.v1.StopErasureResponse
+	85, // 118: switchyard.v1.QueueService.ListKindStats:output_type -> switchyard.v1.ListKindStatsResponse
+	86, // 119: switchyard.v1.QueueService.ListErrorGroups:output_type -> switchyard.v1.ListErrorGroupsResponse
+	87, // 120: switchyard.v1.QueueService.UpdateErrorGroup:output_type -> switchyard.v1.UpdateErrorGroupResponse
+	11, // 121: switchyard.v1.QueueService.HoldQueue:output_type -> switchyard.v1.HoldQueueResponse
+	42, // 122: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
+	96, // [96:123] is the sub-list for method output_type
+	69, // [69:96] is the sub-list for method input_type
 	69, // [69:69] is the sub-list for extension type_name
 	69, // [69:69] is the sub-list for extension extendee
 	0,  // [0:69] is the sub-list for field type_name
@@ -4675,6 +4697,7 @@ func file_switchyard_v1_queue_proto_init() {
 	if File_switchyard_v1_queue_proto != nil {
 		return
 	}
+	file_switchyard_v1_erasure_proto_init()
 	file_switchyard_v1_error_group_proto_init()
 	file_switchyard_v1_kind_stats_proto_init()
 	file_switchyard_v1_operation_proto_init()

@@ -37,6 +37,10 @@ const (
 	QueueService_GetOperation_FullMethodName       = "/switchyard.v1.QueueService/GetOperation"
 	QueueService_ListOperations_FullMethodName     = "/switchyard.v1.QueueService/ListOperations"
 	QueueService_StopOperation_FullMethodName      = "/switchyard.v1.QueueService/StopOperation"
+	QueueService_EraseTasks_FullMethodName         = "/switchyard.v1.QueueService/EraseTasks"
+	QueueService_GetErasure_FullMethodName         = "/switchyard.v1.QueueService/GetErasure"
+	QueueService_ListErasures_FullMethodName       = "/switchyard.v1.QueueService/ListErasures"
+	QueueService_StopErasure_FullMethodName        = "/switchyard.v1.QueueService/StopErasure"
 	QueueService_ListKindStats_FullMethodName      = "/switchyard.v1.QueueService/ListKindStats"
 	QueueService_ListErrorGroups_FullMethodName    = "/switchyard.v1.QueueService/ListErrorGroups"
 	QueueService_UpdateErrorGroup_FullMethodName   = "/switchyard.v1.QueueService/UpdateErrorGroup"
@@ -91,6 +95,15 @@ type QueueServiceClient interface {
 	// StopOperation makes an operation end early, and returns at once. It has no effect on one that has
 	// ended.
 	StopOperation(ctx context.Context, in *StopOperationRequest, opts ...grpc.CallOption) (*StopOperationResponse, error)
+	// EraseTasks starts to erase the selected tasks of a namespace, in every state, and returns once that
+	// is stored. The server goes on by itself, also after a crash. Needs the right "manage" on all queues
+	// of the namespace, as the next three do, and the feature "erasure".
+	EraseTasks(ctx context.Context, in *EraseTasksRequest, opts ...grpc.CallOption) (*EraseTasksResponse, error)
+	// GetErasure returns the progress of an erasure. A namespace remembers its last 1000.
+	GetErasure(ctx context.Context, in *GetErasureRequest, opts ...grpc.CallOption) (*GetErasureResponse, error)
+	ListErasures(ctx context.Context, in *ListErasuresRequest, opts ...grpc.CallOption) (*ListErasuresResponse, error)
+	// StopErasure makes an erasure end early, and returns at once. It has no effect on one that has ended.
+	StopErasure(ctx context.Context, in *StopErasureRequest, opts ...grpc.CallOption) (*StopErasureResponse, error)
 	// ListKindStats returns how often and how long each kind of task has run, hour by hour, for up to 30
 	// days. Needs the feature "history".
 	ListKindStats(ctx context.Context, in *ListKindStatsRequest, opts ...grpc.CallOption) (*ListKindStatsResponse, error)
@@ -299,6 +312,46 @@ func (c *queueServiceClient) StopOperation(ctx context.Context, in *StopOperatio
 	return out, nil
 }
 
+func (c *queueServiceClient) EraseTasks(ctx context.Context, in *EraseTasksRequest, opts ...grpc.CallOption) (*EraseTasksResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(EraseTasksResponse)
+	err := c.cc.Invoke(ctx, QueueService_EraseTasks_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *queueServiceClient) GetErasure(ctx context.Context, in *GetErasureRequest, opts ...grpc.CallOption) (*GetErasureResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetErasureResponse)
+	err := c.cc.Invoke(ctx, QueueService_GetErasure_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *queueServiceClient) ListErasures(ctx context.Context, in *ListErasuresRequest, opts ...grpc.CallOption) (*ListErasuresResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListErasuresResponse)
+	err := c.cc.Invoke(ctx, QueueService_ListErasures_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *queueServiceClient) StopErasure(ctx context.Context, in *StopErasureRequest, opts ...grpc.CallOption) (*StopErasureResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StopErasureResponse)
+	err := c.cc.Invoke(ctx, QueueService_StopErasure_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *queueServiceClient) ListKindStats(ctx context.Context, in *ListKindStatsRequest, opts ...grpc.CallOption) (*ListKindStatsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListKindStatsResponse)
@@ -396,6 +449,15 @@ type QueueServiceServer interface {
 	// StopOperation makes an operation end early, and returns at once. It has no effect on one that has
 	// ended.
 	StopOperation(context.Context, *StopOperationRequest) (*StopOperationResponse, error)
+	// EraseTasks starts to erase the selected tasks of a namespace, in every state, and returns once that
+	// is stored. The server goes on by itself, also after a crash. Needs the right "manage" on all queues
+	// of the namespace, as the next three do, and the feature "erasure".
+	EraseTasks(context.Context, *EraseTasksRequest) (*EraseTasksResponse, error)
+	// GetErasure returns the progress of an erasure. A namespace remembers its last 1000.
+	GetErasure(context.Context, *GetErasureRequest) (*GetErasureResponse, error)
+	ListErasures(context.Context, *ListErasuresRequest) (*ListErasuresResponse, error)
+	// StopErasure makes an erasure end early, and returns at once. It has no effect on one that has ended.
+	StopErasure(context.Context, *StopErasureRequest) (*StopErasureResponse, error)
 	// ListKindStats returns how often and how long each kind of task has run, hour by hour, for up to 30
 	// days. Needs the feature "history".
 	ListKindStats(context.Context, *ListKindStatsRequest) (*ListKindStatsResponse, error)
@@ -477,6 +539,18 @@ func (UnimplementedQueueServiceServer) ListOperations(context.Context, *ListOper
 }
 func (UnimplementedQueueServiceServer) StopOperation(context.Context, *StopOperationRequest) (*StopOperationResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method StopOperation not implemented")
+}
+func (UnimplementedQueueServiceServer) EraseTasks(context.Context, *EraseTasksRequest) (*EraseTasksResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method EraseTasks not implemented")
+}
+func (UnimplementedQueueServiceServer) GetErasure(context.Context, *GetErasureRequest) (*GetErasureResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetErasure not implemented")
+}
+func (UnimplementedQueueServiceServer) ListErasures(context.Context, *ListErasuresRequest) (*ListErasuresResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListErasures not implemented")
+}
+func (UnimplementedQueueServiceServer) StopErasure(context.Context, *StopErasureRequest) (*StopErasureResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method StopErasure not implemented")
 }
 func (UnimplementedQueueServiceServer) ListKindStats(context.Context, *ListKindStatsRequest) (*ListKindStatsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListKindStats not implemented")
@@ -838,6 +912,78 @@ func _QueueService_StopOperation_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _QueueService_EraseTasks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(EraseTasksRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueueServiceServer).EraseTasks(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: QueueService_EraseTasks_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueueServiceServer).EraseTasks(ctx, req.(*EraseTasksRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _QueueService_GetErasure_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetErasureRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueueServiceServer).GetErasure(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: QueueService_GetErasure_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueueServiceServer).GetErasure(ctx, req.(*GetErasureRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _QueueService_ListErasures_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListErasuresRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueueServiceServer).ListErasures(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: QueueService_ListErasures_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueueServiceServer).ListErasures(ctx, req.(*ListErasuresRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _QueueService_StopErasure_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(StopErasureRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueueServiceServer).StopErasure(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: QueueService_StopErasure_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueueServiceServer).StopErasure(ctx, req.(*StopErasureRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _QueueService_ListKindStats_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ListKindStatsRequest)
 	if err := dec(in); err != nil {
@@ -1006,6 +1152,22 @@ var QueueService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "StopOperation",
 			Handler:    _QueueService_StopOperation_Handler,
+		},
+		{
+			MethodName: "EraseTasks",
+			Handler:    _QueueService_EraseTasks_Handler,
+		},
+		{
+			MethodName: "GetErasure",
+			Handler:    _QueueService_GetErasure_Handler,
+		},
+		{
+			MethodName: "ListErasures",
+			Handler:    _QueueService_ListErasures_Handler,
+		},
+		{
+			MethodName: "StopErasure",
+			Handler:    _QueueService_StopErasure_Handler,
 		},
 		{
 			MethodName: "ListKindStats",

@@ -2975,6 +2975,185 @@ func (*DiscardRowsResponse) Descriptor() ([]byte, []int) {
 	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{39}
 }
 
+type ExpungeRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// It covers what was deleted before the first request with this ticket.
+	Ticket        uint64 `protobuf:"fixed64,1,opt,name=ticket,proto3" json:"ticket,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExpungeRequest) Reset() {
+	*x = ExpungeRequest{}
+	mi := &file_switchyard_v1_storage_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExpungeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExpungeRequest) ProtoMessage() {}
+
+func (x *ExpungeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_storage_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExpungeRequest.ProtoReflect.Descriptor instead.
+func (*ExpungeRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *ExpungeRequest) GetTicket() uint64 {
+	if x != nil {
+		return x.Ticket
+	}
+	return 0
+}
+
+type ExpungeResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Done  bool                   `protobuf:"varint,1,opt,name=done,proto3" json:"done,omitempty"`
+	// What the member is doing, or what has held it up.
+	Status string `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
+	// It waits for PadLog.
+	NeedsEntries  bool `protobuf:"varint,3,opt,name=needs_entries,json=needsEntries,proto3" json:"needs_entries,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExpungeResponse) Reset() {
+	*x = ExpungeResponse{}
+	mi := &file_switchyard_v1_storage_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExpungeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExpungeResponse) ProtoMessage() {}
+
+func (x *ExpungeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_storage_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExpungeResponse.ProtoReflect.Descriptor instead.
+func (*ExpungeResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *ExpungeResponse) GetDone() bool {
+	if x != nil {
+		return x.Done
+	}
+	return false
+}
+
+func (x *ExpungeResponse) GetStatus() string {
+	if x != nil {
+		return x.Status
+	}
+	return ""
+}
+
+func (x *ExpungeResponse) GetNeedsEntries() bool {
+	if x != nil {
+		return x.NeedsEntries
+	}
+	return false
+}
+
+type PadLogRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PadLogRequest) Reset() {
+	*x = PadLogRequest{}
+	mi := &file_switchyard_v1_storage_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PadLogRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PadLogRequest) ProtoMessage() {}
+
+func (x *PadLogRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_storage_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PadLogRequest.ProtoReflect.Descriptor instead.
+func (*PadLogRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{42}
+}
+
+type PadLogResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PadLogResponse) Reset() {
+	*x = PadLogResponse{}
+	mi := &file_switchyard_v1_storage_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PadLogResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PadLogResponse) ProtoMessage() {}
+
+func (x *PadLogResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_storage_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PadLogResponse.ProtoReflect.Descriptor instead.
+func (*PadLogResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{43}
+}
+
 type VerifyFilesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Where to begin: 0, or next of the previous response.
@@ -2985,7 +3164,7 @@ type VerifyFilesRequest struct {
 
 func (x *VerifyFilesRequest) Reset() {
 	*x = VerifyFilesRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[40]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2997,7 +3176,7 @@ func (x *VerifyFilesRequest) String() string {
 func (*VerifyFilesRequest) ProtoMessage() {}
 
 func (x *VerifyFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[40]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3010,7 +3189,7 @@ func (x *VerifyFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyFilesRequest.ProtoReflect.Descriptor instead.
 func (*VerifyFilesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{40}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *VerifyFilesRequest) GetFrom() uint64 {
@@ -3034,7 +3213,7 @@ type VerifyFilesResponse struct {
 
 func (x *VerifyFilesResponse) Reset() {
 	*x = VerifyFilesResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[41]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3046,7 +3225,7 @@ func (x *VerifyFilesResponse) String() string {
 func (*VerifyFilesResponse) ProtoMessage() {}
 
 func (x *VerifyFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[41]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3059,7 +3238,7 @@ func (x *VerifyFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyFilesResponse.ProtoReflect.Descriptor instead.
 func (*VerifyFilesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{41}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *VerifyFilesResponse) GetNext() uint64 {
@@ -3109,7 +3288,7 @@ type BootstrapStorageRequest struct {
 
 func (x *BootstrapStorageRequest) Reset() {
 	*x = BootstrapStorageRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[42]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3121,7 +3300,7 @@ func (x *BootstrapStorageRequest) String() string {
 func (*BootstrapStorageRequest) ProtoMessage() {}
 
 func (x *BootstrapStorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[42]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3134,7 +3313,7 @@ func (x *BootstrapStorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BootstrapStorageRequest.ProtoReflect.Descriptor instead.
 func (*BootstrapStorageRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{42}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *BootstrapStorageRequest) GetClusterId() string {
@@ -3222,7 +3401,7 @@ type BootstrapStorageResponse struct {
 
 func (x *BootstrapStorageResponse) Reset() {
 	*x = BootstrapStorageResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[43]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3234,7 +3413,7 @@ func (x *BootstrapStorageResponse) String() string {
 func (*BootstrapStorageResponse) ProtoMessage() {}
 
 func (x *BootstrapStorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[43]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3247,7 +3426,7 @@ func (x *BootstrapStorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BootstrapStorageResponse.ProtoReflect.Descriptor instead.
 func (*BootstrapStorageResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{43}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{47}
 }
 
 type SetWeightRequest struct {
@@ -3259,7 +3438,7 @@ type SetWeightRequest struct {
 
 func (x *SetWeightRequest) Reset() {
 	*x = SetWeightRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[44]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3271,7 +3450,7 @@ func (x *SetWeightRequest) String() string {
 func (*SetWeightRequest) ProtoMessage() {}
 
 func (x *SetWeightRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[44]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3284,7 +3463,7 @@ func (x *SetWeightRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetWeightRequest.ProtoReflect.Descriptor instead.
 func (*SetWeightRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{44}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SetWeightRequest) GetWeight() float64 {
@@ -3302,7 +3481,7 @@ type SetWeightResponse struct {
 
 func (x *SetWeightResponse) Reset() {
 	*x = SetWeightResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[45]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3314,7 +3493,7 @@ func (x *SetWeightResponse) String() string {
 func (*SetWeightResponse) ProtoMessage() {}
 
 func (x *SetWeightResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[45]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3327,7 +3506,7 @@ func (x *SetWeightResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetWeightResponse.ProtoReflect.Descriptor instead.
 func (*SetWeightResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{45}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{49}
 }
 
 type SetLockRequest struct {
@@ -3339,7 +3518,7 @@ type SetLockRequest struct {
 
 func (x *SetLockRequest) Reset() {
 	*x = SetLockRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[46]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3351,7 +3530,7 @@ func (x *SetLockRequest) String() string {
 func (*SetLockRequest) ProtoMessage() {}
 
 func (x *SetLockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[46]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3364,7 +3543,7 @@ func (x *SetLockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLockRequest.ProtoReflect.Descriptor instead.
 func (*SetLockRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{46}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SetLockRequest) GetLocked() bool {
@@ -3382,7 +3561,7 @@ type SetLockResponse struct {
 
 func (x *SetLockResponse) Reset() {
 	*x = SetLockResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[47]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3394,7 +3573,7 @@ func (x *SetLockResponse) String() string {
 func (*SetLockResponse) ProtoMessage() {}
 
 func (x *SetLockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[47]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3407,7 +3586,7 @@ func (x *SetLockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLockResponse.ProtoReflect.Descriptor instead.
 func (*SetLockResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{47}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{51}
 }
 
 type ForgetReplicaSetRequest struct {
@@ -3424,7 +3603,7 @@ type ForgetReplicaSetRequest struct {
 
 func (x *ForgetReplicaSetRequest) Reset() {
 	*x = ForgetReplicaSetRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[48]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3436,7 +3615,7 @@ func (x *ForgetReplicaSetRequest) String() string {
 func (*ForgetReplicaSetRequest) ProtoMessage() {}
 
 func (x *ForgetReplicaSetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[48]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3449,7 +3628,7 @@ func (x *ForgetReplicaSetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetReplicaSetRequest.ProtoReflect.Descriptor instead.
 func (*ForgetReplicaSetRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{48}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ForgetReplicaSetRequest) GetReplicaSet() string {
@@ -3481,7 +3660,7 @@ type ForgetReplicaSetResponse struct {
 
 func (x *ForgetReplicaSetResponse) Reset() {
 	*x = ForgetReplicaSetResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[49]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3493,7 +3672,7 @@ func (x *ForgetReplicaSetResponse) String() string {
 func (*ForgetReplicaSetResponse) ProtoMessage() {}
 
 func (x *ForgetReplicaSetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[49]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3506,7 +3685,7 @@ func (x *ForgetReplicaSetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetReplicaSetResponse.ProtoReflect.Descriptor instead.
 func (*ForgetReplicaSetResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{49}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{53}
 }
 
 type AddMemberRequest struct {
@@ -3518,7 +3697,7 @@ type AddMemberRequest struct {
 
 func (x *AddMemberRequest) Reset() {
 	*x = AddMemberRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[50]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3530,7 +3709,7 @@ func (x *AddMemberRequest) String() string {
 func (*AddMemberRequest) ProtoMessage() {}
 
 func (x *AddMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[50]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3543,7 +3722,7 @@ func (x *AddMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddMemberRequest.ProtoReflect.Descriptor instead.
 func (*AddMemberRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{50}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *AddMemberRequest) GetMember() *StorageMember {
@@ -3561,7 +3740,7 @@ type AddMemberResponse struct {
 
 func (x *AddMemberResponse) Reset() {
 	*x = AddMemberResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[51]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3573,7 +3752,7 @@ func (x *AddMemberResponse) String() string {
 func (*AddMemberResponse) ProtoMessage() {}
 
 func (x *AddMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[51]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3586,7 +3765,7 @@ func (x *AddMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddMemberResponse.ProtoReflect.Descriptor instead.
 func (*AddMemberResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{51}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{55}
 }
 
 type RemoveMemberRequest struct {
@@ -3598,7 +3777,7 @@ type RemoveMemberRequest struct {
 
 func (x *RemoveMemberRequest) Reset() {
 	*x = RemoveMemberRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[52]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3610,7 +3789,7 @@ func (x *RemoveMemberRequest) String() string {
 func (*RemoveMemberRequest) ProtoMessage() {}
 
 func (x *RemoveMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[52]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3623,7 +3802,7 @@ func (x *RemoveMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMemberRequest.ProtoReflect.Descriptor instead.
 func (*RemoveMemberRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{52}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *RemoveMemberRequest) GetId() string {
@@ -3641,7 +3820,7 @@ type RemoveMemberResponse struct {
 
 func (x *RemoveMemberResponse) Reset() {
 	*x = RemoveMemberResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[53]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3653,7 +3832,7 @@ func (x *RemoveMemberResponse) String() string {
 func (*RemoveMemberResponse) ProtoMessage() {}
 
 func (x *RemoveMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[53]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3666,7 +3845,7 @@ func (x *RemoveMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMemberResponse.ProtoReflect.Descriptor instead.
 func (*RemoveMemberResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{53}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{57}
 }
 
 type HandOverRequest struct {
@@ -3679,7 +3858,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[54]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3691,7 +3870,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[54]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3704,7 +3883,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{54}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *HandOverRequest) GetId() string {
@@ -3722,7 +3901,7 @@ type HandOverResponse struct {
 
 func (x *HandOverResponse) Reset() {
 	*x = HandOverResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[55]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3734,7 +3913,7 @@ func (x *HandOverResponse) String() string {
 func (*HandOverResponse) ProtoMessage() {}
 
 func (x *HandOverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[55]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3747,7 +3926,7 @@ func (x *HandOverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverResponse.ProtoReflect.Descriptor instead.
 func (*HandOverResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{55}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{59}
 }
 
 type RebalancerStatusRequest struct {
@@ -3758,7 +3937,7 @@ type RebalancerStatusRequest struct {
 
 func (x *RebalancerStatusRequest) Reset() {
 	*x = RebalancerStatusRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[56]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3770,7 +3949,7 @@ func (x *RebalancerStatusRequest) String() string {
 func (*RebalancerStatusRequest) ProtoMessage() {}
 
 func (x *RebalancerStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[56]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3783,7 +3962,7 @@ func (x *RebalancerStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalancerStatusRequest.ProtoReflect.Descriptor instead.
 func (*RebalancerStatusRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{56}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{60}
 }
 
 type RebalancerStatusResponse struct {
@@ -3814,7 +3993,7 @@ type RebalancerStatusResponse struct {
 
 func (x *RebalancerStatusResponse) Reset() {
 	*x = RebalancerStatusResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[57]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3826,7 +4005,7 @@ func (x *RebalancerStatusResponse) String() string {
 func (*RebalancerStatusResponse) ProtoMessage() {}
 
 func (x *RebalancerStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[57]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3839,7 +4018,7 @@ func (x *RebalancerStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalancerStatusResponse.ProtoReflect.Descriptor instead.
 func (*RebalancerStatusResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{57}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RebalancerStatusResponse) GetOn() bool {
@@ -3945,7 +4124,7 @@ type SetRebalancerRequest struct {
 
 func (x *SetRebalancerRequest) Reset() {
 	*x = SetRebalancerRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[58]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3957,7 +4136,7 @@ func (x *SetRebalancerRequest) String() string {
 func (*SetRebalancerRequest) ProtoMessage() {}
 
 func (x *SetRebalancerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[58]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3970,7 +4149,7 @@ func (x *SetRebalancerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalancerRequest.ProtoReflect.Descriptor instead.
 func (*SetRebalancerRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{58}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SetRebalancerRequest) GetOn() bool {
@@ -3995,7 +4174,7 @@ type SetRebalancerResponse struct {
 
 func (x *SetRebalancerResponse) Reset() {
 	*x = SetRebalancerResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[59]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4007,7 +4186,7 @@ func (x *SetRebalancerResponse) String() string {
 func (*SetRebalancerResponse) ProtoMessage() {}
 
 func (x *SetRebalancerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[59]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4020,7 +4199,7 @@ func (x *SetRebalancerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalancerResponse.ProtoReflect.Descriptor instead.
 func (*SetRebalancerResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{59}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{63}
 }
 
 // PlacementRule says whether partitions are owned by the masters of their buckets or placed by the ring.
@@ -4041,7 +4220,7 @@ type PlacementRule struct {
 
 func (x *PlacementRule) Reset() {
 	*x = PlacementRule{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[60]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4053,7 +4232,7 @@ func (x *PlacementRule) String() string {
 func (*PlacementRule) ProtoMessage() {}
 
 func (x *PlacementRule) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[60]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4066,7 +4245,7 @@ func (x *PlacementRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementRule.ProtoReflect.Descriptor instead.
 func (*PlacementRule) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{60}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *PlacementRule) GetVersion() uint64 {
@@ -4113,7 +4292,7 @@ type RecordPlacementRequest struct {
 
 func (x *RecordPlacementRequest) Reset() {
 	*x = RecordPlacementRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[61]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4125,7 +4304,7 @@ func (x *RecordPlacementRequest) String() string {
 func (*RecordPlacementRequest) ProtoMessage() {}
 
 func (x *RecordPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[61]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4138,7 +4317,7 @@ func (x *RecordPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordPlacementRequest.ProtoReflect.Descriptor instead.
 func (*RecordPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{61}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *RecordPlacementRequest) GetRule() *PlacementRule {
@@ -4156,7 +4335,7 @@ type RecordPlacementResponse struct {
 
 func (x *RecordPlacementResponse) Reset() {
 	*x = RecordPlacementResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[62]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4168,7 +4347,7 @@ func (x *RecordPlacementResponse) String() string {
 func (*RecordPlacementResponse) ProtoMessage() {}
 
 func (x *RecordPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[62]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4181,7 +4360,7 @@ func (x *RecordPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordPlacementResponse.ProtoReflect.Descriptor instead.
 func (*RecordPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{62}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{66}
 }
 
 type StartSplitRequest struct {
@@ -4195,7 +4374,7 @@ type StartSplitRequest struct {
 
 func (x *StartSplitRequest) Reset() {
 	*x = StartSplitRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[63]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4207,7 +4386,7 @@ func (x *StartSplitRequest) String() string {
 func (*StartSplitRequest) ProtoMessage() {}
 
 func (x *StartSplitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[63]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4220,7 +4399,7 @@ func (x *StartSplitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartSplitRequest.ProtoReflect.Descriptor instead.
 func (*StartSplitRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{63}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *StartSplitRequest) GetBucketCount() uint32 {
@@ -4245,7 +4424,7 @@ type StartSplitResponse struct {
 
 func (x *StartSplitResponse) Reset() {
 	*x = StartSplitResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[64]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4257,7 +4436,7 @@ func (x *StartSplitResponse) String() string {
 func (*StartSplitResponse) ProtoMessage() {}
 
 func (x *StartSplitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[64]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4270,7 +4449,7 @@ func (x *StartSplitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartSplitResponse.ProtoReflect.Descriptor instead.
 func (*StartSplitResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{64}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{68}
 }
 
 type SplitStatusRequest struct {
@@ -4281,7 +4460,7 @@ type SplitStatusRequest struct {
 
 func (x *SplitStatusRequest) Reset() {
 	*x = SplitStatusRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[65]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4293,7 +4472,7 @@ func (x *SplitStatusRequest) String() string {
 func (*SplitStatusRequest) ProtoMessage() {}
 
 func (x *SplitStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[65]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4306,7 +4485,7 @@ func (x *SplitStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitStatusRequest.ProtoReflect.Descriptor instead.
 func (*SplitStatusRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{65}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{69}
 }
 
 type SplitStatusResponse struct {
@@ -4336,7 +4515,7 @@ type SplitStatusResponse struct {
 
 func (x *SplitStatusResponse) Reset() {
 	*x = SplitStatusResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[66]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4348,7 +4527,7 @@ func (x *SplitStatusResponse) String() string {
 func (*SplitStatusResponse) ProtoMessage() {}
 
 func (x *SplitStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[66]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4361,7 +4540,7 @@ func (x *SplitStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitStatusResponse.ProtoReflect.Descriptor instead.
 func (*SplitStatusResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{66}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *SplitStatusResponse) GetPhase() string {
@@ -4453,7 +4632,7 @@ type FinishSplitRequest struct {
 
 func (x *FinishSplitRequest) Reset() {
 	*x = FinishSplitRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[67]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4465,7 +4644,7 @@ func (x *FinishSplitRequest) String() string {
 func (*FinishSplitRequest) ProtoMessage() {}
 
 func (x *FinishSplitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[67]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4478,7 +4657,7 @@ func (x *FinishSplitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishSplitRequest.ProtoReflect.Descriptor instead.
 func (*FinishSplitRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{67}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *FinishSplitRequest) GetBucketCount() uint32 {
@@ -4503,7 +4682,7 @@ type FinishSplitResponse struct {
 
 func (x *FinishSplitResponse) Reset() {
 	*x = FinishSplitResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[68]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4515,7 +4694,7 @@ func (x *FinishSplitResponse) String() string {
 func (*FinishSplitResponse) ProtoMessage() {}
 
 func (x *FinishSplitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[68]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4528,7 +4707,7 @@ func (x *FinishSplitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishSplitResponse.ProtoReflect.Descriptor instead.
 func (*FinishSplitResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{68}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{72}
 }
 
 type BeginCutRequest struct {
@@ -4542,7 +4721,7 @@ type BeginCutRequest struct {
 
 func (x *BeginCutRequest) Reset() {
 	*x = BeginCutRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[69]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4554,7 +4733,7 @@ func (x *BeginCutRequest) String() string {
 func (*BeginCutRequest) ProtoMessage() {}
 
 func (x *BeginCutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[69]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4567,7 +4746,7 @@ func (x *BeginCutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginCutRequest.ProtoReflect.Descriptor instead.
 func (*BeginCutRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{69}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *BeginCutRequest) GetId() uint64 {
@@ -4597,7 +4776,7 @@ type BeginCutResponse struct {
 
 func (x *BeginCutResponse) Reset() {
 	*x = BeginCutResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[70]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4609,7 +4788,7 @@ func (x *BeginCutResponse) String() string {
 func (*BeginCutResponse) ProtoMessage() {}
 
 func (x *BeginCutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[70]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4622,7 +4801,7 @@ func (x *BeginCutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginCutResponse.ProtoReflect.Descriptor instead.
 func (*BeginCutResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{70}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *BeginCutResponse) GetMember() string {
@@ -4662,7 +4841,7 @@ type ConfirmCutRequest struct {
 
 func (x *ConfirmCutRequest) Reset() {
 	*x = ConfirmCutRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[71]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4674,7 +4853,7 @@ func (x *ConfirmCutRequest) String() string {
 func (*ConfirmCutRequest) ProtoMessage() {}
 
 func (x *ConfirmCutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[71]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4687,7 +4866,7 @@ func (x *ConfirmCutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmCutRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmCutRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{71}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ConfirmCutRequest) GetId() uint64 {
@@ -4705,7 +4884,7 @@ type ConfirmCutResponse struct {
 
 func (x *ConfirmCutResponse) Reset() {
 	*x = ConfirmCutResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[72]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4717,7 +4896,7 @@ func (x *ConfirmCutResponse) String() string {
 func (*ConfirmCutResponse) ProtoMessage() {}
 
 func (x *ConfirmCutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[72]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4730,7 +4909,7 @@ func (x *ConfirmCutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmCutResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmCutResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{72}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{76}
 }
 
 type ReadCutRequest struct {
@@ -4745,7 +4924,7 @@ type ReadCutRequest struct {
 
 func (x *ReadCutRequest) Reset() {
 	*x = ReadCutRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[73]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4757,7 +4936,7 @@ func (x *ReadCutRequest) String() string {
 func (*ReadCutRequest) ProtoMessage() {}
 
 func (x *ReadCutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[73]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4770,7 +4949,7 @@ func (x *ReadCutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadCutRequest.ProtoReflect.Descriptor instead.
 func (*ReadCutRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{73}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ReadCutRequest) GetId() uint64 {
@@ -4806,7 +4985,7 @@ type ReadCutResponse struct {
 
 func (x *ReadCutResponse) Reset() {
 	*x = ReadCutResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[74]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4818,7 +4997,7 @@ func (x *ReadCutResponse) String() string {
 func (*ReadCutResponse) ProtoMessage() {}
 
 func (x *ReadCutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[74]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4831,7 +5010,7 @@ func (x *ReadCutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadCutResponse.ProtoReflect.Descriptor instead.
 func (*ReadCutResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{74}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ReadCutResponse) GetRows() []byte {
@@ -4857,7 +5036,7 @@ type EndCutRequest struct {
 
 func (x *EndCutRequest) Reset() {
 	*x = EndCutRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[75]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4869,7 +5048,7 @@ func (x *EndCutRequest) String() string {
 func (*EndCutRequest) ProtoMessage() {}
 
 func (x *EndCutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[75]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4882,7 +5061,7 @@ func (x *EndCutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndCutRequest.ProtoReflect.Descriptor instead.
 func (*EndCutRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{75}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *EndCutRequest) GetId() uint64 {
@@ -4900,7 +5079,7 @@ type EndCutResponse struct {
 
 func (x *EndCutResponse) Reset() {
 	*x = EndCutResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[76]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4912,7 +5091,7 @@ func (x *EndCutResponse) String() string {
 func (*EndCutResponse) ProtoMessage() {}
 
 func (x *EndCutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[76]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4925,7 +5104,7 @@ func (x *EndCutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndCutResponse.ProtoReflect.Descriptor instead.
 func (*EndCutResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{76}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{80}
 }
 
 type SetRestoreRequest struct {
@@ -4939,7 +5118,7 @@ type SetRestoreRequest struct {
 
 func (x *SetRestoreRequest) Reset() {
 	*x = SetRestoreRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[77]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4951,7 +5130,7 @@ func (x *SetRestoreRequest) String() string {
 func (*SetRestoreRequest) ProtoMessage() {}
 
 func (x *SetRestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[77]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4964,7 +5143,7 @@ func (x *SetRestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRestoreRequest.ProtoReflect.Descriptor instead.
 func (*SetRestoreRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{77}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *SetRestoreRequest) GetAttempt() uint64 {
@@ -4989,7 +5168,7 @@ type SetRestoreResponse struct {
 
 func (x *SetRestoreResponse) Reset() {
 	*x = SetRestoreResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[78]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5001,7 +5180,7 @@ func (x *SetRestoreResponse) String() string {
 func (*SetRestoreResponse) ProtoMessage() {}
 
 func (x *SetRestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[78]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5014,7 +5193,7 @@ func (x *SetRestoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRestoreResponse.ProtoReflect.Descriptor instead.
 func (*SetRestoreResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{78}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{82}
 }
 
 type ViewRequest_Open struct {
@@ -5028,7 +5207,7 @@ type ViewRequest_Open struct {
 
 func (x *ViewRequest_Open) Reset() {
 	*x = ViewRequest_Open{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[79]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5040,7 +5219,7 @@ func (x *ViewRequest_Open) String() string {
 func (*ViewRequest_Open) ProtoMessage() {}
 
 func (x *ViewRequest_Open) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[79]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5084,7 +5263,7 @@ type ViewRequest_Scan struct {
 
 func (x *ViewRequest_Scan) Reset() {
 	*x = ViewRequest_Scan{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[80]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5096,7 +5275,7 @@ func (x *ViewRequest_Scan) String() string {
 func (*ViewRequest_Scan) ProtoMessage() {}
 
 func (x *ViewRequest_Scan) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[80]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5157,7 +5336,7 @@ type ViewResponse_Value struct {
 
 func (x *ViewResponse_Value) Reset() {
 	*x = ViewResponse_Value{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[81]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5169,7 +5348,7 @@ func (x *ViewResponse_Value) String() string {
 func (*ViewResponse_Value) ProtoMessage() {}
 
 func (x *ViewResponse_Value) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[81]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5209,7 +5388,7 @@ type ViewResponse_Row struct {
 
 func (x *ViewResponse_Row) Reset() {
 	*x = ViewResponse_Row{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[82]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5221,7 +5400,7 @@ func (x *ViewResponse_Row) String() string {
 func (*ViewResponse_Row) ProtoMessage() {}
 
 func (x *ViewResponse_Row) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[82]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5265,7 +5444,7 @@ type ListBucketsResponse_Bucket struct {
 
 func (x *ListBucketsResponse_Bucket) Reset() {
 	*x = ListBucketsResponse_Bucket{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[86]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5277,7 +5456,7 @@ func (x *ListBucketsResponse_Bucket) String() string {
 func (*ListBucketsResponse_Bucket) ProtoMessage() {}
 
 func (x *ListBucketsResponse_Bucket) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[86]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5343,7 +5522,7 @@ type CheckBucketsResponse_Bucket struct {
 
 func (x *CheckBucketsResponse_Bucket) Reset() {
 	*x = CheckBucketsResponse_Bucket{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[87]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5355,7 +5534,7 @@ func (x *CheckBucketsResponse_Bucket) String() string {
 func (*CheckBucketsResponse_Bucket) ProtoMessage() {}
 
 func (x *CheckBucketsResponse_Bucket) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[87]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5432,7 +5611,7 @@ type SumRowsResponse_Part struct {
 
 func (x *SumRowsResponse_Part) Reset() {
 	*x = SumRowsResponse_Part{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[88]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5444,7 +5623,7 @@ func (x *SumRowsResponse_Part) String() string {
 func (*SumRowsResponse_Part) ProtoMessage() {}
 
 func (x *SumRowsResponse_Part) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[88]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5502,7 +5681,7 @@ type BeginCutResponse_Bucket struct {
 
 func (x *BeginCutResponse_Bucket) Reset() {
 	*x = BeginCutResponse_Bucket{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[91]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5514,7 +5693,7 @@ func (x *BeginCutResponse_Bucket) String() string {
 func (*BeginCutResponse_Bucket) ProtoMessage() {}
 
 func (x *BeginCutResponse_Bucket) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[91]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5527,7 +5706,7 @@ func (x *BeginCutResponse_Bucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginCutResponse_Bucket.ProtoReflect.Descriptor instead.
 func (*BeginCutResponse_Bucket) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{70, 0}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{74, 0}
 }
 
 func (x *BeginCutResponse_Bucket) GetId() uint32 {
@@ -5813,6 +5992,14 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x12DiscardRowsRequest\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\"\x15\n" +
 	"\x13DiscardRowsResponse\"(\n" +
+	"\x0eExpungeRequest\x12\x16\n" +
+	"\x06ticket\x18\x01 \x01(\x06R\x06ticket\"b\n" +
+	"\x0fExpungeResponse\x12\x12\n" +
+	"\x04done\x18\x01 \x01(\bR\x04done\x12\x16\n" +
+	"\x06status\x18\x02 \x01(\tR\x06status\x12#\n" +
+	"\rneeds_entries\x18\x03 \x01(\bR\fneedsEntries\"\x0f\n" +
+	"\rPadLogRequest\"\x10\n" +
+	"\x0ePadLogResponse\"(\n" +
 	"\x12VerifyFilesRequest\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\x04R\x04from\"s\n" +
 	"\x13VerifyFilesResponse\x12\x12\n" +
@@ -5968,7 +6155,7 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x16SPLIT_STEP_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fSPLIT_STEP_HOLD\x10\x01\x12\x16\n" +
 	"\x12SPLIT_STEP_RELEASE\x10\x02\x12\x14\n" +
-	"\x10SPLIT_STEP_BEGIN\x10\x032\x97\x16\n" +
+	"\x10SPLIT_STEP_BEGIN\x10\x032\xa8\x17\n" +
 	"\x0eStorageService\x12F\n" +
 	"\x05Calls\x12\x1b.switchyard.v1.CallsRequest\x1a\x1c.switchyard.v1.CallsResponse(\x010\x01\x12C\n" +
 	"\x04View\x12\x1a.switchyard.v1.ViewRequest\x1a\x1b.switchyard.v1.ViewResponse(\x010\x01\x12M\n" +
@@ -5985,7 +6172,9 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\vCompareRows\x12!.switchyard.v1.CompareRowsRequest\x1a\".switchyard.v1.CompareRowsResponse\x12H\n" +
 	"\aSumRows\x12\x1d.switchyard.v1.SumRowsRequest\x1a\x1e.switchyard.v1.SumRowsResponse\x12T\n" +
 	"\vDiscardRows\x12!.switchyard.v1.DiscardRowsRequest\x1a\".switchyard.v1.DiscardRowsResponse\x12T\n" +
-	"\vVerifyFiles\x12!.switchyard.v1.VerifyFilesRequest\x1a\".switchyard.v1.VerifyFilesResponse\x12c\n" +
+	"\vVerifyFiles\x12!.switchyard.v1.VerifyFilesRequest\x1a\".switchyard.v1.VerifyFilesResponse\x12H\n" +
+	"\aExpunge\x12\x1d.switchyard.v1.ExpungeRequest\x1a\x1e.switchyard.v1.ExpungeResponse\x12E\n" +
+	"\x06PadLog\x12\x1c.switchyard.v1.PadLogRequest\x1a\x1d.switchyard.v1.PadLogResponse\x12c\n" +
 	"\x10BootstrapStorage\x12&.switchyard.v1.BootstrapStorageRequest\x1a'.switchyard.v1.BootstrapStorageResponse\x12N\n" +
 	"\tSetWeight\x12\x1f.switchyard.v1.SetWeightRequest\x1a .switchyard.v1.SetWeightResponse\x12H\n" +
 	"\aSetLock\x12\x1d.switchyard.v1.SetLockRequest\x1a\x1e.switchyard.v1.SetLockResponse\x12c\n" +
@@ -6021,7 +6210,7 @@ func file_switchyard_v1_storage_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_storage_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_switchyard_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 92)
+var file_switchyard_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 96)
 var file_switchyard_v1_storage_proto_goTypes = []any{
 	(StorageCallKind)(0),                // 0: switchyard.v1.StorageCallKind
 	(BucketChange)(0),                   // 1: switchyard.v1.BucketChange
@@ -6066,185 +6255,193 @@ var file_switchyard_v1_storage_proto_goTypes = []any{
 	(*SumRowsResponse)(nil),             // 40: switchyard.v1.SumRowsResponse
 	(*DiscardRowsRequest)(nil),          // 41: switchyard.v1.DiscardRowsRequest
 	(*DiscardRowsResponse)(nil),         // 42: switchyard.v1.DiscardRowsResponse
-	(*VerifyFilesRequest)(nil),          // 43: switchyard.v1.VerifyFilesRequest
-	(*VerifyFilesResponse)(nil),         // 44: switchyard.v1.VerifyFilesResponse
-	(*BootstrapStorageRequest)(nil),     // 45: switchyard.v1.BootstrapStorageRequest
-	(*BootstrapStorageResponse)(nil),    // 46: switchyard.v1.BootstrapStorageResponse
-	(*SetWeightRequest)(nil),            // 47: switchyard.v1.SetWeightRequest
-	(*SetWeightResponse)(nil),           // 48: switchyard.v1.SetWeightResponse
-	(*SetLockRequest)(nil),              // 49: switchyard.v1.SetLockRequest
-	(*SetLockResponse)(nil),             // 50: switchyard.v1.SetLockResponse
-	(*ForgetReplicaSetRequest)(nil),     // 51: switchyard.v1.ForgetReplicaSetRequest
-	(*ForgetReplicaSetResponse)(nil),    // 52: switchyard.v1.ForgetReplicaSetResponse
-	(*AddMemberRequest)(nil),            // 53: switchyard.v1.AddMemberRequest
-	(*AddMemberResponse)(nil),           // 54: switchyard.v1.AddMemberResponse
-	(*RemoveMemberRequest)(nil),         // 55: switchyard.v1.RemoveMemberRequest
-	(*RemoveMemberResponse)(nil),        // 56: switchyard.v1.RemoveMemberResponse
-	(*HandOverRequest)(nil),             // 57: switchyard.v1.HandOverRequest
-	(*HandOverResponse)(nil),            // 58: switchyard.v1.HandOverResponse
-	(*RebalancerStatusRequest)(nil),     // 59: switchyard.v1.RebalancerStatusRequest
-	(*RebalancerStatusResponse)(nil),    // 60: switchyard.v1.RebalancerStatusResponse
-	(*SetRebalancerRequest)(nil),        // 61: switchyard.v1.SetRebalancerRequest
-	(*SetRebalancerResponse)(nil),       // 62: switchyard.v1.SetRebalancerResponse
-	(*PlacementRule)(nil),               // 63: switchyard.v1.PlacementRule
-	(*RecordPlacementRequest)(nil),      // 64: switchyard.v1.RecordPlacementRequest
-	(*RecordPlacementResponse)(nil),     // 65: switchyard.v1.RecordPlacementResponse
-	(*StartSplitRequest)(nil),           // 66: switchyard.v1.StartSplitRequest
-	(*StartSplitResponse)(nil),          // 67: switchyard.v1.StartSplitResponse
-	(*SplitStatusRequest)(nil),          // 68: switchyard.v1.SplitStatusRequest
-	(*SplitStatusResponse)(nil),         // 69: switchyard.v1.SplitStatusResponse
-	(*FinishSplitRequest)(nil),          // 70: switchyard.v1.FinishSplitRequest
-	(*FinishSplitResponse)(nil),         // 71: switchyard.v1.FinishSplitResponse
-	(*BeginCutRequest)(nil),             // 72: switchyard.v1.BeginCutRequest
-	(*BeginCutResponse)(nil),            // 73: switchyard.v1.BeginCutResponse
-	(*ConfirmCutRequest)(nil),           // 74: switchyard.v1.ConfirmCutRequest
-	(*ConfirmCutResponse)(nil),          // 75: switchyard.v1.ConfirmCutResponse
-	(*ReadCutRequest)(nil),              // 76: switchyard.v1.ReadCutRequest
-	(*ReadCutResponse)(nil),             // 77: switchyard.v1.ReadCutResponse
-	(*EndCutRequest)(nil),               // 78: switchyard.v1.EndCutRequest
-	(*EndCutResponse)(nil),              // 79: switchyard.v1.EndCutResponse
-	(*SetRestoreRequest)(nil),           // 80: switchyard.v1.SetRestoreRequest
-	(*SetRestoreResponse)(nil),          // 81: switchyard.v1.SetRestoreResponse
-	(*ViewRequest_Open)(nil),            // 82: switchyard.v1.ViewRequest.Open
-	(*ViewRequest_Scan)(nil),            // 83: switchyard.v1.ViewRequest.Scan
-	(*ViewResponse_Value)(nil),          // 84: switchyard.v1.ViewResponse.Value
-	(*ViewResponse_Row)(nil),            // 85: switchyard.v1.ViewResponse.Row
-	nil,                                 // 86: switchyard.v1.StorageInfoResponse.BucketsEntry
-	nil,                                 // 87: switchyard.v1.StorageInfoResponse.GenerationsEntry
-	nil,                                 // 88: switchyard.v1.MapCallRequest.BucketArgsEntry
-	(*ListBucketsResponse_Bucket)(nil),  // 89: switchyard.v1.ListBucketsResponse.Bucket
-	(*CheckBucketsResponse_Bucket)(nil), // 90: switchyard.v1.CheckBucketsResponse.Bucket
-	(*SumRowsResponse_Part)(nil),        // 91: switchyard.v1.SumRowsResponse.Part
-	nil,                                 // 92: switchyard.v1.BootstrapStorageRequest.GenerationsEntry
-	nil,                                 // 93: switchyard.v1.RebalancerStatusResponse.LoadEntry
-	(*BeginCutResponse_Bucket)(nil),     // 94: switchyard.v1.BeginCutResponse.Bucket
-	(*durationpb.Duration)(nil),         // 95: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),       // 96: google.protobuf.Timestamp
+	(*ExpungeRequest)(nil),              // 43: switchyard.v1.ExpungeRequest
+	(*ExpungeResponse)(nil),             // 44: switchyard.v1.ExpungeResponse
+	(*PadLogRequest)(nil),               // 45: switchyard.v1.PadLogRequest
+	(*PadLogResponse)(nil),              // 46: switchyard.v1.PadLogResponse
+	(*VerifyFilesRequest)(nil),          // 47: switchyard.v1.VerifyFilesRequest
+	(*VerifyFilesResponse)(nil),         // 48: switchyard.v1.VerifyFilesResponse
+	(*BootstrapStorageRequest)(nil),     // 49: switchyard.v1.BootstrapStorageRequest
+	(*BootstrapStorageResponse)(nil),    // 50: switchyard.v1.BootstrapStorageResponse
+	(*SetWeightRequest)(nil),            // 51: switchyard.v1.SetWeightRequest
+	(*SetWeightResponse)(nil),           // 52: switchyard.v1.SetWeightResponse
+	(*SetLockRequest)(nil),              // 53: switchyard.v1.SetLockRequest
+	(*SetLockResponse)(nil),             // 54: switchyard.v1.SetLockResponse
+	(*ForgetReplicaSetRequest)(nil),     // 55: switchyard.v1.ForgetReplicaSetRequest
+	(*ForgetReplicaSetResponse)(nil),    // 56: switchyard.v1.ForgetReplicaSetResponse
+	(*AddMemberRequest)(nil),            // 57: switchyard.v1.AddMemberRequest
+	(*AddMemberResponse)(nil),           // 58: switchyard.v1.AddMemberResponse
+	(*RemoveMemberRequest)(nil),         // 59: switchyard.v1.RemoveMemberRequest
+	(*RemoveMemberResponse)(nil),        // 60: switchyard.v1.RemoveMemberResponse
+	(*HandOverRequest)(nil),             // 61: switchyard.v1.HandOverRequest
+	(*HandOverResponse)(nil),            // 62: switchyard.v1.HandOverResponse
+	(*RebalancerStatusRequest)(nil),     // 63: switchyard.v1.RebalancerStatusRequest
+	(*RebalancerStatusResponse)(nil),    // 64: switchyard.v1.RebalancerStatusResponse
+	(*SetRebalancerRequest)(nil),        // 65: switchyard.v1.SetRebalancerRequest
+	(*SetRebalancerResponse)(nil),       // 66: switchyard.v1.SetRebalancerResponse
+	(*PlacementRule)(nil),               // 67: switchyard.v1.PlacementRule
+	(*RecordPlacementRequest)(nil),      // 68: switchyard.v1.RecordPlacementRequest
+	(*RecordPlacementResponse)(nil),     // 69: switchyard.v1.RecordPlacementResponse
+	(*StartSplitRequest)(nil),           // 70: switchyard.v1.StartSplitRequest
+	(*StartSplitResponse)(nil),          // 71: switchyard.v1.StartSplitResponse
+	(*SplitStatusRequest)(nil),          // 72: switchyard.v1.SplitStatusRequest
+	(*SplitStatusResponse)(nil),         // 73: switchyard.v1.SplitStatusResponse
+	(*FinishSplitRequest)(nil),          // 74: switchyard.v1.FinishSplitRequest
+	(*FinishSplitResponse)(nil),         // 75: switchyard.v1.FinishSplitResponse
+	(*BeginCutRequest)(nil),             // 76: switchyard.v1.BeginCutRequest
+	(*BeginCutResponse)(nil),            // 77: switchyard.v1.BeginCutResponse
+	(*ConfirmCutRequest)(nil),           // 78: switchyard.v1.ConfirmCutRequest
+	(*ConfirmCutResponse)(nil),          // 79: switchyard.v1.ConfirmCutResponse
+	(*ReadCutRequest)(nil),              // 80: switchyard.v1.ReadCutRequest
+	(*ReadCutResponse)(nil),             // 81: switchyard.v1.ReadCutResponse
+	(*EndCutRequest)(nil),               // 82: switchyard.v1.EndCutRequest
+	(*EndCutResponse)(nil),              // 83: switchyard.v1.EndCutResponse
+	(*SetRestoreRequest)(nil),           // 84: switchyard.v1.SetRestoreRequest
+	(*SetRestoreResponse)(nil),          // 85: switchyard.v1.SetRestoreResponse
+	(*ViewRequest_Open)(nil),            // 86: switchyard.v1.ViewRequest.Open
+	(*ViewRequest_Scan)(nil),            // 87: switchyard.v1.ViewRequest.Scan
+	(*ViewResponse_Value)(nil),          // 88: switchyard.v1.ViewResponse.Value
+	(*ViewResponse_Row)(nil),            // 89: switchyard.v1.ViewResponse.Row
+	nil,                                 // 90: switchyard.v1.StorageInfoResponse.BucketsEntry
+	nil,                                 // 91: switchyard.v1.StorageInfoResponse.GenerationsEntry
+	nil,                                 // 92: switchyard.v1.MapCallRequest.BucketArgsEntry
+	(*ListBucketsResponse_Bucket)(nil),  // 93: switchyard.v1.ListBucketsResponse.Bucket
+	(*CheckBucketsResponse_Bucket)(nil), // 94: switchyard.v1.CheckBucketsResponse.Bucket
+	(*SumRowsResponse_Part)(nil),        // 95: switchyard.v1.SumRowsResponse.Part
+	nil,                                 // 96: switchyard.v1.BootstrapStorageRequest.GenerationsEntry
+	nil,                                 // 97: switchyard.v1.RebalancerStatusResponse.LoadEntry
+	(*BeginCutResponse_Bucket)(nil),     // 98: switchyard.v1.BeginCutResponse.Bucket
+	(*durationpb.Duration)(nil),         // 99: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),       // 100: google.protobuf.Timestamp
 }
 var file_switchyard_v1_storage_proto_depIdxs = []int32{
-	3,  // 0: switchyard.v1.StorageError.cause:type_name -> switchyard.v1.StorageError
-	0,  // 1: switchyard.v1.StorageCall.kind:type_name -> switchyard.v1.StorageCallKind
-	3,  // 2: switchyard.v1.StorageResult.error:type_name -> switchyard.v1.StorageError
-	4,  // 3: switchyard.v1.CallsRequest.calls:type_name -> switchyard.v1.StorageCall
-	5,  // 4: switchyard.v1.CallsResponse.results:type_name -> switchyard.v1.StorageResult
-	82, // 5: switchyard.v1.ViewRequest.open:type_name -> switchyard.v1.ViewRequest.Open
-	83, // 6: switchyard.v1.ViewRequest.scan:type_name -> switchyard.v1.ViewRequest.Scan
-	3,  // 7: switchyard.v1.ViewResponse.error:type_name -> switchyard.v1.StorageError
-	84, // 8: switchyard.v1.ViewResponse.values:type_name -> switchyard.v1.ViewResponse.Value
-	85, // 9: switchyard.v1.ViewResponse.rows:type_name -> switchyard.v1.ViewResponse.Row
-	11, // 10: switchyard.v1.DiscoverResponse.ranges:type_name -> switchyard.v1.BucketRange
-	63, // 11: switchyard.v1.DiscoverResponse.placement:type_name -> switchyard.v1.PlacementRule
-	95, // 12: switchyard.v1.StorageMember.silent:type_name -> google.protobuf.Duration
-	15, // 13: switchyard.v1.StorageMember.rebuild:type_name -> switchyard.v1.MemberRebuild
-	95, // 14: switchyard.v1.BucketMove.age:type_name -> google.protobuf.Duration
-	14, // 15: switchyard.v1.StorageInfoResponse.members:type_name -> switchyard.v1.StorageMember
-	86, // 16: switchyard.v1.StorageInfoResponse.buckets:type_name -> switchyard.v1.StorageInfoResponse.BucketsEntry
-	16, // 17: switchyard.v1.StorageInfoResponse.moves:type_name -> switchyard.v1.BucketMove
-	19, // 18: switchyard.v1.StorageInfoResponse.alerts:type_name -> switchyard.v1.StorageAlert
-	87, // 19: switchyard.v1.StorageInfoResponse.generations:type_name -> switchyard.v1.StorageInfoResponse.GenerationsEntry
-	18, // 20: switchyard.v1.StorageInfoResponse.history:type_name -> switchyard.v1.AppliedMark
-	95, // 21: switchyard.v1.StorageInfoResponse.uptime:type_name -> google.protobuf.Duration
-	95, // 22: switchyard.v1.StorageInfoResponse.sync_time:type_name -> google.protobuf.Duration
-	95, // 23: switchyard.v1.StorageInfoResponse.elected:type_name -> google.protobuf.Duration
-	95, // 24: switchyard.v1.AppliedMark.age:type_name -> google.protobuf.Duration
-	95, // 25: switchyard.v1.RefRequest.timeout:type_name -> google.protobuf.Duration
-	0,  // 26: switchyard.v1.MapCallRequest.kind:type_name -> switchyard.v1.StorageCallKind
-	11, // 27: switchyard.v1.MapCallRequest.buckets:type_name -> switchyard.v1.BucketRange
-	88, // 28: switchyard.v1.MapCallRequest.bucket_args:type_name -> switchyard.v1.MapCallRequest.BucketArgsEntry
-	5,  // 29: switchyard.v1.MapCallResponse.results:type_name -> switchyard.v1.StorageResult
-	5,  // 30: switchyard.v1.SendBucketsResponse.failed:type_name -> switchyard.v1.StorageResult
-	1,  // 31: switchyard.v1.ChangeBucketsRequest.change:type_name -> switchyard.v1.BucketChange
-	89, // 32: switchyard.v1.ListBucketsResponse.buckets:type_name -> switchyard.v1.ListBucketsResponse.Bucket
-	90, // 33: switchyard.v1.CheckBucketsResponse.buckets:type_name -> switchyard.v1.CheckBucketsResponse.Bucket
-	38, // 34: switchyard.v1.CompareRowsResponse.differences:type_name -> switchyard.v1.RowDifference
-	91, // 35: switchyard.v1.SumRowsResponse.parts:type_name -> switchyard.v1.SumRowsResponse.Part
-	11, // 36: switchyard.v1.BootstrapStorageRequest.buckets:type_name -> switchyard.v1.BucketRange
-	14, // 37: switchyard.v1.BootstrapStorageRequest.members:type_name -> switchyard.v1.StorageMember
-	92, // 38: switchyard.v1.BootstrapStorageRequest.generations:type_name -> switchyard.v1.BootstrapStorageRequest.GenerationsEntry
-	63, // 39: switchyard.v1.BootstrapStorageRequest.placement:type_name -> switchyard.v1.PlacementRule
-	14, // 40: switchyard.v1.AddMemberRequest.member:type_name -> switchyard.v1.StorageMember
-	95, // 41: switchyard.v1.RebalancerStatusResponse.eta:type_name -> google.protobuf.Duration
-	95, // 42: switchyard.v1.RebalancerStatusResponse.took:type_name -> google.protobuf.Duration
-	93, // 43: switchyard.v1.RebalancerStatusResponse.load:type_name -> switchyard.v1.RebalancerStatusResponse.LoadEntry
-	96, // 44: switchyard.v1.PlacementRule.start:type_name -> google.protobuf.Timestamp
-	96, // 45: switchyard.v1.PlacementRule.end:type_name -> google.protobuf.Timestamp
-	63, // 46: switchyard.v1.RecordPlacementRequest.rule:type_name -> switchyard.v1.PlacementRule
-	2,  // 47: switchyard.v1.StartSplitRequest.step:type_name -> switchyard.v1.SplitStep
-	94, // 48: switchyard.v1.BeginCutResponse.buckets:type_name -> switchyard.v1.BeginCutResponse.Bucket
-	0,  // 49: switchyard.v1.ViewRequest.Open.kind:type_name -> switchyard.v1.StorageCallKind
-	6,  // 50: switchyard.v1.StorageService.Calls:input_type -> switchyard.v1.CallsRequest
-	8,  // 51: switchyard.v1.StorageService.View:input_type -> switchyard.v1.ViewRequest
-	10, // 52: switchyard.v1.StorageService.Discover:input_type -> switchyard.v1.DiscoverRequest
-	13, // 53: switchyard.v1.StorageService.StorageInfo:input_type -> switchyard.v1.StorageInfoRequest
-	20, // 54: switchyard.v1.StorageService.Ref:input_type -> switchyard.v1.RefRequest
-	22, // 55: switchyard.v1.StorageService.Unref:input_type -> switchyard.v1.UnrefRequest
-	24, // 56: switchyard.v1.StorageService.MapCall:input_type -> switchyard.v1.MapCallRequest
-	26, // 57: switchyard.v1.StorageService.SendBuckets:input_type -> switchyard.v1.SendBucketsRequest
-	28, // 58: switchyard.v1.StorageService.CancelSends:input_type -> switchyard.v1.CancelSendsRequest
-	30, // 59: switchyard.v1.StorageService.ChangeBuckets:input_type -> switchyard.v1.ChangeBucketsRequest
-	32, // 60: switchyard.v1.StorageService.ListBuckets:input_type -> switchyard.v1.ListBucketsRequest
-	34, // 61: switchyard.v1.StorageService.CheckBuckets:input_type -> switchyard.v1.CheckBucketsRequest
-	36, // 62: switchyard.v1.StorageService.CompareRows:input_type -> switchyard.v1.CompareRowsRequest
-	39, // 63: switchyard.v1.StorageService.SumRows:input_type -> switchyard.v1.SumRowsRequest
-	41, // 64: switchyard.v1.StorageService.DiscardRows:input_type -> switchyard.v1.DiscardRowsRequest
-	43, // 65: switchyard.v1.StorageService.VerifyFiles:input_type -> switchyard.v1.VerifyFilesRequest
-	45, // 66: switchyard.v1.StorageService.BootstrapStorage:input_type -> switchyard.v1.BootstrapStorageRequest
-	47, // 67: switchyard.v1.StorageService.SetWeight:input_type -> switchyard.v1.SetWeightRequest
-	49, // 68: switchyard.v1.StorageService.SetLock:input_type -> switchyard.v1.SetLockRequest
-	51, // 69: switchyard.v1.StorageService.ForgetReplicaSet:input_type -> switchyard.v1.ForgetReplicaSetRequest
-	53, // 70: switchyard.v1.StorageService.AddMember:input_type -> switchyard.v1.AddMemberRequest
-	55, // 71: switchyard.v1.StorageService.RemoveMember:input_type -> switchyard.v1.RemoveMemberRequest
-	57, // 72: switchyard.v1.StorageService.HandOver:input_type -> switchyard.v1.HandOverRequest
-	59, // 73: switchyard.v1.StorageService.RebalancerStatus:input_type -> switchyard.v1.RebalancerStatusRequest
-	61, // 74: switchyard.v1.StorageService.SetRebalancer:input_type -> switchyard.v1.SetRebalancerRequest
-	64, // 75: switchyard.v1.StorageService.RecordPlacement:input_type -> switchyard.v1.RecordPlacementRequest
-	66, // 76: switchyard.v1.StorageService.StartSplit:input_type -> switchyard.v1.StartSplitRequest
-	68, // 77: switchyard.v1.StorageService.SplitStatus:input_type -> switchyard.v1.SplitStatusRequest
-	70, // 78: switchyard.v1.StorageService.FinishSplit:input_type -> switchyard.v1.FinishSplitRequest
-	72, // 79: switchyard.v1.StorageService.BeginCut:input_type -> switchyard.v1.BeginCutRequest
-	74, // 80: switchyard.v1.StorageService.ConfirmCut:input_type -> switchyard.v1.ConfirmCutRequest
-	76, // 81: switchyard.v1.StorageService.ReadCut:input_type -> switchyard.v1.ReadCutRequest
-	78, // 82: switchyard.v1.StorageService.EndCut:input_type -> switchyard.v1.EndCutRequest
-	80, // 83: switchyard.v1.StorageService.SetRestore:input_type -> switchyard.v1.SetRestoreRequest
-	7,  // 84: switchyard.v1.StorageService.Calls:output_type -> switchyard.v1.CallsResponse
-	9,  // 85: switchyard.v1.StorageService.View:output_type -> switchyard.v1.ViewResponse
-	12, // 86: switchyard.v1.StorageService.Discover:output_type -> switchyard.v1.DiscoverResponse
-	17, // 87: switchyard.v1.StorageService.StorageInfo:output_type -> switchyard.v1.StorageInfoResponse
-	21, // 88: switchyard.v1.StorageService.Ref:output_type -> switchyard.v1.RefResponse
-	23, // 89: switchyard.v1.StorageService.Unref:output_type -> switchyard.v1.UnrefResponse
-	25, // 90: switchyard.v1.StorageService.MapCall:output_type -> switchyard.v1.MapCallResponse
-	27, // 91: switchyard.v1.StorageService.SendBuckets:output_type -> switchyard.v1.SendBucketsResponse
-	29, // 92: switchyard.v1.StorageService.CancelSends:output_type -> switchyard.v1.CancelSendsResponse
-	31, // 93: switchyard.v1.StorageService.ChangeBuckets:output_type -> switchyard.v1.ChangeBucketsResponse
-	33, // 94: switchyard.v1.StorageService.ListBuckets:output_type -> switchyard.v1.ListBucketsResponse
-	35, // 95: switchyard.v1.StorageService.CheckBuckets:output_type -> switchyard.v1.CheckBucketsResponse
-	37, // 96: switchyard.v1.StorageService.CompareRows:output_type -> switchyard.v1.CompareRowsResponse
-	40, // 97: switchyard.v1.StorageService.SumRows:output_type -> switchyard.v1.SumRowsResponse
-	42, // 98: switchyard.v1.StorageService.DiscardRows:output_type -> switchyard.v1.DiscardRowsResponse
-	44, // 99: switchyard.v1.StorageService.VerifyFiles:output_type -> switchyard.v1.VerifyFilesResponse
-	46, // 100: switchyard.v1.StorageService.BootstrapStorage:output_type -> switchyard.v1.BootstrapStorageResponse
-	48, // 101: switchyard.v1.StorageService.SetWeight:output_type -> switchyard.v1.SetWeightResponse
-	50, // 102: switchyard.v1.StorageService.SetLock:output_type -> switchyard.v1.SetLockResponse
-	52, // 103: switchyard.v1.StorageService.ForgetReplicaSet:output_type -> switchyard.v1.ForgetReplicaSetResponse
-	54, // 104: switchyard.v1.StorageService.AddMember:output_type -> switchyard.v1.AddMemberResponse
-	56, // 105: switchyard.v1.StorageService.RemoveMember:output_type -> switchyard.v1.RemoveMemberResponse
-	58, // 106: switchyard.v1.StorageService.HandOver:output_type -> switchyard.v1.HandOverResponse
-	60, // 107: switchyard.v1.StorageService.RebalancerStatus:output_type -> switchyard.v1.RebalancerStatusResponse
-	62, // 108: switchyard.v1.StorageService.SetRebalancer:output_type -> switchyard.v1.SetRebalancerResponse
-	65, // 109: switchyard.v1.StorageService.RecordPlacement:output_type -> switchyard.v1.RecordPlacementResponse
-	67, // 110: switchyard.v1.StorageService.StartSplit:output_type -> switchyard.v1.StartSplitResponse
-	69, // 111: switchyard.v1.StorageService.SplitStatus:output_type -> switchyard.v1.SplitStatusResponse
-	71, // 112: switchyard.v1.StorageService.FinishSplit:output_type -> switchyard.v1.FinishSplitResponse
-	73, // 113: switchyard.v1.StorageService.BeginCut:output_type -> switchyard.v1.BeginCutResponse
-	75, // 114: switchyard.v1.StorageService.ConfirmCut:output_type -> switchyard.v1.ConfirmCutResponse
-	77, // 115: switchyard.v1.StorageService.ReadCut:output_type -> switchyard.v1.ReadCutResponse
-	79, // 116: switchyard.v1.StorageService.EndCut:output_type -> switchyard.v1.EndCutResponse
-	81, // 117: switchyard.v1.StorageService.SetRestore:output_type -> switchyard.v1.SetRestoreResponse
-	84, // [84:118] is the sub-list for method output_type
-	50, // [50:84] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	3,   // 0: switchyard.v1.StorageError.cause:type_name -> switchyard.v1.StorageError
+	0,   // 1: switchyard.v1.StorageCall.kind:type_name -> switchyard.v1.StorageCallKind
+	3,   // 2: switchyard.v1.StorageResult.error:type_name -> switchyard.v1.StorageError
+	4,   // 3: switchyard.v1.CallsRequest.calls:type_name -> switchyard.v1.StorageCall
+	5,   // 4: switchyard.v1.CallsResponse.results:type_name -> switchyard.v1.StorageResult
+	86,  // 5: switchyard.v1.ViewRequest.open:type_name -> switchyard.v1.ViewRequest.Open
+	87,  // 6: switchyard.v1.ViewRequest.scan:type_name -> switchyard.v1.ViewRequest.Scan
+	3,   // 7: switchyard.v1.ViewResponse.error:type_name -> switchyard.v1.StorageError
+	88,  // 8: switchyard.v1.ViewResponse.values:type_name -> switchyard.v1.ViewResponse.Value
+	89,  // 9: switchyard.v1.ViewResponse.rows:type_name -> switchyard.v1.ViewResponse.Row
+	11,  // 10: switchyard.v1.DiscoverResponse.ranges:type_name -> switchyard.v1.BucketRange
+	67,  // 11: switchyard.v1.DiscoverResponse.placement:type_name -> switchyard.v1.PlacementRule
+	99,  // 12: switchyard.v1.StorageMember.silent:type_name -> google.protobuf.Duration
+	15,  // 13: switchyard.v1.StorageMember.rebuild:type_name -> switchyard.v1.MemberRebuild
+	99,  // 14: switchyard.v1.BucketMove.age:type_name -> google.protobuf.Duration
+	14,  // 15: switchyard.v1.StorageInfoResponse.members:type_name -> switchyard.v1.StorageMember
+	90,  // 16: switchyard.v1.StorageInfoResponse.buckets:type_name -> switchyard.v1.StorageInfoResponse.BucketsEntry
+	16,  // 17: switchyard.v1.StorageInfoResponse.moves:type_name -> switchyard.v1.BucketMove
+	19,  // 18: switchyard.v1.StorageInfoResponse.alerts:type_name -> switchyard.v1.StorageAlert
+	91,  // 19: switchyard.v1.StorageInfoResponse.generations:type_name -> switchyard.v1.StorageInfoResponse.GenerationsEntry
+	18,  // 20: switchyard.v1.StorageInfoResponse.history:type_name -> switchyard.v1.AppliedMark
+	99,  // 21: switchyard.v1.StorageInfoResponse.uptime:type_name -> google.protobuf.Duration
+	99,  // 22: switchyard.v1.StorageInfoResponse.sync_time:type_name -> google.protobuf.Duration
+	99,  // 23: switchyard.v1.StorageInfoResponse.elected:type_name -> google.protobuf.Duration
+	99,  // 24: switchyard.v1.AppliedMark.age:type_name -> google.protobuf.Duration
+	99,  // 25: switchyard.v1.RefRequest.timeout:type_name -> google.protobuf.Duration
+	0,   // 26: switchyard.v1.MapCallRequest.kind:type_name -> switchyard.v1.StorageCallKind
+	11,  // 27: switchyard.v1.MapCallRequest.buckets:type_name -> switchyard.v1.BucketRange
+	92,  // 28: switchyard.v1.MapCallRequest.bucket_args:type_name -> switchyard.v1.MapCallRequest.BucketArgsEntry
+	5,   // 29: switchyard.v1.MapCallResponse.results:type_name -> switchyard.v1.StorageResult
+	5,   // 30: switchyard.v1.SendBucketsResponse.failed:type_name -> switchyard.v1.StorageResult
+	1,   // 31: switchyard.v1.ChangeBucketsRequest.change:type_name -> switchyard.v1.BucketChange
+	93,  // 32: switchyard.v1.ListBucketsResponse.buckets:type_name -> switchyard.v1.ListBucketsResponse.Bucket
+	94,  // 33: switchyard.v1.CheckBucketsResponse.buckets:type_name -> switchyard.v1.CheckBucketsResponse.Bucket
+	38,  // 34: switchyard.v1.CompareRowsResponse.differences:type_name -> switchyard.v1.RowDifference
+	95,  // 35: switchyard.v1.SumRowsResponse.parts:type_name -> switchyard.v1.SumRowsResponse.Part
+	11,  // 36: switchyard.v1.BootstrapStorageRequest.buckets:type_name -> switchyard.v1.BucketRange
+	14,  // 37: switchyard.v1.BootstrapStorageRequest.members:type_name -> switchyard.v1.StorageMember
+	96,  // 38: switchyard.v1.BootstrapStorageRequest.generations:type_name -> switchyard.v1.BootstrapStorageRequest.GenerationsEntry
+	67,  // 39: switchyard.v1.BootstrapStorageRequest.placement:type_name -> switchyard.v1.PlacementRule
+	14,  // 40: switchyard.v1.AddMemberRequest.member:type_name -> switchyard.v1.StorageMember
+	99,  // 41: switchyard.v1.RebalancerStatusResponse.eta:type_name -> google.protobuf.Duration
+	99,  // 42: switchyard.v1.RebalancerStatusResponse.took:type_name -> google.protobuf.Duration
+	97,  // 43: switchyard.v1.RebalancerStatusResponse.load:type_name -> switchyard.v1.RebalancerStatusResponse.LoadEntry
+	100, // 44: switchyard.v1.PlacementRule.start:type_name -> google.protobuf.Timestamp
+	100, // 45: switchyard.v1.PlacementRule.end:type_name -> google.protobuf.Timestamp
+	67,  // 46: switchyard.v1.RecordPlacementRequest.rule:type_name -> switchyard.v1.PlacementRule
+	2,   // 47: switchyard.v1.StartSplitRequest.step:type_name -> switchyard.v1.SplitStep
+	98,  // 48: switchyard.v1.BeginCutResponse.buckets:type_name -> switchyard.v1.BeginCutResponse.Bucket
+	0,   // 49: switchyard.v1.ViewRequest.Open.kind:type_name -> switchyard.v1.StorageCallKind
+	6,   // 50: switchyard.v1.StorageService.Calls:input_type -> switchyard.v1.CallsRequest
+	8,   // 51: switchyard.v1.StorageService.View:input_type -> switchyard.v1.ViewRequest
+	10,  // 52: switchyard.v1.StorageService.Discover:input_type -> switchyard.v1.DiscoverRequest
+	13,  // 53: switchyard.v1.StorageService.StorageInfo:input_type -> switchyard.v1.StorageInfoRequest
+	20,  // 54: switchyard.v1.StorageService.Ref:input_type -> switchyard.v1.RefRequest
+	22,  // 55: switchyard.v1.StorageService.Unref:input_type -> switchyard.v1.UnrefRequest
+	24,  // 56: switchyard.v1.StorageService.MapCall:input_type -> switchyard.v1.MapCallRequest
+	26,  // 57: switchyard.v1.StorageService.SendBuckets:input_type -> switchyard.v1.SendBucketsRequest
+	28,  // 58: switchyard.v1.StorageService.CancelSends:input_type -> switchyard.v1.CancelSendsRequest
+	30,  // 59: switchyard.v1.StorageService.ChangeBuckets:input_type -> switchyard.v1.ChangeBucketsRequest
+	32,  // 60: switchyard.v1.StorageService.ListBuckets:input_type -> switchyard.v1.ListBucketsRequest
+	34,  // 61: switchyard.v1.StorageService.CheckBuckets:input_type -> switchyard.v1.CheckBucketsRequest
+	36,  // 62: switchyard.v1.StorageService.CompareRows:input_type -> switchyard.v1.CompareRowsRequest
+	39,  // 63: switchyard.v1.StorageService.SumRows:input_type -> switchyard.v1.SumRowsRequest
+	41,  // 64: switchyard.v1.StorageService.DiscardRows:input_type -> switchyard.v1.DiscardRowsRequest
+	47,  // 65: switchyard.v1.StorageService.VerifyFiles:input_type -> switchyard.v1.VerifyFilesRequest
+	43,  // 66: switchyard.v1.StorageService.Expunge:input_type -> switchyard.v1.ExpungeRequest
+	45,  // 67: switchyard.v1.StorageService.PadLog:input_type -> switchyard.v1.PadLogRequest
+	49,  // 68: switchyard.v1.StorageService.BootstrapStorage:input_type -> switchyard.v1.BootstrapStorageRequest
+	51,  // 69: switchyard.v1.StorageService.SetWeight:input_type -> switchyard.v1.SetWeightRequest
+	53,  // 70: switchyard.v1.StorageService.SetLock:input_type -> switchyard.v1.SetLockRequest
+	55,  // 71: switchyard.v1.StorageService.ForgetReplicaSet:input_type -> switchyard.v1.ForgetReplicaSetRequest
+	57,  // 72: switchyard.v1.StorageService.AddMember:input_type -> switchyard.v1.AddMemberRequest
+	59,  // 73: switchyard.v1.StorageService.RemoveMember:input_type -> switchyard.v1.RemoveMemberRequest
+	61,  // 74: switchyard.v1.StorageService.HandOver:input_type -> switchyard.v1.HandOverRequest
+	63,  // 75: switchyard.v1.StorageService.RebalancerStatus:input_type -> switchyard.v1.RebalancerStatusRequest
+	65,  // 76: switchyard.v1.StorageService.SetRebalancer:input_type -> switchyard.v1.SetRebalancerRequest
+	68,  // 77: switchyard.v1.StorageService.RecordPlacement:input_type -> switchyard.v1.RecordPlacementRequest
+	70,  // 78: switchyard.v1.StorageService.StartSplit:input_type -> switchyard.v1.StartSplitRequest
+	72,  // 79: switchyard.v1.StorageService.SplitStatus:input_type -> switchyard.v1.SplitStatusRequest
+	74,  // 80: switchyard.v1.StorageService.FinishSplit:input_type -> switchyard.v1.FinishSplitRequest
+	76,  // 81: switchyard.v1.StorageService.BeginCut:input_type -> switchyard.v1.BeginCutRequest
+	78,  // 82: switchyard.v1.StorageService.ConfirmCut:input_type -> switchyard.v1.ConfirmCutRequest
+	80,  // 83: switchyard.v1.StorageService.ReadCut:input_type -> switchyard.v1.ReadCutRequest
+	82,  // 84: switchyard.v1.StorageService.EndCut:input_type -> switchyard.v1.EndCutRequest
+	84,  // 85: switchyard.v1.StorageService.SetRestore:input_type -> switchyard.v1.SetRestoreRequest
+	7,   // 86: switchyard.v1.StorageService.Calls:output_type -> switchyard.v1.CallsResponse
+	9,   // 87: switchyard.v1.StorageService.View:output_type -> switchyard.v1.ViewResponse
+	12,  // 88: switchyard.v1.StorageService.Discover:output_type -> switchyard.v1.DiscoverResponse
+	17,  // 89: switchyard.v1.StorageService.StorageInfo:output_type -> switchyard.v1.StorageInfoResponse
+	21,  // 90: switchyard.v1.StorageService.Ref:output_type -> switchyard.v1.RefResponse
+	23,  // 91: switchyard.v1.StorageService.Unref:output_type -> switchyard.v1.UnrefResponse
+	25,  // 92: switchyard.v1.StorageService.MapCall:output_type -> switchyard.v1.MapCallResponse
+	27,  // 93: switchyard.v1.StorageService.SendBuckets:output_type -> switchyard.v1.SendBucketsResponse
+	29,  // 94: switchyard.v1.StorageService.CancelSends:output_type -> switchyard.v1.CancelSendsResponse
+	31,  // 95: switchyard.v1.StorageService.ChangeBuckets:output_type -> switchyard.v1.ChangeBucketsResponse
+	33,  // 96: switchyard.v1.StorageService.ListBuckets:output_type -> switchyard.v1.ListBucketsResponse
+	35,  // 97: switchyard.v1.StorageService.CheckBuckets:output_type -> switchyard.v1.CheckBucketsResponse
+	37,  // 98: switchyard.v1.StorageService.CompareRows:output_type -> switchyard.v1.CompareRowsResponse
+	40,  // 99: switchyard.v1.StorageService.SumRows:output_type -> switchyard.v1.SumRowsResponse
+	42,  // 100: switchyard.v1.StorageService.DiscardRows:output_type -> switchyard.v1.DiscardRowsResponse
+	48,  // 101: switchyard.v1.StorageService.VerifyFiles:output_type -> switchyard.v1.VerifyFilesResponse
+	44,  // 102: switchyard.v1.StorageService.Expunge:output_type -> switchyard.v1.ExpungeResponse
+	46,  // 103: switchyard.v1.StorageService.PadLog:output_type -> switchyard.v1.PadLogResponse
+	50,  // 104: switchyard.v1.StorageService.BootstrapStorage:output_type -> switchyard.v1.BootstrapStorageResponse
+	52,  // 105: switchyard.v1.StorageService.SetWeight:output_type -> switchyard.v1.SetWeightResponse
+	54,  // 106: switchyard.v1.StorageService.SetLock:output_type -> switchyard.v1.SetLockResponse
+	56,  // 107: switchyard.v1.StorageService.ForgetReplicaSet:output_type -> switchyard.v1.ForgetReplicaSetResponse
+	58,  // 108: switchyard.v1.StorageService.AddMember:output_type -> switchyard.v1.AddMemberResponse
+	60,  // 109: switchyard.v1.StorageService.RemoveMember:output_type -> switchyard.v1.RemoveMemberResponse
+	62,  // 110: switchyard.v1.StorageService.HandOver:output_type -> switchyard.v1.HandOverResponse
+	64,  // 111: switchyard.v1.StorageService.RebalancerStatus:output_type -> switchyard.v1.RebalancerStatusResponse
+	66,  // 112: switchyard.v1.StorageService.SetRebalancer:output_type -> switchyard.v1.SetRebalancerResponse
+	69,  // 113: switchyard.v1.StorageService.RecordPlacement:output_type -> switchyard.v1.RecordPlacementResponse
+	71,  // 114: switchyard.v1.StorageService.StartSplit:output_type -> switchyard.v1.StartSplitResponse
+	73,  // 115: switchyard.v1.StorageService.SplitStatus:output_type -> switchyard.v1.SplitStatusResponse
+	75,  // 116: switchyard.v1.StorageService.FinishSplit:output_type -> switchyard.v1.FinishSplitResponse
+	77,  // 117: switchyard.v1.StorageService.BeginCut:output_type -> switchyard.v1.BeginCutResponse
+	79,  // 118: switchyard.v1.StorageService.ConfirmCut:output_type -> switchyard.v1.ConfirmCutResponse
+	81,  // 119: switchyard.v1.StorageService.ReadCut:output_type -> switchyard.v1.ReadCutResponse
+	83,  // 120: switchyard.v1.StorageService.EndCut:output_type -> switchyard.v1.EndCutResponse
+	85,  // 121: switchyard.v1.StorageService.SetRestore:output_type -> switchyard.v1.SetRestoreResponse
+	86,  // [86:122] is the sub-list for method output_type
+	50,  // [50:86] is the sub-list for method input_type
+	50,  // [50:50] is the sub-list for extension type_name
+	50,  // [50:50] is the sub-list for extension extendee
+	0,   // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_storage_proto_init() }
@@ -6258,7 +6455,7 @@ func file_switchyard_v1_storage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_storage_proto_rawDesc), len(file_switchyard_v1_storage_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   92,
+			NumMessages:   96,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -35,6 +35,8 @@ const (
 	StorageService_SumRows_FullMethodName          = "/switchyard.v1.StorageService/SumRows"
 	StorageService_DiscardRows_FullMethodName      = "/switchyard.v1.StorageService/DiscardRows"
 	StorageService_VerifyFiles_FullMethodName      = "/switchyard.v1.StorageService/VerifyFiles"
+	StorageService_Expunge_FullMethodName          = "/switchyard.v1.StorageService/Expunge"
+	StorageService_PadLog_FullMethodName           = "/switchyard.v1.StorageService/PadLog"
 	StorageService_BootstrapStorage_FullMethodName = "/switchyard.v1.StorageService/BootstrapStorage"
 	StorageService_SetWeight_FullMethodName        = "/switchyard.v1.StorageService/SetWeight"
 	StorageService_SetLock_FullMethodName          = "/switchyard.v1.StorageService/SetLock"
@@ -110,6 +112,11 @@ type StorageServiceClient interface {
 	// VerifyFiles verifies the checksums of a part of this member's files, and starts the repair of
 	// what is damaged.
 	VerifyFiles(ctx context.Context, in *VerifyFilesRequest, opts ...grpc.CallOption) (*VerifyFilesResponse, error)
+	// Expunge has this member remove all deleted rows from its files, and returns at once. The caller
+	// repeats it until it is done. Needs feature level 6.
+	Expunge(ctx context.Context, in *ExpungeRequest, opts ...grpc.CallOption) (*ExpungeResponse, error)
+	// PadLog has the master log empty commands, so that its members can truncate their logs.
+	PadLog(ctx context.Context, in *PadLogRequest, opts ...grpc.CallOption) (*PadLogResponse, error)
 	// BootstrapStorage makes a new replica set: its members, its metadata and its first buckets.
 	// It is done once, and later refused with NON_EMPTY; what was cut short goes on.
 	BootstrapStorage(ctx context.Context, in *BootstrapStorageRequest, opts ...grpc.CallOption) (*BootstrapStorageResponse, error)
@@ -361,6 +368,26 @@ func (c *storageServiceClient) VerifyFiles(ctx context.Context, in *VerifyFilesR
 	return out, nil
 }
 
+func (c *storageServiceClient) Expunge(ctx context.Context, in *ExpungeRequest, opts ...grpc.CallOption) (*ExpungeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ExpungeResponse)
+	err := c.cc.Invoke(ctx, StorageService_Expunge_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *storageServiceClient) PadLog(ctx context.Context, in *PadLogRequest, opts ...grpc.CallOption) (*PadLogResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PadLogResponse)
+	err := c.cc.Invoke(ctx, StorageService_PadLog_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *storageServiceClient) BootstrapStorage(ctx context.Context, in *BootstrapStorageRequest, opts ...grpc.CallOption) (*BootstrapStorageResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(BootstrapStorageResponse)
@@ -596,6 +623,11 @@ type StorageServiceServer interface {
 	// VerifyFiles verifies the checksums of a part of this member's files, and starts the repair of
 	// what is damaged.
 	VerifyFiles(context.Context, *VerifyFilesRequest) (*VerifyFilesResponse, error)
+	// Expunge has this member remove all deleted rows from its files, and returns at once. The caller
+	// repeats it until it is done. Needs feature level 6.
+	Expunge(context.Context, *ExpungeRequest) (*ExpungeResponse, error)
+	// PadLog has the master log empty commands, so that its members can truncate their logs.
+	PadLog(context.Context, *PadLogRequest) (*PadLogResponse, error)
 	// BootstrapStorage makes a new replica set: its members, its metadata and its first buckets.
 	// It is done once, and later refused with NON_EMPTY; what was cut short goes on.
 	BootstrapStorage(context.Context, *BootstrapStorageRequest) (*BootstrapStorageResponse, error)
@@ -692,6 +724,12 @@ func (UnimplementedStorageServiceServer) DiscardRows(context.Context, *DiscardRo
 }
 func (UnimplementedStorageServiceServer) VerifyFiles(context.Context, *VerifyFilesRequest) (*VerifyFilesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method VerifyFiles not implemented")
+}
+func (UnimplementedStorageServiceServer) Expunge(context.Context, *ExpungeRequest) (*ExpungeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Expunge not implemented")
+}
+func (UnimplementedStorageServiceServer) PadLog(context.Context, *PadLogRequest) (*PadLogResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PadLog not implemented")
 }
 func (UnimplementedStorageServiceServer) BootstrapStorage(context.Context, *BootstrapStorageRequest) (*BootstrapStorageResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method BootstrapStorage not implemented")
@@ -1002,6 +1040,42 @@ func _StorageService_VerifyFiles_Handler(srv interface{}, ctx context.Context, d
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(StorageServiceServer).VerifyFiles(ctx, req.(*VerifyFilesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _StorageService_Expunge_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ExpungeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageServiceServer).Expunge(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: StorageService_Expunge_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageServiceServer).Expunge(ctx, req.(*ExpungeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _StorageService_PadLog_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PadLogRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageServiceServer).PadLog(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: StorageService_PadLog_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageServiceServer).PadLog(ctx, req.(*PadLogRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1376,6 +1450,14 @@ var StorageService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "VerifyFiles",
 			Handler:    _StorageService_VerifyFiles_Handler,
+		},
+		{
+			MethodName: "Expunge",
+			Handler:    _StorageService_Expunge_Handler,
+		},
+		{
+			MethodName: "PadLog",
+			Handler:    _StorageService_PadLog_Handler,
 		},
 		{
 			MethodName: "BootstrapStorage",

@@ -30,6 +30,9 @@ var targets = []protoreflect.Name{"namespace", "queue", "to_queue", "config", "d
 
 // summary describes a request as JSON, without its payloads. A refused one can be anything, so only its targets are taken.
 func summary(request any, allowed bool) string {
+	if req, ok := request.(*v1.EraseTasksRequest); ok && allowed {
+		return erasureSummary(req)
+	}
 	m, ok := request.(proto.Message)
 	if !ok {
 		return ""

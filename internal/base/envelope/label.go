@@ -3,6 +3,7 @@ package envelope
 import (
 	"fmt"
 	"strings"
+	"unicode/utf8"
 )
 
 // KeyID returns the ID with which the output of the codec Encryption starts.
@@ -12,6 +13,19 @@ func KeyID(data []byte) (id []byte, ok bool) {
 	}
 	return data[1 : 1+int(data[0])], true
 }
+
+// Object returns the name under which a value is offloaded. It cannot be seen if a later codec has encoded it.
+func Object(value []byte) (name string, ok bool) {
+	e, _ := Parse(value)
+	if len(e.Codecs) == 0 || e.Codecs[len(e.Codecs)-1] != Offload {
+		return "", false
+	}
+	data, err := e.Data()
+	return string(data), err == nil && len(data) <= maxObjectName && utf8.Valid(data)
+}
+
+// maxObjectName is the length of a SHA-256 in hex.
+const maxObjectName = 64
 
 // Label describes an envelope to people. For any other value, it returns "".
 func Label(value []byte) string {

@@ -85,6 +85,9 @@ const SeparateBodies = "separate_bodies"
 // PurgingOperations is the feature that lets an operation drop tasks without keeping them in the history.
 const PurgingOperations = "purging_operations"
 
+// Erasure is the feature that erases tasks in every state, and removes them from the files of the members.
+const Erasure = "erasure"
+
 // HistoryReach is the feature that stores how far back a partition's history is complete, and what has cut it short.
 const HistoryReach = "history_reach"
 
@@ -234,6 +237,7 @@ var All = []Feature{
 	{HistoryReach, Sixth},
 	{PurgingOperations, Sixth},
 	{HeartbeatStreams, Sixth},
+	{Erasure, Sixth},
 }
 
 // Named returns the feature of a name, if this program has it.

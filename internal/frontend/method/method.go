@@ -2,6 +2,7 @@ package method
 
 import (
 	"path"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -102,7 +103,8 @@ func (m *Method) InFrontend() bool {
 // Changes reports whether the method changes queues, the cluster or credentials.
 // The everyday calls of producers and workers do not count.
 func (m *Method) Changes() bool {
-	return m.Right&(access.Manage|access.Admin) != 0 && !strings.HasPrefix(m.Short, "List") && !strings.HasPrefix(m.Short, "Describe")
+	reads := slices.ContainsFunc([]string{"List", "Describe", "Get"}, func(verb string) bool { return strings.HasPrefix(m.Short, verb) })
+	return m.Right&(access.Manage|access.Admin) != 0 && !reads
 }
 
 // AwaitsKeys reports whether an operator's call must wait until the node has read the keys from the store.

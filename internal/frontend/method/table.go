@@ -80,6 +80,11 @@ var All = []*Method{
 	{Name: v1.QueueService_GetOperation_FullMethodName, Right: access.Read, Reserve: fanOut, Redact: operationFilters},
 	{Name: v1.QueueService_ListOperations_FullMethodName, Right: access.Read, Scope: ToQueueIfNamed, Traits: Viewer, Reserve: allOperations, Redact: operationFilters},
 	{Name: v1.QueueService_StopOperation_FullMethodName, Right: access.Manage, Reserve: fanOut, Redact: operationFilters, Action: "stop an operation on %s"},
+	// These name no queue, and so need their right on all queues of the namespace.
+	{Name: v1.QueueService_EraseTasks_FullMethodName, Right: access.Manage, Traits: Viewer, Reserve: allOperations, Redact: None, Action: "erase tasks"},
+	{Name: v1.QueueService_GetErasure_FullMethodName, Right: access.Manage, Reserve: allOperations, Redact: None},
+	{Name: v1.QueueService_ListErasures_FullMethodName, Right: access.Manage, Reserve: allOperations, Redact: None},
+	{Name: v1.QueueService_StopErasure_FullMethodName, Right: access.Manage, Reserve: fanOut, Redact: None, Action: "stop an erasure"},
 
 	// No right within a namespace is enough to change its quotas.
 	{Name: v1.NamespaceService_CreateNamespace_FullMethodName, Right: access.Admin, Scope: ToCluster, Redact: None},

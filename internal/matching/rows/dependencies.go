@@ -130,6 +130,9 @@ const (
 // OutcomeOutdated says that a task is about to be superseded, and that its heir has to take over its dependents first.
 const OutcomeOutdated Outcome = 128
 
+// OutcomeErased occurs only in a Report. It needs feature.Erasure.
+const OutcomeErased Outcome = 129
+
 // Outcome returns the outcome of a task that has ended like this.
 func (e Ending) Outcome() Outcome { return OutcomeCompleted + Outcome(e) }
 

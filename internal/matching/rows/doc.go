@@ -41,7 +41,7 @@
 //	outbox    uid kind stream number      a message to another partition, or the ticket of its stream
 //	receipts  uid ticket number           a message that has taken effect here
 //	alarms    uid                         when the partition has to be in memory
-//	operations uid kind id                an operation on many tasks (in the root), or how far it has come here
+//	operations uid kind id                an operation on many tasks (in the root), or how far it has come here; see also ErasedMark
 //
 // The uid is a random number that a partition gets when it is first used. If a queue is deleted and created again, its
 // partitions have new uids and never see a row of the old ones.

@@ -24,6 +24,16 @@ func (t *Constraints) With(flags TaskFlags) *Constraints {
 	return &with
 }
 
+// Without returns t, which may be nil, or a copy of it that lacks some flags.
+func (t *Constraints) Without(flags TaskFlags) *Constraints {
+	if !t.Has(flags) {
+		return t
+	}
+	without := *t
+	without.Flags &^= flags
+	return &without
+}
+
 // WaitsUntil returns the deadline of the wait for which a release suspends the task, on the partition's clock, or 0.
 func (l *Lease) WaitsUntil() int64 {
 	value, _ := l.Extensions.Get(tagWait)

@@ -9,12 +9,13 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 )
 
-// The space operations has three kinds of rows, told apart by the byte after the uid. Running operations are apart from
+// The space operations has four kinds of rows, told apart by the byte after the uid. Running operations are apart from
 // ended ones, so that loading a root does not read its history.
 const (
 	operationRunning byte = iota + 1
 	operationEnded
 	operationPart
+	operationErased // see ErasedMark
 )
 
 // Operation is a change of many tasks. Its row is in the root of their queue.
@@ -148,6 +149,10 @@ func operationRows[T any, P interface {
 
 // operation checks a row of the space operations.
 func (c *checker) operation(key, value []byte) {
+	if len(key) > 8 && key[8] == operationErased {
+		c.intact(&ErasedMark{}, "; an erasure that is running may miss the relatives of a task")
+		return
+	}
 	if len(key) == 17 && key[8] == operationPart {
 		if Decode(value, &OperationPart{}) != nil {
 			// Without its row, a running operation would begin again here, and change tasks a second time.

@@ -64,7 +64,8 @@ const (
 // The tags of a step.
 const (
 	stepTagReplay Tag = 1
-	stepTagCall   Tag = 2 // needs feature.Sixth
+	stepTagCall   Tag = 2 // needs feature.Sixth, like the next
+	stepTagErased Tag = 3
 )
 
 // The tags of a task's log.

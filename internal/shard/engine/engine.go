@@ -17,6 +17,7 @@ type Engine interface {
 	Group
 	TableMaker
 	Verifier
+	Expunger
 	// Collector has the metrics.
 	prometheus.Collector
 

@@ -35,6 +35,7 @@ const (
 	APIKeys       Space = 0x20 // access/keys
 	History       Space = 0x21 // matching/rows
 	Bodies        Space = 0x22 // matching/rows; see references.go
+	Erasures      Space = 0x23 // matching/rows/erasurerow
 	Namespaces    Space = 0x28 // frontend/namespaces
 	BackupState   Space = 0x29 // cluster/backup
 	APIKeyMarks   Space = 0x2e // access/keys

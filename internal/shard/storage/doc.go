@@ -42,6 +42,7 @@
 //	inherited.go                        rows that both halves of a split bucket keep
 //	compare*.go, differences.go         comparing the rows of the members
 //	cut.go, write_gate.go, restore.go   snapshots for a backup; closing the replica set for a restore
+//	expunge.go                          getting deleted rows out of the files
 //	refs.go                             keeping a bucket where it is
 //	mapcall.go                          calls on many buckets
 //	requests.go                         applying a write once, however often it is sent

@@ -82,6 +82,7 @@ type Storage struct {
 	alerts   alerts
 	looks    looks
 	cuts     cuts
+	expunges expunges
 	// comparing is a semaphore: as master, this member runs one comparison at a time. compared is
 	// when all rows were last compared, in Unix seconds.
 	comparing chan struct{}
@@ -186,6 +187,8 @@ func (s *Storage) start() {
 	// Splitting is local to the replica set, so it does not depend on a Link.
 	go s.runSplitter(background)
 	s.observers.Go(func() { s.runRequestExpiry(background) })
+	s.expunges.wanted = make(chan struct{}, 1)
+	s.observers.Go(func() { s.runExpunges(background) })
 	if _, ok := s.opts.Link.(MemberLink); ok {
 		s.comparer.Go(func() { s.runCompare(background) })
 		s.comparer.Go(func() { s.runCompareAgain(background) })

@@ -67,8 +67,8 @@ func (f *Filter) lettersAsDead() bool { return f.DeadLetters && f.states().Has(D
 // needsPast reports whether only a task that has had an attempt or an error in this queue can match.
 func (f *Filter) needsPast() bool { return f.AttemptsFrom > 0 || f.needsError() && !f.DeadLetters }
 
-// needsTask reports whether the filter asks for something that is forgotten when a task ends, unless it is kept.
-func (f *Filter) needsTask() bool {
+// NeedsTask reports whether the filter asks for something that is forgotten when a task ends, unless it is kept.
+func (f *Filter) NeedsTask() bool {
 	return f.needsPast() || f.needsError() || f.AttemptsBelow > 0 || len(f.Kinds)+len(f.Headers) > 0 || f.Key != "" || f.FairKey != "" || f.Payload != "" || f.Step != "" ||
 		f.NoChildren
 }
@@ -85,7 +85,7 @@ func (f *Filter) sources() rows.Sources {
 		Leased:    s.Has(Leased),
 		Dead:      s.Has(Dead),
 		Held:      s.Has(Held),
-		Ended:     s&Ended != 0 && !f.needsTask(),
+		Ended:     s&Ended != 0 && !f.NeedsTask(),
 		Kept:      s.Has(Completed) && !f.needsError() && f.Step == "",
 	}
 }
@@ -113,7 +113,7 @@ func (f *Filter) matchTask(e *rows.Entry, c Clock) (Verdict, error) {
 		return f.matchHead(e, c)
 	}
 	if e.Gone {
-		return verdictOf(f.states().Has(StateOf(&e.Found, c)) && f.matchAdded(e.AddedAt) && !f.needsTask()), nil
+		return verdictOf(f.states().Has(StateOf(&e.Found, c)) && f.matchAdded(e.AddedAt) && !f.NeedsTask()), nil
 	}
 	// The state of a leased, held or dead task comes with the walk, and so does the body of a fresh one. Of a scheduled
 	// task, only the time does, but that tells whether it is due and whether a worker has had it.

@@ -20,6 +20,21 @@ type lock struct {
 	users int
 }
 
+// WithJournals runs fn, which writes, while nobody else edits some journals. It reorders seqs.
+func WithJournals(ctx context.Context, p background.Partition, seqs []uint64, fn func(context.Context) error) error {
+	return locked(ctx, p, seqs, func() error {
+		// The locks must outlast the write, even if the caller leaves.
+		ctx, cancel := context.WithTimeout(p.Alive(), background.StoreTimeout)
+		defer cancel()
+		err := fn(ctx)
+		if err != nil && ctx.Err() != nil {
+			p.Stop() // Only the next owner can tell what has become of the write.
+			return background.ErrUnloaded
+		}
+		return err
+	})
+}
+
 // locked runs fn while nobody else edits some journals. It reorders seqs.
 func locked(ctx context.Context, p background.Partition, seqs []uint64, fn func() error) error {
 	all := background.State[locks](p)

@@ -63,10 +63,7 @@ func (pl *plan) full() bool { return pl.effort >= maxEffort }
 
 // edit carries out what decide plans for some tasks, and returns the edits. Those whose tasks have changed meanwhile have had no effect.
 func (svc *Service) edit(ctx context.Context, p background.Partition, seqs []uint64, decide func(*plan) error) (edits []*rows.JournalEdit, err error) {
-	err = locked(ctx, p, seqs, func() error {
-		// The locks must outlast the write, even if the caller leaves.
-		ctx, cancel := context.WithTimeout(p.Alive(), background.StoreTimeout)
-		defer cancel()
+	err = WithJournals(ctx, p, seqs, func(ctx context.Context) error {
 		pl, err := background.Lookup(ctx, p, func(v *storage.View) (*plan, error) {
 			pl := &plan{Site: svc.Site(v, p)}
 			return pl, decide(pl)
@@ -76,9 +73,6 @@ func (svc *Service) edit(ctx context.Context, p background.Partition, seqs []uin
 		})
 		if err == nil {
 			edits = pl.Edits
-		} else if ctx.Err() != nil {
-			p.Stop() // Only the next owner can tell what has become of the write.
-			return background.ErrUnloaded
 		}
 		return err
 	})

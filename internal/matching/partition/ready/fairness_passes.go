@@ -207,6 +207,34 @@ func (q *Queue) prunePasses(b *rows.Batch, keep int) {
 	}
 }
 
+// ForgetPasses removes the name of a key, which may be empty, from memory and from the store. The sketch keeps its place.
+func (q *Queue) ForgetPasses(b *rows.Batch, key string) {
+	if key == "" {
+		return
+	}
+	p := &q.passes
+	p.stale = slices.DeleteFunc(p.stale, func(s staleRow) bool {
+		if s.key == key {
+			b.DeletePass(q.meta.UID, s.priority, key)
+		}
+		return s.key == key
+	})
+	for priority := range uint8(len(p.priorities)) {
+		e := p.priorities[priority][key]
+		if e == nil {
+			continue
+		}
+		if e.last > q.Base(priority) && q.meta.Priorities[priority].Fresh > 0 {
+			p.remember(priority, key, e.last)
+		}
+		delete(p.priorities[priority], key)
+		p.n--
+		if e.stored != 0 {
+			b.DeletePass(q.meta.UID, priority, key)
+		}
+	}
+}
+
 // SweepPasses deletes up to limit rows that are no longer of use.
 func (q *Queue) SweepPasses(limit int, open func() *rows.Batch) {
 	p := &q.passes

@@ -81,3 +81,8 @@ func ErrNoRoom(queue string) error {
 	return reason.New(codes.ResourceExhausted, reason.DiskFull, map[string]string{"queue": queue},
 		"the disks of the store are nearly full, so it accepts no new tasks or other data; process or purge tasks, or free space on the disks")
 }
+
+// ErasureNotFound says that a namespace has no erasure with an ID.
+func ErasureNotFound(id string) error {
+	return reason.New(codes.NotFound, reason.OperationNotFound, map[string]string{"erasure": id}, "the namespace has no erasure %q", id)
+}

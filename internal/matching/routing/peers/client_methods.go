@@ -156,6 +156,14 @@ func (c *Client) StepOperation(ctx context.Context, req *v1.StepOperationRequest
 	return invoke(ctx, "StepOperation", c.client.StepOperation, req)
 }
 
+func (c *Client) ChangeErasure(ctx context.Context, req *v1.ChangeErasureRequest) (*v1.ChangeErasureResponse, error) {
+	return invoke(ctx, "ChangeErasure", c.client.ChangeErasure, req)
+}
+
+func (c *Client) StepErasure(ctx context.Context, req *v1.StepErasureRequest) (*v1.StepErasureResponse, error) {
+	return invoke(ctx, "StepErasure", c.client.StepErasure, req)
+}
+
 func (c *Client) DeliverMessages(ctx context.Context, req *v1.DeliverMessagesRequest) (*v1.DeliverMessagesResponse, error) {
 	return invoke(ctx, "DeliverMessages", c.client.DeliverMessages, req)
 }

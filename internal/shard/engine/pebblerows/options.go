@@ -35,6 +35,7 @@ func Options(cacheBytes int64, memTableBytes uint64) *pebble.Options {
 		// This limit must not be reached on a disk without space for compactions. It would stop
 		// deletions too, which are the only way to make room.
 		L0StopWritesThreshold: 1 << 20,
+		MaxManifestFileSize:   maxManifestBytes,
 		// The next level has room for two such compactions, or it would pass everything on at once.
 		LBaseMaxBytes: max(8*int64(memTableBytes), 64<<20),
 		CompactionConcurrencyRange: func() (int, int) {

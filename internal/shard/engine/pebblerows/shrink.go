@@ -48,7 +48,7 @@ func (s *Shrinker) ShrinkNow(ctx context.Context, db *pebble.DB, position uint64
 	live := 0
 	found := false
 	for i := 0; i < len(tables) && live < liveTables && err == nil; i++ {
-		from, to := tables[i].Smallest.UserKey, append(slices.Clone(tables[i].Largest.UserKey), 0)
+		from, to := keyRange(tables[i])
 		var dead bool
 		if dead, err = mostlyDead(ctx, db, from, to, tables[i].Size); dead {
 			found = true

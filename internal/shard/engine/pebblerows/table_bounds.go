@@ -1,6 +1,7 @@
 package pebblerows
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"maps"
@@ -98,6 +99,9 @@ func (b *tableBounds) attach(o *pebble.Options) {
 }
 
 func (b *tableBounds) policy(start []byte) (_ pebble.SpanPolicy, end []byte, _ error) {
+	if bytes.HasPrefix(start, fillerPrefix) {
+		return pebble.SpanPolicy{}, append(bytes.Clone(start), 0), nil
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if db := b.db.Load(); db != nil && !b.current.Swap(true) {

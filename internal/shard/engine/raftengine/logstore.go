@@ -33,6 +33,8 @@ type timedLog struct {
 	outdated atomic.Uint64
 	// held means that the last truncation has left entries for members that are being rebuilt.
 	held atomic.Bool
+	// expunged is the last entry that is not kept for members that are away; see Expunge.
+	expunged atomic.Uint64
 	// timer runs while Raft waits for the disk.
 	timer timer
 	// syncing is the latest sync that Raft did not wait for, and syncTimer runs during it.
@@ -204,7 +206,7 @@ func (t *timedLog) spare(from, to uint64) uint64 {
 	}
 	keep := to + 1 - min(to, minTrailing)
 	trailing := t.e.economical(t.e.opts.TrailingBytes)
-	if at := t.marks.back(to, trailing); at < keep {
+	if at := max(t.marks.back(to, trailing), t.expunged.Load()+1); at < keep {
 		keep = at
 	}
 	// A member that answers but lags gets more than that. There has to be a limit, or a slow one

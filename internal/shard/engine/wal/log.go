@@ -28,6 +28,7 @@ type Log struct {
 	end      bounds // with what is being stored
 	nextSeg  uint64
 	pending  []position
+	cutting  bool // the next entry begins a segment; see Cut
 
 	// active is the segment that is written to, nil before the first frame and after a sealed last segment.
 	active  atomic.Pointer[segment]
@@ -192,7 +193,7 @@ func (l *Log) checkNew(logs []*raft.Log) error {
 func (l *Log) writeFrame(h *frameHeader, logs []*raft.Log, last uint64) error {
 	total, head := h.size(), int64(0)
 	seg := l.active.Load()
-	if seg == nil || seg.end+total+markRoom > seg.size && h.kind != kindSealed {
+	if seg == nil || seg.end+total+markRoom > seg.size && h.kind != kindSealed || l.cutting && h.kind == kindEntries {
 		if err := l.rotate(total); err != nil {
 			return err
 		}

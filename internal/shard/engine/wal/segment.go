@@ -53,6 +53,7 @@ func (l *Log) rotate(total int64) error {
 		return l.fail("open", seg.path, err)
 	}
 	l.nextSeg++
+	l.cutting = false
 	l.mu.Lock()
 	l.segs = append(l.segs, seg)
 	l.mu.Unlock()
@@ -94,7 +95,7 @@ func (l *Log) release(s *segment) {
 	}
 	err := s.f.Close()
 	if err == nil && s.dropped.Load() {
-		err = l.spares.recycle(s.path, s.size)
+		err = l.spares.recycle(s)
 	}
 	if err != nil {
 		// The next start removes it.

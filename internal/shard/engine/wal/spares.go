@@ -58,6 +58,7 @@ type spares struct {
 	preparing bool   // Files are made one at a time: two could take each other's room on the disk.
 	err       error  // of the last preparation
 	stopped   bool
+	barred    uint64 // the last segment whose file must not be reused
 
 	wake chan struct{}
 	stop chan struct{}
@@ -258,10 +259,11 @@ func (s *spares) signal() {
 }
 
 // recycle keeps the file of a deleted segment for later, or removes it.
-func (s *spares) recycle(path string, size int64) error {
+func (s *spares) recycle(seg *segment) error {
+	path, size := seg.path, seg.size
 	fits := s.fitting(size) == size
 	s.mu.Lock()
-	keep := !s.stopped && size == s.max && len(s.ready) < maxSpares && fits
+	keep := !s.stopped && size == s.max && len(s.ready) < maxSpares && fits && seg.seq > s.barred
 	var to string
 	if keep {
 		s.number++
@@ -275,10 +277,13 @@ func (s *spares) recycle(path string, size int64) error {
 		return err
 	}
 	s.mu.Lock()
+	defer s.mu.Unlock()
+	if seg.seq <= s.barred { // A cut has come meanwhile.
+		return s.fs.Remove(to)
+	}
 	s.ready = append(s.ready, spareFile{path: to, size: size, recycled: true})
 	s.err = nil
 	s.changed.Broadcast()
-	s.mu.Unlock()
 	return nil
 }
 

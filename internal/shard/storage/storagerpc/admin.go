@@ -66,6 +66,14 @@ func (s *Server) VerifyFiles(ctx context.Context, req *v1.VerifyFilesRequest) (*
 	})
 }
 
+func (s *Server) Expunge(ctx context.Context, req *v1.ExpungeRequest) (*v1.ExpungeResponse, error) {
+	return admin(ctx, s, func(context.Context) (*v1.ExpungeResponse, error) { return s.storage.Expunge(req.GetTicket()), nil })
+}
+
+func (s *Server) PadLog(ctx context.Context, _ *v1.PadLogRequest) (*v1.PadLogResponse, error) {
+	return admin(ctx, s, func(ctx context.Context) (*v1.PadLogResponse, error) { return &v1.PadLogResponse{}, s.storage.PadLog(ctx) })
+}
+
 func (s *Server) DiscardRows(ctx context.Context, req *v1.DiscardRowsRequest) (*v1.DiscardRowsResponse, error) {
 	return admin(ctx, s, func(ctx context.Context) (*v1.DiscardRowsResponse, error) {
 		return &v1.DiscardRowsResponse{}, s.storage.DiscardRows(ctx, req.GetReason())

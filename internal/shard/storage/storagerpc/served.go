@@ -102,6 +102,8 @@ type Storage interface {
 	SumRows(ctx context.Context, look uint64) (*v1.SumRowsResponse, error)
 	VerifyFiles(ctx context.Context, from, rate uint64) (engine.Verified, error)
 	DiscardRows(ctx context.Context, reason string) error
+	Expunge(ticket uint64) *v1.ExpungeResponse
+	PadLog(ctx context.Context) error
 
 	// Backups and restores.
 	BeginCut(ctx context.Context, id uint64, hold time.Duration) (*v1.BeginCutResponse, error)

@@ -21,6 +21,7 @@ func (r *Run) start(s *entry, c *v1.RecordStepsRequest_Child) {
 	id, invalid := uuid.Parse(t.GetId())
 	spec, err := proto.Marshal(t)
 	r.err = cmp.Or(r.err, invalid, err)
+	s.ClearErased()
 	s.Task = rows.StepTask{ID: routing.TaskID(id), Queue: c.GetQueue(), Key: t.GetKey(), Kind: t.GetKind()}
 	caller := &rows.Caller{Address: rows.Address{Queue: r.ID.Queue, Partition: r.ID.Number, ID: r.task.ID}, Key: r.task.Constraints.GetKey(),
 		Seq: s.Seq, Number: s.Number, Gathers: s.Type == rows.StepChild}
@@ -208,8 +209,12 @@ func (r *Run) timeOutGather(s *entry) {
 // Report records what has become of a child.
 func (r *Run) Report(report *rows.Report) {
 	child := r.step(report.Caller.Number)
-	if child == nil || child.Task.ID != report.Child {
-		return // It was discarded or replaced.
+	if child == nil || child.Task.ID != report.Child || child.Erased() {
+		return // It was discarded or replaced, or must not come back.
+	}
+	if report.Outcome == rows.OutcomeErased {
+		r.eraseChild(child)
+		return
 	}
 	if child.Type == rows.StepAdd {
 		child.Error = failureOf(report)

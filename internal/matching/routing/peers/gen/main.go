@@ -42,7 +42,7 @@ var notRelayed = []protoreflect.Name{
 	"OfferTasks", "DeliverMessages", "WithdrawHandlers",
 	"TakeAllowance", "ReturnAllowance", "LendTokens", "ShareSlots", "CollectSlots", "GrantSlots",
 	"ReportActivity", "RankQueues", "ReadTrends", "SampleLoad",
-	"ChangeSchedule", "ChangeOperation", "StepOperation",
+	"ChangeSchedule", "ChangeOperation", "StepOperation", "ChangeErasure", "StepErasure",
 	"ForceLoadPartition", "ForceUnloadPartition", "ConfigurePartition", "PublishCounts", "DropPartition", "RepairPartition",
 	"PurgePartition", "TrimPartition", "EvictHistory", "ListPartitionDeadTasks", "RedrivePartition",
 }
