@@ -72,7 +72,7 @@ processes them with any program, and manages queues and clusters.`,
 		},
 		"tasks": {
 			taskcmd.NewCallCommand(a), taskcmd.NewTaskCommand(a),
-			taskcmd.NewOperationCommand(a), taskcmd.NewScheduleCommand(a), outboxcmd.NewOutboxCommand(a),
+			taskcmd.NewOperationCommand(a), taskcmd.NewErasureCommand(a), taskcmd.NewScheduleCommand(a), outboxcmd.NewOutboxCommand(a),
 		},
 		"manage": {
 			queuecmd.NewQueueCommand(a), explaincmd.NewTopCommand(a), explaincmd.NewExplainCommand(a), queuecmd.NewNamespaceCommand(a),

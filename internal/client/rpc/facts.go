@@ -40,6 +40,7 @@ const (
 	FeatureRunWarnings     = "run_warnings"
 	FeatureLargeGathers    = "large_gathers"
 	FeatureCancelUnique    = "cancel_unique"
+	FeatureErasure         = "erasure"
 
 	FeatureDeferredTimeouts = "deferred_timeouts"
 )

@@ -27,7 +27,11 @@ the history keeps nothing of them. Tasks that have already ended stay there.
 --keep-started also keeps tasks that are partway through their steps.
 The command asks for confirmation; scripts need --yes.
 
-To delete only some tasks, use "task update --drop".`,
+Below feature level 6, a queue that keeps ended tasks keeps the purged ones too,
+with their payloads.
+
+To delete only some tasks, use "task update --drop". To remove ended tasks too,
+also from the disks, use "task erase".`,
 		Example: `  switchyard queue purge thumbnails --keep-started
   switchyard queue purge thumbnails --include-dead --yes`,
 		Args: cli.ExactArgs("QUEUE"),

@@ -45,6 +45,22 @@ var (
 
 // Add adds the flags to a command.
 func (f *FilterFlags) Add(c *cobra.Command) {
+	fs := f.taskFlags()
+	fs.StringArrayVar(&f.workers, "worker", nil, "only tasks leased to the worker with this `IDENTITY`; can be repeated")
+	fs.BoolVar(&f.silent, "silent", false, `only tasks held by workers that "explain" reports as silent`)
+	fs.DurationVar(&f.silentFor, "silent-for", 0, "only leased tasks whose lease was last granted or extended at least this long ago, even if the worker is alive")
+	f.attach(c, fs)
+}
+
+// AddForErasure adds the flags that an erasure takes, which are all but those on leases.
+func (f *FilterFlags) AddForErasure(c *cobra.Command) {
+	fs := f.taskFlags()
+	fs.Lookup("state").Usage = stateUsage + " (default: all)"
+	fs.Lookup("header").Usage = "only tasks with this header, as `NAME=VALUE`; repeat it to require several"
+	f.attach(c, fs)
+}
+
+func (f *FilterFlags) taskFlags() *pflag.FlagSet {
 	fs := pflag.NewFlagSet("filter", pflag.ContinueOnError)
 	fs.StringSliceVar(&f.states, "state", nil, stateUsage+" (default: all that have not ended)")
 	fs.StringSliceVar(&f.kinds, "kind", nil, "only tasks of one of these `KINDS`, separated by commas")
@@ -62,9 +78,10 @@ func (f *FilterFlags) Add(c *cobra.Command) {
 	fs.StringVar(&f.payload, "payload-contains", "", "only tasks whose payload contains this `TEXT`, ignoring case; never an encrypted or offloaded one; needs the \"payloads\" right")
 	fs.StringVar(&f.step, "step", "", "only tasks that wait at this `STEP` or have last failed there; it can end in *")
 	fs.BoolVar(&f.noChildren, "no-children", false, "leave out the tasks that a step has started")
-	fs.StringArrayVar(&f.workers, "worker", nil, "only tasks leased to the worker with this `IDENTITY`; can be repeated")
-	fs.BoolVar(&f.silent, "silent", false, `only tasks held by workers that "explain" reports as silent`)
-	fs.DurationVar(&f.silentFor, "silent-for", 0, "only leased tasks whose lease was last granted or extended at least this long ago, even if the worker is alive")
+	return fs
+}
+
+func (f *FilterFlags) attach(c *cobra.Command, fs *pflag.FlagSet) {
 	fs.VisitAll(func(flag *pflag.Flag) {
 		if _, list := flag.Value.(pflag.SliceValue); !list && flag.NoOptDefVal == "" {
 			flag.Value = &givenOnce{Value: flag.Value}

@@ -18,7 +18,7 @@ import (
 func NewTaskCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "task",
-		Short: "Find, show, wait for, signal, change or cancel tasks",
+		Short: "Find, show, wait for, signal, change, cancel or erase tasks",
 		Example: `  switchyard task search cat.jpg
   switchyard task list thumbnails --state retrying
   switchyard task get thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10
@@ -29,6 +29,7 @@ func NewTaskCommand(a *cli.App) *cobra.Command {
 		newTaskSearchCommand(a),
 		newTaskStatsCommand(a),
 		newTaskUpdateCommand(a),
+		newTaskEraseCommand(a),
 		newCloseBatchCommand(a),
 		readingByName(a, newTaskGetCommand(a)),
 		readingByName(a, newTaskLogsCommand(a)),
