@@ -44,8 +44,8 @@ LONG_PACKAGES += $(addprefix internal/shard/,engine/% membership rebalancer/% ro
 # The examples, and packages all of whose tests need PostgreSQL:
 LONG_PACKAGES += examples examples/% internal/test/guides outbox cmd/switchyard/internal/relay
 # The harnesses of later stages:
-LONG_PACKAGES += $(addprefix internal/test/,chaos conformance crashtest deploy faults harness hotpath kepttasks kubernetes oldclients packages \
-	pgtest proxies recipes runner shop shop/%)
+LONG_PACKAGES += $(addprefix internal/test/,chaos conformance crashtest deploy erasure faults harness hotpath kepttasks kubernetes oldclients \
+	packages pgtest proxies recipes runner shop shop/%)
 long-packages   = $(addprefix github.com/switchyard-dev/switchyard/,$(LONG_PACKAGES))
 listed-packages = $(or $(shell $(GO) list -e $(PACKAGES)),$(error there are no packages in $(PACKAGES)))
 

@@ -41,6 +41,15 @@ func TestSummary_paddingHidesNoField(t *testing.T) {
 	require.Equal(t, `{"queue":"q","config":{"deadLetterQueue":"out"}}`, summary(update, false))
 }
 
+func TestSummary_ofAnErasureHasADigestInPlaceOfItsFilter(t *testing.T) {
+	req := &v1.EraseTasksRequest{ErasureId: "ticket-1", Filter: &v1.TaskFilter{FairnessKey: "acme"}, Queues: []string{"a", "b"}}
+	require.JSONEq(t, `{"namespace":"","erasureId":"ticket-1","digest":"`+Digest(req)+`"}`, summary(req, true))
+	require.NotContains(t, summary(req, false), "acme")
+
+	require.Equal(t, Digest(req), Digest(&v1.EraseTasksRequest{Filter: req.Filter, Queues: []string{"b", "a", "b"}}))
+	require.NotEqual(t, Digest(req), Digest(&v1.EraseTasksRequest{Filter: req.Filter}))
+}
+
 func TestSummary_hasTheNamesOfHeadersInAFilterButNotTheirValues(t *testing.T) {
 	req := &v1.UpdateTasksRequest{Filter: &v1.TaskFilter{Headers: map[string]string{"token": "secret"}}}
 	if got, want := summary(req, true), `{"filter":{"headers":{"token":""}}}`; got != want || req.GetFilter().GetHeaders()["token"] != "secret" {

@@ -87,6 +87,7 @@ var matching = Order{In: "internal/matching", Layers: []string{
 	"observe/activity observe/trend",
 	"rows/fence observe/depth observe/forecast",
 	"routing/fanout feature/steps/journal",
+	"rows/erasurerow",
 	"rows/queuerow rows/views",
 	"partition/partitiontest protocol/convert",
 	"partition",

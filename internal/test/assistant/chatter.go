@@ -47,7 +47,7 @@ func (c *chatter) run(ctx context.Context) {
 }
 
 func (c *chatter) say(ctx context.Context, refund bool) audit.Message {
-	m := audit.Message{ID: uuid.NewString(), Chat: c.chat, Text: fmt.Sprint("question ", c.random.IntN(1000)), Training: c.training}
+	m := audit.Message{ID: uuid.NewString(), Chat: c.chat, Text: fmt.Sprint("question ", c.random.IntN(1000), " of ", c.tenant), Training: c.training}
 	if refund {
 		m.Refund = 1 + c.random.IntN(5000)
 		m.Text = fmt.Sprint("refund ", m.Refund)

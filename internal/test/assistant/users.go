@@ -16,14 +16,12 @@ import (
 )
 
 const (
-	chats = 9
+	chatsPerTenant = 3
 	// patience is how long a user waits for a mail or a reply. It outlasts a lost lease.
 	patience = 20 * time.Second
 	// lookEvery is how often users look at what the outside world has got.
 	lookEvery = 50 * time.Millisecond
 )
-
-var tenants = []string{"acme", "globex", "initech"}
 
 // Users chat, click and upload. They note what they have asked for and were told.
 type Users struct {
@@ -38,16 +36,18 @@ type Users struct {
 	seen []audit.Call
 }
 
-// StartUsers starts them. The caller must close them.
-func StartUsers(ctx context.Context, app *App, seed uint64) *Users {
+// StartUsers starts those of some tenants. The caller must close them.
+func StartUsers(ctx context.Context, app *App, seed uint64, tenants ...string) *Users {
+	chats := chatsPerTenant * len(tenants)
 	u := &Users{app: app}
 	u.open, u.close = context.WithCancel(ctx)
 	u.running.Go(u.watch)
 	for i := range chats {
-		c := &chatter{Users: u, random: rand.New(rand.NewPCG(seed, uint64(i))), tenant: tenants[i%len(tenants)], chat: fmt.Sprint("chat-", i), training: i%4 == 0}
+		tenant := tenants[i%len(tenants)]
+		c := &chatter{Users: u, random: rand.New(rand.NewPCG(seed, uint64(i))), tenant: tenant, chat: fmt.Sprint(tenant, "-", i), training: i%4 == 0}
 		u.running.Go(func() { c.run(ctx) })
 	}
-	u.running.Go(func() { u.upload(ctx, rand.New(rand.NewPCG(seed, chats))) })
+	u.running.Go(func() { u.upload(ctx, rand.New(rand.NewPCG(seed, uint64(chats))), tenants) })
 	return u
 }
 
@@ -102,7 +102,7 @@ func (u *Users) await(after int, wanted func(audit.Call) bool) *audit.Call {
 	return nil
 }
 
-func (u *Users) upload(ctx context.Context, random *rand.Rand) {
+func (u *Users) upload(ctx context.Context, random *rand.Rand, tenants []string) {
 	for n := 0; pace.Sleep(u.open, 3*time.Second); n++ {
 		up := u.app.Upload(ctx, tenants[random.IntN(len(tenants))], fmt.Sprintf("report-%d.pdf", n), 1+random.IntN(60))
 		u.note(func(t *audit.Told) { t.Uploads = append(t.Uploads, up) })

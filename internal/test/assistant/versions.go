@@ -13,6 +13,8 @@ type Version struct {
 	RenamedSteps bool
 	// RenamedField renames the customer's consent, and ReadsOldField mends that with an alias.
 	RenamedField, ReadsOldField bool
+	// Plain encrypts no values.
+	Plain bool
 }
 
 // An edit replaces every occurrence of a text.
@@ -28,6 +30,9 @@ func (v Version) edits() (all []edit) {
 	if v.ReadsOldField {
 		const field = "training_allowed: bool = "
 		all = append(all, edit{field + "True", field + `pydantic.Field(True, validation_alias=pydantic.AliasChoices("training_allowed", "allow_training"))`})
+	}
+	if v.Plain {
+		all = append(all, edit{"value_codecs=[settings.ENCRYPTION]", "value_codecs=[]"})
 	}
 	if v.OldRecipes {
 		all = append(all,

@@ -32,6 +32,8 @@ type assistantRun struct {
 	*shopRun
 	app     *assistant.App
 	version assistant.Version
+	// erases says that the run erases a further tenant instead of injecting the usual faults.
+	erases bool
 }
 
 // runAssistants does one run for each seed.
@@ -73,7 +75,7 @@ func (o options) runAssistant(ctx context.Context, out io.Writer, program string
 		return false, err
 	}
 	defer end()
-	r := &assistantRun{shopRun: base, version: assistant.Version{OldRecipes: o.assistant == oldRecipes}}
+	r := &assistantRun{shopRun: base, version: assistant.Version{OldRecipes: o.assistant == oldRecipes, Plain: o.erase}, erases: o.erase}
 	report, err := r.perform()
 	if ctx.Err() != nil {
 		return false, fmt.Errorf("the run was ended; its directory is %s", r.dir)
@@ -88,7 +90,7 @@ func (o options) runAssistant(ctx context.Context, out io.Writer, program string
 	}
 	lines := append([]string{fmt.Sprintf("assistant, %s recipes, seed %d: %s  %v", o.assistant, seed, verdict, report)}, findings...)
 	if len(findings) > 0 || o.keep {
-		lines = append(lines, fmt.Sprintf("kept: %s; again: make assistant RECIPES=%s SEED=%d ENGINE=%s", r.dir, o.assistant, seed, o.engine))
+		lines = append(lines, fmt.Sprintf("kept: %s; again: make assistant RECIPES=%s SEED=%d ENGINE=%s FLAGS=-erase=%t", r.dir, o.assistant, seed, o.engine, o.erase))
 	} else if err := os.RemoveAll(r.dir); err != nil {
 		return false, err
 	}
@@ -114,8 +116,12 @@ func (r *assistantRun) perform() (report audit.Report, err error) {
 		return report, fmt.Errorf("nothing was tested: %w", err)
 	}
 	defer func() { err = errors.Join(err, r.app.Close()) }()
-	users := assistant.StartUsers(r.ctx, r.app, r.seed)
-	err = r.injectAll()
+	users := assistant.StartUsers(r.ctx, r.app, r.seed, "acme", "globex", "initech")
+	if r.erases {
+		err = r.eraseTenant()
+	} else {
+		err = r.injectAll()
+	}
 	r.progress("waiting for the last tasks")
 	users.Close()
 	report, settleErr := r.settle(users)

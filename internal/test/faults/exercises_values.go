@@ -52,6 +52,16 @@ func (x *exerciser) purgingOperations() (check func()) {
 	}
 }
 
+func (x *exerciser) erasure() (check func()) {
+	x.create(`"keepCompleted":` + anHour)
+	id := x.add(`"kind":"work","payload":"c2VjcmV0"`)
+	x.call("QueueService/EraseTasks", `"erasureId":%[1]q,"queues":[%[1]q],"ids":[%[2]q]`, x.queue, id)
+	return func() {
+		x.await("TaskService/GetTask", fmt.Sprintf(`"id":%q`, id), `"task":{"state":"TASK_STATE_CANCELLED","payload":null}`)
+		x.await("QueueService/GetErasure", fmt.Sprintf(`"id":%q`, x.queue), `"erasure":{"state":"STATE_DONE","erased":"1"}`)
+	}
+}
+
 func (x *exerciser) separateBodies() (check func()) {
 	x.create(`"keepCompleted":` + anHour)
 	payload := fmt.Sprintf(`"kind":"large","payload":%q`, strings.Repeat("body", rows.SeparateBytes))

@@ -27,6 +27,8 @@ type app struct {
 	*switchyard.Client
 	nodes  harness.Cluster
 	orders int
+	// tenants is the number of fairness keys that the orders have in turn, if any.
+	tenants int
 }
 
 func start(t testing.TB, l harness.Layout) *app {
@@ -57,6 +59,9 @@ func (a *app) add(n int) (refs []switchyard.TaskRef) {
 				payload = fmt.Appendf(payload, "%q,", switchyard.NewID())
 			}
 			tasks[i] = switchyard.Task{Kind: "order", Unique: switchyard.KeepFirst(fmt.Sprint("order-", a.orders)), Payload: append(payload, "null]}"...)}
+			if a.tenants > 0 {
+				tasks[i].FairnessKey = fmt.Sprint("tenant-", a.orders%a.tenants)
+			}
 		}
 		added, err := a.AddMany(a.t.Context(), queue, tasks)
 		require.NoError(a.t, err)

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
-	"github.com/switchyard-dev/switchyard/internal/test/residue"
+	"github.com/switchyard-dev/switchyard/internal/test/leaks"
 )
 
 func TestExpunger_leavesNoDeletedKeyOrValueInAnyFile(t *testing.T) {
@@ -83,7 +83,7 @@ func openToExpunge(t *testing.T, dir string) (*pebble.DB, Expunger) {
 }
 
 func filesWith(t *testing.T, dir, text string) []string {
-	files, err := residue.Find(dir, text)
+	files, err := leaks.Find(dir, text)
 	require.NoError(t, err)
 	return files
 }

@@ -1,11 +1,10 @@
-package residue
+package leaks
 
 import (
 	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -13,12 +12,10 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/klauspost/compress/zstd"
 )
 
-var zstdMagic = []byte{0x28, 0xb5, 0x2f, 0xfd}
-
-// Find returns the files that have a text. A server may be using the directory.
+// Find returns the files that have a text, as somebody who had the disk would see them: it reads the compressed tables of the rows
+// with their deleted keys and older values. A server may be using the directory.
 func Find(dir, text string) (files []string, _ error) {
 	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 		var found bool
@@ -44,26 +41,13 @@ func fileHas(path string, text []byte) (bool, error) {
 	case bytes.Contains(data, text):
 		return true, nil
 	case filepath.Ext(path) == ".sst":
-		return TableHas(data, text)
-	}
-	// A file of a backup has a header before its compressed rows.
-	for at := bytes.Index(data, zstdMagic); at >= 0; at = bytes.Index(data, zstdMagic) {
-		r, err := zstd.NewReader(bytes.NewReader(data[at:]))
-		if err != nil {
-			return false, err
-		}
-		plain, _ := io.ReadAll(r) // It returns what comes before the end of the frames.
-		r.Close()
-		if bytes.Contains(plain, text) {
-			return true, nil
-		}
-		data = data[at+1:]
+		return tableHas(data, text)
 	}
 	return false, nil
 }
 
-// TableHas reports whether a table of Pebble has a text in any key or value. One that is still being written has none.
-func TableHas(table, text []byte) (found bool, err error) {
+// tableHas reports whether a table of Pebble has a text in any key or value. One that is still being written has none.
+func tableHas(table, text []byte) (found bool, err error) {
 	readable, err := sstable.NewSimpleReadable(vfs.NewMemFile(table))
 	if err != nil {
 		return false, err
