@@ -5,10 +5,12 @@ Declare tasks with `App.task`, add them with `Task.add`, and run them with `swit
 
 from ._config import Settings
 from ._outbox import first_time, first_time_async
+from ._selection import ErasureSelection
 from ._unique import CancelledTask, CancelledTasks
 from ._wire import Progress, Sent, Signaled, TaskInfo
 from .app import App, Resource
 from .batching import BatchItem
+from .erasures import Erasure, ErasureGap, ErasureIncomplete, Erasures, PendingMember
 from .errors import (
     BatchError,
     Cancelled,
@@ -49,6 +51,11 @@ __all__ = [
     "Cancelled",
     "CancelledTask",
     "CancelledTasks",
+    "Erasure",
+    "ErasureGap",
+    "ErasureIncomplete",
+    "ErasureSelection",
+    "Erasures",
     "FailedTask",
     "Handle",
     "HoldFairnessKey",
@@ -62,6 +69,7 @@ __all__ = [
     "Message",
     "NotRetryable",
     "Options",
+    "PendingMember",
     "Prepared",
     "Progress",
     "QueueInfo",

@@ -8,6 +8,7 @@ import msgspec
 # A server without a feature rejects the fields and paths that belong to it, but does not know its name.
 ALWAYS = ("results", "progress", "watch_leases", "timeouts", "error_parts", "only_kinds", "schedule_owners")
 _STEP_CALL = r":(record|journal|log|signal|redriveFromStep)$|/tasks/[^/]+/(steps|log)\?"
+_ERASURE_CALL = r"/v1/namespaces/[^/]+/(erasures|tasks:erase)"
 PARALLEL_WAITS = "parallel_waits"
 FAILED_STEPS = "failed_steps"
 WAIT_ADDRESSES = "wait_addresses"
@@ -26,6 +27,8 @@ _OF_FIELD |= dict.fromkeys(("fromStep", "limit_dead_runs"), "step_operations")
 
 def needed(path: str, body: bytes | None) -> list[str]:
     """Return what a request needs beyond ALWAYS."""
+    if re.match(_ERASURE_CALL, path):
+        return ["erasure"]
     if path.endswith(":hold"):
         return ["holds"]
     if path.endswith(":send"):

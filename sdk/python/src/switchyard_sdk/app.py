@@ -17,6 +17,7 @@ from . import _dropped_fields, _find, _outbox, _strict, _threads, _unique, _wire
 from ._client import Client
 from ._config import Settings
 from .batching import BatchItem
+from .erasures import Erasures
 from .errors import BatchError, InvalidArguments, ServerError
 from .handle import Handle, until, waiting
 from .job import Job
@@ -153,6 +154,7 @@ class App:
         self._start_warnings: list[str] = []
         """A worker logs them once, however many children load the app."""
         self.queues = Queues(self)
+        self.erasures = Erasures(self)
         self._client: Client | None = None
         apps[id(self)] = self
 
