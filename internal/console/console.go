@@ -139,6 +139,8 @@ type route struct {
 	post *change
 	// setCookies takes the place of post for the forms that only concern the browser and its session.
 	setCookies handler
+	// read takes the place of post for the forms that change no task, but whose fields must stay out of URLs.
+	read handler
 	// public routes need nobody to be signed in.
 	public bool
 }
@@ -179,6 +181,13 @@ func routes() map[string]route {
 		"task/step":         {tab: "tasks", get: stepPage},
 		"task/signal":       entered("tasks", askSignal, signalTask),
 		"task/redrive-from": confirmed("tasks", askRedriveFromStep, redriveFromStep),
+
+		"erase":         {tab: "tasks", get: erasePage, read: erasePage},
+		"erase/preview": {tab: "tasks", get: backToErase, read: previewErasure},
+		"erase/start":   {tab: "tasks", get: backToErase, post: &change{askErase, startErasure}},
+		"erasures":      {tab: "tasks", get: erasuresPage},
+		"erasure":       {tab: "tasks", get: erasurePage},
+		"erasure/stop":  pressed("tasks", stopErasure),
 
 		"schedules":       {tab: "schedules", get: schedulesPage},
 		"schedule/new":    entered("schedules", askNewSchedule, createSchedule),

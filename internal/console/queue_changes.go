@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/console/show"
 )
 
@@ -94,6 +95,13 @@ func askPurge(r *request) (*question, error) {
 			q.Button = "Purge up to " + show.Plural(waiting(counts), "task")
 		}
 	}
+	keeps, err := r.purgeKeepsPayloads()
+	if err != nil {
+		return nil, err
+	}
+	if keeps {
+		q.Facts = append(q.Facts, fact{"Payloads", "Below feature level 6, a purge that keeps started runs or dead letters leaves the removed tasks in the history, with their payloads."})
+	}
 	// The counts do not tell dead letters from other waiting tasks.
 	letters, err := r.mayHaveLetters(name)
 	if letters {
@@ -101,6 +109,12 @@ func askPurge(r *request) (*question, error) {
 		q.Wider = &fact{"dead", "Purge " + show.Plural(waiting(counts)+counts.GetDead(), "task") + ", including dead tasks and dead letters"}
 	}
 	return q, err
+}
+
+// purgeKeepsPayloads reports whether a purge that runs as an operation leaves its tasks in the history.
+func (r *request) purgeKeepsPayloads() (bool, error) {
+	info, err := r.server.GetServerInfo(r.ctx, &v1.GetServerInfoRequest{})
+	return slices.Contains(info.GetFeatures(), feature.History) && !slices.Contains(info.GetFeatures(), feature.PurgingOperations), err
 }
 
 // mayHaveLetters reports whether dead letters wait in a queue, or a search for them was cut short.

@@ -108,6 +108,8 @@ func (r *request) serve() (*view, error) {
 	if r.posted() {
 		if handle, limit = r.route.setCookies, changeTime; r.route.post != nil {
 			handle = (*request).answer
+		} else if r.route.read != nil {
+			handle = r.route.read
 		}
 	} else if m := r.http.Method; m != http.MethodGet && m != http.MethodHead {
 		handle = nil

@@ -152,7 +152,7 @@ func (s *scene) fill(suffix string) (paths []string) {
 		"/tasks/change?queue=hooks&select=all&action=cancel", "/task?queue=hooks&id="+id, "/add?queue=hooks&clone="+id, "/dead", "/schedules",
 		"/schedule/edit?queue=hooks&name=hourly", "/workers", "/workers?open=hooks+worker-2", "/cluster", "/cluster/check", "/access?log=1", "/key/new", "/queue?queue=missing", "/login",
 		"/task?queue=films&id="+kept.ID, "/task?queue=films&id="+running.ID, "/task?queue=films&id="+failed.ID, "/tasks?queue=films&state=completed&payload=metro",
-		"/tasks?text=acme", "/tasks?failed-with=*",
+		"/tasks?text=acme", "/tasks?failed-with=*", "/erase", "/erasures",
 	)
 }
 
