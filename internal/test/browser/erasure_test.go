@@ -10,7 +10,7 @@ func TestErasure_leadsFromASearchThroughAPreviewToItsEnd(t *testing.T) {
 	s.add("mail", Object{"kind": "send", "fairnessKey": "acme"}, 3)
 	s.add("mail", Object{"kind": "send", "fairnessKey": "globex"}, 2)
 	s.Open("/tasks?fairness-key=acme")
-	s.Press("Erase these…")
+	s.Press("Erase all that match…")
 	s.See("You see a preview first.")
 	s.Press("Preview")
 	s.See("Erase 3 tasks?")
