@@ -5,7 +5,7 @@ CHECKS := lint docs vet typescript-lint python-lint docs-lint check-proto check-
 
 # The stages of the three tiers. Each is a target. STAGES="..." runs only some, and WITHOUT="..." leaves some out.
 TEST_STAGES   := go-tests python-tests typescript-tests
-CI_STAGES     := check fixed-seeds race no-race applications modules
+CI_STAGES     := check fixed-seeds no-race applications modules race
 VERIFY_STAGES := long search faults compatibility integrations packaging
 
 # These stages have parts, which are timed and resumed one by one. STAGES and WITHOUT may name them too.
@@ -113,11 +113,19 @@ fixed-seeds: ## Whole clusters in virtual time, on the same seeds each time
 
 # By default the race detector waits a second before a program exits, and maps new pages for every allocation above 64 KiB.
 # It needs cgo, but the programs that tests build do not. The tag spares Pebble a C library that releases lack too.
+RACE := -race -tags pebblegozstd
+
 .PHONY: race unit
 race: runner ## Every package with the race detector, and the tests that need PostgreSQL or promtool
 	@CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 clear_shadow_mmap_threshold=4194304 suppressions='$(CURDIR)/make/race.supp' $${GORACE:-}" \
-		$(call go-test,ci) -count=1 -race -tags pebblegozstd -exec 'env CGO_ENABLED=$(CGO_ENABLED)' $(PACKAGES)
+		$(call go-test,ci) -count=1 $(RACE) -exec 'env CGO_ENABLED=$(CGO_ENABLED)' $(PACKAGES)
 unit: race
+
+# .ci/run does this while the earlier stages run, in the time that their tests spend waiting. That is why race comes last.
+.PHONY: compile-ahead
+compile-ahead:
+	@CGO_ENABLED=0 GOGC=400 exec nice -n 19 $(GO) list -C bench -export -deps -test ./... >/dev/null
+	@CGO_ENABLED=1 GOGC=400 exec nice -n 19 $(GO) list -export -deps -test $(RACE) ./... >/dev/null
 
 .PHONY: no-race process sequential simulations
 no-race: runner sdks shop-programs ## What race leaves out: real processes, the examples, conformance, and the simulations of single parts
