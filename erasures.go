@@ -71,21 +71,21 @@ type ErasureState int
 // The states of an erasure.
 const (
 	// ErasureRunning is finding and erasing tasks.
-	ErasureRunning = ErasureState(v1.Erasure_STATE_RUNNING)
+	ErasureRunning = ErasureState(v1.ErasureState_ERASURE_STATE_RUNNING)
 	// ErasureCleaning means that no answer and no new backup has the tasks, but the files of some members may.
-	ErasureCleaning = ErasureState(v1.Erasure_STATE_CLEANING)
+	ErasureCleaning = ErasureState(v1.ErasureState_ERASURE_STATE_CLEANING)
 	// ErasureDone means that no file of any member has them.
-	ErasureDone     = ErasureState(v1.Erasure_STATE_DONE)
-	ErasureStopping = ErasureState(v1.Erasure_STATE_STOPPING)
+	ErasureDone     = ErasureState(v1.ErasureState_ERASURE_STATE_DONE)
+	ErasureStopping = ErasureState(v1.ErasureState_ERASURE_STATE_STOPPING)
 	// ErasureStopped has left the remaining tasks. Those that it has erased may still be in files.
-	ErasureStopped = ErasureState(v1.Erasure_STATE_STOPPED)
+	ErasureStopped = ErasureState(v1.ErasureState_ERASURE_STATE_STOPPED)
 	// ErasureFailed is a dry run that has lost its node. A real erasure never fails.
-	ErasureFailed = ErasureState(v1.Erasure_STATE_FAILED)
+	ErasureFailed = ErasureState(v1.ErasureState_ERASURE_STATE_FAILED)
 )
 
 // String returns a name such as "running" or "done".
 func (s ErasureState) String() string {
-	return strings.ToLower(strings.TrimPrefix(v1.Erasure_State(saturate(int(s))).String(), "STATE_"))
+	return strings.ToLower(strings.TrimPrefix(v1.ErasureState(saturate(int(s))).String(), "ERASURE_STATE_"))
 }
 
 // Erasure is the progress or the outcome of Queues.Erase. It never has the filter.
@@ -117,7 +117,7 @@ type Erasure struct {
 
 // ErasureGap is something that an erasure has left, and that may belong to what it was to erase.
 type ErasureGap struct {
-	// Reason is a name such as "unreadable" or "added_later"; see ErasureGap.Reason
+	// Reason is a name such as "unreadable" or "added_later"; see ErasureGapReason
 	// in the protocol. Every erasure has the gap "outside".
 	Reason string
 	// Queue is empty if the gap concerns no queue, or too many.
@@ -143,7 +143,7 @@ func erasureOf(e *v1.Erasure) Erasure {
 		Erased: e.GetErased(), Cancelled: e.GetCancelled(), Related: e.GetRelated(), Objects: e.GetObjects(), Problem: e.GetProblem(),
 	}
 	for _, gap := range e.GetGaps() {
-		why := strings.ToLower(strings.TrimPrefix(gap.GetReason().String(), "REASON_"))
+		why := strings.ToLower(strings.TrimPrefix(gap.GetReason().String(), "ERASURE_GAP_REASON_"))
 		out.Gaps = append(out.Gaps, ErasureGap{Reason: why, Queue: gap.GetQueue(), Count: gap.GetCount(), Description: gap.GetDescription()})
 	}
 	for _, m := range e.GetPending() {

@@ -10,15 +10,15 @@ import (
 type erasure struct{ *v1.Erasure }
 
 // Running, Cleaning, Stopped, Done and Ended tell its state.
-func (e erasure) Running() bool  { return e.GetState() == v1.Erasure_STATE_RUNNING }
-func (e erasure) Cleaning() bool { return e.GetState() == v1.Erasure_STATE_CLEANING }
-func (e erasure) Stopped() bool  { return e.GetState() == v1.Erasure_STATE_STOPPED }
-func (e erasure) Done() bool     { return e.GetState() == v1.Erasure_STATE_DONE }
+func (e erasure) Running() bool  { return e.GetState() == v1.ErasureState_ERASURE_STATE_RUNNING }
+func (e erasure) Cleaning() bool { return e.GetState() == v1.ErasureState_ERASURE_STATE_CLEANING }
+func (e erasure) Stopped() bool  { return e.GetState() == v1.ErasureState_ERASURE_STATE_STOPPED }
+func (e erasure) Done() bool     { return e.GetState() == v1.ErasureState_ERASURE_STATE_DONE }
 func (e erasure) Ended() bool    { return e.GetEndedAt() != nil }
 
 // Status returns its state in a word.
 func (e erasure) Status() string {
-	return strings.ToLower(strings.TrimPrefix(e.GetState().String(), "STATE_"))
+	return strings.ToLower(strings.TrimPrefix(e.GetState().String(), "ERASURE_STATE_"))
 }
 
 type erasureList struct {

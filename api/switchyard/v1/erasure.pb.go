@@ -22,152 +22,152 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-type Erasure_State int32
+type ErasureState int32
 
 const (
-	Erasure_STATE_UNSPECIFIED Erasure_State = 0
+	ErasureState_ERASURE_STATE_UNSPECIFIED ErasureState = 0
 	// It is finding and erasing tasks.
-	Erasure_STATE_RUNNING Erasure_State = 1
+	ErasureState_ERASURE_STATE_RUNNING ErasureState = 1
 	// No answer and no new backup has the tasks any more, but the files of some members may.
-	Erasure_STATE_CLEANING Erasure_State = 2
+	ErasureState_ERASURE_STATE_CLEANING ErasureState = 2
 	// No file of any member has them. It may have gaps.
-	Erasure_STATE_DONE Erasure_State = 3
+	ErasureState_ERASURE_STATE_DONE ErasureState = 3
 	// It is about to be STOPPED.
-	Erasure_STATE_STOPPING Erasure_State = 4
+	ErasureState_ERASURE_STATE_STOPPING ErasureState = 4
 	// StopErasure has ended it. What it has erased stays erased, but may still be in files.
-	Erasure_STATE_STOPPED Erasure_State = 5
+	ErasureState_ERASURE_STATE_STOPPED ErasureState = 5
 	// A dry run has lost its node. A real erasure never fails: another node goes on with it.
-	Erasure_STATE_FAILED Erasure_State = 6
+	ErasureState_ERASURE_STATE_FAILED ErasureState = 6
 )
 
-// Enum value maps for Erasure_State.
+// Enum value maps for ErasureState.
 var (
-	Erasure_State_name = map[int32]string{
-		0: "STATE_UNSPECIFIED",
-		1: "STATE_RUNNING",
-		2: "STATE_CLEANING",
-		3: "STATE_DONE",
-		4: "STATE_STOPPING",
-		5: "STATE_STOPPED",
-		6: "STATE_FAILED",
+	ErasureState_name = map[int32]string{
+		0: "ERASURE_STATE_UNSPECIFIED",
+		1: "ERASURE_STATE_RUNNING",
+		2: "ERASURE_STATE_CLEANING",
+		3: "ERASURE_STATE_DONE",
+		4: "ERASURE_STATE_STOPPING",
+		5: "ERASURE_STATE_STOPPED",
+		6: "ERASURE_STATE_FAILED",
 	}
-	Erasure_State_value = map[string]int32{
-		"STATE_UNSPECIFIED": 0,
-		"STATE_RUNNING":     1,
-		"STATE_CLEANING":    2,
-		"STATE_DONE":        3,
-		"STATE_STOPPING":    4,
-		"STATE_STOPPED":     5,
-		"STATE_FAILED":      6,
+	ErasureState_value = map[string]int32{
+		"ERASURE_STATE_UNSPECIFIED": 0,
+		"ERASURE_STATE_RUNNING":     1,
+		"ERASURE_STATE_CLEANING":    2,
+		"ERASURE_STATE_DONE":        3,
+		"ERASURE_STATE_STOPPING":    4,
+		"ERASURE_STATE_STOPPED":     5,
+		"ERASURE_STATE_FAILED":      6,
 	}
 )
 
-func (x Erasure_State) Enum() *Erasure_State {
-	p := new(Erasure_State)
+func (x ErasureState) Enum() *ErasureState {
+	p := new(ErasureState)
 	*p = x
 	return p
 }
 
-func (x Erasure_State) String() string {
+func (x ErasureState) String() string {
 	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
 }
 
-func (Erasure_State) Descriptor() protoreflect.EnumDescriptor {
+func (ErasureState) Descriptor() protoreflect.EnumDescriptor {
 	return file_switchyard_v1_erasure_proto_enumTypes[0].Descriptor()
 }
 
-func (Erasure_State) Type() protoreflect.EnumType {
+func (ErasureState) Type() protoreflect.EnumType {
 	return &file_switchyard_v1_erasure_proto_enumTypes[0]
 }
 
-func (x Erasure_State) Number() protoreflect.EnumNumber {
+func (x ErasureState) Number() protoreflect.EnumNumber {
 	return protoreflect.EnumNumber(x)
 }
 
-// Deprecated: Use Erasure_State.Descriptor instead.
-func (Erasure_State) EnumDescriptor() ([]byte, []int) {
-	return file_switchyard_v1_erasure_proto_rawDescGZIP(), []int{2, 0}
+// Deprecated: Use ErasureState.Descriptor instead.
+func (ErasureState) EnumDescriptor() ([]byte, []int) {
+	return file_switchyard_v1_erasure_proto_rawDescGZIP(), []int{0}
 }
 
-type ErasureGap_Reason int32
+type ErasureGapReason int32
 
 const (
-	ErasureGap_REASON_UNSPECIFIED ErasureGap_Reason = 0
+	ErasureGapReason_ERASURE_GAP_REASON_UNSPECIFIED ErasureGapReason = 0
 	// Tasks meet the other conditions, but filter.payload_contains cannot read their payloads.
-	ErasureGap_REASON_UNREADABLE ErasureGap_Reason = 1
+	ErasureGapReason_ERASURE_GAP_REASON_UNREADABLE ErasureGapReason = 1
 	// Of some ended tasks only a result, an error or a log is left, so the filter cannot judge them.
-	ErasureGap_REASON_NOT_KEPT ErasureGap_Reason = 2
+	ErasureGapReason_ERASURE_GAP_REASON_NOT_KEPT ErasureGapReason = 2
 	// Tasks match, but were added after the start.
-	ErasureGap_REASON_ADDED_LATER ErasureGap_Reason = 3
+	ErasureGapReason_ERASURE_GAP_REASON_ADDED_LATER ErasureGapReason = 3
 	// Messages wait for a queue that does not take them, and cannot be read until they arrive.
-	ErasureGap_REASON_UNDER_WAY ErasureGap_Reason = 4
+	ErasureGapReason_ERASURE_GAP_REASON_UNDER_WAY ErasureGapReason = 4
 	// The keys or unique values of erased tasks are still held for workers that have not stopped.
-	ErasureGap_REASON_STILL_RUNNING ErasureGap_Reason = 5
+	ErasureGapReason_ERASURE_GAP_REASON_STILL_RUNNING ErasureGapReason = 5
 	// A schedule, the settings of a queue or the filter of an operation has a text of the filter.
-	ErasureGap_REASON_SCHEDULE  ErasureGap_Reason = 6
-	ErasureGap_REASON_SETTINGS  ErasureGap_Reason = 7
-	ErasureGap_REASON_OPERATION ErasureGap_Reason = 8
+	ErasureGapReason_ERASURE_GAP_REASON_SCHEDULE  ErasureGapReason = 6
+	ErasureGapReason_ERASURE_GAP_REASON_SETTINGS  ErasureGapReason = 7
+	ErasureGapReason_ERASURE_GAP_REASON_OPERATION ErasureGapReason = 8
 	// One erasure selects at most a million tasks, and more match.
-	ErasureGap_REASON_LIMIT ErasureGap_Reason = 9
+	ErasureGapReason_ERASURE_GAP_REASON_LIMIT ErasureGapReason = 9
 	// The server cannot see what is outside of it, such as an application's outbox. Every erasure has this one.
-	ErasureGap_REASON_OUTSIDE ErasureGap_Reason = 10
+	ErasureGapReason_ERASURE_GAP_REASON_OUTSIDE ErasureGapReason = 10
 )
 
-// Enum value maps for ErasureGap_Reason.
+// Enum value maps for ErasureGapReason.
 var (
-	ErasureGap_Reason_name = map[int32]string{
-		0:  "REASON_UNSPECIFIED",
-		1:  "REASON_UNREADABLE",
-		2:  "REASON_NOT_KEPT",
-		3:  "REASON_ADDED_LATER",
-		4:  "REASON_UNDER_WAY",
-		5:  "REASON_STILL_RUNNING",
-		6:  "REASON_SCHEDULE",
-		7:  "REASON_SETTINGS",
-		8:  "REASON_OPERATION",
-		9:  "REASON_LIMIT",
-		10: "REASON_OUTSIDE",
+	ErasureGapReason_name = map[int32]string{
+		0:  "ERASURE_GAP_REASON_UNSPECIFIED",
+		1:  "ERASURE_GAP_REASON_UNREADABLE",
+		2:  "ERASURE_GAP_REASON_NOT_KEPT",
+		3:  "ERASURE_GAP_REASON_ADDED_LATER",
+		4:  "ERASURE_GAP_REASON_UNDER_WAY",
+		5:  "ERASURE_GAP_REASON_STILL_RUNNING",
+		6:  "ERASURE_GAP_REASON_SCHEDULE",
+		7:  "ERASURE_GAP_REASON_SETTINGS",
+		8:  "ERASURE_GAP_REASON_OPERATION",
+		9:  "ERASURE_GAP_REASON_LIMIT",
+		10: "ERASURE_GAP_REASON_OUTSIDE",
 	}
-	ErasureGap_Reason_value = map[string]int32{
-		"REASON_UNSPECIFIED":   0,
-		"REASON_UNREADABLE":    1,
-		"REASON_NOT_KEPT":      2,
-		"REASON_ADDED_LATER":   3,
-		"REASON_UNDER_WAY":     4,
-		"REASON_STILL_RUNNING": 5,
-		"REASON_SCHEDULE":      6,
-		"REASON_SETTINGS":      7,
-		"REASON_OPERATION":     8,
-		"REASON_LIMIT":         9,
-		"REASON_OUTSIDE":       10,
+	ErasureGapReason_value = map[string]int32{
+		"ERASURE_GAP_REASON_UNSPECIFIED":   0,
+		"ERASURE_GAP_REASON_UNREADABLE":    1,
+		"ERASURE_GAP_REASON_NOT_KEPT":      2,
+		"ERASURE_GAP_REASON_ADDED_LATER":   3,
+		"ERASURE_GAP_REASON_UNDER_WAY":     4,
+		"ERASURE_GAP_REASON_STILL_RUNNING": 5,
+		"ERASURE_GAP_REASON_SCHEDULE":      6,
+		"ERASURE_GAP_REASON_SETTINGS":      7,
+		"ERASURE_GAP_REASON_OPERATION":     8,
+		"ERASURE_GAP_REASON_LIMIT":         9,
+		"ERASURE_GAP_REASON_OUTSIDE":       10,
 	}
 )
 
-func (x ErasureGap_Reason) Enum() *ErasureGap_Reason {
-	p := new(ErasureGap_Reason)
+func (x ErasureGapReason) Enum() *ErasureGapReason {
+	p := new(ErasureGapReason)
 	*p = x
 	return p
 }
 
-func (x ErasureGap_Reason) String() string {
+func (x ErasureGapReason) String() string {
 	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
 }
 
-func (ErasureGap_Reason) Descriptor() protoreflect.EnumDescriptor {
+func (ErasureGapReason) Descriptor() protoreflect.EnumDescriptor {
 	return file_switchyard_v1_erasure_proto_enumTypes[1].Descriptor()
 }
 
-func (ErasureGap_Reason) Type() protoreflect.EnumType {
+func (ErasureGapReason) Type() protoreflect.EnumType {
 	return &file_switchyard_v1_erasure_proto_enumTypes[1]
 }
 
-func (x ErasureGap_Reason) Number() protoreflect.EnumNumber {
+func (x ErasureGapReason) Number() protoreflect.EnumNumber {
 	return protoreflect.EnumNumber(x)
 }
 
-// Deprecated: Use ErasureGap_Reason.Descriptor instead.
-func (ErasureGap_Reason) EnumDescriptor() ([]byte, []int) {
-	return file_switchyard_v1_erasure_proto_rawDescGZIP(), []int{3, 0}
+// Deprecated: Use ErasureGapReason.Descriptor instead.
+func (ErasureGapReason) EnumDescriptor() ([]byte, []int) {
+	return file_switchyard_v1_erasure_proto_rawDescGZIP(), []int{1}
 }
 
 type EraseTasksRequest struct {
@@ -313,7 +313,7 @@ type Erasure struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Id        string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Namespace string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	State     Erasure_State          `protobuf:"varint,3,opt,name=state,proto3,enum=switchyard.v1.Erasure_State" json:"state,omitempty"`
+	State     ErasureState           `protobuf:"varint,3,opt,name=state,proto3,enum=switchyard.v1.ErasureState" json:"state,omitempty"`
 	DryRun    bool                   `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// The SHA-256 of the request's filter, IDs and queues, in hex. The audit log has the same.
 	Digest string `protobuf:"bytes,5,opt,name=digest,proto3" json:"digest,omitempty"`
@@ -392,11 +392,11 @@ func (x *Erasure) GetNamespace() string {
 	return ""
 }
 
-func (x *Erasure) GetState() Erasure_State {
+func (x *Erasure) GetState() ErasureState {
 	if x != nil {
 		return x.State
 	}
-	return Erasure_STATE_UNSPECIFIED
+	return ErasureState_ERASURE_STATE_UNSPECIFIED
 }
 
 func (x *Erasure) GetDryRun() bool {
@@ -514,7 +514,7 @@ func (x *Erasure) GetProblem() string {
 // ErasureGap is something that an erasure has left, and that may belong to what it was to erase.
 type ErasureGap struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
-	Reason ErasureGap_Reason      `protobuf:"varint,1,opt,name=reason,proto3,enum=switchyard.v1.ErasureGap_Reason" json:"reason,omitempty"`
+	Reason ErasureGapReason       `protobuf:"varint,1,opt,name=reason,proto3,enum=switchyard.v1.ErasureGapReason" json:"reason,omitempty"`
 	// Where it is. Empty if it concerns no queue, or if too many queues have this reason.
 	Queue string `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
 	Count int64  `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
@@ -554,11 +554,11 @@ func (*ErasureGap) Descriptor() ([]byte, []int) {
 	return file_switchyard_v1_erasure_proto_rawDescGZIP(), []int{3}
 }
 
-func (x *ErasureGap) GetReason() ErasureGap_Reason {
+func (x *ErasureGap) GetReason() ErasureGapReason {
 	if x != nil {
 		return x.Reason
 	}
-	return ErasureGap_REASON_UNSPECIFIED
+	return ErasureGapReason_ERASURE_GAP_REASON_UNSPECIFIED
 }
 
 func (x *ErasureGap) GetQueue() string {
@@ -999,11 +999,11 @@ const file_switchyard_v1_erasure_proto_rawDesc = "" +
 	"\x06queues\x18\x05 \x03(\tR\x06queues\x12\x17\n" +
 	"\adry_run\x18\x06 \x01(\bR\x06dryRun\"F\n" +
 	"\x12EraseTasksResponse\x120\n" +
-	"\aerasure\x18\x01 \x01(\v2\x16.switchyard.v1.ErasureR\aerasure\"\xa8\x06\n" +
+	"\aerasure\x18\x01 \x01(\v2\x16.switchyard.v1.ErasureR\aerasure\"\x96\x05\n" +
 	"\aErasure\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
-	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x122\n" +
-	"\x05state\x18\x03 \x01(\x0e2\x1c.switchyard.v1.Erasure.StateR\x05state\x12\x17\n" +
+	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x121\n" +
+	"\x05state\x18\x03 \x01(\x0e2\x1b.switchyard.v1.ErasureStateR\x05state\x12\x17\n" +
 	"\adry_run\x18\x04 \x01(\bR\x06dryRun\x12\x16\n" +
 	"\x06digest\x18\x05 \x01(\tR\x06digest\x12\x1d\n" +
 	"\n" +
@@ -1022,35 +1022,13 @@ const file_switchyard_v1_erasure_proto_rawDesc = "" +
 	"\aobjects\x18\x10 \x01(\x03R\aobjects\x12-\n" +
 	"\x04gaps\x18\x11 \x03(\v2\x19.switchyard.v1.ErasureGapR\x04gaps\x126\n" +
 	"\apending\x18\x12 \x03(\v2\x1c.switchyard.v1.PendingMemberR\apending\x12\x18\n" +
-	"\aproblem\x18\x13 \x01(\tR\aproblem\"\x8e\x01\n" +
-	"\x05State\x12\x15\n" +
-	"\x11STATE_UNSPECIFIED\x10\x00\x12\x11\n" +
-	"\rSTATE_RUNNING\x10\x01\x12\x12\n" +
-	"\x0eSTATE_CLEANING\x10\x02\x12\x0e\n" +
+	"\aproblem\x18\x13 \x01(\tR\aproblem\"\x93\x01\n" +
 	"\n" +
-	"STATE_DONE\x10\x03\x12\x12\n" +
-	"\x0eSTATE_STOPPING\x10\x04\x12\x11\n" +
-	"\rSTATE_STOPPED\x10\x05\x12\x10\n" +
-	"\fSTATE_FAILED\x10\x06\"\x91\x03\n" +
-	"\n" +
-	"ErasureGap\x128\n" +
-	"\x06reason\x18\x01 \x01(\x0e2 .switchyard.v1.ErasureGap.ReasonR\x06reason\x12\x14\n" +
+	"ErasureGap\x127\n" +
+	"\x06reason\x18\x01 \x01(\x0e2\x1f.switchyard.v1.ErasureGapReasonR\x06reason\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\x03R\x05count\x12 \n" +
-	"\vdescription\x18\x04 \x01(\tR\vdescription\"\xfa\x01\n" +
-	"\x06Reason\x12\x16\n" +
-	"\x12REASON_UNSPECIFIED\x10\x00\x12\x15\n" +
-	"\x11REASON_UNREADABLE\x10\x01\x12\x13\n" +
-	"\x0fREASON_NOT_KEPT\x10\x02\x12\x16\n" +
-	"\x12REASON_ADDED_LATER\x10\x03\x12\x14\n" +
-	"\x10REASON_UNDER_WAY\x10\x04\x12\x18\n" +
-	"\x14REASON_STILL_RUNNING\x10\x05\x12\x13\n" +
-	"\x0fREASON_SCHEDULE\x10\x06\x12\x13\n" +
-	"\x0fREASON_SETTINGS\x10\a\x12\x14\n" +
-	"\x10REASON_OPERATION\x10\b\x12\x10\n" +
-	"\fREASON_LIMIT\x10\t\x12\x12\n" +
-	"\x0eREASON_OUTSIDE\x10\n" +
-	"\"`\n" +
+	"\vdescription\x18\x04 \x01(\tR\vdescription\"`\n" +
 	"\rPendingMember\x12\x1f\n" +
 	"\vreplica_set\x18\x01 \x01(\tR\n" +
 	"replicaSet\x12\x16\n" +
@@ -1078,7 +1056,28 @@ const file_switchyard_v1_erasure_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\"G\n" +
 	"\x13StopErasureResponse\x120\n" +
-	"\aerasure\x18\x01 \x01(\v2\x16.switchyard.v1.ErasureR\aerasureBEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
+	"\aerasure\x18\x01 \x01(\v2\x16.switchyard.v1.ErasureR\aerasure*\xcd\x01\n" +
+	"\fErasureState\x12\x1d\n" +
+	"\x19ERASURE_STATE_UNSPECIFIED\x10\x00\x12\x19\n" +
+	"\x15ERASURE_STATE_RUNNING\x10\x01\x12\x1a\n" +
+	"\x16ERASURE_STATE_CLEANING\x10\x02\x12\x16\n" +
+	"\x12ERASURE_STATE_DONE\x10\x03\x12\x1a\n" +
+	"\x16ERASURE_STATE_STOPPING\x10\x04\x12\x19\n" +
+	"\x15ERASURE_STATE_STOPPED\x10\x05\x12\x18\n" +
+	"\x14ERASURE_STATE_FAILED\x10\x06*\x88\x03\n" +
+	"\x10ErasureGapReason\x12\"\n" +
+	"\x1eERASURE_GAP_REASON_UNSPECIFIED\x10\x00\x12!\n" +
+	"\x1dERASURE_GAP_REASON_UNREADABLE\x10\x01\x12\x1f\n" +
+	"\x1bERASURE_GAP_REASON_NOT_KEPT\x10\x02\x12\"\n" +
+	"\x1eERASURE_GAP_REASON_ADDED_LATER\x10\x03\x12 \n" +
+	"\x1cERASURE_GAP_REASON_UNDER_WAY\x10\x04\x12$\n" +
+	" ERASURE_GAP_REASON_STILL_RUNNING\x10\x05\x12\x1f\n" +
+	"\x1bERASURE_GAP_REASON_SCHEDULE\x10\x06\x12\x1f\n" +
+	"\x1bERASURE_GAP_REASON_SETTINGS\x10\a\x12 \n" +
+	"\x1cERASURE_GAP_REASON_OPERATION\x10\b\x12\x1c\n" +
+	"\x18ERASURE_GAP_REASON_LIMIT\x10\t\x12\x1e\n" +
+	"\x1aERASURE_GAP_REASON_OUTSIDE\x10\n" +
+	"BEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
 
 var (
 	file_switchyard_v1_erasure_proto_rawDescOnce sync.Once
@@ -1095,8 +1094,8 @@ func file_switchyard_v1_erasure_proto_rawDescGZIP() []byte {
 var file_switchyard_v1_erasure_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
 var file_switchyard_v1_erasure_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_switchyard_v1_erasure_proto_goTypes = []any{
-	(Erasure_State)(0),            // 0: switchyard.v1.Erasure.State
-	(ErasureGap_Reason)(0),        // 1: switchyard.v1.ErasureGap.Reason
+	(ErasureState)(0),             // 0: switchyard.v1.ErasureState
+	(ErasureGapReason)(0),         // 1: switchyard.v1.ErasureGapReason
 	(*EraseTasksRequest)(nil),     // 2: switchyard.v1.EraseTasksRequest
 	(*EraseTasksResponse)(nil),    // 3: switchyard.v1.EraseTasksResponse
 	(*Erasure)(nil),               // 4: switchyard.v1.Erasure
@@ -1114,13 +1113,13 @@ var file_switchyard_v1_erasure_proto_goTypes = []any{
 var file_switchyard_v1_erasure_proto_depIdxs = []int32{
 	13, // 0: switchyard.v1.EraseTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
 	4,  // 1: switchyard.v1.EraseTasksResponse.erasure:type_name -> switchyard.v1.Erasure
-	0,  // 2: switchyard.v1.Erasure.state:type_name -> switchyard.v1.Erasure.State
+	0,  // 2: switchyard.v1.Erasure.state:type_name -> switchyard.v1.ErasureState
 	14, // 3: switchyard.v1.Erasure.started_at:type_name -> google.protobuf.Timestamp
 	14, // 4: switchyard.v1.Erasure.erased_at:type_name -> google.protobuf.Timestamp
 	14, // 5: switchyard.v1.Erasure.ended_at:type_name -> google.protobuf.Timestamp
 	5,  // 6: switchyard.v1.Erasure.gaps:type_name -> switchyard.v1.ErasureGap
 	6,  // 7: switchyard.v1.Erasure.pending:type_name -> switchyard.v1.PendingMember
-	1,  // 8: switchyard.v1.ErasureGap.reason:type_name -> switchyard.v1.ErasureGap.Reason
+	1,  // 8: switchyard.v1.ErasureGap.reason:type_name -> switchyard.v1.ErasureGapReason
 	4,  // 9: switchyard.v1.GetErasureResponse.erasure:type_name -> switchyard.v1.Erasure
 	4,  // 10: switchyard.v1.ListErasuresResponse.erasures:type_name -> switchyard.v1.Erasure
 	4,  // 11: switchyard.v1.StopErasureResponse.erasure:type_name -> switchyard.v1.Erasure

@@ -723,7 +723,7 @@ type ErasureScanPage_Candidate struct {
 	Seq     uint64                 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
 	Matches bool                   `protobuf:"varint,3,opt,name=matches,proto3" json:"matches,omitempty"`
 	// Why it is left although it may match.
-	Gap ErasureGap_Reason `protobuf:"varint,4,opt,name=gap,proto3,enum=switchyard.v1.ErasureGap_Reason" json:"gap,omitempty"`
+	Gap ErasureGapReason `protobuf:"varint,4,opt,name=gap,proto3,enum=switchyard.v1.ErasureGapReason" json:"gap,omitempty"`
 	// Its caller, the task whose failure it handles, and the one that it was before a move.
 	Sources       []*TaskLink `protobuf:"bytes,5,rep,name=sources,proto3" json:"sources,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -781,11 +781,11 @@ func (x *ErasureScanPage_Candidate) GetMatches() bool {
 	return false
 }
 
-func (x *ErasureScanPage_Candidate) GetGap() ErasureGap_Reason {
+func (x *ErasureScanPage_Candidate) GetGap() ErasureGapReason {
 	if x != nil {
 		return x.Gap
 	}
-	return ErasureGap_REASON_UNSPECIFIED
+	return ErasureGapReason_ERASURE_GAP_REASON_UNSPECIFIED
 }
 
 func (x *ErasureScanPage_Candidate) GetSources() []*TaskLink {
@@ -939,18 +939,18 @@ const file_switchyard_v1_erasure_steps_proto_rawDesc = "" +
 	"started_at\x18\x03 \x01(\x03R\tstartedAt\x12\x10\n" +
 	"\x03now\x18\x04 \x01(\x03R\x03now\x12\x1a\n" +
 	"\barrivals\x18\x05 \x01(\bR\barrivals\x12\x16\n" +
-	"\x06cursor\x18\x06 \x01(\fR\x06cursor\"\xc0\x02\n" +
+	"\x06cursor\x18\x06 \x01(\fR\x06cursor\"\xbf\x02\n" +
 	"\x0fErasureScanPage\x12H\n" +
 	"\n" +
 	"candidates\x18\x01 \x03(\v2(.switchyard.v1.ErasureScanPage.CandidateR\n" +
 	"candidates\x12\x1a\n" +
 	"\bexamined\x18\x02 \x01(\x03R\bexamined\x12\x16\n" +
-	"\x06cursor\x18\x03 \x01(\fR\x06cursor\x1a\xae\x01\n" +
+	"\x06cursor\x18\x03 \x01(\fR\x06cursor\x1a\xad\x01\n" +
 	"\tCandidate\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x18\n" +
-	"\amatches\x18\x03 \x01(\bR\amatches\x122\n" +
-	"\x03gap\x18\x04 \x01(\x0e2 .switchyard.v1.ErasureGap.ReasonR\x03gap\x121\n" +
+	"\amatches\x18\x03 \x01(\bR\amatches\x121\n" +
+	"\x03gap\x18\x04 \x01(\x0e2\x1f.switchyard.v1.ErasureGapReasonR\x03gap\x121\n" +
 	"\asources\x18\x05 \x03(\v2\x17.switchyard.v1.TaskLinkR\asources\"\xdd\x03\n" +
 	"\x12StepErasureRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
@@ -1012,7 +1012,7 @@ var file_switchyard_v1_erasure_steps_proto_goTypes = []any{
 	(*Erasure)(nil),                   // 13: switchyard.v1.Erasure
 	(*EraseTasksRequest)(nil),         // 14: switchyard.v1.EraseTasksRequest
 	(*StopErasureRequest)(nil),        // 15: switchyard.v1.StopErasureRequest
-	(ErasureGap_Reason)(0),            // 16: switchyard.v1.ErasureGap.Reason
+	(ErasureGapReason)(0),             // 16: switchyard.v1.ErasureGapReason
 }
 var file_switchyard_v1_erasure_steps_proto_depIdxs = []int32{
 	13, // 0: switchyard.v1.StoredErasure.erasure:type_name -> switchyard.v1.Erasure
@@ -1026,7 +1026,7 @@ var file_switchyard_v1_erasure_steps_proto_depIdxs = []int32{
 	12, // 8: switchyard.v1.StepErasureRequest.tidy:type_name -> switchyard.v1.StepErasureRequest.Tidy
 	9,  // 9: switchyard.v1.StepErasureResponse.erased:type_name -> switchyard.v1.ErasedTask
 	4,  // 10: switchyard.v1.ErasedTask.links:type_name -> switchyard.v1.TaskLink
-	16, // 11: switchyard.v1.ErasureScanPage.Candidate.gap:type_name -> switchyard.v1.ErasureGap.Reason
+	16, // 11: switchyard.v1.ErasureScanPage.Candidate.gap:type_name -> switchyard.v1.ErasureGapReason
 	4,  // 12: switchyard.v1.ErasureScanPage.Candidate.sources:type_name -> switchyard.v1.TaskLink
 	13, // [13:13] is the sub-list for method output_type
 	13, // [13:13] is the sub-list for method input_type

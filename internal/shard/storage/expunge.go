@@ -109,7 +109,7 @@ func (s *Storage) runExpunges(ctx context.Context) {
 func (s *Storage) expunge(ctx context.Context) error {
 	x := &s.expunges
 	// After this pause, the barrier covers all that was acknowledged when the ticket came.
-	x.report("catching up with its master", false)
+	x.report("catching up with the log", false)
 	pace.Sleep(ctx, engine.ReadLease)
 	if err := s.eng.LeaseBarrier(ctx); err != nil {
 		return err

@@ -116,7 +116,7 @@ func (c client) await(what string, ok func(*v1.Erasure) bool) (e *v1.Erasure) {
 
 func (c client) awaitDone() {
 	c.t.Helper()
-	e := c.await("the end", func(e *v1.Erasure) bool { return e.State == v1.Erasure_STATE_DONE })
+	e := c.await("the end", func(e *v1.Erasure) bool { return e.State == v1.ErasureState_ERASURE_STATE_DONE })
 	require.EqualValues(c.t, 50, e.Erased)
 	require.Empty(c.t, e.Pending)
 	c.t.Logf("erasing took %v, and cleaning %v", e.ErasedAt.AsTime().Sub(e.StartedAt.AsTime()), e.EndedAt.AsTime().Sub(e.ErasedAt.AsTime()))

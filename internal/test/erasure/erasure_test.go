@@ -131,7 +131,7 @@ func TestErasure_outlivesItsMasterAndWaitsForThatMember(t *testing.T) {
 	c.erase()
 	master.Kill()
 	c.await("only the member that is down is pending", func(e *v1.Erasure) bool {
-		return e.State == v1.Erasure_STATE_CLEANING && len(e.Pending) == 1 && e.Pending[0].Member == filepath.Base(master.Dir)
+		return e.State == v1.ErasureState_ERASURE_STATE_CLEANING && len(e.Pending) == 1 && e.Pending[0].Member == filepath.Base(master.Dir)
 	})
 	c.add(kept, 10, 1)
 	requireInFiles(t, erased, master)

@@ -58,7 +58,7 @@ func (x *exerciser) erasure() (check func()) {
 	x.call("QueueService/EraseTasks", `"erasureId":%[1]q,"queues":[%[1]q],"ids":[%[2]q]`, x.queue, id)
 	return func() {
 		x.await("TaskService/GetTask", fmt.Sprintf(`"id":%q`, id), `"task":{"state":"TASK_STATE_CANCELLED","payload":null}`)
-		x.await("QueueService/GetErasure", fmt.Sprintf(`"id":%q`, x.queue), `"erasure":{"state":"STATE_DONE","erased":"1"}`)
+		x.await("QueueService/GetErasure", fmt.Sprintf(`"id":%q`, x.queue), `"erasure":{"state":"ERASURE_STATE_DONE","erased":"1"}`)
 	}
 }
 

@@ -109,7 +109,7 @@ func TestErase_outlastsLostAnswersAndFailsIfItIsStopped(t *testing.T) {
 		}
 		// A real one is too quick to be stopped.
 		if ok && err == nil && stopped.Load() {
-			answer.GetErasure().State = v1.Erasure_STATE_STOPPED
+			answer.GetErasure().State = v1.ErasureState_ERASURE_STATE_STOPPED
 		}
 		return err
 	}

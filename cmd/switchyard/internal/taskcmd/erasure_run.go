@@ -37,7 +37,7 @@ func (w erasureWait) over(e *v1.Erasure) bool {
 
 // counted reports whether the counts, the gaps and the objects of an erasure are final.
 func counted(e *v1.Erasure) bool {
-	return e.GetEndedAt() != nil || e.GetState() == v1.Erasure_STATE_CLEANING
+	return e.GetEndedAt() != nil || e.GetState() == v1.ErasureState_ERASURE_STATE_CLEANING
 }
 
 // erasures makes the calls about erasures. All of them are safe to repeat.

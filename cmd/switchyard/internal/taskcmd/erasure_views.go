@@ -60,7 +60,7 @@ func viewErasure(e *v1.Erasure) erasureView {
 }
 
 func viewGap(gap *v1.ErasureGap) gapView {
-	why := strings.ToLower(strings.TrimPrefix(gap.GetReason().String(), "REASON_"))
+	why := strings.ToLower(strings.TrimPrefix(gap.GetReason().String(), "ERASURE_GAP_REASON_"))
 	return gapView{Reason: why, Queue: gap.GetQueue(), Count: gap.GetCount(), Description: gap.GetDescription()}
 }
 
@@ -118,7 +118,7 @@ func erasureSummary(e *v1.Erasure) string {
 // erasureAdvice returns the lines about what is left to do.
 func erasureAdvice(a *cli.App, e *v1.Erasure) string {
 	lines := gapsText(e)
-	if e.GetState() == v1.Erasure_STATE_CLEANING {
+	if e.GetState() == v1.ErasureState_ERASURE_STATE_CLEANING {
 		lines += "The tasks may still be in files. To wait for that: " + a.Command("erasure get", e.GetId(), "--wait") + "\n"
 	}
 	for _, m := range e.GetPending() {
@@ -147,7 +147,7 @@ func pendingText(m *v1.PendingMember) string {
 	if m.GetMember() == "" {
 		return fmt.Sprintf("replica set %s: %s", m.GetReplicaSet(), m.GetStatus())
 	}
-	return fmt.Sprintf("%s of %s: %s", m.GetMember(), m.GetReplicaSet(), m.GetStatus())
+	return fmt.Sprintf("member %s of replica set %s: %s", m.GetMember(), m.GetReplicaSet(), m.GetStatus())
 }
 
 func erasureProgress(e *v1.Erasure) string {
@@ -156,10 +156,10 @@ func erasureProgress(e *v1.Erasure) string {
 		parts[0] = text.Count(e.GetErased()) + " to erase"
 	}
 	switch e.GetState() {
-	case v1.Erasure_STATE_CLEANING:
+	case v1.ErasureState_ERASURE_STATE_CLEANING:
 		parts = append(parts, "cleaning files")
 		parts = append(parts, cli.Map(e.GetPending(), pendingText)...)
-	case v1.Erasure_STATE_STOPPING:
+	case v1.ErasureState_ERASURE_STATE_STOPPING:
 		parts = append(parts, "stopping")
 	default:
 		parts = append(parts, "examined "+examinedText(e))
@@ -171,7 +171,11 @@ func erasureProgress(e *v1.Erasure) string {
 }
 
 // usualGaps are those that even a thorough erasure has, and that another one would not close.
-var usualGaps = []v1.ErasureGap_Reason{v1.ErasureGap_REASON_OUTSIDE, v1.ErasureGap_REASON_NOT_KEPT, v1.ErasureGap_REASON_OPERATION}
+var usualGaps = []v1.ErasureGapReason{
+	v1.ErasureGapReason_ERASURE_GAP_REASON_OUTSIDE,
+	v1.ErasureGapReason_ERASURE_GAP_REASON_NOT_KEPT,
+	v1.ErasureGapReason_ERASURE_GAP_REASON_OPERATION,
+}
 
 // erasureOutcome returns an error if an erasure has left something that needs attention.
 func erasureOutcome(e *v1.Erasure) error {
@@ -193,9 +197,9 @@ func erasureOutcome(e *v1.Erasure) error {
 // erasureIncomplete returns an error if an erasure has ended before it was done.
 func erasureIncomplete(e *v1.Erasure) error {
 	switch e.GetState() {
-	case v1.Erasure_STATE_STOPPED:
+	case v1.ErasureState_ERASURE_STATE_STOPPED:
 		return cli.Exitf(cli.ExitPartly, "erasure %s was stopped after %s", e.GetId(), text.Plural(e.GetErased(), "task"))
-	case v1.Erasure_STATE_FAILED:
+	case v1.ErasureState_ERASURE_STATE_FAILED:
 		return cli.Exitf(cli.ExitFailed, "erasure %s failed: %s", e.GetId(), e.GetProblem())
 	}
 	return nil

@@ -37,7 +37,7 @@ func TestErasure_goesOnAfterACrashAndCountsEachTaskOnce(t *testing.T) {
 			killing.Wait()
 
 			e := r.endOf(id)
-			require.Equal(t, v1.Erasure_STATE_DONE, e.GetState())
+			require.Equal(t, v1.ErasureState_ERASURE_STATE_DONE, e.GetState())
 			require.Equal(t, [4]int64{451, 451, 450, 450}, counts(e), "round %d", round)
 			r.requireGone(ann)
 			r.RequireSound("q")

@@ -267,18 +267,18 @@ func TestErasure_listsTheOffloadedObjects(t *testing.T) {
 }
 
 func TestErasure_reportsWhatItLeaves(t *testing.T) {
-	for why, leave := range map[v1.ErasureGap_Reason]func(r rig, req *v1.EraseTasksRequest){
-		v1.ErasureGap_REASON_UNREADABLE: func(r rig, req *v1.EraseTasksRequest) {
+	for why, leave := range map[v1.ErasureGapReason]func(r rig, req *v1.EraseTasksRequest){
+		v1.ErasureGapReason_ERASURE_GAP_REASON_UNREADABLE: func(r rig, req *v1.EraseTasksRequest) {
 			req.Filter.PayloadContains = "a"
 			s := specOf(ann)
 			s.Payload = envelope.Marshal([]string{envelope.Encryption}, bytes.Repeat([]byte("aaa"), 20), nil)
 			r.Add("q", s)
 		},
-		v1.ErasureGap_REASON_NOT_KEPT: func(r rig, _ *v1.EraseTasksRequest) {
+		v1.ErasureGapReason_ERASURE_GAP_REASON_NOT_KEPT: func(r rig, _ *v1.EraseTasksRequest) {
 			r.Add("q", specOf(ann))
 			r.complete("q", r.Next(), "result")
 		},
-		v1.ErasureGap_REASON_UNDER_WAY: func(r rig, _ *v1.EraseTasksRequest) {
+		v1.ErasureGapReason_ERASURE_GAP_REASON_UNDER_WAY: func(r rig, _ *v1.EraseTasksRequest) {
 			r.CreateWith("full", &v1.QueueConfig{Partitions: 1, MaxLength: 1})
 			r.AddSome("full", 5)
 			r.Update("q", &v1.QueueConfig{DeadLetterQueue: "full", KeepCompleted: durationpb.New(time.Hour)}, "dead_letter_queue", "keep_completed")
@@ -286,18 +286,18 @@ func TestErasure_reportsWhatItLeaves(t *testing.T) {
 			r.bury("q", r.Next(), "no")
 			time.Sleep(5 * time.Second)
 		},
-		v1.ErasureGap_REASON_STILL_RUNNING: func(r rig, _ *v1.EraseTasksRequest) {
+		v1.ErasureGapReason_ERASURE_GAP_REASON_STILL_RUNNING: func(r rig, _ *v1.EraseTasksRequest) {
 			s := specOf(ann)
 			s.Unique = &v1.Unique{Value: ann}
 			r.Add("q", s)
 			r.Next()
 		},
-		v1.ErasureGap_REASON_SCHEDULE: func(r rig, _ *v1.EraseTasksRequest) {
+		v1.ErasureGapReason_ERASURE_GAP_REASON_SCHEDULE: func(r rig, _ *v1.EraseTasksRequest) {
 			spec := &v1.ScheduleSpec{Cron: "0 0 1 6 *", Task: &v1.TaskSpec{Kind: "k", FairnessKey: ann}}
 			_, err := r.PutSchedule(r.Ctx, &v1.PutScheduleRequest{Namespace: "default", Queue: "q", Name: "yearly", Spec: spec})
 			require.NoError(r, err)
 		},
-		v1.ErasureGap_REASON_OPERATION: func(r rig, req *v1.EraseTasksRequest) {
+		v1.ErasureGapReason_ERASURE_GAP_REASON_OPERATION: func(r rig, req *v1.EraseTasksRequest) {
 			r.EndOf(r.StartUpdate(&matchingtest.TaskUpdate{Filter: req.Filter, Action: v1.TaskAction_TASK_ACTION_CANCEL}))
 		},
 	} {
@@ -306,7 +306,7 @@ func TestErasure_reportsWhatItLeaves(t *testing.T) {
 				req := ofTenant(ann)
 				leave(r, req)
 				e := r.erase(req)
-				require.Equal(r, map[v1.ErasureGap_Reason]int64{why: 1}, gaps(e))
+				require.Equal(r, map[v1.ErasureGapReason]int64{why: 1}, gaps(e))
 				require.Contains(r, e.GetGaps()[0].GetDescription(), `queue "q"`)
 			})
 		})
@@ -327,7 +327,7 @@ func TestErasure_sparesAndReportsTasksThatAreAddedAfterItsStart(t *testing.T) {
 		later := specOf(ann)
 		r.Add("q", later)
 		require.Contains(r, r.get(id).GetErasure().GetProblem(), "waiting for erasure")
-		require.Equal(r, map[v1.ErasureGap_Reason]int64{v1.ErasureGap_REASON_ADDED_LATER: 1}, gaps(r.endOf(id)))
+		require.Equal(r, map[v1.ErasureGapReason]int64{v1.ErasureGapReason_ERASURE_GAP_REASON_ADDED_LATER: 1}, gaps(r.endOf(id)))
 		require.Equal(r, v1.TaskState_TASK_STATE_READY, r.State(later))
 	})
 }
@@ -343,7 +343,7 @@ func TestStopErasure_keepsItsCountsAndDropsItsFilter(t *testing.T) {
 		_, err := r.StopErasure(r.Ctx, &v1.StopErasureRequest{Namespace: "default", Id: id})
 		require.NoError(r, err)
 		e := r.endOf(id)
-		require.Equal(r, v1.Erasure_STATE_STOPPED, e.GetState())
+		require.Equal(r, v1.ErasureState_ERASURE_STATE_STOPPED, e.GetState())
 		require.Equal(r, [4]int64{1, 1}, counts(e))
 		r.Complete("q", l)
 		r.requireGone(ann)

@@ -90,20 +90,20 @@ func (j *job) advance(ctx context.Context) (ended bool, err error) {
 	j.ledger = nil
 	j.number = uint64(e.GetStartedAt().AsTime().UnixNano())
 	j.request = cmp.Or(stored.GetRequest(), j.request)
-	j.erasing = e.GetState() == v1.Erasure_STATE_RUNNING && !e.GetDryRun()
+	j.erasing = e.GetState() == v1.ErasureState_ERASURE_STATE_RUNNING && !e.GetDryRun()
 	switch {
-	case e.GetState() == v1.Erasure_STATE_CLEANING:
+	case e.GetState() == v1.ErasureState_ERASURE_STATE_CLEANING:
 		return false, j.clean(ctx)
-	case e.GetState() == v1.Erasure_STATE_STOPPING:
+	case e.GetState() == v1.ErasureState_ERASURE_STATE_STOPPING:
 		return false, j.stop(ctx)
 	case j.request == nil:
 		e.Problem = "the node that ran this dry run has gone, and only it had the filter; start another"
-		return false, j.end(ctx, v1.Erasure_STATE_FAILED)
+		return false, j.end(ctx, v1.ErasureState_ERASURE_STATE_FAILED)
 	case e.GetDryRun():
 		if err := j.list(ctx, j.eraseAll); err != nil {
 			return false, err
 		}
-		return false, j.end(ctx, v1.Erasure_STATE_DONE)
+		return false, j.end(ctx, v1.ErasureState_ERASURE_STATE_DONE)
 	}
 	if err := j.awaitEarlier(ctx); err != nil {
 		return false, err
@@ -112,7 +112,7 @@ func (j *job) advance(ctx context.Context) (ended bool, err error) {
 		return false, err
 	}
 	e.ErasedAt = convert.Timestamp(j.svc.Now())
-	return false, j.store(ctx, v1.Erasure_STATE_CLEANING)
+	return false, j.store(ctx, v1.ErasureState_ERASURE_STATE_CLEANING)
 }
 
 // awaitEarlier waits until no earlier erasure has marks in the namespace. It may have erased a task, and not yet its children.
@@ -120,7 +120,7 @@ func (j *job) awaitEarlier(ctx context.Context) error {
 	for pause := pace.Doubling(reportEvery/4, lastQuestion); ; {
 		all, err := j.svc.table.List(ctx, j.name.Namespace)
 		at := slices.IndexFunc(all, func(e *v1.Erasure) bool {
-			marks := e.GetState() == v1.Erasure_STATE_RUNNING || e.GetState() == v1.Erasure_STATE_STOPPING
+			marks := e.GetState() == v1.ErasureState_ERASURE_STATE_RUNNING || e.GetState() == v1.ErasureState_ERASURE_STATE_STOPPING
 			return marks && !e.GetDryRun() && erasurerow.Place(e) > erasurerow.Place(j.progress)
 		})
 		if err != nil || at < 0 {
@@ -150,7 +150,7 @@ func (j *job) stop(ctx context.Context) error {
 		}
 		// The counts must be stored before the marks go.
 		j.progress.ErasedAt = convert.Timestamp(j.svc.Now())
-		return j.store(ctx, v1.Erasure_STATE_STOPPING)
+		return j.store(ctx, v1.ErasureState_ERASURE_STATE_STOPPING)
 	}
 	if j.progress.GetDryRun() {
 		j.progress.Objects = 0 // They were not listed.
@@ -158,7 +158,7 @@ func (j *job) stop(ctx context.Context) error {
 		return err
 	}
 	j.progress.Problem = ""
-	return j.end(ctx, v1.Erasure_STATE_STOPPED)
+	return j.end(ctx, v1.ErasureState_ERASURE_STATE_STOPPED)
 }
 
 func (j *job) deleteMarks(ctx context.Context) error {
@@ -177,7 +177,7 @@ func (j *job) clean(ctx context.Context) error {
 	for pause := pace.Doubling(reportEvery/4, lastQuestion); ; {
 		if j.progress.Pending = j.svc.Router.Expunge(ctx, j.number); len(j.progress.Pending) == 0 && ctx.Err() == nil {
 			j.progress.Problem = ""
-			return j.end(ctx, v1.Erasure_STATE_DONE)
+			return j.end(ctx, v1.ErasureState_ERASURE_STATE_DONE)
 		}
 		if err := j.wait(ctx, &pause, ""); err != nil {
 			return err
@@ -207,7 +207,7 @@ func (j *job) report(ctx context.Context, problem string) error {
 }
 
 // store writes the progress with a state, unless another one than this job's has been stored meanwhile.
-func (j *job) store(ctx context.Context, state v1.Erasure_State) error {
+func (j *job) store(ctx context.Context, state v1.ErasureState) error {
 	j.reportedAt = j.svc.Monotonic()
 	if j.ledger != nil {
 		j.ledger.count(j.progress)
@@ -219,7 +219,7 @@ func (j *job) store(ctx context.Context, state v1.Erasure_State) error {
 		}
 		s.Erasure = proto.CloneOf(j.progress)
 		s.Erasure.State = state
-		if state != v1.Erasure_STATE_RUNNING {
+		if state != v1.ErasureState_ERASURE_STATE_RUNNING {
 			s.Request = nil
 		}
 		return s, nil
@@ -227,7 +227,7 @@ func (j *job) store(ctx context.Context, state v1.Erasure_State) error {
 	return err
 }
 
-func (j *job) end(ctx context.Context, state v1.Erasure_State) error {
+func (j *job) end(ctx context.Context, state v1.ErasureState) error {
 	e := j.progress
 	e.EndedAt = convert.Timestamp(j.svc.Now())
 	e.Pending = nil

@@ -43,7 +43,7 @@ type ledger struct {
 }
 
 type gapKey struct {
-	reason v1.ErasureGap_Reason
+	reason v1.ErasureGapReason
 	queue  string
 }
 
@@ -62,7 +62,7 @@ func (l *ledger) choose(queue string, c *v1.ErasureScanPage_Candidate) *v1.StepE
 	case related || (c.GetMatches() && len(l.tasks)+len(l.objects) < l.limit):
 		return &v1.StepErasureRequest_Target{Id: c.GetId(), Seq: c.GetSeq(), Related: !c.GetMatches()}
 	case c.GetMatches():
-		l.gaps[gapKey{v1.ErasureGap_REASON_LIMIT, queue}]++
+		l.gaps[gapKey{v1.ErasureGapReason_ERASURE_GAP_REASON_LIMIT, queue}]++
 	case c.GetGap() != 0:
 		l.gaps[gapKey{c.GetGap(), queue}]++
 	}
@@ -116,7 +116,7 @@ func (l *ledger) count(e *v1.Erasure) {
 // listGaps returns the gaps by reason and by queue.
 func (l *ledger) listGaps() (all []*v1.ErasureGap) {
 	keys := slices.SortedFunc(maps.Keys(l.gaps), func(a, b gapKey) int { return cmp.Or(cmp.Compare(a.reason, b.reason), cmp.Compare(a.queue, b.queue)) })
-	listed := map[v1.ErasureGap_Reason]int{}
+	listed := map[v1.ErasureGapReason]int{}
 	for _, key := range keys {
 		switch listed[key.reason]++; {
 		case listed[key.reason] <= maxGapQueues:
@@ -126,5 +126,5 @@ func (l *ledger) listGaps() (all []*v1.ErasureGap) {
 		}
 		all[len(all)-1].Count += l.gaps[key]
 	}
-	return append(all, &v1.ErasureGap{Reason: v1.ErasureGap_REASON_OUTSIDE})
+	return append(all, &v1.ErasureGap{Reason: v1.ErasureGapReason_ERASURE_GAP_REASON_OUTSIDE})
 }

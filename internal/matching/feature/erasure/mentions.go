@@ -25,21 +25,21 @@ func (j *job) findMentions(ctx context.Context) error {
 	}
 	return j.eachQueue(ctx, func(row *v1.StoredQueue) error {
 		namespace, queue := row.GetNamespace(), row.GetName()
-		note := func(why v1.ErasureGap_Reason, m proto.Message) {
+		note := func(why v1.ErasureGapReason, m proto.Message) {
 			if texts.occurIn(m) {
 				j.ledger.gaps[gapKey{why, queue}]++
 			}
 		}
 		settings := proto.CloneOf(row)
 		settings.Namespace, settings.Name = "", ""
-		note(v1.ErasureGap_REASON_SETTINGS, settings)
+		note(v1.ErasureGapReason_ERASURE_GAP_REASON_SETTINGS, settings)
 		for token, more := "", true; more; more = token != "" {
 			page, err := j.svc.ListSchedules(ctx, &v1.ListSchedulesRequest{Namespace: namespace, Queue: queue, PageSize: background.PageRows, PageToken: token})
 			if err != nil {
 				return err
 			}
 			for _, s := range page.GetSchedules() {
-				note(v1.ErasureGap_REASON_SCHEDULE, s.GetSpec())
+				note(v1.ErasureGapReason_ERASURE_GAP_REASON_SCHEDULE, s.GetSpec())
 			}
 			token = page.GetNextPageToken()
 		}
@@ -49,7 +49,7 @@ func (j *job) findMentions(ctx context.Context) error {
 				return err
 			}
 			for _, op := range page.GetOperations() {
-				note(v1.ErasureGap_REASON_OPERATION, op.GetRequest().GetFilter())
+				note(v1.ErasureGapReason_ERASURE_GAP_REASON_OPERATION, op.GetRequest().GetFilter())
 			}
 			token = page.GetNextPageToken()
 		}

@@ -235,7 +235,7 @@ func (j *job) tidy(ctx context.Context) error {
 			case err != nil || held == 0:
 				return err
 			case j.svc.Monotonic() > end:
-				j.ledger.gaps[gapKey{v1.ErasureGap_REASON_STILL_RUNNING, id.Queue}] += held
+				j.ledger.gaps[gapKey{v1.ErasureGapReason_ERASURE_GAP_REASON_STILL_RUNNING, id.Queue}] += held
 				return nil
 			}
 			if err := j.wait(ctx, &pause, fmt.Sprintf("waiting for the workers of erased tasks in queue %q to stop", id.Queue)); err != nil {

@@ -84,7 +84,7 @@ func (r rig) erase(req *v1.EraseTasksRequest) *v1.Erasure {
 	dry.DryRun = true
 	preview := r.endOf(r.start(dry))
 	e := r.endOf(r.start(req))
-	require.Equal(r, v1.Erasure_STATE_DONE, e.GetState())
+	require.Equal(r, v1.ErasureState_ERASURE_STATE_DONE, e.GetState())
 	require.Equal(r, counts(preview), counts(e), "the dry run")
 	require.Equal(r, preview.GetDigest(), e.GetDigest())
 	return e
@@ -95,10 +95,10 @@ func counts(e *v1.Erasure) [4]int64 {
 	return [4]int64{e.GetErased(), e.GetCancelled(), e.GetRelated(), e.GetObjects()}
 }
 
-func gaps(e *v1.Erasure) map[v1.ErasureGap_Reason]int64 {
-	all := map[v1.ErasureGap_Reason]int64{}
+func gaps(e *v1.Erasure) map[v1.ErasureGapReason]int64 {
+	all := map[v1.ErasureGapReason]int64{}
 	for _, gap := range e.GetGaps() {
-		if gap.GetReason() != v1.ErasureGap_REASON_OUTSIDE {
+		if gap.GetReason() != v1.ErasureGapReason_ERASURE_GAP_REASON_OUTSIDE {
 			all[gap.GetReason()] += gap.GetCount()
 		}
 	}

@@ -141,7 +141,7 @@ func (s *scan) visit(e *rows.Erasable) error {
 	return err
 }
 
-func (s *scan) judge(e *rows.Erasable) (matches bool, gap v1.ErasureGap_Reason, err error) {
+func (s *scan) judge(e *rows.Erasable) (matches bool, gap v1.ErasureGapReason, err error) {
 	f := e.Found
 	if err := s.complete(&f); err != nil {
 		return false, 0, err
@@ -153,16 +153,16 @@ func (s *scan) judge(e *rows.Erasable) (matches bool, gap v1.ErasureGap_Reason, 
 		f.Kept = &rows.Kept{BodySize: int64(e.Size)} // Its failure handler is still to be added.
 	case !e.HasBody && filter.NeedsTask():
 		filter = search.Filter{States: filter.States, AddedFrom: filter.AddedFrom, AddedBefore: filter.AddedBefore}
-		gap = v1.ErasureGap_REASON_NOT_KEPT
+		gap = v1.ErasureGapReason_ERASURE_GAP_REASON_NOT_KEPT
 	}
 	verdict, err := filter.Judge(&f, s.clock)
 	switch {
 	case err != nil || verdict == search.Miss:
 		return false, 0, err
 	case verdict == search.Unreadable:
-		gap = v1.ErasureGap_REASON_UNREADABLE
+		gap = v1.ErasureGapReason_ERASURE_GAP_REASON_UNREADABLE
 	case gap == 0 && e.AddedAt > s.GetStartedAt() && !(s.GetArrivals() && isCopy(e)):
-		gap = v1.ErasureGap_REASON_ADDED_LATER
+		gap = v1.ErasureGapReason_ERASURE_GAP_REASON_ADDED_LATER
 	}
 	return gap == 0, gap, nil
 }

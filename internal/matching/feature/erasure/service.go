@@ -96,7 +96,7 @@ func (svc *Service) start(ctx context.Context, req *v1.EraseTasksRequest, by str
 				return nil, err
 			}
 		}
-		s = &v1.StoredErasure{Erasure: &v1.Erasure{Id: name.ID, Namespace: name.Namespace, State: v1.Erasure_STATE_RUNNING, DryRun: req.GetDryRun(),
+		s = &v1.StoredErasure{Erasure: &v1.Erasure{Id: name.ID, Namespace: name.Namespace, State: v1.ErasureState_ERASURE_STATE_RUNNING, DryRun: req.GetDryRun(),
 			Digest: digest, StartedBy: by, StartedAt: convert.Timestamp(svc.Now())}}
 		// A dry run that checks an erasure must not put its filter back on the disks.
 		if !req.GetDryRun() {
@@ -129,7 +129,7 @@ func (svc *Service) stop(ctx context.Context, name erasurerow.Name) (*v1.StoredE
 			return nil, apierr.ErasureNotFound(name.ID)
 		}
 		if s.GetErasure().GetEndedAt() == nil {
-			s.Erasure.State = v1.Erasure_STATE_STOPPING
+			s.Erasure.State = v1.ErasureState_ERASURE_STATE_STOPPING
 			s.Request = nil
 		}
 		return s, nil

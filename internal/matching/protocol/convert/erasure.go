@@ -25,23 +25,23 @@ func describeGap(gap *v1.ErasureGap) string {
 	}
 	some := func(noun string) string { return text.Plural(gap.GetCount(), noun) + " of " + where }
 	switch gap.GetReason() {
-	case v1.ErasureGap_REASON_UNREADABLE:
+	case v1.ErasureGapReason_ERASURE_GAP_REASON_UNREADABLE:
 		return "The payload is encrypted, offloaded or not yet restored in " + some("task") + ". Select by a fairness key, a header or an ID instead."
-	case v1.ErasureGap_REASON_NOT_KEPT:
+	case v1.ErasureGapReason_ERASURE_GAP_REASON_NOT_KEPT:
 		return "Only a result, an error or a log is left of " + some("ended task") + ", which the filter cannot judge. Wait for that to expire, or select by ID or age."
-	case v1.ErasureGap_REASON_ADDED_LATER:
+	case v1.ErasureGapReason_ERASURE_GAP_REASON_ADDED_LATER:
 		return "The filter also matches " + some("task") + ", added after the start. Stop the producers, and erase again."
-	case v1.ErasureGap_REASON_UNDER_WAY:
+	case v1.ErasureGapReason_ERASURE_GAP_REASON_UNDER_WAY:
 		return "Tasks or results from " + where + " wait for a queue that does not take them. Make room there, and erase again."
-	case v1.ErasureGap_REASON_STILL_RUNNING:
+	case v1.ErasureGapReason_ERASURE_GAP_REASON_STILL_RUNNING:
 		return "The key or unique value of " + some("erased task") + " stays until its worker has stopped. Erase again afterwards."
-	case v1.ErasureGap_REASON_SCHEDULE:
+	case v1.ErasureGapReason_ERASURE_GAP_REASON_SCHEDULE:
 		return "A text of the filter is in " + some("schedule") + ". Delete or change that, and erase again."
-	case v1.ErasureGap_REASON_SETTINGS:
+	case v1.ErasureGapReason_ERASURE_GAP_REASON_SETTINGS:
 		return "A text of the filter is in the settings of " + where + ". Change them, and erase again."
-	case v1.ErasureGap_REASON_OPERATION:
+	case v1.ErasureGapReason_ERASURE_GAP_REASON_OPERATION:
 		return "A text of the filter is in the record of " + some("operation") + ". A queue remembers its last 100."
-	case v1.ErasureGap_REASON_LIMIT:
+	case v1.ErasureGapReason_ERASURE_GAP_REASON_LIMIT:
 		return "An erasure selects at most a million tasks, and has left " + some("task") + ". Erase again."
 	}
 	return "The server cannot reach an application's outbox, offloaded objects, older backups, or what workers have logged."

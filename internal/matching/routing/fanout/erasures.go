@@ -62,7 +62,7 @@ func (q *Queues) GetErasure(ctx context.Context, req *v1.GetErasureRequest) (*v1
 	}
 	e := stored.GetErasure()
 	resp := &v1.GetErasureResponse{Erasure: convert.ShowErasure(e)}
-	if !req.GetIncludeObjects() || e.GetObjects() == 0 || (e.GetErasedAt() == nil && e.GetState() != v1.Erasure_STATE_DONE) {
+	if !req.GetIncludeObjects() || e.GetObjects() == 0 || (e.GetErasedAt() == nil && e.GetState() != v1.ErasureState_ERASURE_STATE_DONE) {
 		return resp, nil
 	}
 	page, _ := binary.Varint(at)

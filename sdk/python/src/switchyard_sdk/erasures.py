@@ -40,7 +40,7 @@ class ErasureGap(_wire.Message):
     """It tells people what to do."""
 
     def __post_init__(self) -> None:
-        self.reason = self.reason.removeprefix("REASON_").lower()
+        self.reason = self.reason.removeprefix("ERASURE_GAP_REASON_").lower()
 
 
 class PendingMember(_wire.Message):
@@ -82,7 +82,7 @@ class Erasure(_wire.Message):
     ended_at: datetime | None = None
 
     def __post_init__(self) -> None:
-        self.state = self.state.removeprefix("STATE_").lower()
+        self.state = self.state.removeprefix("ERASURE_STATE_").lower()
 
 
 class ErasureIncomplete(SwitchyardError):

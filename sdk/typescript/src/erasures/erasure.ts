@@ -76,14 +76,14 @@ export interface WireErasure extends Pick<Erasure, Same>, Record<Counts | "state
 export function erasureOf(raw: WireErasure): Erasure {
   return {
     id: raw.id,
-    state: raw.state.replace("STATE_", "").toLowerCase() as ErasureState,
+    state: raw.state.replace("ERASURE_STATE_", "").toLowerCase() as ErasureState,
     dryRun: raw.dryRun,
     erased: Number(raw.erased),
     cancelled: Number(raw.cancelled),
     related: Number(raw.related),
     objects: Number(raw.objects),
     gaps: raw.gaps.map(({ reason, queue, count, description }) => ({
-      reason: reason.replace("REASON_", "").toLowerCase(),
+      reason: reason.replace("ERASURE_GAP_REASON_", "").toLowerCase(),
       queue,
       count: Number(count),
       description,
