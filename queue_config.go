@@ -200,7 +200,7 @@ type Queue struct {
 	WritePartitions, ReadPartitions int
 	// Holds are those that have not ended; see HoldQueue.
 	Holds []Hold
-	// Warnings say which settings have no effect. Create and Update also log them. Their wording can change.
+	// Warnings say which settings have no effect, or none on earlier tasks. Create and Update also log them. Their wording can change.
 	Warnings []string
 }
 

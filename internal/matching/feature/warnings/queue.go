@@ -21,6 +21,11 @@ type Facts struct {
 	Scaled bool
 	// Changed has the paths of the settings that were changed last.
 	Changed []string
+	// Previous has their values before that change, which was SinceChange ago. It is nil for a new queue.
+	Previous    *v1.QueueConfig
+	SinceChange time.Duration
+	// Namespace and Queue are for the commands that warnings suggest.
+	Namespace, Queue string
 }
 
 // list collects warnings.
@@ -50,6 +55,7 @@ func OfQueue(c *v1.QueueConfig, facts Facts) []*v1.SettingWarning {
 	l.rates(c)
 	l.keys(c)
 	l.retention(c, facts)
+	l.shortened(c, facts)
 	l.scaling(c)
 	l.partitions(c, facts)
 	l.backlogCap(c, facts)
@@ -96,10 +102,7 @@ func (l *list) retention(c *v1.QueueConfig, facts Facts) {
 	if c.DropOldest && c.MaxLength == 0 {
 		l.add("drop_oldest", "has no effect without max_length")
 	}
-	keep := facts.KeepCompleted
-	if c.KeepCompleted != nil {
-		keep = c.KeepCompleted.AsDuration()
-	}
+	keep, _ := retentions(c, facts)
 	if c.KeepCompletedBytes > 0 && keep == 0 {
 		l.add("keep_completed_bytes", "has no effect while keep_completed is 0, except on tasks that set their own")
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/encoding/prototext"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -109,4 +110,21 @@ func TestOfTask_namesTheOptionsThatHaveNoEffect(t *testing.T) {
 func TestOfTask_allocatesNothingForAnOrdinaryTask(t *testing.T) {
 	task := &v1.TaskSpec{Retry: &v1.RetryPolicy{Multiplier: 3}, OnFailure: &v1.FailureHandler{Kind: "k"}}
 	assert.Zero(t, testing.AllocsPerRun(10, func() { OfTask(task, &usualRetry) }))
+}
+
+func TestOfQueue_aShorterRetentionSaysWhatStaysAndHowToEraseIt(t *testing.T) {
+	const day = 24 * time.Hour
+	keep := func(d time.Duration) *v1.QueueConfig { return &v1.QueueConfig{KeepCompleted: durationpb.New(d)} }
+	facts := Facts{Retry: usualRetry, KeepCompleted: 7 * day, Changed: []string{"keep_completed"}, Previous: keep(30 * day), Namespace: "shop", Queue: "mail"}
+	require.Equal(t, []string{"keep_completed is shorter only for tasks that end after the change. Tasks that had already ended stay for up to 30d. " +
+		"To erase them, run: switchyard task erase mail --state 'completed,cancelled,expired,moved,superseded' --older-than 1d --namespace shop"}, Texts(OfQueue(keep(day), facts)))
+	require.NotContains(t, OfQueue(keep(0), facts)[0].Text, "--older-than")
+	require.Contains(t, OfQueue(&v1.QueueConfig{}, facts)[0].Text, "--older-than 7d")
+	require.Empty(t, OfQueue(keep(31*day), facts))
+
+	facts.SinceChange = 30 * day
+	require.Empty(t, OfQueue(keep(day), facts))
+
+	facts = Facts{Retry: usualRetry, KeepCompleted: 7 * day, Changed: []string{"keep_result"}, Previous: &v1.QueueConfig{}}
+	require.Equal(t, "keep_result", pathsOf(OfQueue(&v1.QueueConfig{KeepResult: durationpb.New(time.Minute)}, facts)))
 }

@@ -1,6 +1,8 @@
 package fanout
 
 import (
+	"time"
+
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -44,12 +46,17 @@ func (q *Queues) withScalersPartitions(c *v1.QueueConfig, row *v1.StoredQueue) *
 	return c
 }
 
-// warnings says which settings would have no effect in the queue of a row, which may be nil. changed has the paths of the latest ones.
-func (q *Queues) warnings(c *v1.QueueConfig, row *v1.StoredQueue, changed []string) []*v1.SettingWarning {
+// warnings says which settings would have no effect in the queue of a row, which may be nil. change is the latest one, or a planned one without a time.
+func (q *Queues) warnings(c *v1.QueueConfig, row *v1.StoredQueue, change *v1.SettingsChange) []*v1.SettingWarning {
+	var since time.Duration
+	if at := change.GetChangedAt(); at != nil {
+		since = time.Duration(q.now() - at.AsTime().UnixNano())
+	}
 	return warnings.OfQueue(c, warnings.Facts{Retry: partition.DefaultSettings().Retry, KeepCompleted: q.keep, Partitions: int32(q.partitions),
-		Scaled: queuerow.Managed(row), Changed: changed})
+		Scaled: queuerow.Managed(row), Changed: change.GetPaths(), Previous: change.GetPrevious(), SinceChange: since,
+		Namespace: row.GetNamespace(), Queue: row.GetName()})
 }
 
 func (q *Queues) warningTexts(row *v1.StoredQueue) []string {
-	return warnings.Texts(q.warnings(row.GetConfig(), row, row.GetLastChange().GetPaths()))
+	return warnings.Texts(q.warnings(row.GetConfig(), row, row.GetLastChange()))
 }

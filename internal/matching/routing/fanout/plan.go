@@ -94,7 +94,11 @@ func (q *Queues) planQueue(ctx context.Context, namespace string, d *v1.Declared
 	config = q.withScalersPartitions(config, row)
 	plan := &v1.QueuePlan{Name: d.GetName(), Paused: row.GetPaused()}
 	plan.Paths = differences(normalConfig(row.GetConfig()), normalConfig(config), "")
-	plan.Warnings = q.warnings(config, row, plan.Paths)
+	change := &v1.SettingsChange{Paths: plan.Paths}
+	if row != nil {
+		change.Previous = cmp.Or(row.GetConfig(), &v1.QueueConfig{})
+	}
+	plan.Warnings = q.warnings(config, row, change)
 	switch {
 	case row == nil:
 		plan.Change = v1.PlannedChange_PLANNED_CHANGE_CREATE
