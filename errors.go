@@ -37,6 +37,8 @@ var (
 	ErrTaskNotKept          = taskerr.Sentinel(reason.TaskNotKept, "the task is not a completed one that is kept")
 	ErrCheckpointTooLarge   = taskerr.Sentinel(reason.CheckpointTooLarge, "the checkpoint is too large")
 	ErrTooManyMessages      = taskerr.Sentinel(reason.TooManyMessages, "the task has too many unread messages")
+	ErrTooManyStreams       = taskerr.Sentinel(reason.TooManyStreams, "the task has too many streams")
+	ErrStreamNotKept        = taskerr.Sentinel(reason.StreamNotKept, "the streams of the task are no longer kept")
 	ErrTaskFinishing        = taskerr.Sentinel(reason.TaskFinishing, "the task reads no more messages")
 	ErrSignalExists         = taskerr.Sentinel(reason.SignalExists, "the task has that signal with another value")
 

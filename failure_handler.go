@@ -78,6 +78,12 @@ func (j *Job) Failed() (FailedTask, error) {
 	if f.ErrorDetails != "" {
 		failed.Failure.Details = Value{Data: []byte(f.ErrorDetails), Format: FormatJSON}
 	}
+	if j.worker != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), j.worker.client.opts.timeout)
+		defer cancel()
+		// The handler must run even if the failed task has died of a missing key.
+		_ = j.worker.client.decodeFailure(ctx, &failed.Failure)
+	}
 	return failed, nil
 }
 

@@ -41,13 +41,13 @@ func Logging(logger *slog.Logger) Middleware {
 			case errors.Is(cause, ErrTaskCancelled):
 				logger.LogAttrs(ctx, slog.LevelInfo, "task cancelled", attrs...)
 			case errors.Is(cause, ErrAttemptTimedOut):
-				logger.LogAttrs(ctx, slog.LevelWarn, "task failed", append(attrs, slog.Any("error", taskerr.TimedOut(job.Timeout, err)))...)
+				logger.LogAttrs(ctx, slog.LevelWarn, "task failed", append(attrs, slog.Any("error", job.printable(taskerr.TimedOut(job.Timeout, err))))...)
 			case err == nil:
 				logger.LogAttrs(ctx, slog.LevelInfo, "task completed", attrs...)
 			case errors.Is(err, ErrRelease):
-				logger.LogAttrs(ctx, slog.LevelInfo, "task released", append(attrs, slog.Any("reason", err))...)
+				logger.LogAttrs(ctx, slog.LevelInfo, "task released", append(attrs, slog.Any("reason", job.printable(err)))...)
 			default:
-				logger.LogAttrs(ctx, slog.LevelWarn, "task failed", append(attrs, slog.Any("error", err))...)
+				logger.LogAttrs(ctx, slog.LevelWarn, "task failed", append(attrs, slog.Any("error", job.printable(err)))...)
 			}
 			return err
 		})

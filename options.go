@@ -3,6 +3,7 @@ package switchyard
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -85,12 +86,14 @@ type dialOptions struct {
 	failOnOutage  bool
 	addMiddleware []AddMiddleware
 	codecs        valuecodec.Chain
+	encodesTexts  bool
 }
 
 func (o *dialOptions) forCalls() rpc.Options {
 	return rpc.Options{
 		Namespace: o.namespace, Logger: o.logger, Timeout: o.timeout, MaxMessage: o.maxMessage, Backoff: o.backoff, Budget: o.budget,
 		Pacer: o.pacer, Observe: o.observe, Codecs: o.codecs, FailOnOutage: o.failOnOutage, NoHints: o.noHints, Intercepted: len(o.grpc) > 0,
+		EncodesTexts: o.encodesTexts,
 	}
 }
 
@@ -128,6 +131,9 @@ func (o *dialOptions) check() error {
 	}
 	if err := o.codecs.Check(); err != nil {
 		return fmt.Errorf("switchyard: %w", err)
+	}
+	if o.encodesTexts && !o.codecs.EncodesInline() {
+		return errors.New("switchyard: WithEncodedLogsAndErrors needs WithValueCodecs with a codec that encrypts")
 	}
 	return o.backoff.Check()
 }

@@ -21,11 +21,15 @@ func (j *Job) Log(level slog.Level, text string) {
 }
 
 // Logger returns a logger that writes to the task's log, as LogHandler does, and
-// to that of the worker. Its calls need no context.
+// to that of the worker. Its calls need no context. With
+// WithEncodedLogsAndErrors, it writes only to the task's log.
 func (j *Job) Logger() *slog.Logger {
 	next := slog.Default()
 	if j.worker != nil {
 		next = j.worker.opts.Logger
+	}
+	if j.EncodesLogsAndErrors() {
+		next = slog.New(slog.DiscardHandler)
 	}
 	handler := next.With("queue", j.Queue, "kind", j.Kind, "id", j.ID).Handler()
 	if wrapped, ok := handler.(logHandler); ok {

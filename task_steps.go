@@ -122,6 +122,9 @@ type LogLine struct {
 	// Run rises with each start of the handler, and StepAttempt with each of a step's own
 	// attempts. If either changes between two lines of a step, its function has started again.
 	Run, StepAttempt int
+	// ValueErr says why an encoded line cannot be decoded. Text is then a label, such as
+	// `(encrypted with key "k1")`.
+	ValueErr error
 }
 
 // logWait is how long one request of FollowLog waits.
@@ -148,6 +151,7 @@ func (c *Client) readLog(ctx context.Context, task TaskRef, cursor int64, wait t
 				return
 			}
 			for _, line := range linesOf(page) {
+				line.Text, line.ValueErr = c.opts.codecs.DecodeLine(ctx, line.Text)
 				if !yield(line, nil) {
 					return
 				}

@@ -3,15 +3,18 @@ package switchyard
 import (
 	"cmp"
 	"context"
+	"errors"
+	"strings"
 
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 	"github.com/switchyard-dev/switchyard/internal/client/valuecodec"
 )
 
 // A ValueCodec changes values on their way to the server and back: payloads,
-// results, checkpoints, and the values of steps, signals and messages. Package
-// values has codecs that encrypt and offload. A codec must be safe for concurrent
+// results, checkpoints, and the values of steps, signals, messages and streams.
+// Package values has codecs that encrypt and offload. A codec must be safe for concurrent
 // use, and must not change its input.
 //
 // A codec can have two more methods. If Required() bool returns true, values
@@ -63,6 +66,28 @@ func WithValueCodecs(codecs ...ValueCodec) DialOption {
 			o.codecs = append(o.codecs, codec)
 		}
 	}
+}
+
+// WithEncodedLogsAndErrors makes the client's workers pass the lines of task logs,
+// and the messages, stacks and details of errors, through the value codecs. Only
+// the type of an error stays readable, also in the worker's log and in traces.
+// Readers need only the codecs.
+func WithEncodedLogsAndErrors() DialOption {
+	return func(o *dialOptions) { o.encodesTexts = true }
+}
+
+// EncodesLogsAndErrors reports whether the job's client has WithEncodedLogsAndErrors.
+// Middleware should then print only the type of an error.
+func (j *Job) EncodesLogsAndErrors() bool {
+	return j.worker != nil && j.worker.client.opts.encodesTexts
+}
+
+// printable returns an error of the job's handler as a log may have it.
+func (j *Job) printable(err error) error {
+	if !j.EncodesLogsAndErrors() {
+		return err
+	}
+	return &Failure{Type: FailureOf(err).Type, Message: envelope.Placeholder}
 }
 
 // DecodeValue passes a stored value through the client's codecs. Only what comes
@@ -149,13 +174,42 @@ func (c *Client) decodeInfo(ctx context.Context, t *TaskInfo) *TaskInfo {
 	}
 	t.Result = decode(api.RoleResult, t.Result)
 	t.Checkpoint = decode(api.RoleCheckpoint, t.Checkpoint)
+	copies := []*string{&t.LastError, &t.ErrorHeadline}
+	if t.Death != nil {
+		copies = append(copies, &t.Death.Error)
+	}
+	err := c.decodeFailure(ctx, t.Failure, copies...)
+	// The error of an earlier attempt must not spoil a result.
+	if t.State != TaskCompleted {
+		t.ValueErr = cmp.Or(t.ValueErr, err)
+	}
+	t.ErrorHeadline, _, _ = strings.Cut(t.ErrorHeadline, "\n")
 	return t
+}
+
+// decodeFailure decodes an error in place, if there is one and it is encoded. copies are texts that quote its message.
+func (c *Client) decodeFailure(ctx context.Context, f *Failure, copies ...*string) error {
+	if f == nil {
+		return nil
+	}
+	parts := &v1.TaskError{Type: f.Type, Message: f.Message, Stack: f.Stack, Details: f.Details.proto()}
+	if err := c.opts.codecs.DecodeError(ctx, parts, copies...); err != nil {
+		return valuecodec.Failure("decode", "the error", err)
+	}
+	*f = *failureOf(parts)
+	return nil
 }
 
 // decodeOutcome makes a result that cannot be decoded the error of an await.
 func (c *Client) decodeOutcome(ctx context.Context, o Outcome) Outcome {
 	if o.Task != nil {
 		o.Err = cmp.Or(o.Err, c.decodeInfo(ctx, o.Task).ValueErr)
+	}
+	if failed, ok := errors.AsType[*TaskFailed](o.Err); ok && failed.Task != nil && failed.Task.Failure != nil {
+		f := failed.Task.Failure
+		failed.Message = f.Message
+		failed.Stack = f.Stack
+		failed.Details = f.Details
 	}
 	return o
 }

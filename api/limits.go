@@ -96,6 +96,9 @@ const (
 	MaxErrorDetailsBytes = 4 << 10
 )
 
+// MaxEncodedErrorBytes limits the details of an error if they are an envelope, which has its message and its stack too.
+const MaxEncodedErrorBytes = 16 << 10
+
 // MaxWhatIfWorkers is the largest number of workers that a forecast can assume.
 const MaxWhatIfWorkers = 1_000_000
 

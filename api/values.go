@@ -11,6 +11,10 @@ const (
 	RoleStep       ValueRole = "step"
 	RoleSignal     ValueRole = "signal"
 	RoleMessage    ValueRole = "message"
+	RoleStream     ValueRole = "stream"
+	// Codecs get these two only from clients that encode logs and errors.
+	RoleLog   ValueRole = "log"
+	RoleError ValueRole = "error"
 )
 
 // ValueInfo tells a value codec which task a value belongs to. A signal or a

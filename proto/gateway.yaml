@@ -34,6 +34,8 @@ http:
     - {selector: switchyard.v1.StepService.RedriveFromStep, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}:redriveFromStep", body: "*"}
     - {selector: switchyard.v1.StepService.AppendLogs, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:log", body: "*"}
     - {selector: switchyard.v1.StepService.ReadLog, get: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}/log"}
+    - {selector: switchyard.v1.StepService.WriteStreams, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:stream", body: "*"}
+    - {selector: switchyard.v1.StepService.ReadStream, get: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}/stream"}
     - {selector: switchyard.v1.CallService.Call, post: "/v1/namespaces/{namespace}/queues/{queue}:call", body: "*"}
     - {selector: switchyard.v1.CallService.PollCalls, post: "/v1/namespaces/{namespace}/queues/{queue}/calls:poll", body: "*"}
     - {selector: switchyard.v1.CallService.AnswerCalls, post: "/v1/namespaces/{namespace}/queues/{queue}/calls:answer", body: "*"}

@@ -134,7 +134,11 @@ func Worker(o Options) switchyard.Middleware {
 			}
 			ctx, span := tracer.Start(ctx, "process "+job.Queue, opts...)
 			// Recovering would take the panic's stack from the worker. End records its value when it is deferred itself.
-			defer span.End()
+			if job.EncodesLogsAndErrors() {
+				defer func() { span.End() }()
+			} else {
+				defer span.End()
+			}
 			returned := false
 			defer func() {
 				if !returned {
@@ -157,7 +161,12 @@ func Worker(o Options) switchyard.Middleware {
 				span.SetAttributes(outcome.String("released"))
 			default:
 				span.SetAttributes(outcome.String("failed"))
-				fail(span, err)
+				if job.EncodesLogsAndErrors() {
+					span.SetStatus(codes.Error, "the handler has failed")
+					setErrorType(span, err)
+				} else {
+					fail(span, err)
+				}
 			}
 			return err
 		})
@@ -167,10 +176,15 @@ func Worker(o Options) switchyard.Middleware {
 // outcome is what a handler has asked for. The server may still refuse it, if the lease is lost.
 const outcome = attribute.Key("switchyard.task.outcome")
 
-// fail marks a span as failed. The type of an error has to have few values: it is that of a Failure, the reason if the
-// server gave one, and otherwise the Go type of the first cause.
+// fail marks a span as failed.
 func fail(span trace.Span, err error) {
 	span.SetStatus(codes.Error, spanattr.Text(err.Error()))
+	setErrorType(span, err)
+}
+
+// setErrorType sets an attribute that has to have few values: the type is that of a Failure, the reason if the
+// server gave one, and otherwise the Go type of the first cause.
+func setErrorType(span trace.Span, err error) {
 	if named, ok := errors.AsType[*switchyard.Failure](err); ok && named.Type != "" {
 		span.SetAttributes(semconv.ErrorTypeKey.String(spanattr.Text(named.Type)))
 		return

@@ -78,6 +78,10 @@ const (
 	SignalExists = "SIGNAL_EXISTS"
 	// TooManyMessages: the task has as many unread messages as it can have.
 	TooManyMessages = "TOO_MANY_MESSAGES"
+	// TooManyStreams: the task has as many streams as it can have.
+	TooManyStreams = "TOO_MANY_STREAMS"
+	// StreamNotKept: the task has ended, and its streams have been removed.
+	StreamNotKept = "STREAM_NOT_KEPT"
 	// TaskFinishing: the handler has read its last message, and is about to return.
 	TaskFinishing = "TASK_FINISHING"
 	// TaskNotDead: only a dead or retrying task can be redriven from a step.
@@ -297,6 +301,8 @@ var table = []struct {
 	{StepNotFound, codes.NotFound},
 	{SignalExists, codes.AlreadyExists},
 	{TooManyMessages, codes.FailedPrecondition},
+	{TooManyStreams, codes.FailedPrecondition},
+	{StreamNotKept, codes.NotFound},
 	{TaskFinishing, codes.FailedPrecondition},
 	{TaskNotDead, codes.FailedPrecondition},
 	{TaskNotKept, codes.FailedPrecondition},

@@ -152,6 +152,7 @@ func (r *request) readLog(t *v1.Task) (*shownLog, error) {
 type taskRun struct {
 	Table                    *entryTable
 	Log                      *shownLog
+	Streams                  []shownStream
 	TableProblem, LogProblem string
 	timeline                 *runview.Timeline
 }
@@ -168,6 +169,7 @@ func (r *request) readRun(t *v1.Task) (run taskRun) {
 			run.LogProblem = reason.From(err).Message()
 		}
 	}
+	run.Streams = r.readStreams(t)
 	return run
 }
 

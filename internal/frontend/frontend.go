@@ -171,6 +171,8 @@ var (
 	mRecordSteps    = method.Named(v1.StepService_RecordSteps_FullMethodName)
 	mAppendLogs     = method.Named(v1.StepService_AppendLogs_FullMethodName)
 	mReadLog        = method.Named(v1.StepService_ReadLog_FullMethodName)
+	mWriteStreams   = method.Named(v1.StepService_WriteStreams_FullMethodName)
+	mReadStream     = method.Named(v1.StepService_ReadStream_FullMethodName)
 	mPollCalls      = method.Named(v1.CallService_PollCalls_FullMethodName)
 	mAnswerCalls    = method.Named(v1.CallService_AnswerCalls_FullMethodName)
 	mCall           = method.Named(v1.CallService_Call_FullMethodName)

@@ -39,7 +39,7 @@ func (c *call) checkRecord(req *v1.RecordStepsRequest, r *stepRecord) error {
 	r.Elapsed = l.nearestDelay(r.Elapsed)
 	if r.Type == v1.StepType_STEP_TYPE_RUN || r.Type == v1.StepType_STEP_TYPE_FINISH {
 		if r.Error != nil {
-			fitParts(r.Error)
+			fitParts(r.Error, l.level)
 		}
 		return nil
 	}

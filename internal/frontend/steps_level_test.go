@@ -20,6 +20,7 @@ func TestSteps_writeNothingUntilTheUpgradeIsFinished(t *testing.T) {
 	}
 	refused(f.RecordSteps(ctx, &v1.RecordStepsRequest{Queue: "q", Records: []*v1.RecordStepsRequest_Record{{}}}))
 	refused(f.AppendLogs(ctx, &v1.AppendLogsRequest{Queue: "q", Batches: []*v1.AppendLogsRequest_Batch{{}}}))
+	refused(f.WriteStreams(ctx, &v1.WriteStreamsRequest{Queue: "q", Batches: []*v1.WriteStreamsRequest_StreamBatch{{}}}))
 	refused(f.SignalTask(ctx, &v1.SignalTaskRequest{Queue: "q", Id: id, Name: "paid"}))
 	refused(f.RedriveFromStep(ctx, &v1.RedriveFromStepRequest{Queue: "q", Id: id, Step: "charge"}))
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 )
 
@@ -52,6 +53,9 @@ func fitLog(b *v1.AppendLogsRequest_Batch) (size int) {
 	first := len(b.Lines)
 	for ; first > 0; first-- {
 		l := cmp.Or(b.Lines[first-1], &v1.LogLine{})
+		if len(l.Text) > api.MaxLogLineBytes && envelope.Is([]byte(l.Text)) {
+			l.Text = "(an encoded line was too long to be kept)" // Nobody could decode a part of it.
+		}
 		l.Text, l.Level, l.Step = api.CutError(l.Text, api.MaxLogLineBytes), api.CutError(l.Level, maxLogLevel), api.CutError(l.Step, api.MaxStepNameBytes)
 		if size+api.LogLineOverhead+len(l.Text) > api.MaxLogBatchBytes {
 			break

@@ -95,7 +95,7 @@ func (h *apiHandler) plainKind(r *http.Request) plainhttp.Kind {
 	switch action {
 	case "tasks:poll":
 		return plainhttp.Waiting
-	case "tasks:add", "tasks:complete", "tasks:extend", "tasks:fail", "tasks:release", "tasks:record", "tasks:log":
+	case "tasks:add", "tasks:complete", "tasks:extend", "tasks:fail", "tasks:release", "tasks:record", "tasks:log", "tasks:stream":
 		return plainhttp.Brief
 	}
 	return plainhttp.Other

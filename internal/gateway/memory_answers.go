@@ -40,7 +40,7 @@ func answerBytes(resp any) (n int) {
 				n += len(name) + len(value)
 			}
 		}
-	case *v1.PollCallsResponse, *v1.CallResponse, *v1.AwaitTasksResponse, *v1.AddAndAwaitResponse, *v1.RecordStepsResponse, *v1.ReadLogResponse:
+	case *v1.PollCallsResponse, *v1.CallResponse, *v1.AwaitTasksResponse, *v1.AddAndAwaitResponse, *v1.RecordStepsResponse, *v1.ReadLogResponse, *v1.ReadStreamResponse:
 		n = proto.Size(r.(proto.Message))
 	}
 	return n
@@ -57,7 +57,7 @@ type answer struct {
 func admitAnswer(f *frontend.Frontend, account *budget.Account, req, resp any, n int) (*answer, error) {
 	a := &answer{message: resp.(proto.Message), undo: f.UndoPoll(req, resp)}
 	switch resp.(type) {
-	case *v1.AwaitTasksResponse, *v1.RecordStepsResponse, *v1.ReadLogResponse:
+	case *v1.AwaitTasksResponse, *v1.RecordStepsResponse, *v1.ReadLogResponse, *v1.ReadStreamResponse:
 		a.undo = func() {} // It has taken nothing, and can be repeated.
 	}
 	if a.undo == nil {
@@ -115,6 +115,11 @@ func (f httpFrontend) RecordSteps(ctx context.Context, req *v1.RecordStepsReques
 
 func (f httpFrontend) ReadLog(ctx context.Context, req *v1.ReadLogRequest) (*v1.ReadLogResponse, error) {
 	resp, err := f.Frontend.ReadLog(ctx, req)
+	return resp, f.admit(ctx, req, resp, err)
+}
+
+func (f httpFrontend) ReadStream(ctx context.Context, req *v1.ReadStreamRequest) (*v1.ReadStreamResponse, error) {
+	resp, err := f.Frontend.ReadStream(ctx, req)
 	return resp, f.admit(ctx, req, resp, err)
 }
 

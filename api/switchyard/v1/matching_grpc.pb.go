@@ -41,6 +41,8 @@ const (
 	MatchingService_PartitionRedriveFromStep_FullMethodName = "/switchyard.v1.MatchingService/PartitionRedriveFromStep"
 	MatchingService_PartitionAppendLogs_FullMethodName      = "/switchyard.v1.MatchingService/PartitionAppendLogs"
 	MatchingService_PartitionReadLog_FullMethodName         = "/switchyard.v1.MatchingService/PartitionReadLog"
+	MatchingService_PartitionWriteStreams_FullMethodName    = "/switchyard.v1.MatchingService/PartitionWriteStreams"
+	MatchingService_PartitionReadStream_FullMethodName      = "/switchyard.v1.MatchingService/PartitionReadStream"
 	MatchingService_LinkTasks_FullMethodName                = "/switchyard.v1.MatchingService/LinkTasks"
 	MatchingService_OfferTasks_FullMethodName               = "/switchyard.v1.MatchingService/OfferTasks"
 	MatchingService_TakeAllowance_FullMethodName            = "/switchyard.v1.MatchingService/TakeAllowance"
@@ -119,6 +121,8 @@ type MatchingServiceClient interface {
 	PartitionRedriveFromStep(ctx context.Context, in *PartitionRedriveFromStepRequest, opts ...grpc.CallOption) (*PartitionRedriveFromStepResponse, error)
 	PartitionAppendLogs(ctx context.Context, in *PartitionAppendLogsRequest, opts ...grpc.CallOption) (*PartitionAppendLogsResponse, error)
 	PartitionReadLog(ctx context.Context, in *PartitionReadLogRequest, opts ...grpc.CallOption) (*PartitionReadLogResponse, error)
+	PartitionWriteStreams(ctx context.Context, in *PartitionWriteStreamsRequest, opts ...grpc.CallOption) (*PartitionWriteStreamsResponse, error)
+	PartitionReadStream(ctx context.Context, in *PartitionReadStreamRequest, opts ...grpc.CallOption) (*PartitionReadStreamResponse, error)
 	// LinkTasks applies notes about dependencies and batches to the tasks of a partition.
 	LinkTasks(ctx context.Context, in *LinkTasksRequest, opts ...grpc.CallOption) (*LinkTasksResponse, error)
 	// OfferTasks comes from a child that has tasks and no poller. It is held until
@@ -423,6 +427,26 @@ func (c *matchingServiceClient) PartitionReadLog(ctx context.Context, in *Partit
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PartitionReadLogResponse)
 	err := c.cc.Invoke(ctx, MatchingService_PartitionReadLog_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) PartitionWriteStreams(ctx context.Context, in *PartitionWriteStreamsRequest, opts ...grpc.CallOption) (*PartitionWriteStreamsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PartitionWriteStreamsResponse)
+	err := c.cc.Invoke(ctx, MatchingService_PartitionWriteStreams_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) PartitionReadStream(ctx context.Context, in *PartitionReadStreamRequest, opts ...grpc.CallOption) (*PartitionReadStreamResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PartitionReadStreamResponse)
+	err := c.cc.Invoke(ctx, MatchingService_PartitionReadStream_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -856,6 +880,8 @@ type MatchingServiceServer interface {
 	PartitionRedriveFromStep(context.Context, *PartitionRedriveFromStepRequest) (*PartitionRedriveFromStepResponse, error)
 	PartitionAppendLogs(context.Context, *PartitionAppendLogsRequest) (*PartitionAppendLogsResponse, error)
 	PartitionReadLog(context.Context, *PartitionReadLogRequest) (*PartitionReadLogResponse, error)
+	PartitionWriteStreams(context.Context, *PartitionWriteStreamsRequest) (*PartitionWriteStreamsResponse, error)
+	PartitionReadStream(context.Context, *PartitionReadStreamRequest) (*PartitionReadStreamResponse, error)
 	// LinkTasks applies notes about dependencies and batches to the tasks of a partition.
 	LinkTasks(context.Context, *LinkTasksRequest) (*LinkTasksResponse, error)
 	// OfferTasks comes from a child that has tasks and no poller. It is held until
@@ -1011,6 +1037,12 @@ func (UnimplementedMatchingServiceServer) PartitionAppendLogs(context.Context, *
 }
 func (UnimplementedMatchingServiceServer) PartitionReadLog(context.Context, *PartitionReadLogRequest) (*PartitionReadLogResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PartitionReadLog not implemented")
+}
+func (UnimplementedMatchingServiceServer) PartitionWriteStreams(context.Context, *PartitionWriteStreamsRequest) (*PartitionWriteStreamsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PartitionWriteStreams not implemented")
+}
+func (UnimplementedMatchingServiceServer) PartitionReadStream(context.Context, *PartitionReadStreamRequest) (*PartitionReadStreamResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PartitionReadStream not implemented")
 }
 func (UnimplementedMatchingServiceServer) LinkTasks(context.Context, *LinkTasksRequest) (*LinkTasksResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method LinkTasks not implemented")
@@ -1542,6 +1574,42 @@ func _MatchingService_PartitionReadLog_Handler(srv interface{}, ctx context.Cont
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(MatchingServiceServer).PartitionReadLog(ctx, req.(*PartitionReadLogRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_PartitionWriteStreams_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PartitionWriteStreamsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).PartitionWriteStreams(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_PartitionWriteStreams_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).PartitionWriteStreams(ctx, req.(*PartitionWriteStreamsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_PartitionReadStream_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PartitionReadStreamRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).PartitionReadStream(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_PartitionReadStream_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).PartitionReadStream(ctx, req.(*PartitionReadStreamRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -2342,6 +2410,14 @@ var MatchingService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "PartitionReadLog",
 			Handler:    _MatchingService_PartitionReadLog_Handler,
+		},
+		{
+			MethodName: "PartitionWriteStreams",
+			Handler:    _MatchingService_PartitionWriteStreams_Handler,
+		},
+		{
+			MethodName: "PartitionReadStream",
+			Handler:    _MatchingService_PartitionReadStream_Handler,
 		},
 		{
 			MethodName: "LinkTasks",

@@ -803,7 +803,7 @@ type Queue struct {
 	PausedBy string                 `protobuf:"bytes,11,opt,name=paused_by,json=pausedBy,proto3" json:"paused_by,omitempty"`
 	// Output only. The holds that have not ended; see HoldQueue.
 	Holds []*QueueHold `protobuf:"bytes,12,rep,name=holds,proto3" json:"holds,omitempty"`
-	// Output only. Which settings have no effect. They are meant for people, and their wording can change.
+	// Output only. Which settings have no effect, or none on earlier tasks. They are meant for people, and their wording can change.
 	Warnings      []string `protobuf:"bytes,13,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -999,7 +999,7 @@ func (x *RedriveFromStepResponse) GetWarnings() []string {
 // LogLine is a line of a task's log.
 type LogLine struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A text of more than 8 KiB loses its middle. It can contain line breaks.
+	// A text of more than 8 KiB loses its middle. It can contain line breaks. An encoded line is an envelope, and is never cut.
 	Text string `protobuf:"bytes,1,opt,name=text,proto3" json:"text,omitempty"`
 	// Such as "debug", "info", "warn" and "error"; at most 16 bytes.
 	Level string `protobuf:"bytes,2,opt,name=level,proto3" json:"level,omitempty"`
@@ -1386,6 +1386,394 @@ func (x *ReadLogResponse) GetState() TaskState {
 	return TaskState_TASK_STATE_UNSPECIFIED
 }
 
+type WriteStreamsRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	// A request takes one batch for each task. Further ones fail with OVERLOADED.
+	Batches       []*WriteStreamsRequest_StreamBatch `protobuf:"bytes,3,rep,name=batches,proto3" json:"batches,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WriteStreamsRequest) Reset() {
+	*x = WriteStreamsRequest{}
+	mi := &file_switchyard_v1_step_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WriteStreamsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WriteStreamsRequest) ProtoMessage() {}
+
+func (x *WriteStreamsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_step_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WriteStreamsRequest.ProtoReflect.Descriptor instead.
+func (*WriteStreamsRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_step_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *WriteStreamsRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *WriteStreamsRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *WriteStreamsRequest) GetBatches() []*WriteStreamsRequest_StreamBatch {
+	if x != nil {
+		return x.Batches
+	}
+	return nil
+}
+
+type WriteStreamsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Results       []*ItemResult          `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WriteStreamsResponse) Reset() {
+	*x = WriteStreamsResponse{}
+	mi := &file_switchyard_v1_step_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WriteStreamsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WriteStreamsResponse) ProtoMessage() {}
+
+func (x *WriteStreamsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_step_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WriteStreamsResponse.ProtoReflect.Descriptor instead.
+func (*WriteStreamsResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_step_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *WriteStreamsResponse) GetResults() []*ItemResult {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
+// StreamEntry is one write to a stream.
+type StreamEntry struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The entries of each stream are numbered from 1.
+	Number int64  `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Value  *Value `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
+	// When the server received it.
+	Time    *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=time,proto3" json:"time,omitempty"`
+	Attempt int32                  `protobuf:"varint,4,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	// The step that wrote it, if any.
+	Step string `protobuf:"bytes,5,opt,name=step,proto3" json:"step,omitempty"`
+	// That step, or else the handler, has started again. Its earlier entries are void.
+	Restarted bool `protobuf:"varint,6,opt,name=restarted,proto3" json:"restarted,omitempty"`
+	// How many entries are missing just before this one.
+	Dropped       int64 `protobuf:"varint,7,opt,name=dropped,proto3" json:"dropped,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StreamEntry) Reset() {
+	*x = StreamEntry{}
+	mi := &file_switchyard_v1_step_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StreamEntry) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StreamEntry) ProtoMessage() {}
+
+func (x *StreamEntry) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_step_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StreamEntry.ProtoReflect.Descriptor instead.
+func (*StreamEntry) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_step_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *StreamEntry) GetNumber() int64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *StreamEntry) GetValue() *Value {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+func (x *StreamEntry) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
+func (x *StreamEntry) GetAttempt() int32 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
+func (x *StreamEntry) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *StreamEntry) GetRestarted() bool {
+	if x != nil {
+		return x.Restarted
+	}
+	return false
+}
+
+func (x *StreamEntry) GetDropped() int64 {
+	if x != nil {
+		return x.Dropped
+	}
+	return 0
+}
+
+type ReadStreamRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Id        string                 `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
+	// As in ReadLogRequest.
+	Key    string `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
+	Stream string `protobuf:"bytes,5,opt,name=stream,proto3" json:"stream,omitempty"`
+	// The number of the last entry that the caller has. 0 reads from the start, and -n the last n entries. A number
+	// that the stream has not reached is refused.
+	Cursor int64 `protobuf:"varint,6,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	// How long to wait for an entry or for the end of the task, at most 60 s. Empty does not wait.
+	Wait          *durationpb.Duration `protobuf:"bytes,7,opt,name=wait,proto3" json:"wait,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadStreamRequest) Reset() {
+	*x = ReadStreamRequest{}
+	mi := &file_switchyard_v1_step_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadStreamRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadStreamRequest) ProtoMessage() {}
+
+func (x *ReadStreamRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_step_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadStreamRequest.ProtoReflect.Descriptor instead.
+func (*ReadStreamRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_step_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *ReadStreamRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *ReadStreamRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *ReadStreamRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *ReadStreamRequest) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *ReadStreamRequest) GetStream() string {
+	if x != nil {
+		return x.Stream
+	}
+	return ""
+}
+
+func (x *ReadStreamRequest) GetCursor() int64 {
+	if x != nil {
+		return x.Cursor
+	}
+	return 0
+}
+
+func (x *ReadStreamRequest) GetWait() *durationpb.Duration {
+	if x != nil {
+		return x.Wait
+	}
+	return nil
+}
+
+type ReadStreamResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// About 256 KiB at most.
+	Entries []*StreamEntry `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"`
+	// For the next request.
+	Cursor int64 `protobuf:"varint,2,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	// Further entries are stored.
+	More bool `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
+	// There are no further entries, and the task has ended or is dead.
+	Done  bool      `protobuf:"varint,4,opt,name=done,proto3" json:"done,omitempty"`
+	State TaskState `protobuf:"varint,5,opt,name=state,proto3,enum=switchyard.v1.TaskState" json:"state,omitempty"`
+	// For people: the task is done, and has written only to other streams, or a repair has removed the last entries.
+	Warning       string `protobuf:"bytes,6,opt,name=warning,proto3" json:"warning,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadStreamResponse) Reset() {
+	*x = ReadStreamResponse{}
+	mi := &file_switchyard_v1_step_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadStreamResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadStreamResponse) ProtoMessage() {}
+
+func (x *ReadStreamResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_step_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadStreamResponse.ProtoReflect.Descriptor instead.
+func (*ReadStreamResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_step_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *ReadStreamResponse) GetEntries() []*StreamEntry {
+	if x != nil {
+		return x.Entries
+	}
+	return nil
+}
+
+func (x *ReadStreamResponse) GetCursor() int64 {
+	if x != nil {
+		return x.Cursor
+	}
+	return 0
+}
+
+func (x *ReadStreamResponse) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
+func (x *ReadStreamResponse) GetDone() bool {
+	if x != nil {
+		return x.Done
+	}
+	return false
+}
+
+func (x *ReadStreamResponse) GetState() TaskState {
+	if x != nil {
+		return x.State
+	}
+	return TaskState_TASK_STATE_UNSPECIFIED
+}
+
+func (x *ReadStreamResponse) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
+}
+
 type RecordStepsRequest_Record struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	LeaseToken []byte                 `protobuf:"bytes,1,opt,name=lease_token,json=leaseToken,proto3" json:"lease_token,omitempty"`
@@ -1450,7 +1838,7 @@ type RecordStepsRequest_Record struct {
 
 func (x *RecordStepsRequest_Record) Reset() {
 	*x = RecordStepsRequest_Record{}
-	mi := &file_switchyard_v1_step_proto_msgTypes[19]
+	mi := &file_switchyard_v1_step_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1462,7 +1850,7 @@ func (x *RecordStepsRequest_Record) String() string {
 func (*RecordStepsRequest_Record) ProtoMessage() {}
 
 func (x *RecordStepsRequest_Record) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_step_proto_msgTypes[19]
+	mi := &file_switchyard_v1_step_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1662,7 +2050,7 @@ type RecordStepsRequest_Child struct {
 
 func (x *RecordStepsRequest_Child) Reset() {
 	*x = RecordStepsRequest_Child{}
-	mi := &file_switchyard_v1_step_proto_msgTypes[20]
+	mi := &file_switchyard_v1_step_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1674,7 +2062,7 @@ func (x *RecordStepsRequest_Child) String() string {
 func (*RecordStepsRequest_Child) ProtoMessage() {}
 
 func (x *RecordStepsRequest_Child) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_step_proto_msgTypes[20]
+	mi := &file_switchyard_v1_step_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1729,7 +2117,7 @@ type RecordStepsResponse_Result struct {
 
 func (x *RecordStepsResponse_Result) Reset() {
 	*x = RecordStepsResponse_Result{}
-	mi := &file_switchyard_v1_step_proto_msgTypes[21]
+	mi := &file_switchyard_v1_step_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1741,7 +2129,7 @@ func (x *RecordStepsResponse_Result) String() string {
 func (*RecordStepsResponse_Result) ProtoMessage() {}
 
 func (x *RecordStepsResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_step_proto_msgTypes[21]
+	mi := &file_switchyard_v1_step_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1809,7 +2197,7 @@ type AppendLogsRequest_Batch struct {
 
 func (x *AppendLogsRequest_Batch) Reset() {
 	*x = AppendLogsRequest_Batch{}
-	mi := &file_switchyard_v1_step_proto_msgTypes[22]
+	mi := &file_switchyard_v1_step_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1821,7 +2209,7 @@ func (x *AppendLogsRequest_Batch) String() string {
 func (*AppendLogsRequest_Batch) ProtoMessage() {}
 
 func (x *AppendLogsRequest_Batch) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_step_proto_msgTypes[22]
+	mi := &file_switchyard_v1_step_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1870,6 +2258,96 @@ func (x *AppendLogsRequest_Batch) GetRestarted() bool {
 		return x.Restarted
 	}
 	return false
+}
+
+// StreamBatch has consecutive values from one call of a step's function, or from one start of the handler.
+type WriteStreamsRequest_StreamBatch struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	LeaseToken []byte                 `protobuf:"bytes,1,opt,name=lease_token,json=leaseToken,proto3" json:"lease_token,omitempty"`
+	// 1 to 255 bytes of UTF-8, without control characters.
+	Stream string `protobuf:"bytes,2,opt,name=stream,proto3" json:"stream,omitempty"`
+	// At least one. Each has at most 128 KiB, and all together 256 KiB, with 16 bytes counted for each beside its data.
+	Values []*Value `protobuf:"bytes,3,rep,name=values,proto3" json:"values,omitempty"`
+	// The step whose function writes, if any.
+	Step string `protobuf:"bytes,4,opt,name=step,proto3" json:"step,omitempty"`
+	// Identifies the call or the start, in 1 to 64 bytes. Another one for the same stream and step begins a restart.
+	Writer string `protobuf:"bytes,5,opt,name=writer,proto3" json:"writer,omitempty"`
+	// How many values the writer has written to the stream before these. So a batch can be repeated.
+	Offset        int32 `protobuf:"varint,6,opt,name=offset,proto3" json:"offset,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WriteStreamsRequest_StreamBatch) Reset() {
+	*x = WriteStreamsRequest_StreamBatch{}
+	mi := &file_switchyard_v1_step_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WriteStreamsRequest_StreamBatch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WriteStreamsRequest_StreamBatch) ProtoMessage() {}
+
+func (x *WriteStreamsRequest_StreamBatch) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_step_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WriteStreamsRequest_StreamBatch.ProtoReflect.Descriptor instead.
+func (*WriteStreamsRequest_StreamBatch) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_step_proto_rawDescGZIP(), []int{19, 0}
+}
+
+func (x *WriteStreamsRequest_StreamBatch) GetLeaseToken() []byte {
+	if x != nil {
+		return x.LeaseToken
+	}
+	return nil
+}
+
+func (x *WriteStreamsRequest_StreamBatch) GetStream() string {
+	if x != nil {
+		return x.Stream
+	}
+	return ""
+}
+
+func (x *WriteStreamsRequest_StreamBatch) GetValues() []*Value {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
+func (x *WriteStreamsRequest_StreamBatch) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *WriteStreamsRequest_StreamBatch) GetWriter() string {
+	if x != nil {
+		return x.Writer
+	}
+	return ""
+}
+
+func (x *WriteStreamsRequest_StreamBatch) GetOffset() int32 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
 }
 
 var File_switchyard_v1_step_proto protoreflect.FileDescriptor
@@ -2035,7 +2513,44 @@ const file_switchyard_v1_step_proto_rawDesc = "" +
 	"\adropped\x18\x03 \x01(\x03R\adropped\x12\x12\n" +
 	"\x04more\x18\x04 \x01(\bR\x04more\x12\x12\n" +
 	"\x04done\x18\x05 \x01(\bR\x04done\x12.\n" +
-	"\x05state\x18\x06 \x01(\x0e2\x18.switchyard.v1.TaskStateR\x05state2\x84\x06\n" +
+	"\x05state\x18\x06 \x01(\x0e2\x18.switchyard.v1.TaskStateR\x05state\"\xce\x02\n" +
+	"\x13WriteStreamsRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12H\n" +
+	"\abatches\x18\x03 \x03(\v2..switchyard.v1.WriteStreamsRequest.StreamBatchR\abatches\x1a\xb8\x01\n" +
+	"\vStreamBatch\x12\x1f\n" +
+	"\vlease_token\x18\x01 \x01(\fR\n" +
+	"leaseToken\x12\x16\n" +
+	"\x06stream\x18\x02 \x01(\tR\x06stream\x12,\n" +
+	"\x06values\x18\x03 \x03(\v2\x14.switchyard.v1.ValueR\x06values\x12\x12\n" +
+	"\x04step\x18\x04 \x01(\tR\x04step\x12\x16\n" +
+	"\x06writer\x18\x05 \x01(\tR\x06writer\x12\x16\n" +
+	"\x06offset\x18\x06 \x01(\x05R\x06offset\"K\n" +
+	"\x14WriteStreamsResponse\x123\n" +
+	"\aresults\x18\x01 \x03(\v2\x19.switchyard.v1.ItemResultR\aresults\"\xe7\x01\n" +
+	"\vStreamEntry\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x03R\x06number\x12*\n" +
+	"\x05value\x18\x02 \x01(\v2\x14.switchyard.v1.ValueR\x05value\x12.\n" +
+	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x18\n" +
+	"\aattempt\x18\x04 \x01(\x05R\aattempt\x12\x12\n" +
+	"\x04step\x18\x05 \x01(\tR\x04step\x12\x1c\n" +
+	"\trestarted\x18\x06 \x01(\bR\trestarted\x12\x18\n" +
+	"\adropped\x18\a \x01(\x03R\adropped\"\xc8\x01\n" +
+	"\x11ReadStreamRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\tR\x02id\x12\x10\n" +
+	"\x03key\x18\x04 \x01(\tR\x03key\x12\x16\n" +
+	"\x06stream\x18\x05 \x01(\tR\x06stream\x12\x16\n" +
+	"\x06cursor\x18\x06 \x01(\x03R\x06cursor\x12-\n" +
+	"\x04wait\x18\a \x01(\v2\x19.google.protobuf.DurationR\x04wait\"\xd4\x01\n" +
+	"\x12ReadStreamResponse\x124\n" +
+	"\aentries\x18\x01 \x03(\v2\x1a.switchyard.v1.StreamEntryR\aentries\x12\x16\n" +
+	"\x06cursor\x18\x02 \x01(\x03R\x06cursor\x12\x12\n" +
+	"\x04more\x18\x03 \x01(\bR\x04more\x12\x12\n" +
+	"\x04done\x18\x04 \x01(\bR\x04done\x12.\n" +
+	"\x05state\x18\x05 \x01(\x0e2\x18.switchyard.v1.TaskStateR\x05state\x12\x18\n" +
+	"\awarning\x18\x06 \x01(\tR\awarning2\xb0\a\n" +
 	"\vStepService\x12T\n" +
 	"\vRecordSteps\x12!.switchyard.v1.RecordStepsRequest\x1a\".switchyard.v1.RecordStepsResponse\x12T\n" +
 	"\vReadJournal\x12!.switchyard.v1.ReadJournalRequest\x1a\".switchyard.v1.ReadJournalResponse\x12N\n" +
@@ -2048,7 +2563,10 @@ const file_switchyard_v1_step_proto_rawDesc = "" +
 	"\x0fRedriveFromStep\x12%.switchyard.v1.RedriveFromStepRequest\x1a&.switchyard.v1.RedriveFromStepResponse\x12Q\n" +
 	"\n" +
 	"AppendLogs\x12 .switchyard.v1.AppendLogsRequest\x1a!.switchyard.v1.AppendLogsResponse\x12H\n" +
-	"\aReadLog\x12\x1d.switchyard.v1.ReadLogRequest\x1a\x1e.switchyard.v1.ReadLogResponseBEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
+	"\aReadLog\x12\x1d.switchyard.v1.ReadLogRequest\x1a\x1e.switchyard.v1.ReadLogResponse\x12W\n" +
+	"\fWriteStreams\x12\".switchyard.v1.WriteStreamsRequest\x1a#.switchyard.v1.WriteStreamsResponse\x12Q\n" +
+	"\n" +
+	"ReadStream\x12 .switchyard.v1.ReadStreamRequest\x1a!.switchyard.v1.ReadStreamResponseBEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
 
 var (
 	file_switchyard_v1_step_proto_rawDescOnce sync.Once
@@ -2062,94 +2580,112 @@ func file_switchyard_v1_step_proto_rawDescGZIP() []byte {
 	return file_switchyard_v1_step_proto_rawDescData
 }
 
-var file_switchyard_v1_step_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_switchyard_v1_step_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_switchyard_v1_step_proto_goTypes = []any{
-	(*RecordStepsRequest)(nil),         // 0: switchyard.v1.RecordStepsRequest
-	(*RecordStepsResponse)(nil),        // 1: switchyard.v1.RecordStepsResponse
-	(*ReadJournalRequest)(nil),         // 2: switchyard.v1.ReadJournalRequest
-	(*ReadJournalResponse)(nil),        // 3: switchyard.v1.ReadJournalResponse
-	(*ListStepsRequest)(nil),           // 4: switchyard.v1.ListStepsRequest
-	(*ListStepsResponse)(nil),          // 5: switchyard.v1.ListStepsResponse
-	(*SignalTaskRequest)(nil),          // 6: switchyard.v1.SignalTaskRequest
-	(*SignalTaskResponse)(nil),         // 7: switchyard.v1.SignalTaskResponse
-	(*SendMessageRequest)(nil),         // 8: switchyard.v1.SendMessageRequest
-	(*SendMessageResponse)(nil),        // 9: switchyard.v1.SendMessageResponse
-	(*ResumeTaskRequest)(nil),          // 10: switchyard.v1.ResumeTaskRequest
-	(*ResumeTaskResponse)(nil),         // 11: switchyard.v1.ResumeTaskResponse
-	(*RedriveFromStepRequest)(nil),     // 12: switchyard.v1.RedriveFromStepRequest
-	(*RedriveFromStepResponse)(nil),    // 13: switchyard.v1.RedriveFromStepResponse
-	(*LogLine)(nil),                    // 14: switchyard.v1.LogLine
-	(*AppendLogsRequest)(nil),          // 15: switchyard.v1.AppendLogsRequest
-	(*AppendLogsResponse)(nil),         // 16: switchyard.v1.AppendLogsResponse
-	(*ReadLogRequest)(nil),             // 17: switchyard.v1.ReadLogRequest
-	(*ReadLogResponse)(nil),            // 18: switchyard.v1.ReadLogResponse
-	(*RecordStepsRequest_Record)(nil),  // 19: switchyard.v1.RecordStepsRequest.Record
-	(*RecordStepsRequest_Child)(nil),   // 20: switchyard.v1.RecordStepsRequest.Child
-	(*RecordStepsResponse_Result)(nil), // 21: switchyard.v1.RecordStepsResponse.Result
-	(*AppendLogsRequest_Batch)(nil),    // 22: switchyard.v1.AppendLogsRequest.Batch
-	(*Journal)(nil),                    // 23: switchyard.v1.Journal
-	(*Step)(nil),                       // 24: switchyard.v1.Step
-	(*Value)(nil),                      // 25: switchyard.v1.Value
-	(TaskState)(0),                     // 26: switchyard.v1.TaskState
-	(*durationpb.Duration)(nil),        // 27: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 28: google.protobuf.Timestamp
-	(*ItemResult)(nil),                 // 29: switchyard.v1.ItemResult
-	(StepType)(0),                      // 30: switchyard.v1.StepType
-	(*TaskError)(nil),                  // 31: switchyard.v1.TaskError
-	(*RetryPolicy)(nil),                // 32: switchyard.v1.RetryPolicy
-	(*TaskSpec)(nil),                   // 33: switchyard.v1.TaskSpec
-	(*ItemError)(nil),                  // 34: switchyard.v1.ItemError
+	(*RecordStepsRequest)(nil),              // 0: switchyard.v1.RecordStepsRequest
+	(*RecordStepsResponse)(nil),             // 1: switchyard.v1.RecordStepsResponse
+	(*ReadJournalRequest)(nil),              // 2: switchyard.v1.ReadJournalRequest
+	(*ReadJournalResponse)(nil),             // 3: switchyard.v1.ReadJournalResponse
+	(*ListStepsRequest)(nil),                // 4: switchyard.v1.ListStepsRequest
+	(*ListStepsResponse)(nil),               // 5: switchyard.v1.ListStepsResponse
+	(*SignalTaskRequest)(nil),               // 6: switchyard.v1.SignalTaskRequest
+	(*SignalTaskResponse)(nil),              // 7: switchyard.v1.SignalTaskResponse
+	(*SendMessageRequest)(nil),              // 8: switchyard.v1.SendMessageRequest
+	(*SendMessageResponse)(nil),             // 9: switchyard.v1.SendMessageResponse
+	(*ResumeTaskRequest)(nil),               // 10: switchyard.v1.ResumeTaskRequest
+	(*ResumeTaskResponse)(nil),              // 11: switchyard.v1.ResumeTaskResponse
+	(*RedriveFromStepRequest)(nil),          // 12: switchyard.v1.RedriveFromStepRequest
+	(*RedriveFromStepResponse)(nil),         // 13: switchyard.v1.RedriveFromStepResponse
+	(*LogLine)(nil),                         // 14: switchyard.v1.LogLine
+	(*AppendLogsRequest)(nil),               // 15: switchyard.v1.AppendLogsRequest
+	(*AppendLogsResponse)(nil),              // 16: switchyard.v1.AppendLogsResponse
+	(*ReadLogRequest)(nil),                  // 17: switchyard.v1.ReadLogRequest
+	(*ReadLogResponse)(nil),                 // 18: switchyard.v1.ReadLogResponse
+	(*WriteStreamsRequest)(nil),             // 19: switchyard.v1.WriteStreamsRequest
+	(*WriteStreamsResponse)(nil),            // 20: switchyard.v1.WriteStreamsResponse
+	(*StreamEntry)(nil),                     // 21: switchyard.v1.StreamEntry
+	(*ReadStreamRequest)(nil),               // 22: switchyard.v1.ReadStreamRequest
+	(*ReadStreamResponse)(nil),              // 23: switchyard.v1.ReadStreamResponse
+	(*RecordStepsRequest_Record)(nil),       // 24: switchyard.v1.RecordStepsRequest.Record
+	(*RecordStepsRequest_Child)(nil),        // 25: switchyard.v1.RecordStepsRequest.Child
+	(*RecordStepsResponse_Result)(nil),      // 26: switchyard.v1.RecordStepsResponse.Result
+	(*AppendLogsRequest_Batch)(nil),         // 27: switchyard.v1.AppendLogsRequest.Batch
+	(*WriteStreamsRequest_StreamBatch)(nil), // 28: switchyard.v1.WriteStreamsRequest.StreamBatch
+	(*Journal)(nil),                         // 29: switchyard.v1.Journal
+	(*Step)(nil),                            // 30: switchyard.v1.Step
+	(*Value)(nil),                           // 31: switchyard.v1.Value
+	(TaskState)(0),                          // 32: switchyard.v1.TaskState
+	(*durationpb.Duration)(nil),             // 33: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),           // 34: google.protobuf.Timestamp
+	(*ItemResult)(nil),                      // 35: switchyard.v1.ItemResult
+	(StepType)(0),                           // 36: switchyard.v1.StepType
+	(*TaskError)(nil),                       // 37: switchyard.v1.TaskError
+	(*RetryPolicy)(nil),                     // 38: switchyard.v1.RetryPolicy
+	(*TaskSpec)(nil),                        // 39: switchyard.v1.TaskSpec
+	(*ItemError)(nil),                       // 40: switchyard.v1.ItemError
 }
 var file_switchyard_v1_step_proto_depIdxs = []int32{
-	19, // 0: switchyard.v1.RecordStepsRequest.records:type_name -> switchyard.v1.RecordStepsRequest.Record
-	21, // 1: switchyard.v1.RecordStepsResponse.results:type_name -> switchyard.v1.RecordStepsResponse.Result
-	23, // 2: switchyard.v1.ReadJournalResponse.journal:type_name -> switchyard.v1.Journal
-	24, // 3: switchyard.v1.ListStepsResponse.steps:type_name -> switchyard.v1.Step
-	25, // 4: switchyard.v1.SignalTaskRequest.value:type_name -> switchyard.v1.Value
-	26, // 5: switchyard.v1.SignalTaskResponse.state:type_name -> switchyard.v1.TaskState
-	25, // 6: switchyard.v1.SendMessageRequest.value:type_name -> switchyard.v1.Value
-	26, // 7: switchyard.v1.SendMessageResponse.state:type_name -> switchyard.v1.TaskState
-	27, // 8: switchyard.v1.ResumeTaskRequest.linger:type_name -> google.protobuf.Duration
-	28, // 9: switchyard.v1.LogLine.time:type_name -> google.protobuf.Timestamp
-	22, // 10: switchyard.v1.AppendLogsRequest.batches:type_name -> switchyard.v1.AppendLogsRequest.Batch
-	29, // 11: switchyard.v1.AppendLogsResponse.results:type_name -> switchyard.v1.ItemResult
-	27, // 12: switchyard.v1.ReadLogRequest.wait:type_name -> google.protobuf.Duration
+	24, // 0: switchyard.v1.RecordStepsRequest.records:type_name -> switchyard.v1.RecordStepsRequest.Record
+	26, // 1: switchyard.v1.RecordStepsResponse.results:type_name -> switchyard.v1.RecordStepsResponse.Result
+	29, // 2: switchyard.v1.ReadJournalResponse.journal:type_name -> switchyard.v1.Journal
+	30, // 3: switchyard.v1.ListStepsResponse.steps:type_name -> switchyard.v1.Step
+	31, // 4: switchyard.v1.SignalTaskRequest.value:type_name -> switchyard.v1.Value
+	32, // 5: switchyard.v1.SignalTaskResponse.state:type_name -> switchyard.v1.TaskState
+	31, // 6: switchyard.v1.SendMessageRequest.value:type_name -> switchyard.v1.Value
+	32, // 7: switchyard.v1.SendMessageResponse.state:type_name -> switchyard.v1.TaskState
+	33, // 8: switchyard.v1.ResumeTaskRequest.linger:type_name -> google.protobuf.Duration
+	34, // 9: switchyard.v1.LogLine.time:type_name -> google.protobuf.Timestamp
+	27, // 10: switchyard.v1.AppendLogsRequest.batches:type_name -> switchyard.v1.AppendLogsRequest.Batch
+	35, // 11: switchyard.v1.AppendLogsResponse.results:type_name -> switchyard.v1.ItemResult
+	33, // 12: switchyard.v1.ReadLogRequest.wait:type_name -> google.protobuf.Duration
 	14, // 13: switchyard.v1.ReadLogResponse.lines:type_name -> switchyard.v1.LogLine
-	26, // 14: switchyard.v1.ReadLogResponse.state:type_name -> switchyard.v1.TaskState
-	30, // 15: switchyard.v1.RecordStepsRequest.Record.type:type_name -> switchyard.v1.StepType
-	25, // 16: switchyard.v1.RecordStepsRequest.Record.value:type_name -> switchyard.v1.Value
-	31, // 17: switchyard.v1.RecordStepsRequest.Record.error:type_name -> switchyard.v1.TaskError
-	27, // 18: switchyard.v1.RecordStepsRequest.Record.elapsed:type_name -> google.protobuf.Duration
-	27, // 19: switchyard.v1.RecordStepsRequest.Record.wait:type_name -> google.protobuf.Duration
-	20, // 20: switchyard.v1.RecordStepsRequest.Record.children:type_name -> switchyard.v1.RecordStepsRequest.Child
-	32, // 21: switchyard.v1.RecordStepsRequest.Record.retry:type_name -> switchyard.v1.RetryPolicy
-	33, // 22: switchyard.v1.RecordStepsRequest.Child.task:type_name -> switchyard.v1.TaskSpec
-	34, // 23: switchyard.v1.RecordStepsResponse.Result.error:type_name -> switchyard.v1.ItemError
-	24, // 24: switchyard.v1.RecordStepsResponse.Result.step:type_name -> switchyard.v1.Step
-	14, // 25: switchyard.v1.AppendLogsRequest.Batch.lines:type_name -> switchyard.v1.LogLine
-	0,  // 26: switchyard.v1.StepService.RecordSteps:input_type -> switchyard.v1.RecordStepsRequest
-	2,  // 27: switchyard.v1.StepService.ReadJournal:input_type -> switchyard.v1.ReadJournalRequest
-	4,  // 28: switchyard.v1.StepService.ListSteps:input_type -> switchyard.v1.ListStepsRequest
-	6,  // 29: switchyard.v1.StepService.SignalTask:input_type -> switchyard.v1.SignalTaskRequest
-	8,  // 30: switchyard.v1.StepService.SendMessage:input_type -> switchyard.v1.SendMessageRequest
-	10, // 31: switchyard.v1.StepService.ResumeTask:input_type -> switchyard.v1.ResumeTaskRequest
-	12, // 32: switchyard.v1.StepService.RedriveFromStep:input_type -> switchyard.v1.RedriveFromStepRequest
-	15, // 33: switchyard.v1.StepService.AppendLogs:input_type -> switchyard.v1.AppendLogsRequest
-	17, // 34: switchyard.v1.StepService.ReadLog:input_type -> switchyard.v1.ReadLogRequest
-	1,  // 35: switchyard.v1.StepService.RecordSteps:output_type -> switchyard.v1.RecordStepsResponse
-	3,  // 36: switchyard.v1.StepService.ReadJournal:output_type -> switchyard.v1.ReadJournalResponse
-	5,  // 37: switchyard.v1.StepService.ListSteps:output_type -> switchyard.v1.ListStepsResponse
-	7,  // 38: switchyard.v1.StepService.SignalTask:output_type -> switchyard.v1.SignalTaskResponse
-	9,  // 39: switchyard.v1.StepService.SendMessage:output_type -> switchyard.v1.SendMessageResponse
-	11, // 40: switchyard.v1.StepService.ResumeTask:output_type -> switchyard.v1.ResumeTaskResponse
-	13, // 41: switchyard.v1.StepService.RedriveFromStep:output_type -> switchyard.v1.RedriveFromStepResponse
-	16, // 42: switchyard.v1.StepService.AppendLogs:output_type -> switchyard.v1.AppendLogsResponse
-	18, // 43: switchyard.v1.StepService.ReadLog:output_type -> switchyard.v1.ReadLogResponse
-	35, // [35:44] is the sub-list for method output_type
-	26, // [26:35] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	32, // 14: switchyard.v1.ReadLogResponse.state:type_name -> switchyard.v1.TaskState
+	28, // 15: switchyard.v1.WriteStreamsRequest.batches:type_name -> switchyard.v1.WriteStreamsRequest.StreamBatch
+	35, // 16: switchyard.v1.WriteStreamsResponse.results:type_name -> switchyard.v1.ItemResult
+	31, // 17: switchyard.v1.StreamEntry.value:type_name -> switchyard.v1.Value
+	34, // 18: switchyard.v1.StreamEntry.time:type_name -> google.protobuf.Timestamp
+	33, // 19: switchyard.v1.ReadStreamRequest.wait:type_name -> google.protobuf.Duration
+	21, // 20: switchyard.v1.ReadStreamResponse.entries:type_name -> switchyard.v1.StreamEntry
+	32, // 21: switchyard.v1.ReadStreamResponse.state:type_name -> switchyard.v1.TaskState
+	36, // 22: switchyard.v1.RecordStepsRequest.Record.type:type_name -> switchyard.v1.StepType
+	31, // 23: switchyard.v1.RecordStepsRequest.Record.value:type_name -> switchyard.v1.Value
+	37, // 24: switchyard.v1.RecordStepsRequest.Record.error:type_name -> switchyard.v1.TaskError
+	33, // 25: switchyard.v1.RecordStepsRequest.Record.elapsed:type_name -> google.protobuf.Duration
+	33, // 26: switchyard.v1.RecordStepsRequest.Record.wait:type_name -> google.protobuf.Duration
+	25, // 27: switchyard.v1.RecordStepsRequest.Record.children:type_name -> switchyard.v1.RecordStepsRequest.Child
+	38, // 28: switchyard.v1.RecordStepsRequest.Record.retry:type_name -> switchyard.v1.RetryPolicy
+	39, // 29: switchyard.v1.RecordStepsRequest.Child.task:type_name -> switchyard.v1.TaskSpec
+	40, // 30: switchyard.v1.RecordStepsResponse.Result.error:type_name -> switchyard.v1.ItemError
+	30, // 31: switchyard.v1.RecordStepsResponse.Result.step:type_name -> switchyard.v1.Step
+	14, // 32: switchyard.v1.AppendLogsRequest.Batch.lines:type_name -> switchyard.v1.LogLine
+	31, // 33: switchyard.v1.WriteStreamsRequest.StreamBatch.values:type_name -> switchyard.v1.Value
+	0,  // 34: switchyard.v1.StepService.RecordSteps:input_type -> switchyard.v1.RecordStepsRequest
+	2,  // 35: switchyard.v1.StepService.ReadJournal:input_type -> switchyard.v1.ReadJournalRequest
+	4,  // 36: switchyard.v1.StepService.ListSteps:input_type -> switchyard.v1.ListStepsRequest
+	6,  // 37: switchyard.v1.StepService.SignalTask:input_type -> switchyard.v1.SignalTaskRequest
+	8,  // 38: switchyard.v1.StepService.SendMessage:input_type -> switchyard.v1.SendMessageRequest
+	10, // 39: switchyard.v1.StepService.ResumeTask:input_type -> switchyard.v1.ResumeTaskRequest
+	12, // 40: switchyard.v1.StepService.RedriveFromStep:input_type -> switchyard.v1.RedriveFromStepRequest
+	15, // 41: switchyard.v1.StepService.AppendLogs:input_type -> switchyard.v1.AppendLogsRequest
+	17, // 42: switchyard.v1.StepService.ReadLog:input_type -> switchyard.v1.ReadLogRequest
+	19, // 43: switchyard.v1.StepService.WriteStreams:input_type -> switchyard.v1.WriteStreamsRequest
+	22, // 44: switchyard.v1.StepService.ReadStream:input_type -> switchyard.v1.ReadStreamRequest
+	1,  // 45: switchyard.v1.StepService.RecordSteps:output_type -> switchyard.v1.RecordStepsResponse
+	3,  // 46: switchyard.v1.StepService.ReadJournal:output_type -> switchyard.v1.ReadJournalResponse
+	5,  // 47: switchyard.v1.StepService.ListSteps:output_type -> switchyard.v1.ListStepsResponse
+	7,  // 48: switchyard.v1.StepService.SignalTask:output_type -> switchyard.v1.SignalTaskResponse
+	9,  // 49: switchyard.v1.StepService.SendMessage:output_type -> switchyard.v1.SendMessageResponse
+	11, // 50: switchyard.v1.StepService.ResumeTask:output_type -> switchyard.v1.ResumeTaskResponse
+	13, // 51: switchyard.v1.StepService.RedriveFromStep:output_type -> switchyard.v1.RedriveFromStepResponse
+	16, // 52: switchyard.v1.StepService.AppendLogs:output_type -> switchyard.v1.AppendLogsResponse
+	18, // 53: switchyard.v1.StepService.ReadLog:output_type -> switchyard.v1.ReadLogResponse
+	20, // 54: switchyard.v1.StepService.WriteStreams:output_type -> switchyard.v1.WriteStreamsResponse
+	23, // 55: switchyard.v1.StepService.ReadStream:output_type -> switchyard.v1.ReadStreamResponse
+	45, // [45:56] is the sub-list for method output_type
+	34, // [34:45] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_step_proto_init() }
@@ -2161,15 +2697,15 @@ func file_switchyard_v1_step_proto_init() {
 	file_switchyard_v1_step_proto_msgTypes[2].OneofWrappers = []any{}
 	file_switchyard_v1_step_proto_msgTypes[7].OneofWrappers = []any{}
 	file_switchyard_v1_step_proto_msgTypes[14].OneofWrappers = []any{}
-	file_switchyard_v1_step_proto_msgTypes[19].OneofWrappers = []any{}
-	file_switchyard_v1_step_proto_msgTypes[21].OneofWrappers = []any{}
+	file_switchyard_v1_step_proto_msgTypes[24].OneofWrappers = []any{}
+	file_switchyard_v1_step_proto_msgTypes[26].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_step_proto_rawDesc), len(file_switchyard_v1_step_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

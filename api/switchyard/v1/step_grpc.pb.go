@@ -28,14 +28,16 @@ const (
 	StepService_RedriveFromStep_FullMethodName = "/switchyard.v1.StepService/RedriveFromStep"
 	StepService_AppendLogs_FullMethodName      = "/switchyard.v1.StepService/AppendLogs"
 	StepService_ReadLog_FullMethodName         = "/switchyard.v1.StepService/ReadLog"
+	StepService_WriteStreams_FullMethodName    = "/switchyard.v1.StepService/WriteStreams"
+	StepService_ReadStream_FullMethodName      = "/switchyard.v1.StepService/ReadStream"
 )
 
 // StepServiceClient is the client API for StepService service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// StepService keeps what a task has done so far: its journal of steps, signals and children, and its
-// log. Both stay for 10 minutes after the task has ended, or for as long as it is kept whole. All calls
+// StepService keeps what a task has done so far: its journal of steps, signals and children, its log
+// and its streams. They stay for 10 minutes after the task has ended, or for as long as it is kept whole. All calls
 // need the feature "steps".
 type StepServiceClient interface {
 	// RecordSteps stores the outcomes of steps, begins waits and starts children. All that is durable when
@@ -67,6 +69,12 @@ type StepServiceClient interface {
 	AppendLogs(ctx context.Context, in *AppendLogsRequest, opts ...grpc.CallOption) (*AppendLogsResponse, error)
 	// ReadLog returns the lines after a cursor, and can wait for them. It needs the right "payloads".
 	ReadLog(ctx context.Context, in *ReadLogRequest, opts ...grpc.CallOption) (*ReadLogResponse, error)
+	// WriteStreams adds entries to named streams of leased tasks. A batch is stored whole or refused. A task has at most
+	// 16 streams, each of which keeps about its last 4 MiB. Needs the feature "streams".
+	WriteStreams(ctx context.Context, in *WriteStreamsRequest, opts ...grpc.CallOption) (*WriteStreamsResponse, error)
+	// ReadStream returns the entries of one stream after a cursor, and can wait for them. It fails with STREAM_NOT_KEPT
+	// once the streams of an ended task are gone. It needs the right "payloads", and the feature "streams".
+	ReadStream(ctx context.Context, in *ReadStreamRequest, opts ...grpc.CallOption) (*ReadStreamResponse, error)
 }
 
 type stepServiceClient struct {
@@ -167,12 +175,32 @@ func (c *stepServiceClient) ReadLog(ctx context.Context, in *ReadLogRequest, opt
 	return out, nil
 }
 
+func (c *stepServiceClient) WriteStreams(ctx context.Context, in *WriteStreamsRequest, opts ...grpc.CallOption) (*WriteStreamsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(WriteStreamsResponse)
+	err := c.cc.Invoke(ctx, StepService_WriteStreams_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *stepServiceClient) ReadStream(ctx context.Context, in *ReadStreamRequest, opts ...grpc.CallOption) (*ReadStreamResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReadStreamResponse)
+	err := c.cc.Invoke(ctx, StepService_ReadStream_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // StepServiceServer is the server API for StepService service.
 // All implementations must embed UnimplementedStepServiceServer
 // for forward compatibility.
 //
-// StepService keeps what a task has done so far: its journal of steps, signals and children, and its
-// log. Both stay for 10 minutes after the task has ended, or for as long as it is kept whole. All calls
+// StepService keeps what a task has done so far: its journal of steps, signals and children, its log
+// and its streams. They stay for 10 minutes after the task has ended, or for as long as it is kept whole. All calls
 // need the feature "steps".
 type StepServiceServer interface {
 	// RecordSteps stores the outcomes of steps, begins waits and starts children. All that is durable when
@@ -204,6 +232,12 @@ type StepServiceServer interface {
 	AppendLogs(context.Context, *AppendLogsRequest) (*AppendLogsResponse, error)
 	// ReadLog returns the lines after a cursor, and can wait for them. It needs the right "payloads".
 	ReadLog(context.Context, *ReadLogRequest) (*ReadLogResponse, error)
+	// WriteStreams adds entries to named streams of leased tasks. A batch is stored whole or refused. A task has at most
+	// 16 streams, each of which keeps about its last 4 MiB. Needs the feature "streams".
+	WriteStreams(context.Context, *WriteStreamsRequest) (*WriteStreamsResponse, error)
+	// ReadStream returns the entries of one stream after a cursor, and can wait for them. It fails with STREAM_NOT_KEPT
+	// once the streams of an ended task are gone. It needs the right "payloads", and the feature "streams".
+	ReadStream(context.Context, *ReadStreamRequest) (*ReadStreamResponse, error)
 	mustEmbedUnimplementedStepServiceServer()
 }
 
@@ -240,6 +274,12 @@ func (UnimplementedStepServiceServer) AppendLogs(context.Context, *AppendLogsReq
 }
 func (UnimplementedStepServiceServer) ReadLog(context.Context, *ReadLogRequest) (*ReadLogResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReadLog not implemented")
+}
+func (UnimplementedStepServiceServer) WriteStreams(context.Context, *WriteStreamsRequest) (*WriteStreamsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method WriteStreams not implemented")
+}
+func (UnimplementedStepServiceServer) ReadStream(context.Context, *ReadStreamRequest) (*ReadStreamResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReadStream not implemented")
 }
 func (UnimplementedStepServiceServer) mustEmbedUnimplementedStepServiceServer() {}
 func (UnimplementedStepServiceServer) testEmbeddedByValue()                     {}
@@ -424,6 +464,42 @@ func _StepService_ReadLog_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _StepService_WriteStreams_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(WriteStreamsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StepServiceServer).WriteStreams(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: StepService_WriteStreams_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StepServiceServer).WriteStreams(ctx, req.(*WriteStreamsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _StepService_ReadStream_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReadStreamRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StepServiceServer).ReadStream(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: StepService_ReadStream_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StepServiceServer).ReadStream(ctx, req.(*ReadStreamRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // StepService_ServiceDesc is the grpc.ServiceDesc for StepService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -466,6 +542,14 @@ var StepService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReadLog",
 			Handler:    _StepService_ReadLog_Handler,
+		},
+		{
+			MethodName: "WriteStreams",
+			Handler:    _StepService_WriteStreams_Handler,
+		},
+		{
+			MethodName: "ReadStream",
+			Handler:    _StepService_ReadStream_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -614,7 +614,7 @@ func (x Attempt_Outcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Attempt_Outcome.Descriptor instead.
 func (Attempt_Outcome) EnumDescriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{42, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{43, 0}
 }
 
 // RetryPolicy determines how long a failed task waits for its next attempt. Before attempt n+1, the
@@ -833,7 +833,8 @@ type TaskError struct {
 	// In the form that is usual in the worker's language.
 	Stack string `protobuf:"bytes,3,opt,name=stack,proto3" json:"stack,omitempty"`
 	// At most 4 KiB. Longer text or JSON becomes text without its middle, and longer bytes are left out.
-	// Reading them needs the right "payloads".
+	// Reading them needs the right "payloads". An envelope has the whole error in encoded form. It is never cut, but left
+	// out above 4 KiB, or with the feature "encoded_errors" above 16 KiB.
 	Details       *Value `protobuf:"bytes,4,opt,name=details,proto3" json:"details,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2758,7 +2759,61 @@ func (x *StepDetails) GetAddressee() string {
 	return ""
 }
 
-// Run summarises the journal and the log of a task.
+// StreamSummary describes a stream of a task.
+type StreamSummary struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The number of its last entry.
+	Entries       int64 `protobuf:"varint,2,opt,name=entries,proto3" json:"entries,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StreamSummary) Reset() {
+	*x = StreamSummary{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StreamSummary) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StreamSummary) ProtoMessage() {}
+
+func (x *StreamSummary) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StreamSummary.ProtoReflect.Descriptor instead.
+func (*StreamSummary) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *StreamSummary) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *StreamSummary) GetEntries() int64 {
+	if x != nil {
+		return x.Entries
+	}
+	return 0
+}
+
+// Run summarises the journal, the log and the streams of a task.
 type Run struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of entries in the journal.
@@ -2784,14 +2839,15 @@ type Run struct {
 	// The handler has caught that failure, and its error may or may not come from it.
 	CaughtFailure *string `protobuf:"bytes,11,opt,name=caught_failure,json=caughtFailure,proto3,oneof" json:"caught_failure,omitempty"`
 	// The last 10 warnings about the run, such as a stored field that the code no longer reads. They outlast continuations.
-	WorkerWarnings []string `protobuf:"bytes,12,rep,name=worker_warnings,json=workerWarnings,proto3" json:"worker_warnings,omitempty"`
+	WorkerWarnings []string         `protobuf:"bytes,12,rep,name=worker_warnings,json=workerWarnings,proto3" json:"worker_warnings,omitempty"`
+	Streams        []*StreamSummary `protobuf:"bytes,13,rep,name=streams,proto3" json:"streams,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Run) Reset() {
 	*x = Run{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[19]
+	mi := &file_switchyard_v1_task_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2803,7 +2859,7 @@ func (x *Run) String() string {
 func (*Run) ProtoMessage() {}
 
 func (x *Run) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[19]
+	mi := &file_switchyard_v1_task_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2816,7 +2872,7 @@ func (x *Run) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Run.ProtoReflect.Descriptor instead.
 func (*Run) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{19}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Run) GetSteps() int32 {
@@ -2903,6 +2959,13 @@ func (x *Run) GetWorkerWarnings() []string {
 	return nil
 }
 
+func (x *Run) GetStreams() []*StreamSummary {
+	if x != nil {
+		return x.Streams
+	}
+	return nil
+}
+
 type PollTasksResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Tasks []*LeasedTask          `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
@@ -2921,7 +2984,7 @@ type PollTasksResponse struct {
 
 func (x *PollTasksResponse) Reset() {
 	*x = PollTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[20]
+	mi := &file_switchyard_v1_task_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2933,7 +2996,7 @@ func (x *PollTasksResponse) String() string {
 func (*PollTasksResponse) ProtoMessage() {}
 
 func (x *PollTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[20]
+	mi := &file_switchyard_v1_task_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2946,7 +3009,7 @@ func (x *PollTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollTasksResponse.ProtoReflect.Descriptor instead.
 func (*PollTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{20}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PollTasksResponse) GetTasks() []*LeasedTask {
@@ -2998,7 +3061,7 @@ type AbandonPollsRequest struct {
 
 func (x *AbandonPollsRequest) Reset() {
 	*x = AbandonPollsRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[21]
+	mi := &file_switchyard_v1_task_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3010,7 +3073,7 @@ func (x *AbandonPollsRequest) String() string {
 func (*AbandonPollsRequest) ProtoMessage() {}
 
 func (x *AbandonPollsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[21]
+	mi := &file_switchyard_v1_task_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3023,7 +3086,7 @@ func (x *AbandonPollsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbandonPollsRequest.ProtoReflect.Descriptor instead.
 func (*AbandonPollsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{21}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *AbandonPollsRequest) GetNamespace() string {
@@ -3064,7 +3127,7 @@ type AbandonPollsResponse struct {
 
 func (x *AbandonPollsResponse) Reset() {
 	*x = AbandonPollsResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[22]
+	mi := &file_switchyard_v1_task_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3076,7 +3139,7 @@ func (x *AbandonPollsResponse) String() string {
 func (*AbandonPollsResponse) ProtoMessage() {}
 
 func (x *AbandonPollsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[22]
+	mi := &file_switchyard_v1_task_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3089,7 +3152,7 @@ func (x *AbandonPollsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbandonPollsResponse.ProtoReflect.Descriptor instead.
 func (*AbandonPollsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{22}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *AbandonPollsResponse) GetReleased() int32 {
@@ -3111,7 +3174,7 @@ type ItemResult struct {
 
 func (x *ItemResult) Reset() {
 	*x = ItemResult{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	mi := &file_switchyard_v1_task_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3123,7 +3186,7 @@ func (x *ItemResult) String() string {
 func (*ItemResult) ProtoMessage() {}
 
 func (x *ItemResult) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	mi := &file_switchyard_v1_task_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3136,7 +3199,7 @@ func (x *ItemResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemResult.ProtoReflect.Descriptor instead.
 func (*ItemResult) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{23}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ItemResult) GetError() *ItemError {
@@ -3170,7 +3233,7 @@ type CompleteTasksRequest struct {
 
 func (x *CompleteTasksRequest) Reset() {
 	*x = CompleteTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[24]
+	mi := &file_switchyard_v1_task_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3182,7 +3245,7 @@ func (x *CompleteTasksRequest) String() string {
 func (*CompleteTasksRequest) ProtoMessage() {}
 
 func (x *CompleteTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[24]
+	mi := &file_switchyard_v1_task_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3195,7 +3258,7 @@ func (x *CompleteTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteTasksRequest.ProtoReflect.Descriptor instead.
 func (*CompleteTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{24}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CompleteTasksRequest) GetNamespace() string {
@@ -3242,7 +3305,7 @@ type CompleteTasksResponse struct {
 
 func (x *CompleteTasksResponse) Reset() {
 	*x = CompleteTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	mi := &file_switchyard_v1_task_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3254,7 +3317,7 @@ func (x *CompleteTasksResponse) String() string {
 func (*CompleteTasksResponse) ProtoMessage() {}
 
 func (x *CompleteTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	mi := &file_switchyard_v1_task_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3267,7 +3330,7 @@ func (x *CompleteTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteTasksResponse.ProtoReflect.Descriptor instead.
 func (*CompleteTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{25}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CompleteTasksResponse) GetResults() []*ItemResult {
@@ -3288,7 +3351,7 @@ type FailTasksRequest struct {
 
 func (x *FailTasksRequest) Reset() {
 	*x = FailTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[26]
+	mi := &file_switchyard_v1_task_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3300,7 +3363,7 @@ func (x *FailTasksRequest) String() string {
 func (*FailTasksRequest) ProtoMessage() {}
 
 func (x *FailTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[26]
+	mi := &file_switchyard_v1_task_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3313,7 +3376,7 @@ func (x *FailTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksRequest.ProtoReflect.Descriptor instead.
 func (*FailTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *FailTasksRequest) GetNamespace() string {
@@ -3346,7 +3409,7 @@ type FailTasksResponse struct {
 
 func (x *FailTasksResponse) Reset() {
 	*x = FailTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	mi := &file_switchyard_v1_task_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3358,7 +3421,7 @@ func (x *FailTasksResponse) String() string {
 func (*FailTasksResponse) ProtoMessage() {}
 
 func (x *FailTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	mi := &file_switchyard_v1_task_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3371,7 +3434,7 @@ func (x *FailTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksResponse.ProtoReflect.Descriptor instead.
 func (*FailTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *FailTasksResponse) GetResults() []*FailTasksResponse_Result {
@@ -3392,7 +3455,7 @@ type ExtendLeasesRequest struct {
 
 func (x *ExtendLeasesRequest) Reset() {
 	*x = ExtendLeasesRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[28]
+	mi := &file_switchyard_v1_task_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3404,7 +3467,7 @@ func (x *ExtendLeasesRequest) String() string {
 func (*ExtendLeasesRequest) ProtoMessage() {}
 
 func (x *ExtendLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[28]
+	mi := &file_switchyard_v1_task_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3417,7 +3480,7 @@ func (x *ExtendLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesRequest.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{28}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ExtendLeasesRequest) GetNamespace() string {
@@ -3450,7 +3513,7 @@ type ExtendLeasesResponse struct {
 
 func (x *ExtendLeasesResponse) Reset() {
 	*x = ExtendLeasesResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[29]
+	mi := &file_switchyard_v1_task_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3462,7 +3525,7 @@ func (x *ExtendLeasesResponse) String() string {
 func (*ExtendLeasesResponse) ProtoMessage() {}
 
 func (x *ExtendLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[29]
+	mi := &file_switchyard_v1_task_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3475,7 +3538,7 @@ func (x *ExtendLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesResponse.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{29}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ExtendLeasesResponse) GetResults() []*ExtendLeasesResponse_Result {
@@ -3502,7 +3565,7 @@ type ReleaseTasksRequest struct {
 
 func (x *ReleaseTasksRequest) Reset() {
 	*x = ReleaseTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[30]
+	mi := &file_switchyard_v1_task_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3514,7 +3577,7 @@ func (x *ReleaseTasksRequest) String() string {
 func (*ReleaseTasksRequest) ProtoMessage() {}
 
 func (x *ReleaseTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[30]
+	mi := &file_switchyard_v1_task_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3527,7 +3590,7 @@ func (x *ReleaseTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseTasksRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{30}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ReleaseTasksRequest) GetNamespace() string {
@@ -3574,7 +3637,7 @@ type ReleaseTasksResponse struct {
 
 func (x *ReleaseTasksResponse) Reset() {
 	*x = ReleaseTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[31]
+	mi := &file_switchyard_v1_task_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3586,7 +3649,7 @@ func (x *ReleaseTasksResponse) String() string {
 func (*ReleaseTasksResponse) ProtoMessage() {}
 
 func (x *ReleaseTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[31]
+	mi := &file_switchyard_v1_task_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3599,7 +3662,7 @@ func (x *ReleaseTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseTasksResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{31}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ReleaseTasksResponse) GetResults() []*ItemResult {
@@ -3620,7 +3683,7 @@ type ReportProgressRequest struct {
 
 func (x *ReportProgressRequest) Reset() {
 	*x = ReportProgressRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[32]
+	mi := &file_switchyard_v1_task_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3632,7 +3695,7 @@ func (x *ReportProgressRequest) String() string {
 func (*ReportProgressRequest) ProtoMessage() {}
 
 func (x *ReportProgressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[32]
+	mi := &file_switchyard_v1_task_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3645,7 +3708,7 @@ func (x *ReportProgressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportProgressRequest.ProtoReflect.Descriptor instead.
 func (*ReportProgressRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{32}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ReportProgressRequest) GetNamespace() string {
@@ -3678,7 +3741,7 @@ type ReportProgressResponse struct {
 
 func (x *ReportProgressResponse) Reset() {
 	*x = ReportProgressResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[33]
+	mi := &file_switchyard_v1_task_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3690,7 +3753,7 @@ func (x *ReportProgressResponse) String() string {
 func (*ReportProgressResponse) ProtoMessage() {}
 
 func (x *ReportProgressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[33]
+	mi := &file_switchyard_v1_task_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3703,7 +3766,7 @@ func (x *ReportProgressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportProgressResponse.ProtoReflect.Descriptor instead.
 func (*ReportProgressResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{33}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ReportProgressResponse) GetResults() []*ItemResult {
@@ -3726,7 +3789,7 @@ type WatchLeasesRequest struct {
 
 func (x *WatchLeasesRequest) Reset() {
 	*x = WatchLeasesRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[34]
+	mi := &file_switchyard_v1_task_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3738,7 +3801,7 @@ func (x *WatchLeasesRequest) String() string {
 func (*WatchLeasesRequest) ProtoMessage() {}
 
 func (x *WatchLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[34]
+	mi := &file_switchyard_v1_task_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3751,7 +3814,7 @@ func (x *WatchLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchLeasesRequest.ProtoReflect.Descriptor instead.
 func (*WatchLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{34}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *WatchLeasesRequest) GetNamespace() string {
@@ -3792,7 +3855,7 @@ type WatchLeasesResponse struct {
 
 func (x *WatchLeasesResponse) Reset() {
 	*x = WatchLeasesResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[35]
+	mi := &file_switchyard_v1_task_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3804,7 +3867,7 @@ func (x *WatchLeasesResponse) String() string {
 func (*WatchLeasesResponse) ProtoMessage() {}
 
 func (x *WatchLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[35]
+	mi := &file_switchyard_v1_task_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3817,7 +3880,7 @@ func (x *WatchLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchLeasesResponse.ProtoReflect.Descriptor instead.
 func (*WatchLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{35}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *WatchLeasesResponse) GetResults() []*ItemResult {
@@ -3844,7 +3907,7 @@ type AwaitTasksRequest struct {
 
 func (x *AwaitTasksRequest) Reset() {
 	*x = AwaitTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[36]
+	mi := &file_switchyard_v1_task_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3856,7 +3919,7 @@ func (x *AwaitTasksRequest) String() string {
 func (*AwaitTasksRequest) ProtoMessage() {}
 
 func (x *AwaitTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[36]
+	mi := &file_switchyard_v1_task_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3869,7 +3932,7 @@ func (x *AwaitTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitTasksRequest.ProtoReflect.Descriptor instead.
 func (*AwaitTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{36}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *AwaitTasksRequest) GetNamespace() string {
@@ -3923,7 +3986,7 @@ type AwaitTasksResponse struct {
 
 func (x *AwaitTasksResponse) Reset() {
 	*x = AwaitTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[37]
+	mi := &file_switchyard_v1_task_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3935,7 +3998,7 @@ func (x *AwaitTasksResponse) String() string {
 func (*AwaitTasksResponse) ProtoMessage() {}
 
 func (x *AwaitTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[37]
+	mi := &file_switchyard_v1_task_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3948,7 +4011,7 @@ func (x *AwaitTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitTasksResponse.ProtoReflect.Descriptor instead.
 func (*AwaitTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{37}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *AwaitTasksResponse) GetResults() []*AwaitTasksResponse_Result {
@@ -3971,7 +4034,7 @@ type AddAndAwaitRequest struct {
 
 func (x *AddAndAwaitRequest) Reset() {
 	*x = AddAndAwaitRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[38]
+	mi := &file_switchyard_v1_task_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3983,7 +4046,7 @@ func (x *AddAndAwaitRequest) String() string {
 func (*AddAndAwaitRequest) ProtoMessage() {}
 
 func (x *AddAndAwaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[38]
+	mi := &file_switchyard_v1_task_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3996,7 +4059,7 @@ func (x *AddAndAwaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddAndAwaitRequest.ProtoReflect.Descriptor instead.
 func (*AddAndAwaitRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{38}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *AddAndAwaitRequest) GetNamespace() string {
@@ -4042,7 +4105,7 @@ type AddAndAwaitResponse struct {
 
 func (x *AddAndAwaitResponse) Reset() {
 	*x = AddAndAwaitResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[39]
+	mi := &file_switchyard_v1_task_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4054,7 +4117,7 @@ func (x *AddAndAwaitResponse) String() string {
 func (*AddAndAwaitResponse) ProtoMessage() {}
 
 func (x *AddAndAwaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[39]
+	mi := &file_switchyard_v1_task_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4067,7 +4130,7 @@ func (x *AddAndAwaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddAndAwaitResponse.ProtoReflect.Descriptor instead.
 func (*AddAndAwaitResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{39}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *AddAndAwaitResponse) GetTask() *Task {
@@ -4122,7 +4185,7 @@ type RerunTaskRequest struct {
 
 func (x *RerunTaskRequest) Reset() {
 	*x = RerunTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[40]
+	mi := &file_switchyard_v1_task_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4134,7 +4197,7 @@ func (x *RerunTaskRequest) String() string {
 func (*RerunTaskRequest) ProtoMessage() {}
 
 func (x *RerunTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[40]
+	mi := &file_switchyard_v1_task_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4147,7 +4210,7 @@ func (x *RerunTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunTaskRequest.ProtoReflect.Descriptor instead.
 func (*RerunTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{40}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RerunTaskRequest) GetNamespace() string {
@@ -4202,7 +4265,7 @@ type RerunTaskResponse struct {
 
 func (x *RerunTaskResponse) Reset() {
 	*x = RerunTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[41]
+	mi := &file_switchyard_v1_task_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4214,7 +4277,7 @@ func (x *RerunTaskResponse) String() string {
 func (*RerunTaskResponse) ProtoMessage() {}
 
 func (x *RerunTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[41]
+	mi := &file_switchyard_v1_task_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4227,7 +4290,7 @@ func (x *RerunTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunTaskResponse.ProtoReflect.Descriptor instead.
 func (*RerunTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{41}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RerunTaskResponse) GetId() string {
@@ -4259,7 +4322,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[42]
+	mi := &file_switchyard_v1_task_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4271,7 +4334,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[42]
+	mi := &file_switchyard_v1_task_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4284,7 +4347,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{42}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Attempt) GetNumber() int32 {
@@ -4480,7 +4543,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[43]
+	mi := &file_switchyard_v1_task_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4492,7 +4555,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[43]
+	mi := &file_switchyard_v1_task_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4505,7 +4568,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{43}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Task) GetId() string {
@@ -5007,7 +5070,7 @@ type SearchMatch struct {
 
 func (x *SearchMatch) Reset() {
 	*x = SearchMatch{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[44]
+	mi := &file_switchyard_v1_task_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5019,7 +5082,7 @@ func (x *SearchMatch) String() string {
 func (*SearchMatch) ProtoMessage() {}
 
 func (x *SearchMatch) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[44]
+	mi := &file_switchyard_v1_task_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5032,7 +5095,7 @@ func (x *SearchMatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchMatch.ProtoReflect.Descriptor instead.
 func (*SearchMatch) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{44}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SearchMatch) GetPlace() string {
@@ -5068,7 +5131,7 @@ type EarlierAttempts struct {
 
 func (x *EarlierAttempts) Reset() {
 	*x = EarlierAttempts{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[45]
+	mi := &file_switchyard_v1_task_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5080,7 +5143,7 @@ func (x *EarlierAttempts) String() string {
 func (*EarlierAttempts) ProtoMessage() {}
 
 func (x *EarlierAttempts) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[45]
+	mi := &file_switchyard_v1_task_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5093,7 +5156,7 @@ func (x *EarlierAttempts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlierAttempts.ProtoReflect.Descriptor instead.
 func (*EarlierAttempts) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{45}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *EarlierAttempts) GetAttempts() []*Attempt {
@@ -5128,7 +5191,7 @@ type Death struct {
 
 func (x *Death) Reset() {
 	*x = Death{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[46]
+	mi := &file_switchyard_v1_task_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5140,7 +5203,7 @@ func (x *Death) String() string {
 func (*Death) ProtoMessage() {}
 
 func (x *Death) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[46]
+	mi := &file_switchyard_v1_task_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5153,7 +5216,7 @@ func (x *Death) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Death.ProtoReflect.Descriptor instead.
 func (*Death) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{46}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Death) GetQueue() string {
@@ -5206,7 +5269,7 @@ type GetTaskRequest struct {
 
 func (x *GetTaskRequest) Reset() {
 	*x = GetTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[47]
+	mi := &file_switchyard_v1_task_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5218,7 +5281,7 @@ func (x *GetTaskRequest) String() string {
 func (*GetTaskRequest) ProtoMessage() {}
 
 func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[47]
+	mi := &file_switchyard_v1_task_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5231,7 +5294,7 @@ func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskRequest.ProtoReflect.Descriptor instead.
 func (*GetTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{47}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *GetTaskRequest) GetNamespace() string {
@@ -5279,7 +5342,7 @@ type GetTaskResponse struct {
 
 func (x *GetTaskResponse) Reset() {
 	*x = GetTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[48]
+	mi := &file_switchyard_v1_task_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5291,7 +5354,7 @@ func (x *GetTaskResponse) String() string {
 func (*GetTaskResponse) ProtoMessage() {}
 
 func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[48]
+	mi := &file_switchyard_v1_task_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5304,7 +5367,7 @@ func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskResponse.ProtoReflect.Descriptor instead.
 func (*GetTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{48}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *GetTaskResponse) GetTask() *Task {
@@ -5338,7 +5401,7 @@ type Relatives struct {
 
 func (x *Relatives) Reset() {
 	*x = Relatives{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[49]
+	mi := &file_switchyard_v1_task_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5350,7 +5413,7 @@ func (x *Relatives) String() string {
 func (*Relatives) ProtoMessage() {}
 
 func (x *Relatives) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[49]
+	mi := &file_switchyard_v1_task_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5363,7 +5426,7 @@ func (x *Relatives) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Relatives.ProtoReflect.Descriptor instead.
 func (*Relatives) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{49}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Relatives) GetParents() []*TaskRef {
@@ -5442,7 +5505,7 @@ type TaskFilter struct {
 
 func (x *TaskFilter) Reset() {
 	*x = TaskFilter{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[50]
+	mi := &file_switchyard_v1_task_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5454,7 +5517,7 @@ func (x *TaskFilter) String() string {
 func (*TaskFilter) ProtoMessage() {}
 
 func (x *TaskFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[50]
+	mi := &file_switchyard_v1_task_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5467,7 +5530,7 @@ func (x *TaskFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskFilter.ProtoReflect.Descriptor instead.
 func (*TaskFilter) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{50}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *TaskFilter) GetStates() []TaskState {
@@ -5615,7 +5678,7 @@ type SearchTasksRequest struct {
 
 func (x *SearchTasksRequest) Reset() {
 	*x = SearchTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[51]
+	mi := &file_switchyard_v1_task_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5627,7 +5690,7 @@ func (x *SearchTasksRequest) String() string {
 func (*SearchTasksRequest) ProtoMessage() {}
 
 func (x *SearchTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[51]
+	mi := &file_switchyard_v1_task_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5640,7 +5703,7 @@ func (x *SearchTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTasksRequest.ProtoReflect.Descriptor instead.
 func (*SearchTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{51}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SearchTasksRequest) GetNamespace() string {
@@ -5725,7 +5788,7 @@ type SearchTasksResponse struct {
 
 func (x *SearchTasksResponse) Reset() {
 	*x = SearchTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[52]
+	mi := &file_switchyard_v1_task_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5737,7 +5800,7 @@ func (x *SearchTasksResponse) String() string {
 func (*SearchTasksResponse) ProtoMessage() {}
 
 func (x *SearchTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[52]
+	mi := &file_switchyard_v1_task_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5750,7 +5813,7 @@ func (x *SearchTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTasksResponse.ProtoReflect.Descriptor instead.
 func (*SearchTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{52}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SearchTasksResponse) GetTasks() []*Task {
@@ -5847,7 +5910,7 @@ type CancelUniqueRequest struct {
 
 func (x *CancelUniqueRequest) Reset() {
 	*x = CancelUniqueRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[53]
+	mi := &file_switchyard_v1_task_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5859,7 +5922,7 @@ func (x *CancelUniqueRequest) String() string {
 func (*CancelUniqueRequest) ProtoMessage() {}
 
 func (x *CancelUniqueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[53]
+	mi := &file_switchyard_v1_task_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5872,7 +5935,7 @@ func (x *CancelUniqueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelUniqueRequest.ProtoReflect.Descriptor instead.
 func (*CancelUniqueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{53}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *CancelUniqueRequest) GetNamespace() string {
@@ -5931,7 +5994,7 @@ type CancelUniqueResponse struct {
 
 func (x *CancelUniqueResponse) Reset() {
 	*x = CancelUniqueResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[54]
+	mi := &file_switchyard_v1_task_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5943,7 +6006,7 @@ func (x *CancelUniqueResponse) String() string {
 func (*CancelUniqueResponse) ProtoMessage() {}
 
 func (x *CancelUniqueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[54]
+	mi := &file_switchyard_v1_task_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5956,7 +6019,7 @@ func (x *CancelUniqueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelUniqueResponse.ProtoReflect.Descriptor instead.
 func (*CancelUniqueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{54}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *CancelUniqueResponse) GetTasks() []*CancelUniqueResponse_Item {
@@ -6001,7 +6064,7 @@ type FindTasksRequest struct {
 
 func (x *FindTasksRequest) Reset() {
 	*x = FindTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[55]
+	mi := &file_switchyard_v1_task_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6013,7 +6076,7 @@ func (x *FindTasksRequest) String() string {
 func (*FindTasksRequest) ProtoMessage() {}
 
 func (x *FindTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[55]
+	mi := &file_switchyard_v1_task_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6026,7 +6089,7 @@ func (x *FindTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindTasksRequest.ProtoReflect.Descriptor instead.
 func (*FindTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{55}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *FindTasksRequest) GetNamespace() string {
@@ -6083,7 +6146,7 @@ type FindTasksResponse struct {
 
 func (x *FindTasksResponse) Reset() {
 	*x = FindTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[56]
+	mi := &file_switchyard_v1_task_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6095,7 +6158,7 @@ func (x *FindTasksResponse) String() string {
 func (*FindTasksResponse) ProtoMessage() {}
 
 func (x *FindTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[56]
+	mi := &file_switchyard_v1_task_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6108,7 +6171,7 @@ func (x *FindTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindTasksResponse.ProtoReflect.Descriptor instead.
 func (*FindTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{56}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *FindTasksResponse) GetTasks() []*TaskRef {
@@ -6149,7 +6212,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[57]
+	mi := &file_switchyard_v1_task_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6161,7 +6224,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[57]
+	mi := &file_switchyard_v1_task_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6174,7 +6237,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{57}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ListTasksRequest) GetNamespace() string {
@@ -6255,7 +6318,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[58]
+	mi := &file_switchyard_v1_task_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6267,7 +6330,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[58]
+	mi := &file_switchyard_v1_task_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6280,7 +6343,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{58}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -6340,7 +6403,7 @@ type ExplainTaskRequest struct {
 
 func (x *ExplainTaskRequest) Reset() {
 	*x = ExplainTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[59]
+	mi := &file_switchyard_v1_task_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6352,7 +6415,7 @@ func (x *ExplainTaskRequest) String() string {
 func (*ExplainTaskRequest) ProtoMessage() {}
 
 func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[59]
+	mi := &file_switchyard_v1_task_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6365,7 +6428,7 @@ func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskRequest.ProtoReflect.Descriptor instead.
 func (*ExplainTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{59}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ExplainTaskRequest) GetNamespace() string {
@@ -6424,7 +6487,7 @@ type ExplainTaskResponse struct {
 
 func (x *ExplainTaskResponse) Reset() {
 	*x = ExplainTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[60]
+	mi := &file_switchyard_v1_task_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6436,7 +6499,7 @@ func (x *ExplainTaskResponse) String() string {
 func (*ExplainTaskResponse) ProtoMessage() {}
 
 func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[60]
+	mi := &file_switchyard_v1_task_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6449,7 +6512,7 @@ func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskResponse.ProtoReflect.Descriptor instead.
 func (*ExplainTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{60}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ExplainTaskResponse) GetState() TaskState {
@@ -6517,7 +6580,7 @@ type RescheduleTaskRequest struct {
 
 func (x *RescheduleTaskRequest) Reset() {
 	*x = RescheduleTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[61]
+	mi := &file_switchyard_v1_task_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6529,7 +6592,7 @@ func (x *RescheduleTaskRequest) String() string {
 func (*RescheduleTaskRequest) ProtoMessage() {}
 
 func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[61]
+	mi := &file_switchyard_v1_task_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6542,7 +6605,7 @@ func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskRequest.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{61}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *RescheduleTaskRequest) GetNamespace() string {
@@ -6597,7 +6660,7 @@ type RescheduleTaskResponse struct {
 
 func (x *RescheduleTaskResponse) Reset() {
 	*x = RescheduleTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[62]
+	mi := &file_switchyard_v1_task_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6609,7 +6672,7 @@ func (x *RescheduleTaskResponse) String() string {
 func (*RescheduleTaskResponse) ProtoMessage() {}
 
 func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[62]
+	mi := &file_switchyard_v1_task_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6622,7 +6685,7 @@ func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskResponse.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{62}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *RescheduleTaskResponse) GetState() TaskState {
@@ -6645,7 +6708,7 @@ type CancelTaskRequest struct {
 
 func (x *CancelTaskRequest) Reset() {
 	*x = CancelTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[63]
+	mi := &file_switchyard_v1_task_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6657,7 +6720,7 @@ func (x *CancelTaskRequest) String() string {
 func (*CancelTaskRequest) ProtoMessage() {}
 
 func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[63]
+	mi := &file_switchyard_v1_task_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6670,7 +6733,7 @@ func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*CancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{63}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *CancelTaskRequest) GetNamespace() string {
@@ -6711,7 +6774,7 @@ type CancelTaskResponse struct {
 
 func (x *CancelTaskResponse) Reset() {
 	*x = CancelTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[64]
+	mi := &file_switchyard_v1_task_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6723,7 +6786,7 @@ func (x *CancelTaskResponse) String() string {
 func (*CancelTaskResponse) ProtoMessage() {}
 
 func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[64]
+	mi := &file_switchyard_v1_task_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6736,7 +6799,7 @@ func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*CancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{64}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *CancelTaskResponse) GetState() TaskState {
@@ -6761,7 +6824,7 @@ type CloseBatchRequest struct {
 
 func (x *CloseBatchRequest) Reset() {
 	*x = CloseBatchRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[65]
+	mi := &file_switchyard_v1_task_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6773,7 +6836,7 @@ func (x *CloseBatchRequest) String() string {
 func (*CloseBatchRequest) ProtoMessage() {}
 
 func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[65]
+	mi := &file_switchyard_v1_task_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6786,7 +6849,7 @@ func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchRequest.ProtoReflect.Descriptor instead.
 func (*CloseBatchRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{65}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *CloseBatchRequest) GetNamespace() string {
@@ -6832,7 +6895,7 @@ type CloseBatchResponse struct {
 
 func (x *CloseBatchResponse) Reset() {
 	*x = CloseBatchResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[66]
+	mi := &file_switchyard_v1_task_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6844,7 +6907,7 @@ func (x *CloseBatchResponse) String() string {
 func (*CloseBatchResponse) ProtoMessage() {}
 
 func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[66]
+	mi := &file_switchyard_v1_task_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6857,7 +6920,7 @@ func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchResponse.ProtoReflect.Descriptor instead.
 func (*CloseBatchResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{66}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{67}
 }
 
 type AddTasksResponse_Result struct {
@@ -6880,7 +6943,7 @@ type AddTasksResponse_Result struct {
 
 func (x *AddTasksResponse_Result) Reset() {
 	*x = AddTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[68]
+	mi := &file_switchyard_v1_task_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6892,7 +6955,7 @@ func (x *AddTasksResponse_Result) String() string {
 func (*AddTasksResponse_Result) ProtoMessage() {}
 
 func (x *AddTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[68]
+	mi := &file_switchyard_v1_task_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6971,7 +7034,7 @@ type FailTasksRequest_Failure struct {
 
 func (x *FailTasksRequest_Failure) Reset() {
 	*x = FailTasksRequest_Failure{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[70]
+	mi := &file_switchyard_v1_task_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6983,7 +7046,7 @@ func (x *FailTasksRequest_Failure) String() string {
 func (*FailTasksRequest_Failure) ProtoMessage() {}
 
 func (x *FailTasksRequest_Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[70]
+	mi := &file_switchyard_v1_task_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6996,7 +7059,7 @@ func (x *FailTasksRequest_Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksRequest_Failure.ProtoReflect.Descriptor instead.
 func (*FailTasksRequest_Failure) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27, 0}
 }
 
 func (x *FailTasksRequest_Failure) GetLeaseToken() []byte {
@@ -7054,7 +7117,7 @@ type FailTasksResponse_Result struct {
 
 func (x *FailTasksResponse_Result) Reset() {
 	*x = FailTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[71]
+	mi := &file_switchyard_v1_task_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7066,7 +7129,7 @@ func (x *FailTasksResponse_Result) String() string {
 func (*FailTasksResponse_Result) ProtoMessage() {}
 
 func (x *FailTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[71]
+	mi := &file_switchyard_v1_task_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7079,7 +7142,7 @@ func (x *FailTasksResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksResponse_Result.ProtoReflect.Descriptor instead.
 func (*FailTasksResponse_Result) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{28, 0}
 }
 
 func (x *FailTasksResponse_Result) GetState() TaskState {
@@ -7122,7 +7185,7 @@ type ExtendLeasesRequest_Extension struct {
 
 func (x *ExtendLeasesRequest_Extension) Reset() {
 	*x = ExtendLeasesRequest_Extension{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[72]
+	mi := &file_switchyard_v1_task_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7134,7 +7197,7 @@ func (x *ExtendLeasesRequest_Extension) String() string {
 func (*ExtendLeasesRequest_Extension) ProtoMessage() {}
 
 func (x *ExtendLeasesRequest_Extension) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[72]
+	mi := &file_switchyard_v1_task_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7147,7 +7210,7 @@ func (x *ExtendLeasesRequest_Extension) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesRequest_Extension.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesRequest_Extension) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{28, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{29, 0}
 }
 
 func (x *ExtendLeasesRequest_Extension) GetLeaseToken() []byte {
@@ -7195,7 +7258,7 @@ type ExtendLeasesResponse_Result struct {
 
 func (x *ExtendLeasesResponse_Result) Reset() {
 	*x = ExtendLeasesResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[73]
+	mi := &file_switchyard_v1_task_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7207,7 +7270,7 @@ func (x *ExtendLeasesResponse_Result) String() string {
 func (*ExtendLeasesResponse_Result) ProtoMessage() {}
 
 func (x *ExtendLeasesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[73]
+	mi := &file_switchyard_v1_task_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7220,7 +7283,7 @@ func (x *ExtendLeasesResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesResponse_Result.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesResponse_Result) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{29, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{30, 0}
 }
 
 func (x *ExtendLeasesResponse_Result) GetLeaseDeadline() *timestamppb.Timestamp {
@@ -7251,7 +7314,7 @@ type ReportProgressRequest_Report struct {
 
 func (x *ReportProgressRequest_Report) Reset() {
 	*x = ReportProgressRequest_Report{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[74]
+	mi := &file_switchyard_v1_task_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7263,7 +7326,7 @@ func (x *ReportProgressRequest_Report) String() string {
 func (*ReportProgressRequest_Report) ProtoMessage() {}
 
 func (x *ReportProgressRequest_Report) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[74]
+	mi := &file_switchyard_v1_task_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7276,7 +7339,7 @@ func (x *ReportProgressRequest_Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportProgressRequest_Report.ProtoReflect.Descriptor instead.
 func (*ReportProgressRequest_Report) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{32, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{33, 0}
 }
 
 func (x *ReportProgressRequest_Report) GetLeaseToken() []byte {
@@ -7313,7 +7376,7 @@ type AwaitTasksRequest_Item struct {
 
 func (x *AwaitTasksRequest_Item) Reset() {
 	*x = AwaitTasksRequest_Item{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[75]
+	mi := &file_switchyard_v1_task_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7325,7 +7388,7 @@ func (x *AwaitTasksRequest_Item) String() string {
 func (*AwaitTasksRequest_Item) ProtoMessage() {}
 
 func (x *AwaitTasksRequest_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[75]
+	mi := &file_switchyard_v1_task_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7338,7 +7401,7 @@ func (x *AwaitTasksRequest_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitTasksRequest_Item.ProtoReflect.Descriptor instead.
 func (*AwaitTasksRequest_Item) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{36, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{37, 0}
 }
 
 func (x *AwaitTasksRequest_Item) GetId() string {
@@ -7378,7 +7441,7 @@ type AwaitTasksResponse_Result struct {
 
 func (x *AwaitTasksResponse_Result) Reset() {
 	*x = AwaitTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[76]
+	mi := &file_switchyard_v1_task_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7390,7 +7453,7 @@ func (x *AwaitTasksResponse_Result) String() string {
 func (*AwaitTasksResponse_Result) ProtoMessage() {}
 
 func (x *AwaitTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[76]
+	mi := &file_switchyard_v1_task_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7403,7 +7466,7 @@ func (x *AwaitTasksResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitTasksResponse_Result.ProtoReflect.Descriptor instead.
 func (*AwaitTasksResponse_Result) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{37, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{38, 0}
 }
 
 func (x *AwaitTasksResponse_Result) GetTask() *Task {
@@ -7438,7 +7501,7 @@ type EarlierAttempts_Redrive struct {
 
 func (x *EarlierAttempts_Redrive) Reset() {
 	*x = EarlierAttempts_Redrive{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[78]
+	mi := &file_switchyard_v1_task_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7450,7 +7513,7 @@ func (x *EarlierAttempts_Redrive) String() string {
 func (*EarlierAttempts_Redrive) ProtoMessage() {}
 
 func (x *EarlierAttempts_Redrive) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[78]
+	mi := &file_switchyard_v1_task_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7463,7 +7526,7 @@ func (x *EarlierAttempts_Redrive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlierAttempts_Redrive.ProtoReflect.Descriptor instead.
 func (*EarlierAttempts_Redrive) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{45, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{46, 0}
 }
 
 func (x *EarlierAttempts_Redrive) GetRedrivenAt() *timestamppb.Timestamp {
@@ -7491,7 +7554,7 @@ type CancelUniqueResponse_Item struct {
 
 func (x *CancelUniqueResponse_Item) Reset() {
 	*x = CancelUniqueResponse_Item{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[80]
+	mi := &file_switchyard_v1_task_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7503,7 +7566,7 @@ func (x *CancelUniqueResponse_Item) String() string {
 func (*CancelUniqueResponse_Item) ProtoMessage() {}
 
 func (x *CancelUniqueResponse_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[80]
+	mi := &file_switchyard_v1_task_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7516,7 +7579,7 @@ func (x *CancelUniqueResponse_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelUniqueResponse_Item.ProtoReflect.Descriptor instead.
 func (*CancelUniqueResponse_Item) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{54, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{55, 0}
 }
 
 func (x *CancelUniqueResponse_Item) GetTask() *TaskRef {
@@ -7804,7 +7867,10 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x04kind\x18\f \x01(\tR\x04kind\x12!\n" +
 	"\taddressee\x18\r \x01(\tH\x00R\taddressee\x88\x01\x01B\f\n" +
 	"\n" +
-	"_addressee\"\xcf\x04\n" +
+	"_addressee\"=\n" +
+	"\rStreamSummary\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\aentries\x18\x02 \x01(\x03R\aentries\"\x87\x05\n" +
 	"\x03Run\x12\x14\n" +
 	"\x05steps\x18\x01 \x01(\x05R\x05steps\x12\x1b\n" +
 	"\tlog_lines\x18\x02 \x01(\x03R\blogLines\x12-\n" +
@@ -7818,7 +7884,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x0fjournal_version\x18\n" +
 	" \x01(\x05H\x06R\x0ejournalVersion\x88\x01\x01\x12*\n" +
 	"\x0ecaught_failure\x18\v \x01(\tH\aR\rcaughtFailure\x88\x01\x01\x12'\n" +
-	"\x0fworker_warnings\x18\f \x03(\tR\x0eworkerWarningsB\b\n" +
+	"\x0fworker_warnings\x18\f \x03(\tR\x0eworkerWarnings\x126\n" +
+	"\astreams\x18\r \x03(\v2\x1c.switchyard.v1.StreamSummaryR\astreamsB\b\n" +
 	"\x06_waitsB\b\n" +
 	"\x06_bytesB\x12\n" +
 	"\x10_unread_messagesB\n" +
@@ -8373,7 +8440,7 @@ func file_switchyard_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 81)
+var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 82)
 var file_switchyard_v1_task_proto_goTypes = []any{
 	(PayloadFormat)(0),                    // 0: switchyard.v1.PayloadFormat
 	(StepType)(0),                         // 1: switchyard.v1.StepType
@@ -8403,294 +8470,296 @@ var file_switchyard_v1_task_proto_goTypes = []any{
 	(*Journal)(nil),                       // 25: switchyard.v1.Journal
 	(*Step)(nil),                          // 26: switchyard.v1.Step
 	(*StepDetails)(nil),                   // 27: switchyard.v1.StepDetails
-	(*Run)(nil),                           // 28: switchyard.v1.Run
-	(*PollTasksResponse)(nil),             // 29: switchyard.v1.PollTasksResponse
-	(*AbandonPollsRequest)(nil),           // 30: switchyard.v1.AbandonPollsRequest
-	(*AbandonPollsResponse)(nil),          // 31: switchyard.v1.AbandonPollsResponse
-	(*ItemResult)(nil),                    // 32: switchyard.v1.ItemResult
-	(*CompleteTasksRequest)(nil),          // 33: switchyard.v1.CompleteTasksRequest
-	(*CompleteTasksResponse)(nil),         // 34: switchyard.v1.CompleteTasksResponse
-	(*FailTasksRequest)(nil),              // 35: switchyard.v1.FailTasksRequest
-	(*FailTasksResponse)(nil),             // 36: switchyard.v1.FailTasksResponse
-	(*ExtendLeasesRequest)(nil),           // 37: switchyard.v1.ExtendLeasesRequest
-	(*ExtendLeasesResponse)(nil),          // 38: switchyard.v1.ExtendLeasesResponse
-	(*ReleaseTasksRequest)(nil),           // 39: switchyard.v1.ReleaseTasksRequest
-	(*ReleaseTasksResponse)(nil),          // 40: switchyard.v1.ReleaseTasksResponse
-	(*ReportProgressRequest)(nil),         // 41: switchyard.v1.ReportProgressRequest
-	(*ReportProgressResponse)(nil),        // 42: switchyard.v1.ReportProgressResponse
-	(*WatchLeasesRequest)(nil),            // 43: switchyard.v1.WatchLeasesRequest
-	(*WatchLeasesResponse)(nil),           // 44: switchyard.v1.WatchLeasesResponse
-	(*AwaitTasksRequest)(nil),             // 45: switchyard.v1.AwaitTasksRequest
-	(*AwaitTasksResponse)(nil),            // 46: switchyard.v1.AwaitTasksResponse
-	(*AddAndAwaitRequest)(nil),            // 47: switchyard.v1.AddAndAwaitRequest
-	(*AddAndAwaitResponse)(nil),           // 48: switchyard.v1.AddAndAwaitResponse
-	(*RerunTaskRequest)(nil),              // 49: switchyard.v1.RerunTaskRequest
-	(*RerunTaskResponse)(nil),             // 50: switchyard.v1.RerunTaskResponse
-	(*Attempt)(nil),                       // 51: switchyard.v1.Attempt
-	(*Task)(nil),                          // 52: switchyard.v1.Task
-	(*SearchMatch)(nil),                   // 53: switchyard.v1.SearchMatch
-	(*EarlierAttempts)(nil),               // 54: switchyard.v1.EarlierAttempts
-	(*Death)(nil),                         // 55: switchyard.v1.Death
-	(*GetTaskRequest)(nil),                // 56: switchyard.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),               // 57: switchyard.v1.GetTaskResponse
-	(*Relatives)(nil),                     // 58: switchyard.v1.Relatives
-	(*TaskFilter)(nil),                    // 59: switchyard.v1.TaskFilter
-	(*SearchTasksRequest)(nil),            // 60: switchyard.v1.SearchTasksRequest
-	(*SearchTasksResponse)(nil),           // 61: switchyard.v1.SearchTasksResponse
-	(*CancelUniqueRequest)(nil),           // 62: switchyard.v1.CancelUniqueRequest
-	(*CancelUniqueResponse)(nil),          // 63: switchyard.v1.CancelUniqueResponse
-	(*FindTasksRequest)(nil),              // 64: switchyard.v1.FindTasksRequest
-	(*FindTasksResponse)(nil),             // 65: switchyard.v1.FindTasksResponse
-	(*ListTasksRequest)(nil),              // 66: switchyard.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),             // 67: switchyard.v1.ListTasksResponse
-	(*ExplainTaskRequest)(nil),            // 68: switchyard.v1.ExplainTaskRequest
-	(*ExplainTaskResponse)(nil),           // 69: switchyard.v1.ExplainTaskResponse
-	(*RescheduleTaskRequest)(nil),         // 70: switchyard.v1.RescheduleTaskRequest
-	(*RescheduleTaskResponse)(nil),        // 71: switchyard.v1.RescheduleTaskResponse
-	(*CancelTaskRequest)(nil),             // 72: switchyard.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),            // 73: switchyard.v1.CancelTaskResponse
-	(*CloseBatchRequest)(nil),             // 74: switchyard.v1.CloseBatchRequest
-	(*CloseBatchResponse)(nil),            // 75: switchyard.v1.CloseBatchResponse
-	nil,                                   // 76: switchyard.v1.TaskSpec.HeadersEntry
-	(*AddTasksResponse_Result)(nil),       // 77: switchyard.v1.AddTasksResponse.Result
-	nil,                                   // 78: switchyard.v1.LeasedTask.HeadersEntry
-	(*FailTasksRequest_Failure)(nil),      // 79: switchyard.v1.FailTasksRequest.Failure
-	(*FailTasksResponse_Result)(nil),      // 80: switchyard.v1.FailTasksResponse.Result
-	(*ExtendLeasesRequest_Extension)(nil), // 81: switchyard.v1.ExtendLeasesRequest.Extension
-	(*ExtendLeasesResponse_Result)(nil),   // 82: switchyard.v1.ExtendLeasesResponse.Result
-	(*ReportProgressRequest_Report)(nil),  // 83: switchyard.v1.ReportProgressRequest.Report
-	(*AwaitTasksRequest_Item)(nil),        // 84: switchyard.v1.AwaitTasksRequest.Item
-	(*AwaitTasksResponse_Result)(nil),     // 85: switchyard.v1.AwaitTasksResponse.Result
-	nil,                                   // 86: switchyard.v1.Task.HeadersEntry
-	(*EarlierAttempts_Redrive)(nil),       // 87: switchyard.v1.EarlierAttempts.Redrive
-	nil,                                   // 88: switchyard.v1.TaskFilter.HeadersEntry
-	(*CancelUniqueResponse_Item)(nil),     // 89: switchyard.v1.CancelUniqueResponse.Item
-	(*durationpb.Duration)(nil),           // 90: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 91: google.protobuf.Timestamp
-	(*WhatIf)(nil),                        // 92: switchyard.v1.WhatIf
-	(*WaitReason)(nil),                    // 93: switchyard.v1.WaitReason
-	(*Estimate)(nil),                      // 94: switchyard.v1.Estimate
-	(*ForecastBasis)(nil),                 // 95: switchyard.v1.ForecastBasis
+	(*StreamSummary)(nil),                 // 28: switchyard.v1.StreamSummary
+	(*Run)(nil),                           // 29: switchyard.v1.Run
+	(*PollTasksResponse)(nil),             // 30: switchyard.v1.PollTasksResponse
+	(*AbandonPollsRequest)(nil),           // 31: switchyard.v1.AbandonPollsRequest
+	(*AbandonPollsResponse)(nil),          // 32: switchyard.v1.AbandonPollsResponse
+	(*ItemResult)(nil),                    // 33: switchyard.v1.ItemResult
+	(*CompleteTasksRequest)(nil),          // 34: switchyard.v1.CompleteTasksRequest
+	(*CompleteTasksResponse)(nil),         // 35: switchyard.v1.CompleteTasksResponse
+	(*FailTasksRequest)(nil),              // 36: switchyard.v1.FailTasksRequest
+	(*FailTasksResponse)(nil),             // 37: switchyard.v1.FailTasksResponse
+	(*ExtendLeasesRequest)(nil),           // 38: switchyard.v1.ExtendLeasesRequest
+	(*ExtendLeasesResponse)(nil),          // 39: switchyard.v1.ExtendLeasesResponse
+	(*ReleaseTasksRequest)(nil),           // 40: switchyard.v1.ReleaseTasksRequest
+	(*ReleaseTasksResponse)(nil),          // 41: switchyard.v1.ReleaseTasksResponse
+	(*ReportProgressRequest)(nil),         // 42: switchyard.v1.ReportProgressRequest
+	(*ReportProgressResponse)(nil),        // 43: switchyard.v1.ReportProgressResponse
+	(*WatchLeasesRequest)(nil),            // 44: switchyard.v1.WatchLeasesRequest
+	(*WatchLeasesResponse)(nil),           // 45: switchyard.v1.WatchLeasesResponse
+	(*AwaitTasksRequest)(nil),             // 46: switchyard.v1.AwaitTasksRequest
+	(*AwaitTasksResponse)(nil),            // 47: switchyard.v1.AwaitTasksResponse
+	(*AddAndAwaitRequest)(nil),            // 48: switchyard.v1.AddAndAwaitRequest
+	(*AddAndAwaitResponse)(nil),           // 49: switchyard.v1.AddAndAwaitResponse
+	(*RerunTaskRequest)(nil),              // 50: switchyard.v1.RerunTaskRequest
+	(*RerunTaskResponse)(nil),             // 51: switchyard.v1.RerunTaskResponse
+	(*Attempt)(nil),                       // 52: switchyard.v1.Attempt
+	(*Task)(nil),                          // 53: switchyard.v1.Task
+	(*SearchMatch)(nil),                   // 54: switchyard.v1.SearchMatch
+	(*EarlierAttempts)(nil),               // 55: switchyard.v1.EarlierAttempts
+	(*Death)(nil),                         // 56: switchyard.v1.Death
+	(*GetTaskRequest)(nil),                // 57: switchyard.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),               // 58: switchyard.v1.GetTaskResponse
+	(*Relatives)(nil),                     // 59: switchyard.v1.Relatives
+	(*TaskFilter)(nil),                    // 60: switchyard.v1.TaskFilter
+	(*SearchTasksRequest)(nil),            // 61: switchyard.v1.SearchTasksRequest
+	(*SearchTasksResponse)(nil),           // 62: switchyard.v1.SearchTasksResponse
+	(*CancelUniqueRequest)(nil),           // 63: switchyard.v1.CancelUniqueRequest
+	(*CancelUniqueResponse)(nil),          // 64: switchyard.v1.CancelUniqueResponse
+	(*FindTasksRequest)(nil),              // 65: switchyard.v1.FindTasksRequest
+	(*FindTasksResponse)(nil),             // 66: switchyard.v1.FindTasksResponse
+	(*ListTasksRequest)(nil),              // 67: switchyard.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),             // 68: switchyard.v1.ListTasksResponse
+	(*ExplainTaskRequest)(nil),            // 69: switchyard.v1.ExplainTaskRequest
+	(*ExplainTaskResponse)(nil),           // 70: switchyard.v1.ExplainTaskResponse
+	(*RescheduleTaskRequest)(nil),         // 71: switchyard.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),        // 72: switchyard.v1.RescheduleTaskResponse
+	(*CancelTaskRequest)(nil),             // 73: switchyard.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),            // 74: switchyard.v1.CancelTaskResponse
+	(*CloseBatchRequest)(nil),             // 75: switchyard.v1.CloseBatchRequest
+	(*CloseBatchResponse)(nil),            // 76: switchyard.v1.CloseBatchResponse
+	nil,                                   // 77: switchyard.v1.TaskSpec.HeadersEntry
+	(*AddTasksResponse_Result)(nil),       // 78: switchyard.v1.AddTasksResponse.Result
+	nil,                                   // 79: switchyard.v1.LeasedTask.HeadersEntry
+	(*FailTasksRequest_Failure)(nil),      // 80: switchyard.v1.FailTasksRequest.Failure
+	(*FailTasksResponse_Result)(nil),      // 81: switchyard.v1.FailTasksResponse.Result
+	(*ExtendLeasesRequest_Extension)(nil), // 82: switchyard.v1.ExtendLeasesRequest.Extension
+	(*ExtendLeasesResponse_Result)(nil),   // 83: switchyard.v1.ExtendLeasesResponse.Result
+	(*ReportProgressRequest_Report)(nil),  // 84: switchyard.v1.ReportProgressRequest.Report
+	(*AwaitTasksRequest_Item)(nil),        // 85: switchyard.v1.AwaitTasksRequest.Item
+	(*AwaitTasksResponse_Result)(nil),     // 86: switchyard.v1.AwaitTasksResponse.Result
+	nil,                                   // 87: switchyard.v1.Task.HeadersEntry
+	(*EarlierAttempts_Redrive)(nil),       // 88: switchyard.v1.EarlierAttempts.Redrive
+	nil,                                   // 89: switchyard.v1.TaskFilter.HeadersEntry
+	(*CancelUniqueResponse_Item)(nil),     // 90: switchyard.v1.CancelUniqueResponse.Item
+	(*durationpb.Duration)(nil),           // 91: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 92: google.protobuf.Timestamp
+	(*WhatIf)(nil),                        // 93: switchyard.v1.WhatIf
+	(*WaitReason)(nil),                    // 94: switchyard.v1.WaitReason
+	(*Estimate)(nil),                      // 95: switchyard.v1.Estimate
+	(*ForecastBasis)(nil),                 // 96: switchyard.v1.ForecastBasis
 }
 var file_switchyard_v1_task_proto_depIdxs = []int32{
-	90,  // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
-	90,  // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
+	91,  // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
+	91,  // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
 	0,   // 2: switchyard.v1.Value.payload_format:type_name -> switchyard.v1.PayloadFormat
-	91,  // 3: switchyard.v1.Progress.updated_at:type_name -> google.protobuf.Timestamp
+	92,  // 3: switchyard.v1.Progress.updated_at:type_name -> google.protobuf.Timestamp
 	10,  // 4: switchyard.v1.TaskError.details:type_name -> switchyard.v1.Value
-	76,  // 5: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
-	91,  // 6: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
-	90,  // 7: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
+	77,  // 5: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
+	92,  // 6: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
+	91,  // 7: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
 	9,   // 8: switchyard.v1.TaskSpec.retry:type_name -> switchyard.v1.RetryPolicy
-	90,  // 9: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
+	91,  // 9: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
 	0,   // 10: switchyard.v1.TaskSpec.payload_format:type_name -> switchyard.v1.PayloadFormat
-	90,  // 11: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
+	91,  // 11: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
 	18,  // 12: switchyard.v1.TaskSpec.unique:type_name -> switchyard.v1.Unique
 	17,  // 13: switchyard.v1.TaskSpec.after:type_name -> switchyard.v1.TaskRef
 	17,  // 14: switchyard.v1.TaskSpec.batch:type_name -> switchyard.v1.TaskRef
-	90,  // 15: switchyard.v1.TaskSpec.timeout:type_name -> google.protobuf.Duration
-	90,  // 16: switchyard.v1.TaskSpec.keep_result:type_name -> google.protobuf.Duration
-	90,  // 17: switchyard.v1.TaskSpec.keep_completed:type_name -> google.protobuf.Duration
+	91,  // 15: switchyard.v1.TaskSpec.timeout:type_name -> google.protobuf.Duration
+	91,  // 16: switchyard.v1.TaskSpec.keep_result:type_name -> google.protobuf.Duration
+	91,  // 17: switchyard.v1.TaskSpec.keep_completed:type_name -> google.protobuf.Duration
 	15,  // 18: switchyard.v1.TaskSpec.on_failure:type_name -> switchyard.v1.FailureHandler
 	25,  // 19: switchyard.v1.TaskSpec.journal:type_name -> switchyard.v1.Journal
 	14,  // 20: switchyard.v1.TaskSpec.relayed:type_name -> switchyard.v1.Relayed
-	90,  // 21: switchyard.v1.Relayed.age:type_name -> google.protobuf.Duration
-	90,  // 22: switchyard.v1.Relayed.content_age:type_name -> google.protobuf.Duration
+	91,  // 21: switchyard.v1.Relayed.age:type_name -> google.protobuf.Duration
+	91,  // 22: switchyard.v1.Relayed.content_age:type_name -> google.protobuf.Duration
 	9,   // 23: switchyard.v1.FailureHandler.retry:type_name -> switchyard.v1.RetryPolicy
-	90,  // 24: switchyard.v1.FailureHandler.timeout:type_name -> google.protobuf.Duration
-	90,  // 25: switchyard.v1.FailureHandler.lease_time:type_name -> google.protobuf.Duration
+	91,  // 24: switchyard.v1.FailureHandler.timeout:type_name -> google.protobuf.Duration
+	91,  // 25: switchyard.v1.FailureHandler.lease_time:type_name -> google.protobuf.Duration
 	17,  // 26: switchyard.v1.FailedTask.dependency:type_name -> switchyard.v1.TaskRef
 	7,   // 27: switchyard.v1.Unique.mode:type_name -> switchyard.v1.Unique.Mode
-	90,  // 28: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
-	90,  // 29: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
-	90,  // 30: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
-	90,  // 31: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
+	91,  // 28: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
+	91,  // 29: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
+	91,  // 30: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
+	91,  // 31: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
 	13,  // 32: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
-	77,  // 33: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
+	78,  // 33: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
 	22,  // 34: switchyard.v1.AddTasksResponse.hint:type_name -> switchyard.v1.NodeHint
-	90,  // 35: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
-	90,  // 36: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
-	33,  // 37: switchyard.v1.PollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
-	78,  // 38: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
-	91,  // 39: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
-	91,  // 40: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
+	91,  // 35: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
+	91,  // 36: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
+	34,  // 37: switchyard.v1.PollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
+	79,  // 38: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
+	92,  // 39: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
+	92,  // 40: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
 	0,   // 41: switchyard.v1.LeasedTask.payload_format:type_name -> switchyard.v1.PayloadFormat
-	90,  // 42: switchyard.v1.LeasedTask.timeout:type_name -> google.protobuf.Duration
+	91,  // 42: switchyard.v1.LeasedTask.timeout:type_name -> google.protobuf.Duration
 	10,  // 43: switchyard.v1.LeasedTask.checkpoint:type_name -> switchyard.v1.Value
 	17,  // 44: switchyard.v1.LeasedTask.after:type_name -> switchyard.v1.TaskRef
 	25,  // 45: switchyard.v1.LeasedTask.journal:type_name -> switchyard.v1.Journal
 	26,  // 46: switchyard.v1.Journal.steps:type_name -> switchyard.v1.Step
-	90,  // 47: switchyard.v1.Journal.linger:type_name -> google.protobuf.Duration
+	91,  // 47: switchyard.v1.Journal.linger:type_name -> google.protobuf.Duration
 	1,   // 48: switchyard.v1.Step.type:type_name -> switchyard.v1.StepType
 	2,   // 49: switchyard.v1.Step.state:type_name -> switchyard.v1.StepState
 	10,  // 50: switchyard.v1.Step.value:type_name -> switchyard.v1.Value
 	12,  // 51: switchyard.v1.Step.error:type_name -> switchyard.v1.TaskError
 	17,  // 52: switchyard.v1.Step.task:type_name -> switchyard.v1.TaskRef
 	27,  // 53: switchyard.v1.Step.details:type_name -> switchyard.v1.StepDetails
-	90,  // 54: switchyard.v1.Step.elapsed:type_name -> google.protobuf.Duration
-	91,  // 55: switchyard.v1.StepDetails.started_at:type_name -> google.protobuf.Timestamp
-	91,  // 56: switchyard.v1.StepDetails.ended_at:type_name -> google.protobuf.Timestamp
-	91,  // 57: switchyard.v1.StepDetails.deadline:type_name -> google.protobuf.Timestamp
+	91,  // 54: switchyard.v1.Step.elapsed:type_name -> google.protobuf.Duration
+	92,  // 55: switchyard.v1.StepDetails.started_at:type_name -> google.protobuf.Timestamp
+	92,  // 56: switchyard.v1.StepDetails.ended_at:type_name -> google.protobuf.Timestamp
+	92,  // 57: switchyard.v1.StepDetails.deadline:type_name -> google.protobuf.Timestamp
 	26,  // 58: switchyard.v1.Run.waiting:type_name -> switchyard.v1.Step
-	24,  // 59: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
-	91,  // 60: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
-	34,  // 61: switchyard.v1.PollTasksResponse.completed:type_name -> switchyard.v1.CompleteTasksResponse
-	22,  // 62: switchyard.v1.PollTasksResponse.hint:type_name -> switchyard.v1.NodeHint
-	19,  // 63: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
-	10,  // 64: switchyard.v1.CompleteTasksRequest.results:type_name -> switchyard.v1.Value
-	32,  // 65: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	79,  // 66: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
-	80,  // 67: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
-	81,  // 68: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
-	82,  // 69: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
-	90,  // 70: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
-	32,  // 71: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	83,  // 72: switchyard.v1.ReportProgressRequest.reports:type_name -> switchyard.v1.ReportProgressRequest.Report
-	32,  // 73: switchyard.v1.ReportProgressResponse.results:type_name -> switchyard.v1.ItemResult
-	90,  // 74: switchyard.v1.WatchLeasesRequest.wait:type_name -> google.protobuf.Duration
-	32,  // 75: switchyard.v1.WatchLeasesResponse.results:type_name -> switchyard.v1.ItemResult
-	84,  // 76: switchyard.v1.AwaitTasksRequest.tasks:type_name -> switchyard.v1.AwaitTasksRequest.Item
-	90,  // 77: switchyard.v1.AwaitTasksRequest.wait:type_name -> google.protobuf.Duration
-	85,  // 78: switchyard.v1.AwaitTasksResponse.results:type_name -> switchyard.v1.AwaitTasksResponse.Result
-	13,  // 79: switchyard.v1.AddAndAwaitRequest.task:type_name -> switchyard.v1.TaskSpec
-	90,  // 80: switchyard.v1.AddAndAwaitRequest.wait:type_name -> google.protobuf.Duration
-	52,  // 81: switchyard.v1.AddAndAwaitResponse.task:type_name -> switchyard.v1.Task
-	91,  // 82: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	91,  // 83: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
-	8,   // 84: switchyard.v1.Attempt.outcome:type_name -> switchyard.v1.Attempt.Outcome
-	86,  // 85: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
-	4,   // 86: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
-	91,  // 87: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
-	91,  // 88: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	91,  // 89: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
-	91,  // 90: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
-	91,  // 91: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
-	0,   // 92: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
-	5,   // 93: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
-	51,  // 94: switchyard.v1.Task.attempts:type_name -> switchyard.v1.Attempt
-	90,  // 95: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
-	9,   // 96: switchyard.v1.Task.retry:type_name -> switchyard.v1.RetryPolicy
-	91,  // 97: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
-	91,  // 98: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
-	55,  // 99: switchyard.v1.Task.death:type_name -> switchyard.v1.Death
-	10,  // 100: switchyard.v1.Task.result:type_name -> switchyard.v1.Value
-	3,   // 101: switchyard.v1.Task.result_state:type_name -> switchyard.v1.ResultState
-	91,  // 102: switchyard.v1.Task.completed_at:type_name -> google.protobuf.Timestamp
-	91,  // 103: switchyard.v1.Task.result_kept_until:type_name -> google.protobuf.Timestamp
-	91,  // 104: switchyard.v1.Task.kept_until:type_name -> google.protobuf.Timestamp
-	11,  // 105: switchyard.v1.Task.progress:type_name -> switchyard.v1.Progress
-	10,  // 106: switchyard.v1.Task.checkpoint:type_name -> switchyard.v1.Value
-	12,  // 107: switchyard.v1.Task.error_parts:type_name -> switchyard.v1.TaskError
-	90,  // 108: switchyard.v1.Task.timeout:type_name -> google.protobuf.Duration
-	90,  // 109: switchyard.v1.Task.keep_result:type_name -> google.protobuf.Duration
-	90,  // 110: switchyard.v1.Task.keep_completed:type_name -> google.protobuf.Duration
-	15,  // 111: switchyard.v1.Task.on_failure:type_name -> switchyard.v1.FailureHandler
-	28,  // 112: switchyard.v1.Task.run:type_name -> switchyard.v1.Run
-	17,  // 113: switchyard.v1.Task.caller:type_name -> switchyard.v1.TaskRef
-	17,  // 114: switchyard.v1.Task.failure_handler:type_name -> switchyard.v1.TaskRef
-	17,  // 115: switchyard.v1.Task.failed_task:type_name -> switchyard.v1.TaskRef
-	91,  // 116: switchyard.v1.Task.ended_at:type_name -> google.protobuf.Timestamp
-	54,  // 117: switchyard.v1.Task.earlier:type_name -> switchyard.v1.EarlierAttempts
-	90,  // 118: switchyard.v1.Task.run_time:type_name -> google.protobuf.Duration
-	90,  // 119: switchyard.v1.Task.total_time:type_name -> google.protobuf.Duration
-	53,  // 120: switchyard.v1.Task.text_match:type_name -> switchyard.v1.SearchMatch
-	53,  // 121: switchyard.v1.Task.error_match:type_name -> switchyard.v1.SearchMatch
-	51,  // 122: switchyard.v1.EarlierAttempts.attempts:type_name -> switchyard.v1.Attempt
-	87,  // 123: switchyard.v1.EarlierAttempts.redrives:type_name -> switchyard.v1.EarlierAttempts.Redrive
-	6,   // 124: switchyard.v1.Death.cause:type_name -> switchyard.v1.DeathCause
-	17,  // 125: switchyard.v1.Death.dependency:type_name -> switchyard.v1.TaskRef
-	52,  // 126: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
-	58,  // 127: switchyard.v1.GetTaskResponse.relatives:type_name -> switchyard.v1.Relatives
-	17,  // 128: switchyard.v1.Relatives.parents:type_name -> switchyard.v1.TaskRef
-	17,  // 129: switchyard.v1.Relatives.members:type_name -> switchyard.v1.TaskRef
-	17,  // 130: switchyard.v1.Relatives.dependents:type_name -> switchyard.v1.TaskRef
-	4,   // 131: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
-	88,  // 132: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
-	91,  // 133: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
-	91,  // 134: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
-	90,  // 135: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
-	59,  // 136: switchyard.v1.SearchTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
-	52,  // 137: switchyard.v1.SearchTasksResponse.tasks:type_name -> switchyard.v1.Task
-	91,  // 138: switchyard.v1.SearchTasksResponse.reached:type_name -> google.protobuf.Timestamp
-	89,  // 139: switchyard.v1.CancelUniqueResponse.tasks:type_name -> switchyard.v1.CancelUniqueResponse.Item
-	17,  // 140: switchyard.v1.FindTasksResponse.tasks:type_name -> switchyard.v1.TaskRef
-	59,  // 141: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
-	52,  // 142: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
-	92,  // 143: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
-	4,   // 144: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
-	93,  // 145: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
-	94,  // 146: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
-	94,  // 147: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
-	95,  // 148: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
-	91,  // 149: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
-	90,  // 150: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
-	4,   // 151: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
-	4,   // 152: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
-	19,  // 153: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	90,  // 154: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
-	12,  // 155: switchyard.v1.FailTasksRequest.Failure.error_parts:type_name -> switchyard.v1.TaskError
-	4,   // 156: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
-	91,  // 157: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
-	19,  // 158: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	90,  // 159: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
-	90,  // 160: switchyard.v1.ExtendLeasesRequest.Extension.defer_timeout:type_name -> google.protobuf.Duration
-	91,  // 161: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
-	19,  // 162: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
-	11,  // 163: switchyard.v1.ReportProgressRequest.Report.progress:type_name -> switchyard.v1.Progress
-	10,  // 164: switchyard.v1.ReportProgressRequest.Report.checkpoint:type_name -> switchyard.v1.Value
-	91,  // 165: switchyard.v1.AwaitTasksRequest.Item.progress_after:type_name -> google.protobuf.Timestamp
-	52,  // 166: switchyard.v1.AwaitTasksResponse.Result.task:type_name -> switchyard.v1.Task
-	19,  // 167: switchyard.v1.AwaitTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	91,  // 168: switchyard.v1.EarlierAttempts.Redrive.redriven_at:type_name -> google.protobuf.Timestamp
-	17,  // 169: switchyard.v1.CancelUniqueResponse.Item.task:type_name -> switchyard.v1.TaskRef
-	4,   // 170: switchyard.v1.CancelUniqueResponse.Item.state:type_name -> switchyard.v1.TaskState
-	20,  // 171: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
-	23,  // 172: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
-	33,  // 173: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
-	35,  // 174: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
-	37,  // 175: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
-	39,  // 176: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
-	30,  // 177: switchyard.v1.TaskService.AbandonPolls:input_type -> switchyard.v1.AbandonPollsRequest
-	41,  // 178: switchyard.v1.TaskService.ReportProgress:input_type -> switchyard.v1.ReportProgressRequest
-	43,  // 179: switchyard.v1.TaskService.WatchLeases:input_type -> switchyard.v1.WatchLeasesRequest
-	45,  // 180: switchyard.v1.TaskService.AwaitTasks:input_type -> switchyard.v1.AwaitTasksRequest
-	47,  // 181: switchyard.v1.TaskService.AddAndAwait:input_type -> switchyard.v1.AddAndAwaitRequest
-	49,  // 182: switchyard.v1.TaskService.RerunTask:input_type -> switchyard.v1.RerunTaskRequest
-	56,  // 183: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
-	66,  // 184: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
-	60,  // 185: switchyard.v1.TaskService.SearchTasks:input_type -> switchyard.v1.SearchTasksRequest
-	64,  // 186: switchyard.v1.TaskService.FindTasks:input_type -> switchyard.v1.FindTasksRequest
-	62,  // 187: switchyard.v1.TaskService.CancelUnique:input_type -> switchyard.v1.CancelUniqueRequest
-	68,  // 188: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
-	70,  // 189: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
-	72,  // 190: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
-	74,  // 191: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
-	21,  // 192: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
-	29,  // 193: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
-	34,  // 194: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
-	36,  // 195: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
-	38,  // 196: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
-	40,  // 197: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
-	31,  // 198: switchyard.v1.TaskService.AbandonPolls:output_type -> switchyard.v1.AbandonPollsResponse
-	42,  // 199: switchyard.v1.TaskService.ReportProgress:output_type -> switchyard.v1.ReportProgressResponse
-	44,  // 200: switchyard.v1.TaskService.WatchLeases:output_type -> switchyard.v1.WatchLeasesResponse
-	46,  // 201: switchyard.v1.TaskService.AwaitTasks:output_type -> switchyard.v1.AwaitTasksResponse
-	48,  // 202: switchyard.v1.TaskService.AddAndAwait:output_type -> switchyard.v1.AddAndAwaitResponse
-	50,  // 203: switchyard.v1.TaskService.RerunTask:output_type -> switchyard.v1.RerunTaskResponse
-	57,  // 204: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
-	67,  // 205: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
-	61,  // 206: switchyard.v1.TaskService.SearchTasks:output_type -> switchyard.v1.SearchTasksResponse
-	65,  // 207: switchyard.v1.TaskService.FindTasks:output_type -> switchyard.v1.FindTasksResponse
-	63,  // 208: switchyard.v1.TaskService.CancelUnique:output_type -> switchyard.v1.CancelUniqueResponse
-	69,  // 209: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
-	71,  // 210: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
-	73,  // 211: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
-	75,  // 212: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
-	192, // [192:213] is the sub-list for method output_type
-	171, // [171:192] is the sub-list for method input_type
-	171, // [171:171] is the sub-list for extension type_name
-	171, // [171:171] is the sub-list for extension extendee
-	0,   // [0:171] is the sub-list for field type_name
+	28,  // 59: switchyard.v1.Run.streams:type_name -> switchyard.v1.StreamSummary
+	24,  // 60: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
+	92,  // 61: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
+	35,  // 62: switchyard.v1.PollTasksResponse.completed:type_name -> switchyard.v1.CompleteTasksResponse
+	22,  // 63: switchyard.v1.PollTasksResponse.hint:type_name -> switchyard.v1.NodeHint
+	19,  // 64: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
+	10,  // 65: switchyard.v1.CompleteTasksRequest.results:type_name -> switchyard.v1.Value
+	33,  // 66: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
+	80,  // 67: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
+	81,  // 68: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
+	82,  // 69: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
+	83,  // 70: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
+	91,  // 71: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
+	33,  // 72: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
+	84,  // 73: switchyard.v1.ReportProgressRequest.reports:type_name -> switchyard.v1.ReportProgressRequest.Report
+	33,  // 74: switchyard.v1.ReportProgressResponse.results:type_name -> switchyard.v1.ItemResult
+	91,  // 75: switchyard.v1.WatchLeasesRequest.wait:type_name -> google.protobuf.Duration
+	33,  // 76: switchyard.v1.WatchLeasesResponse.results:type_name -> switchyard.v1.ItemResult
+	85,  // 77: switchyard.v1.AwaitTasksRequest.tasks:type_name -> switchyard.v1.AwaitTasksRequest.Item
+	91,  // 78: switchyard.v1.AwaitTasksRequest.wait:type_name -> google.protobuf.Duration
+	86,  // 79: switchyard.v1.AwaitTasksResponse.results:type_name -> switchyard.v1.AwaitTasksResponse.Result
+	13,  // 80: switchyard.v1.AddAndAwaitRequest.task:type_name -> switchyard.v1.TaskSpec
+	91,  // 81: switchyard.v1.AddAndAwaitRequest.wait:type_name -> google.protobuf.Duration
+	53,  // 82: switchyard.v1.AddAndAwaitResponse.task:type_name -> switchyard.v1.Task
+	92,  // 83: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	92,  // 84: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
+	8,   // 85: switchyard.v1.Attempt.outcome:type_name -> switchyard.v1.Attempt.Outcome
+	87,  // 86: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
+	4,   // 87: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
+	92,  // 88: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
+	92,  // 89: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	92,  // 90: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
+	92,  // 91: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
+	92,  // 92: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
+	0,   // 93: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
+	5,   // 94: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
+	52,  // 95: switchyard.v1.Task.attempts:type_name -> switchyard.v1.Attempt
+	91,  // 96: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
+	9,   // 97: switchyard.v1.Task.retry:type_name -> switchyard.v1.RetryPolicy
+	92,  // 98: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
+	92,  // 99: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
+	56,  // 100: switchyard.v1.Task.death:type_name -> switchyard.v1.Death
+	10,  // 101: switchyard.v1.Task.result:type_name -> switchyard.v1.Value
+	3,   // 102: switchyard.v1.Task.result_state:type_name -> switchyard.v1.ResultState
+	92,  // 103: switchyard.v1.Task.completed_at:type_name -> google.protobuf.Timestamp
+	92,  // 104: switchyard.v1.Task.result_kept_until:type_name -> google.protobuf.Timestamp
+	92,  // 105: switchyard.v1.Task.kept_until:type_name -> google.protobuf.Timestamp
+	11,  // 106: switchyard.v1.Task.progress:type_name -> switchyard.v1.Progress
+	10,  // 107: switchyard.v1.Task.checkpoint:type_name -> switchyard.v1.Value
+	12,  // 108: switchyard.v1.Task.error_parts:type_name -> switchyard.v1.TaskError
+	91,  // 109: switchyard.v1.Task.timeout:type_name -> google.protobuf.Duration
+	91,  // 110: switchyard.v1.Task.keep_result:type_name -> google.protobuf.Duration
+	91,  // 111: switchyard.v1.Task.keep_completed:type_name -> google.protobuf.Duration
+	15,  // 112: switchyard.v1.Task.on_failure:type_name -> switchyard.v1.FailureHandler
+	29,  // 113: switchyard.v1.Task.run:type_name -> switchyard.v1.Run
+	17,  // 114: switchyard.v1.Task.caller:type_name -> switchyard.v1.TaskRef
+	17,  // 115: switchyard.v1.Task.failure_handler:type_name -> switchyard.v1.TaskRef
+	17,  // 116: switchyard.v1.Task.failed_task:type_name -> switchyard.v1.TaskRef
+	92,  // 117: switchyard.v1.Task.ended_at:type_name -> google.protobuf.Timestamp
+	55,  // 118: switchyard.v1.Task.earlier:type_name -> switchyard.v1.EarlierAttempts
+	91,  // 119: switchyard.v1.Task.run_time:type_name -> google.protobuf.Duration
+	91,  // 120: switchyard.v1.Task.total_time:type_name -> google.protobuf.Duration
+	54,  // 121: switchyard.v1.Task.text_match:type_name -> switchyard.v1.SearchMatch
+	54,  // 122: switchyard.v1.Task.error_match:type_name -> switchyard.v1.SearchMatch
+	52,  // 123: switchyard.v1.EarlierAttempts.attempts:type_name -> switchyard.v1.Attempt
+	88,  // 124: switchyard.v1.EarlierAttempts.redrives:type_name -> switchyard.v1.EarlierAttempts.Redrive
+	6,   // 125: switchyard.v1.Death.cause:type_name -> switchyard.v1.DeathCause
+	17,  // 126: switchyard.v1.Death.dependency:type_name -> switchyard.v1.TaskRef
+	53,  // 127: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
+	59,  // 128: switchyard.v1.GetTaskResponse.relatives:type_name -> switchyard.v1.Relatives
+	17,  // 129: switchyard.v1.Relatives.parents:type_name -> switchyard.v1.TaskRef
+	17,  // 130: switchyard.v1.Relatives.members:type_name -> switchyard.v1.TaskRef
+	17,  // 131: switchyard.v1.Relatives.dependents:type_name -> switchyard.v1.TaskRef
+	4,   // 132: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
+	89,  // 133: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
+	92,  // 134: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
+	92,  // 135: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
+	91,  // 136: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
+	60,  // 137: switchyard.v1.SearchTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
+	53,  // 138: switchyard.v1.SearchTasksResponse.tasks:type_name -> switchyard.v1.Task
+	92,  // 139: switchyard.v1.SearchTasksResponse.reached:type_name -> google.protobuf.Timestamp
+	90,  // 140: switchyard.v1.CancelUniqueResponse.tasks:type_name -> switchyard.v1.CancelUniqueResponse.Item
+	17,  // 141: switchyard.v1.FindTasksResponse.tasks:type_name -> switchyard.v1.TaskRef
+	60,  // 142: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
+	53,  // 143: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
+	93,  // 144: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
+	4,   // 145: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
+	94,  // 146: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
+	95,  // 147: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
+	95,  // 148: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
+	96,  // 149: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
+	92,  // 150: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	91,  // 151: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	4,   // 152: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
+	4,   // 153: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
+	19,  // 154: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	91,  // 155: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
+	12,  // 156: switchyard.v1.FailTasksRequest.Failure.error_parts:type_name -> switchyard.v1.TaskError
+	4,   // 157: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
+	92,  // 158: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
+	19,  // 159: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	91,  // 160: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
+	91,  // 161: switchyard.v1.ExtendLeasesRequest.Extension.defer_timeout:type_name -> google.protobuf.Duration
+	92,  // 162: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
+	19,  // 163: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
+	11,  // 164: switchyard.v1.ReportProgressRequest.Report.progress:type_name -> switchyard.v1.Progress
+	10,  // 165: switchyard.v1.ReportProgressRequest.Report.checkpoint:type_name -> switchyard.v1.Value
+	92,  // 166: switchyard.v1.AwaitTasksRequest.Item.progress_after:type_name -> google.protobuf.Timestamp
+	53,  // 167: switchyard.v1.AwaitTasksResponse.Result.task:type_name -> switchyard.v1.Task
+	19,  // 168: switchyard.v1.AwaitTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	92,  // 169: switchyard.v1.EarlierAttempts.Redrive.redriven_at:type_name -> google.protobuf.Timestamp
+	17,  // 170: switchyard.v1.CancelUniqueResponse.Item.task:type_name -> switchyard.v1.TaskRef
+	4,   // 171: switchyard.v1.CancelUniqueResponse.Item.state:type_name -> switchyard.v1.TaskState
+	20,  // 172: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
+	23,  // 173: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
+	34,  // 174: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
+	36,  // 175: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
+	38,  // 176: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
+	40,  // 177: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
+	31,  // 178: switchyard.v1.TaskService.AbandonPolls:input_type -> switchyard.v1.AbandonPollsRequest
+	42,  // 179: switchyard.v1.TaskService.ReportProgress:input_type -> switchyard.v1.ReportProgressRequest
+	44,  // 180: switchyard.v1.TaskService.WatchLeases:input_type -> switchyard.v1.WatchLeasesRequest
+	46,  // 181: switchyard.v1.TaskService.AwaitTasks:input_type -> switchyard.v1.AwaitTasksRequest
+	48,  // 182: switchyard.v1.TaskService.AddAndAwait:input_type -> switchyard.v1.AddAndAwaitRequest
+	50,  // 183: switchyard.v1.TaskService.RerunTask:input_type -> switchyard.v1.RerunTaskRequest
+	57,  // 184: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
+	67,  // 185: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
+	61,  // 186: switchyard.v1.TaskService.SearchTasks:input_type -> switchyard.v1.SearchTasksRequest
+	65,  // 187: switchyard.v1.TaskService.FindTasks:input_type -> switchyard.v1.FindTasksRequest
+	63,  // 188: switchyard.v1.TaskService.CancelUnique:input_type -> switchyard.v1.CancelUniqueRequest
+	69,  // 189: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
+	71,  // 190: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
+	73,  // 191: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
+	75,  // 192: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
+	21,  // 193: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
+	30,  // 194: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
+	35,  // 195: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
+	37,  // 196: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
+	39,  // 197: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
+	41,  // 198: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
+	32,  // 199: switchyard.v1.TaskService.AbandonPolls:output_type -> switchyard.v1.AbandonPollsResponse
+	43,  // 200: switchyard.v1.TaskService.ReportProgress:output_type -> switchyard.v1.ReportProgressResponse
+	45,  // 201: switchyard.v1.TaskService.WatchLeases:output_type -> switchyard.v1.WatchLeasesResponse
+	47,  // 202: switchyard.v1.TaskService.AwaitTasks:output_type -> switchyard.v1.AwaitTasksResponse
+	49,  // 203: switchyard.v1.TaskService.AddAndAwait:output_type -> switchyard.v1.AddAndAwaitResponse
+	51,  // 204: switchyard.v1.TaskService.RerunTask:output_type -> switchyard.v1.RerunTaskResponse
+	58,  // 205: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
+	68,  // 206: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
+	62,  // 207: switchyard.v1.TaskService.SearchTasks:output_type -> switchyard.v1.SearchTasksResponse
+	66,  // 208: switchyard.v1.TaskService.FindTasks:output_type -> switchyard.v1.FindTasksResponse
+	64,  // 209: switchyard.v1.TaskService.CancelUnique:output_type -> switchyard.v1.CancelUniqueResponse
+	70,  // 210: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
+	72,  // 211: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
+	74,  // 212: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
+	76,  // 213: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
+	193, // [193:214] is the sub-list for method output_type
+	172, // [172:193] is the sub-list for method input_type
+	172, // [172:172] is the sub-list for extension type_name
+	172, // [172:172] is the sub-list for extension extendee
+	0,   // [0:172] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_task_proto_init() }
@@ -8710,25 +8779,25 @@ func file_switchyard_v1_task_proto_init() {
 	file_switchyard_v1_task_proto_msgTypes[16].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[17].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[18].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[19].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[20].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[23].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[39].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[43].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[48].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[50].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[21].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[24].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[40].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[44].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[49].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[51].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[52].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[58].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[68].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[70].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[53].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[59].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[69].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[71].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_task_proto_rawDesc), len(file_switchyard_v1_task_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   81,
+			NumMessages:   82,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

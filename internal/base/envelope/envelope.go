@@ -20,6 +20,9 @@ const (
 // OffloadAdvice ends the errors of values that are too large.
 const OffloadAdvice = "offload large values, as docs/guides/values.md shows"
 
+// Placeholder stands for the message of an error that is in an envelope.
+const Placeholder = "(encrypted)"
+
 // MaxCodecs is the most codecs that an envelope lists.
 const MaxCodecs = 8
 

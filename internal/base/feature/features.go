@@ -91,6 +91,12 @@ const Erasure = "erasure"
 // HistoryReach is the feature that stores how far back a partition's history is complete, and what has cut it short.
 const HistoryReach = "history_reach"
 
+// Streams is the feature that stores the named streams of tasks.
+const Streams = "streams"
+
+// EncodedErrors is the feature that gives the details of an error more room if they are an envelope.
+const EncodedErrors = "encoded_errors"
+
 // HeartbeatStreams is the feature that sends a master's heartbeats over a stream.
 const HeartbeatStreams = "heartbeat_streams"
 
@@ -229,6 +235,8 @@ var All = []Feature{
 	{RenamedSteps, Sixth},
 	{RunWarnings, Sixth},
 	{LargeGathers, Sixth},
+	{Streams, Sixth},
+	{EncodedErrors, Sixth},
 	{CancelUnique, Sixth},
 	{QueueFiles, Sixth},
 	{DeferredTimeouts, Sixth},

@@ -33,15 +33,17 @@ const firstTryTimeout = 3 * time.Second
 
 // Options are those of switchyard.Dial that outlast it.
 type Options struct {
-	Namespace    string
-	Logger       *slog.Logger
-	Timeout      time.Duration
-	MaxMessage   int
-	Backoff      retry.Backoff
-	Budget       *retry.Budget
-	Pacer        *Pacer // nil with a Budget, or if retries are not limited
-	Observe      func(operation string) retry.Observer
-	Codecs       valuecodec.Chain
+	Namespace  string
+	Logger     *slog.Logger
+	Timeout    time.Duration
+	MaxMessage int
+	Backoff    retry.Backoff
+	Budget     *retry.Budget
+	Pacer      *Pacer // nil with a Budget, or if retries are not limited
+	Observe    func(operation string) retry.Observer
+	Codecs     valuecodec.Chain
+	// EncodesTexts says that logs and errors pass through the codecs too.
+	EncodesTexts bool
 	FailOnOutage bool
 	NoHints      bool
 	// Intercepted says that the calls may pass interceptors of the program.

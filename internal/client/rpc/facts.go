@@ -41,6 +41,8 @@ const (
 	FeatureLargeGathers    = "large_gathers"
 	FeatureCancelUnique    = "cancel_unique"
 	FeatureErasure         = "erasure"
+	FeatureStreams         = "streams"
+	FeatureEncodedErrors   = "encoded_errors"
 
 	FeatureDeferredTimeouts = "deferred_timeouts"
 )

@@ -101,6 +101,9 @@ func (c Chain) encode(ctx context.Context, v Value, info api.ValueInfo, digests 
 	data := frame(v)
 	e := envelope.Envelope{Codecs: make([]string, 0, envelope.MaxCodecs), Digests: digests}
 	for _, codec := range c {
+		if codec.Name() == envelope.Offload && staysInline(info.Role) {
+			continue
+		}
 		encoded, err := call(func() ([]byte, error) {
 			if forTask, ok := codec.(taskCodec); ok {
 				return forTask.EncodeFor(ctx, data, info)
@@ -124,6 +127,16 @@ func (c Chain) encode(ctx context.Context, v Value, info api.ValueInfo, digests 
 		return v, nil
 	}
 	return Value{e.Marshal(data), v1.PayloadFormat_PAYLOAD_FORMAT_JSON}, nil
+}
+
+// staysInline reports whether values of a role are never offloaded. They are small, and nothing would list their objects.
+func staysInline(role api.ValueRole) bool {
+	return role == api.RoleStream || role == api.RoleLog || role == api.RoleError
+}
+
+// EncodesInline reports whether a codec takes part in values that are never offloaded.
+func (c Chain) EncodesInline() bool {
+	return slices.ContainsFunc(c, func(codec Codec) bool { return codec.Name() != envelope.Offload })
 }
 
 func frame(v Value) []byte { return slices.Concat([]byte{formatBytes[v.Format]}, v.Data) }

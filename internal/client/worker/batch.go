@@ -301,7 +301,7 @@ func (h *BatchHandler) runTogether(w *Worker, items []*BatchItem) {
 	err := h.run(ctx, items)
 	if h.RetrySingly && len(items) > 1 && ctx.Err() == nil && w.mayBeOfOneItem(err) {
 		kind := items[0].job.Kind()
-		w.log.Write(slog.LevelWarn, "batch "+kind, "a batch has failed; retrying its tasks singly", "kind", kind, "tasks", len(items), "error", err)
+		w.log.Write(slog.LevelWarn, "batch "+kind, "a batch has failed; retrying its tasks singly", "kind", kind, "tasks", len(items), "error", w.printable(err))
 		h.runSingly(ctx, items)
 	}
 }

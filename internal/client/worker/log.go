@@ -35,7 +35,7 @@ func (l Log) Keeps(level slog.Level) bool {
 
 // Write adds a line that is kept.
 func (l Log) Write(level slog.Level, step attempt.Step, text string) {
-	line := &v1.LogLine{Text: text, Level: strings.ToLower(level.String()), Step: step.Name, Time: timestamppb.Now()}
+	line := &v1.LogLine{Text: l.r.worker.storedLine(l.r.job, text), Level: strings.ToLower(level.String()), Step: step.Name, Time: timestamppb.Now()}
 	if step.Attempt > 0 {
 		line.StepAttempt = &step.Attempt
 	}

@@ -152,7 +152,7 @@ func (r *results) completed(job *Job) {
 }
 
 func (r *results) failed(job *Job, err error) {
-	failure := r.worker.program.Describe(err)
+	failure := r.worker.storedFailure(job, err)
 	failure.LeaseToken = job.token
 	r.take(&job.source.fail, ack{token: job.token, job: job, failure: failure}, true)
 }

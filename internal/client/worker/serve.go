@@ -205,10 +205,14 @@ func (w *Worker) fail(job *Job, err error) {
 func (w *Worker) logFailure(job *Job, err error) {
 	args := []any{"kind", job.Kind(), "id", job.ID(), "attempt", job.Attempt(), "max_attempts", job.MaxAttempts()}
 	if value, stack, ok := w.program.AsPanic(err); ok {
+		if w.client.EncodesTexts {
+			value = envelope.Placeholder
+			stack = envelope.Placeholder
+		}
 		w.log.Write(slog.LevelError, "panic "+job.Kind(), "a handler panicked", append(args, "panic", value, "stack", stack)...)
 		return
 	}
-	w.log.Write(slog.LevelWarn, "failure "+job.Kind(), "an attempt failed", append(args, "error", err)...)
+	w.log.Write(slog.LevelWarn, "failure "+job.Kind(), "an attempt failed", append(args, "error", w.printable(err))...)
 }
 
 // releaseWaiting releases the tasks that have not started, and for which is returns true.

@@ -26,6 +26,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/client/rpc"
 	"github.com/switchyard-dev/switchyard/internal/client/taskerr"
 	"github.com/switchyard-dev/switchyard/internal/client/tasklog"
+	"github.com/switchyard-dev/switchyard/internal/client/taskstream"
 	"github.com/switchyard-dev/switchyard/internal/client/valuecodec"
 	"github.com/switchyard-dev/switchyard/internal/client/wire"
 	"github.com/switchyard-dev/switchyard/internal/net/link"
@@ -57,13 +58,14 @@ func (j *jobContext) Value(key any) any {
 	return j.source.worker.jobsCtx.Value(key)
 }
 
-// recorder has the steps and the log of an attempt. It is an attempt.Attempt.
+// recorder has the steps, the log and the streams of an attempt. It is an attempt.Attempt.
 type recorder struct {
 	*source
-	job  *Job
-	ctx  context.Context // of the handler
-	log  tasklog.Buffer
-	disk diskWait
+	job     *Job
+	ctx     context.Context // of the handler
+	log     tasklog.Buffer
+	streams taskstream.Buffer
+	disk    diskWait
 	// replaying says that the handler has yet to pass the steps of its journal, and restarted that its attempts count anew.
 	replaying, restarted atomic.Bool
 
@@ -87,6 +89,7 @@ func (j *Job) recorder() *recorder {
 	if s.recorder.Load() == nil {
 		r := &recorder{source: j.source, job: j, ctx: s.ctx}
 		r.log.Send = r.sendLog
+		r.streams.Send = r.sendStream
 		r.replaying.Store(j.journal.GetNextPageToken() != "" || slices.ContainsFunc(j.journal.GetSteps(), attempt.Finished))
 		s.recorder.Store(r)
 	}
@@ -103,12 +106,13 @@ func (j *Job) suspendedRecorder() *recorder {
 	return j.suspended
 }
 
-// end returns the outcome of a handler that has returned err, once its steps and lines are stored.
+// end returns the outcome of a handler that has returned err, once its steps, lines and streams are stored.
 func (r *recorder) end(err error) error {
 	run := r.Run(func() attempt.Run { return nil })
 	if run != nil {
 		err = run.End(err)
 	}
+	err = cmp.Or(err, r.streams.Close())
 	r.log.Close()
 	s := r.job.slot
 	s.mu.Lock()
@@ -277,6 +281,10 @@ func (r *recorder) Journal() (*v1.Journal, error) {
 
 func (r *recorder) Record(record *v1.RecordStepsRequest_Record) (*v1.RecordStepsResponse_Result, error) {
 	c := r.worker.client
+	// A step that is recorded does not write again.
+	if err := r.streams.Flush(context.Background()); err != nil {
+		return nil, err
+	}
 	record, err := r.encodeRecord(record)
 	if err != nil {
 		return nil, err

@@ -133,12 +133,20 @@ func (r *recorder) decodeSteps(steps ...*v1.Step) error {
 		if err := cmp.Or(codecs.DecodeProto(ctx, s.GetValue(), role), codecs.CheckChildDigest(s.GetDigest())); err != nil {
 			return taskerr.Unread{Err: valuecodec.Failure("decode", "step "+strconv.Quote(s.GetName()), err)}
 		}
+		// An error that will never be decoded keeps its placeholder in every replay.
+		if err := codecs.DecodeError(ctx, s.GetError()); err != nil && !errors.Is(err, valuecodec.ErrInvalid) {
+			return taskerr.Unread{Err: valuecodec.Failure("decode", "the error of step "+strconv.Quote(s.GetName()), err)}
+		}
 	}
 	return nil
 }
 
-// encodeRecord returns a record with its value in the stored form. The run goes on using the original.
+// encodeRecord returns a record with its value or its error in the stored form. The run goes on using the original.
 func (r *recorder) encodeRecord(record *v1.RecordStepsRequest_Record) (*v1.RecordStepsRequest_Record, error) {
+	if record.Error != nil && r.worker.client.EncodesTexts {
+		record = proto.CloneOf(record)
+		record.Error = r.worker.storedError(r.job, record.Error)
+	}
 	value, present := valuecodec.FromProto(record.Value)
 	if !present || !r.job.hasCodecs() {
 		return record, nil

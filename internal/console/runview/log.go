@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 )
 
 // Log is a part of a task's log.
@@ -42,6 +43,9 @@ func NewLog(lines []*v1.LogLine, after, last int64) (log Log) {
 	log.Dropped = last - after
 	return log
 }
+
+// Shown returns the line's text, or its label if it is encoded.
+func (l Line) Shown() string { return envelope.Text([]byte(l.GetText())) }
 
 // Class returns the colour of the line's level.
 func (l Line) Class() string {

@@ -39,6 +39,8 @@ var All = []*Method{
 	{Name: v1.StepService_RedriveFromStep_FullMethodName, Right: access.Manage, Reserve: deadPage, Redact: None, Action: "redrive a task from a step in %s"},
 	{Name: v1.StepService_AppendLogs_FullMethodName, Right: access.Work, Traits: Batch, Redact: None},
 	{Name: v1.StepService_ReadLog_FullMethodName, Right: access.Payloads, Traits: Waits, Redact: forReceiver},
+	{Name: v1.StepService_WriteStreams_FullMethodName, Right: access.Work, Traits: Batch, Redact: None},
+	{Name: v1.StepService_ReadStream_FullMethodName, Right: access.Payloads, Traits: Waits, Redact: forReceiver},
 
 	{Name: v1.CallService_Call_FullMethodName, Right: access.Add, Traits: Waits, Redact: forReceiver},
 	{Name: v1.CallService_PollCalls_FullMethodName, Right: access.Work, Traits: Batch | Poll | Waits, Redact: forReceiver},

@@ -90,3 +90,14 @@ func (b *backend) AppendLogs(ctx context.Context, req *v1.AppendLogsRequest) (*v
 func (b *backend) ReadLog(ctx context.Context, req *v1.ReadLogRequest) (*v1.ReadLogResponse, error) {
 	return admit(ctx, b, req.Namespace, &oneAwait, req.Wait, req, b.Backend.ReadLog)
 }
+
+func (b *backend) WriteStreams(ctx context.Context, req *v1.WriteStreamsRequest) (*v1.WriteStreamsResponse, error) {
+	if err := b.service.tenant(req.Namespace).charge(ctx, quota.Amounts{quota.Bytes: int64(proto.Size(req))}); err != nil {
+		return nil, err
+	}
+	return b.Backend.WriteStreams(ctx, req)
+}
+
+func (b *backend) ReadStream(ctx context.Context, req *v1.ReadStreamRequest) (*v1.ReadStreamResponse, error) {
+	return admit(ctx, b, req.Namespace, &oneAwait, req.Wait, req, b.Backend.ReadStream)
+}

@@ -61,3 +61,15 @@ func (f *Fixture) LogOf(l *v1.LeasedTask, cursor int64) *v1.ReadLogResponse {
 	require.NoError(f, err)
 	return resp
 }
+
+// WriteStream writes the first values of a stream.
+func (f *Fixture) WriteStream(l *v1.LeasedTask, stream string, values ...string) {
+	f.Helper()
+	batch := &v1.WriteStreamsRequest_StreamBatch{LeaseToken: l.GetLeaseToken(), Stream: stream, Writer: "test"}
+	for _, value := range values {
+		batch.Values = append(batch.Values, &v1.Value{Payload: []byte(value)})
+	}
+	resp, err := f.WriteStreams(f.Ctx, &v1.WriteStreamsRequest{Namespace: "default", Queue: "q", Batches: []*v1.WriteStreamsRequest_StreamBatch{batch}})
+	require.NoError(f, err)
+	require.Nil(f, resp.GetResults()[0].GetError())
+}

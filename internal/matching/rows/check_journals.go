@@ -35,6 +35,12 @@ func (c *checker) journal(key, _ []byte) {
 		c.intact(&SentSlot{}, "")
 	case key[partAt] == partRewind:
 		c.intact(&RewindTo{}, "; the task is not redriven from its step")
+	case key[partAt] == partStreamChunks:
+		if chunk := new(StreamChunk); c.intact(chunk, "; some entries of a stream are lost") {
+			c.needHead(chunk.Seq)
+		}
+	case key[partAt] == partStreamWriters:
+		c.intact(&StreamWriter{}, "; the readers of a stream may not learn of a restart")
 	default:
 		if chunk := new(LogChunk); c.intact(chunk, "; some lines of a log are lost") {
 			c.needHead(chunk.Seq)
@@ -90,12 +96,34 @@ func (c *checker) needHead(seq uint64) {
 	if extended {
 		j.Extend(state, nil, unread)
 	}
-	c.err = cmp.Or(c.err, err)
+	c.err = cmp.Or(c.err, err, c.countStreams(j))
 	if j.Size() > 0 {
 		c.report("the counts of a task's steps and log are missing", "recompute them")
 		c.put(j)
 		c.Census.Bytes += j.Size()
 	}
+}
+
+// countStreams gives a head the counts of the chunks that are stored.
+func (c *checker) countStreams(j *Journal) error {
+	var all []StreamHead
+	err := c.view.Scan(SpaceJournals, journalKey(c.UID, j.Seq, partStreamChunks), journalKey(c.UID, j.Seq, partStreamWriters), false, func(_, value []byte) bool {
+		chunk := new(StreamChunk)
+		if Decode(value, chunk) != nil {
+			return true
+		}
+		if len(all) == 0 || all[len(all)-1].Name != chunk.Stream {
+			all = append(all, StreamHead{Name: chunk.Stream})
+		}
+		stream := &all[len(all)-1]
+		stream.Last = chunk.Last
+		stream.Bytes += chunk.Size()
+		return true
+	})
+	if len(all) > 0 {
+		j.SetStreams(all)
+	}
+	return err
 }
 
 // suspended checks that a held task is going to be looked at when its wait ends.

@@ -17,6 +17,8 @@ import (
 //	uid 0 seq 4 hash         SentMessage
 //	uid 0 seq 5 slot         SentSlot
 //	uid 0 seq 6              RewindTo
+//	uid 0 seq 7 name 0 entry StreamChunk: entries of a stream, under the number of the last one
+//	uid 0 seq 8 name 0 step  StreamWriter
 //	uid 1 time seq kind      JournalTimer
 //	uid 2 seq                Gathered: a task here for which a caller waits
 const (
@@ -33,10 +35,12 @@ const (
 	partSent
 	partSentSlots
 	partRewind
+	partStreamChunks
+	partStreamWriters
 )
 
 const (
-	// FlagSteps marks a task with entries in its journal, and FlagLogged one with a log.
+	// FlagSteps marks a task with entries in its journal, and FlagLogged one with a log or a stream.
 	FlagSteps TaskFlags = 1 << (10 + iota)
 	FlagLogged
 	// FlagGathered marks a child that reports to its caller.
@@ -76,7 +80,7 @@ func (j *Journal) Key(uid uint64) (keyspace.Space, []byte) {
 }
 
 // Size is the task's part of Meta.Bytes.
-func (j *Journal) Size() int64 { return j.Bytes + j.LogBytes }
+func (j *Journal) Size() int64 { return j.Bytes + j.LogBytes + j.streamBytes() }
 
 // StepType is what an entry records. The numbers are on disk, and match v1.StepType.
 type StepType uint8

@@ -59,6 +59,7 @@ const (
 	journalTagMarks    Tag = 4 // needs feature.Sixth, like the next two
 	journalTagWarnings Tag = 5
 	journalTagStart    Tag = 10
+	journalTagStreams  Tag = 20 // needs feature.Streams
 )
 
 // The tags of a step.

@@ -96,6 +96,8 @@ var exercises = map[string][]exercise{
 	feature.RenamedSteps:       {{begin: (*exerciser).renamedSteps}},
 	feature.RunWarnings:        {{begin: (*exerciser).runWarnings}},
 	feature.LargeGathers:       {{begin: (*exerciser).largeGathers}},
+	feature.Streams:            {{begin: (*exerciser).streams}},
+	feature.EncodedErrors:      {{omitted: "no call is refused without it; the rows are those of error_parts, with longer details"}},
 	feature.CancelUnique:       {{begin: (*exerciser).cancelUnique}},
 	feature.QueueFiles:         {{begin: (*exerciser).queueFiles}},
 	feature.SeparateBodies:     {{begin: (*exerciser).separateBodies, tooEarly: (*exerciser).largeBodiesStayInPlace}},

@@ -103,3 +103,16 @@ func (x *exerciser) logs() (check func()) {
 		x.expect(x.call("StepService/ReadLog", `"id":%q`, task.GetId()), `"lines":[{"number":"1","text":"before"},{"number":"2","text":"after"}]`)
 	}
 }
+
+func (x *exerciser) streams() (check func()) {
+	x.create("")
+	task := x.leased(`"kind":"order"`)
+	write := func(writer string) {
+		x.call("StepService/WriteStreams", `"batches":[{"leaseToken":%q,"stream":"answer","writer":%q,"values":[{"payload":"AQ=="}]}]`, tokenOf(task), writer)
+	}
+	write("before")
+	return func() {
+		write("after")
+		x.expect(x.call("StepService/ReadStream", `"id":%q,"stream":"answer"`, task.GetId()), `"entries":[{"number":"1"},{"number":"2","restarted":true}]`)
+	}
+}

@@ -39,6 +39,7 @@ type App struct {
 	tenantKeys   string
 	valueVersion int
 	refusePlain  bool
+	encodeTexts  bool
 	encryption   switchyard.ValueCodec // nil without valueKeys
 
 	globals *pflag.FlagSet // to check which global flags were given
@@ -76,6 +77,7 @@ func (a *App) Bind(root *cobra.Command) {
 	f.StringVar(&a.tenantKeys, "tenant-keys", a.Getenv("SWITCHYARD_TENANT_KEYS_DIR"), "with --value-keys, `DIR` with a key file for each fairness key (env SWITCHYARD_TENANT_KEYS_DIR)")
 	f.IntVar(&a.valueVersion, "encryption-version", 0, "with --value-keys, the `VERSION` to write: 1, or 2, which is the default with --tenant-keys")
 	f.BoolVar(&a.refusePlain, "refuse-plain-values", false, "with --value-keys, treat values that are not encrypted as invalid")
+	f.BoolVar(&a.encodeTexts, "encode-logs-and-errors", false, "with --value-keys, workers also encrypt the logs and the errors of tasks")
 	f.StringVarP(&a.Namespace, "namespace", "n", cmp.Or(a.Getenv("SWITCHYARD_NAMESPACE"), switchyard.DefaultNamespace), "namespace of the queue (env SWITCHYARD_NAMESPACE)")
 	f.VarP(NewChoice(&a.output, "table", "json"), "output", "o", "output `FORMAT`: table or json")
 	f.DurationVar(&a.Timeout, "timeout", defaultTimeout, "timeout for each request")

@@ -42,6 +42,9 @@ func (a *App) dialAt(address string, opts ...switchyard.DialOption) (*switchyard
 	if a.encryption != nil {
 		opts = append(opts, switchyard.WithValueCodecs(a.encryption))
 	}
+	if a.encodeTexts {
+		opts = append(opts, switchyard.WithEncodedLogsAndErrors())
+	}
 	client, err := switchyard.Dial(address, opts...)
 	if err != nil {
 		return nil, &ExitError{Code: ExitUsage, Err: err}

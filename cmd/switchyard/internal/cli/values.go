@@ -13,6 +13,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/envelope"
 	"github.com/switchyard-dev/switchyard/internal/base/textfile"
 	"github.com/switchyard-dev/switchyard/internal/client/valuecodec"
 	"github.com/switchyard-dev/switchyard/values"
@@ -26,6 +27,9 @@ func (a *App) loadValueKeys() error {
 		}
 		if a.refusePlain {
 			return Usagef("--refuse-plain-values needs --value-keys")
+		}
+		if a.encodeTexts {
+			return Usagef("--encode-logs-and-errors needs --value-keys")
 		}
 		if a.tenantKeys != "" || a.valueVersion != 0 {
 			return Usagef("--tenant-keys and --encryption-version need --value-keys")
@@ -148,7 +152,7 @@ func (c valueConn) decode(ctx context.Context, resp any) (err error) {
 		}
 	case *v1.ListStepsResponse:
 		for _, step := range resp.GetSteps() {
-			err = cmp.Or(err, c.codecs.DecodeProto(ctx, step.GetValue(), valuecodec.RoleInJournal(step.GetType())))
+			err = cmp.Or(err, c.codecs.DecodeProto(ctx, step.GetValue(), valuecodec.RoleInJournal(step.GetType())), c.codecs.DecodeError(ctx, step.GetError()))
 		}
 	}
 	return err
@@ -160,6 +164,11 @@ func (c valueConn) decodeTask(ctx context.Context, t *v1.Task) (err error) {
 		err = c.codecs.DecodeProto(ctx, payload, api.RolePayload)
 		t.Payload = payload.Payload
 		t.PayloadFormat = payload.PayloadFormat
+	}
+	if envelope.Is(t.GetErrorParts().GetDetails().GetPayload()) {
+		err = cmp.Or(err, c.codecs.DecodeError(ctx, t.ErrorParts, &t.LastError, &t.ErrorHeadline))
+		t.ErrorHeadline, _, _ = strings.Cut(t.ErrorHeadline, "\n")
+		t.LastError = strings.TrimSpace(t.LastError + "\n" + t.ErrorParts.Stack)
 	}
 	return cmp.Or(err, c.codecs.DecodeProto(ctx, t.GetResult(), api.RoleResult), c.codecs.DecodeProto(ctx, t.GetCheckpoint(), api.RoleCheckpoint))
 }

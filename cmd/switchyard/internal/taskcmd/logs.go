@@ -81,9 +81,7 @@ func printLog(ctx context.Context, a *cli.App, task switchyard.TaskRef, cursor i
 	for again := true; again; {
 		again = false
 		for line, err := range read(ctx, task, cursor) {
-			// The client has already tried for as long as one call may take.
-			if follow && (errclass.Transient(err) || errors.Is(err, context.DeadlineExceeded)) && pace.Sleep(ctx, time.Second) {
-				fmt.Fprintln(a.Stderr, "The server does not answer; still trying.")
+			if follow && outlast(ctx, a, err) {
 				again = true
 				break
 			}
@@ -109,6 +107,16 @@ func printLog(ctx context.Context, a *cli.App, task switchyard.TaskRef, cursor i
 	return nil
 }
 
+// outlast pauses and reports true if a reader should try again after an error. Its client has already tried for as long as one call may take.
+func outlast(ctx context.Context, a *cli.App, err error) bool {
+	passing := errclass.Transient(err) || errors.Is(err, context.DeadlineExceeded)
+	if !passing || !pace.Sleep(ctx, time.Second) {
+		return false
+	}
+	fmt.Fprintln(a.Stderr, "The server does not answer; still trying.")
+	return true
+}
+
 // stepCalls has the run and the attempt of each step's last line.
 type stepCalls map[string][2]int
 
@@ -124,7 +132,7 @@ func (s stepCalls) repeats(l switchyard.LogLine) bool {
 
 func printLogLine(a *cli.App, l switchyard.LogLine) error {
 	if a.JSON() {
-		return cli.WriteJSONLine(a.Stdout, logLineView(l))
+		return cli.WriteJSONLine(a.Stdout, logLineView{l.Number, l.Time, l.Attempt, l.Level, l.Step, l.Text, l.Dropped, l.Run, l.StepAttempt})
 	}
 	if l.Dropped > 0 {
 		_, err := fmt.Fprintf(a.Stdout, "-- %s dropped --\n", text.Plural(l.Dropped, "line"))

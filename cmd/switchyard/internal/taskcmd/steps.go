@@ -26,14 +26,15 @@ const (
 // runView is a task with its journal.
 type runView struct {
 	taskView
-	Caller         *refView   `json:"caller,omitempty"`
-	Waiting        *stepView  `json:"waiting,omitempty"`
-	Steps          []stepView `json:"steps,omitempty"`
-	LogLines       int64      `json:"log_lines,omitempty"`
-	JournalBytes   int32      `json:"journal_bytes,omitempty"`
-	JournalWarning string     `json:"journal_warning,omitempty"`
-	UnreadMessages int32      `json:"unread_messages,omitempty"`
-	WorkerWarnings []string   `json:"worker_warnings,omitempty"`
+	Caller         *refView     `json:"caller,omitempty"`
+	Waiting        *stepView    `json:"waiting,omitempty"`
+	Steps          []stepView   `json:"steps,omitempty"`
+	LogLines       int64        `json:"log_lines,omitempty"`
+	JournalBytes   int32        `json:"journal_bytes,omitempty"`
+	JournalWarning string       `json:"journal_warning,omitempty"`
+	UnreadMessages int32        `json:"unread_messages,omitempty"`
+	WorkerWarnings []string     `json:"worker_warnings,omitempty"`
+	Streams        []streamView `json:"streams,omitempty"`
 }
 
 type refView struct {
@@ -71,7 +72,7 @@ type stepView struct {
 func viewRun(t *v1.Task, steps []*v1.Step) runView {
 	v := runView{taskView: ViewTask(t), Caller: viewRef(t.GetCaller()), Steps: cli.Map(steps, viewStep), LogLines: t.GetRun().GetLogLines(),
 		JournalBytes: t.GetRun().GetBytes(), JournalWarning: t.GetRun().GetWarning(), UnreadMessages: t.GetRun().GetUnreadMessages(),
-		WorkerWarnings: t.GetRun().GetWorkerWarnings()}
+		WorkerWarnings: t.GetRun().GetWorkerWarnings(), Streams: cli.Map(t.GetRun().GetStreams(), viewStream)}
 	if s := t.GetRun().GetWaiting(); s != nil {
 		v.Waiting = new(viewStep(s))
 	}

@@ -33,6 +33,7 @@ func NewTaskCommand(a *cli.App) *cobra.Command {
 		newCloseBatchCommand(a),
 		readingByName(a, newTaskGetCommand(a)),
 		readingByName(a, newTaskLogsCommand(a)),
+		changingByName(a, newTaskStreamCommand(a)),
 		readingByName(a, newTaskWaitCommand(a)),
 		changingByName(a, newTaskSignalCommand(a)),
 		changingByName(a, newTaskAnswerCommand(a)),
@@ -46,8 +47,8 @@ func NewTaskCommand(a *cli.App) *cobra.Command {
 			if sub.Flags().Changed("unique") {
 				return
 			}
-			// Django's IDs are ID.QUEUE. The name of a signal may end in the same way.
-			for i := 1; i < len(args) && (i == 1 || sub.Name() != "signal"); i++ {
+			// Django's IDs are ID.QUEUE. The name of a signal or a stream may end in the same way.
+			for i := 1; i < len(args) && (i == 1 || (sub.Name() != "signal" && sub.Name() != "stream")); i++ {
 				args[i] = strings.TrimSuffix(args[i], "."+args[0])
 			}
 		}

@@ -318,6 +318,10 @@ func printTask(a *cli.App, task *v1.Task) error {
 	if n := task.GetRun().GetLogLines(); n > 0 {
 		t.Field("Log", text.Plural(n, "line")+"; see: "+a.Command("task logs", v.Queue, v.ID))
 	}
+	for _, s := range task.GetRun().GetStreams() {
+		command := a.Command("task stream", v.Queue, v.ID, s.GetName())
+		t.Field("Stream", text.Counted(s.GetEntries(), "entry", "entries")+"; see: "+cli.Printable(command, cli.Unlimited))
+	}
 	if err := t.Flush(); err != nil {
 		return err
 	}

@@ -290,6 +290,7 @@ func TestRepair_letsARunGoOnWhicheverRowOfItsJournalIsDamaged(t *testing.T) {
 			l := f.Next()
 			f.Record(l, &matchingtest.StepRecord{Name: "first"})
 			f.WriteLog(l, "", 0, "line")
+			f.WriteStream(l, "answer", "token")
 			f.SuspendForAnHour(l, matchingtest.SleepStep())
 			p := &matchingtest.RepairFixture{Fixture: f, ID: routing.Root("default", "q"), Rows: map[storage.Space][]rows.Change{}}
 			p.Hold(func() {

@@ -22,7 +22,7 @@ import (
 // The calls that name a task by its lease.
 
 var (
-	errSticky    = reason.New(codes.InvalidArgument, reason.InvalidStep, nil, "a task in a sticky queue can have neither steps nor a log")
+	errSticky    = reason.New(codes.InvalidArgument, reason.InvalidStep, nil, "a task in a sticky queue can have no steps, no log and no streams")
 	errWriteFull = reason.New(codes.ResourceExhausted, reason.Overloaded, nil, "the request has more work than one write can take; send the rest again")
 	errLeaseLost = errors.New("the lease is over")
 )
@@ -188,27 +188,50 @@ func (svc *Service) PartitionAppendLogs(ctx context.Context, preq *v1.PartitionA
 	if err != nil {
 		return nil, err
 	}
-	if err := svc.CheckRoom(at); err != nil {
-		return nil, err
-	}
-	var last *journal.Run
-	errs, err := editLeased(ctx, svc, at, req.GetBatches(), func(r *journal.Run, i int) error {
-		// A write takes only one batch of lines for each task.
-		if r == last {
-			return errWriteFull
-		}
-		last = r
-		r.Log(req.GetBatches()[i])
+	results, err := appendLeased(ctx, svc, at, req.GetBatches(), func(r *journal.Run, batch *v1.AppendLogsRequest_Batch) error {
+		r.Log(batch)
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	resp := &v1.AppendLogsResponse{}
-	for _, err := range errs {
-		resp.Results = append(resp.Results, &v1.ItemResult{Error: reason.Item(err)})
+	return &v1.PartitionAppendLogsResponse{Response: &v1.AppendLogsResponse{Results: results}}, nil
+}
+
+func (svc *Service) PartitionWriteStreams(ctx context.Context, preq *v1.PartitionWriteStreamsRequest) (*v1.PartitionWriteStreamsResponse, error) {
+	req := preq.GetRequest()
+	at, err := background.PartitionOf(preq.GetHeader(), req.GetNamespace(), req.GetQueue())
+	if err != nil {
+		return nil, err
 	}
-	return &v1.PartitionAppendLogsResponse{Response: resp}, nil
+	results, err := appendLeased(ctx, svc, at, req.GetBatches(), (*journal.Run).WriteStream)
+	if err != nil {
+		return nil, err
+	}
+	return &v1.PartitionWriteStreamsResponse{Response: &v1.WriteStreamsResponse{Results: results}}, nil
+}
+
+// appendLeased adds batches to logs or streams. A write takes only one batch for each task.
+func appendLeased[T leased](ctx context.Context, svc *Service, at routing.Partition, batches []T, add func(*journal.Run, T) error) ([]*v1.ItemResult, error) {
+	if err := svc.CheckRoom(at); err != nil {
+		return nil, err
+	}
+	var last *journal.Run
+	errs, err := editLeased(ctx, svc, at, batches, func(r *journal.Run, i int) error {
+		if r == last {
+			return errWriteFull
+		}
+		last = r
+		return add(r, batches[i])
+	})
+	if err != nil {
+		return nil, err
+	}
+	results := make([]*v1.ItemResult, len(errs))
+	for i, err := range errs {
+		results[i] = &v1.ItemResult{Error: reason.Item(err)}
+	}
+	return results, nil
 }
 
 func (svc *Service) PartitionReadJournal(ctx context.Context, preq *v1.PartitionReadJournalRequest) (*v1.PartitionReadJournalResponse, error) {

@@ -83,6 +83,33 @@ func (q *Queues) ReadLog(ctx context.Context, req *v1.ReadLogRequest) (resp *v1.
 	return resp, err
 }
 
+// WriteStreams adds to the streams of leased tasks; see StepService.
+func (q *Queues) WriteStreams(ctx context.Context, req *v1.WriteStreamsRequest) (*v1.WriteStreamsResponse, error) {
+	all := req.GetBatches()
+	results, err := ends(ctx, q, req.GetNamespace(), req.GetQueue(), len(all), func(i int) []byte { return all[i].GetLeaseToken() },
+		func(peer v1.MatchingServiceServer, h *v1.PartitionHeader, items []int) ([]*v1.ItemResult, error) {
+			part := &v1.WriteStreamsRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Batches: pick(all, items)}
+			resp, err := peer.PartitionWriteStreams(ctx, &v1.PartitionWriteStreamsRequest{Header: h, Request: part})
+			return resp.GetResponse().GetResults(), err
+		}, refusedItem, nil)
+	if err != nil {
+		return nil, err
+	}
+	return &v1.WriteStreamsResponse{Results: results}, nil
+}
+
+// ReadStream returns entries of a task's stream; see StepService.
+func (q *Queues) ReadStream(ctx context.Context, req *v1.ReadStreamRequest) (resp *v1.ReadStreamResponse, err error) {
+	until := time.Now().Add(req.GetWait().AsDuration())
+	err = q.find(ctx, req.GetNamespace(), req.GetQueue(), req.GetId(), req.GetKey(), func(peer v1.MatchingServiceServer, h *v1.PartitionHeader) (outcome, error) {
+		req.Wait = durationpb.New(max(time.Until(until), 0))
+		r, err := peer.PartitionReadStream(ctx, &v1.PartitionReadStreamRequest{Header: h, Request: req})
+		resp = r.GetResponse()
+		return outcomeOf(r.GetEnded()), err
+	})
+	return resp, err
+}
+
 // SignalTask sends a signal; see StepService.
 func (q *Queues) SignalTask(ctx context.Context, req *v1.SignalTaskRequest) (resp *v1.SignalTaskResponse, err error) {
 	err = q.find(ctx, req.GetNamespace(), req.GetQueue(), req.GetId(), req.GetKey(), func(peer v1.MatchingServiceServer, h *v1.PartitionHeader) (outcome, error) {

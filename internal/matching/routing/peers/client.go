@@ -81,7 +81,7 @@ var (
 		"DescribePartition", "FindKeys", "ForceLoadPartition", "ForceUnloadPartition", "GrantSlots", "ListPartitionDeadTasks",
 		"PartitionAnswerCalls", "PartitionCall", "PartitionGetTask", "PublishCounts", "RankQueues", "ReadTrends",
 		"ReportActivity", "ReturnAllowance", "ShareSlots", "SurveyPartition", "TakeAllowance",
-		"PartitionListSteps", "PartitionReadJournal", "PartitionReadLog", "PartitionAbandonPolls", "SampleLoad", "ChangeErasure",
+		"PartitionListSteps", "PartitionReadJournal", "PartitionReadLog", "PartitionReadStream", "PartitionAbandonPolls", "SampleLoad", "ChangeErasure",
 	}
 )
 

@@ -96,6 +96,14 @@ func (c *Client) PartitionReadLog(ctx context.Context, req *v1.PartitionReadLogR
 	return invoke(ctx, "PartitionReadLog", c.client.PartitionReadLog, req)
 }
 
+func (c *Client) PartitionWriteStreams(ctx context.Context, req *v1.PartitionWriteStreamsRequest) (*v1.PartitionWriteStreamsResponse, error) {
+	return invoke(ctx, "PartitionWriteStreams", c.client.PartitionWriteStreams, req)
+}
+
+func (c *Client) PartitionReadStream(ctx context.Context, req *v1.PartitionReadStreamRequest) (*v1.PartitionReadStreamResponse, error) {
+	return invoke(ctx, "PartitionReadStream", c.client.PartitionReadStream, req)
+}
+
 func (c *Client) LinkTasks(ctx context.Context, req *v1.LinkTasksRequest) (*v1.LinkTasksResponse, error) {
 	return invoke(ctx, "LinkTasks", c.client.LinkTasks, req)
 }

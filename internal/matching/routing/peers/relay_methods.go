@@ -96,6 +96,14 @@ func (r Relay) PartitionReadLog(ctx context.Context, req *v1.PartitionReadLogReq
 	return relay(ctx, r, addressed(req.GetRequest(), req.GetHeader()), req, service.PartitionReadLog)
 }
 
+func (r Relay) PartitionWriteStreams(ctx context.Context, req *v1.PartitionWriteStreamsRequest) (*v1.PartitionWriteStreamsResponse, error) {
+	return relay(ctx, r, addressed(req.GetRequest(), req.GetHeader()), req, service.PartitionWriteStreams)
+}
+
+func (r Relay) PartitionReadStream(ctx context.Context, req *v1.PartitionReadStreamRequest) (*v1.PartitionReadStreamResponse, error) {
+	return relay(ctx, r, addressed(req.GetRequest(), req.GetHeader()), req, service.PartitionReadStream)
+}
+
 func (r Relay) LinkTasks(ctx context.Context, req *v1.LinkTasksRequest) (*v1.LinkTasksResponse, error) {
 	return relay(ctx, r, addressed(req, req), req, service.LinkTasks)
 }

@@ -12,12 +12,14 @@ import (
 func Describe(s Site, f *rows.Found) (*v1.Run, *v1.Progress, error) {
 	r := Open(s, f)
 	warnings := r.head.Warnings()
-	if r.head.Entries+r.head.LogLines == 0 && len(warnings) == 0 && !f.Constraints.Has(rows.FlagSteps) {
+	streams := r.streamSummaries()
+	if r.head.Entries+r.head.LogLines == 0 && len(warnings)+len(streams) == 0 && !f.Constraints.Has(rows.FlagSteps) {
 		return nil, nil, r.err
 	}
 	_, bytes := r.usage()
 	run := &v1.Run{Steps: int32(r.head.Entries), LogLines: r.head.LogLines, Bytes: unlessZero(int32(bytes)), UnreadMessages: unlessZero(int32(len(r.unread)))}
 	run.WorkerWarnings = warnings
+	run.Streams = streams
 	if f.Gone {
 		run.WorkerWarnings = append(warnings, r.unreceivedAnswers()...)
 		return run, nil, r.err

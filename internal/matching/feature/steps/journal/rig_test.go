@@ -102,6 +102,10 @@ func (r *rig) apply(run *journal.Run) {
 		stored += c.Size()
 		return true
 	}))
+	require.NoError(r, rows.Each(r.store, uid, &rows.StreamChunk{Seq: seq}, &rows.StreamChunk{Seq: seq, Stream: "\xff"}, func(c *rows.StreamChunk) bool {
+		stored += c.Size()
+		return true
+	}))
 	require.Equal(r, stored, r.bytes)
 }
 
