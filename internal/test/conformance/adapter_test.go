@@ -24,7 +24,7 @@ type settings struct {
 	address, key                           string
 	timeout, slots, stopTimeout, killAfter int
 	// These set its value codecs.
-	valueKeys, tenantKeys, store, refusePlain string
+	valueKeys, tenantKeys, store, refusePlain, encodeTexts string
 	// env overrides its environment.
 	env []string
 }
@@ -73,6 +73,7 @@ func (s *scene) adapter(with settings) *adapter {
 		"CONFORMANCE_TENANT_KEYS=" + with.tenantKeys,
 		"CONFORMANCE_STORE=" + with.store,
 		"CONFORMANCE_REFUSE_PLAIN=" + with.refusePlain,
+		"CONFORMANCE_ENCODE_TEXTS=" + with.encodeTexts,
 		fmt.Sprint("CONFORMANCE_TIMEOUT=", cmp.Or(with.timeout, int(await.Limit.Seconds()))),
 	}, with.env)
 	in, err := cmd.StdinPipe()

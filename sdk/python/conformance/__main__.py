@@ -75,6 +75,9 @@ def answer(command: Message) -> Message:
             handle.send(command["name"], command.get("value"), id=command.get("message_id"))
         case "log":
             return {"lines": [line.text for line in app.handle("default", command["id"]).log(follow=True)]}
+        case "stream":
+            entries = app.handle("default", command["id"]).stream(command["name"], command.get("cursor", 0))
+            return {"result": [[entry.number, entry.value, entry.step, entry.restarted] for entry in entries]}
         case "purge":
             return {"count": app.queues.purge("default", keep_dead_letters=command["keep_dead_letters"])}
         case "pause":

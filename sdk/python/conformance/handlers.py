@@ -25,7 +25,11 @@ if keys := os.environ.get("CONFORMANCE_KEYS"):
 if store := os.environ.get("CONFORMANCE_STORE"):
     codecs.append(Offload.directory(store))
 
-app = App(request_timeout=float(os.environ["CONFORMANCE_TIMEOUT"]), value_codecs=codecs)
+app = App(
+    request_timeout=float(os.environ["CONFORMANCE_TIMEOUT"]),
+    value_codecs=codecs,
+    encode_logs_and_errors=bool(os.environ.get("CONFORMANCE_ENCODE_TEXTS")),
+)
 # The pool that `poison` shares with `sleep`.
 POOL: Any = os.environ.get("CONFORMANCE_POOL") or "async"
 

@@ -100,6 +100,8 @@ class Script:
                     await self.each(op["ops"])
                 except BaseException as error:
                     return error.type if isinstance(error, StepFailed) else None
+            case "write":
+                await self.call("write", op["value"], on=current_job().stream(op["name"]))
             case "log":
                 logging.getLogger(__name__).info("%s", op["value"])
             case other:

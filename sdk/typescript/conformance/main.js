@@ -2,13 +2,18 @@
 import process from "node:process";
 import { createInterface } from "node:readline";
 import { BatchError, Client, ServerError, TaskFailed } from "@switchyard/sdk";
-import { followLog } from "@switchyard/sdk/steps";
-import { KeyDestroyed } from "@switchyard/sdk/values";
+import { followLog, followStream } from "@switchyard/sdk/steps";
+import { KeyDestroyed, ValueUnavailable } from "@switchyard/sdk/values";
 import { tasks } from "./tasks.js";
-import { values } from "./values.js";
+import { encodeLogsAndErrors, values } from "./values.js";
 
 const { CONFORMANCE_TIMEOUT, CONFORMANCE_FETCH } = process.env;
-const client = new Client({ requestTimeout: 1000 * CONFORMANCE_TIMEOUT, fetch: CONFORMANCE_FETCH && fetch, values });
+const client = new Client({
+  requestTimeout: 1000 * CONFORMANCE_TIMEOUT,
+  fetch: CONFORMANCE_FETCH && fetch,
+  values,
+  encodeLogsAndErrors,
+});
 
 const argumentsOf = ({ payload, timeout, on_failure, fairness_key }) => [
   payload,
@@ -17,7 +22,7 @@ const argumentsOf = ({ payload, timeout, on_failure, fairness_key }) => [
 const handleOf = (id) => client.handleOf({ queue: "default" }, id);
 
 function refused(error) {
-  if (error instanceof KeyDestroyed) return { error: error.message };
+  if (error instanceof KeyDestroyed || error instanceof ValueUnavailable) return { error: error.message };
   if (!(error instanceof ServerError)) throw error;
   return { reason: error.reason, error: error.message };
 }
@@ -59,6 +64,12 @@ const commands = {
     const lines = [];
     for await (const { text } of followLog(handleOf(id))) lines.push(text);
     return { lines };
+  },
+  async stream({ id, name, cursor }) {
+    const result = [];
+    for await (const { number, value, step = "", restarted } of followStream(handleOf(id), name, { cursor }))
+      result.push([number, value, step, restarted]);
+    return { result };
   },
   purge: async ({ keep_dead_letters: keepDeadLetters }) => ({
     count: await client.queues.purge("default", { keepDeadLetters }),

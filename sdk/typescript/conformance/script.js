@@ -10,7 +10,7 @@ const childOf = ({ kind, payload, queue }) => defineTask({ kind, queue: queue ||
 const waitOf = (seconds) => ({ timeout: seconds ? 1000 * seconds : undefined });
 const pairOf = (received) => received && [received.name, received.value];
 
-export function script({ dir }, { steps, log, signal }) {
+export function script({ dir }, { steps, log, signal, stream }) {
   const waits = {
     sleep: ({ name, seconds = 0 }) => steps.sleep(name, 1000 * seconds),
     receive: ({ name, seconds, signals }) =>
@@ -50,6 +50,7 @@ export function script({ dir }, { steps, log, signal }) {
         (error) => (error instanceof StepFailed ? error.type : null),
       ),
     log: ({ value }) => log(value),
+    write: ({ name, value }) => stream(name).write(value),
   };
   const one = async (operation) => (await operations[operation.op](operation)) ?? null;
   async function each(ops) {

@@ -10,3 +10,4 @@ if (CONFORMANCE_KEYS) codecs.push(encryption(CONFORMANCE_KEYS, { refusePlain: !!
 if (CONFORMANCE_STORE) codecs.push(offload(directory(CONFORMANCE_STORE)));
 
 export const values = codecs.length ? valueCodecs(...codecs) : undefined;
+export const encodeLogsAndErrors = !!process.env.CONFORMANCE_ENCODE_TEXTS;

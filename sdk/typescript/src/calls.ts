@@ -1,6 +1,6 @@
 // What the transport has to know about each call of the HTTP API.
 const REPORTS = ["tasks:complete", "tasks:fail", "tasks:release", "tasks:extend", "tasks:record", "tasks:journal"];
-const URGENT = new Set([...REPORTS, "tasks:watch", "tasks:progress", "tasks:resume", "polls:abandon"]);
+const URGENT = new Set([...REPORTS, "tasks:watch", "tasks:stream", "tasks:progress", "tasks:resume", "polls:abandon"]);
 const IDEMPOTENT = new Set([...REPORTS, "tasks:add"]);
 
 const callOf = (path: string): string => path.slice(path.lastIndexOf("/") + 1);

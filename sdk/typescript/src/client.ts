@@ -26,6 +26,8 @@ export interface ClientOptions extends ConnectionOptions {
   droppedFields?: DroppedFields;
   /** Encrypts or offloads all stored values, also in workers with this client. See "@switchyard/sdk/values". */
   values?: ValueCodecs;
+  /** Workers with this client pass task logs, and all of an error but its type, through `values` too. */
+  encodeLogsAndErrors?: boolean;
 }
 
 type Handles<T extends readonly Prepared[]> = {
@@ -50,6 +52,8 @@ export class Client {
   readonly schedules: Schedules = new Schedules(this);
   /** @internal */
   readonly values: ValueCodecs | undefined;
+  /** @internal */
+  readonly encodesTexts: boolean;
   readonly #warned = new Set<string>();
   readonly #options: r.Fields;
   readonly #middleware: readonly AddMiddleware[];
@@ -63,8 +67,12 @@ export class Client {
       droppedFields,
       middleware: r.list(r.callable),
       values: codecs,
+      encodeLogsAndErrors: r.flag,
     });
     this.values = this.#options.values as ValueCodecs | undefined;
+    this.encodesTexts = !!this.#options.encodeLogsAndErrors;
+    if (this.encodesTexts && !this.values?.names.some((name) => name !== "offload"))
+      throw new InvalidInput("encodeLogsAndErrors needs values that encrypt");
     this.#middleware = (this.#options.middleware as AddMiddleware[] | undefined) ?? [];
   }
 

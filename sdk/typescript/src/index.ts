@@ -27,7 +27,7 @@ export {
 } from "./errors.js";
 export type { SendOptions, Sent, Signaled, TaskHandle, WaitOptions } from "./handle.js";
 export type { Failure, Progress, TaskInfo, TaskState } from "./info.js";
-export type { DurableJob, FailedTask, HandlerJob, Job, LogLevel, TaskLog, WorkflowJob } from "./job.js";
+export type { DurableJob, FailedTask, HandlerJob, Job, LogLevel, Stream, TaskLog, WorkflowJob } from "./job.js";
 export type { AddOptions, DroppedFields, Retry, TaskDefaults, TaskRef, Unique } from "./options.js";
 export type { QueueInfo, Queues, QueueSettings, TaskFilter, TaskListOptions } from "./queues.js";
 export type { Duration } from "./rules.js";

@@ -78,4 +78,19 @@ export interface WorkflowJob<Input = unknown> extends DurableJob {
 /** What every handler gets. */
 export interface HandlerJob<Input = unknown> extends WorkflowJob<Input> {
   readonly steps: HandlerSteps<Input>;
+  /** Returns the task's stream of that name. A task can have 16, each of which keeps about its last 4 MiB. */
+  readonly stream: (name: string) => Stream;
+}
+
+/** A named sequence of JSON values, which others can follow with `followStream`. */
+export interface Stream {
+  /**
+   * Adds a value of up to 64 KiB, or throws. Writes keep their order even if you do not await them. The promise resolves
+   * before the value is stored, and waits only if 1 MiB is unsent.
+   *
+   * The worker stores all values before it records a step or ends the attempt. If it cannot, later writes and the attempt fail.
+   */
+  readonly write: (value: unknown) => Promise<void>;
+  /** Waits until all that the job has written to its streams is stored. */
+  readonly flush: () => Promise<void>;
 }

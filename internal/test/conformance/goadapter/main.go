@@ -28,6 +28,7 @@ type command struct {
 	MessageID    string `json:"message_id"`
 	Op, ID, Name string
 	Value        any
+	Cursor       int64
 	Tasks        []struct {
 		Kind        string
 		Payload     json.RawMessage
@@ -69,6 +70,9 @@ func main() {
 	}
 	if dir := os.Getenv("CONFORMANCE_STORE"); dir != "" {
 		options = append(options, switchyard.WithValueCodecs(values.Offload(values.Directory(dir), values.OffloadOptions{})))
+	}
+	if os.Getenv("CONFORMANCE_ENCODE_TEXTS") != "" {
+		options = append(options, switchyard.WithEncodedLogsAndErrors())
 	}
 	client, err := switchyard.Dial(os.Getenv("SWITCHYARD_ADDRESS"), options...)
 	check(err)
@@ -121,6 +125,15 @@ func answer(ctx context.Context, client *switchyard.Client, c command) message {
 			lines = append(lines, line.Text)
 		}
 		return message{"lines": lines}
+	case "stream":
+		entries := [][]any{}
+		for entry, err := range client.FollowStream(ctx, switchyard.TaskRef{Queue: queue, ID: c.ID}, c.Name, c.Cursor) {
+			if err != nil {
+				return unless(err, nil)
+			}
+			entries = append(entries, []any{entry.Number, json.RawMessage(entry.Value.Data), entry.Step, entry.Restarted})
+		}
+		return message{"result": entries}
 	case "cancel":
 		_, err := client.Cancel(ctx, queue, c.ID)
 		return unless(err, message{})

@@ -32,11 +32,15 @@ type operation struct {
 	}
 }
 
-type script struct{ Dir string }
+type script struct {
+	Dir string
+	job *switchyard.Job
+}
 
 var taskLog = slog.New(switchyard.LogHandler(slog.DiscardHandler))
 
-func runScript(ctx context.Context, _ *switchyard.Job, s script) ([]any, error) {
+func runScript(ctx context.Context, job *switchyard.Job, s script) ([]any, error) {
+	s.job = job
 	data, err := os.ReadFile(filepath.Join(s.Dir, "script.json"))
 	var ops []operation
 	if err = cmp.Or(err, json.Unmarshal(data, &ops)); err != nil {
@@ -101,6 +105,8 @@ func (s script) do(ctx context.Context, o operation) (any, error) {
 		if failed, ok := errors.AsType[*steps.Failed](err); ok {
 			return failed.Cause.Type, nil
 		}
+	case "write":
+		return nil, s.job.Stream(o.Name).Write(ctx, o.Value)
 	case "log":
 		taskLog.InfoContext(ctx, o.Value.(string))
 	}

@@ -35,11 +35,12 @@ from .errors import (
 )
 from .failed import FailedTask
 from .handle import Handle
-from .history import LogLine, StepInfo
+from .history import LogLine, StepInfo, StreamEntry
 from .job import Job, current_job
 from .options import Options, Retry, Unique
 from .outcome import AttemptOutcome
 from .queues import QueueInfo, Queues, QueueSettings
+from .streams import Stream
 from .task import Prepared, Task
 lazy from .steps import Message, Steps, Wait  # A program that only adds tasks need not import it.
 
@@ -88,6 +89,8 @@ __all__ = [
     "StepFailed",
     "StepInfo",
     "Steps",
+    "Stream",
+    "StreamEntry",
     "Suspended",
     "SwitchyardError",
     "Task",

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any
 
 from . import _features, _origin, _strict, _task_log, _threads, _wire
 from ._arguments import other_owner
+from ._encoded import _texts
 from ._execution.execute import execute, execute_async
 from ._execution.execute_batch import execute_batch, execute_batch_async
 from ._execution.report import Outcome, Verdict
@@ -379,7 +380,7 @@ class Drain:
         job = run.attempt.job
         last = outcome.verdict == "failed" and job.attempt == job.max_attempts
         attempt.verdict = "dead" if last else outcome.verdict
-        attempt.error = outcome.error
+        attempt.error = outcome.error and _texts.readable_error(job._app._codecs, outcome.error)
         attempt.delay = outcome.delay
         if outcome.verdict == "stopped":
             outcome = Outcome(0, "released")

@@ -17,6 +17,8 @@ RENAMED_STEPS = "renamed_steps"
 LARGE_GATHERS = "large_gathers"
 RUN_WARNINGS = "run_warnings"
 DEFERRED_TIMEOUTS = "deferred_timeouts"
+ENCODED_ERRORS = "encoded_errors"
+_STREAM_CALL = r"/tasks:stream$|/tasks/[^/]+/stream\?"
 OF_STEPS = frozenset({PARALLEL_WAITS, WAIT_ADDRESSES, FINISH_STEPS, RENAMED_STEPS, LARGE_GATHERS, RUN_WARNINGS})
 JOURNAL_VERSION = 2
 OF_ORDERED_JOURNALS = ("steps", PARALLEL_WAITS, "messages")
@@ -33,6 +35,8 @@ def needed(path: str, body: bytes | None) -> list[str]:
         return ["holds"]
     if path.endswith(":send"):
         return ["messages"]
+    if re.search(_STREAM_CALL, path):
+        return ["streams"]
     if path.endswith(":cancelUnique"):
         return ["cancel_unique"]
     if path.endswith(":signal") and "address" in msgspec.json.decode(body or b"{}", type=dict[str, msgspec.Raw]):

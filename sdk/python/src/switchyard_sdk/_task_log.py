@@ -8,10 +8,12 @@ import logging
 import os
 from collections import deque
 from collections.abc import Sequence
+from contextvars import ContextVar
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 from . import _wire
+from ._encoded import _job_values, _texts
 from ._running import current, inside
 
 if TYPE_CHECKING:
@@ -23,6 +25,8 @@ _LINE_OVERHEAD = 64
 _LEVELS = "debug", "debug", "info", "warn", "error"
 
 _log = logging.getLogger("switchyard.task")
+# What a codec logs while it encodes a line would have to be encoded in turn.
+_encoding: ContextVar[bool] = ContextVar("switchyard.encoding_line", default=False)
 
 
 class LogHost(abc.ABC):
@@ -46,26 +50,43 @@ class Capture(logging.Handler):
         return True
 
 
+def is_private(record: logging.LogRecord) -> bool:
+    """Report whether a record is a handler's, whose worker keeps logs and encodes them."""
+    job = current.get(None)
+    if job is None or str(record.name).partition(".")[0] == "switchyard":
+        return False
+    return isinstance(job._host, LogHost) and job._host.log_level is not None and _job_values.hides_texts(job)
+
+
 def write(job: Job, text: str, level: int) -> None:
     if host := _log_host(job, level):
         host.log(job, _line(job, text, level))
-    _log.log(level, "%s", text, stacklevel=3)
+    if not _job_values.hides_texts(job):
+        _log.log(level, "%s", text, stacklevel=3)
+
+
+def warn(job: Job, text: str) -> None:
+    """Write a warning of this package. It quotes no value, so the worker always prints it."""
+    write(job, text, logging.WARNING)
+    if _job_values.hides_texts(job):
+        _log.warning("%s", text)
 
 
 def _log_host(job: Job, level: int) -> LogHost | None:
     host = job._host
-    if not isinstance(host, LogHost) or host.log_level is None or level < host.log_level:
+    if not isinstance(host, LogHost) or host.log_level is None or level < host.log_level or _encoding.get():
         return None
     return None if level < logging.WARNING and job._task.journal and job.steps._run.journal.replaying else host
 
 
 def _line(job: Job, text: str, level: int) -> _wire.Line:
-    data = text.encode(errors="backslashreplace")
+    token = _encoding.set(True)
+    try:
+        stored = _job_values.stored_line(job, _texts.cut(text, _MAX_LINE))
+    finally:
+        _encoding.reset(token)
     step = inside.get()
-    half = _MAX_LINE // 2 - 2
-    if len(data) > _MAX_LINE:
-        data = data[:half] + "…".encode() + data[-half:]
-    line = _wire.Line(data.decode(errors="ignore"), _LEVELS[min(level // 10, 4)], datetime.now(UTC))
+    line = _wire.Line(stored, _LEVELS[min(level // 10, 4)], datetime.now(UTC))
     if step and step.job is job:
         line.step = step.name
         line.step_attempt = step.attempt

@@ -94,6 +94,7 @@ class App:
     come from the environment; see `Settings`. `token` is called for each request instead of using `api_key`.
     `strict` corrects or refuses what otherwise gets only a warning; the default is SWITCHYARD_STRICT.
     `value_codecs` encrypt or offload the values that the server stores; see `switchyard_sdk.values`.
+    `encode_logs_and_errors` passes task logs, and all of an error but its type, through them too.
     `dropped_fields` is for stored fields that their type no longer reads: "warn", "fail" or "ignore".
     """
 
@@ -113,6 +114,7 @@ class App:
         follow_hints: bool = True,
         strict: bool | None = None,
         value_codecs: Sequence[ValueCodec] = (),
+        encode_logs_and_errors: bool = False,
         dropped_fields: _dropped_fields.Policy = "warn",
     ) -> None:
         if ":" in name:
@@ -133,10 +135,10 @@ class App:
         )
         self.token = token
         self._codecs: Chain | None = None
-        if value_codecs:
+        if value_codecs or encode_logs_and_errors:
             from .values import _chain  # A program without codecs need not import it.
 
-            self._codecs = _chain.Chain(value_codecs)
+            self._codecs = _chain.Chain(value_codecs, bool(encode_logs_and_errors))
         self._batch_scope: Callable[[Job], AbstractContextManager[object]] | None = None
         """A framework's setup, once in each thread that works on a batch. It gets the first job."""
         self.tasks: dict[str, Task[..., Any]] = {}

@@ -267,6 +267,29 @@ class Handle[R]:
             for line in lines:
                 yield line
 
+    def stream(self, name: str, cursor: int = 0, *, follow: bool = True) -> Iterator[history.StreamEntry]:
+        """Yield the entries of a stream after the one numbered `cursor`, or for -n the last n.
+
+        It waits for more, through retries, until the task has ended or is dead; `result` tells which. With
+        `follow=False`, it ends after the entries that are stored now.
+        """
+        reader = history.StreamReader(self, name, cursor, follow)
+        while not reader.done:
+            with waiting([self] * follow):
+                entries = reader.read()
+            yield from entries
+
+    async def stream_async(
+        self, name: str, cursor: int = 0, *, follow: bool = True
+    ) -> AsyncIterator[history.StreamEntry]:
+        """The asynchronous form of `stream`."""
+        reader = history.StreamReader(self, name, cursor, follow)
+        while not reader.done:
+            with waiting([self] * follow):
+                entries = await _threads.call(reader.read)
+            for entry in entries:
+                yield entry
+
     def close_batch(self, size: int) -> None:
         """Say how many members the batch of this final task has."""
         self._post(":closeBatch", size=size)

@@ -19,9 +19,11 @@ from ._codec import Codec, Mismatch, dump
 from ._encoded import _envelope, _info, _job_values
 from ._json import _changes
 from ._running import current, step_timed_out
+from ._stream_sender import StreamSender
 from .errors import Cancelled, CancelReason, InvalidArguments, NotRetryable, ServerError
 from .failed import FailedTask, failed_task
 from .handle import Handle
+from .streams import Stream
 
 if TYPE_CHECKING:
     from .app import App
@@ -65,9 +67,11 @@ class Job:
         "_headers",
         "_host",
         "_noticed",
+        "_returned",
         "_slot",
         "_started",
         "_steps",
+        "_streams",
         "_task",
         "_tasks",
         "_tenant",
@@ -86,6 +90,8 @@ class Job:
         self._exception: BaseException | None = None
         self._headers: dict[str, str] | None = None
         self._steps: Steps | None = None
+        self._streams: StreamSender | None = None
+        self._returned = False
         self._started = time.monotonic()
         self._thread: threading.Thread | None = None
         self._tasks: Tasks | None = None
@@ -160,7 +166,7 @@ class Job:
     @property
     def failed(self) -> FailedTask:
         """In a failure handler, the task that has failed."""
-        return failed_task(self._task)
+        return failed_task(self._task, self._app._codecs)
 
     @property
     def steps(self) -> Steps:
@@ -174,10 +180,26 @@ class Job:
         return self._steps
 
     def log(self, text: object, *, level: int = logging.INFO) -> None:
-        """Write to the task's log, if the worker keeps logs, and to the logger `switchyard.task`."""
+        """Write to the task's log, if the worker keeps logs, and to the logger `switchyard.task`.
+
+        With `encode_logs_and_errors`, it writes only to the task's log.
+        """
         if not isinstance(level, int):
             raise InvalidArguments(f"the level must be one of `logging`, such as logging.WARNING, not {level!r}")
         _task_log.write(self, str(text), level)
+
+    def stream(self, name: str) -> Stream:
+        """Return the task's stream of that name. A task can have 16, each of which keeps about its last 4 MiB."""
+        stream = Stream(self, name)
+        task = self._app.tasks.get(self.kind)
+        if task and task._batching:
+            raise NotRetryable(f"{self.kind} has a batch handler, which cannot have streams", type="InvalidStep")
+        if self._returned:
+            raise InvalidArguments("cannot write to a stream after its handler has returned")
+        if self._streams is None and self._task.lease_token:
+            with _making_steps:
+                self._streams = self._streams or StreamSender(self)
+        return stream
 
     @property
     def cancelled(self) -> CancelReason | None:

@@ -9,6 +9,7 @@ from opentelemetry import propagate, trace
 from opentelemetry.context import Context
 
 from ._describe import error_parts
+from ._encoded._job_values import hides_texts
 from .app import App
 from .errors import Cancelled, ServerError, Snooze, Suspended
 from .job import Job
@@ -74,18 +75,19 @@ def _outcome(span: trace.Span, job: Job, error: BaseException | None) -> str:
     if reason == "shutdown" or isinstance(error, Snooze | Suspended):
         return "released"
     if reason:
-        _fail(span, error or Cancelled(reason), "Timeout" if reason == "timeout" else "LeaseLost")
+        _fail(span, error or Cancelled(reason), "Timeout" if reason == "timeout" else "LeaseLost", hides_texts(job))
     elif error:
-        _fail(span, error)
+        _fail(span, error, hide=hides_texts(job))
     return "failed" if reason or error else "completed"
 
 
-def _fail(span: trace.Span, error: BaseException, type: str = "") -> None:
+def _fail(span: trace.Span, error: BaseException, type: str = "", hide: bool = False) -> None:
     """The type is the one that the task's error has, or the reason that the server has given."""
     parts = error_parts(error)
     span.set_attribute("error.type", type or (isinstance(error, ServerError) and error.reason) or parts.type)
-    span.set_status(trace.StatusCode.ERROR, f"{parts.type}: {parts.message}")
-    span.record_exception(error)
+    span.set_status(trace.StatusCode.ERROR, parts.type if hide else f"{parts.type}: {parts.message}")
+    if not hide:
+        span.record_exception(error)
 
 
 def _attributes(operation: str, queue: str, kind: str, id: str) -> dict[str, str | int]:

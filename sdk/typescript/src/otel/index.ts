@@ -76,16 +76,18 @@ function outcome(span: otel.Span, job: Job, thrown: { error: unknown } | undefin
   if (reason?.code === "cancelled") return "cancelled";
   if (reason?.code === "shutdown" || thrown?.error instanceof Snooze) return "released";
   if (!reason && !thrown) return "completed";
-  fail(span, reason ?? thrown?.error, reason?.code === "timeout" ? "Timeout" : undefined);
+  fail(span, reason ?? thrown?.error, reason?.code === "timeout" ? "Timeout" : undefined, job.client.encodesTexts);
   return "failed";
 }
 
-function fail(span: otel.Span, error: unknown, type?: string): void {
+function fail(span: otel.Span, error: unknown, type?: string, hide = false): void {
   const verdict = error instanceof NotRetryable || error instanceof RetryAfter ? error : undefined;
   const origin = verdict?.cause ?? error;
   type ??= verdict?.type || (origin instanceof ServerError ? origin.reason : typeOf(origin));
-  span.setAttribute("error.type", type).setStatus({ code: otel.SpanStatusCode.ERROR, message: messageOf(error) });
-  if (error instanceof Error) span.recordException(error);
+  span
+    .setAttribute("error.type", type)
+    .setStatus({ code: otel.SpanStatusCode.ERROR, message: hide ? type : messageOf(error) });
+  if (!hide && error instanceof Error) span.recordException(error);
 }
 
 function tracing({ tracerProvider = otel.trace, propagator = otel.propagation }: TracingOptions): {

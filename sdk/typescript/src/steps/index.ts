@@ -7,6 +7,7 @@
 export { StepFailed, Suspended } from "./errors.js";
 export { listSteps, redriveFromStep, type StepInfo } from "./journal.js";
 export { followLog, type FollowOptions, type LogLine } from "./log.js";
+export { followStream, type StreamEntry } from "./stream.js";
 export type {
   First,
   HandlerSteps,

@@ -5,6 +5,7 @@ import * as r from "../rules.js";
 import { now } from "../retries.js";
 import type * as wire from "../wire.js";
 import { get } from "./call.js";
+import { noCodecs, startsLikeEnvelope } from "./envelopes.js";
 
 export interface LogLine {
   /** It starts at 1. Pass it as `cursor` to go on after this line. */
@@ -21,12 +22,14 @@ export interface LogLine {
   readonly stepAttempt?: number;
   /** How many lines just before this one were dropped. */
   readonly dropped: number;
+  /** Why an encoded line cannot be decoded. Its text is then "(encrypted)". */
+  readonly valueError?: Error;
 }
 
 export interface FollowOptions {
-  /** The number of the last line that you have, or -n for the last n lines. By default it reads from the start. */
+  /** The number of the last line or entry that you have, or -n for the last n. By default it reads from the start. */
   cursor?: number;
-  /** With false, it ends after the lines that are stored now. */
+  /** With false, it ends after those that are stored now. */
   wait?: boolean;
   /** Ends it with the signal's reason. */
   signal?: AbortSignal;
@@ -39,17 +42,32 @@ interface Page {
   done: boolean;
 }
 
-/** Yields the lines of a task's log as they are written, through retries and waits, until the task has ended or is dead. */
-export async function* followLog(
-  handle: TaskHandle,
-  options: FollowOptions = {},
-): AsyncGenerator<LogLine, void, undefined> {
+/** @internal */
+export function followOptions(options: FollowOptions): FollowOptions {
   const rules: r.Rules<FollowOptions> = {
     cursor: r.integer(-Infinity, Infinity, "a whole number"),
     wait: r.flag,
     signal: r.signal,
   };
-  const { cursor: start = 0, wait: waits = true, signal } = r.render(options, rules) as FollowOptions;
+  return r.render(options, rules);
+}
+
+async function decodeLine({ client }: TaskHandle, stored: string): Promise<Pick<LogLine, "text" | "valueError">> {
+  try {
+    if (!client.values) throw noCodecs("the line");
+    const { json } = await client.values.decodePayload({ json: JSON.parse(stored) }, "log");
+    return { text: typeof json === "string" ? json : stored };
+  } catch (error) {
+    return error instanceof SyntaxError ? { text: stored } : { text: "(encrypted)", valueError: error as Error };
+  }
+}
+
+/** Yields the lines of a task's log as they are written, through retries and waits, until the task has ended or is dead. */
+export async function* followLog(
+  handle: TaskHandle,
+  options: FollowOptions = {},
+): AsyncGenerator<LogLine, void, undefined> {
+  const { cursor: start = 0, wait: waits = true, signal } = followOptions(options);
   const wait = waits ? LONG_WAIT : 0;
   for (let cursor = String(start), last = start; ;) {
     const call = { wait, signal, deadline: waits ? now() + wait + OUTAGE : undefined };
@@ -57,7 +75,18 @@ export async function* followLog(
     for (const { text, level, time, attempt, step, run, stepAttempt, ...line } of page.lines) {
       const number = Number(line.number);
       const dropped = last < 0 ? 0 : number - last - 1;
-      yield { number, text, level, time: new Date(time), attempt, step: step || undefined, run, stepAttempt, dropped };
+      const decoded = startsLikeEnvelope(text) ? await decodeLine(handle, text) : { text };
+      yield {
+        number,
+        ...decoded,
+        level,
+        time: new Date(time),
+        attempt,
+        step: step || undefined,
+        run,
+        stepAttempt,
+        dropped,
+      };
       last = number;
     }
     if (page.done || !(waits || page.more)) return;

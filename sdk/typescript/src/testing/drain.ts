@@ -227,7 +227,7 @@ export class Drain {
       result: outcome.result && (JSON.parse(outcome.result) as unknown),
       error: outcome.error && failureOf(outcome.error),
     };
-    await this.client.values?.decodeInto(attempt, { result: { json: attempt.result } });
+    await this.client.values?.decodeInto(attempt, { result: { json: attempt.result }, error: outcome.error });
     this.attempts.push(attempt);
     await this.report({ queue, task, outcome });
   }

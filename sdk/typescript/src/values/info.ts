@@ -1,7 +1,11 @@
 // What a codec can learn about a value.
 
 /** What a stored value is to its task. Later releases may have more. */
-export type ValueRole = "payload" | "result" | "checkpoint" | "step" | "signal" | "message" | (string & {});
+export type ValueRole =
+  "payload" | "result" | "checkpoint" | "step" | "signal" | "message" | "stream" | "log" | "error" | (string & {});
+
+/** @internal They are small, and nothing would list their objects. */
+export const NEVER_OFFLOADED: readonly ValueRole[] = ["stream", "log", "error"];
 
 /** Says which task a value belongs to. A signal or a message belongs to the task that gets it. */
 export interface ValueInfo {

@@ -1,6 +1,6 @@
 // Passes values through a client's codecs. The producer imports only the type, which keeps this out of its bundle.
 import { InvalidInput, ServerError } from "../errors.js";
-import { infoOf, type TaskInfo } from "../info.js";
+import { failureOf, infoOf, type TaskInfo } from "../info.js";
 import type { Unique } from "../options.js";
 import type { Prepared } from "../task.js";
 import * as wire from "../wire.js";
@@ -18,7 +18,8 @@ import {
 } from "./envelope.js";
 import { InvalidEnvelope, ValueUnavailable } from "./errors.js";
 import { damaged, readHeader, VERSION_2 } from "./header.js";
-import { roleInJournal, type ValueInfo, valueInfo, type ValueRole } from "./info.js";
+import { NEVER_OFFLOADED, roleInJournal, type ValueInfo, valueInfo, type ValueRole } from "./info.js";
+import { readableError } from "./texts.js";
 
 /** @internal The task that a signal or a message is for. */
 export interface Receiver {
@@ -34,6 +35,7 @@ export interface Stored {
   input?: wire.Value;
   result?: wire.Value;
   step?: wire.Step;
+  error?: wire.ErrorParts;
 }
 
 /** Returns the option `values` of a client. A value passes through the codecs in this order, so encryption goes first. */
@@ -78,6 +80,7 @@ export class ValueCodecs {
     let data = frameOf(json);
     let tenant = "";
     for (const codec of this.#codecs.values()) {
+      if (codec.name === "offload" && NEVER_OFFLOADED.includes(info.role)) continue;
       try {
         const pending = codec.encodeFor ? codec.encodeFor(data, info) : codec.encode(data);
         const output = pending instanceof Uint8Array ? pending : await pending;
@@ -186,7 +189,8 @@ export class ValueCodecs {
   }
 
   /** @internal Sets fields of a view to decoded values. One that cannot be decoded is undefined, with `valueError`. */
-  async decodeInto<T extends object>(view: T, { input, result, step }: Stored): Promise<T> {
+  async decodeInto<T extends object>(view: T, { input, result, step, error = step?.error }: Stored): Promise<T> {
+    if (error) Object.assign(view, { error: failureOf(await readableError(this, error)) });
     const fields: [field: string, wire.Value | undefined, ValueRole][] = [
       ["input", input, "payload"],
       ["result", result, "result"],
@@ -205,7 +209,7 @@ export class ValueCodecs {
 
   /** @internal */
   infoOf(task: wire.Task): Promise<TaskInfo> {
-    return this.decodeInto(infoOf(task), { input: task, result: task.result });
+    return this.decodeInto(infoOf(task), { input: task, result: task.result, error: task.errorParts });
   }
 
   #listed(names: string[]): Codec[] {

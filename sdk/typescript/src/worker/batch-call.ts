@@ -2,11 +2,11 @@
 import { AsyncResource } from "node:async_hooks";
 import { clearTimeout, setTimeout } from "node:timers";
 import type { BatchContext, BatchFunction } from "../batch-handler.js";
-import { messageOf } from "../errors.js";
 import type { Handler } from "../task.js";
 import { RetryAfter, Snooze } from "../verdicts.js";
 import { isError, outcomesOf } from "./batch-outcomes.js";
 import type { RunningJob } from "./job.js";
+import { printable } from "./texts.js";
 
 // Middleware with a lock or a pool may admit some jobs only when others have ended. So the wait for all is limited, and
 // the late ones get further calls.
@@ -109,7 +109,8 @@ export class BatchCall {
       return;
     }
     const left = waiters.filter((waiter) => !rejectIfAborted(waiter));
-    left[0]?.job.warnWorker(`its batch of ${waiters.length} has failed; retrying them singly: ${messageOf(error)}`);
+    const job = left[0]?.job;
+    job?.warnWorker(`its batch of ${waiters.length} has failed; retrying them singly: ${printable(job.client, error)}`);
     for (const waiter of left) if (!rejectIfAborted(waiter)) await this.call([waiter]);
   }
 }

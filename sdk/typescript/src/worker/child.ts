@@ -7,11 +7,11 @@ import type { Client } from "../client.js";
 import { hooks } from "../connection.js";
 import { InvalidInput } from "../errors.js";
 import { Executor } from "./executor.js";
-import { partsOf } from "./failure.js";
 import type { ChildReport, Isolation, Order } from "./messages.js";
 import type { Config } from "./options.js";
 import { killGroup } from "./pipes.js";
 import { spawnThread } from "./spawn.js";
+import { partsOfCrash } from "./texts.js";
 
 const VARIABLE = "SWITCHYARD_WORKER_CHILD";
 const REPORTS_FD = 4;
@@ -59,7 +59,7 @@ function signatureOf({ handlers, queues }: Config, client: Client): string {
   // A child without its parent's codecs would store plain values, and one without a batch handler would get batches.
   const batched = [...handlers].flatMap(([kind, { batch }]) => (batch ? kind : [])).sort();
   return createHash("sha256")
-    .update(JSON.stringify([parts, client.values?.names, batched]))
+    .update(JSON.stringify([parts, client.values?.names, client.encodesTexts, batched]))
     .digest("hex");
 }
 
@@ -123,7 +123,7 @@ export function serveParent(client: Client, config: Config): Promise<void> {
   (role as Role).signature = "";
   // A service manager may signal every process, but the parent decides when this one stops.
   for (const name of ["SIGTERM", "SIGINT"]) process.on(name, () => undefined);
-  process.on("uncaughtExceptionMonitor", (error) => tell({ uncaught: partsOf(error) }));
+  process.on("uncaughtExceptionMonitor", (error) => tell({ uncaught: partsOfCrash(client, error) }));
 
   const executor = new Executor(client, { ...config, concurrency, taskLogs }, tell, (started) => tell({ started }));
   const { port1, port2 } = new MessageChannel();

@@ -4,16 +4,16 @@ import type { TaskLog } from "../job.js";
 
 const METHODS = ["debug", "log", "info", "warn", "error"] as const;
 
-const current = new AsyncLocalStorage<TaskLog | undefined>();
+const current = new AsyncLocalStorage<{ log: TaskLog; only: boolean } | undefined>();
 const wrappers: Partial<Record<(typeof METHODS)[number], unknown>> = {};
 let wrapped = false;
 
-/** Runs an action whose calls of `console` also go to `log`. */
-export function capturingConsole<T>(log: TaskLog, action: () => T): T {
+/** Runs an action whose calls of `console` also go to `log`, or `only` there. */
+export function capturingConsole<T>(log: TaskLog, only: boolean, action: () => T): T {
   // A logging library may have replaced a method since the last task.
   for (const method of METHODS) if (console[method] !== wrappers[method]) wrap(method);
   wrapped = true;
-  return current.run(log, action);
+  return current.run({ log, only }, action);
 }
 
 /** Runs an action whose output belongs to no task. */
@@ -22,10 +22,10 @@ export const withoutCapture = <T>(action: () => T): T => (wrapped ? current.run(
 function wrap(method: (typeof METHODS)[number]): void {
   const print = console[method].bind(console);
   const wrapper = (...parts: unknown[]): void => {
-    const log = current.getStore();
+    const capture = current.getStore();
     withoutCapture(() => {
-      log?.[method === "log" ? "info" : method](...parts);
-      print(...parts);
+      capture?.log[method === "log" ? "info" : method](...parts);
+      if (!capture?.only) print(...parts);
     });
   };
   console[method] = wrapper;

@@ -17,6 +17,8 @@ import { inputOf } from "./input.js";
 import type { RunningJob } from "./job.js";
 import type { Outcome } from "./messages.js";
 import { misfit, redact } from "./redact.js";
+import { ignore } from "./steps/promise.js";
+import { storedError } from "./texts.js";
 
 /** Runs around each handler. It can see or replace the handler's error, but not swallow it. */
 export type JobMiddleware = Middleware<Job>;
@@ -75,8 +77,10 @@ export async function execute(call: Call, thrown?: (error: unknown) => void): Pr
     const delay = error instanceof RetryAfter ? error.delay : undefined;
     const step = failedStepOf(error);
     const failedStep = step && job.run ? job.run.names.resolve(step).recorded : step;
-    return { verdict, error: partsOf(error), failedStep, delay };
+    const parts = partsOf(error);
+    return { verdict, error: job.client.encodesTexts ? await storedError(job, parts) : parts, failedStep, delay };
   } finally {
+    if (job.encodingLines) await job.encodingLines;
     job.end();
     call.batch?.stopExpecting(job);
   }
@@ -99,6 +103,7 @@ async function decode(call: Call, values: ValueCodecs): Promise<wire.Value> {
     payload = withoutPayload(call, error);
   }
   if (call.payload.checkpoint) await job.decodeCheckpoint(values);
+  if (job.headers["switchyard-failure"]?.includes("$switchyard")) await job.decodeFailure(values);
   if (hasJournal(call)) await job.openRun().load();
   return payload;
 }
@@ -132,10 +137,15 @@ async function run(call: Call, payload: wire.Value): Promise<Outcome> {
   try {
     value = await (batch ? batch.join(input, job) : handler.run(input as never, job));
   } catch (error) {
-    await job.run?.close(error);
+    try {
+      await job.run?.close(error);
+    } finally {
+      if (job.streams) await job.streams.close().catch(ignore); // The handler's error goes first.
+    }
     throw error;
   }
   if (job.run) await job.run.complete();
+  if (job.streams) await job.streams.close();
   job.returned();
   return value === undefined && checksNothing(task.output) ? COMPLETED : completion(task, value, resultBytes, job);
 }

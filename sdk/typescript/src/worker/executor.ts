@@ -10,13 +10,13 @@ import { SlotTable } from "./slot-table.js";
 import { capturingConsole } from "./console.js";
 import { Origin } from "./context.js";
 import { type Call, COMPLETED, execute } from "./execute.js";
-import { partsOf } from "./failure.js";
 import { RunningJob, type JobRuntime } from "./job.js";
 import { writeLog } from "./logger.js";
 import type { Given, Hold, Order, Outcome, Report } from "./messages.js";
 import type { Config } from "./options.js";
 import { covers } from "./requests.js";
 import { type SlotState, Slots } from "./slots.js";
+import { partsOfCrash } from "./texts.js";
 import { nextTick } from "./turns.js";
 
 /** After so many milliseconds of handlers that never wait, timers and I/O get their turn. */
@@ -109,7 +109,7 @@ export class Executor implements JobRuntime {
     const { lastSuspect, slots } = this;
     if (process.listenerCount("uncaughtException") || process.hasUncaughtExceptionCaptureCallback()) return;
     if (!lastSuspect || slots.all.get(lastSuspect.slot) !== lastSuspect || slots.counted > 1) return;
-    const parts = partsOf(error);
+    const parts = partsOfCrash(this.client, error);
     const message = `it ran alone, and its worker has ended after an uncaught ${parts.type}: ${parts.message}`;
     this.report({
       slot: lastSuspect.slot,
@@ -235,7 +235,7 @@ export class Executor implements JobRuntime {
     const handler = handlers.get(task.kind) as Handler;
     const call: Call = { handler, middleware, job, payload: task, resultBytes: this.resultBytes, batch };
     return this.origin.run(this.callerOf(state), () =>
-      captureConsole ? capturingConsole(job.log, () => execute(call)) : execute(call),
+      captureConsole ? capturingConsole(job.log, this.client.encodesTexts, () => execute(call)) : execute(call),
     );
   }
 

@@ -49,7 +49,8 @@ export async function callHook(
       await values.decodeInto(completed, { input: task, ...(result && { result: { json: completed.result } }) });
     await onCompleted(completed);
   } else if (error && onFailed) {
-    if (values) await values.decodeInto(ended, { input: task });
-    await onFailed({ ...ended, error: failureOf(error), dead: isLast(task, outcome) });
+    const failed = { ...ended, error: failureOf(error), dead: isLast(task, outcome) };
+    if (values) await values.decodeInto(failed, { input: task, error });
+    await onFailed(failed);
   }
 }

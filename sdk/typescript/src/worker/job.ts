@@ -1,7 +1,8 @@
 import type { Client } from "../client.js";
 import { ServerError } from "../errors.js";
 import { TaskHandle } from "../handle.js";
-import type { FailedTask, HandlerJob, LogLevel, TaskLog } from "../job.js";
+import { type Failure, failureOf } from "../info.js";
+import type { FailedTask, HandlerJob, LogLevel, Stream, TaskLog } from "../job.js";
 import { stringify } from "../json.js";
 import type { DroppedFields } from "../options.js";
 import { expect } from "../rules.js";
@@ -13,16 +14,19 @@ import type { Answer } from "../transport.js";
 import { envelopeIn } from "../values/envelope.js";
 import { ValueUnavailable } from "../values/errors.js";
 import { type ValueInfo, valueInfo, type ValueRole } from "../values/info.js";
+import { encodeLine, readableError } from "../values/texts.js";
 import type { ValueCodecs } from "../values/value-codecs.js";
 import { type AbortCode, NotRetryable, TaskAborted } from "../verdicts.js";
 import { advise } from "../warnings.js";
 import * as wire from "../wire.js";
+import { withoutCapture } from "./console.js";
 import { asNobody } from "./context.js";
 import { diskFull, FULL_DISK_PAUSE, retryableSoon } from "./disk-full.js";
 import { logOf } from "./log.js";
 import { stepsOf } from "./steps/calls.js";
 import { Run } from "./steps/run.js";
 import { currentStep } from "./steps/scope.js";
+import { StreamSender } from "./stream-sender.js";
 
 /** What runs a job: a worker's executor, or a test. */
 export interface JobRuntime {
@@ -64,6 +68,11 @@ export class RunningJob implements HandlerJob {
   #run: Run | undefined;
   #steps: HandlerSteps | undefined;
   #log: TaskLog | undefined;
+  /** It ends when the lines so far are encoded and passed on. */
+  #lines: Promise<void> | undefined;
+  #streams: StreamSender | undefined;
+  /** The decoded error of the task that a failure handler was added for. */
+  #failure: Failure | undefined;
   /** The task has it as it is stored, and this is decoded. */
   #checkpoint: wire.Value | undefined;
   #lastSave: Promise<unknown> | undefined;
@@ -115,13 +124,39 @@ export class RunningJob implements HandlerJob {
     return (this.#log ??= logOf(this.#runtime.taskLogs, {
       replaying: () => !!this.#run?.journal.ahead.size,
       step: () => this.#run && currentStep(this.#run),
-      write: (line) => this.#ended || this.#runtime.log(this.#slot, line),
+      write: (line) => this.#writeLine(line),
     }));
+  }
+
+  #writeLine(line: wire.LogLine): void {
+    const { values, encodesTexts } = this.client;
+    if (this.#ended) return;
+    if (!values || !encodesTexts) return this.#runtime.log(this.#slot, line);
+    // What a codec prints would have to be encoded in turn.
+    const encoded = withoutCapture(() => encodeLine(values, line.text, this.valueInfo("log")));
+    this.#lines = Promise.all([encoded, this.#lines]).then(([text]) => {
+      if (!this.#ended) this.#runtime.log(this.#slot, { ...line, text });
+    });
+  }
+
+  /** It is set once a line has had to be encoded. */
+  get encodingLines(): Promise<void> | undefined {
+    return this.#lines;
+  }
+
+  /** Only a task that has asked for a stream has one. */
+  get streams(): StreamSender | undefined {
+    return this.#streams;
   }
 
   // The functions are properties, so that a handler can take them out of its job.
   readonly throwIfAborted = (): void => {
     if (this.#look()) this.signal.throwIfAborted();
+  };
+
+  readonly stream = (name: string): Stream => {
+    this.#streams ??= new StreamSender(this, this.#task.leaseToken);
+    return this.#streams.open(name);
   };
 
   readonly progress = (fraction: number | undefined, text = ""): void => {
@@ -171,6 +206,11 @@ export class RunningJob implements HandlerJob {
     this.#checkpoint = await values.decode(this.#task.checkpoint, "checkpoint");
   }
 
+  async decodeFailure(values: ValueCodecs): Promise<void> {
+    const { details, ...parts } = (this.failed as FailedTask).error;
+    if (details) this.#failure = failureOf(await readableError(values, { ...parts, details: { json: details } }));
+  }
+
   /** Describes a value of this task to the codecs. */
   valueInfo(role: ValueRole): ValueInfo {
     const { id, kind, key, headers } = this;
@@ -216,7 +256,8 @@ export class RunningJob implements HandlerJob {
 
   get failed(): FailedTask | undefined {
     const header = this.headers["switchyard-failure"];
-    return header ? failedOf(header) : undefined;
+    const failed = header ? failedOf(header) : undefined;
+    return failed && this.#failure ? { ...failed, error: this.#failure } : failed;
   }
 
   get parents(): TaskHandle[] {

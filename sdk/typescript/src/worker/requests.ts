@@ -1,5 +1,6 @@
 // What a worker's requests look like. Tests that drain a server send the same.
 import { seconds } from "../rules.js";
+import { isEncoded } from "../values/texts.js";
 import type * as wire from "../wire.js";
 import type { Hold, Outcome } from "./messages.js";
 
@@ -57,7 +58,8 @@ export function actionOf({ verdict }: Outcome): "complete" | "release" | "fail" 
 export function timedOut(timeout: number, { verdict, returned, error }: Outcome): Outcome {
   const late = returned || verdict === "completed" ? ", although the handler went on to return normally" : "";
   const message = `took longer than its timeout of ${timeout / 1000}s${late}`;
-  return { verdict: "failed", imposed: true, error: { type: "Timeout", message, stack: error?.stack } };
+  const details = isEncoded(error) ? error?.details : undefined; // They have the stack.
+  return { verdict: "failed", imposed: true, error: { type: "Timeout", message, stack: error?.stack, details } };
 }
 
 export const unreadWarning = ({ kind, id }: wire.Leased, count: number): string =>

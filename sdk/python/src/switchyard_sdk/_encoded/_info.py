@@ -13,6 +13,11 @@ CHECKPOINT = "checkpoint"
 STEP = "step"
 SIGNAL = "signal"
 MESSAGE = "message"
+STREAM = "stream"
+LOG = "log"
+ERROR = "error"
+
+NEVER_OFFLOADED = STREAM, LOG, ERROR
 
 _ROLES_IN_JOURNAL = {
     "STEP_TYPE_CHILD": RESULT,
@@ -29,7 +34,7 @@ class ValueInfo(msgspec.Struct, frozen=True):
     """Says which task a value belongs to. A signal or a message belongs to the task that gets it."""
 
     role: str
-    """One of "payload", "result", "checkpoint", "step", "signal" and "message". Later releases may have more."""
+    """payload, result, checkpoint, step, signal, message, stream, log or error. Later releases may have more."""
     namespace: str = ""
     queue: str = ""
     id: str = ""

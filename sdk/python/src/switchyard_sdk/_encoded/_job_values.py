@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import math
 import time
 from collections.abc import Callable, Iterable
@@ -11,9 +12,9 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from .. import _wire
-from ..errors import InvalidEnvelope, ValueUnavailable
-from . import _envelope, _info
+from .. import _features, _wire
+from ..errors import InvalidEnvelope, ServerError, ValueUnavailable
+from . import _envelope, _info, _texts
 
 if TYPE_CHECKING:
     from ..job import Job
@@ -46,6 +47,29 @@ def deadline_of(job: Job) -> float:
 def codecs_of(job: Job) -> Chain | None:
     """A direct call has no lease, and stores nothing."""
     return job._app._codecs if job._task.lease_token else None
+
+
+def hides_texts(job: Job) -> bool:
+    """Report whether the job's log and errors are encoded, so that the worker must not print them."""
+    codecs = codecs_of(job)
+    return bool(codecs and codecs.encodes_texts)
+
+
+def stored_line(job: Job, text: str) -> str:
+    codecs = codecs_of(job)
+    return _texts.encode_line(codecs, text, info_of(job, _info.LOG)) if codecs and codecs.encodes_texts else text
+
+
+def stored_error(job: Job, error: _wire.ErrorParts) -> _wire.ErrorParts:
+    codecs = codecs_of(job)
+    if not (codecs and codecs.encodes_texts):
+        return error
+    limit = _texts.MAX_DETAILS
+    client = job._app.client
+    with contextlib.suppress(ServerError):
+        if _features.ENCODED_ERRORS in (client.known_server() or client.describe_server()).features:
+            limit = _texts.MAX_ENCODED_ERROR
+    return _texts.encode_error(codecs, error, info_of(job, _info.ERROR), limit)
 
 
 def info_of(job: Job, role: str) -> _info.ValueInfo:
@@ -111,6 +135,9 @@ def _mourned_error(handler: _wire.Leased) -> str | None:
 
 def decode_steps(codecs: Chain, steps: Iterable[_wire.Step], deadline: float) -> None:
     for step in steps:
+        if step.error:
+            with contextlib.suppress(InvalidEnvelope):  # It keeps its placeholder in every replay.
+                step.error = _texts.decode_error(codecs, step.error)
         if step.value and step.value._is_present():
             token = read_deadline.set(deadline)
             try:

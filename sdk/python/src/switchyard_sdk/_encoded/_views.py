@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from .. import _wire
-from . import _info
+from . import _info, _texts
 
 if TYPE_CHECKING:
     from ..values._chain import Chain
@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 def task(codecs: Chain | None, info: _wire.TaskInfo) -> _wire.TaskInfo:
     if codecs is None:
         return info
+    _decode_error(codecs, info)
     info.result = codecs.decode_or_defer(info.result, _info.RESULT)
     if isinstance(info.result, _wire.Unreadable):
         info.value_error = str(info.result.error)
@@ -25,6 +26,16 @@ def task(codecs: Chain | None, info: _wire.TaskInfo) -> _wire.TaskInfo:
         info.value_error = str(payload.error)
         return _wire.UnreadableTask(**msgspec.structs.asdict(info), unreadable=payload)
     return info
+
+
+def _decode_error(codecs: Chain, info: _wire.TaskInfo) -> None:
+    if not (info.error_parts and _texts.is_encoded(info.error_parts)):
+        return
+    parts = info.error_parts = _texts.readable_error(codecs, info.error_parts)
+    info.last_error = f"{_texts.reveal(info.last_error, parts.message)}\n{parts.stack}".strip()
+    info.error_headline = _texts.reveal(info.error_headline, parts.message).partition("\n")[0]
+    if info.death:
+        info.death.error = _texts.reveal(info.death.error, parts.message)
 
 
 def schedule(codecs: Chain | None, listed: dict[str, Any]) -> dict[str, Any]:

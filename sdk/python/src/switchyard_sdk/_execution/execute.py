@@ -117,6 +117,24 @@ def _too_large(size: int, limit: int) -> NotRetryable:
 
 
 def _call(task: Task[..., Any], job: Job) -> object:
+    try:
+        return _call_with_steps(task, job)
+    finally:
+        job._returned = True
+        if job._streams:
+            block(job._streams.close(sys.exception(), True))
+
+
+async def _call_async(task: Task[..., Any], job: Job) -> object:
+    try:
+        return await _call_with_steps_async(task, job)
+    finally:
+        job._returned = True
+        if job._streams:
+            await job._streams.close(sys.exception(), False)
+
+
+def _call_with_steps(task: Task[..., Any], job: Job) -> object:
     job._thread = threading.current_thread()
     if _must_prepare(job):
         job.steps._run.prepare()
@@ -128,7 +146,7 @@ def _call(task: Task[..., Any], job: Job) -> object:
             _ungroup(sys.exception())
 
 
-async def _call_async(task: Task[..., Any], job: Job) -> object:
+async def _call_with_steps_async(task: Task[..., Any], job: Job) -> object:
     job._thread = threading.current_thread()
     _tasks.watch(job)
     if _must_prepare(job):
@@ -204,16 +222,16 @@ def raised(job: Job, error: BaseException) -> Outcome:
         return Outcome(job._slot, "released", delay=_UNAVAILABLE_DELAY)
     if isinstance(error, MemoryError):  # The supervisor decides who is to blame.
         traceback.clear_frames(error.__traceback__)
-        return Outcome(job._slot, "failed", error=error_parts(error), out_of_memory=True)
+        return Outcome(job._slot, "failed", error=_job_values.stored_error(job, error_parts(error)), out_of_memory=True)
     if job._app._hooks:
         job._exception = error
-    parts = error_parts(error)
+    parts = _job_values.stored_error(job, error_parts(error))
     if job._noticed or (isinstance(error, Cancelled) and job.cancelled):
         return Outcome(job._slot, "stopped", error=parts)
     verdict: Verdict = "dead" if isinstance(error, NotRetryable) else "failed"
     delay = error.delay if isinstance(error, RetryAfter) and verdict == "failed" else None
     outcome = Outcome(job._slot, verdict, error=parts, delay=delay, failed_step=failed_step(error))
-    log_outcome(job.queue, job._task, outcome, error)
+    log_outcome(job.queue, job._task, outcome, None if _job_values.hides_texts(job) else error)
     return outcome
 
 

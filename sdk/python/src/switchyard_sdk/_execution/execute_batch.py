@@ -153,7 +153,8 @@ class _Call:
         if not (self._batching.retry_singly and len(items) > 1 and batching.may_be_of_one_item(error)):
             return False
         kind = self._task.kind
-        execute.log.warning("a batch of %d tasks of %s has failed; retrying them singly: %r", len(items), kind, error)
+        why = type(error).__name__ if _job_values.hides_texts(items[0].job) else repr(error)
+        execute.log.warning("a batch of %d tasks of %s has failed; retrying them singly: %s", len(items), kind, why)
         return True
 
     def leave(self, results: dict[Job, object]) -> None:

@@ -116,6 +116,8 @@ class Continue(Step[NoReturn]):
 
     async def perform(self, blocking: bool) -> _wire.Record:
         spec = _spec(self.successor())
+        if self.job._streams:  # The lease ends with the continuation.
+            await self.job._streams.flush(blocking)
         content = _wire.Child({k: spec[k] for k in ("kind", "json", "headers") if k in spec})
         return _wire.Record(children=[content], signals=self._new_names() or None)
 

@@ -52,6 +52,8 @@ class Function(Step[Any]):
             self.running = False
             inside.reset(step_token)
             current.reset(job_token)
+        if job._streams:  # A step that is recorded does not write again.
+            await job._streams.flush(blocking)
         record.elapsed = _wire.duration(time.monotonic() - start)
         if self.misuse:
             raise self.misuse

@@ -5,13 +5,12 @@ from __future__ import annotations
 import abc
 import contextvars
 import itertools
-import logging
 import time
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from .. import _features, _reasons, _threads, _wire
+from .. import _features, _reasons, _task_log, _threads, _wire
 from .._adds._senders import Records
 from .._encoded import _envelope, _info, _job_values
 from ..errors import Cancelled, NotRetryable, ServerError
@@ -75,7 +74,7 @@ class Server:
         self._job.raise_if_cancelled()
 
     def warn(self, text: str) -> None:
-        self._job.log(text, level=logging.WARNING)
+        _task_log.warn(self._job, text)
 
     def in_background(self, fn: Callable[[], None]) -> None:
         _threads.start(partial(self._context.copy().run, fn))
@@ -203,6 +202,7 @@ class Server:
             encode = partial(_job_values.encode, self._codecs, self._job, sleep=self._sleep)
             step = _job_values.info_of(self._job, _info.STEP)
             records = [_records.encoded(record, step, encode) for record in records]
+            records = [_records.with_stored_error(self._job, record) for record in records]
         if self.detached:
             raise Cancelled("lease_lost")
         self._host.recording(self._job)
@@ -225,7 +225,10 @@ class Server:
         return not self._codecs or all(map(self._codecs.encodes_inline, _records.values(records)))
 
     def _decodes_inline(self, answer: _wire.Item) -> bool:
-        return not self._codecs or not answer.step or self._codecs.decodes_inline(answer.step.value)
+        if not self._codecs or not answer.step:
+            return True
+        error = answer.step.error
+        return all(map(self._codecs.decodes_inline, (answer.step.value, error.details if error else None)))
 
     def _decode(self, steps: list[_wire.Step]) -> None:
         """The scheduler gets only decoded entries, so the speed of a store cannot change their order."""

@@ -12,7 +12,7 @@ from msgspec import Raw
 
 from .. import _threads, _wire
 from .._encoded import _envelope
-from .._encoded._info import ValueInfo
+from .._encoded._info import NEVER_OFFLOADED, ValueInfo
 from ..errors import InvalidArguments, InvalidEnvelope, ValueUnavailable, _ValueTooLarge
 from ._encryption import Encryption
 from ._encryption2 import MAX_OVERHEAD
@@ -58,8 +58,12 @@ class TaskValueCodec(ValueCodec, Protocol):
 class Chain:
     """Its methods block, unless the value can be handled *inline*: quickly, and without I/O."""
 
-    def __init__(self, codecs: Iterable[ValueCodec]) -> None:
+    def __init__(self, codecs: Iterable[ValueCodec], encodes_texts: bool = False) -> None:
         self._codecs = _by_name(codecs)
+        self.encodes_texts = encodes_texts
+        """Logs and errors pass through the codecs too."""
+        if encodes_texts and not self._codecs.keys() - {Offload.name}:
+            raise InvalidArguments("encode_logs_and_errors needs value_codecs with a codec that encrypts")
         self._readers = {other.name: other for other in map(_other_version, self._codecs.values())} | self._codecs
         self._required = [codec for codec in self._codecs.values() if getattr(codec, "required", False)]
         self.needs_task = any(map(_needs_task, self._codecs.values()))
@@ -78,6 +82,8 @@ class Chain:
         names = []
         tenant = ""
         for name, codec in self._codecs.items():
+            if name == Offload.name and info.role in NEVER_OFFLOADED:
+                continue
             encode_for = getattr(codec, "encode_for", None)
             encoded = _apply(name, encode_for, data, info) if encode_for else _apply(name, codec.encode, data)
             if encoded is None:

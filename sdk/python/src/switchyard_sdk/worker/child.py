@@ -102,6 +102,9 @@ class Child(StepHost, LogHost):
             return
         self.result_bytes = start.result_bytes
         self._queues = start.queues
+        if app._codecs and app._codecs.encodes_texts:  # Otherwise the first error would ask, perhaps on the event loop.
+            with contextlib.suppress(ServerError):
+                app.client.describe_server()
         with contextlib.ExitStack() as stack:
             for wanted in app.resources:
                 if not wanted.is_async:

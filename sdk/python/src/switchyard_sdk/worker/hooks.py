@@ -3,7 +3,7 @@
 import logging
 
 from .. import _reasons, _wire
-from .._encoded import _info, _job_values
+from .._encoded import _info, _job_values, _texts
 from .._execution.report import Outcome
 from .._running import current
 from ..errors import InvalidEnvelope, ServerError, ValueUnavailable
@@ -42,6 +42,8 @@ def call(job: Job, state: State, outcome: Outcome) -> None:
     """It sets `current_job`, so give it a context of its own."""
     current.set(job)
     error = outcome.error or _wire.ErrorParts()
+    if job._app._hooks:
+        error = _texts.readable_error(job._app._codecs, error)
     exception = job._exception
     job._exception = None
     result, value_error = _wire.plain_or_error(_decode(job, outcome.result))

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Literal
 import msgspec
 
 from .. import _wire
+from .._encoded import _texts
 from .._execution.report import Outcome
 from ..errors import CancelReason
 from .demand import Subscription
@@ -181,6 +182,8 @@ def settled(lease: Lease, outcome: Outcome, at_most_once: bool) -> Outcome:
         stack = outcome.error.stack if outcome.error else ""
         late = ", although the handler went on to return normally" if outcome.verdict == "completed" else ""
         error = _wire.ErrorParts("Timeout", f"took longer than its timeout of {lease.timing.timeout:g}s{late}", stack)
+        if outcome.error and _texts.is_encoded(outcome.error):
+            error.details = outcome.error.details  # They have the stack.
         return Outcome(outcome.slot, "failed", error=error)
     if outcome.verdict == "stopped" and at_most_once:
         why = lease.stop or "its process has ended"

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 
 from .._running import current
-from .._task_log import Capture
+from .._task_log import Capture, is_private
 from . import console
 from .messages import Log
 from .options import WorkerOptions
@@ -55,6 +55,8 @@ class _Default(logging.StreamHandler):  # type: ignore[type-arg]
         super().emit(record)
 
     def filter(self, record: logging.LogRecord) -> bool:
+        if is_private(record):
+            return False
         if hasattr(record, "_relayed") or any(console.prints(h) for h in logging.root.handlers if h is not self):
             return False
         printers = (h for h in own_handlers(record.name) if console.prints(h) and record.levelno >= h.level)

@@ -236,7 +236,7 @@ class Reports:
             if result := report[1].result:
                 size += len(result.json)
             elif error := report[1].error:
-                size += 2 * len(error.stack)
+                size += 2 * len(error.stack) + (len(error.details.data()) if error.details else 0)
         return reports
 
     def _refused(self, report: Report, error: ServerError) -> bool:

@@ -11,6 +11,7 @@ import { NotRetryable, RetryAfter, Snooze, TaskAborted } from "../../verdicts.js
 import * as wire from "../../wire.js";
 import { partsOf } from "../failure.js";
 import { redact } from "../redact.js";
+import { storedError } from "../texts.js";
 import type { Plan, Store } from "./call.js";
 import { fieldsOf } from "./fields.js";
 import { isFinished } from "./journal.js";
@@ -117,12 +118,13 @@ export class FunctionPlan implements Plan {
     const { run } = this;
     run.job.throwIfAborted();
     if (error instanceof Snooze || isValueError(error) || (run.ending && error === run.ending.error)) throw error;
-    const failure = fieldsOf({
-      error: partsOf(redact(run.job.client, error)),
-      notRetryable: error instanceof NotRetryable,
-    });
+    const parts = partsOf(redact(run.job.client, error));
+    const notRetryable = error instanceof NotRetryable;
     const backoff = error instanceof RetryAfter && retry({ initial: error.delay, max: error.delay, jitter: 0 });
-    const step = await store(`${failure},${this.commonFields(backoff ? { retry: backoff } : {})}`);
+    const common = this.commonFields(backoff ? { retry: backoff } : {});
+    const fieldsWith = (stored: wire.ErrorParts): string => `${fieldsOf({ error: stored, notRetryable })},${common}`;
+    const { encodesTexts } = run.job.client;
+    const step = await store(encodesTexts ? storedError(run.job, parts).then(fieldsWith) : fieldsWith(parts));
     if (!isFinished(step) && !this.policy) run.end(error);
   }
 

@@ -8,7 +8,10 @@ import { STEPS } from "../../steps/call.js";
 import { backoff } from "../../retries.js";
 import { type Answer, fitting, own, retryable, type Transport } from "../../transport.js";
 import { forEachLimited } from "../../values/concurrency.js";
+import { InvalidEnvelope } from "../../values/errors.js";
 import { roleInJournal } from "../../values/info.js";
+import { decodeError } from "../../values/texts.js";
+import type { ValueCodecs } from "../../values/value-codecs.js";
 import type * as wire from "../../wire.js";
 import { diskFull } from "../disk-full.js";
 import type { RunningJob } from "../job.js";
@@ -126,7 +129,13 @@ export class Recorder {
   /** Values are decoded before the journal gets them, so the speed of a store cannot change the order of outcomes. */
   private decode(steps: wire.Step[]): Promise<void> {
     return forEachLimited(steps, async (step) => {
-      step.value = await this.job.client.values?.decode(step.value, roleInJournal(step.type));
+      const values = this.job.client.values as ValueCodecs;
+      step.value = await values.decode(step.value, roleInJournal(step.type));
+      try {
+        step.error &&= await decodeError(values, step.error);
+      } catch (error) {
+        if (!(error instanceof InvalidEnvelope)) throw error; // Otherwise it keeps its placeholder in every replay.
+      }
     });
   }
 
@@ -149,6 +158,7 @@ export class Recorder {
     let left = this.take();
     for (let failures = 0; left.length; failures++) {
       try {
+        if (this.job.streams) await this.job.streams.flush(); // A step that is recorded does not write again.
         const token = this.transport.token ? await this.transport.credential() : "";
         const answers = await this.send(left, token, failures);
         if (this.job.client.values) await this.decode(answers.flatMap((answer) => (answer as wire.Item).step ?? []));
