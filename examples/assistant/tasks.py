@@ -11,7 +11,9 @@ import stream
 
 from switchyard_sdk import App, BatchItem, Handle, Retry, ServerError, Signaled, current_job
 
-app = App("assistant", strict=True, dropped_fields="fail", value_codecs=[settings.ENCRYPTION])
+app = App(
+    "assistant", strict=True, dropped_fields="fail", value_codecs=[settings.ENCRYPTION], encode_logs_and_errors=True
+)
 
 # A short backoff lets tasks go on soon after an outage, and many attempts outlast it.
 RETRY = Retry(initial=1, max=10)
@@ -103,10 +105,10 @@ async def take_turn(chat: Chat, turn: int, message: Message) -> str:
 
 async def generate(key: str, about: dict[str, str], chat: Chat, message: Message) -> Answer:
     answer = Answer()
-    stream.write(type="start", message=about["message"])
+    await stream.write(type="start", message=about["message"])
     parts = provider.complete(key, **about, history=chat.history, text=message.text, training=chat.allow_training)
     async for part in parts:
-        stream.write_token(about["message"], part["token"])
+        await stream.write_token(about["message"], part["token"])
         answer.text += part["token"]
         answer.refund = part.get("refund", answer.refund)
     return answer

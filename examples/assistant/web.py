@@ -61,9 +61,9 @@ async def events(
     run: Annotated[Handle[None], Depends(find_run)],
     last_event_id: Annotated[str, Header(pattern=r"^[0-9a-f-]*:[0-9]{1,15}$")] = ":0",
 ) -> AsyncIterator[ServerSentEvent]:
-    last_run, _, last_line = last_event_id.partition(":")
-    async for line, event in stream.follow(run, int(last_line) if last_run == run.id else 0):
-        yield ServerSentEvent(id=f"{run.id}:{line}", data=event)
+    last_run, _, last_entry = last_event_id.partition(":")
+    async for number, event in stream.follow(run, int(last_entry) if last_run == run.id else 0):
+        yield ServerSentEvent(id=f"{run.id}:{number}", data=event)
 
 
 @web.post("/approvals/{run}/{address}")
