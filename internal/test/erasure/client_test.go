@@ -66,12 +66,13 @@ func (c client) work(count int) {
 	for done := 0; done < count; {
 		poll := &v1.PollTasksRequest{
 			Namespace: namespace, Queue: queue, Identity: "worker", MaxTasks: int32(count - done),
-			Wait: durationpb.New(time.Second), LeaseTime: durationpb.New(3 * time.Second),
+			Wait: durationpb.New(time.Second), LeaseTime: durationpb.New(8 * time.Second),
 		}
 		complete := &v1.CompleteTasksRequest{Namespace: namespace, Queue: queue, AcceptExpired: true}
 		fail := &v1.FailTasksRequest{Namespace: namespace, Queue: queue}
 		for _, task := range call(c, c.tasks.PollTasks, poll).Tasks {
 			tenant := task.Headers["tenant"]
+			c.narrate(task.LeaseToken, "a token for "+tenant)
 			switch done++; done % 3 {
 			case 0:
 				complete.LeaseTokens = append(complete.LeaseTokens, task.LeaseToken)
@@ -87,6 +88,14 @@ func (c client) work(count int) {
 			call(c, c.tasks.FailTasks, fail)
 		}
 	}
+}
+
+// narrate writes to a task's log and to a stream.
+func (c client) narrate(lease []byte, text string) {
+	lines := &v1.AppendLogsRequest_Batch{LeaseToken: lease, Lines: []*v1.LogLine{{Text: text}}}
+	call(c, c.steps.AppendLogs, &v1.AppendLogsRequest{Namespace: namespace, Queue: queue, Batches: []*v1.AppendLogsRequest_Batch{lines}})
+	values := &v1.WriteStreamsRequest_Batch{LeaseToken: lease, Stream: "answer", Writer: "w", Values: []*v1.Value{{Payload: []byte(text)}}}
+	call(c, c.steps.WriteStreams, &v1.WriteStreamsRequest{Namespace: namespace, Queue: queue, Batches: []*v1.WriteStreamsRequest_Batch{values}})
 }
 
 // fill gives two tenants small and large tasks in all states.

@@ -47,11 +47,12 @@ func requireGone(t *testing.T, nodes ...*harness.Node) {
 	require.NoError(t, err)
 	assert.NotContains(t, string(rows), erased, "the backup")
 	assert.Contains(t, string(rows), "the prompt of "+kept, "the backup")
+	assert.Contains(t, string(rows), "a token for "+kept, "the backup")
 }
 
 func answersOf(t *testing.T, n *harness.Node) (all string) {
 	for _, command := range []string{
-		"task list chats --limit 0 --state all", "task search", "queue describe chats", "queue errors chats", "access audit",
+		"task list chats --limit 0 --state all", "task search", "queue describe chats", "queue errors chats", "erasure list", "access audit",
 	} {
 		await.NoError(t, command, func() error {
 			out, err := n.Run(t.Context(), append(strings.Fields(command), "-o", "json")...)
