@@ -94,8 +94,8 @@ func (c client) work(count int) {
 func (c client) narrate(lease []byte, text string) {
 	lines := &v1.AppendLogsRequest_Batch{LeaseToken: lease, Lines: []*v1.LogLine{{Text: text}}}
 	call(c, c.steps.AppendLogs, &v1.AppendLogsRequest{Namespace: namespace, Queue: queue, Batches: []*v1.AppendLogsRequest_Batch{lines}})
-	values := &v1.WriteStreamsRequest_Batch{LeaseToken: lease, Stream: "answer", Writer: "w", Values: []*v1.Value{{Payload: []byte(text)}}}
-	call(c, c.steps.WriteStreams, &v1.WriteStreamsRequest{Namespace: namespace, Queue: queue, Batches: []*v1.WriteStreamsRequest_Batch{values}})
+	values := &v1.WriteStreamsRequest_StreamBatch{LeaseToken: lease, Stream: "answer", Writer: "w", Values: []*v1.Value{{Payload: []byte(text)}}}
+	call(c, c.steps.WriteStreams, &v1.WriteStreamsRequest{Namespace: namespace, Queue: queue, Batches: []*v1.WriteStreamsRequest_StreamBatch{values}})
 }
 
 // fill gives two tenants small and large tasks in all states.
