@@ -32,7 +32,7 @@ const (
 	ErasureState_ERASURE_STATE_CLEANING ErasureState = 2
 	// No file of any member has them. It may have gaps.
 	ErasureState_ERASURE_STATE_DONE ErasureState = 3
-	// It is about to be STOPPED.
+	// It selects no more tasks, and erases those that belong to the ones that it has erased.
 	ErasureState_ERASURE_STATE_STOPPING ErasureState = 4
 	// StopErasure has ended it. What it has erased stays erased, but may still be in files.
 	ErasureState_ERASURE_STATE_STOPPED ErasureState = 5
@@ -95,7 +95,7 @@ const (
 	ErasureGapReason_ERASURE_GAP_REASON_UNSPECIFIED ErasureGapReason = 0
 	// Tasks meet the other conditions, but filter.payload_contains cannot read their payloads.
 	ErasureGapReason_ERASURE_GAP_REASON_UNREADABLE ErasureGapReason = 1
-	// Of some ended tasks only a result, an error or a log is left, so the filter cannot judge them.
+	// Of some ended tasks too little is left for the filter to judge them.
 	ErasureGapReason_ERASURE_GAP_REASON_NOT_KEPT ErasureGapReason = 2
 	// Tasks match, but were added after the start.
 	ErasureGapReason_ERASURE_GAP_REASON_ADDED_LATER ErasureGapReason = 3

@@ -145,7 +145,7 @@ func (j *job) list(ctx context.Context, fill func(context.Context) error) error 
 
 func (j *job) stop(ctx context.Context) error {
 	if !j.progress.GetDryRun() && j.progress.GetErasedAt() == nil {
-		if err := j.list(ctx, j.load); err != nil {
+		if err := j.list(ctx, j.eraseRelated); err != nil {
 			return err
 		}
 		// The counts must be stored before the marks go.

@@ -153,6 +153,15 @@ func (j *job) eraseAll(ctx context.Context) error {
 	return j.findMentions(ctx)
 }
 
+// eraseRelated is eraseAll for an erasure that selects no more. Once its marks are gone, no filter would find the children of its tasks.
+func (j *job) eraseRelated(ctx context.Context) error {
+	if err := j.load(ctx); err != nil || j.ledger.erased == 0 {
+		return err
+	}
+	j.request = &v1.EraseTasksRequest{Namespace: j.name.Namespace, Queues: []string{""}} // It selects nothing, since no queue has that name.
+	return j.eraseAll(ctx)
+}
+
 func (j *job) scan(ctx context.Context, id routing.Partition, arrivals bool) error {
 	scan := &v1.ErasureScan{Partition: id.Key(), Request: j.request, StartedAt: int64(j.number), Arrivals: arrivals}
 	for {

@@ -9,8 +9,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/base/text"
 )
 
-// endedStates are those in which a retention keeps a task, as the command spells them.
-const endedStates = "completed,cancelled,expired,moved,superseded"
+// endedStates are those in which a retention keeps a task, as the command spells them. A moved task would take its live copy with it.
+const endedStates = "completed,cancelled,expired,superseded"
 
 // usualKeepResult is the least time for which results stay by default.
 const usualKeepResult = time.Hour
@@ -29,12 +29,13 @@ func (l *list) shortened(c *v1.QueueConfig, facts Facts) {
 	}
 	tasksBefore, resultsBefore := retentions(before, facts)
 	tasks, results := retentions(c, facts)
-	const format = "is shorter only for tasks that end after the change. %s that had already ended stay for up to %s. To erase %s, run: %s"
+	const format = "is shorter only for tasks that end after the change. %s that had already ended keep their longer time. " +
+		"An erasure removes %s, but also cancels their unfinished children, and fails the runs that have gathered them. To preview it, run: %s"
 	switch {
 	case tasks < tasksBefore && facts.SinceChange < tasksBefore:
-		l.add("keep_completed", format, "Tasks", span(tasksBefore), "them", eraseCommand(facts, tasks))
+		l.add("keep_completed", format, "Tasks", "them", eraseCommand(facts, tasks))
 	case results < resultsBefore && facts.SinceChange < resultsBefore && slices.Contains(facts.Changed, "keep_result"):
-		l.add("keep_result", format, "The results of tasks", span(resultsBefore), "those tasks with their results", eraseCommand(facts, results))
+		l.add("keep_result", format, "The results of tasks", "those tasks with their results", eraseCommand(facts, results))
 	}
 }
 
@@ -55,7 +56,7 @@ func eraseCommand(facts Facts, age time.Duration) string {
 	if age > 0 {
 		flags = append(flags, "--older-than", span(age))
 	}
-	return text.Command(facts.Namespace, "task erase", []string{facts.Queue}, flags...)
+	return text.Command(facts.Namespace, "task erase", []string{facts.Queue}, append(flags, "--dry-run")...)
 }
 
 // span writes a duration exactly, in a form that flags accept.

@@ -71,7 +71,9 @@ func (s *Server) Expunge(ctx context.Context, req *v1.ExpungeRequest) (*v1.Expun
 }
 
 func (s *Server) PadLog(ctx context.Context, _ *v1.PadLogRequest) (*v1.PadLogResponse, error) {
-	return admin(ctx, s, func(ctx context.Context) (*v1.PadLogResponse, error) { return &v1.PadLogResponse{}, s.storage.PadLog(ctx) })
+	return admin(ctx, s, func(ctx context.Context) (*v1.PadLogResponse, error) {
+		return &v1.PadLogResponse{}, s.storage.PadLog(ctx)
+	})
 }
 
 func (s *Server) DiscardRows(ctx context.Context, req *v1.DiscardRowsRequest) (*v1.DiscardRowsResponse, error) {
