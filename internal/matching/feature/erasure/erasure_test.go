@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -347,6 +348,39 @@ func TestStopErasure_keepsItsCountsAndDropsItsFilter(t *testing.T) {
 		require.Equal(r, [4]int64{1, 1}, counts(e))
 		r.Complete("q", l)
 		r.requireGone(ann)
+	})
+}
+
+func TestStopErasure_selectsNoMoreButLeavesNoChildOfAnErasedTask(t *testing.T) {
+	withQueue(t, matchingtest.Keeping(1), func(r rig) {
+		r.CreateWith("children", matchingtest.Keeping(2))
+		parent := r.Waiting(specOf(ann), matchingtest.GatherStep("children", matchingtest.Spec("a child"), matchingtest.Spec("a child")))
+		running := specOf("bob")
+		running.Unique = &v1.Unique{Value: "v"}
+		r.Add("q", running)
+		l := r.Next()
+		spared := specOf(ann)
+		r.Add("q", spared)
+
+		// An erasure that waits for a worker holds up the next one, whose first write the test then makes itself.
+		r.start(ofTenant("bob"))
+		time.Sleep(time.Second)
+		id := r.start(ofTenant(ann))
+		parentID := uuid.MustParse(parent.GetId())
+		_, err := r.StepErasure(r.Ctx, &v1.StepErasureRequest{
+			Namespace: "default", Queue: "q", Number: uint64(r.get(id).GetErasure().GetStartedAt().AsTime().UnixNano()),
+			Targets: []*v1.StepErasureRequest_Target{{Id: parentID[:]}},
+		})
+		require.NoError(r, err)
+		_, err = r.StopErasure(r.Ctx, &v1.StopErasureRequest{Namespace: "default", Id: id})
+		require.NoError(r, err)
+
+		e := r.endOf(id)
+		require.Equal(r, v1.ErasureState_ERASURE_STATE_STOPPED, e.GetState())
+		require.EqualValues(r, 3, e.GetErased())
+		r.requireGone("a child")
+		require.Equal(r, spared.GetId(), r.Next().GetId())
+		r.Complete("q", l)
 	})
 }
 
