@@ -96,6 +96,11 @@ func httpOf(t testing.TB, method string) (verb, path string, ok bool) {
 	return "", "", false
 }
 
+var erasureMethods = []string{
+	v1.QueueService_EraseTasks_FullMethodName, v1.QueueService_GetErasure_FullMethodName,
+	v1.QueueService_ListErasures_FullMethodName, v1.QueueService_StopErasure_FullMethodName,
+}
+
 // TestAccess_everyMethodNeedsItsRightOverEveryProtocol goes through the table of all methods. Whoever lacks the
 // right learns nothing but that; whoever has it gets past the check, and may fail later.
 func TestAccess_everyMethodNeedsItsRightOverEveryProtocol(t *testing.T) {
@@ -168,6 +173,9 @@ func TestAccess_everyMethodNeedsItsRightOverEveryProtocol(t *testing.T) {
 			}
 			if c.key == without[need.Right] && (method == v1.QueueService_GetOperation_FullMethodName || method == v1.TaskService_AwaitTasks_FullMethodName) {
 				c.want = codes.OK // Whoever may start an operation or a task may follow it.
+			}
+			if c.key == with[need.Right] && slices.Contains(erasureMethods, method) {
+				c.want = codes.PermissionDenied // They need the right to all queues, which only the token has.
 			}
 			for protocol, call := range map[string]func(context.Context) (codes.Code, bool){
 				"gRPC":             func(ctx context.Context) (codes.Code, bool) { return overGRPC(ctx, t, conn, method, c.key), true },
