@@ -41,6 +41,9 @@ type EraseOptions struct {
 	ErasureID string
 	// DryRun only counts the tasks, and reports the gaps.
 	DryRun bool
+	// HistoryOnly removes only ended tasks, as if their retention were over. It cancels nothing, and
+	// leaves their relatives. Filter.AddedBefore then applies to their ends too.
+	HistoryOnly bool
 	// NoWait makes Erase return as soon as the erasure has started, without its counts.
 	NoWait bool
 }
@@ -90,9 +93,9 @@ func (s ErasureState) String() string {
 
 // Erasure is the progress or the outcome of Queues.Erase. It never has the filter.
 type Erasure struct {
-	ID     string
-	State  ErasureState
-	DryRun bool
+	ID                  string
+	State               ErasureState
+	DryRun, HistoryOnly bool
 	// Digest is the SHA-256 of the filter, the IDs and the queues, in hex. The audit log has the same.
 	Digest string
 	// StartedBy is the name of the API key, certificate or token that started it, if any.
@@ -125,6 +128,8 @@ type ErasureGap struct {
 	Count int64
 	// Description tells people what to do.
 	Description string
+	// TaskIDs has up to 20 of its tasks, if it is about tasks.
+	TaskIDs []string
 }
 
 // PendingMember is a member of the store that has yet to clean its files.
@@ -137,14 +142,14 @@ type PendingMember struct {
 
 func erasureOf(e *v1.Erasure) Erasure {
 	out := Erasure{
-		ID: e.GetId(), State: ErasureState(e.GetState()), DryRun: e.GetDryRun(), Digest: e.GetDigest(), StartedBy: e.GetStartedBy(),
+		ID: e.GetId(), State: ErasureState(e.GetState()), DryRun: e.GetDryRun(), HistoryOnly: e.GetHistoryOnly(), Digest: e.GetDigest(), StartedBy: e.GetStartedBy(),
 		StartedAt: timeOf(e.GetStartedAt()), ErasedAt: timeOf(e.GetErasedAt()), EndedAt: timeOf(e.GetEndedAt()),
 		Pass: int(e.GetPass()), Examined: e.GetExamined(), Total: e.GetTotal(),
 		Erased: e.GetErased(), Cancelled: e.GetCancelled(), Related: e.GetRelated(), Objects: e.GetObjects(), Problem: e.GetProblem(),
 	}
 	for _, gap := range e.GetGaps() {
 		why := strings.ToLower(strings.TrimPrefix(gap.GetReason().String(), "ERASURE_GAP_REASON_"))
-		out.Gaps = append(out.Gaps, ErasureGap{Reason: why, Queue: gap.GetQueue(), Count: gap.GetCount(), Description: gap.GetDescription()})
+		out.Gaps = append(out.Gaps, ErasureGap{Reason: why, Queue: gap.GetQueue(), Count: gap.GetCount(), Description: gap.GetDescription(), TaskIDs: gap.GetTaskIds()})
 	}
 	for _, m := range e.GetPending() {
 		out.Pending = append(out.Pending, PendingMember{ReplicaSet: m.GetReplicaSet(), Member: m.GetMember(), Status: m.GetStatus()})
@@ -184,7 +189,7 @@ func (q Queues) Erase(ctx context.Context, o EraseOptions) (Erasure, error) {
 		return out, err
 	}
 	request := &v1.EraseTasksRequest{
-		Namespace: q.c.opts.namespace, ErasureId: out.ID, Filter: o.Filter.proto(), Ids: o.IDs, Queues: o.Queues, DryRun: o.DryRun,
+		Namespace: q.c.opts.namespace, ErasureId: out.ID, Filter: o.Filter.proto(), Ids: o.IDs, Queues: o.Queues, DryRun: o.DryRun, HistoryOnly: o.HistoryOnly,
 	}
 	err := q.callErasures(ctx, "start erasure", out.ID, func(ctx context.Context) error {
 		response, err := q.c.rpc.Queues.EraseTasks(ctx, request)
@@ -214,8 +219,9 @@ func (q Queues) WaitErasure(ctx context.Context, id string) (Erasure, error) {
 	return e, cmp.Or(err, e.incomplete())
 }
 
-// StopErasure makes an erasure end early, and returns at once. What it has erased
-// stays erased, but may remain in files. It has no effect on one that has ended.
+// StopErasure makes an erasure select no more tasks, and returns at once. It still
+// erases the relatives of those that it has erased, and waits up to a minute for their
+// workers. They may all remain in files. It has no effect on one that has ended.
 func (q Queues) StopErasure(ctx context.Context, id string) (Erasure, error) {
 	var out Erasure
 	err := q.callErasures(ctx, "stop erasure", id, func(ctx context.Context) error {

@@ -2,6 +2,7 @@ package frontend
 
 import (
 	"cmp"
+	"strconv"
 
 	"google.golang.org/grpc/codes"
 
@@ -60,6 +61,10 @@ func needOn(id *access.Identity, right access.Right, namespace, queue, field str
 	if id.May(right, namespace, queue) {
 		return nil
 	}
+	where := "all queues"
+	if queue != "" {
+		where = "queue " + strconv.Quote(shorten(queue))
+	}
 	return reason.New(codes.PermissionDenied, reason.AccessDenied, map[string]string{"right": right.String(), "field": field, "queue": cut(queue, 255)},
-		"%s needs the %q right on queue %q, which the %s %q does not have", field, right, shorten(queue), id.Credential, id.Name)
+		"%s needs the %q right on %s, which the %s %q does not have", field, right, where, id.Credential, id.Name)
 }

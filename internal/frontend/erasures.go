@@ -11,6 +11,8 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/search"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/convert"
 )
 
 func (f *Frontend) EraseTasks(ctx context.Context, req *v1.EraseTasksRequest) (*v1.EraseTasksResponse, error) {
@@ -48,6 +50,11 @@ func (l *limits) checkErased(req *v1.EraseTasksRequest) error {
 		return tooLarge(reason.BatchTooLarge, "queues", api.MaxFilterEntries, "the request has %d queues, but at most %d are allowed; leave them out to select in all", len(req.Queues), api.MaxFilterEntries)
 	case len(filter.GetWorkers()) > 0 || filter.GetSilentFor() != nil || filter.GetSilent():
 		return invalid(reason.InvalidFilter, "filter", "an erasure cannot select tasks by their leases; leave out workers, silent_for and silent")
+	}
+	for _, state := range filter.GetStates() {
+		if req.HistoryOnly && convert.FilterOf(&v1.TaskFilter{States: []v1.TaskState{state}}).States&search.Present != 0 {
+			return invalid(reason.InvalidFilter, "filter.states", "history_only removes only ended tasks, but the filter has the state %v", state)
+		}
 	}
 	for name, value := range filter.GetHeaders() {
 		if value == "" {

@@ -32,7 +32,8 @@ const (
 	ErasureState_ERASURE_STATE_CLEANING ErasureState = 2
 	// No file of any member has them. It may have gaps.
 	ErasureState_ERASURE_STATE_DONE ErasureState = 3
-	// It selects no more tasks, and erases those that belong to the ones that it has erased.
+	// It selects no more tasks, erases those that belong to the ones that it has erased, and waits up to a
+	// minute for their workers.
 	ErasureState_ERASURE_STATE_STOPPING ErasureState = 4
 	// StopErasure has ended it. What it has erased stays erased, but may still be in files.
 	ErasureState_ERASURE_STATE_STOPPED ErasureState = 5
@@ -101,7 +102,7 @@ const (
 	ErasureGapReason_ERASURE_GAP_REASON_ADDED_LATER ErasureGapReason = 3
 	// Messages wait for a queue that does not take them, and cannot be read until they arrive.
 	ErasureGapReason_ERASURE_GAP_REASON_UNDER_WAY ErasureGapReason = 4
-	// The keys or unique values of erased tasks are still held for workers that have not stopped.
+	// The keys or unique values of cancelled tasks are still held for workers that have not stopped.
 	ErasureGapReason_ERASURE_GAP_REASON_STILL_RUNNING ErasureGapReason = 5
 	// A schedule, the settings of a queue or the filter of an operation has a text of the filter.
 	ErasureGapReason_ERASURE_GAP_REASON_SCHEDULE  ErasureGapReason = 6
@@ -111,6 +112,13 @@ const (
 	ErasureGapReason_ERASURE_GAP_REASON_LIMIT ErasureGapReason = 9
 	// The server cannot see what is outside of it, such as an application's outbox. Every erasure has this one.
 	ErasureGapReason_ERASURE_GAP_REASON_OUTSIDE ErasureGapReason = 10
+	// Tasks were started by others of which too little is left for the filter to judge them, and nothing
+	// says that they belong to somebody else.
+	ErasureGapReason_ERASURE_GAP_REASON_ORPHANED ErasureGapReason = 11
+	// Tasks have gathered an erased child. Their own results, errors and logs may quote it.
+	ErasureGapReason_ERASURE_GAP_REASON_QUOTED ErasureGapReason = 12
+	// With history_only: tasks stay, because their dependents or children still need them.
+	ErasureGapReason_ERASURE_GAP_REASON_NEEDED ErasureGapReason = 13
 )
 
 // Enum value maps for ErasureGapReason.
@@ -127,6 +135,9 @@ var (
 		8:  "ERASURE_GAP_REASON_OPERATION",
 		9:  "ERASURE_GAP_REASON_LIMIT",
 		10: "ERASURE_GAP_REASON_OUTSIDE",
+		11: "ERASURE_GAP_REASON_ORPHANED",
+		12: "ERASURE_GAP_REASON_QUOTED",
+		13: "ERASURE_GAP_REASON_NEEDED",
 	}
 	ErasureGapReason_value = map[string]int32{
 		"ERASURE_GAP_REASON_UNSPECIFIED":   0,
@@ -140,6 +151,9 @@ var (
 		"ERASURE_GAP_REASON_OPERATION":     8,
 		"ERASURE_GAP_REASON_LIMIT":         9,
 		"ERASURE_GAP_REASON_OUTSIDE":       10,
+		"ERASURE_GAP_REASON_ORPHANED":      11,
+		"ERASURE_GAP_REASON_QUOTED":        12,
+		"ERASURE_GAP_REASON_NEEDED":        13,
 	}
 )
 
@@ -187,7 +201,11 @@ type EraseTasksRequest struct {
 	// handlers and dead letters of the selected tasks are erased wherever they are.
 	Queues []string `protobuf:"bytes,5,rep,name=queues,proto3" json:"queues,omitempty"`
 	// Only counts and reports. The filter of a dry run is never stored.
-	DryRun        bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Removes only what the history keeps of the selected tasks, as if their retention had ended. It
+	// cancels nothing, and leaves their relatives, their unique windows, and the copies in their callers.
+	// The filter can name only ended states, and added_before applies to the end of a task too.
+	HistoryOnly   bool `protobuf:"varint,7,opt,name=history_only,json=historyOnly,proto3" json:"history_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -260,6 +278,13 @@ func (x *EraseTasksRequest) GetQueues() []string {
 func (x *EraseTasksRequest) GetDryRun() bool {
 	if x != nil {
 		return x.DryRun
+	}
+	return false
+}
+
+func (x *EraseTasksRequest) GetHistoryOnly() bool {
+	if x != nil {
+		return x.HistoryOnly
 	}
 	return false
 }
@@ -343,7 +368,9 @@ type Erasure struct {
 	// While it is CLEANING: the members whose files may still have the tasks.
 	Pending []*PendingMember `protobuf:"bytes,18,rep,name=pending,proto3" json:"pending,omitempty"`
 	// What holds it up at the moment, or why it has failed.
-	Problem       string `protobuf:"bytes,19,opt,name=problem,proto3" json:"problem,omitempty"`
+	Problem string `protobuf:"bytes,19,opt,name=problem,proto3" json:"problem,omitempty"`
+	// As in the request.
+	HistoryOnly   bool `protobuf:"varint,20,opt,name=history_only,json=historyOnly,proto3" json:"history_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -511,6 +538,13 @@ func (x *Erasure) GetProblem() string {
 	return ""
 }
 
+func (x *Erasure) GetHistoryOnly() bool {
+	if x != nil {
+		return x.HistoryOnly
+	}
+	return false
+}
+
 // ErasureGap is something that an erasure has left, and that may belong to what it was to erase.
 type ErasureGap struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -519,7 +553,9 @@ type ErasureGap struct {
 	Queue string `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
 	Count int64  `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
 	// A sentence for people, which says what to do. The wording may change.
-	Description   string `protobuf:"bytes,4,opt,name=description,proto3" json:"description,omitempty"`
+	Description string `protobuf:"bytes,4,opt,name=description,proto3" json:"description,omitempty"`
+	// The IDs of up to 20 of the tasks, if the gap is about tasks.
+	TaskIds       []string `protobuf:"bytes,5,rep,name=task_ids,json=taskIds,proto3" json:"task_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -580,6 +616,13 @@ func (x *ErasureGap) GetDescription() string {
 		return x.Description
 	}
 	return ""
+}
+
+func (x *ErasureGap) GetTaskIds() []string {
+	if x != nil {
+		return x.TaskIds
+	}
+	return nil
 }
 
 // PendingMember is a member of the store that has yet to clean its files.
@@ -989,7 +1032,7 @@ var File_switchyard_v1_erasure_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_erasure_proto_rawDesc = "" +
 	"\n" +
-	"\x1bswitchyard/v1/erasure.proto\x12\rswitchyard.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/task.proto\"\xc6\x01\n" +
+	"\x1bswitchyard/v1/erasure.proto\x12\rswitchyard.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/task.proto\"\xe9\x01\n" +
 	"\x11EraseTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1d\n" +
 	"\n" +
@@ -997,9 +1040,10 @@ const file_switchyard_v1_erasure_proto_rawDesc = "" +
 	"\x06filter\x18\x03 \x01(\v2\x19.switchyard.v1.TaskFilterR\x06filter\x12\x10\n" +
 	"\x03ids\x18\x04 \x03(\tR\x03ids\x12\x16\n" +
 	"\x06queues\x18\x05 \x03(\tR\x06queues\x12\x17\n" +
-	"\adry_run\x18\x06 \x01(\bR\x06dryRun\"F\n" +
+	"\adry_run\x18\x06 \x01(\bR\x06dryRun\x12!\n" +
+	"\fhistory_only\x18\a \x01(\bR\vhistoryOnly\"F\n" +
 	"\x12EraseTasksResponse\x120\n" +
-	"\aerasure\x18\x01 \x01(\v2\x16.switchyard.v1.ErasureR\aerasure\"\x96\x05\n" +
+	"\aerasure\x18\x01 \x01(\v2\x16.switchyard.v1.ErasureR\aerasure\"\xb9\x05\n" +
 	"\aErasure\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x121\n" +
@@ -1022,13 +1066,15 @@ const file_switchyard_v1_erasure_proto_rawDesc = "" +
 	"\aobjects\x18\x10 \x01(\x03R\aobjects\x12-\n" +
 	"\x04gaps\x18\x11 \x03(\v2\x19.switchyard.v1.ErasureGapR\x04gaps\x126\n" +
 	"\apending\x18\x12 \x03(\v2\x1c.switchyard.v1.PendingMemberR\apending\x12\x18\n" +
-	"\aproblem\x18\x13 \x01(\tR\aproblem\"\x93\x01\n" +
+	"\aproblem\x18\x13 \x01(\tR\aproblem\x12!\n" +
+	"\fhistory_only\x18\x14 \x01(\bR\vhistoryOnly\"\xae\x01\n" +
 	"\n" +
 	"ErasureGap\x127\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x1f.switchyard.v1.ErasureGapReasonR\x06reason\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\x03R\x05count\x12 \n" +
-	"\vdescription\x18\x04 \x01(\tR\vdescription\"`\n" +
+	"\vdescription\x18\x04 \x01(\tR\vdescription\x12\x19\n" +
+	"\btask_ids\x18\x05 \x03(\tR\ataskIds\"`\n" +
 	"\rPendingMember\x12\x1f\n" +
 	"\vreplica_set\x18\x01 \x01(\tR\n" +
 	"replicaSet\x12\x16\n" +
@@ -1064,7 +1110,7 @@ const file_switchyard_v1_erasure_proto_rawDesc = "" +
 	"\x12ERASURE_STATE_DONE\x10\x03\x12\x1a\n" +
 	"\x16ERASURE_STATE_STOPPING\x10\x04\x12\x19\n" +
 	"\x15ERASURE_STATE_STOPPED\x10\x05\x12\x18\n" +
-	"\x14ERASURE_STATE_FAILED\x10\x06*\x88\x03\n" +
+	"\x14ERASURE_STATE_FAILED\x10\x06*\xe7\x03\n" +
 	"\x10ErasureGapReason\x12\"\n" +
 	"\x1eERASURE_GAP_REASON_UNSPECIFIED\x10\x00\x12!\n" +
 	"\x1dERASURE_GAP_REASON_UNREADABLE\x10\x01\x12\x1f\n" +
@@ -1077,7 +1123,10 @@ const file_switchyard_v1_erasure_proto_rawDesc = "" +
 	"\x1cERASURE_GAP_REASON_OPERATION\x10\b\x12\x1c\n" +
 	"\x18ERASURE_GAP_REASON_LIMIT\x10\t\x12\x1e\n" +
 	"\x1aERASURE_GAP_REASON_OUTSIDE\x10\n" +
-	"BEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
+	"\x12\x1f\n" +
+	"\x1bERASURE_GAP_REASON_ORPHANED\x10\v\x12\x1d\n" +
+	"\x19ERASURE_GAP_REASON_QUOTED\x10\f\x12\x1d\n" +
+	"\x19ERASURE_GAP_REASON_NEEDED\x10\rBEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
 
 var (
 	file_switchyard_v1_erasure_proto_rawDescOnce sync.Once

@@ -257,9 +257,11 @@ func (x *ChangeErasureResponse) GetErasure() *Erasure {
 
 // TaskLink names a task of the same namespace.
 type TaskLink struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Queue         string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	Id            []byte                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
+	Id    []byte                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	// Set only for a caller.
+	Partition     int32 `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -308,12 +310,20 @@ func (x *TaskLink) GetId() []byte {
 	return nil
 }
 
+func (x *TaskLink) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
 // ErasureScan is the argument of the store's function that reads a page of a partition's tasks.
 type ErasureScan struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The key of the partition.
-	Partition string             `protobuf:"bytes,1,opt,name=partition,proto3" json:"partition,omitempty"`
-	Request   *EraseTasksRequest `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
+	Partition string `protobuf:"bytes,1,opt,name=partition,proto3" json:"partition,omitempty"`
+	// Unset if the erasure selects no more tasks, and only looks for relatives.
+	Request *EraseTasksRequest `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
 	// Unix nanoseconds.
 	StartedAt int64 `protobuf:"varint,3,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	Now       int64 `protobuf:"varint,4,opt,name=now,proto3" json:"now,omitempty"`
@@ -467,10 +477,12 @@ type StepErasureRequest struct {
 	// The start of the erasure, in unix nanoseconds.
 	Number uint64 `protobuf:"varint,5,opt,name=number,proto3" json:"number,omitempty"`
 	DryRun bool   `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// One of these three is set. finish deletes the partition's record of the erased tasks.
+	// One of these four is set. finish deletes the partition's record of the erased tasks.
 	Targets       []*StepErasureRequest_Target `protobuf:"bytes,7,rep,name=targets,proto3" json:"targets,omitempty"`
 	Tidy          *StepErasureRequest_Tidy     `protobuf:"bytes,8,opt,name=tidy,proto3" json:"tidy,omitempty"`
 	Finish        bool                         `protobuf:"varint,9,opt,name=finish,proto3" json:"finish,omitempty"`
+	Dependents    []*StepErasureRequest_Target `protobuf:"bytes,10,rep,name=dependents,proto3" json:"dependents,omitempty"`
+	HistoryOnly   bool                         `protobuf:"varint,11,opt,name=history_only,json=historyOnly,proto3" json:"history_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -568,14 +580,30 @@ func (x *StepErasureRequest) GetFinish() bool {
 	return false
 }
 
+func (x *StepErasureRequest) GetDependents() []*StepErasureRequest_Target {
+	if x != nil {
+		return x.Dependents
+	}
+	return nil
+}
+
+func (x *StepErasureRequest) GetHistoryOnly() bool {
+	if x != nil {
+		return x.HistoryOnly
+	}
+	return false
+}
+
 type StepErasureResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Erased []*ErasedTask          `protobuf:"bytes,1,rep,name=erased,proto3" json:"erased,omitempty"`
 	// How many of the first targets are done.
 	Done int32 `protobuf:"varint,2,opt,name=done,proto3" json:"done,omitempty"`
 	// For tidy: where it goes on, or empty; and how many names have to stay for now.
-	Cursor        []byte `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
-	Held          int64  `protobuf:"varint,4,opt,name=held,proto3" json:"held,omitempty"`
+	Cursor []byte `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	Held   int64  `protobuf:"varint,4,opt,name=held,proto3" json:"held,omitempty"`
+	// With history_only: the IDs of the targets that stay for their dependents.
+	Needed        [][]byte `protobuf:"bytes,5,rep,name=needed,proto3" json:"needed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -638,6 +666,13 @@ func (x *StepErasureResponse) GetHeld() int64 {
 	return 0
 }
 
+func (x *StepErasureResponse) GetNeeded() [][]byte {
+	if x != nil {
+		return x.Needed
+	}
+	return nil
+}
+
 // ErasedTask is what an erasure learns from a task. Its partition stores it until the erasure has finished.
 type ErasedTask struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -645,8 +680,10 @@ type ErasedTask struct {
 	Cancelled bool                   `protobuf:"varint,2,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
 	Related   bool                   `protobuf:"varint,3,opt,name=related,proto3" json:"related,omitempty"`
 	// Its children, and the task that it was before a move.
-	Links         []*TaskLink `protobuf:"bytes,4,rep,name=links,proto3" json:"links,omitempty"`
-	Objects       []string    `protobuf:"bytes,5,rep,name=objects,proto3" json:"objects,omitempty"`
+	Links   []*TaskLink `protobuf:"bytes,4,rep,name=links,proto3" json:"links,omitempty"`
+	Objects []string    `protobuf:"bytes,5,rep,name=objects,proto3" json:"objects,omitempty"`
+	// The caller that may have read its result or its error.
+	Gatherer      *TaskLink `protobuf:"bytes,6,opt,name=gatherer,proto3" json:"gatherer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -716,7 +753,14 @@ func (x *ErasedTask) GetObjects() []string {
 	return nil
 }
 
-// Candidate is a task that matches, may match, or has come from another task.
+func (x *ErasedTask) GetGatherer() *TaskLink {
+	if x != nil {
+		return x.Gatherer
+	}
+	return nil
+}
+
+// Candidate is a task that matches, may match, or names another task.
 type ErasureScanPage_Candidate struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Id      []byte                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -725,7 +769,13 @@ type ErasureScanPage_Candidate struct {
 	// Why it is left although it may match.
 	Gap ErasureGapReason `protobuf:"varint,4,opt,name=gap,proto3,enum=switchyard.v1.ErasureGapReason" json:"gap,omitempty"`
 	// Its caller, the task whose failure it handles, and the one that it was before a move.
-	Sources       []*TaskLink `protobuf:"bytes,5,rep,name=sources,proto3" json:"sources,omitempty"`
+	Sources []*TaskLink `protobuf:"bytes,5,rep,name=sources,proto3" json:"sources,omitempty"`
+	// Its caller, if the filter could have selected that for all that this task says.
+	PossibleOwner *TaskLink `protobuf:"bytes,6,opt,name=possible_owner,json=possibleOwner,proto3" json:"possible_owner,omitempty"`
+	// The parents whose keys it has.
+	Parents []*TaskLink `protobuf:"bytes,7,rep,name=parents,proto3" json:"parents,omitempty"`
+	// Only its key and its unique value are left.
+	OnlyNames     bool `protobuf:"varint,8,opt,name=only_names,json=onlyNames,proto3" json:"only_names,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -795,6 +845,27 @@ func (x *ErasureScanPage_Candidate) GetSources() []*TaskLink {
 	return nil
 }
 
+func (x *ErasureScanPage_Candidate) GetPossibleOwner() *TaskLink {
+	if x != nil {
+		return x.PossibleOwner
+	}
+	return nil
+}
+
+func (x *ErasureScanPage_Candidate) GetParents() []*TaskLink {
+	if x != nil {
+		return x.Parents
+	}
+	return nil
+}
+
+func (x *ErasureScanPage_Candidate) GetOnlyNames() bool {
+	if x != nil {
+		return x.OnlyNames
+	}
+	return false
+}
+
 // Target is a task to erase, with all that has had its ID in the partition.
 type StepErasureRequest_Target struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -802,7 +873,11 @@ type StepErasureRequest_Target struct {
 	// 0 if it is not known.
 	Seq uint64 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
 	// It was not selected itself.
-	Related       bool `protobuf:"varint,3,opt,name=related,proto3" json:"related,omitempty"`
+	Related bool `protobuf:"varint,3,opt,name=related,proto3" json:"related,omitempty"`
+	// As in the candidate.
+	OnlyNames bool `protobuf:"varint,4,opt,name=only_names,json=onlyNames,proto3" json:"only_names,omitempty"`
+	// For a dependent: the parents whose keys it is to lose.
+	Parents       []*TaskLink `protobuf:"bytes,5,rep,name=parents,proto3" json:"parents,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -856,6 +931,20 @@ func (x *StepErasureRequest_Target) GetRelated() bool {
 		return x.Related
 	}
 	return false
+}
+
+func (x *StepErasureRequest_Target) GetOnlyNames() bool {
+	if x != nil {
+		return x.OnlyNames
+	}
+	return false
+}
+
+func (x *StepErasureRequest_Target) GetParents() []*TaskLink {
+	if x != nil {
+		return x.Parents
+	}
+	return nil
 }
 
 // Tidy removes the names that erased tasks have left in other rows.
@@ -928,10 +1017,11 @@ const file_switchyard_v1_erasure_steps_proto_rawDesc = "" +
 	"started_by\x18\x03 \x01(\tR\tstartedByB\b\n" +
 	"\x06change\"I\n" +
 	"\x15ChangeErasureResponse\x120\n" +
-	"\aerasure\x18\x01 \x01(\v2\x16.switchyard.v1.ErasureR\aerasure\"0\n" +
+	"\aerasure\x18\x01 \x01(\v2\x16.switchyard.v1.ErasureR\aerasure\"N\n" +
 	"\bTaskLink\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\fR\x02id\"\xcc\x01\n" +
+	"\x02id\x18\x02 \x01(\fR\x02id\x12\x1c\n" +
+	"\tpartition\x18\x03 \x01(\x05R\tpartition\"\xcc\x01\n" +
 	"\vErasureScan\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\tR\tpartition\x12:\n" +
 	"\arequest\x18\x02 \x01(\v2 .switchyard.v1.EraseTasksRequestR\arequest\x12\x1d\n" +
@@ -939,19 +1029,23 @@ const file_switchyard_v1_erasure_steps_proto_rawDesc = "" +
 	"started_at\x18\x03 \x01(\x03R\tstartedAt\x12\x10\n" +
 	"\x03now\x18\x04 \x01(\x03R\x03now\x12\x1a\n" +
 	"\barrivals\x18\x05 \x01(\bR\barrivals\x12\x16\n" +
-	"\x06cursor\x18\x06 \x01(\fR\x06cursor\"\xbf\x02\n" +
+	"\x06cursor\x18\x06 \x01(\fR\x06cursor\"\xd1\x03\n" +
 	"\x0fErasureScanPage\x12H\n" +
 	"\n" +
 	"candidates\x18\x01 \x03(\v2(.switchyard.v1.ErasureScanPage.CandidateR\n" +
 	"candidates\x12\x1a\n" +
 	"\bexamined\x18\x02 \x01(\x03R\bexamined\x12\x16\n" +
-	"\x06cursor\x18\x03 \x01(\fR\x06cursor\x1a\xad\x01\n" +
+	"\x06cursor\x18\x03 \x01(\fR\x06cursor\x1a\xbf\x02\n" +
 	"\tCandidate\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x18\n" +
 	"\amatches\x18\x03 \x01(\bR\amatches\x121\n" +
 	"\x03gap\x18\x04 \x01(\x0e2\x1f.switchyard.v1.ErasureGapReasonR\x03gap\x121\n" +
-	"\asources\x18\x05 \x03(\v2\x17.switchyard.v1.TaskLinkR\asources\"\xdd\x03\n" +
+	"\asources\x18\x05 \x03(\v2\x17.switchyard.v1.TaskLinkR\asources\x12>\n" +
+	"\x0epossible_owner\x18\x06 \x01(\v2\x17.switchyard.v1.TaskLinkR\rpossibleOwner\x121\n" +
+	"\aparents\x18\a \x03(\v2\x17.switchyard.v1.TaskLinkR\aparents\x12\x1d\n" +
+	"\n" +
+	"only_names\x18\b \x01(\bR\tonlyNames\"\x9d\x05\n" +
 	"\x12StepErasureRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1c\n" +
@@ -961,26 +1055,36 @@ const file_switchyard_v1_erasure_steps_proto_rawDesc = "" +
 	"\adry_run\x18\x06 \x01(\bR\x06dryRun\x12B\n" +
 	"\atargets\x18\a \x03(\v2(.switchyard.v1.StepErasureRequest.TargetR\atargets\x12:\n" +
 	"\x04tidy\x18\b \x01(\v2&.switchyard.v1.StepErasureRequest.TidyR\x04tidy\x12\x16\n" +
-	"\x06finish\x18\t \x01(\bR\x06finish\x1aD\n" +
+	"\x06finish\x18\t \x01(\bR\x06finish\x12H\n" +
+	"\n" +
+	"dependents\x18\n" +
+	" \x03(\v2(.switchyard.v1.StepErasureRequest.TargetR\n" +
+	"dependents\x12!\n" +
+	"\fhistory_only\x18\v \x01(\bR\vhistoryOnly\x1a\x96\x01\n" +
 	"\x06Target\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x18\n" +
-	"\arelated\x18\x03 \x01(\bR\arelated\x1aA\n" +
+	"\arelated\x18\x03 \x01(\bR\arelated\x12\x1d\n" +
+	"\n" +
+	"only_names\x18\x04 \x01(\bR\tonlyNames\x121\n" +
+	"\aparents\x18\x05 \x03(\v2\x17.switchyard.v1.TaskLinkR\aparents\x1aA\n" +
 	"\x04Tidy\x12!\n" +
 	"\ffairness_key\x18\x01 \x01(\tR\vfairnessKey\x12\x16\n" +
-	"\x06cursor\x18\x02 \x01(\fR\x06cursor\"\x88\x01\n" +
+	"\x06cursor\x18\x02 \x01(\fR\x06cursor\"\xa0\x01\n" +
 	"\x13StepErasureResponse\x121\n" +
 	"\x06erased\x18\x01 \x03(\v2\x19.switchyard.v1.ErasedTaskR\x06erased\x12\x12\n" +
 	"\x04done\x18\x02 \x01(\x05R\x04done\x12\x16\n" +
 	"\x06cursor\x18\x03 \x01(\fR\x06cursor\x12\x12\n" +
-	"\x04held\x18\x04 \x01(\x03R\x04held\"\x9d\x01\n" +
+	"\x04held\x18\x04 \x01(\x03R\x04held\x12\x16\n" +
+	"\x06needed\x18\x05 \x03(\fR\x06needed\"\xd2\x01\n" +
 	"\n" +
 	"ErasedTask\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x1c\n" +
 	"\tcancelled\x18\x02 \x01(\bR\tcancelled\x12\x18\n" +
 	"\arelated\x18\x03 \x01(\bR\arelated\x12-\n" +
 	"\x05links\x18\x04 \x03(\v2\x17.switchyard.v1.TaskLinkR\x05links\x12\x18\n" +
-	"\aobjects\x18\x05 \x03(\tR\aobjectsBEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
+	"\aobjects\x18\x05 \x03(\tR\aobjects\x123\n" +
+	"\bgatherer\x18\x06 \x01(\v2\x17.switchyard.v1.TaskLinkR\bgathererBEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
 
 var (
 	file_switchyard_v1_erasure_steps_proto_rawDescOnce sync.Once
@@ -1024,15 +1128,20 @@ var file_switchyard_v1_erasure_steps_proto_depIdxs = []int32{
 	10, // 6: switchyard.v1.ErasureScanPage.candidates:type_name -> switchyard.v1.ErasureScanPage.Candidate
 	11, // 7: switchyard.v1.StepErasureRequest.targets:type_name -> switchyard.v1.StepErasureRequest.Target
 	12, // 8: switchyard.v1.StepErasureRequest.tidy:type_name -> switchyard.v1.StepErasureRequest.Tidy
-	9,  // 9: switchyard.v1.StepErasureResponse.erased:type_name -> switchyard.v1.ErasedTask
-	4,  // 10: switchyard.v1.ErasedTask.links:type_name -> switchyard.v1.TaskLink
-	16, // 11: switchyard.v1.ErasureScanPage.Candidate.gap:type_name -> switchyard.v1.ErasureGapReason
-	4,  // 12: switchyard.v1.ErasureScanPage.Candidate.sources:type_name -> switchyard.v1.TaskLink
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	11, // 9: switchyard.v1.StepErasureRequest.dependents:type_name -> switchyard.v1.StepErasureRequest.Target
+	9,  // 10: switchyard.v1.StepErasureResponse.erased:type_name -> switchyard.v1.ErasedTask
+	4,  // 11: switchyard.v1.ErasedTask.links:type_name -> switchyard.v1.TaskLink
+	4,  // 12: switchyard.v1.ErasedTask.gatherer:type_name -> switchyard.v1.TaskLink
+	16, // 13: switchyard.v1.ErasureScanPage.Candidate.gap:type_name -> switchyard.v1.ErasureGapReason
+	4,  // 14: switchyard.v1.ErasureScanPage.Candidate.sources:type_name -> switchyard.v1.TaskLink
+	4,  // 15: switchyard.v1.ErasureScanPage.Candidate.possible_owner:type_name -> switchyard.v1.TaskLink
+	4,  // 16: switchyard.v1.ErasureScanPage.Candidate.parents:type_name -> switchyard.v1.TaskLink
+	4,  // 17: switchyard.v1.StepErasureRequest.Target.parents:type_name -> switchyard.v1.TaskLink
+	18, // [18:18] is the sub-list for method output_type
+	18, // [18:18] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_erasure_steps_proto_init() }

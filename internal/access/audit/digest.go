@@ -14,7 +14,7 @@ import (
 
 // Digest identifies what a request erases, without saying it. The order and the spelling of IDs and queues do not count.
 func Digest(req *v1.EraseTasksRequest) string {
-	selection := &v1.EraseTasksRequest{Queues: slices.Compact(slices.Sorted(slices.Values(req.GetQueues())))}
+	selection := &v1.EraseTasksRequest{Queues: slices.Compact(slices.Sorted(slices.Values(req.GetQueues()))), HistoryOnly: req.GetHistoryOnly()}
 	if proto.Size(req.GetFilter()) > 0 {
 		selection.Filter = req.GetFilter()
 	}

@@ -46,6 +46,13 @@ func (c stepper) ended(b *Batch, t rows.TaskRef, how rows.Ending) {
 	c.removeAfter(b, t.Seq, rows.OutcomeWindow)
 }
 
+// purged has the journal of a task removed as soon as its children have been cancelled.
+func (c stepper) purged(b *Batch, t rows.TaskRef) {
+	if t.Constraints.Has(rows.FlagSteps | rows.FlagLogged) {
+		c.putJournalTimer(b, &rows.JournalTimer{At: c.time(), Seq: t.Seq, Kind: rows.TimerRemove})
+	}
+}
+
 // removeAfter has a journal removed after a time in nanoseconds, together with the others of that second.
 func (c stepper) removeAfter(b *Batch, seq uint64, d int64) {
 	at := c.time() + max(d, 0) + forgetLag

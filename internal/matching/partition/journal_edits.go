@@ -87,12 +87,8 @@ func (c stepper) changeLease(b *Batch, l *heldLease, e *rows.JournalEdit) {
 	}
 	was := l.Lease
 	if e.Body != nil {
-		b.ReplaceBody(l.Loc, c.m.UID, l.seq, int(l.Size), e.Body)
-		c.leases.dropBody(l)
-		c.replaced.update(l.seq, e.Body, b)
-		c.countBytes(len(e.Body) - int(l.Size))
+		c.storeLeasedBody(b, l, e.Body)
 		l.Constraints = l.Constraints.With(e.Flags)
-		l.Size = int32(len(e.Body))
 	}
 	if e.FirstAttempt {
 		c.firstAttempt(b, l)
@@ -110,6 +106,15 @@ func (c stepper) changeLease(b *Batch, l *heldLease, e *rows.JournalEdit) {
 		c.touch(l.seq)
 		b.PutRow(rows.SpaceLeases, c.m.UID, l.seq, &l.Lease)
 	}
+}
+
+// storeLeasedBody replaces the body of a leased task. The caller writes the lease.
+func (c *Partition) storeLeasedBody(b *Batch, l *heldLease, body []byte) {
+	b.ReplaceBody(l.Loc, c.m.UID, l.seq, int(l.Size), body)
+	c.leases.dropBody(l)
+	c.replaced.update(l.seq, body, b)
+	c.countBytes(len(body) - int(l.Size))
+	l.Size = int32(len(body))
 }
 
 // firstAttempt lets the attempts of a leased task count anew.

@@ -280,6 +280,9 @@ func (c *Partition) erase(b *Batch, t *rows.StoredTask, last rows.Attempt, how r
 	c.countBytes(-t.Size - t.ErrorSize)
 	c.stepper().report(b, ref, how.Outcome(), nil, rows.ErrorParts{})
 	c.onEnded(b, ref, how)
+	if how == rows.EndingPurged || t.KeepCompleted == keepNothing {
+		c.stepper().purged(b, ref)
+	}
 	c.lookups.Erase(t.Seq)
 	// The sweep finds the id in this list later and deletes it.
 	b.ended = append(b.ended, t.ID[:]...)

@@ -54,6 +54,14 @@ func (b *Batch) ReplaceBody(loc Location, uid, seq uint64, oldSize int, body []b
 	b.replaced[seq] = body
 }
 
+// ReplaceKeptBody overwrites the body of an ended task, which has oldSize bytes.
+func (b *Batch) ReplaceKeptBody(uid, seq uint64, oldSize int, body []byte) {
+	if !b.separates(body) {
+		b.deleteSeparate(uid, seq, oldSize)
+	}
+	b.putBySeq(SpaceKeptBodies, uid, seq, body)
+}
+
 // DeleteBody deletes the body at loc, which has size bytes.
 func (b *Batch) DeleteBody(loc Location, uid, seq uint64, size int) {
 	b.deletePlace(loc, uid, seq)
@@ -102,6 +110,10 @@ func (b *Batch) KeepBody(from Location, uid, seq uint64, body []byte) {
 
 func (b *Batch) rewrite(from Location, to keyspace.Space, uid, seq uint64, body []byte) {
 	b.deletePlace(from, uid, seq)
+	b.putBySeq(to, uid, seq, body)
+}
+
+func (b *Batch) putBySeq(to keyspace.Space, uid, seq uint64, body []byte) {
 	k := b.Op(OpPut, to)
 	b.Args = appendSeqKey(b.Args, uid, seq)
 	b.EndKey(k)

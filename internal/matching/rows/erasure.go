@@ -174,6 +174,21 @@ func (e *Erasable) readJournal(v View, uid uint64) error {
 	return err
 }
 
+// ForgetParentKeys removes the keys of some parents from a body, and reports whether it had any. They only save a search.
+func (t *Body) ForgetParentKeys(forget func(Parent) bool) (changed bool) {
+	parents := t.Parents()
+	for i, p := range parents {
+		if p.Key != "" && forget(p) {
+			parents[i].Key = ""
+			changed = true
+		}
+	}
+	if changed {
+		t.SetParents(parents)
+	}
+	return changed
+}
+
 // DeleteCancelled deletes what KeepCancelled has kept.
 func (b *Batch) DeleteCancelled(uid, seq uint64) {
 	b.Change(Change{SpaceJournals, waitsKey(uid, journalCancelled, seq), nil})
@@ -218,7 +233,12 @@ func HasErasedMarks(v View, uid, erasure uint64) (bool, error) {
 	return anyRow(v, SpaceOperations, waitsKey(uid, operationErased, erasure), waitsKey(uid, operationErased, erasure+1))
 }
 
-// DeleteErasedMarks deletes those.
+// IsErased reports whether an erasure has taken task seq.
+func IsErased(v View, uid, erasure, seq uint64) (bool, error) {
+	return Get(v, uid, &ErasedMark{Erasure: erasure, Seq: seq})
+}
+
+// DeleteErasedMarks deletes the marks of an erasure.
 func (b *Batch) DeleteErasedMarks(uid, erasure uint64) {
 	k := b.Op(OpDeleteRange, SpaceOperations)
 	b.Args = append(b.Args, waitsKey(uid, operationErased, erasure)...)
@@ -236,34 +256,4 @@ func HasPass(v View, uid uint64, key string) (bool, error) {
 		}
 	}
 	return false, nil
-}
-
-// NamedStopping returns the sequence numbers of the cancelled tasks whose keys or unique values are held for their workers.
-func NamedStopping(v View, uid uint64) (seqs []uint64, _ error) {
-	leases, err := readLeases(v, SpaceStopping, uid)
-	for _, l := range leases {
-		if l.Constraints.GetKey() != "" || l.Constraints.GetUnique() != "" {
-			seqs = append(seqs, l.Seq)
-		}
-	}
-	return seqs, err
-}
-
-// ClaimExpiriesFrom returns up to limit claim expiries. from is nil for the first page, and next is nil after the last.
-func ClaimExpiriesFrom(v View, uid uint64, from []byte, limit int) (all []ClaimExpiry, next []byte, err error) {
-	if len(from) == 0 {
-		from = binary.BigEndian.AppendUint64(nil, uid)
-	}
-	var bad error
-	err = v.Scan(SpaceClaimExpiries, from, RunAgainMark.key(uid), false, func(key, value []byte) bool {
-		if len(all) == limit {
-			next = bytes.Clone(key)
-			return false
-		}
-		var one []ClaimExpiry
-		one, _, bad = DueClaimExpiries(oneRow{key, value}, uid, 0, RunAgainMark.At, 1)
-		all = append(all, one...)
-		return bad == nil
-	})
-	return all, next, cmp.Or(err, bad)
 }

@@ -19,9 +19,27 @@ func (r *Router) Expunge(ctx context.Context, ticket uint64) (pending []*v1.Pend
 	return pending
 }
 
+// MembersToExpunge returns those that Expunge is going to ask.
+func (r *Router) MembersToExpunge(ctx context.Context) (all []*v1.PendingMember) {
+	for _, set := range r.Info(ctx).ReplicaSets {
+		if set.Master == "" {
+			all = append(all, masterless(&set))
+			continue
+		}
+		for _, id := range set.withFiles() {
+			all = append(all, &v1.PendingMember{ReplicaSet: set.Name, Member: id, Status: "has yet to begin"})
+		}
+	}
+	return all
+}
+
+func masterless(set *ReplicaSetInfo) *v1.PendingMember {
+	return &v1.PendingMember{ReplicaSet: set.Name, Status: "the replica set has no master"}
+}
+
 func (r *Router) expungeSet(ctx context.Context, set *ReplicaSetInfo, ticket uint64) (pending []*v1.PendingMember) {
 	if set.Master == "" {
-		return []*v1.PendingMember{{ReplicaSet: set.Name, Status: "the replica set has no master"}}
+		return []*v1.PendingMember{masterless(set)}
 	}
 	pad := false
 	for _, id := range set.withFiles() {

@@ -22,6 +22,7 @@ type eraseFlags struct {
 	filter              FilterFlags
 	wait                erasureWait
 	dryRun, noWait, yes bool
+	historyOnly         bool
 	id                  string
 }
 
@@ -35,15 +36,19 @@ children, failure handlers and dead letters. Unfinished tasks are cancelled.
 Without QUEUE, it selects in all queues of the namespace. It cannot be undone,
 and needs the right "manage" on all queues.
 
+--history-only removes only ended tasks, as if their retention were over. It
+cancels nothing and leaves their relatives. An age then counts from their end.
+
 The command shows what it would erase, and asks; scripts need --yes. It then waits
 until no file of any member has the tasks, which takes as long as one is down.
 Ctrl-C leaves the erasure running; see "switchyard erasure".
 
 The result lists the gaps: what it could not reach or read. The exit code is 6 if
-it was stopped, or for any gap but "outside", "not_kept" and "operation".`,
+it was stopped, or for any gap but "outside", "not_kept", "orphaned", "quoted"
+and "operation".`,
 		Example: `  switchyard task erase --fairness-key acme --dry-run
   switchyard task erase --header customer=4711 --id ticket-93 --yes
-  switchyard task erase mail --state ended --older-than 1d --until cleaning
+  switchyard task erase mail --history-only --older-than 1d --until cleaning
   switchyard task erase mail 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10`,
 		RunE: func(c *cobra.Command, args []string) error {
 			req, err := f.request(a, c, args)
@@ -60,6 +65,7 @@ it was stopped, or for any gap but "outside", "not_kept" and "operation".`,
 	f.filter.AddForErasure(c)
 	f.wait.add(c)
 	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "only count the tasks that would be erased, and list the gaps")
+	c.Flags().BoolVar(&f.historyOnly, "history-only", false, "remove only what the history keeps of ended tasks, and change no other task")
 	c.Flags().StringVar(&f.id, "id", "", "`NAME` of the erasure, which makes the command safe to repeat; it stays on record, so it should not name a person")
 	c.Flags().BoolVar(&f.noWait, "no-wait", false, "return as soon as the erasure has started")
 	c.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not show a preview or ask for confirmation")
@@ -85,7 +91,7 @@ func (f *eraseFlags) request(a *cli.App, c *cobra.Command, args []string) (*v1.E
 			return nil, fmt.Errorf("--header %q would select every task that has it; give NAME=VALUE", name)
 		}
 	}
-	req := &v1.EraseTasksRequest{Namespace: a.Namespace, ErasureId: cmp.Or(f.id, switchyard.NewID()), Filter: filter, Ids: args, DryRun: f.dryRun}
+	req := &v1.EraseTasksRequest{Namespace: a.Namespace, ErasureId: cmp.Or(f.id, switchyard.NewID()), Filter: filter, Ids: args, DryRun: f.dryRun, HistoryOnly: f.historyOnly}
 	if len(args) > 0 && uuid.Validate(args[0]) != nil {
 		takeQueue(req)
 	}

@@ -152,8 +152,9 @@ func newErasureStopCommand(a *cli.App) *cobra.Command {
 		Use:   "stop ID",
 		Short: "Stop an erasure",
 		Long: `Stop an erasure and wait for it to end. It selects no more tasks, but still erases
-the children, failure handlers and dead letters of those that it has erased. They
-may all remain in files. A stopped erasure cannot be resumed; start a new one.`,
+the children, failure handlers and dead letters of those that it has erased, and
+waits up to a minute for their workers. They may all remain in files. A stopped
+erasure cannot be resumed; start a new one.`,
 		Example: "  switchyard erasure stop ticket-93",
 		Args:    cli.ExactArgs("ID"),
 		RunE: func(c *cobra.Command, args []string) error {

@@ -14,32 +14,34 @@ import (
 
 // erasureView is an erasure as -o json prints it.
 type erasureView struct {
-	ID        string              `json:"id"`
-	Namespace string              `json:"namespace"`
-	State     string              `json:"state"`
-	DryRun    bool                `json:"dry_run"`
-	Digest    string              `json:"digest"`
-	Pass      int32               `json:"pass"`
-	Examined  int64               `json:"examined"`
-	Total     int64               `json:"total"`
-	Erased    int64               `json:"erased"`
-	Cancelled int64               `json:"cancelled"`
-	Related   int64               `json:"related"`
-	Objects   int64               `json:"objects"`
-	Gaps      []gapView           `json:"gaps"`
-	Pending   []pendingMemberView `json:"pending"`
-	StartedAt *time.Time          `json:"started_at"`
-	StartedBy string              `json:"started_by,omitempty"`
-	ErasedAt  *time.Time          `json:"erased_at,omitempty"`
-	EndedAt   *time.Time          `json:"ended_at,omitempty"`
-	Problem   string              `json:"problem,omitempty"`
+	ID          string              `json:"id"`
+	Namespace   string              `json:"namespace"`
+	State       string              `json:"state"`
+	DryRun      bool                `json:"dry_run"`
+	HistoryOnly bool                `json:"history_only"`
+	Digest      string              `json:"digest"`
+	Pass        int32               `json:"pass"`
+	Examined    int64               `json:"examined"`
+	Total       int64               `json:"total"`
+	Erased      int64               `json:"erased"`
+	Cancelled   int64               `json:"cancelled"`
+	Related     int64               `json:"related"`
+	Objects     int64               `json:"objects"`
+	Gaps        []gapView           `json:"gaps"`
+	Pending     []pendingMemberView `json:"pending"`
+	StartedAt   *time.Time          `json:"started_at"`
+	StartedBy   string              `json:"started_by,omitempty"`
+	ErasedAt    *time.Time          `json:"erased_at,omitempty"`
+	EndedAt     *time.Time          `json:"ended_at,omitempty"`
+	Problem     string              `json:"problem,omitempty"`
 }
 
 type gapView struct {
-	Reason      string `json:"reason"`
-	Queue       string `json:"queue,omitempty"`
-	Count       int64  `json:"count"`
-	Description string `json:"description"`
+	Reason      string   `json:"reason"`
+	Queue       string   `json:"queue,omitempty"`
+	Count       int64    `json:"count"`
+	Description string   `json:"description"`
+	TaskIDs     []string `json:"task_ids,omitempty"`
 }
 
 type pendingMemberView struct {
@@ -55,13 +57,13 @@ func viewErasure(e *v1.Erasure) erasureView {
 		Erased: e.GetErased(), Cancelled: e.GetCancelled(), Related: e.GetRelated(), Objects: e.GetObjects(),
 		Gaps: cli.Map(e.GetGaps(), viewGap), Pending: cli.Map(e.GetPending(), viewPendingMember),
 		StartedAt: cli.ViewTime(e.GetStartedAt()), StartedBy: e.GetStartedBy(), ErasedAt: cli.ViewTime(e.GetErasedAt()), EndedAt: cli.ViewTime(e.GetEndedAt()),
-		Problem: e.GetProblem(),
+		HistoryOnly: e.GetHistoryOnly(), Problem: e.GetProblem(),
 	}
 }
 
 func viewGap(gap *v1.ErasureGap) gapView {
 	why := strings.ToLower(strings.TrimPrefix(gap.GetReason().String(), "ERASURE_GAP_REASON_"))
-	return gapView{Reason: why, Queue: gap.GetQueue(), Count: gap.GetCount(), Description: gap.GetDescription()}
+	return gapView{Reason: why, Queue: gap.GetQueue(), Count: gap.GetCount(), Description: gap.GetDescription(), TaskIDs: gap.GetTaskIds()}
 }
 
 func viewPendingMember(m *v1.PendingMember) pendingMemberView {
@@ -85,6 +87,9 @@ func printErasure(a *cli.App, e *v1.Erasure) error {
 	t.Field("Namespace", v.Namespace)
 	t.Field("Digest", v.Digest)
 	t.Field("State", v.stateText())
+	if v.HistoryOnly {
+		t.Field("Scope", "history only")
+	}
 	t.Field("Problem", v.Problem)
 	t.Field("Examined", examinedText(e))
 	t.Field("Erased", text.Count(v.Erased))
@@ -174,6 +179,8 @@ func erasureProgress(e *v1.Erasure) string {
 var usualGaps = []v1.ErasureGapReason{
 	v1.ErasureGapReason_ERASURE_GAP_REASON_OUTSIDE,
 	v1.ErasureGapReason_ERASURE_GAP_REASON_NOT_KEPT,
+	v1.ErasureGapReason_ERASURE_GAP_REASON_ORPHANED,
+	v1.ErasureGapReason_ERASURE_GAP_REASON_QUOTED,
 	v1.ErasureGapReason_ERASURE_GAP_REASON_OPERATION,
 }
 

@@ -183,6 +183,9 @@ func (svc *Service) step(ctx context.Context, p background.Partition, req *v1.St
 	if screen.Used() {
 		failurehandlers.Await(ctx, p)
 	}
+	if err == nil && plan.Purge && !plan.DryRun && part.Done && part.Changed > 0 {
+		err = forgetVoidWindows(ctx, p)
+	}
 	return part, err
 }
 

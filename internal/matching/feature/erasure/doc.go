@@ -19,7 +19,8 @@
 //	job.go         the states of an erasure
 //	passes.go      the passes; ledger.go decides what they take
 //	outboxes.go    the wait between them
-//	mentions.go    what else has the texts of the filter
-//	scan.go        the function of the store that reads a partition
+//	gaps.go        what they leave; callers.go and mentions.go find more of it
+//	scan.go        the function of the store that reads a partition; judge.go applies the filter
 //	step.go        the owner of a partition; partition/erasure.go has its writes
+//	names.go       its steps for the keys and unique values that other rows have
 package erasure

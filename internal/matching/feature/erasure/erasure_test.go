@@ -3,6 +3,7 @@ package erasure_test
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -213,7 +214,9 @@ func TestErasure_ofAChildLeavesItsCallerACancellation(t *testing.T) {
 				test.ends(r)
 				time.Sleep(time.Second)
 
-				require.EqualValues(r, 1, r.erase(ofTenant(ann)).GetErased())
+				e := r.erase(ofTenant(ann))
+				require.EqualValues(r, 1, e.GetErased())
+				require.Equal(r, name != "that runs", slices.Contains(idsOf(e, v1.ErasureGapReason_ERASURE_GAP_REASON_QUOTED), parent.GetId()))
 				r.requireGone(ann)
 				steps := r.steps(parent)
 				require.Equal(r, test.want, steps[0].GetState())

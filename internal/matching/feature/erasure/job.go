@@ -112,6 +112,7 @@ func (j *job) advance(ctx context.Context) (ended bool, err error) {
 		return false, err
 	}
 	e.ErasedAt = convert.Timestamp(j.svc.Now())
+	e.Pending = j.svc.Router.MembersToExpunge(ctx)
 	return false, j.store(ctx, v1.ErasureState_ERASURE_STATE_CLEANING)
 }
 
@@ -139,7 +140,7 @@ func (j *job) list(ctx context.Context, fill func(context.Context) error) error 
 	}
 	state := j.progress.GetState()
 	j.progress.Problem = ""
-	j.progress.Gaps = j.ledger.listGaps()
+	j.progress.Gaps = j.ledger.gaps.report()
 	return j.svc.table.PutObjects(ctx, j.name, slices.Sorted(maps.Keys(j.ledger.objects)), func(e *v1.Erasure) bool { return e.GetState() != state })
 }
 

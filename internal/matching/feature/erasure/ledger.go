@@ -1,8 +1,6 @@
 package erasure
 
 import (
-	"cmp"
-	"maps"
 	"slices"
 	"unique"
 
@@ -10,12 +8,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
-const (
-	// maxNames is how many tasks and objects an erasure has in memory when it stops selecting.
-	maxNames = 1_000_000
-	// maxGapQueues is for how many queues an erasure lists a gap. The others share one entry.
-	maxGapQueues = 5
-)
+// maxNames is how many tasks and objects an erasure has in memory when it stops selecting.
+const maxNames = 1_000_000
 
 // ref names a task. All that have had an ID in a queue count as one.
 type ref struct {
@@ -37,36 +31,75 @@ type ledger struct {
 	// named are those that have yet to be looked up.
 	named   []ref
 	objects map[string]bool
+	// gatherers may have read the result or the error of an erased task.
+	gatherers map[caller]bool
 
 	erased, cancelled, related int64
-	gaps                       map[gapKey]int64
+
+	// These are from the current pass. doubtful has the children that are left, by the callers that the filter might have selected.
+	gaps     gapList
+	doubtful map[caller]gapList
 }
 
-type gapKey struct {
-	reason v1.ErasureGapReason
-	queue  string
+// caller names a task that has started another.
+type caller struct {
+	ref
+	partition int32
+}
+
+func callerOf(link *v1.TaskLink) caller {
+	return caller{refOf(link.GetQueue(), link.GetId()), link.GetPartition()}
 }
 
 func newLedger(limit int) *ledger {
-	return &ledger{limit: limit, tasks: map[ref]bool{}, objects: map[string]bool{}, gaps: map[gapKey]int64{}}
+	return &ledger{limit: limit, tasks: map[ref]bool{}, objects: map[string]bool{}, gatherers: map[caller]bool{}}
+}
+
+// beginPass forgets what the last pass has left.
+func (l *ledger) beginPass() {
+	l.gaps = nil
+	l.doubtful = map[caller]gapList{}
+}
+
+func (l *ledger) belongs(link *v1.TaskLink) bool {
+	_, ok := l.tasks[refOf(link.GetQueue(), link.GetId())]
+	return ok
 }
 
 // choose returns the target for a candidate, or nil. It notes the gap of one that it leaves.
 func (l *ledger) choose(queue string, c *v1.ErasureScanPage_Candidate) *v1.StepErasureRequest_Target {
-	belongs := func(queue string, id []byte) bool {
-		_, ok := l.tasks[refOf(queue, id)]
-		return ok
-	}
-	related := belongs(queue, c.GetId()) || slices.ContainsFunc(c.GetSources(), func(s *v1.TaskLink) bool { return belongs(s.GetQueue(), s.GetId()) })
+	related := l.belongs(&v1.TaskLink{Queue: queue, Id: c.GetId()}) || slices.ContainsFunc(c.GetSources(), l.belongs)
 	switch {
 	case related || (c.GetMatches() && len(l.tasks)+len(l.objects) < l.limit):
-		return &v1.StepErasureRequest_Target{Id: c.GetId(), Seq: c.GetSeq(), Related: !c.GetMatches()}
+		return &v1.StepErasureRequest_Target{Id: c.GetId(), Seq: c.GetSeq(), Related: !c.GetMatches(), OnlyNames: c.GetOnlyNames()}
 	case c.GetMatches():
-		l.gaps[gapKey{v1.ErasureGapReason_ERASURE_GAP_REASON_LIMIT, queue}]++
+		l.gaps.addTask(v1.ErasureGapReason_ERASURE_GAP_REASON_LIMIT, queue, c.GetId())
 	case c.GetGap() != 0:
-		l.gaps[gapKey{c.GetGap(), queue}]++
+		l.gaps.addTask(c.GetGap(), queue, c.GetId())
+	case c.GetPossibleOwner() != nil:
+		l.doubt(callerOf(c.GetPossibleOwner()), queue, c.GetId())
 	}
 	return nil
+}
+
+// doubt notes a child that is a gap if its caller turns out not to be kept. Beyond the limit, that is assumed.
+func (l *ledger) doubt(by caller, queue string, id []byte) {
+	children, known := l.doubtful[by]
+	if !known && len(l.doubtful) >= l.limit {
+		l.gaps.addTask(v1.ErasureGapReason_ERASURE_GAP_REASON_ORPHANED, queue, id)
+		return
+	}
+	children.addTask(v1.ErasureGapReason_ERASURE_GAP_REASON_ORPHANED, queue, id)
+	l.doubtful[by] = children
+}
+
+// asDependent returns the target for a candidate that stays, if it has the keys of erased parents, or nil.
+func (l *ledger) asDependent(c *v1.ErasureScanPage_Candidate) *v1.StepErasureRequest_Target {
+	erased := slices.DeleteFunc(c.GetParents(), func(p *v1.TaskLink) bool { return !l.belongs(p) })
+	if len(erased) == 0 {
+		return nil
+	}
+	return &v1.StepErasureRequest_Target{Id: c.GetId(), Seq: c.GetSeq(), Parents: erased}
 }
 
 // note takes a task that was erased, or would be. The same one may come again.
@@ -87,6 +120,9 @@ func (l *ledger) note(queue string, t *v1.ErasedTask) {
 			l.tasks[r] = false
 			l.named = append(l.named, r)
 		}
+	}
+	if t.GetGatherer() != nil {
+		l.gatherers[callerOf(t.GetGatherer())] = true
 	}
 	for _, name := range t.GetObjects() {
 		l.objects[name] = true
@@ -111,20 +147,4 @@ func (l *ledger) count(e *v1.Erasure) {
 	e.Cancelled = l.cancelled
 	e.Related = l.related
 	e.Objects = int64(len(l.objects))
-}
-
-// listGaps returns the gaps by reason and by queue.
-func (l *ledger) listGaps() (all []*v1.ErasureGap) {
-	keys := slices.SortedFunc(maps.Keys(l.gaps), func(a, b gapKey) int { return cmp.Or(cmp.Compare(a.reason, b.reason), cmp.Compare(a.queue, b.queue)) })
-	listed := map[v1.ErasureGapReason]int{}
-	for _, key := range keys {
-		switch listed[key.reason]++; {
-		case listed[key.reason] <= maxGapQueues:
-			all = append(all, &v1.ErasureGap{Reason: key.reason, Queue: key.queue})
-		case listed[key.reason] == maxGapQueues+1:
-			all = append(all, &v1.ErasureGap{Reason: key.reason})
-		}
-		all[len(all)-1].Count += l.gaps[key]
-	}
-	return append(all, &v1.ErasureGap{Reason: v1.ErasureGapReason_ERASURE_GAP_REASON_OUTSIDE})
 }

@@ -47,11 +47,25 @@ func isCopy(e *rows.Erasable) bool {
 	return header(e, api.HeaderOriginID) != "" || header(e, api.HeaderFailure) != ""
 }
 
+func linkTo(caller *rows.Caller) *v1.TaskLink {
+	return &v1.TaskLink{Queue: caller.Queue, Id: caller.ID[:], Partition: caller.Partition}
+}
+
+// keyedParents returns the parents whose keys a task has.
+func keyedParents(e *rows.Erasable) (links []*v1.TaskLink) {
+	for _, p := range e.Body.Parents() {
+		if p.Key != "" {
+			links = append(links, &v1.TaskLink{Queue: p.Queue, Id: p.ID[:]})
+		}
+	}
+	return links
+}
+
 // sourcesOf returns the tasks to which a task belongs.
 func sourcesOf(e *rows.Erasable) []*v1.TaskLink {
 	sources := originOf(e)
 	if caller := e.Constraints.GetCaller(); caller != nil {
-		sources = append(sources, &v1.TaskLink{Queue: caller.Queue, Id: caller.ID[:]})
+		sources = append(sources, linkTo(caller))
 	}
 	if report := header(e, api.HeaderFailure); report != "" {
 		var failed struct{ ID, Queue string }
@@ -66,6 +80,9 @@ func describe(v rows.View, uid uint64, e *rows.Erasable) (*v1.ErasedTask, error)
 	d := &v1.ErasedTask{Id: e.ID[:], Cancelled: !e.Gone}
 	// A move keeps the ID. With another one, the headers may be a copy of those of somebody else's task.
 	d.Links = slices.DeleteFunc(originOf(e), func(origin *v1.TaskLink) bool { return !bytes.Equal(origin.GetId(), e.ID[:]) })
+	if caller := e.Constraints.GetCaller(); caller != nil && caller.Gathers && (e.Gone || e.State == rows.StoredDead) {
+		d.Gatherer = linkTo(caller)
+	}
 	note := func(value []byte) {
 		if name, ok := envelope.Object(value); ok && !slices.Contains(d.Objects, name) {
 			d.Objects = append(d.Objects, name)

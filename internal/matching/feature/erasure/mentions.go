@@ -20,14 +20,14 @@ import (
 // findMentions adds their gaps to the ledger.
 func (j *job) findMentions(ctx context.Context) error {
 	texts := textsOf(j.request.GetFilter())
-	if len(texts.names) == 0 && texts.part == "" {
+	if j.progress.GetHistoryOnly() || (len(texts.names) == 0 && texts.part == "") {
 		return nil
 	}
 	return j.eachQueue(ctx, func(row *v1.StoredQueue) error {
 		namespace, queue := row.GetNamespace(), row.GetName()
 		note := func(why v1.ErasureGapReason, m proto.Message) {
 			if texts.occurIn(m) {
-				j.ledger.gaps[gapKey{why, queue}]++
+				j.ledger.gaps.add(why, queue, 1)
 			}
 		}
 		settings := proto.CloneOf(row)

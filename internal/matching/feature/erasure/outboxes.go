@@ -33,7 +33,7 @@ func (j *job) awaitOutboxes(ctx context.Context, stuck map[routing.Partition]boo
 				return err
 			case stuck[id] || j.svc.Monotonic() > end:
 				stuck[id] = true
-				j.ledger.gaps[gapKey{v1.ErasureGapReason_ERASURE_GAP_REASON_UNDER_WAY, id.Queue}] += waiting
+				j.ledger.gaps.add(v1.ErasureGapReason_ERASURE_GAP_REASON_UNDER_WAY, id.Queue, waiting)
 				return nil
 			}
 			if err := j.wait(ctx, &pause, fmt.Sprintf("waiting for tasks that are on their way from queue %q", id.Queue)); err != nil {

@@ -54,7 +54,7 @@ func (j *job) inQueue(ctx context.Context, name string, fn func(*v1.StoredQueue)
 	return fmt.Errorf("queue %q: %w", name, err)
 }
 
-// partitions returns a function for eachQueue that calls fn for all partitions. After an error, it repeats fn for as long as that may help.
+// partitions returns a function for eachQueue that calls fn for all partitions.
 func (j *job) partitions(ctx context.Context, fn func(routing.Partition) error) func(*v1.StoredQueue) error {
 	return func(row *v1.StoredQueue) error {
 		// One that came with a frozen backup may be the mistake that led to the restore. It can still be stopped.
@@ -122,9 +122,11 @@ func (j *job) eraseAll(ctx context.Context) error {
 		j.progress.Pass++
 		j.progress.Examined = 0
 		j.found = false
-		clear(j.ledger.gaps)
-		if err := j.awaitOutboxes(ctx, stuck); err != nil {
-			return err
+		j.ledger.beginPass()
+		if !j.progress.GetHistoryOnly() {
+			if err := j.awaitOutboxes(ctx, stuck); err != nil {
+				return err
+			}
 		}
 		if err := j.eachPartition(ctx, func(id routing.Partition) error { return j.scan(ctx, id, pass <= arrivalPasses) }); err != nil {
 			return err
@@ -145,20 +147,23 @@ func (j *job) eraseAll(ctx context.Context) error {
 		}
 	}
 	j.progress.Total = j.progress.Examined
-	if !j.request.GetDryRun() {
+	if !j.progress.GetDryRun() && !j.progress.GetHistoryOnly() {
 		if err := j.tidy(ctx); err != nil {
 			return err
 		}
+	}
+	if err := j.findCallerGaps(ctx); err != nil {
+		return err
 	}
 	return j.findMentions(ctx)
 }
 
 // eraseRelated is eraseAll for an erasure that selects no more. Once its marks are gone, no filter would find the children of its tasks.
 func (j *job) eraseRelated(ctx context.Context) error {
-	if err := j.load(ctx); err != nil || j.ledger.erased == 0 {
+	if err := j.load(ctx); err != nil || j.ledger.erased == 0 || j.progress.GetHistoryOnly() {
 		return err
 	}
-	j.request = &v1.EraseTasksRequest{Namespace: j.name.Namespace, Queues: []string{""}} // It selects nothing, since no queue has that name.
+	j.request = nil
 	return j.eraseAll(ctx)
 }
 
@@ -175,14 +180,16 @@ func (j *job) scan(ctx context.Context, id routing.Partition, arrivals bool) err
 		if err := cmp.Or(j.svc.StoreError(err), proto.Unmarshal(answer, page)); err != nil {
 			return err
 		}
-		var targets []*v1.StepErasureRequest_Target
+		var targets, dependents []*v1.StepErasureRequest_Target
 		for _, c := range page.GetCandidates() {
 			if target := j.ledger.choose(id.Queue, c); target != nil {
 				targets = append(targets, target)
+			} else if target := j.ledger.asDependent(c); target != nil && !j.progress.GetDryRun() {
+				dependents = append(dependents, target)
 			}
 		}
 		j.progress.Examined += page.GetExamined()
-		if err := cmp.Or(j.erase(ctx, id, targets), j.report(ctx, "")); err != nil {
+		if err := cmp.Or(j.erase(ctx, id, targets), j.forgetParents(ctx, id, dependents), j.report(ctx, "")); err != nil {
 			return err
 		}
 		if scan.Cursor = page.GetCursor(); len(scan.Cursor) == 0 {
@@ -206,17 +213,33 @@ func (j *job) eraseNamed(ctx context.Context) error {
 
 func (j *job) erase(ctx context.Context, id routing.Partition, targets []*v1.StepErasureRequest_Target) error {
 	for len(targets) > 0 {
-		resp, err := j.step(ctx, id, &v1.StepErasureRequest{DryRun: j.request.GetDryRun(), Targets: targets[:min(len(targets), stepTargets)]})
+		req := &v1.StepErasureRequest{DryRun: j.progress.GetDryRun(), HistoryOnly: j.progress.GetHistoryOnly(), Targets: targets[:min(len(targets), stepTargets)]}
+		resp, err := j.step(ctx, id, req)
 		if err != nil {
 			return err
+		}
+		for _, needed := range resp.GetNeeded() {
+			j.ledger.gaps.addTask(v1.ErasureGapReason_ERASURE_GAP_REASON_NEEDED, id.Queue, needed)
 		}
 		before := j.ledger.erased
 		for _, t := range resp.GetErased() {
 			j.ledger.note(id.Queue, t)
 		}
 		// A dry run finds the same tasks in each pass.
-		j.found = j.found || j.ledger.erased > before || (len(resp.GetErased()) > 0 && !j.request.GetDryRun())
+		j.found = j.found || j.ledger.erased > before || (len(resp.GetErased()) > 0 && !j.progress.GetDryRun())
 		targets = targets[resp.GetDone():]
+	}
+	return nil
+}
+
+// forgetParents removes the keys of erased tasks from their dependents.
+func (j *job) forgetParents(ctx context.Context, id routing.Partition, dependents []*v1.StepErasureRequest_Target) error {
+	for len(dependents) > 0 {
+		resp, err := j.step(ctx, id, &v1.StepErasureRequest{Dependents: dependents[:min(len(dependents), stepTargets)]})
+		if err != nil {
+			return err
+		}
+		dependents = dependents[resp.GetDone():]
 	}
 	return nil
 }
@@ -237,21 +260,30 @@ func (j *job) step(ctx context.Context, id routing.Partition, req *v1.StepErasur
 // tidy removes the names that the tasks have left, and waits for those that are still in use.
 func (j *job) tidy(ctx context.Context) error {
 	end := j.svc.Monotonic() + int64(workerPatience)
-	return j.eachPartition(ctx, func(id routing.Partition) error {
-		for pause := pace.Doubling(background.FirstRetry, time.Second); ; {
-			held, err := j.tidyOnce(ctx, id)
-			switch {
-			case err != nil || held == 0:
-				return err
-			case j.svc.Monotonic() > end:
-				j.ledger.gaps[gapKey{v1.ErasureGapReason_ERASURE_GAP_REASON_STILL_RUNNING, id.Queue}] += held
-				return nil
-			}
-			if err := j.wait(ctx, &pause, fmt.Sprintf("waiting for the workers of erased tasks in queue %q to stop", id.Queue)); err != nil {
-				return err
-			}
+	return j.eachQueue(ctx, func(row *v1.StoredQueue) error {
+		until := end
+		if row.GetFrozenAt() != 0 {
+			until = 0 // Its leases do not end.
 		}
+		return j.partitions(ctx, func(id routing.Partition) error { return j.tidyUntil(ctx, id, until) })(row)
 	})
+}
+
+// tidyUntil waits at most until a time of the monotonic clock.
+func (j *job) tidyUntil(ctx context.Context, id routing.Partition, end int64) error {
+	for pause := pace.Doubling(background.FirstRetry, time.Second); ; {
+		held, err := j.tidyOnce(ctx, id)
+		switch {
+		case err != nil || held == 0:
+			return err
+		case j.svc.Monotonic() > end:
+			j.ledger.gaps.add(v1.ErasureGapReason_ERASURE_GAP_REASON_STILL_RUNNING, id.Queue, held)
+			return nil
+		}
+		if err := j.wait(ctx, &pause, fmt.Sprintf("waiting for the workers of erased tasks in queue %q to stop", id.Queue)); err != nil {
+			return err
+		}
+	}
 }
 
 func (j *job) tidyOnce(ctx context.Context, id routing.Partition) (held int64, _ error) {

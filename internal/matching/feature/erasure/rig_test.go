@@ -105,6 +105,15 @@ func gaps(e *v1.Erasure) map[v1.ErasureGapReason]int64 {
 	return all
 }
 
+func idsOf(e *v1.Erasure, reason v1.ErasureGapReason) (ids []string) {
+	for _, gap := range e.GetGaps() {
+		if gap.GetReason() == reason {
+			ids = append(ids, gap.GetTaskIds()...)
+		}
+	}
+	return ids
+}
+
 // spacesWith returns the spaces in which some row of the store has a text.
 func (r rig) spacesWith(text string) (spaces []string) {
 	r.Helper()

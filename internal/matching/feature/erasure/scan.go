@@ -8,7 +8,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/search"
 	"github.com/switchyard-dev/switchyard/internal/matching/protocol/apierr"
@@ -27,10 +26,12 @@ const fnScan = "matching.erasure.scan"
 // A page ends at the first of these limits.
 const scanRows, scanBytes, scanCandidates = 2000, 4 << 20, 500
 
-// A cursor is one of these, followed by an id or by a sequence number. Tasks that end during a scan move to the later phase.
+// A cursor is one of these, followed by a place in its rows. Tasks that end during a scan move to a later phase.
 const (
 	phaseUnkept = iota
 	phaseKept
+	phaseWindows
+	phaseStopping
 )
 
 // RegisterFunctions adds the functions that erasures need to a store's registry.
@@ -48,6 +49,8 @@ type scan struct {
 	// selects is false in a queue that is read only for the relatives of tasks.
 	selects bool
 	clock   search.Clock
+	// cancelling has the ended tasks whose children have yet to be cancelled. Only an erasure of the history needs it.
+	cancelling map[uint64]bool
 
 	page        v1.ErasureScanPage
 	rows, bytes int
@@ -82,14 +85,36 @@ func scanPartition(v *storage.View, args []byte) ([]byte, error) {
 		s.ids[named] = true
 	}
 	s.uid = m.UID
-	s.selects = len(req.GetQueues()) == 0 || slices.Contains(req.GetQueues(), id.Queue)
+	s.selects = s.selectsIn(id.Queue)
 	s.filter = convert.FilterOf(req.GetFilter())
 	s.filter.States = cmp.Or(s.filter.States, search.Present|search.Ended)
 	s.filter.DeadLetters = true
-	if err := s.run(); err != nil {
+	if req.GetHistoryOnly() {
+		err = s.readCancelling(m)
+	}
+	if err := cmp.Or(err, s.run()); err != nil {
 		return nil, err
 	}
 	return proto.Marshal(&s.page)
+}
+
+func (s *scan) selectsIn(queue string) bool {
+	req := s.GetRequest()
+	return req != nil && (len(req.GetQueues()) == 0 || slices.Contains(req.GetQueues(), queue))
+}
+
+// readCancelling reads only the first journal timers, because those that cancel children are due at once.
+func (s *scan) readCancelling(m *rows.Meta) error {
+	s.cancelling = map[uint64]bool{}
+	left := scanRows
+	return rows.Each(s.v, s.uid, &rows.JournalTimer{At: m.FirstJournalTimer}, &rows.JournalTimer{At: rows.Never}, func(t *rows.JournalTimer) bool {
+		if t.Kind == rows.TimerCancel {
+			s.cancelling[t.Seq] = true
+			return true
+		}
+		left--
+		return left > 0
+	})
 }
 
 func (s *scan) full() bool {
@@ -97,30 +122,60 @@ func (s *scan) full() bool {
 	return s.rows > scanRows || s.bytes >= scanBytes || len(s.page.Candidates) >= scanCandidates
 }
 
-func (s *scan) run() error {
+// run reads from the cursor on, until a phase leaves a new one.
+func (s *scan) run() (err error) {
+	phases := []func(from []byte) error{phaseUnkept: s.readUnkept, phaseKept: s.readKept, phaseWindows: s.readWindows, phaseStopping: s.readStopping}
 	cursor := rows.Reader{Rest: s.GetCursor()}
-	var from uint64
-	if cursor.Byte() == phaseKept {
-		from = cursor.U64()
-	} else {
-		err := rows.EachUnkept(s.v, s.uid, cursor.Rest, func(id routing.TaskID, e *rows.Erasable) (bool, error) {
-			if s.full() {
-				s.page.Cursor = append([]byte{phaseUnkept}, id[:]...)
-				return false, nil
-			}
-			return true, s.visit(e)
-		})
-		if err != nil || s.page.Cursor != nil {
-			return err
-		}
+	phase := int(cursor.Byte())
+	if s.GetRequest().GetHistoryOnly() {
+		phase = phaseKept
+		phases = phases[:phaseKept+1]
 	}
-	return rows.EachKept(s.v, s.uid, from, func(e *rows.Erasable) (bool, error) {
+	for from := cursor.Rest; phase < len(phases) && err == nil && s.page.Cursor == nil; from = nil {
+		err = phases[phase](from)
+		phase++
+	}
+	return err
+}
+
+func (s *scan) readUnkept(from []byte) error {
+	return rows.EachUnkept(s.v, s.uid, from, func(id routing.TaskID, e *rows.Erasable) (bool, error) {
+		if s.full() {
+			s.page.Cursor = append([]byte{phaseUnkept}, id[:]...)
+			return false, nil
+		}
+		return true, s.visit(e)
+	})
+}
+
+func (s *scan) readKept(from []byte) error {
+	cursor := rows.Reader{Rest: from}
+	return rows.EachKept(s.v, s.uid, cursor.U64(), func(e *rows.Erasable) (bool, error) {
 		if s.full() {
 			s.page.Cursor = binary.BigEndian.AppendUint64([]byte{phaseKept}, e.Seq)
 			return false, nil
 		}
 		return true, s.visit(e)
 	})
+}
+
+func (s *scan) readWindows(from []byte) error {
+	holders, next, err := rows.WindowHolders(s.v, s.uid, from, scanCandidates)
+	if next != nil {
+		s.page.Cursor = append([]byte{phaseWindows}, next...)
+	}
+	for i := 0; i < len(holders) && err == nil; i++ {
+		err = s.visitNames(holders[i], v1.ErasureGapReason_ERASURE_GAP_REASON_NOT_KEPT)
+	}
+	return err
+}
+
+func (s *scan) readStopping([]byte) error {
+	holders, err := rows.NamedStopping(s.v, s.uid)
+	for i := 0; i < len(holders) && err == nil; i++ {
+		err = s.visitNames(holders[i], v1.ErasureGapReason_ERASURE_GAP_REASON_STILL_RUNNING)
+	}
+	return err
 }
 
 // visit takes a task, which may be nil.
@@ -130,54 +185,44 @@ func (s *scan) visit(e *rows.Erasable) error {
 	}
 	s.page.Examined++
 	s.bytes += e.Size
-	c := &v1.ErasureScanPage_Candidate{Id: e.ID[:], Seq: e.Seq, Sources: sourcesOf(e)}
-	var err error
-	if s.selects && (len(s.ids) == 0 || s.ids[e.ID]) {
-		c.Matches, c.Gap, err = s.judge(e)
+	matches, gap, err := s.judge(e)
+	c := &v1.ErasureScanPage_Candidate{Matches: matches, Gap: gap}
+	if !s.GetRequest().GetHistoryOnly() {
+		s.link(c, e)
 	}
-	if c.Matches || c.Gap != 0 || len(c.Sources) > 0 {
+	if c.Matches || c.Gap != 0 || len(c.Sources)+len(c.Parents) > 0 {
+		c.Id = e.ID[:]
+		c.Seq = e.Seq
 		s.page.Candidates = append(s.page.Candidates, c)
 	}
 	return err
 }
 
-func (s *scan) judge(e *rows.Erasable) (matches bool, gap v1.ErasureGapReason, err error) {
-	f := e.Found
-	if err := s.complete(&f); err != nil {
-		return false, 0, err
+// visitNames takes a task whose names outlast it. unknown is the gap for one that has left nothing else for the filter to judge.
+func (s *scan) visitNames(h rows.NameHolder, unknown v1.ErasureGapReason) error {
+	erased, err := rows.IsErased(s.v, s.uid, uint64(s.GetStartedAt()), h.Seq)
+	if erased || err != nil {
+		return err
 	}
-	f.Body.ExpiresAt = 0 // A task that can no longer run still has its content.
-	filter := s.filter
+	stays, err := rows.Stays(s.v, s.uid, h.ID, h.Seq)
+	at := slices.IndexFunc(stays, func(e *rows.Erasable) bool { return e.Seq == h.Seq })
+	if err != nil || (at >= 0 && stays[at].HasBody) {
+		return err
+	}
+	e := &rows.Erasable{Found: rows.Found{Gone: true}}
+	e.StoredTask = rows.StoredTask{Seq: h.Seq, ID: h.ID, AddedAt: h.AddedAt, Constraints: &rows.Constraints{Key: h.Name.Key}}
+	if unknown == v1.ErasureGapReason_ERASURE_GAP_REASON_STILL_RUNNING {
+		e.Ended = rows.EndingCancelled
+	}
+	c := &v1.ErasureScanPage_Candidate{Id: h.ID[:], Seq: h.Seq, OnlyNames: true}
+	c.Matches, c.Gap, err = s.judge(e)
 	switch {
-	case e.Gone && e.HasBody && !e.Kept.Whole():
-		f.Kept = &rows.Kept{BodySize: int64(e.Size)} // Its failure handler is still to be added.
-	case !e.HasBody && filter.NeedsTask():
-		filter = search.Filter{States: filter.States, AddedFrom: filter.AddedFrom, AddedBefore: filter.AddedBefore}
-		gap = v1.ErasureGapReason_ERASURE_GAP_REASON_NOT_KEPT
+	case at >= 0:
+		c.Gap = 0 // An earlier phase has reported it.
+	case c.Gap == v1.ErasureGapReason_ERASURE_GAP_REASON_NOT_KEPT:
+		c.Gap = unknown
 	}
-	verdict, err := filter.Judge(&f, s.clock)
-	switch {
-	case err != nil || verdict == search.Miss:
-		return false, 0, err
-	case verdict == search.Unreadable:
-		gap = v1.ErasureGapReason_ERASURE_GAP_REASON_UNREADABLE
-	case gap == 0 && e.AddedAt > s.GetStartedAt() && !(s.GetArrivals() && isCopy(e)):
-		gap = v1.ErasureGapReason_ERASURE_GAP_REASON_ADDED_LATER
-	}
-	return gap == 0, gap, nil
-}
-
-// complete reads what only some filters ask for.
-func (s *scan) complete(f *rows.Found) (err error) {
-	if s.filter.Error != "" || s.filter.ErrorGroup != "" {
-		if f.Gone {
-			err = f.ReadKeptError(s.v, s.uid)
-		} else {
-			err = f.ReadErrorType(s.v, s.uid)
-		}
-	}
-	if err == nil && s.filter.Step != "" {
-		err = f.ReadSteps(s.v, s.uid, api.MaxJournalEntries)
-	}
+	// Even one that does not match may be the child of an erased task.
+	s.page.Candidates = append(s.page.Candidates, c)
 	return err
 }

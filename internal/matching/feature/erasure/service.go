@@ -98,7 +98,7 @@ func (svc *Service) start(ctx context.Context, req *v1.EraseTasksRequest, by str
 		}
 		s = &v1.StoredErasure{Erasure: &v1.Erasure{
 			Id: name.ID, Namespace: name.Namespace, State: v1.ErasureState_ERASURE_STATE_RUNNING, DryRun: req.GetDryRun(),
-			Digest: digest, StartedBy: by, StartedAt: convert.Timestamp(svc.Now()),
+			HistoryOnly: req.GetHistoryOnly(), Digest: digest, StartedBy: by, StartedAt: convert.Timestamp(svc.Now()),
 		}}
 		// A dry run that checks an erasure must not put its filter back on the disks.
 		if !req.GetDryRun() {

@@ -1,8 +1,8 @@
 package erasure
 
 import (
-	"cmp"
 	"context"
+	"maps"
 	"slices"
 
 	"google.golang.org/grpc/codes"
@@ -11,6 +11,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/history"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/steps"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
@@ -25,8 +26,6 @@ const (
 	stepBytes = 4 << 20
 	// fewRows is how many rows of a journal are deleted one by one. Ranges that are deleted by the thousand slow down all reads.
 	fewRows = 256
-	// tidyRows bounds the claim expiries that a step reads.
-	tidyRows = 2000
 )
 
 // StepErasure does a part of an erasure in one partition. Repeating a request is safe. A partition is loaded only if it has to change.
@@ -44,15 +43,20 @@ func (svc *Service) StepErasure(ctx context.Context, req *v1.StepErasureRequest)
 		return &v1.StepErasureResponse{}, svc.finish(ctx, id, req.GetNumber())
 	case req.GetTidy() != nil:
 		return svc.tidy(ctx, id, req)
+	case len(req.GetDependents()) > 0:
+		return svc.forgetParents(ctx, id, req.GetDependents())
 	}
 	found, err := views.Stored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) (*page, error) { return readPage(v, uid, req) })
+	if err == nil && found != nil && req.GetHistoryOnly() {
+		err = svc.spareNeeded(ctx, id, found)
+	}
 	switch {
 	case err != nil:
 		return nil, err
 	case found == nil:
 		return &v1.StepErasureResponse{Done: int32(len(req.GetTargets()))}, nil
 	case req.GetDryRun() || len(found.tasks) == 0:
-		return &v1.StepErasureResponse{Erased: found.erased, Done: int32(found.done)}, nil
+		return found.response(), nil
 	}
 	err = svc.With(ctx, id, func(p background.Partition) error {
 		resp, err = svc.erase(ctx, p, req, found)
@@ -64,10 +68,61 @@ func (svc *Service) StepErasure(ctx context.Context, req *v1.StepErasureRequest)
 // page has the tasks of the first targets of a request.
 type page struct {
 	done  int
-	tasks []partition.Erasing
-	// These have an element for each task.
-	erased  []*v1.ErasedTask
-	targets []int
+	tasks []*pageTask
+}
+
+type pageTask struct {
+	partition.Erasing
+	erased *v1.ErasedTask
+	target int // its index in the request
+	// watched says that some dependents have yet to learn of its end, and needed that it stays for its dependents.
+	watched, needed bool
+}
+
+// response says that the tasks have been erased, but for those that are needed or have changed.
+func (pg *page) response() *v1.StepErasureResponse {
+	resp := &v1.StepErasureResponse{Done: int32(pg.done)}
+	for _, t := range pg.tasks {
+		switch {
+		case t.Changed:
+			resp.Done = min(resp.Done, int32(t.target))
+		case !t.needed:
+			resp.Erased = append(resp.Erased, t.erased)
+		case int32(t.target) < resp.Done:
+			resp.Needed = append(resp.Needed, t.ID[:])
+		}
+	}
+	return resp
+}
+
+// spareNeeded marks the tasks whose results would outlast their retention too.
+func (svc *Service) spareNeeded(ctx context.Context, id routing.Partition, pg *page) error {
+	for _, t := range pg.tasks {
+		ended, err := history.EndedReaders(ctx, svc.Queues, id.Namespace, t.Readers, svc.Early())
+		if err != nil {
+			return err
+		}
+		t.needed = t.watched || ended < len(t.Readers)
+	}
+	return nil
+}
+
+// staysOf returns the tasks that a target stands for.
+func staysOf(v rows.View, uid uint64, req *v1.StepErasureRequest, target *v1.StepErasureRequest_Target) ([]*rows.Erasable, error) {
+	if len(target.GetId()) != len(routing.TaskID{}) {
+		return nil, rows.Corrupt("target of an erasure")
+	}
+	id := routing.TaskID(target.GetId())
+	stays, err := rows.Stays(v, uid, id, target.GetSeq())
+	isOther := func(e *rows.Erasable) bool { return e.Seq != target.GetSeq() }
+	if !req.GetHistoryOnly() && !target.GetOnlyNames() {
+		return stays, err
+	}
+	// Another task may have taken the ID since this one has ended.
+	if stays = slices.DeleteFunc(stays, isOther); len(stays) == 0 && target.GetOnlyNames() {
+		stays = append(stays, &rows.Erasable{Found: rows.Found{StoredTask: rows.StoredTask{Seq: target.GetSeq(), ID: id}, Gone: true}})
+	}
+	return stays, err
 }
 
 func readPage(v rows.View, uid uint64, req *v1.StepErasureRequest) (*page, error) {
@@ -75,10 +130,7 @@ func readPage(v rows.View, uid uint64, req *v1.StepErasureRequest) (*page, error
 	seen := map[uint64]bool{}
 	for size := int64(0); pg.done < len(req.GetTargets()) && size < stepBytes; pg.done++ {
 		target := req.GetTargets()[pg.done]
-		if len(target.GetId()) != len(routing.TaskID{}) {
-			return nil, rows.Corrupt("target of an erasure")
-		}
-		stays, err := rows.Stays(v, uid, routing.TaskID(target.GetId()), target.GetSeq())
+		stays, err := staysOf(v, uid, req, target)
 		if err != nil {
 			return nil, err
 		}
@@ -87,7 +139,7 @@ func readPage(v rows.View, uid uint64, req *v1.StepErasureRequest) (*page, error
 				continue
 			}
 			seen[e.Seq] = true
-			if err := pg.add(v, uid, req.GetNumber(), e, target.GetRelated()); err != nil {
+			if err := pg.add(v, uid, req, e, target.GetRelated()); err != nil {
 				return nil, err
 			}
 			size += int64(e.Size)
@@ -99,14 +151,22 @@ func readPage(v rows.View, uid uint64, req *v1.StepErasureRequest) (*page, error
 	return pg, nil
 }
 
-func (pg *page) add(v rows.View, uid, erasure uint64, e *rows.Erasable, related bool) error {
+func (pg *page) add(v rows.View, uid uint64, req *v1.StepErasureRequest, e *rows.Erasable, related bool) error {
 	erased, err := describe(v, uid, e)
 	if err != nil {
 		return err
 	}
 	erased.Related = related
+	if req.GetHistoryOnly() {
+		erased.Links = nil
+		erased.Gatherer = nil
+	}
 	data, err := proto.Marshal(erased)
-	t := partition.Erasing{Erasable: e, Mark: rows.ErasedMark{Erasure: erasure, Seq: e.Seq, Data: string(data)}}
+	t := &pageTask{erased: erased, target: pg.done}
+	t.Erasing = partition.Erasing{Erasable: e, Mark: rows.ErasedMark{Erasure: req.GetNumber(), Seq: e.Seq, Data: string(data)}}
+	if err == nil && req.GetHistoryOnly() {
+		t.watched, err = rows.HasWatches(v, uid, e.Seq, e.Seq+1)
+	}
 	if err == nil && e.Kept != nil {
 		t.Names, err = e.Kept.OwnedNames(v, uid)
 	}
@@ -122,31 +182,29 @@ func (pg *page) add(v rows.View, uid, erasure uint64, e *rows.Erasable, related 
 		}
 	}
 	pg.tasks = append(pg.tasks, t)
-	pg.erased = append(pg.erased, erased)
-	pg.targets = append(pg.targets, pg.done)
 	return err
 }
 
 // erase reads the tasks of a page again under their locks, and erases them.
 func (svc *Service) erase(ctx context.Context, p background.Partition, req *v1.StepErasureRequest, seen *page) (*v1.StepErasureResponse, error) {
-	req = &v1.StepErasureRequest{Number: req.GetNumber(), Targets: req.GetTargets()[:seen.done]}
-	var seqs []uint64
+	req = &v1.StepErasureRequest{Number: req.GetNumber(), HistoryOnly: req.GetHistoryOnly(), Targets: req.GetTargets()[:seen.done]}
+	locked := map[uint64]*pageTask{}
 	for _, t := range seen.tasks {
-		seqs = append(seqs, t.Seq)
+		locked[t.Seq] = t
 	}
 	var pg *page
-	write := &partition.Erase{}
-	err := svc.exclusively(ctx, p, slices.Clone(seqs), func(ctx context.Context) (err error) {
-		if err := p.Request(&partition.ReviewKept{}); err != nil {
-			return err
-		}
+	write := &partition.Erase{HistoryOnly: req.GetHistoryOnly()}
+	err := svc.exclusively(ctx, p, slices.Collect(maps.Keys(locked)), func(ctx context.Context) (err error) {
 		read := func(v *storage.View) (*page, error) { return readPage(v, p.UID(), req) }
 		pg, err = background.Lookup(ctx, p, read, func(pg *page, look uint64) partition.AnyRequest {
 			write.Look = look
 			for _, t := range pg.tasks {
 				// The task may have come since the first read, and then its journal is not locked.
-				if t.Changed = !slices.Contains(seqs, t.Seq); !t.Changed {
-					write.Tasks = append(write.Tasks, t)
+				before := locked[t.Seq]
+				t.Changed = before == nil || (write.HistoryOnly && (t.watched != before.watched || len(t.Readers) != len(before.Readers)))
+				t.needed = before != nil && before.needed
+				if !t.Changed && !t.needed {
+					write.Tasks = append(write.Tasks, t.Erasing)
 				}
 			}
 			return write
@@ -156,89 +214,21 @@ func (svc *Service) erase(ctx context.Context, p background.Partition, req *v1.S
 	if err != nil {
 		return nil, err
 	}
-	resp := &v1.StepErasureResponse{Done: int32(pg.done)}
-	for i, t := range pg.tasks {
-		if t.Changed {
-			resp.Done = min(resp.Done, int32(pg.targets[i]))
-		} else {
-			resp.Erased = append(resp.Erased, pg.erased[i])
-		}
-	}
+	resp := pg.response()
 	svc.erased.Add(float64(len(resp.Erased)))
 	return resp, nil
 }
 
-// exclusively runs fn while nothing else changes the partition's kept tasks, or some of its journals.
+// exclusively runs fn while nothing else changes the partition's kept tasks, or some of its journals. fn must end a round of ReviewKept.
 func (svc *Service) exclusively(ctx context.Context, p background.Partition, seqs []uint64, fn func(context.Context) error) error {
-	return svc.dependents.BetweenPlans(ctx, p, func() error { return steps.WithJournals(ctx, p, seqs, fn) })
-}
-
-// leftNames is a page of what erased tasks have left of their names.
-type leftNames struct {
-	windows []rows.ClaimExpiry
-	hasPass bool
-	held    int64 // they go by themselves
-	next    []byte
-}
-
-func readLeftNames(v rows.View, uid uint64, req *v1.StepErasureRequest) (left leftNames, err error) {
-	tidy := req.GetTidy()
-	if key := tidy.GetFairnessKey(); key != "" {
-		left.hasPass, err = rows.HasPass(v, uid, key)
-	}
-	marked, marksErr := rows.HasErasedMarks(v, uid, req.GetNumber())
-	if err = cmp.Or(err, marksErr); err != nil || !marked {
-		return left, err
-	}
-	isErased := func(seq uint64) bool {
-		ok, failed := rows.Get(v, uid, &rows.ErasedMark{Erasure: req.GetNumber(), Seq: seq})
-		err = cmp.Or(err, failed)
-		return ok
-	}
-	var stopping []uint64
-	if len(tidy.GetCursor()) == 0 {
-		stopping, err = rows.NamedStopping(v, uid)
-	}
-	for _, seq := range stopping {
-		if isErased(seq) {
-			left.held++
-		}
-	}
-	expiries, next, scanErr := rows.ClaimExpiriesFrom(v, uid, tidy.GetCursor(), tidyRows)
-	left.next = next
-	for _, expiry := range expiries {
-		switch {
-		case !isErased(expiry.Seq):
-		case expiry.Kind == rows.ClaimWindow:
-			left.windows = append(left.windows, expiry)
-		default:
-			left.held++
-		}
-	}
-	return left, cmp.Or(err, scanErr)
-}
-
-func (svc *Service) tidy(ctx context.Context, id routing.Partition, req *v1.StepErasureRequest) (*v1.StepErasureResponse, error) {
-	left, err := views.Stored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) (leftNames, error) { return readLeftNames(v, uid, req) })
-	// Only a partition that is in memory lets go of what it holds.
-	if err == nil && (left.hasPass || len(left.windows) > 0 || left.held > 0) {
-		err = svc.WithWriter(ctx, id, func(p background.Partition) error {
-			return svc.exclusively(ctx, p, nil, func(ctx context.Context) (err error) {
-				left, err = background.View(ctx, p, func(v *storage.View) (leftNames, error) { return readLeftNames(v, p.UID(), req) })
-				if err != nil {
-					return svc.StoreError(err)
-				}
-				forget := &partition.ForgetNames{FairnessKey: req.GetTidy().GetFairnessKey(), Windows: left.windows}
-				err = p.Request(forget)
-				left.held += forget.Due
+	return svc.dependents.BetweenPlans(ctx, p, func() error {
+		return steps.WithJournals(ctx, p, seqs, func(ctx context.Context) error {
+			if err := p.Request(&partition.ReviewKept{}); err != nil {
 				return err
-			})
+			}
+			return fn(ctx)
 		})
-	}
-	if err != nil {
-		return nil, err
-	}
-	return &v1.StepErasureResponse{Cursor: left.next, Held: left.held}, nil
+	})
 }
 
 func (svc *Service) finish(ctx context.Context, id routing.Partition, erasure uint64) error {

@@ -84,7 +84,7 @@ func (f *forgetter) round(ctx context.Context) error {
 	change := &partition.ChangeKept{Next: review.First}
 	change.Next[index] = found.next
 	for _, t := range found.tasks {
-		ended, err := f.endedReaders(ctx, t.readers, now)
+		ended, err := EndedReaders(ctx, f.svc.Queues, f.ID().Namespace, t.readers, now)
 		if err != nil {
 			return err
 		}
@@ -195,11 +195,11 @@ func (t *due) readLinks(v rows.View, uid uint64) (err error) {
 	})
 }
 
-// endedReaders returns how many of the first readers have ended. A dead one has not, since it can be redriven.
-func (f *forgetter) endedReaders(ctx context.Context, readers []rows.ResultReader, now int64) (int, error) {
+// EndedReaders returns how many of the first readers have ended. A dead one has not, since it can be redriven.
+func EndedReaders(ctx context.Context, store views.Store, namespace string, readers []rows.ResultReader, now int64) (int, error) {
 	for i, r := range readers {
-		at := routing.Root(f.ID().Namespace, r.Dependent.Queue).Sibling(r.Dependent.Partition)
-		found, err := views.Stored(ctx, f.svc.Queues, at, func(v *storage.View, uid uint64) (*rows.Found, error) {
+		at := routing.Root(namespace, r.Dependent.Queue).Sibling(r.Dependent.Partition)
+		found, err := views.Stored(ctx, store, at, func(v *storage.View, uid uint64) (*rows.Found, error) {
 			if task, ok, err := rows.FindTask(v, uid, r.Dependent.ID); ok || err != nil {
 				return &task, err
 			}

@@ -9,9 +9,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/base/text"
 )
 
-// endedStates are those in which a retention keeps a task, as the command spells them. A moved task would take its live copy with it.
-const endedStates = "completed,cancelled,expired,superseded"
-
 // usualKeepResult is the least time for which results stay by default.
 const usualKeepResult = time.Hour
 
@@ -29,8 +26,7 @@ func (l *list) shortened(c *v1.QueueConfig, facts Facts) {
 	}
 	tasksBefore, resultsBefore := retentions(before, facts)
 	tasks, results := retentions(c, facts)
-	const format = "is shorter only for tasks that end after the change. %s that had already ended keep their longer time. " +
-		"An erasure removes %s, but also cancels their unfinished children, and fails the runs that have gathered them. To preview it, run: %s"
+	const format = "is shorter only for tasks that end after the change. %s that had already ended keep their longer time. To erase %s, run: %s"
 	switch {
 	case tasks < tasksBefore && facts.SinceChange < tasksBefore:
 		l.add("keep_completed", format, "Tasks", "them", eraseCommand(facts, tasks))
@@ -52,11 +48,11 @@ func retentions(c *v1.QueueConfig, facts Facts) (tasks, results time.Duration) {
 }
 
 func eraseCommand(facts Facts, age time.Duration) string {
-	flags := []string{"--state", endedStates}
+	flags := []string{"--history-only", "--state", "ended"}
 	if age > 0 {
-		flags = append(flags, "--older-than", span(age))
+		flags = []string{"--history-only", "--older-than", span(age)}
 	}
-	return text.Command(facts.Namespace, "task erase", []string{facts.Queue}, append(flags, "--dry-run")...)
+	return text.Command(facts.Namespace, "task erase", []string{facts.Queue}, flags...)
 }
 
 // span writes a duration exactly, in a form that flags accept.

@@ -117,8 +117,7 @@ func TestOfQueue_aShorterRetentionSaysWhatStaysAndHowToEraseIt(t *testing.T) {
 	keep := func(d time.Duration) *v1.QueueConfig { return &v1.QueueConfig{KeepCompleted: durationpb.New(d)} }
 	facts := Facts{Retry: usualRetry, KeepCompleted: 7 * day, Changed: []string{"keep_completed"}, Previous: keep(30 * day), Namespace: "shop", Queue: "mail"}
 	require.Equal(t, []string{"keep_completed is shorter only for tasks that end after the change. Tasks that had already ended keep their longer time. " +
-		"An erasure removes them, but also cancels their unfinished children, and fails the runs that have gathered them. To preview it, run: " +
-		"switchyard task erase mail --state 'completed,cancelled,expired,superseded' --older-than 1d --dry-run --namespace shop"}, Texts(OfQueue(keep(day), facts)))
+		"To erase them, run: switchyard task erase mail --history-only --older-than 1d --namespace shop"}, Texts(OfQueue(keep(day), facts)))
 	require.NotContains(t, OfQueue(keep(0), facts)[0].Text, "--older-than")
 	require.Contains(t, OfQueue(&v1.QueueConfig{}, facts)[0].Text, "--older-than 7d")
 	require.Empty(t, OfQueue(keep(31*day), facts))

@@ -38,6 +38,8 @@ class ErasureGap(_wire.Message):
     count: int = 0
     description: str = ""
     """It tells people what to do."""
+    task_ids: tuple[str, ...] = ()
+    """Up to 20 of its tasks, if it is about tasks."""
 
     def __post_init__(self) -> None:
         self.reason = self.reason.removeprefix("ERASURE_GAP_REASON_").lower()
@@ -58,6 +60,7 @@ class Erasure(_wire.Message):
     state: str
     """running, cleaning (no answer has the tasks), done (no file has them), stopping, stopped, or failed (dry runs)."""
     dry_run: bool = False
+    history_only: bool = False
     erased: int = 0
     """The tasks that it has erased, or in a dry run would."""
     cancelled: int = 0
@@ -173,6 +176,7 @@ class Erasures:
         self,
         *,
         dry_run: bool = False,
+        history_only: bool = False,
         erasure_id: str | None = None,
         wait: bool = True,
         timeout: float | timedelta | None = None,
@@ -184,17 +188,21 @@ class Erasures:
         It returns once no answer of the server has the tasks, with the final counts; with `wait=False`, at once.
         The method `wait` then waits until they are gone from the disks too.
 
+        `history_only` removes only ended tasks, as if their retention were over. It cancels nothing, and leaves their
+        relatives. `added_before` then applies to their ends too.
+
         `dry_run` only counts. `erasure_id` makes the call safe to repeat; it stays on record, so it should not name a
         person. After a TimeoutError, the erasure goes on. If it is stopped, the call raises ErasureIncomplete.
         """
         end = until(timeout)
-        erasure = self._start(dry_run, erasure_id, selection)
+        erasure = self._start(dry_run, history_only, erasure_id, selection)
         return _complete(_Wait(self, erasure.id, _counted, end).run() if wait else erasure)
 
     async def erase_async(
         self,
         *,
         dry_run: bool = False,
+        history_only: bool = False,
         erasure_id: str | None = None,
         wait: bool = True,
         timeout: float | timedelta | None = None,
@@ -202,7 +210,7 @@ class Erasures:
     ) -> Erasure:
         """Like `erase`, for asyncio."""
         end = until(timeout)
-        erasure = await _threads.call(partial(self._start, dry_run, erasure_id, selection))
+        erasure = await _threads.call(partial(self._start, dry_run, history_only, erasure_id, selection))
         return _complete(await _Wait(self, erasure.id, _counted, end).run_async() if wait else erasure)
 
     def get(self, id: str) -> Erasure:
@@ -225,7 +233,11 @@ class Erasures:
         return _complete(await _Wait(self, id, _ended, until(timeout)).run_async())
 
     def stop(self, id: str) -> Erasure:
-        """Make an erasure end early, and return at once. What it has erased stays erased, but may remain in files."""
+        """Make an erasure select no more tasks, and return at once.
+
+        It still erases the relatives of those that it has erased, and waits up to a minute for their workers. They may
+        all remain in files.
+        """
         return self._call("POST", _path(id) + ":stop", {}).erasure
 
     async def stop_async(self, id: str) -> Erasure:
@@ -272,11 +284,12 @@ class Erasures:
             if not (token := page.next_page_token):
                 return
 
-    def _start(self, dry_run: bool, erasure_id: str | None, selection: ErasureSelection) -> Erasure:
-        if not isinstance(dry_run, bool):
-            raise InvalidArguments(f"option `dry_run`: expected True or False, got {dry_run!r}")
+    def _start(self, dry_run: bool, history_only: bool, erasure_id: str | None, selection: ErasureSelection) -> Erasure:
+        for option, value in (("dry_run", dry_run), ("history_only", history_only)):
+            if not isinstance(value, bool):
+                raise InvalidArguments(f"option `{option}`: expected True or False, got {value!r}")
         name = new_id() if erasure_id is None else _checked(erasure_id)
-        body = _selection.render(selection) | {"erasureId": name, "dryRun": dry_run}
+        body = _selection.render(selection) | {"erasureId": name, "dryRun": dry_run, "historyOnly": history_only}
         try:
             return self._call("POST", "/tasks:erase", body).erasure
         except ServerError as error:

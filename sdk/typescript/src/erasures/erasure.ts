@@ -13,6 +13,8 @@ export interface ErasureGap {
   readonly count: number;
   /** It tells people what to do. */
   readonly description: string;
+  /** Up to 20 of its tasks, if it is about tasks. */
+  readonly taskIds: readonly string[];
 }
 
 /** A member of the store that has yet to clean its files. */
@@ -27,6 +29,7 @@ export interface Erasure {
   readonly id: string;
   readonly state: ErasureState;
   readonly dryRun: boolean;
+  readonly historyOnly: boolean;
   /** The tasks that it has erased, or in a dry run would. */
   readonly erased: number;
   /** How many of those had not ended. */
@@ -63,11 +66,11 @@ export class ErasureIncomplete extends SwitchyardError {
 }
 
 type Counts = "erased" | "cancelled" | "related" | "objects" | "examined" | "total";
-type Same = "id" | "dryRun" | "pending" | "problem" | "pass" | "digest" | "startedBy";
+type Same = "id" | "dryRun" | "historyOnly" | "pending" | "problem" | "pass" | "digest" | "startedBy";
 
 /** @internal */
 export interface WireErasure extends Pick<Erasure, Same>, Record<Counts | "state" | "startedAt", string> {
-  gaps: Record<keyof ErasureGap, string>[];
+  gaps: (Omit<ErasureGap, "count"> & { count: string })[];
   erasedAt?: string;
   endedAt?: string;
 }
@@ -78,15 +81,17 @@ export function erasureOf(raw: WireErasure): Erasure {
     id: raw.id,
     state: raw.state.replace("ERASURE_STATE_", "").toLowerCase() as ErasureState,
     dryRun: raw.dryRun,
+    historyOnly: raw.historyOnly,
     erased: Number(raw.erased),
     cancelled: Number(raw.cancelled),
     related: Number(raw.related),
     objects: Number(raw.objects),
-    gaps: raw.gaps.map(({ reason, queue, count, description }) => ({
+    gaps: raw.gaps.map(({ reason, queue, count, description, taskIds }) => ({
       reason: reason.replace("ERASURE_GAP_REASON_", "").toLowerCase(),
       queue,
       count: Number(count),
       description,
+      taskIds,
     })),
     pending: raw.pending,
     problem: raw.problem,

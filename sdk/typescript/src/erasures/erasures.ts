@@ -18,6 +18,11 @@ export interface ErasureWaitOptions {
 export interface EraseOptions extends ErasureWaitOptions {
   /** Only counts the tasks, and reports the gaps. */
   dryRun?: boolean;
+  /**
+   * Removes only ended tasks, as if their retention were over. It cancels nothing, and leaves their relatives.
+   * `addedBefore` then applies to their ends too.
+   */
+  historyOnly?: boolean;
   /** Makes the call safe to repeat. It stays on record, so it should not name a person. By default it is random. */
   erasureId?: string;
   /** With false, the call resolves as soon as the erasure has started, without its counts. */
@@ -36,7 +41,13 @@ interface Answer {
 }
 
 const WAIT: r.Rules<ErasureWaitOptions> = { signal: r.signal, timeout: r.span };
-const ERASE: r.Rules<EraseOptions> = { ...WAIT, dryRun: r.flag, erasureId: r.queueName, wait: r.flag };
+const ERASE: r.Rules<EraseOptions> = {
+  ...WAIT,
+  dryRun: r.flag,
+  historyOnly: r.flag,
+  erasureId: r.queueName,
+  wait: r.flag,
+};
 const FIRST_PAUSE = 10;
 const LAST_PAUSE = 500;
 /** A wait gives up when no server has answered for so long. */
@@ -75,9 +86,12 @@ export class Erasures {
    * gone from the disks too. If the erasure is stopped, it rejects with ErasureIncomplete.
    */
   async erase(selection: ErasureSelection, options: EraseOptions = {}): Promise<Erasure> {
-    const { dryRun, erasureId = newId(), wait = true, ...limits } = r.render(options, ERASE) as EraseOptions & Limits;
-    if (dryRun === undefined && "dryRun" in options) throw new InvalidInput("dryRun must be true or false");
-    const body = { ...renderSelection(selection), erasureId, dryRun };
+    const checked = r.render(options, ERASE) as EraseOptions & Limits;
+    const { dryRun, historyOnly, erasureId = newId(), wait = true, ...limits } = checked;
+    for (const name of ["dryRun", "historyOnly"] as const) {
+      if (checked[name] === undefined && name in options) throw new InvalidInput(`${name} must be true or false`);
+    }
+    const body = { ...renderSelection(selection), erasureId, dryRun, historyOnly };
     const answer = await this.#call<Answer>("POST", "/tasks:erase", body, limits.signal).catch((error: unknown) => {
       if (retryable(error)) error.message += `; the erasure may have started, so repeat it with erasureId ${erasureId}`;
       throw error;
@@ -98,7 +112,10 @@ export class Erasures {
     return complete(await this.#follow(id, ended, r.render(options, WAIT)));
   }
 
-  /** Makes an erasure end early, and resolves at once. What it has erased stays erased, but may remain in files. */
+  /**
+   * Makes an erasure select no more tasks, and resolves at once. It still erases the relatives of those that it has
+   * erased, and waits up to a minute for their workers. They may all remain in files.
+   */
   async stop(id: string): Promise<Erasure> {
     return erasureOf((await this.#call<Answer>("POST", `${pathOf(id)}:stop`, {})).erasure);
   }

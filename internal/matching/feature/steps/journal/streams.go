@@ -114,7 +114,7 @@ func ReadStream(s Site, f *rows.Found, name string, cursor int64) (page *v1.Read
 	case r.err != nil:
 		return nil, nil, r.err
 	case r.wasRemoved(cursor):
-		return nil, refusal(reason.StreamNotKept, "task %s has ended, and its streams are no longer kept; raise keep_completed", f.ID), nil
+		return nil, refusal(reason.StreamNotKept, "task %s has ended, and its streams are gone: keep_completed is over, or it was purged or erased", f.ID), nil
 	case cursor > stream.Last:
 		return nil, refusal(reason.InvalidRequest, "the cursor is %d, but stream %q of task %s ends at %d", cursor, name, f.ID, stream.Last), nil
 	case cursor < 0:
