@@ -32,53 +32,6 @@ func (e *Erasable) HasContent() bool {
 	return e.Kept.HasResult() || (e.Kept != nil && (e.Kept.NameKey(0) != "" || e.Kept.Extensions.Kind() != ""))
 }
 
-// EachUnkept calls fn for the tasks that have no row in kept, in the order of their ids and from an id on. For other ids, fn gets nil.
-// It ends when fn returns false.
-func EachUnkept(v View, uid uint64, from []byte, fn func(id routing.TaskID, e *Erasable) (bool, error)) error {
-	var bad error
-	var key []byte
-	err := v.Scan(SpaceIDs, append(binary.BigEndian.AppendUint64(nil, uid), from...), UIDEnd(uid), false, func(idKey, value []byte) (more bool) {
-		var row IDRow
-		if bad = row.Decode(value); bad != nil || len(idKey) != 8+len(routing.TaskID{}) {
-			bad = Corrupt("task id")
-			return false
-		}
-		id := routing.TaskID(idKey[8:])
-		// Most ids are those of kept tasks, and cost only this read.
-		key = appendSeqKey(key[:0], uid, row.Seq)
-		var kept bool
-		var e *Erasable
-		if _, kept, bad = v.Get(SpaceKept, key); bad == nil && !kept && row.Ending != EndingMerged {
-			e, bad = erasableByID(v, uid, id, row)
-		}
-		if bad == nil {
-			more, bad = fn(id, e)
-		}
-		return more && bad == nil
-	})
-	return cmp.Or(err, bad)
-}
-
-// EachKept calls fn for the tasks that have a row in kept, from a sequence number on, until it returns false. Of a task that is kept
-// whole, only the body is read.
-func EachKept(v View, uid, from uint64, fn func(*Erasable) (bool, error)) error {
-	var bad error
-	err := Each(v, uid, &Kept{Seq: from}, &Kept{Seq: SeqEnd}, func(k *Kept) (more bool) {
-		e := &Erasable{}
-		e.setKept(k)
-		if k.Whole() {
-			bad = e.readBody(v, uid)
-		} else {
-			e, bad = erasableByKept(v, uid, k)
-		}
-		if bad == nil {
-			more, bad = fn(e)
-		}
-		return more && bad == nil
-	})
-	return cmp.Or(err, bad)
-}
-
 // Stays returns what has content of all that a partition has had under an id: the task that has it now, the earlier ones that have
 // moved away, and task seq, unless that is 0.
 func Stays(v View, uid uint64, id routing.TaskID, seq uint64) (all []*Erasable, err error) {

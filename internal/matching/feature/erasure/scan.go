@@ -52,8 +52,10 @@ type scan struct {
 	// cancelling has the ended tasks whose children have yet to be cancelled. Only an erasure of the history needs it.
 	cancelling map[uint64]bool
 
-	page        v1.ErasureScanPage
-	rows, bytes int
+	page  v1.ErasureScanPage
+	bytes int
+	// candidate is the task that is being visited.
+	candidate v1.ErasureScanPage_Candidate
 }
 
 func scanPartition(v *storage.View, args []byte) ([]byte, error) {
@@ -117,10 +119,7 @@ func (s *scan) readCancelling(m *rows.Meta) error {
 	})
 }
 
-func (s *scan) full() bool {
-	s.rows++
-	return s.rows > scanRows || s.bytes >= scanBytes || len(s.page.Candidates) >= scanCandidates
-}
+func (s *scan) full() bool { return s.bytes >= scanBytes || len(s.page.Candidates) >= scanCandidates }
 
 // run reads from the cursor on, until a phase leaves a new one.
 func (s *scan) run() (err error) {
@@ -139,24 +138,34 @@ func (s *scan) run() (err error) {
 }
 
 func (s *scan) readUnkept(from []byte) error {
-	return rows.EachUnkept(s.v, s.uid, from, func(id routing.TaskID, e *rows.Erasable) (bool, error) {
+	ids, next, err := rows.UnkeptPage(s.v, s.uid, from, scanRows)
+	for i := 0; i < len(ids) && err == nil; i++ {
 		if s.full() {
-			s.page.Cursor = append([]byte{phaseUnkept}, id[:]...)
-			return false, nil
+			next = ids[i][:]
+			break
 		}
-		return true, s.visit(e)
-	})
+		var e *rows.Erasable
+		e, err = rows.ErasableByID(s.v, s.uid, ids[i])
+		err = cmp.Or(err, s.visit(e))
+	}
+	if next != nil {
+		s.page.Cursor = append([]byte{phaseUnkept}, next...)
+	}
+	return err
 }
 
 func (s *scan) readKept(from []byte) error {
 	cursor := rows.Reader{Rest: from}
-	return rows.EachKept(s.v, s.uid, cursor.U64(), func(e *rows.Erasable) (bool, error) {
+	next, err := rows.EachKept(s.v, s.uid, cursor.U64(), scanRows, func(e *rows.Erasable) (bool, error) {
 		if s.full() {
-			s.page.Cursor = binary.BigEndian.AppendUint64([]byte{phaseKept}, e.Seq)
 			return false, nil
 		}
 		return true, s.visit(e)
 	})
+	if next != 0 {
+		s.page.Cursor = binary.BigEndian.AppendUint64([]byte{phaseKept}, next)
+	}
+	return err
 }
 
 func (s *scan) readWindows(from []byte) error {
@@ -186,14 +195,16 @@ func (s *scan) visit(e *rows.Erasable) error {
 	s.page.Examined++
 	s.bytes += e.Size
 	matches, gap, err := s.judge(e)
-	c := &v1.ErasureScanPage_Candidate{Matches: matches, Gap: gap}
+	// Most tasks are none, and cost no allocation.
+	c := &s.candidate
+	*c = v1.ErasureScanPage_Candidate{Matches: matches, Gap: gap}
 	if !s.GetRequest().GetHistoryOnly() {
 		s.link(c, e)
 	}
 	if c.Matches || c.Gap != 0 || len(c.Sources)+len(c.Parents) > 0 {
 		c.Id = e.ID[:]
 		c.Seq = e.Seq
-		s.page.Candidates = append(s.page.Candidates, c)
+		s.page.Candidates = append(s.page.Candidates, proto.CloneOf(c))
 	}
 	return err
 }
