@@ -3,39 +3,20 @@ package push
 import (
 	"slices"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/base/circuit"
 )
 
-// outcome is what a request says about its URL.
-type outcome int
-
-const (
-	succeeded    outcome = iota
-	inconclusive         // nothing, as when the task was cancelled
-	unreachable          // no connection, which costs no attempt
-	declined             // a 503 with Retry-After, which costs none either
-	gatewayError         // a proxy has no application behind it, as with 502
-	routeError           // usually the URL's fault, as with 401 or 404
-	handlerError         // just as likely the task's fault, as with 500
-	outcomeCount
-)
-
-// candidate is what the breaker knows of a task.
-type candidate struct {
-	id          string
-	kind        queueKind
-	addedAt     time.Duration
-	retry       bool // an earlier attempt has failed
-	lastAttempt bool
+// permit allows one request to a URL.
+type permit struct {
+	circuit.Permit
+	url int
 }
 
-type queueKind struct{ queue, kind string }
-
-// permit allows one request.
-type permit struct {
-	url   int
-	epoch int // of the URL
-	start time.Duration
-	probe bool
+// urlState is what the breaker knows of a URL.
+type urlState struct {
+	*circuit.Target
+	open int // requests
 }
 
 // breaker is a circuit breaker over all URLs. It decides where a task goes, or that it waits. It does no I/O, reads no clock, and
@@ -47,40 +28,38 @@ type breaker struct {
 	// sparesUntil is how long tasks with attempts to spare are taken to be in the queue.
 	sparesUntil time.Duration
 	// newest is the youngest task that has been put back. When it returns, it is the end of the backlog.
-	newest          candidate
+	newest          circuit.Candidate
 	lastShortSnooze time.Duration
 }
 
 func newBreaker(urls, concurrency int, healthChecks bool) *breaker {
 	b := &breaker{concurrency: max(concurrency, 1)}
 	for range urls {
-		b.urls = append(b.urls, newURLState(healthChecks))
+		b.urls = append(b.urls, &urlState{Target: circuit.NewTarget(healthChecks)})
 	}
 	return b
 }
 
 func (b *breaker) anyHealthy(except *urlState) bool {
-	return slices.ContainsFunc(b.urls, func(u *urlState) bool { return u != except && u.ejection == nil })
+	return slices.ContainsFunc(b.urls, func(u *urlState) bool { return u != except && u.Healthy() })
 }
 
 // pick chooses a URL for a task. Without one, the task has to wait. Each permit must be passed to done.
-func (b *breaker) pick(now time.Duration, c candidate) (permit, bool) {
-	if !c.lastAttempt {
-		b.sparesUntil = now + longestProbeInterval
+func (b *breaker) pick(now time.Duration, c circuit.Candidate) (permit, bool) {
+	if !c.LastAttempt {
+		b.sparesUntil = now + circuit.LongestProbeInterval
 	}
 	healthy := b.anyHealthy(nil)
-	o := offer{candidate: c, othersHealthy: healthy, spares: now < b.sparesUntil, newest: c.id == b.newest.id}
+	o := circuit.Offer{Candidate: c, OthersHealthy: healthy, Spares: now < b.sparesUntil, Newest: c.ID == b.newest.ID}
 	best := -1
 	for n := range b.urls {
 		i := (b.next + n) % len(b.urls)
 		u := b.urls[i]
-		if e := u.ejection; e != nil {
-			if e.startProbe(now, o) {
-				return b.grant(now, i, true), true
-			}
-			if healthy || !e.halfOpen(now) {
-				continue
-			}
+		if u.StartProbe(now, o) {
+			return b.grant(now, i, true), true
+		}
+		if !u.Healthy() && (healthy || !u.HalfOpen(now)) {
+			continue
 		}
 		if best < 0 || u.open < b.urls[best].open {
 			best = i
@@ -95,28 +74,17 @@ func (b *breaker) pick(now time.Duration, c candidate) (permit, bool) {
 func (b *breaker) grant(now time.Duration, url int, probe bool) permit {
 	b.next = url + 1
 	b.urls[url].open++
-	return permit{url: url, epoch: b.urls[url].epoch, start: now, probe: probe}
+	return permit{circuit.Permit{Epoch: b.urls[url].Epoch(), Start: now, Probe: probe}, url}
 }
 
 // done takes the outcome of a request, and reports whether that has ejected or revived its URL.
-func (b *breaker) done(now time.Duration, p permit, c candidate, o outcome) bool {
+func (b *breaker) done(now time.Duration, p permit, c circuit.Candidate, o circuit.Outcome) bool {
 	u := b.urls[p.url]
 	u.open--
-	if c.id == b.newest.id {
-		b.newest = candidate{}
+	if c.ID == b.newest.ID {
+		b.newest = circuit.Candidate{}
 	}
-	switch {
-	case p.epoch != u.epoch:
-		// An application that shuts down still finishes its old requests.
-		return false
-	case o == succeeded:
-		u.success(now)
-	case u.ejection != nil:
-		u.ejection.noteFailure(now, p, o)
-	case o != inconclusive:
-		u.failure(now, now-p.start, c, o, b.anyHealthy(u))
-	}
-	return p.epoch != u.epoch
+	return u.Done(now, p.Permit, c, o, b.anyHealthy(u))
 }
 
 const (
@@ -129,7 +97,7 @@ const (
 
 // searching reports whether tasks further back in the queue might succeed.
 func (b *breaker) searching() bool {
-	return slices.ContainsFunc(b.urls, func(u *urlState) bool { return u.ejection != nil && u.ejection.mayBeTasks() })
+	return slices.ContainsFunc(b.urls, func(u *urlState) bool { return u.MayBeTasks() })
 }
 
 // maxWait returns how long a task waits in its slot for a URL. That sets the pace at which the worker goes through the backlog.
@@ -141,8 +109,8 @@ func (b *breaker) maxWait() time.Duration {
 }
 
 // putBack returns the snooze of a task that has found no URL.
-func (b *breaker) putBack(now time.Duration, c candidate) time.Duration {
-	if b.newest.id == "" || c.addedAt > b.newest.addedAt || (c.addedAt == b.newest.addedAt && c.id > b.newest.id) {
+func (b *breaker) putBack(now time.Duration, c circuit.Candidate) time.Duration {
+	if b.newest.ID == "" || c.AddedAt > b.newest.AddedAt || (c.AddedAt == b.newest.AddedAt && c.ID > b.newest.ID) {
 		b.newest = c
 	}
 	// Some tasks return soon, so that the next probe has one.
@@ -153,11 +121,14 @@ func (b *breaker) putBack(now time.Duration, c candidate) time.Duration {
 	// The others make way for tasks of a lower priority, but are back in time for a recovery.
 	snooze := longSnooze
 	for _, u := range b.urls {
-		if e := u.ejection; e != nil && e.pending {
-			return shortSnooze
-		} else if e != nil {
-			snooze = min(snooze, e.lastProbe+longestProbeInterval-now)
+		if u.Healthy() {
+			continue
 		}
+		lastProbe, pending := u.LastProbe()
+		if pending {
+			return shortSnooze
+		}
+		snooze = min(snooze, lastProbe+circuit.LongestProbeInterval-now)
 	}
 	return max(snooze, shortSnooze)
 }

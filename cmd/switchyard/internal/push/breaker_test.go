@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/switchyard-dev/switchyard/internal/base/circuit"
 	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
@@ -15,7 +16,7 @@ const detectionCost = 25
 
 // simulate runs a scenario with several seeds for each failure that costs attempts.
 func simulate(t *testing.T, name string, urls int, healthChecks bool, scenario func(*testing.T, *simulation)) {
-	for status, failure := range map[int]outcome{502: gatewayError, 404: routeError, 500: handlerError} {
+	for status, failure := range map[int]circuit.Outcome{502: circuit.GatewayError, 404: circuit.RouteError, 500: circuit.HandlerError} {
 		t.Run(fmt.Sprint(name, "/", status), func(t *testing.T) {
 			var seed uint64
 			defer func() { t.Log("last seed:", seed) }()
@@ -41,7 +42,7 @@ func TestBreaker_anOutageCostsOnlyProbes(t *testing.T) {
 		s.add(1000, 3, "", false)
 		outage(t, s, 5*time.Minute)
 		require.Zero(t, s.dead)
-		if s.failure == gatewayError {
+		if s.failure == circuit.GatewayError {
 			require.LessOrEqual(t, s.failed, detectionCost+300/2)
 			require.LessOrEqual(t, s.deferred, 300*len(s.slots))
 		}
@@ -49,7 +50,7 @@ func TestBreaker_anOutageCostsOnlyProbes(t *testing.T) {
 	simulate(t, "one attempt", 1, false, func(t *testing.T, s *simulation) {
 		s.add(1000, 1, "", false)
 		outage(t, s, 5*time.Minute)
-		probes := map[outcome]int{gatewayError: 75, routeError: 75, handlerError: 120 + 180/4}
+		probes := map[circuit.Outcome]int{circuit.GatewayError: 75, circuit.RouteError: 75, circuit.HandlerError: 120 + 180/4}
 		require.LessOrEqual(t, s.dead, detectionCost+probes[s.failure])
 	})
 	simulate(t, "some with attempts to spare", 1, false, func(t *testing.T, s *simulation) {
@@ -90,7 +91,7 @@ func TestBreaker_avoidsOneFailingURL(t *testing.T) {
 			require.LessOrEqual(t, s.dead, deaths)
 			require.Zero(t, s.deferred)
 			s.down[0] = false
-			require.LessOrEqual(t, s.until(func() bool { return s.urls[0].ejection == nil }), 5*time.Second)
+			require.LessOrEqual(t, s.until(func() bool { return s.urls[0].Healthy() }), 5*time.Second)
 		})
 	}
 }
@@ -138,7 +139,7 @@ func TestBreaker_badTasksDoNotStopGoodOnes(t *testing.T) {
 			simulate(t, fmt.Sprint(name, "/", attempts), 1, false, func(t *testing.T, s *simulation) {
 				fill(s, attempts)
 				// A 502 is so rarely the fault of a task that the worker does not search the backlog.
-				limit := map[outcome]time.Duration{gatewayError: 6 * time.Minute, routeError: 30 * time.Second, handlerError: 15 * time.Second}
+				limit := map[circuit.Outcome]time.Duration{circuit.GatewayError: 6 * time.Minute, circuit.RouteError: 30 * time.Second, circuit.HandlerError: 15 * time.Second}
 				took := s.until(func() bool { return s.completed == 100 })
 				require.LessOrEqual(t, took, limit[s.failure])
 			})
@@ -153,14 +154,14 @@ func TestBreaker_aQueueOfOnlyBadTasksEmpties(t *testing.T) {
 		healthChecks bool
 		limit        time.Duration
 	}{{50, false, time.Minute}, {500, false, 30 * time.Minute}, {500, true, 3 * time.Second}} {
-		s := newSimulation(1, 1, handlerError, c.healthChecks)
+		s := newSimulation(1, 1, circuit.HandlerError, c.healthChecks)
 		s.add(c.tasks, 1, "", true)
 		require.LessOrEqual(t, s.until(func() bool { return s.dead == c.tasks }), c.limit)
 	}
 }
 
 func TestBreaker_aNewTaskPassesBadOnes(t *testing.T) {
-	s := newSimulation(1, 1, handlerError, false)
+	s := newSimulation(1, 1, circuit.HandlerError, false)
 	s.add(500, 3, "", true)
 	s.run(20 * time.Second)
 	s.add(1, 3, "", false)
@@ -169,7 +170,7 @@ func TestBreaker_aNewTaskPassesBadOnes(t *testing.T) {
 
 func TestBreaker_singleAttemptsPassBadTasksWithAttemptsToSpare(t *testing.T) {
 	for seed := range uint64(10) {
-		s := newSimulation(seed, 1, handlerError, false)
+		s := newSimulation(seed, 1, circuit.HandlerError, false)
 		s.add(40, 25, "", true)
 		s.run(5 * time.Second)
 		s.add(30, 1, "", false)

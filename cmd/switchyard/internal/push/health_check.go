@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/base/circuit"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
@@ -41,19 +42,19 @@ func (s *Sender) VerifyHealthPath() {
 
 // checkHealth checks a URL's host for as long as the ejection of that epoch lasts.
 func (s *Sender) checkHealth(host, epoch int) {
-	previous := checkPassed
+	previous := circuit.CheckPassed
 	for {
-		result := checkPassed
+		result := circuit.CheckPassed
 		err := s.checkOnce(host)
 		if errors.Is(err, errNoHealthPath) {
-			result = unchecked
+			result = circuit.Unchecked
 		} else if err != nil {
-			result = checkFailed
+			result = circuit.CheckFailed
 		}
 		if s.lifetime.Err() != nil || !s.router.setHealth(host, epoch, result) {
 			return
 		}
-		if result == checkFailed {
+		if result == circuit.CheckFailed {
 			err = fmt.Errorf("%s gets no tasks until its health check passes: %s", s.origin(host), s.Redact(err.Error()))
 			s.lastFailure.Store(new(err.Error()))
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/internal/base/circuit"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
@@ -31,18 +32,18 @@ type router struct {
 
 func (r *router) now() time.Duration { return time.Since(r.origin) }
 
-func (r *router) candidate(job *switchyard.Job) candidate {
-	return candidate{
-		id:          job.ID,
-		kind:        queueKind{job.Queue, job.Kind},
-		addedAt:     job.AddedAt.Sub(r.origin),
-		retry:       job.Attempt > 1,
-		lastAttempt: job.LastAttempt(),
+func (r *router) candidate(job *switchyard.Job) circuit.Candidate {
+	return circuit.Candidate{
+		ID:          job.ID,
+		Kind:        circuit.QueueKind{Queue: job.Queue, Kind: job.Kind},
+		AddedAt:     job.AddedAt.Sub(r.origin),
+		Retry:       job.Attempt > 1,
+		LastAttempt: job.LastAttempt(),
 	}
 }
 
 // await waits a short while for a URL, for a task that has had its slot since start.
-func (r *router) await(ctx context.Context, c candidate, start time.Time) (permit, bool) {
+func (r *router) await(ctx context.Context, c circuit.Candidate, start time.Time) (permit, bool) {
 	for ctx.Err() == nil {
 		r.mu.Lock()
 		p, ok := r.breaker.pick(r.now(), c)
@@ -76,13 +77,13 @@ func (r *router) skipsWait() bool {
 	return r.prompt <= promptPerSecond
 }
 
-func (r *router) done(p permit, c candidate, o outcome) (changed bool) {
+func (r *router) done(p permit, c circuit.Candidate, o circuit.Outcome) (changed bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.breaker.done(r.now(), p, c, o)
 }
 
-func (r *router) putBack(c candidate) time.Duration {
+func (r *router) putBack(c circuit.Candidate) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.breaker.putBack(r.now(), c)
@@ -92,7 +93,7 @@ func (r *router) status(url int) (up bool, open int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	u := r.breaker.urls[url]
-	return u.ejection == nil, u.open
+	return u.Healthy(), u.open
 }
 
 func (r *router) anyHealthy() bool {
@@ -102,13 +103,13 @@ func (r *router) anyHealthy() bool {
 }
 
 // setHealth reports whether the ejection of that epoch still lasts.
-func (r *router) setHealth(url, epoch int, h health) bool {
+func (r *router) setHealth(url, epoch int, h circuit.Health) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	u := r.breaker.urls[url]
-	if u.epoch != epoch {
+	if u.Epoch() != epoch {
 		return false
 	}
-	u.ejection.health = h
+	u.SetHealth(h)
 	return true
 }

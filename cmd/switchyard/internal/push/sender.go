@@ -15,6 +15,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard"
 
+	"github.com/switchyard-dev/switchyard/internal/base/circuit"
 	"github.com/switchyard-dev/switchyard/internal/base/webhook"
 )
 
@@ -135,22 +136,22 @@ func (s *Sender) Post(ctx context.Context, job *switchyard.Job, limit int) Answe
 	return Answer{Err: errors.New(*s.lastFailure.Load()), Deferred: s.router.putBack(c)}
 }
 
-func (s *Sender) record(p permit, c candidate, a Answer, o outcome) {
+func (s *Sender) record(p permit, c circuit.Candidate, a Answer, o circuit.Outcome) {
 	if s.metrics != nil {
-		s.metrics.observe(s.origin(p.url), a, s.router.now()-p.start)
+		s.metrics.observe(s.origin(p.url), a, s.router.now()-p.Start)
 	}
-	if o != succeeded && o != inconclusive {
+	if o != circuit.Succeeded && o != circuit.Inconclusive {
 		s.lastFailure.Store(new(s.Describe(a)))
 	}
 	if !s.router.done(p, c, o) {
 		return
 	}
-	if o == succeeded {
+	if o == circuit.Succeeded {
 		s.say(s.origin(p.url) + " works again")
 		return
 	}
 	s.say(fmt.Sprintf("%s is failing, and gets only probes: %.300s", s.origin(p.url), s.Describe(a)))
 	if s.healthPath != nil {
-		go s.checkHealth(p.url, p.epoch+1)
+		go s.checkHealth(p.url, p.Epoch+1)
 	}
 }

@@ -6,12 +6,14 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/base/circuit"
 )
 
 const simTick = 10 * time.Millisecond
 
 type simTask struct {
-	candidate
+	circuit.Candidate
 	bad          bool
 	attemptsLeft int
 	failures     int
@@ -20,12 +22,12 @@ type simTask struct {
 }
 
 type simSlot struct {
-	task    *simTask
-	since   time.Duration
-	sent    bool
-	permit  permit
-	outcome outcome
-	endsAt  time.Duration
+	task   *simTask
+	since  time.Duration
+	sent   bool
+	permit permit
+	result circuit.Outcome
+	endsAt time.Duration
 }
 
 // simulation is a queue, a worker and an application around a breaker, on a fake clock.
@@ -36,23 +38,25 @@ type simulation struct {
 	queue  []*simTask // by readyAt
 	slots  [8]simSlot
 
-	down     map[int]bool // by URL
-	failure  outcome      // of URLs that are down, and of bad tasks
-	workTime time.Duration
+	down         map[int]bool // by URL
+	healthChecks bool
+	failure      circuit.Outcome // of URLs that are down, and of bad tasks
+	workTime     time.Duration
 
 	added, completed, failed, dead, deferred, ejections int
 }
 
-func newSimulation(seed uint64, urls int, failure outcome, healthChecks bool) *simulation {
+func newSimulation(seed uint64, urls int, failure circuit.Outcome, healthChecks bool) *simulation {
 	s := &simulation{random: rand.New(rand.NewPCG(seed, 0)), down: map[int]bool{}, failure: failure, workTime: 40 * time.Millisecond}
+	s.healthChecks = healthChecks
 	s.breaker = newBreaker(urls, len(s.slots), healthChecks)
 	return s
 }
 
 func (s *simulation) newTask(attempts int, kind string, bad bool) *simTask {
 	s.added++
-	c := candidate{id: fmt.Sprintf("%08d", s.added), kind: queueKind{kind: kind}, addedAt: s.now, lastAttempt: attempts == 1}
-	return &simTask{candidate: c, attemptsLeft: attempts, bad: bad}
+	c := circuit.Candidate{ID: fmt.Sprintf("%08d", s.added), Kind: circuit.QueueKind{Kind: kind}, AddedAt: s.now, LastAttempt: attempts == 1}
+	return &simTask{Candidate: c, attemptsLeft: attempts, bad: bad}
 }
 
 func (s *simulation) add(count, attempts int, kind string, bad bool) {
@@ -91,10 +95,10 @@ func (s *simulation) allSending() bool {
 
 func (s *simulation) checkHealth() {
 	for i, u := range s.urls {
-		if u.healthChecks && u.ejection != nil && s.now%checkInterval == 0 {
-			u.ejection.health = checkPassed
+		if s.healthChecks && !u.Healthy() && s.now%checkInterval == 0 {
+			u.SetHealth(circuit.CheckPassed)
 			if s.down[i] {
-				u.ejection.health = checkFailed
+				u.SetHealth(circuit.CheckFailed)
 			}
 		}
 	}
@@ -115,16 +119,16 @@ func (s *simulation) step(slot *simSlot) {
 		*slot = simSlot{task: s.queue[0], since: s.now}
 		s.queue = s.queue[1:]
 	}
-	slot.permit, slot.sent = s.pick(s.now, slot.task.candidate)
+	slot.permit, slot.sent = s.pick(s.now, slot.task.Candidate)
 	switch {
 	case slot.sent && (slot.task.bad || s.down[slot.permit.url]):
-		slot.outcome = s.failure
+		slot.result = s.failure
 		slot.endsAt = s.now + s.around(simTick)
 	case slot.sent:
 		slot.endsAt = s.now + s.around(s.workTime)
 	case s.now-slot.since >= s.maxWait():
 		s.deferred++
-		s.enqueue(slot.task, s.putBack(s.now, slot.task.candidate))
+		s.enqueue(slot.task, s.putBack(s.now, slot.task.Candidate))
 		*slot = simSlot{}
 	}
 }
@@ -135,10 +139,10 @@ func (s *simulation) around(d time.Duration) time.Duration {
 
 func (s *simulation) settle(slot *simSlot) {
 	t := slot.task
-	if s.done(s.now, slot.permit, t.candidate, slot.outcome) && slot.outcome != succeeded {
+	if s.done(s.now, slot.permit, t.Candidate, slot.result) && slot.result != circuit.Succeeded {
 		s.ejections++
 	}
-	if slot.outcome == succeeded {
+	if slot.result == circuit.Succeeded {
 		s.completed++
 		if t.next != nil {
 			s.enqueue(t.next, 0)
@@ -146,13 +150,13 @@ func (s *simulation) settle(slot *simSlot) {
 		return
 	}
 	s.failed++
-	if t.lastAttempt {
+	if t.LastAttempt {
 		s.dead++
 		return
 	}
 	t.attemptsLeft--
-	t.retry = true
-	t.lastAttempt = t.attemptsLeft == 1
+	t.Retry = true
+	t.LastAttempt = t.attemptsLeft == 1
 	s.enqueue(t, s.around(time.Second<<min(t.failures, 6)))
 	t.failures++
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/switchyard-dev/switchyard/internal/base/circuit"
 )
 
 // outcomeHeader is not retry.SignalKey, which clients set by themselves and proxies pass on from other services.
@@ -97,31 +99,31 @@ func proxyGaveUp(a Answer) bool {
 const minConclusiveTimeout = time.Second
 
 // outcomeOf returns what an answer says about its URL.
-func outcomeOf(a Answer, timeLimit time.Duration) outcome {
+func outcomeOf(a Answer, timeLimit time.Duration) circuit.Outcome {
 	verdict, _ := Judge(a)
 	switch {
 	case a.interrupted, verdict == Throttled:
-		return inconclusive
+		return circuit.Inconclusive
 	case !a.Sent:
-		return unreachable
+		return circuit.Unreachable
 	case verdict == Completed, verdict == Dead:
-		return succeeded
+		return circuit.Succeeded
 	case verdict == Unavailable:
-		return declined
+		return circuit.Declined
 	case a.TimedOut && timeLimit < minConclusiveTimeout:
-		return inconclusive
+		return circuit.Inconclusive
 	case a.Status == http.StatusBadGateway, a.Status == http.StatusServiceUnavailable:
-		return gatewayError
+		return circuit.GatewayError
 	case verdict == Unknown, a.Status/100 == 3:
-		return routeError
+		return circuit.RouteError
 	}
 	switch a.Status {
 	case 520, 521, 522, 523, 525, 526, 530: // The numbers are Cloudflare's.
-		return gatewayError
+		return circuit.GatewayError
 	case http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusTooManyRequests:
-		return routeError
+		return circuit.RouteError
 	}
-	return handlerError
+	return circuit.HandlerError
 }
 
 // Format returns "json", "text" or "bytes". The body is always valid in that format.
