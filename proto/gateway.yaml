@@ -12,6 +12,8 @@ http:
     - {selector: switchyard.v1.TaskService.ReleaseTasks, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:release", body: "*"}
     - {selector: switchyard.v1.TaskService.ReportProgress, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:progress", body: "*"}
     - {selector: switchyard.v1.TaskService.AbandonPolls, post: "/v1/namespaces/{namespace}/queues/{queue}/polls:abandon", body: "*"}
+    - {selector: switchyard.v1.TaskService.TakeCost, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:takeCost", body: "*"}
+    - {selector: switchyard.v1.TaskService.CorrectCost, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:correctCost", body: "*"}
     - {selector: switchyard.v1.TaskService.WatchLeases, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:watch", body: "*"}
     - {selector: switchyard.v1.TaskService.AwaitTasks, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:await", body: "*"}
     - {selector: switchyard.v1.TaskService.AddAndAwait, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:addAndAwait", body: "*"}
@@ -62,6 +64,11 @@ http:
     - {selector: switchyard.v1.QueueService.GetErasure, get: "/v1/namespaces/{namespace}/erasures/{id}"}
     - {selector: switchyard.v1.QueueService.ListErasures, get: "/v1/namespaces/{namespace}/erasures"}
     - {selector: switchyard.v1.QueueService.StopErasure, post: "/v1/namespaces/{namespace}/erasures/{id}:stop", body: "*"}
+    - {selector: switchyard.v1.QueueService.PutLimit, post: "/v1/namespaces/{namespace}/limits/{name}:put", body: "*"}
+    - {selector: switchyard.v1.QueueService.GetLimit, get: "/v1/namespaces/{namespace}/limits/{name}"}
+    - {selector: switchyard.v1.QueueService.ListLimits, get: "/v1/namespaces/{namespace}/limits"}
+    - {selector: switchyard.v1.QueueService.DeleteLimit, delete: "/v1/namespaces/{namespace}/limits/{name}"}
+    - {selector: switchyard.v1.QueueService.ResumeLimit, post: "/v1/namespaces/{namespace}/limits/{name}:resume", body: "*"}
     - {selector: switchyard.v1.QueueService.ListKindStats, get: "/v1/namespaces/{namespace}/kinds"}
     - {selector: switchyard.v1.QueueService.ListErrorGroups, get: "/v1/namespaces/{namespace}/queues/{queue}/errors"}
     - {selector: switchyard.v1.QueueService.UpdateErrorGroup, post: "/v1/namespaces/{namespace}/queues/{queue}/errors/{id}:update", body: "*"}

@@ -165,6 +165,12 @@ const (
 	OperationNotFound = "OPERATION_NOT_FOUND"
 	// OperationExists: a different request has started an operation with this ID.
 	OperationExists = "OPERATION_EXISTS"
+	// LimitNotFound: the namespace has no limit with this name.
+	LimitNotFound = "LIMIT_NOT_FOUND"
+	// LimitInUse: queues use the limit that was to be deleted.
+	LimitInUse = "LIMIT_IN_USE"
+	// InvalidCost: a cost is negative, names a rate that the queue's limit lacks, or can never fit.
+	InvalidCost = "INVALID_COST"
 	// TooManyOperations: the queue has too many running or recent operations, or a running move excludes a second one or a resume.
 	TooManyOperations = "TOO_MANY_OPERATIONS"
 	// QueueNotPaused: tasks of a group cannot be moved out of an ordered queue while it hands out tasks.
@@ -376,6 +382,9 @@ var table = []struct {
 	{OperationNotFound, codes.NotFound},
 	{OperationExists, codes.AlreadyExists},
 	{TooManyOperations, codes.FailedPrecondition},
+	{LimitNotFound, codes.NotFound},
+	{LimitInUse, codes.FailedPrecondition},
+	{InvalidCost, codes.InvalidArgument},
 	{QueueNotPaused, codes.FailedPrecondition},
 	{InvalidSchedule, codes.InvalidArgument},
 	{ScheduleNotFound, codes.NotFound},

@@ -37,13 +37,17 @@ func (f *Frontend) checkErasure(namespace *string, field, id string) error {
 // checkErased makes sure that a request says which tasks it means. A value that has come out empty by mistake must not select everybody's.
 func (l *limits) checkErased(req *v1.EraseTasksRequest) error {
 	filter := req.Filter
+	// Children go with their callers, so no_children alone selects everything too.
 	conditions := proto.CloneOf(filter)
-	if conditions != nil && !conditions.GetNoChildren() {
+	if conditions != nil {
 		conditions.NoChildren = nil
+	}
+	if convert.FilterOf(filter).States == search.Present|search.Ended {
+		conditions.States = nil
 	}
 	switch {
 	case proto.Size(conditions) == 0 && len(req.Ids) == 0:
-		return invalid(reason.InvalidRequest, "filter", "an erasure needs a filter with a condition, or ids; to remove a whole queue, delete it")
+		return invalid(reason.InvalidRequest, "filter", "an erasure needs ids, or a filter with a condition that leaves some tasks out; to remove a whole queue, delete it")
 	case len(req.Ids) > api.MaxOperationIDs:
 		return tooLarge(reason.BatchTooLarge, "ids", api.MaxOperationIDs, "the request has %d ids, but at most %d are allowed; split it, or use a filter", len(req.Ids), api.MaxOperationIDs)
 	case len(req.Queues) > api.MaxFilterEntries:

@@ -18,7 +18,7 @@ func TestEraseTasks_refusesWhatCouldSelectEverybodysTasks(t *testing.T) {
 	f, err := New(Options{Backend: struct{ Backend }{}})
 	require.NoError(t, err)
 	for want, requests := range map[string][]string{
-		reason.InvalidRequest: {``, `filter {}`, `queues: "a"`, `filter {fairness_key: "" no_children: false}`, `filter {key: "k"} erasure_id: "a/b"`},
+		reason.InvalidRequest: {``, `filter {}`, `queues: "a"`, `filter {fairness_key: "" no_children: false}`, `filter {no_children: true}`, `filter {key: "k"} erasure_id: "a/b"`},
 		reason.InvalidFilter: {
 			`filter {headers {key: "tenant"}}`, `filter {kinds: ""}`, `filter {workers: "w"}`, `filter {silent: true}`,
 		},

@@ -18,7 +18,7 @@ func (l *limits) checkConfig(c *v1.QueueConfig) error {
 	if c == nil {
 		return nil
 	}
-	if err := cmp.Or(checkFairness(c), checkConcurrency(c), l.checkRetention(c), l.checkKeeping(c.Timeout, c.KeepResult, c.KeepCompleted), l.checkKeepBytes(c.KeepCompletedBytes)); err != nil {
+	if err := cmp.Or(checkFairness(c), checkConcurrency(c), l.checkQueueLimit(c), l.checkRetention(c), l.checkKeeping(c.Timeout, c.KeepResult, c.KeepCompleted), l.checkKeepBytes(c.KeepCompletedBytes)); err != nil {
 		return err
 	}
 	if n := c.GetRateBurst(); n < 0 {

@@ -149,6 +149,13 @@ func (f *Frontend) HoldQueue(ctx context.Context, req *v1.HoldQueueRequest) (*v1
 		if req.Duration.CheckValid() != nil || req.Duration.AsDuration() < 0 {
 			return invalid(reason.InvalidDuration, "duration", "duration is required, and must not be negative")
 		}
-		return cmp.Or(f.limits.Load().address(&req.Namespace, req.Queue), checkFairnessKey("fairness_key", req.GetFairnessKey()), f.require(feature.Holds))
+		needs := feature.Holds
+		if req.GetLimit() {
+			needs = feature.Limits
+		}
+		if req.GetLimit() && req.FairnessKey != nil {
+			return invalid(reason.InvalidRequest, "limit", "a hold is for a limit or for a fairness key; set one of the two")
+		}
+		return cmp.Or(f.limits.Load().address(&req.Namespace, req.Queue), checkFairnessKey("fairness_key", req.GetFairnessKey()), f.require(needs))
 	})
 }

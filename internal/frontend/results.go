@@ -187,6 +187,7 @@ func (f *Frontend) rerun(ctx context.Context, req *v1.RerunTaskRequest) (*v1.Rer
 		LeaseTime: t.LeaseTime, Timeout: t.Timeout, KeepResult: t.KeepResult, KeepCompleted: t.KeepCompleted, JsonBytes: t.GetJsonBytes()}
 	spec.OnFailure = t.OnFailure
 	spec.ChildrenInherit = t.ChildrenInherit
+	spec.Cost = t.Cost
 	if delete(spec.Headers, api.HeaderDeadLetter); spec.JsonBytes {
 		spec.PayloadFormat = nil
 	}

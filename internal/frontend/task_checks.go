@@ -90,6 +90,11 @@ func (l *limits) checkTask(t *v1.TaskSpec) error {
 			return err
 		}
 	}
+	if len(t.Cost) > 0 {
+		if err := cmp.Or(Require(l.level, feature.Limits), checkCost(t.Cost)); err != nil {
+			return err
+		}
+	}
 	if t.OnFailure != nil {
 		if err := l.checkHandler(t.OnFailure); err != nil {
 			return err
@@ -291,6 +296,9 @@ func taskBytes(t *v1.TaskSpec) int64 {
 	}
 	for name, value := range t.Headers {
 		n += int64(len(name) + len(value))
+	}
+	for rate := range t.Cost {
+		n += int64(len(rate) + 8)
 	}
 	return n
 }

@@ -192,7 +192,7 @@ func (f *Frontend) checkPoll(ctx context.Context, req *v1.PollTasksRequest) erro
 	if n := req.HeartbeatSeconds; n < 0 || n > api.MaxHeartbeatSeconds {
 		return invalid(reason.InvalidDuration, "heartbeat_seconds", "heartbeat_seconds is %d; it must be between 0 and %d", n, api.MaxHeartbeatSeconds)
 	}
-	if err := cmp.Or(f.checkKinds(req), f.checkPollRef(req)); err != nil {
+	if err := cmp.Or(f.checkKinds(req), f.checkPollRef(req), l.checkPollBatches(req.Batches)); err != nil {
 		return err
 	}
 	// This is limits.waiting, except that it keeps the request's own duration, which saves every poll an allocation.

@@ -69,6 +69,16 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 	if refused := neverStarted(req.GetTasks(), now, ttl); refused != nil {
 		return e.addRest(ctx, preq, refused)
 	}
+	limit := r.Settings().NamedLimit
+	if limit != "" {
+		refused, err := e.refuseCosts(ctx, id.Namespace, limit, req.GetTasks())
+		if err != nil {
+			return nil, err
+		}
+		if refused != nil {
+			return e.addRest(ctx, preq, refused)
+		}
+	}
 	if err := e.encodeItems(a, id.Queue, req.GetTasks(), now, ttl); err != nil {
 		return nil, err
 	}
@@ -122,6 +132,9 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 		res.Id, res.Sequence = req.GetTasks()[i].GetId(), a.Items[i].Constraints.GetSequence()
 		if found := warnings.OfTask(req.GetTasks()[i], retry); found != nil {
 			res.Warning = new(strings.Join(warnings.Texts(found), "; "))
+		}
+		if limit == "" && len(req.GetTasks()[i].GetCost()) > 0 {
+			res.Warning = new(strings.TrimPrefix(res.GetWarning()+"; "+costWithoutLimit, "; "))
 		}
 		if into := a.Items[i].Into; into != nil {
 			res.Id, res.Merged, res.Sequence = into.ID.String(), true, into.Sequence

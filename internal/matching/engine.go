@@ -24,6 +24,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/history"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/history/eviction"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/named"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/messaging"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/queuelength"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/steps"
@@ -129,6 +130,7 @@ type (
 	evictionService  = eviction.Service
 	homeService      = homes.Service
 	limitService     = limits.Service
+	namedService     = named.Service
 	operationService = bulk.Service
 	outboxService    = messaging.Service
 	runService       = steps.Service
@@ -154,6 +156,7 @@ type Engine struct {
 	*evictionService
 	*homeService
 	*limitService
+	*namedService
 	*operationService
 	*outboxService
 	*runService
@@ -247,12 +250,13 @@ func (e *Engine) wire() {
 		_, err := e.QueueToLoad(ctx, root, owner.ToCreate)
 		return err
 	})
-	e.erasureService = erasure.New(n, e.dependentService)
+	e.erasureService = erasure.New(n, e.dependentService, e.runService)
 	e.trimService = queuelength.New(n)
 	e.evictionService = eviction.New(n)
 	e.history = history.New(n, e.dependentService)
 	e.homeService = homes.New(e.Table, e.addTo)
 	e.limitService = limits.New(e.Table)
+	e.namedService = named.New(n)
 	e.scaler = autoscale.New(n, autoscale.Options{Scaling: o.Scaling, Partitions: o.Partitions, DropStored: e.DropStored})
 }
 
@@ -260,6 +264,7 @@ func (e *Engine) wire() {
 func (e *Engine) OwnershipChanged() {
 	e.RowChanged()
 	e.depths.Recount()
+	e.DropLimitsNotOwned()
 	e.Table.OwnershipChanged()
 }
 

@@ -91,7 +91,7 @@ func (e *Engine) pollAt(ctx context.Context, r *runner.Runner, to routing.Partit
 			Namespace: to.Namespace, Queue: to.Queue, Identity: p.Identity, MaxTasks: int32(p.Max), MaxTasksPerKey: p.MaxPerKey,
 			Wait: durationpb.New(wait), LeaseTime: leaseTimeProto(p.LeaseTime), HeartbeatSeconds: p.Heartbeat, WorkerVersion: p.Version,
 			Kinds: kinds, OnlyKinds: p.OnlyKinds, Isolates: p.Isolates, PollId: callerOf(p).id, AbandonSeconds: int32(p.Ref.AbandonSeconds),
-			JournalVersion: callerOf(p).journalVersion,
+			JournalVersion: callerOf(p).journalVersion, Batches: p.Batches,
 		},
 	})
 	return resp, local, err

@@ -7,6 +7,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/wakeup"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing/fanout"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows/fence"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows/guarded"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows/repair"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
@@ -21,6 +22,7 @@ func RegisterFunctions(reg *storage.Registry) {
 	wakeup.RegisterFunctions(reg)
 	eviction.RegisterFunctions(reg)
 	erasure.RegisterFunctions(reg)
+	guarded.RegisterFunctions(reg)
 	fence.Register(reg, written)
 	reg.RegisterRead(repair.FnPage, func(v *storage.View, args []byte) ([]byte, error) { return repair.ReadPage(v, args) })
 }

@@ -93,6 +93,13 @@ func (h *host) BorrowTokens(f partition.BorrowTokens) {
 		func(err error) partition.Event { return partition.TokensLent{Err: err} })
 }
 
+func (h *host) AskLimit(f partition.AskLimit) {
+	h.Go(func() partition.Event {
+		return partition.LimitAnswered{AskLimit: f, Answer: h.e.CallLimit(h.Alive(), f.Ask)}
+	},
+		func(error) partition.Event { return partition.LimitAnswered{AskLimit: f} })
+}
+
 func (h *host) RecallAllowance(f partition.RecallAllowance) {
 	h.Go(func() partition.Event { return h.e.RecallAllowance(h.Runner, f) },
 		func(err error) partition.Event { return partition.AllowanceReturned{From: f.From, Err: err} })

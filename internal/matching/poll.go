@@ -36,6 +36,7 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 	p.Version = req.GetWorkerVersion()
 	p.OnlyKinds = req.GetOnlyKinds()
 	p.Isolates = req.GetIsolates()
+	p.Batches = req.GetBatches()
 	call.id = req.GetPollId()
 	call.journalVersion = req.GetJournalVersion()
 	p.OldJournals = e.takesOnlyOldJournals(req)
@@ -230,6 +231,9 @@ func (e *Engine) pollResponse(r *runner.Runner, p *partition.Poll) (*v1.PollTask
 		t.Attempt, t.MaxAttempts, t.LastError = g.Attempt, g.MaxAttempts, g.LastError
 		if g.Suspect {
 			t.Suspect, t.Alone = new(true), new(g.Alone)
+		}
+		if g.Batch > 0 {
+			t.Batch = new(g.Batch)
 		}
 		if g.Timeout > 0 {
 			t.Timeout = durationpb.New(g.Timeout)

@@ -2,7 +2,6 @@ package matching
 
 import (
 	"context"
-	"time"
 
 	"google.golang.org/grpc/codes"
 
@@ -31,17 +30,25 @@ func (e *Engine) takesOnlyOldJournals(req *v1.PollTasksRequest) bool {
 }
 
 func (e *Engine) checkChildren(ctx context.Context, namespace string, children []*v1.RecordStepsRequest_Child) error {
-	timeToLive := map[string]time.Duration{}
+	settings := map[string]partition.Settings{}
 	for _, c := range children {
-		if _, known := timeToLive[c.GetQueue()]; !known {
+		if _, known := settings[c.GetQueue()]; !known {
 			q, err := e.QueueToLoad(ctx, routing.Root(namespace, c.GetQueue()), owner.ToCreate)
 			if err != nil {
 				return err
 			}
-			timeToLive[c.GetQueue()] = convert.Settings(q).TimeToLive
+			settings[c.GetQueue()] = convert.Settings(q)
 		}
-		if late := neverStarted([]*v1.TaskSpec{c.GetTask()}, e.Now(), timeToLive[c.GetQueue()]); late != nil {
-			return reason.New(codes.InvalidArgument, reason.InvalidStep, nil, "%s", late[0].GetError().GetMessage())
+		tasks := []*v1.TaskSpec{c.GetTask()}
+		refused, err := e.refuseCosts(ctx, namespace, settings[c.GetQueue()].NamedLimit, tasks)
+		if err != nil {
+			return err
+		}
+		if refused == nil {
+			refused = neverStarted(tasks, e.Now(), settings[c.GetQueue()].TimeToLive)
+		}
+		if refused != nil {
+			return reason.New(codes.InvalidArgument, reason.InvalidStep, nil, "%s", refused[0].GetError().GetMessage())
 		}
 	}
 	return nil

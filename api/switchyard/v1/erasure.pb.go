@@ -100,7 +100,7 @@ const (
 	ErasureGapReason_ERASURE_GAP_REASON_NOT_KEPT ErasureGapReason = 2
 	// Tasks match, but were added after the start.
 	ErasureGapReason_ERASURE_GAP_REASON_ADDED_LATER ErasureGapReason = 3
-	// Messages wait for a queue that does not take them, and cannot be read until they arrive.
+	// Messages wait for the gap's queue, which does not take them, and cannot be read until they arrive.
 	ErasureGapReason_ERASURE_GAP_REASON_UNDER_WAY ErasureGapReason = 4
 	// The keys or unique values of cancelled tasks are still held for workers that have not stopped.
 	ErasureGapReason_ERASURE_GAP_REASON_STILL_RUNNING ErasureGapReason = 5
@@ -117,8 +117,12 @@ const (
 	ErasureGapReason_ERASURE_GAP_REASON_ORPHANED ErasureGapReason = 11
 	// Tasks have gathered an erased child. Their own results, errors and logs may quote it.
 	ErasureGapReason_ERASURE_GAP_REASON_QUOTED ErasureGapReason = 12
-	// With history_only: tasks stay, because their dependents or children still need them.
+	// With history_only: tasks stay, because their dependents or children still need them, because they have a
+	// retention of their own, or because the time of their results is not over.
 	ErasureGapReason_ERASURE_GAP_REASON_NEEDED ErasureGapReason = 13
+	// The steps of tasks have the results, errors or keys of children that are no longer kept, and that the filter
+	// therefore cannot judge. Erasing such a child by its ID removes them.
+	ErasureGapReason_ERASURE_GAP_REASON_GATHERED ErasureGapReason = 14
 )
 
 // Enum value maps for ErasureGapReason.
@@ -138,6 +142,7 @@ var (
 		11: "ERASURE_GAP_REASON_ORPHANED",
 		12: "ERASURE_GAP_REASON_QUOTED",
 		13: "ERASURE_GAP_REASON_NEEDED",
+		14: "ERASURE_GAP_REASON_GATHERED",
 	}
 	ErasureGapReason_value = map[string]int32{
 		"ERASURE_GAP_REASON_UNSPECIFIED":   0,
@@ -154,6 +159,7 @@ var (
 		"ERASURE_GAP_REASON_ORPHANED":      11,
 		"ERASURE_GAP_REASON_QUOTED":        12,
 		"ERASURE_GAP_REASON_NEEDED":        13,
+		"ERASURE_GAP_REASON_GATHERED":      14,
 	}
 )
 
@@ -1110,7 +1116,7 @@ const file_switchyard_v1_erasure_proto_rawDesc = "" +
 	"\x12ERASURE_STATE_DONE\x10\x03\x12\x1a\n" +
 	"\x16ERASURE_STATE_STOPPING\x10\x04\x12\x19\n" +
 	"\x15ERASURE_STATE_STOPPED\x10\x05\x12\x18\n" +
-	"\x14ERASURE_STATE_FAILED\x10\x06*\xe7\x03\n" +
+	"\x14ERASURE_STATE_FAILED\x10\x06*\x88\x04\n" +
 	"\x10ErasureGapReason\x12\"\n" +
 	"\x1eERASURE_GAP_REASON_UNSPECIFIED\x10\x00\x12!\n" +
 	"\x1dERASURE_GAP_REASON_UNREADABLE\x10\x01\x12\x1f\n" +
@@ -1126,7 +1132,8 @@ const file_switchyard_v1_erasure_proto_rawDesc = "" +
 	"\x12\x1f\n" +
 	"\x1bERASURE_GAP_REASON_ORPHANED\x10\v\x12\x1d\n" +
 	"\x19ERASURE_GAP_REASON_QUOTED\x10\f\x12\x1d\n" +
-	"\x19ERASURE_GAP_REASON_NEEDED\x10\rBEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
+	"\x19ERASURE_GAP_REASON_NEEDED\x10\r\x12\x1f\n" +
+	"\x1bERASURE_GAP_REASON_GATHERED\x10\x0eBEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
 
 var (
 	file_switchyard_v1_erasure_proto_rawDescOnce sync.Once

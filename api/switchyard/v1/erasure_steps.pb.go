@@ -261,7 +261,9 @@ type TaskLink struct {
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	Id    []byte                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
 	// Set only for a caller.
-	Partition     int32 `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
+	Partition int32 `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
+	// Set only for a parent.
+	Key           string `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -317,6 +319,74 @@ func (x *TaskLink) GetPartition() int32 {
 	return 0
 }
 
+func (x *TaskLink) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+// ChildStep names the step of a caller that has something of its child.
+type ChildStep struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Child         []byte                 `protobuf:"bytes,2,opt,name=child,proto3" json:"child,omitempty"`
+	Queue         string                 `protobuf:"bytes,3,opt,name=queue,proto3" json:"queue,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChildStep) Reset() {
+	*x = ChildStep{}
+	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChildStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChildStep) ProtoMessage() {}
+
+func (x *ChildStep) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChildStep.ProtoReflect.Descriptor instead.
+func (*ChildStep) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_erasure_steps_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ChildStep) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *ChildStep) GetChild() []byte {
+	if x != nil {
+		return x.Child
+	}
+	return nil
+}
+
+func (x *ChildStep) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
 // ErasureScan is the argument of the store's function that reads a page of a partition's tasks.
 type ErasureScan struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -328,15 +398,17 @@ type ErasureScan struct {
 	StartedAt int64 `protobuf:"varint,3,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	Now       int64 `protobuf:"varint,4,opt,name=now,proto3" json:"now,omitempty"`
 	// Tasks that have come from other queues count even if they arrived after the start.
-	Arrivals      bool   `protobuf:"varint,5,opt,name=arrivals,proto3" json:"arrivals,omitempty"`
-	Cursor        []byte `protobuf:"bytes,6,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	Arrivals bool   `protobuf:"varint,5,opt,name=arrivals,proto3" json:"arrivals,omitempty"`
+	Cursor   []byte `protobuf:"bytes,6,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	// For how long the queue's settings keep results at least, in nanoseconds.
+	KeepResult    int64 `protobuf:"varint,7,opt,name=keep_result,json=keepResult,proto3" json:"keep_result,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ErasureScan) Reset() {
 	*x = ErasureScan{}
-	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[5]
+	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -348,7 +420,7 @@ func (x *ErasureScan) String() string {
 func (*ErasureScan) ProtoMessage() {}
 
 func (x *ErasureScan) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[5]
+	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -361,7 +433,7 @@ func (x *ErasureScan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasureScan.ProtoReflect.Descriptor instead.
 func (*ErasureScan) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_erasure_steps_proto_rawDescGZIP(), []int{5}
+	return file_switchyard_v1_erasure_steps_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ErasureScan) GetPartition() string {
@@ -406,6 +478,13 @@ func (x *ErasureScan) GetCursor() []byte {
 	return nil
 }
 
+func (x *ErasureScan) GetKeepResult() int64 {
+	if x != nil {
+		return x.KeepResult
+	}
+	return 0
+}
+
 // ErasureScanPage is its result.
 type ErasureScanPage struct {
 	state      protoimpl.MessageState       `protogen:"open.v1"`
@@ -419,7 +498,7 @@ type ErasureScanPage struct {
 
 func (x *ErasureScanPage) Reset() {
 	*x = ErasureScanPage{}
-	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[6]
+	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -431,7 +510,7 @@ func (x *ErasureScanPage) String() string {
 func (*ErasureScanPage) ProtoMessage() {}
 
 func (x *ErasureScanPage) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[6]
+	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -444,7 +523,7 @@ func (x *ErasureScanPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasureScanPage.ProtoReflect.Descriptor instead.
 func (*ErasureScanPage) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_erasure_steps_proto_rawDescGZIP(), []int{6}
+	return file_switchyard_v1_erasure_steps_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ErasureScanPage) GetCandidates() []*ErasureScanPage_Candidate {
@@ -477,11 +556,12 @@ type StepErasureRequest struct {
 	// The start of the erasure, in unix nanoseconds.
 	Number uint64 `protobuf:"varint,5,opt,name=number,proto3" json:"number,omitempty"`
 	DryRun bool   `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// One of these four is set. finish deletes the partition's record of the erased tasks.
+	// One of these five is set. finish deletes the partition's record of the erased tasks.
 	Targets       []*StepErasureRequest_Target `protobuf:"bytes,7,rep,name=targets,proto3" json:"targets,omitempty"`
 	Tidy          *StepErasureRequest_Tidy     `protobuf:"bytes,8,opt,name=tidy,proto3" json:"tidy,omitempty"`
 	Finish        bool                         `protobuf:"varint,9,opt,name=finish,proto3" json:"finish,omitempty"`
 	Dependents    []*StepErasureRequest_Target `protobuf:"bytes,10,rep,name=dependents,proto3" json:"dependents,omitempty"`
+	Callers       []*StepErasureRequest_Target `protobuf:"bytes,12,rep,name=callers,proto3" json:"callers,omitempty"`
 	HistoryOnly   bool                         `protobuf:"varint,11,opt,name=history_only,json=historyOnly,proto3" json:"history_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -489,7 +569,7 @@ type StepErasureRequest struct {
 
 func (x *StepErasureRequest) Reset() {
 	*x = StepErasureRequest{}
-	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[7]
+	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -501,7 +581,7 @@ func (x *StepErasureRequest) String() string {
 func (*StepErasureRequest) ProtoMessage() {}
 
 func (x *StepErasureRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[7]
+	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -514,7 +594,7 @@ func (x *StepErasureRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepErasureRequest.ProtoReflect.Descriptor instead.
 func (*StepErasureRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_erasure_steps_proto_rawDescGZIP(), []int{7}
+	return file_switchyard_v1_erasure_steps_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *StepErasureRequest) GetNamespace() string {
@@ -587,6 +667,13 @@ func (x *StepErasureRequest) GetDependents() []*StepErasureRequest_Target {
 	return nil
 }
 
+func (x *StepErasureRequest) GetCallers() []*StepErasureRequest_Target {
+	if x != nil {
+		return x.Callers
+	}
+	return nil
+}
+
 func (x *StepErasureRequest) GetHistoryOnly() bool {
 	if x != nil {
 		return x.HistoryOnly
@@ -610,7 +697,7 @@ type StepErasureResponse struct {
 
 func (x *StepErasureResponse) Reset() {
 	*x = StepErasureResponse{}
-	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[8]
+	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -622,7 +709,7 @@ func (x *StepErasureResponse) String() string {
 func (*StepErasureResponse) ProtoMessage() {}
 
 func (x *StepErasureResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[8]
+	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -635,7 +722,7 @@ func (x *StepErasureResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepErasureResponse.ProtoReflect.Descriptor instead.
 func (*StepErasureResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_erasure_steps_proto_rawDescGZIP(), []int{8}
+	return file_switchyard_v1_erasure_steps_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *StepErasureResponse) GetErased() []*ErasedTask {
@@ -690,7 +777,7 @@ type ErasedTask struct {
 
 func (x *ErasedTask) Reset() {
 	*x = ErasedTask{}
-	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[9]
+	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -702,7 +789,7 @@ func (x *ErasedTask) String() string {
 func (*ErasedTask) ProtoMessage() {}
 
 func (x *ErasedTask) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[9]
+	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -715,7 +802,7 @@ func (x *ErasedTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasedTask.ProtoReflect.Descriptor instead.
 func (*ErasedTask) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_erasure_steps_proto_rawDescGZIP(), []int{9}
+	return file_switchyard_v1_erasure_steps_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ErasedTask) GetId() []byte {
@@ -775,14 +862,20 @@ type ErasureScanPage_Candidate struct {
 	// The parents whose keys it has.
 	Parents []*TaskLink `protobuf:"bytes,7,rep,name=parents,proto3" json:"parents,omitempty"`
 	// Only its key and its unique value are left.
-	OnlyNames     bool `protobuf:"varint,8,opt,name=only_names,json=onlyNames,proto3" json:"only_names,omitempty"`
+	OnlyNames bool `protobuf:"varint,8,opt,name=only_names,json=onlyNames,proto3" json:"only_names,omitempty"`
+	// Its steps with children that the request selects by ID or by key, and the number of those with children that the
+	// filter might select.
+	SelectedChildren []*ChildStep `protobuf:"bytes,9,rep,name=selected_children,json=selectedChildren,proto3" json:"selected_children,omitempty"`
+	PossibleChildren int32        `protobuf:"varint,10,opt,name=possible_children,json=possibleChildren,proto3" json:"possible_children,omitempty"`
+	// Its caller, if it has ended, and the filter has been able to judge it.
+	JudgedFor     *TaskLink `protobuf:"bytes,11,opt,name=judged_for,json=judgedFor,proto3" json:"judged_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ErasureScanPage_Candidate) Reset() {
 	*x = ErasureScanPage_Candidate{}
-	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[10]
+	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -794,7 +887,7 @@ func (x *ErasureScanPage_Candidate) String() string {
 func (*ErasureScanPage_Candidate) ProtoMessage() {}
 
 func (x *ErasureScanPage_Candidate) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[10]
+	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -807,7 +900,7 @@ func (x *ErasureScanPage_Candidate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasureScanPage_Candidate.ProtoReflect.Descriptor instead.
 func (*ErasureScanPage_Candidate) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_erasure_steps_proto_rawDescGZIP(), []int{6, 0}
+	return file_switchyard_v1_erasure_steps_proto_rawDescGZIP(), []int{7, 0}
 }
 
 func (x *ErasureScanPage_Candidate) GetId() []byte {
@@ -866,6 +959,27 @@ func (x *ErasureScanPage_Candidate) GetOnlyNames() bool {
 	return false
 }
 
+func (x *ErasureScanPage_Candidate) GetSelectedChildren() []*ChildStep {
+	if x != nil {
+		return x.SelectedChildren
+	}
+	return nil
+}
+
+func (x *ErasureScanPage_Candidate) GetPossibleChildren() int32 {
+	if x != nil {
+		return x.PossibleChildren
+	}
+	return 0
+}
+
+func (x *ErasureScanPage_Candidate) GetJudgedFor() *TaskLink {
+	if x != nil {
+		return x.JudgedFor
+	}
+	return nil
+}
+
 // Target is a task to erase, with all that has had its ID in the partition.
 type StepErasureRequest_Target struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -877,14 +991,16 @@ type StepErasureRequest_Target struct {
 	// As in the candidate.
 	OnlyNames bool `protobuf:"varint,4,opt,name=only_names,json=onlyNames,proto3" json:"only_names,omitempty"`
 	// For a dependent: the parents whose keys it is to lose.
-	Parents       []*TaskLink `protobuf:"bytes,5,rep,name=parents,proto3" json:"parents,omitempty"`
+	Parents []*TaskLink `protobuf:"bytes,5,rep,name=parents,proto3" json:"parents,omitempty"`
+	// For a caller: the steps that are to lose what they have of their children.
+	Children      []*ChildStep `protobuf:"bytes,6,rep,name=children,proto3" json:"children,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StepErasureRequest_Target) Reset() {
 	*x = StepErasureRequest_Target{}
-	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[11]
+	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -896,7 +1012,7 @@ func (x *StepErasureRequest_Target) String() string {
 func (*StepErasureRequest_Target) ProtoMessage() {}
 
 func (x *StepErasureRequest_Target) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[11]
+	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -909,7 +1025,7 @@ func (x *StepErasureRequest_Target) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepErasureRequest_Target.ProtoReflect.Descriptor instead.
 func (*StepErasureRequest_Target) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_erasure_steps_proto_rawDescGZIP(), []int{7, 0}
+	return file_switchyard_v1_erasure_steps_proto_rawDescGZIP(), []int{8, 0}
 }
 
 func (x *StepErasureRequest_Target) GetId() []byte {
@@ -947,6 +1063,13 @@ func (x *StepErasureRequest_Target) GetParents() []*TaskLink {
 	return nil
 }
 
+func (x *StepErasureRequest_Target) GetChildren() []*ChildStep {
+	if x != nil {
+		return x.Children
+	}
+	return nil
+}
+
 // Tidy removes the names that erased tasks have left in other rows.
 type StepErasureRequest_Tidy struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -958,7 +1081,7 @@ type StepErasureRequest_Tidy struct {
 
 func (x *StepErasureRequest_Tidy) Reset() {
 	*x = StepErasureRequest_Tidy{}
-	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[12]
+	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -970,7 +1093,7 @@ func (x *StepErasureRequest_Tidy) String() string {
 func (*StepErasureRequest_Tidy) ProtoMessage() {}
 
 func (x *StepErasureRequest_Tidy) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[12]
+	mi := &file_switchyard_v1_erasure_steps_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -983,7 +1106,7 @@ func (x *StepErasureRequest_Tidy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepErasureRequest_Tidy.ProtoReflect.Descriptor instead.
 func (*StepErasureRequest_Tidy) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_erasure_steps_proto_rawDescGZIP(), []int{7, 1}
+	return file_switchyard_v1_erasure_steps_proto_rawDescGZIP(), []int{8, 1}
 }
 
 func (x *StepErasureRequest_Tidy) GetFairnessKey() string {
@@ -1017,11 +1140,16 @@ const file_switchyard_v1_erasure_steps_proto_rawDesc = "" +
 	"started_by\x18\x03 \x01(\tR\tstartedByB\b\n" +
 	"\x06change\"I\n" +
 	"\x15ChangeErasureResponse\x120\n" +
-	"\aerasure\x18\x01 \x01(\v2\x16.switchyard.v1.ErasureR\aerasure\"N\n" +
+	"\aerasure\x18\x01 \x01(\v2\x16.switchyard.v1.ErasureR\aerasure\"`\n" +
 	"\bTaskLink\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\x1c\n" +
-	"\tpartition\x18\x03 \x01(\x05R\tpartition\"\xcc\x01\n" +
+	"\tpartition\x18\x03 \x01(\x05R\tpartition\x12\x10\n" +
+	"\x03key\x18\x04 \x01(\tR\x03key\"O\n" +
+	"\tChildStep\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
+	"\x05child\x18\x02 \x01(\fR\x05child\x12\x14\n" +
+	"\x05queue\x18\x03 \x01(\tR\x05queue\"\xed\x01\n" +
 	"\vErasureScan\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\tR\tpartition\x12:\n" +
 	"\arequest\x18\x02 \x01(\v2 .switchyard.v1.EraseTasksRequestR\arequest\x12\x1d\n" +
@@ -1029,13 +1157,15 @@ const file_switchyard_v1_erasure_steps_proto_rawDesc = "" +
 	"started_at\x18\x03 \x01(\x03R\tstartedAt\x12\x10\n" +
 	"\x03now\x18\x04 \x01(\x03R\x03now\x12\x1a\n" +
 	"\barrivals\x18\x05 \x01(\bR\barrivals\x12\x16\n" +
-	"\x06cursor\x18\x06 \x01(\fR\x06cursor\"\xd1\x03\n" +
+	"\x06cursor\x18\x06 \x01(\fR\x06cursor\x12\x1f\n" +
+	"\vkeep_result\x18\a \x01(\x03R\n" +
+	"keepResult\"\xfd\x04\n" +
 	"\x0fErasureScanPage\x12H\n" +
 	"\n" +
 	"candidates\x18\x01 \x03(\v2(.switchyard.v1.ErasureScanPage.CandidateR\n" +
 	"candidates\x12\x1a\n" +
 	"\bexamined\x18\x02 \x01(\x03R\bexamined\x12\x16\n" +
-	"\x06cursor\x18\x03 \x01(\fR\x06cursor\x1a\xbf\x02\n" +
+	"\x06cursor\x18\x03 \x01(\fR\x06cursor\x1a\xeb\x03\n" +
 	"\tCandidate\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x18\n" +
@@ -1045,7 +1175,12 @@ const file_switchyard_v1_erasure_steps_proto_rawDesc = "" +
 	"\x0epossible_owner\x18\x06 \x01(\v2\x17.switchyard.v1.TaskLinkR\rpossibleOwner\x121\n" +
 	"\aparents\x18\a \x03(\v2\x17.switchyard.v1.TaskLinkR\aparents\x12\x1d\n" +
 	"\n" +
-	"only_names\x18\b \x01(\bR\tonlyNames\"\x9d\x05\n" +
+	"only_names\x18\b \x01(\bR\tonlyNames\x12E\n" +
+	"\x11selected_children\x18\t \x03(\v2\x18.switchyard.v1.ChildStepR\x10selectedChildren\x12+\n" +
+	"\x11possible_children\x18\n" +
+	" \x01(\x05R\x10possibleChildren\x126\n" +
+	"\n" +
+	"judged_for\x18\v \x01(\v2\x17.switchyard.v1.TaskLinkR\tjudgedFor\"\x97\x06\n" +
 	"\x12StepErasureRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1c\n" +
@@ -1059,15 +1194,17 @@ const file_switchyard_v1_erasure_steps_proto_rawDesc = "" +
 	"\n" +
 	"dependents\x18\n" +
 	" \x03(\v2(.switchyard.v1.StepErasureRequest.TargetR\n" +
-	"dependents\x12!\n" +
-	"\fhistory_only\x18\v \x01(\bR\vhistoryOnly\x1a\x96\x01\n" +
+	"dependents\x12B\n" +
+	"\acallers\x18\f \x03(\v2(.switchyard.v1.StepErasureRequest.TargetR\acallers\x12!\n" +
+	"\fhistory_only\x18\v \x01(\bR\vhistoryOnly\x1a\xcc\x01\n" +
 	"\x06Target\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x18\n" +
 	"\arelated\x18\x03 \x01(\bR\arelated\x12\x1d\n" +
 	"\n" +
 	"only_names\x18\x04 \x01(\bR\tonlyNames\x121\n" +
-	"\aparents\x18\x05 \x03(\v2\x17.switchyard.v1.TaskLinkR\aparents\x1aA\n" +
+	"\aparents\x18\x05 \x03(\v2\x17.switchyard.v1.TaskLinkR\aparents\x124\n" +
+	"\bchildren\x18\x06 \x03(\v2\x18.switchyard.v1.ChildStepR\bchildren\x1aA\n" +
 	"\x04Tidy\x12!\n" +
 	"\ffairness_key\x18\x01 \x01(\tR\vfairnessKey\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\fR\x06cursor\"\xa0\x01\n" +
@@ -1098,50 +1235,55 @@ func file_switchyard_v1_erasure_steps_proto_rawDescGZIP() []byte {
 	return file_switchyard_v1_erasure_steps_proto_rawDescData
 }
 
-var file_switchyard_v1_erasure_steps_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_switchyard_v1_erasure_steps_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_switchyard_v1_erasure_steps_proto_goTypes = []any{
 	(*StoredErasure)(nil),             // 0: switchyard.v1.StoredErasure
 	(*StoredObjects)(nil),             // 1: switchyard.v1.StoredObjects
 	(*ChangeErasureRequest)(nil),      // 2: switchyard.v1.ChangeErasureRequest
 	(*ChangeErasureResponse)(nil),     // 3: switchyard.v1.ChangeErasureResponse
 	(*TaskLink)(nil),                  // 4: switchyard.v1.TaskLink
-	(*ErasureScan)(nil),               // 5: switchyard.v1.ErasureScan
-	(*ErasureScanPage)(nil),           // 6: switchyard.v1.ErasureScanPage
-	(*StepErasureRequest)(nil),        // 7: switchyard.v1.StepErasureRequest
-	(*StepErasureResponse)(nil),       // 8: switchyard.v1.StepErasureResponse
-	(*ErasedTask)(nil),                // 9: switchyard.v1.ErasedTask
-	(*ErasureScanPage_Candidate)(nil), // 10: switchyard.v1.ErasureScanPage.Candidate
-	(*StepErasureRequest_Target)(nil), // 11: switchyard.v1.StepErasureRequest.Target
-	(*StepErasureRequest_Tidy)(nil),   // 12: switchyard.v1.StepErasureRequest.Tidy
-	(*Erasure)(nil),                   // 13: switchyard.v1.Erasure
-	(*EraseTasksRequest)(nil),         // 14: switchyard.v1.EraseTasksRequest
-	(*StopErasureRequest)(nil),        // 15: switchyard.v1.StopErasureRequest
-	(ErasureGapReason)(0),             // 16: switchyard.v1.ErasureGapReason
+	(*ChildStep)(nil),                 // 5: switchyard.v1.ChildStep
+	(*ErasureScan)(nil),               // 6: switchyard.v1.ErasureScan
+	(*ErasureScanPage)(nil),           // 7: switchyard.v1.ErasureScanPage
+	(*StepErasureRequest)(nil),        // 8: switchyard.v1.StepErasureRequest
+	(*StepErasureResponse)(nil),       // 9: switchyard.v1.StepErasureResponse
+	(*ErasedTask)(nil),                // 10: switchyard.v1.ErasedTask
+	(*ErasureScanPage_Candidate)(nil), // 11: switchyard.v1.ErasureScanPage.Candidate
+	(*StepErasureRequest_Target)(nil), // 12: switchyard.v1.StepErasureRequest.Target
+	(*StepErasureRequest_Tidy)(nil),   // 13: switchyard.v1.StepErasureRequest.Tidy
+	(*Erasure)(nil),                   // 14: switchyard.v1.Erasure
+	(*EraseTasksRequest)(nil),         // 15: switchyard.v1.EraseTasksRequest
+	(*StopErasureRequest)(nil),        // 16: switchyard.v1.StopErasureRequest
+	(ErasureGapReason)(0),             // 17: switchyard.v1.ErasureGapReason
 }
 var file_switchyard_v1_erasure_steps_proto_depIdxs = []int32{
-	13, // 0: switchyard.v1.StoredErasure.erasure:type_name -> switchyard.v1.Erasure
-	14, // 1: switchyard.v1.StoredErasure.request:type_name -> switchyard.v1.EraseTasksRequest
-	14, // 2: switchyard.v1.ChangeErasureRequest.start:type_name -> switchyard.v1.EraseTasksRequest
-	15, // 3: switchyard.v1.ChangeErasureRequest.stop:type_name -> switchyard.v1.StopErasureRequest
-	13, // 4: switchyard.v1.ChangeErasureResponse.erasure:type_name -> switchyard.v1.Erasure
-	14, // 5: switchyard.v1.ErasureScan.request:type_name -> switchyard.v1.EraseTasksRequest
-	10, // 6: switchyard.v1.ErasureScanPage.candidates:type_name -> switchyard.v1.ErasureScanPage.Candidate
-	11, // 7: switchyard.v1.StepErasureRequest.targets:type_name -> switchyard.v1.StepErasureRequest.Target
-	12, // 8: switchyard.v1.StepErasureRequest.tidy:type_name -> switchyard.v1.StepErasureRequest.Tidy
-	11, // 9: switchyard.v1.StepErasureRequest.dependents:type_name -> switchyard.v1.StepErasureRequest.Target
-	9,  // 10: switchyard.v1.StepErasureResponse.erased:type_name -> switchyard.v1.ErasedTask
-	4,  // 11: switchyard.v1.ErasedTask.links:type_name -> switchyard.v1.TaskLink
-	4,  // 12: switchyard.v1.ErasedTask.gatherer:type_name -> switchyard.v1.TaskLink
-	16, // 13: switchyard.v1.ErasureScanPage.Candidate.gap:type_name -> switchyard.v1.ErasureGapReason
-	4,  // 14: switchyard.v1.ErasureScanPage.Candidate.sources:type_name -> switchyard.v1.TaskLink
-	4,  // 15: switchyard.v1.ErasureScanPage.Candidate.possible_owner:type_name -> switchyard.v1.TaskLink
-	4,  // 16: switchyard.v1.ErasureScanPage.Candidate.parents:type_name -> switchyard.v1.TaskLink
-	4,  // 17: switchyard.v1.StepErasureRequest.Target.parents:type_name -> switchyard.v1.TaskLink
-	18, // [18:18] is the sub-list for method output_type
-	18, // [18:18] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	14, // 0: switchyard.v1.StoredErasure.erasure:type_name -> switchyard.v1.Erasure
+	15, // 1: switchyard.v1.StoredErasure.request:type_name -> switchyard.v1.EraseTasksRequest
+	15, // 2: switchyard.v1.ChangeErasureRequest.start:type_name -> switchyard.v1.EraseTasksRequest
+	16, // 3: switchyard.v1.ChangeErasureRequest.stop:type_name -> switchyard.v1.StopErasureRequest
+	14, // 4: switchyard.v1.ChangeErasureResponse.erasure:type_name -> switchyard.v1.Erasure
+	15, // 5: switchyard.v1.ErasureScan.request:type_name -> switchyard.v1.EraseTasksRequest
+	11, // 6: switchyard.v1.ErasureScanPage.candidates:type_name -> switchyard.v1.ErasureScanPage.Candidate
+	12, // 7: switchyard.v1.StepErasureRequest.targets:type_name -> switchyard.v1.StepErasureRequest.Target
+	13, // 8: switchyard.v1.StepErasureRequest.tidy:type_name -> switchyard.v1.StepErasureRequest.Tidy
+	12, // 9: switchyard.v1.StepErasureRequest.dependents:type_name -> switchyard.v1.StepErasureRequest.Target
+	12, // 10: switchyard.v1.StepErasureRequest.callers:type_name -> switchyard.v1.StepErasureRequest.Target
+	10, // 11: switchyard.v1.StepErasureResponse.erased:type_name -> switchyard.v1.ErasedTask
+	4,  // 12: switchyard.v1.ErasedTask.links:type_name -> switchyard.v1.TaskLink
+	4,  // 13: switchyard.v1.ErasedTask.gatherer:type_name -> switchyard.v1.TaskLink
+	17, // 14: switchyard.v1.ErasureScanPage.Candidate.gap:type_name -> switchyard.v1.ErasureGapReason
+	4,  // 15: switchyard.v1.ErasureScanPage.Candidate.sources:type_name -> switchyard.v1.TaskLink
+	4,  // 16: switchyard.v1.ErasureScanPage.Candidate.possible_owner:type_name -> switchyard.v1.TaskLink
+	4,  // 17: switchyard.v1.ErasureScanPage.Candidate.parents:type_name -> switchyard.v1.TaskLink
+	5,  // 18: switchyard.v1.ErasureScanPage.Candidate.selected_children:type_name -> switchyard.v1.ChildStep
+	4,  // 19: switchyard.v1.ErasureScanPage.Candidate.judged_for:type_name -> switchyard.v1.TaskLink
+	4,  // 20: switchyard.v1.StepErasureRequest.Target.parents:type_name -> switchyard.v1.TaskLink
+	5,  // 21: switchyard.v1.StepErasureRequest.Target.children:type_name -> switchyard.v1.ChildStep
+	22, // [22:22] is the sub-list for method output_type
+	22, // [22:22] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_erasure_steps_proto_init() }
@@ -1160,7 +1302,7 @@ func file_switchyard_v1_erasure_steps_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_erasure_steps_proto_rawDesc), len(file_switchyard_v1_erasure_steps_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   13,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

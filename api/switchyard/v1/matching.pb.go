@@ -1232,6 +1232,198 @@ func (x *PartitionReportProgressResponse) GetResponse() *ReportProgressResponse 
 	return nil
 }
 
+type PartitionTakeCostRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *PartitionHeader       `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Request       *TakeCostRequest       `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionTakeCostRequest) Reset() {
+	*x = PartitionTakeCostRequest{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionTakeCostRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionTakeCostRequest) ProtoMessage() {}
+
+func (x *PartitionTakeCostRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionTakeCostRequest.ProtoReflect.Descriptor instead.
+func (*PartitionTakeCostRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *PartitionTakeCostRequest) GetHeader() *PartitionHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *PartitionTakeCostRequest) GetRequest() *TakeCostRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+type PartitionTakeCostResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Response      *TakeCostResponse      `protobuf:"bytes,1,opt,name=response,proto3" json:"response,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionTakeCostResponse) Reset() {
+	*x = PartitionTakeCostResponse{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionTakeCostResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionTakeCostResponse) ProtoMessage() {}
+
+func (x *PartitionTakeCostResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionTakeCostResponse.ProtoReflect.Descriptor instead.
+func (*PartitionTakeCostResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *PartitionTakeCostResponse) GetResponse() *TakeCostResponse {
+	if x != nil {
+		return x.Response
+	}
+	return nil
+}
+
+type PartitionCorrectCostRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *PartitionHeader       `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Request       *CorrectCostRequest    `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionCorrectCostRequest) Reset() {
+	*x = PartitionCorrectCostRequest{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionCorrectCostRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionCorrectCostRequest) ProtoMessage() {}
+
+func (x *PartitionCorrectCostRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionCorrectCostRequest.ProtoReflect.Descriptor instead.
+func (*PartitionCorrectCostRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *PartitionCorrectCostRequest) GetHeader() *PartitionHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *PartitionCorrectCostRequest) GetRequest() *CorrectCostRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+type PartitionCorrectCostResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Response      *CorrectCostResponse   `protobuf:"bytes,1,opt,name=response,proto3" json:"response,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionCorrectCostResponse) Reset() {
+	*x = PartitionCorrectCostResponse{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionCorrectCostResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionCorrectCostResponse) ProtoMessage() {}
+
+func (x *PartitionCorrectCostResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionCorrectCostResponse.ProtoReflect.Descriptor instead.
+func (*PartitionCorrectCostResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *PartitionCorrectCostResponse) GetResponse() *CorrectCostResponse {
+	if x != nil {
+		return x.Response
+	}
+	return nil
+}
+
 type PartitionRecordStepsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *PartitionHeader       `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -1242,7 +1434,7 @@ type PartitionRecordStepsRequest struct {
 
 func (x *PartitionRecordStepsRequest) Reset() {
 	*x = PartitionRecordStepsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[20]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1254,7 +1446,7 @@ func (x *PartitionRecordStepsRequest) String() string {
 func (*PartitionRecordStepsRequest) ProtoMessage() {}
 
 func (x *PartitionRecordStepsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[20]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1267,7 +1459,7 @@ func (x *PartitionRecordStepsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionRecordStepsRequest.ProtoReflect.Descriptor instead.
 func (*PartitionRecordStepsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{20}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PartitionRecordStepsRequest) GetHeader() *PartitionHeader {
@@ -1293,7 +1485,7 @@ type PartitionRecordStepsResponse struct {
 
 func (x *PartitionRecordStepsResponse) Reset() {
 	*x = PartitionRecordStepsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[21]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1305,7 +1497,7 @@ func (x *PartitionRecordStepsResponse) String() string {
 func (*PartitionRecordStepsResponse) ProtoMessage() {}
 
 func (x *PartitionRecordStepsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[21]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1318,7 +1510,7 @@ func (x *PartitionRecordStepsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionRecordStepsResponse.ProtoReflect.Descriptor instead.
 func (*PartitionRecordStepsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{21}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PartitionRecordStepsResponse) GetResponse() *RecordStepsResponse {
@@ -1338,7 +1530,7 @@ type PartitionReadJournalRequest struct {
 
 func (x *PartitionReadJournalRequest) Reset() {
 	*x = PartitionReadJournalRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[22]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1350,7 +1542,7 @@ func (x *PartitionReadJournalRequest) String() string {
 func (*PartitionReadJournalRequest) ProtoMessage() {}
 
 func (x *PartitionReadJournalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[22]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1363,7 +1555,7 @@ func (x *PartitionReadJournalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionReadJournalRequest.ProtoReflect.Descriptor instead.
 func (*PartitionReadJournalRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{22}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PartitionReadJournalRequest) GetHeader() *PartitionHeader {
@@ -1389,7 +1581,7 @@ type PartitionReadJournalResponse struct {
 
 func (x *PartitionReadJournalResponse) Reset() {
 	*x = PartitionReadJournalResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[23]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1401,7 +1593,7 @@ func (x *PartitionReadJournalResponse) String() string {
 func (*PartitionReadJournalResponse) ProtoMessage() {}
 
 func (x *PartitionReadJournalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[23]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1414,7 +1606,7 @@ func (x *PartitionReadJournalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionReadJournalResponse.ProtoReflect.Descriptor instead.
 func (*PartitionReadJournalResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{23}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PartitionReadJournalResponse) GetResponse() *ReadJournalResponse {
@@ -1434,7 +1626,7 @@ type PartitionListStepsRequest struct {
 
 func (x *PartitionListStepsRequest) Reset() {
 	*x = PartitionListStepsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[24]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1446,7 +1638,7 @@ func (x *PartitionListStepsRequest) String() string {
 func (*PartitionListStepsRequest) ProtoMessage() {}
 
 func (x *PartitionListStepsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[24]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1459,7 +1651,7 @@ func (x *PartitionListStepsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionListStepsRequest.ProtoReflect.Descriptor instead.
 func (*PartitionListStepsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{24}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PartitionListStepsRequest) GetHeader() *PartitionHeader {
@@ -1487,7 +1679,7 @@ type PartitionListStepsResponse struct {
 
 func (x *PartitionListStepsResponse) Reset() {
 	*x = PartitionListStepsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[25]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1499,7 +1691,7 @@ func (x *PartitionListStepsResponse) String() string {
 func (*PartitionListStepsResponse) ProtoMessage() {}
 
 func (x *PartitionListStepsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[25]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1512,7 +1704,7 @@ func (x *PartitionListStepsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionListStepsResponse.ProtoReflect.Descriptor instead.
 func (*PartitionListStepsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{25}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PartitionListStepsResponse) GetResponse() *ListStepsResponse {
@@ -1539,7 +1731,7 @@ type PartitionSignalTaskRequest struct {
 
 func (x *PartitionSignalTaskRequest) Reset() {
 	*x = PartitionSignalTaskRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[26]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1551,7 +1743,7 @@ func (x *PartitionSignalTaskRequest) String() string {
 func (*PartitionSignalTaskRequest) ProtoMessage() {}
 
 func (x *PartitionSignalTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[26]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1564,7 +1756,7 @@ func (x *PartitionSignalTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionSignalTaskRequest.ProtoReflect.Descriptor instead.
 func (*PartitionSignalTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{26}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PartitionSignalTaskRequest) GetHeader() *PartitionHeader {
@@ -1592,7 +1784,7 @@ type PartitionSignalTaskResponse struct {
 
 func (x *PartitionSignalTaskResponse) Reset() {
 	*x = PartitionSignalTaskResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[27]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1604,7 +1796,7 @@ func (x *PartitionSignalTaskResponse) String() string {
 func (*PartitionSignalTaskResponse) ProtoMessage() {}
 
 func (x *PartitionSignalTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[27]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1617,7 +1809,7 @@ func (x *PartitionSignalTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionSignalTaskResponse.ProtoReflect.Descriptor instead.
 func (*PartitionSignalTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{27}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PartitionSignalTaskResponse) GetResponse() *SignalTaskResponse {
@@ -1644,7 +1836,7 @@ type PartitionSendMessageRequest struct {
 
 func (x *PartitionSendMessageRequest) Reset() {
 	*x = PartitionSendMessageRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[28]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1656,7 +1848,7 @@ func (x *PartitionSendMessageRequest) String() string {
 func (*PartitionSendMessageRequest) ProtoMessage() {}
 
 func (x *PartitionSendMessageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[28]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1669,7 +1861,7 @@ func (x *PartitionSendMessageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionSendMessageRequest.ProtoReflect.Descriptor instead.
 func (*PartitionSendMessageRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{28}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PartitionSendMessageRequest) GetHeader() *PartitionHeader {
@@ -1697,7 +1889,7 @@ type PartitionSendMessageResponse struct {
 
 func (x *PartitionSendMessageResponse) Reset() {
 	*x = PartitionSendMessageResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[29]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1709,7 +1901,7 @@ func (x *PartitionSendMessageResponse) String() string {
 func (*PartitionSendMessageResponse) ProtoMessage() {}
 
 func (x *PartitionSendMessageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[29]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1722,7 +1914,7 @@ func (x *PartitionSendMessageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionSendMessageResponse.ProtoReflect.Descriptor instead.
 func (*PartitionSendMessageResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{29}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PartitionSendMessageResponse) GetResponse() *SendMessageResponse {
@@ -1749,7 +1941,7 @@ type PartitionResumeTaskRequest struct {
 
 func (x *PartitionResumeTaskRequest) Reset() {
 	*x = PartitionResumeTaskRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[30]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1761,7 +1953,7 @@ func (x *PartitionResumeTaskRequest) String() string {
 func (*PartitionResumeTaskRequest) ProtoMessage() {}
 
 func (x *PartitionResumeTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[30]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1774,7 +1966,7 @@ func (x *PartitionResumeTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionResumeTaskRequest.ProtoReflect.Descriptor instead.
 func (*PartitionResumeTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{30}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *PartitionResumeTaskRequest) GetHeader() *PartitionHeader {
@@ -1799,7 +1991,7 @@ type PartitionResumeTaskResponse struct {
 
 func (x *PartitionResumeTaskResponse) Reset() {
 	*x = PartitionResumeTaskResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[31]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1811,7 +2003,7 @@ func (x *PartitionResumeTaskResponse) String() string {
 func (*PartitionResumeTaskResponse) ProtoMessage() {}
 
 func (x *PartitionResumeTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[31]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1824,7 +2016,7 @@ func (x *PartitionResumeTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionResumeTaskResponse.ProtoReflect.Descriptor instead.
 func (*PartitionResumeTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{31}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{35}
 }
 
 type PartitionRedriveFromStepRequest struct {
@@ -1837,7 +2029,7 @@ type PartitionRedriveFromStepRequest struct {
 
 func (x *PartitionRedriveFromStepRequest) Reset() {
 	*x = PartitionRedriveFromStepRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[32]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1849,7 +2041,7 @@ func (x *PartitionRedriveFromStepRequest) String() string {
 func (*PartitionRedriveFromStepRequest) ProtoMessage() {}
 
 func (x *PartitionRedriveFromStepRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[32]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1862,7 +2054,7 @@ func (x *PartitionRedriveFromStepRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionRedriveFromStepRequest.ProtoReflect.Descriptor instead.
 func (*PartitionRedriveFromStepRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{32}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *PartitionRedriveFromStepRequest) GetHeader() *PartitionHeader {
@@ -1888,7 +2080,7 @@ type PartitionRedriveFromStepResponse struct {
 
 func (x *PartitionRedriveFromStepResponse) Reset() {
 	*x = PartitionRedriveFromStepResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[33]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1900,7 +2092,7 @@ func (x *PartitionRedriveFromStepResponse) String() string {
 func (*PartitionRedriveFromStepResponse) ProtoMessage() {}
 
 func (x *PartitionRedriveFromStepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[33]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1913,7 +2105,7 @@ func (x *PartitionRedriveFromStepResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionRedriveFromStepResponse.ProtoReflect.Descriptor instead.
 func (*PartitionRedriveFromStepResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{33}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *PartitionRedriveFromStepResponse) GetResponse() *RedriveFromStepResponse {
@@ -1933,7 +2125,7 @@ type PartitionAppendLogsRequest struct {
 
 func (x *PartitionAppendLogsRequest) Reset() {
 	*x = PartitionAppendLogsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[34]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1945,7 +2137,7 @@ func (x *PartitionAppendLogsRequest) String() string {
 func (*PartitionAppendLogsRequest) ProtoMessage() {}
 
 func (x *PartitionAppendLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[34]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1958,7 +2150,7 @@ func (x *PartitionAppendLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAppendLogsRequest.ProtoReflect.Descriptor instead.
 func (*PartitionAppendLogsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{34}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *PartitionAppendLogsRequest) GetHeader() *PartitionHeader {
@@ -1984,7 +2176,7 @@ type PartitionAppendLogsResponse struct {
 
 func (x *PartitionAppendLogsResponse) Reset() {
 	*x = PartitionAppendLogsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[35]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1996,7 +2188,7 @@ func (x *PartitionAppendLogsResponse) String() string {
 func (*PartitionAppendLogsResponse) ProtoMessage() {}
 
 func (x *PartitionAppendLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[35]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2009,7 +2201,7 @@ func (x *PartitionAppendLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAppendLogsResponse.ProtoReflect.Descriptor instead.
 func (*PartitionAppendLogsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{35}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *PartitionAppendLogsResponse) GetResponse() *AppendLogsResponse {
@@ -2029,7 +2221,7 @@ type PartitionWriteStreamsRequest struct {
 
 func (x *PartitionWriteStreamsRequest) Reset() {
 	*x = PartitionWriteStreamsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[36]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2041,7 +2233,7 @@ func (x *PartitionWriteStreamsRequest) String() string {
 func (*PartitionWriteStreamsRequest) ProtoMessage() {}
 
 func (x *PartitionWriteStreamsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[36]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2054,7 +2246,7 @@ func (x *PartitionWriteStreamsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionWriteStreamsRequest.ProtoReflect.Descriptor instead.
 func (*PartitionWriteStreamsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{36}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *PartitionWriteStreamsRequest) GetHeader() *PartitionHeader {
@@ -2080,7 +2272,7 @@ type PartitionWriteStreamsResponse struct {
 
 func (x *PartitionWriteStreamsResponse) Reset() {
 	*x = PartitionWriteStreamsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[37]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2092,7 +2284,7 @@ func (x *PartitionWriteStreamsResponse) String() string {
 func (*PartitionWriteStreamsResponse) ProtoMessage() {}
 
 func (x *PartitionWriteStreamsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[37]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2105,7 +2297,7 @@ func (x *PartitionWriteStreamsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionWriteStreamsResponse.ProtoReflect.Descriptor instead.
 func (*PartitionWriteStreamsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{37}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *PartitionWriteStreamsResponse) GetResponse() *WriteStreamsResponse {
@@ -2125,7 +2317,7 @@ type PartitionReadStreamRequest struct {
 
 func (x *PartitionReadStreamRequest) Reset() {
 	*x = PartitionReadStreamRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[38]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2137,7 +2329,7 @@ func (x *PartitionReadStreamRequest) String() string {
 func (*PartitionReadStreamRequest) ProtoMessage() {}
 
 func (x *PartitionReadStreamRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[38]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2150,7 +2342,7 @@ func (x *PartitionReadStreamRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionReadStreamRequest.ProtoReflect.Descriptor instead.
 func (*PartitionReadStreamRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{38}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *PartitionReadStreamRequest) GetHeader() *PartitionHeader {
@@ -2178,7 +2370,7 @@ type PartitionReadStreamResponse struct {
 
 func (x *PartitionReadStreamResponse) Reset() {
 	*x = PartitionReadStreamResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[39]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2190,7 +2382,7 @@ func (x *PartitionReadStreamResponse) String() string {
 func (*PartitionReadStreamResponse) ProtoMessage() {}
 
 func (x *PartitionReadStreamResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[39]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2203,7 +2395,7 @@ func (x *PartitionReadStreamResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionReadStreamResponse.ProtoReflect.Descriptor instead.
 func (*PartitionReadStreamResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{39}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *PartitionReadStreamResponse) GetResponse() *ReadStreamResponse {
@@ -2230,7 +2422,7 @@ type PartitionReadLogRequest struct {
 
 func (x *PartitionReadLogRequest) Reset() {
 	*x = PartitionReadLogRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[40]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2242,7 +2434,7 @@ func (x *PartitionReadLogRequest) String() string {
 func (*PartitionReadLogRequest) ProtoMessage() {}
 
 func (x *PartitionReadLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[40]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2255,7 +2447,7 @@ func (x *PartitionReadLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionReadLogRequest.ProtoReflect.Descriptor instead.
 func (*PartitionReadLogRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{40}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *PartitionReadLogRequest) GetHeader() *PartitionHeader {
@@ -2283,7 +2475,7 @@ type PartitionReadLogResponse struct {
 
 func (x *PartitionReadLogResponse) Reset() {
 	*x = PartitionReadLogResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[41]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2295,7 +2487,7 @@ func (x *PartitionReadLogResponse) String() string {
 func (*PartitionReadLogResponse) ProtoMessage() {}
 
 func (x *PartitionReadLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[41]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2308,7 +2500,7 @@ func (x *PartitionReadLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionReadLogResponse.ProtoReflect.Descriptor instead.
 func (*PartitionReadLogResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{41}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *PartitionReadLogResponse) GetResponse() *ReadLogResponse {
@@ -2335,7 +2527,7 @@ type PartitionWatchLeasesRequest struct {
 
 func (x *PartitionWatchLeasesRequest) Reset() {
 	*x = PartitionWatchLeasesRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[42]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2347,7 +2539,7 @@ func (x *PartitionWatchLeasesRequest) String() string {
 func (*PartitionWatchLeasesRequest) ProtoMessage() {}
 
 func (x *PartitionWatchLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[42]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2360,7 +2552,7 @@ func (x *PartitionWatchLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionWatchLeasesRequest.ProtoReflect.Descriptor instead.
 func (*PartitionWatchLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{42}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *PartitionWatchLeasesRequest) GetHeader() *PartitionHeader {
@@ -2386,7 +2578,7 @@ type PartitionWatchLeasesResponse struct {
 
 func (x *PartitionWatchLeasesResponse) Reset() {
 	*x = PartitionWatchLeasesResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[43]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2398,7 +2590,7 @@ func (x *PartitionWatchLeasesResponse) String() string {
 func (*PartitionWatchLeasesResponse) ProtoMessage() {}
 
 func (x *PartitionWatchLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[43]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2411,7 +2603,7 @@ func (x *PartitionWatchLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionWatchLeasesResponse.ProtoReflect.Descriptor instead.
 func (*PartitionWatchLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{43}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *PartitionWatchLeasesResponse) GetResponse() *WatchLeasesResponse {
@@ -2431,7 +2623,7 @@ type PartitionAwaitTasksRequest struct {
 
 func (x *PartitionAwaitTasksRequest) Reset() {
 	*x = PartitionAwaitTasksRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[44]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2443,7 +2635,7 @@ func (x *PartitionAwaitTasksRequest) String() string {
 func (*PartitionAwaitTasksRequest) ProtoMessage() {}
 
 func (x *PartitionAwaitTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[44]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2456,7 +2648,7 @@ func (x *PartitionAwaitTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAwaitTasksRequest.ProtoReflect.Descriptor instead.
 func (*PartitionAwaitTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{44}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *PartitionAwaitTasksRequest) GetHeader() *PartitionHeader {
@@ -2482,7 +2674,7 @@ type PartitionAwaitTasksResponse struct {
 
 func (x *PartitionAwaitTasksResponse) Reset() {
 	*x = PartitionAwaitTasksResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[45]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2494,7 +2686,7 @@ func (x *PartitionAwaitTasksResponse) String() string {
 func (*PartitionAwaitTasksResponse) ProtoMessage() {}
 
 func (x *PartitionAwaitTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[45]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2507,7 +2699,7 @@ func (x *PartitionAwaitTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAwaitTasksResponse.ProtoReflect.Descriptor instead.
 func (*PartitionAwaitTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{45}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *PartitionAwaitTasksResponse) GetResponse() *AwaitTasksResponse {
@@ -2530,7 +2722,7 @@ type LinkTasksRequest struct {
 
 func (x *LinkTasksRequest) Reset() {
 	*x = LinkTasksRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[46]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2542,7 +2734,7 @@ func (x *LinkTasksRequest) String() string {
 func (*LinkTasksRequest) ProtoMessage() {}
 
 func (x *LinkTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[46]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2555,7 +2747,7 @@ func (x *LinkTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkTasksRequest.ProtoReflect.Descriptor instead.
 func (*LinkTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{46}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *LinkTasksRequest) GetNamespace() string {
@@ -2596,7 +2788,7 @@ type LinkTasksResponse struct {
 
 func (x *LinkTasksResponse) Reset() {
 	*x = LinkTasksResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[47]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2608,7 +2800,7 @@ func (x *LinkTasksResponse) String() string {
 func (*LinkTasksResponse) ProtoMessage() {}
 
 func (x *LinkTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[47]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2621,7 +2813,7 @@ func (x *LinkTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkTasksResponse.ProtoReflect.Descriptor instead.
 func (*LinkTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{47}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *LinkTasksResponse) GetReplies() [][]byte {
@@ -2647,7 +2839,7 @@ type TrimPartitionRequest struct {
 
 func (x *TrimPartitionRequest) Reset() {
 	*x = TrimPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[48]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2659,7 +2851,7 @@ func (x *TrimPartitionRequest) String() string {
 func (*TrimPartitionRequest) ProtoMessage() {}
 
 func (x *TrimPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[48]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2672,7 +2864,7 @@ func (x *TrimPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrimPartitionRequest.ProtoReflect.Descriptor instead.
 func (*TrimPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{48}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *TrimPartitionRequest) GetNamespace() string {
@@ -2725,7 +2917,7 @@ type TrimPartitionResponse struct {
 
 func (x *TrimPartitionResponse) Reset() {
 	*x = TrimPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[49]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2737,7 +2929,7 @@ func (x *TrimPartitionResponse) String() string {
 func (*TrimPartitionResponse) ProtoMessage() {}
 
 func (x *TrimPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[49]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2750,7 +2942,7 @@ func (x *TrimPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrimPartitionResponse.ProtoReflect.Descriptor instead.
 func (*TrimPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{49}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{53}
 }
 
 type EvictHistoryRequest struct {
@@ -2766,7 +2958,7 @@ type EvictHistoryRequest struct {
 
 func (x *EvictHistoryRequest) Reset() {
 	*x = EvictHistoryRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[50]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2778,7 +2970,7 @@ func (x *EvictHistoryRequest) String() string {
 func (*EvictHistoryRequest) ProtoMessage() {}
 
 func (x *EvictHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[50]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2791,7 +2983,7 @@ func (x *EvictHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvictHistoryRequest.ProtoReflect.Descriptor instead.
 func (*EvictHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{50}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *EvictHistoryRequest) GetNamespace() string {
@@ -2831,7 +3023,7 @@ type EvictHistoryResponse struct {
 
 func (x *EvictHistoryResponse) Reset() {
 	*x = EvictHistoryResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[51]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2843,7 +3035,7 @@ func (x *EvictHistoryResponse) String() string {
 func (*EvictHistoryResponse) ProtoMessage() {}
 
 func (x *EvictHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[51]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2856,7 +3048,7 @@ func (x *EvictHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvictHistoryResponse.ProtoReflect.Descriptor instead.
 func (*EvictHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{51}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *EvictHistoryResponse) GetEvictedBytes() int64 {
@@ -2876,7 +3068,7 @@ type PartitionRescheduleTaskRequest struct {
 
 func (x *PartitionRescheduleTaskRequest) Reset() {
 	*x = PartitionRescheduleTaskRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[52]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2888,7 +3080,7 @@ func (x *PartitionRescheduleTaskRequest) String() string {
 func (*PartitionRescheduleTaskRequest) ProtoMessage() {}
 
 func (x *PartitionRescheduleTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[52]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2901,7 +3093,7 @@ func (x *PartitionRescheduleTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionRescheduleTaskRequest.ProtoReflect.Descriptor instead.
 func (*PartitionRescheduleTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{52}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *PartitionRescheduleTaskRequest) GetHeader() *PartitionHeader {
@@ -2927,7 +3119,7 @@ type PartitionRescheduleTaskResponse struct {
 
 func (x *PartitionRescheduleTaskResponse) Reset() {
 	*x = PartitionRescheduleTaskResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[53]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2939,7 +3131,7 @@ func (x *PartitionRescheduleTaskResponse) String() string {
 func (*PartitionRescheduleTaskResponse) ProtoMessage() {}
 
 func (x *PartitionRescheduleTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[53]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2952,7 +3144,7 @@ func (x *PartitionRescheduleTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionRescheduleTaskResponse.ProtoReflect.Descriptor instead.
 func (*PartitionRescheduleTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{53}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *PartitionRescheduleTaskResponse) GetResponse() *RescheduleTaskResponse {
@@ -2972,7 +3164,7 @@ type PartitionCancelTaskRequest struct {
 
 func (x *PartitionCancelTaskRequest) Reset() {
 	*x = PartitionCancelTaskRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[54]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2984,7 +3176,7 @@ func (x *PartitionCancelTaskRequest) String() string {
 func (*PartitionCancelTaskRequest) ProtoMessage() {}
 
 func (x *PartitionCancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[54]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2997,7 +3189,7 @@ func (x *PartitionCancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*PartitionCancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{54}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *PartitionCancelTaskRequest) GetHeader() *PartitionHeader {
@@ -3023,7 +3215,7 @@ type PartitionCancelTaskResponse struct {
 
 func (x *PartitionCancelTaskResponse) Reset() {
 	*x = PartitionCancelTaskResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[55]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3035,7 +3227,7 @@ func (x *PartitionCancelTaskResponse) String() string {
 func (*PartitionCancelTaskResponse) ProtoMessage() {}
 
 func (x *PartitionCancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[55]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3048,7 +3240,7 @@ func (x *PartitionCancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*PartitionCancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{55}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *PartitionCancelTaskResponse) GetResponse() *CancelTaskResponse {
@@ -3082,7 +3274,7 @@ type OfferTasksRequest struct {
 
 func (x *OfferTasksRequest) Reset() {
 	*x = OfferTasksRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[56]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3094,7 +3286,7 @@ func (x *OfferTasksRequest) String() string {
 func (*OfferTasksRequest) ProtoMessage() {}
 
 func (x *OfferTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[56]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3107,7 +3299,7 @@ func (x *OfferTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferTasksRequest.ProtoReflect.Descriptor instead.
 func (*OfferTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{56}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *OfferTasksRequest) GetNamespace() string {
@@ -3183,7 +3375,7 @@ type OfferTasksResponse struct {
 
 func (x *OfferTasksResponse) Reset() {
 	*x = OfferTasksResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[57]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3195,7 +3387,7 @@ func (x *OfferTasksResponse) String() string {
 func (*OfferTasksResponse) ProtoMessage() {}
 
 func (x *OfferTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[57]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3208,7 +3400,7 @@ func (x *OfferTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferTasksResponse.ProtoReflect.Descriptor instead.
 func (*OfferTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{57}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *OfferTasksResponse) GetTaken() bool {
@@ -3232,7 +3424,7 @@ type AllowanceReport struct {
 
 func (x *AllowanceReport) Reset() {
 	*x = AllowanceReport{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[58]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3244,7 +3436,7 @@ func (x *AllowanceReport) String() string {
 func (*AllowanceReport) ProtoMessage() {}
 
 func (x *AllowanceReport) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[58]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3257,7 +3449,7 @@ func (x *AllowanceReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowanceReport.ProtoReflect.Descriptor instead.
 func (*AllowanceReport) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{58}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *AllowanceReport) GetUid() uint64 {
@@ -3302,7 +3494,7 @@ type TakeAllowanceRequest struct {
 
 func (x *TakeAllowanceRequest) Reset() {
 	*x = TakeAllowanceRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[59]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3314,7 +3506,7 @@ func (x *TakeAllowanceRequest) String() string {
 func (*TakeAllowanceRequest) ProtoMessage() {}
 
 func (x *TakeAllowanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[59]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3327,7 +3519,7 @@ func (x *TakeAllowanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeAllowanceRequest.ProtoReflect.Descriptor instead.
 func (*TakeAllowanceRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{59}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *TakeAllowanceRequest) GetNamespace() string {
@@ -3402,7 +3594,7 @@ type TakeAllowanceResponse struct {
 
 func (x *TakeAllowanceResponse) Reset() {
 	*x = TakeAllowanceResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[60]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3414,7 +3606,7 @@ func (x *TakeAllowanceResponse) String() string {
 func (*TakeAllowanceResponse) ProtoMessage() {}
 
 func (x *TakeAllowanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[60]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3427,7 +3619,7 @@ func (x *TakeAllowanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeAllowanceResponse.ProtoReflect.Descriptor instead.
 func (*TakeAllowanceResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{60}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *TakeAllowanceResponse) GetGranted() uint64 {
@@ -3471,7 +3663,7 @@ type ReturnAllowanceRequest struct {
 
 func (x *ReturnAllowanceRequest) Reset() {
 	*x = ReturnAllowanceRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[61]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3483,7 +3675,7 @@ func (x *ReturnAllowanceRequest) String() string {
 func (*ReturnAllowanceRequest) ProtoMessage() {}
 
 func (x *ReturnAllowanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[61]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3496,7 +3688,7 @@ func (x *ReturnAllowanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReturnAllowanceRequest.ProtoReflect.Descriptor instead.
 func (*ReturnAllowanceRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{61}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ReturnAllowanceRequest) GetNamespace() string {
@@ -3536,7 +3728,7 @@ type ReturnAllowanceResponse struct {
 
 func (x *ReturnAllowanceResponse) Reset() {
 	*x = ReturnAllowanceResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[62]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3548,7 +3740,7 @@ func (x *ReturnAllowanceResponse) String() string {
 func (*ReturnAllowanceResponse) ProtoMessage() {}
 
 func (x *ReturnAllowanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[62]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3561,7 +3753,7 @@ func (x *ReturnAllowanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReturnAllowanceResponse.ProtoReflect.Descriptor instead.
 func (*ReturnAllowanceResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{62}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ReturnAllowanceResponse) GetReport() *AllowanceReport {
@@ -3589,7 +3781,7 @@ type LendTokensRequest struct {
 
 func (x *LendTokensRequest) Reset() {
 	*x = LendTokensRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[63]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3601,7 +3793,7 @@ func (x *LendTokensRequest) String() string {
 func (*LendTokensRequest) ProtoMessage() {}
 
 func (x *LendTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[63]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3614,7 +3806,7 @@ func (x *LendTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LendTokensRequest.ProtoReflect.Descriptor instead.
 func (*LendTokensRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{63}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *LendTokensRequest) GetNamespace() string {
@@ -3678,7 +3870,7 @@ type LendTokensResponse struct {
 
 func (x *LendTokensResponse) Reset() {
 	*x = LendTokensResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[64]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3690,7 +3882,7 @@ func (x *LendTokensResponse) String() string {
 func (*LendTokensResponse) ProtoMessage() {}
 
 func (x *LendTokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[64]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3703,7 +3895,7 @@ func (x *LendTokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LendTokensResponse.ProtoReflect.Descriptor instead.
 func (*LendTokensResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{64}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *LendTokensResponse) GetLoans() []*LendTokensResponse_Loan {
@@ -3742,7 +3934,7 @@ type ChangeScheduleRequest struct {
 
 func (x *ChangeScheduleRequest) Reset() {
 	*x = ChangeScheduleRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[65]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3754,7 +3946,7 @@ func (x *ChangeScheduleRequest) String() string {
 func (*ChangeScheduleRequest) ProtoMessage() {}
 
 func (x *ChangeScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[65]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3767,7 +3959,7 @@ func (x *ChangeScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeScheduleRequest.ProtoReflect.Descriptor instead.
 func (*ChangeScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{65}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ChangeScheduleRequest) GetNamespace() string {
@@ -3912,7 +4104,7 @@ type ChangeScheduleResponse struct {
 
 func (x *ChangeScheduleResponse) Reset() {
 	*x = ChangeScheduleResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[66]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3924,7 +4116,7 @@ func (x *ChangeScheduleResponse) String() string {
 func (*ChangeScheduleResponse) ProtoMessage() {}
 
 func (x *ChangeScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[66]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3937,7 +4129,7 @@ func (x *ChangeScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeScheduleResponse.ProtoReflect.Descriptor instead.
 func (*ChangeScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{66}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ChangeScheduleResponse) GetSchedule() *Schedule {
@@ -3973,7 +4165,7 @@ type DeliverMessagesRequest struct {
 
 func (x *DeliverMessagesRequest) Reset() {
 	*x = DeliverMessagesRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[67]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3985,7 +4177,7 @@ func (x *DeliverMessagesRequest) String() string {
 func (*DeliverMessagesRequest) ProtoMessage() {}
 
 func (x *DeliverMessagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[67]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3998,7 +4190,7 @@ func (x *DeliverMessagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverMessagesRequest.ProtoReflect.Descriptor instead.
 func (*DeliverMessagesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{67}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *DeliverMessagesRequest) GetNamespace() string {
@@ -4071,7 +4263,7 @@ type DeliverMessagesResponse struct {
 
 func (x *DeliverMessagesResponse) Reset() {
 	*x = DeliverMessagesResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[68]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4083,7 +4275,7 @@ func (x *DeliverMessagesResponse) String() string {
 func (*DeliverMessagesResponse) ProtoMessage() {}
 
 func (x *DeliverMessagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[68]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4096,7 +4288,7 @@ func (x *DeliverMessagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverMessagesResponse.ProtoReflect.Descriptor instead.
 func (*DeliverMessagesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{68}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *DeliverMessagesResponse) GetTicket() uint64 {
@@ -4134,7 +4326,7 @@ type ShareSlotsRequest struct {
 
 func (x *ShareSlotsRequest) Reset() {
 	*x = ShareSlotsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[69]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4146,7 +4338,7 @@ func (x *ShareSlotsRequest) String() string {
 func (*ShareSlotsRequest) ProtoMessage() {}
 
 func (x *ShareSlotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[69]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4159,7 +4351,7 @@ func (x *ShareSlotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareSlotsRequest.ProtoReflect.Descriptor instead.
 func (*ShareSlotsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{69}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ShareSlotsRequest) GetNamespace() string {
@@ -4198,7 +4390,7 @@ type ShareSlotsResponse struct {
 
 func (x *ShareSlotsResponse) Reset() {
 	*x = ShareSlotsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[70]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4210,7 +4402,7 @@ func (x *ShareSlotsResponse) String() string {
 func (*ShareSlotsResponse) ProtoMessage() {}
 
 func (x *ShareSlotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[70]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4223,7 +4415,7 @@ func (x *ShareSlotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareSlotsResponse.ProtoReflect.Descriptor instead.
 func (*ShareSlotsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{70}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{74}
 }
 
 type CollectSlotsRequest struct {
@@ -4239,7 +4431,7 @@ type CollectSlotsRequest struct {
 
 func (x *CollectSlotsRequest) Reset() {
 	*x = CollectSlotsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[71]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4251,7 +4443,7 @@ func (x *CollectSlotsRequest) String() string {
 func (*CollectSlotsRequest) ProtoMessage() {}
 
 func (x *CollectSlotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[71]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4264,7 +4456,7 @@ func (x *CollectSlotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectSlotsRequest.ProtoReflect.Descriptor instead.
 func (*CollectSlotsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{71}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *CollectSlotsRequest) GetNamespace() string {
@@ -4312,7 +4504,7 @@ type CollectSlotsResponse struct {
 
 func (x *CollectSlotsResponse) Reset() {
 	*x = CollectSlotsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[72]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4324,7 +4516,7 @@ func (x *CollectSlotsResponse) String() string {
 func (*CollectSlotsResponse) ProtoMessage() {}
 
 func (x *CollectSlotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[72]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4337,7 +4529,7 @@ func (x *CollectSlotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectSlotsResponse.ProtoReflect.Descriptor instead.
 func (*CollectSlotsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{72}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *CollectSlotsResponse) GetTicket() uint64 {
@@ -4393,7 +4585,7 @@ type GrantSlotsRequest struct {
 
 func (x *GrantSlotsRequest) Reset() {
 	*x = GrantSlotsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[73]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4405,7 +4597,7 @@ func (x *GrantSlotsRequest) String() string {
 func (*GrantSlotsRequest) ProtoMessage() {}
 
 func (x *GrantSlotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[73]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4418,7 +4610,7 @@ func (x *GrantSlotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantSlotsRequest.ProtoReflect.Descriptor instead.
 func (*GrantSlotsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{73}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *GrantSlotsRequest) GetNamespace() string {
@@ -4480,7 +4672,7 @@ type GrantSlotsResponse struct {
 
 func (x *GrantSlotsResponse) Reset() {
 	*x = GrantSlotsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[74]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4492,7 +4684,7 @@ func (x *GrantSlotsResponse) String() string {
 func (*GrantSlotsResponse) ProtoMessage() {}
 
 func (x *GrantSlotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[74]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4505,7 +4697,7 @@ func (x *GrantSlotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantSlotsResponse.ProtoReflect.Descriptor instead.
 func (*GrantSlotsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{74}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *GrantSlotsResponse) GetAccepted() bool {
@@ -4528,7 +4720,7 @@ type CancelPollRequest struct {
 
 func (x *CancelPollRequest) Reset() {
 	*x = CancelPollRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[75]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4540,7 +4732,7 @@ func (x *CancelPollRequest) String() string {
 func (*CancelPollRequest) ProtoMessage() {}
 
 func (x *CancelPollRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[75]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4553,7 +4745,7 @@ func (x *CancelPollRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelPollRequest.ProtoReflect.Descriptor instead.
 func (*CancelPollRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{75}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *CancelPollRequest) GetNamespace() string {
@@ -4593,7 +4785,7 @@ type CancelPollResponse struct {
 
 func (x *CancelPollResponse) Reset() {
 	*x = CancelPollResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[76]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4605,7 +4797,7 @@ func (x *CancelPollResponse) String() string {
 func (*CancelPollResponse) ProtoMessage() {}
 
 func (x *CancelPollResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[76]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4618,7 +4810,7 @@ func (x *CancelPollResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelPollResponse.ProtoReflect.Descriptor instead.
 func (*CancelPollResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{76}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *CancelPollResponse) GetFound() bool {
@@ -4643,7 +4835,7 @@ type CancelWorkerPollsRequest struct {
 
 func (x *CancelWorkerPollsRequest) Reset() {
 	*x = CancelWorkerPollsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[77]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4655,7 +4847,7 @@ func (x *CancelWorkerPollsRequest) String() string {
 func (*CancelWorkerPollsRequest) ProtoMessage() {}
 
 func (x *CancelWorkerPollsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[77]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4668,7 +4860,7 @@ func (x *CancelWorkerPollsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelWorkerPollsRequest.ProtoReflect.Descriptor instead.
 func (*CancelWorkerPollsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{77}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *CancelWorkerPollsRequest) GetNamespace() string {
@@ -4716,7 +4908,7 @@ type CancelWorkerPollsResponse struct {
 
 func (x *CancelWorkerPollsResponse) Reset() {
 	*x = CancelWorkerPollsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[78]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4728,7 +4920,7 @@ func (x *CancelWorkerPollsResponse) String() string {
 func (*CancelWorkerPollsResponse) ProtoMessage() {}
 
 func (x *CancelWorkerPollsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[78]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4741,7 +4933,7 @@ func (x *CancelWorkerPollsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelWorkerPollsResponse.ProtoReflect.Descriptor instead.
 func (*CancelWorkerPollsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{78}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *CancelWorkerPollsResponse) GetCancelled() int32 {
@@ -4765,7 +4957,7 @@ type ForceLoadPartitionRequest struct {
 
 func (x *ForceLoadPartitionRequest) Reset() {
 	*x = ForceLoadPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[79]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4777,7 +4969,7 @@ func (x *ForceLoadPartitionRequest) String() string {
 func (*ForceLoadPartitionRequest) ProtoMessage() {}
 
 func (x *ForceLoadPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[79]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4790,7 +4982,7 @@ func (x *ForceLoadPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceLoadPartitionRequest.ProtoReflect.Descriptor instead.
 func (*ForceLoadPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{79}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ForceLoadPartitionRequest) GetNamespace() string {
@@ -4833,7 +5025,7 @@ type ForceLoadPartitionResponse struct {
 
 func (x *ForceLoadPartitionResponse) Reset() {
 	*x = ForceLoadPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[80]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4845,7 +5037,7 @@ func (x *ForceLoadPartitionResponse) String() string {
 func (*ForceLoadPartitionResponse) ProtoMessage() {}
 
 func (x *ForceLoadPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[80]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4858,7 +5050,7 @@ func (x *ForceLoadPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceLoadPartitionResponse.ProtoReflect.Descriptor instead.
 func (*ForceLoadPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{80}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ForceLoadPartitionResponse) GetWasLoaded() bool {
@@ -4887,7 +5079,7 @@ type ForceUnloadPartitionRequest struct {
 
 func (x *ForceUnloadPartitionRequest) Reset() {
 	*x = ForceUnloadPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[81]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4899,7 +5091,7 @@ func (x *ForceUnloadPartitionRequest) String() string {
 func (*ForceUnloadPartitionRequest) ProtoMessage() {}
 
 func (x *ForceUnloadPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[81]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4912,7 +5104,7 @@ func (x *ForceUnloadPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceUnloadPartitionRequest.ProtoReflect.Descriptor instead.
 func (*ForceUnloadPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{81}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ForceUnloadPartitionRequest) GetNamespace() string {
@@ -4952,7 +5144,7 @@ type ForceUnloadPartitionResponse struct {
 
 func (x *ForceUnloadPartitionResponse) Reset() {
 	*x = ForceUnloadPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[82]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4964,7 +5156,7 @@ func (x *ForceUnloadPartitionResponse) String() string {
 func (*ForceUnloadPartitionResponse) ProtoMessage() {}
 
 func (x *ForceUnloadPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[82]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4977,7 +5169,7 @@ func (x *ForceUnloadPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceUnloadPartitionResponse.ProtoReflect.Descriptor instead.
 func (*ForceUnloadPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{82}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ForceUnloadPartitionResponse) GetWasLoaded() bool {
@@ -4998,7 +5190,7 @@ type ConfigurePartitionRequest struct {
 
 func (x *ConfigurePartitionRequest) Reset() {
 	*x = ConfigurePartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[83]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5010,7 +5202,7 @@ func (x *ConfigurePartitionRequest) String() string {
 func (*ConfigurePartitionRequest) ProtoMessage() {}
 
 func (x *ConfigurePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[83]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5023,7 +5215,7 @@ func (x *ConfigurePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurePartitionRequest.ProtoReflect.Descriptor instead.
 func (*ConfigurePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{83}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ConfigurePartitionRequest) GetNamespace() string {
@@ -5055,7 +5247,7 @@ type ConfigurePartitionResponse struct {
 
 func (x *ConfigurePartitionResponse) Reset() {
 	*x = ConfigurePartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[84]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5067,7 +5259,7 @@ func (x *ConfigurePartitionResponse) String() string {
 func (*ConfigurePartitionResponse) ProtoMessage() {}
 
 func (x *ConfigurePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[84]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5080,7 +5272,7 @@ func (x *ConfigurePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurePartitionResponse.ProtoReflect.Descriptor instead.
 func (*ConfigurePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{84}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{88}
 }
 
 type ConfirmPlacementRequest struct {
@@ -5096,7 +5288,7 @@ type ConfirmPlacementRequest struct {
 
 func (x *ConfirmPlacementRequest) Reset() {
 	*x = ConfirmPlacementRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[85]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5108,7 +5300,7 @@ func (x *ConfirmPlacementRequest) String() string {
 func (*ConfirmPlacementRequest) ProtoMessage() {}
 
 func (x *ConfirmPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[85]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5121,7 +5313,7 @@ func (x *ConfirmPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmPlacementRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{85}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ConfirmPlacementRequest) GetNamespace() string {
@@ -5162,7 +5354,7 @@ type ConfirmPlacementResponse struct {
 
 func (x *ConfirmPlacementResponse) Reset() {
 	*x = ConfirmPlacementResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[86]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5174,7 +5366,7 @@ func (x *ConfirmPlacementResponse) String() string {
 func (*ConfirmPlacementResponse) ProtoMessage() {}
 
 func (x *ConfirmPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[86]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5187,7 +5379,7 @@ func (x *ConfirmPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmPlacementResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{86}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ConfirmPlacementResponse) GetHighestId() []byte {
@@ -5214,7 +5406,7 @@ type FindKeysRequest struct {
 
 func (x *FindKeysRequest) Reset() {
 	*x = FindKeysRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[87]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5226,7 +5418,7 @@ func (x *FindKeysRequest) String() string {
 func (*FindKeysRequest) ProtoMessage() {}
 
 func (x *FindKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[87]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5239,7 +5431,7 @@ func (x *FindKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindKeysRequest.ProtoReflect.Descriptor instead.
 func (*FindKeysRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{87}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *FindKeysRequest) GetNamespace() string {
@@ -5299,7 +5491,7 @@ type FindKeysResponse struct {
 
 func (x *FindKeysResponse) Reset() {
 	*x = FindKeysResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[88]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5311,7 +5503,7 @@ func (x *FindKeysResponse) String() string {
 func (*FindKeysResponse) ProtoMessage() {}
 
 func (x *FindKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[88]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5324,7 +5516,7 @@ func (x *FindKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindKeysResponse.ProtoReflect.Descriptor instead.
 func (*FindKeysResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{88}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *FindKeysResponse) GetHeld() []string {
@@ -5367,7 +5559,7 @@ type PublishCountsRequest struct {
 
 func (x *PublishCountsRequest) Reset() {
 	*x = PublishCountsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[89]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5379,7 +5571,7 @@ func (x *PublishCountsRequest) String() string {
 func (*PublishCountsRequest) ProtoMessage() {}
 
 func (x *PublishCountsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[89]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5392,7 +5584,7 @@ func (x *PublishCountsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishCountsRequest.ProtoReflect.Descriptor instead.
 func (*PublishCountsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{89}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *PublishCountsRequest) GetNamespace() string {
@@ -5439,7 +5631,7 @@ type PublishCountsResponse struct {
 
 func (x *PublishCountsResponse) Reset() {
 	*x = PublishCountsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[90]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5451,7 +5643,7 @@ func (x *PublishCountsResponse) String() string {
 func (*PublishCountsResponse) ProtoMessage() {}
 
 func (x *PublishCountsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[90]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5464,7 +5656,7 @@ func (x *PublishCountsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishCountsResponse.ProtoReflect.Descriptor instead.
 func (*PublishCountsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{90}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *PublishCountsResponse) GetWasLoaded() bool {
@@ -5512,7 +5704,7 @@ type DropPartitionRequest struct {
 
 func (x *DropPartitionRequest) Reset() {
 	*x = DropPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[91]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5524,7 +5716,7 @@ func (x *DropPartitionRequest) String() string {
 func (*DropPartitionRequest) ProtoMessage() {}
 
 func (x *DropPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[91]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5537,7 +5729,7 @@ func (x *DropPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropPartitionRequest.ProtoReflect.Descriptor instead.
 func (*DropPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{91}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *DropPartitionRequest) GetNamespace() string {
@@ -5592,7 +5784,7 @@ type DropPartitionResponse struct {
 
 func (x *DropPartitionResponse) Reset() {
 	*x = DropPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[92]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5604,7 +5796,7 @@ func (x *DropPartitionResponse) String() string {
 func (*DropPartitionResponse) ProtoMessage() {}
 
 func (x *DropPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[92]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5617,7 +5809,7 @@ func (x *DropPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropPartitionResponse.ProtoReflect.Descriptor instead.
 func (*DropPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{92}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *DropPartitionResponse) GetTasks() int64 {
@@ -5647,7 +5839,7 @@ type DescribePartitionRequest struct {
 
 func (x *DescribePartitionRequest) Reset() {
 	*x = DescribePartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[93]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5659,7 +5851,7 @@ func (x *DescribePartitionRequest) String() string {
 func (*DescribePartitionRequest) ProtoMessage() {}
 
 func (x *DescribePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[93]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5672,7 +5864,7 @@ func (x *DescribePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribePartitionRequest.ProtoReflect.Descriptor instead.
 func (*DescribePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{93}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *DescribePartitionRequest) GetNamespace() string {
@@ -5764,7 +5956,7 @@ type DescribePartitionResponse struct {
 
 func (x *DescribePartitionResponse) Reset() {
 	*x = DescribePartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[94]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5776,7 +5968,7 @@ func (x *DescribePartitionResponse) String() string {
 func (*DescribePartitionResponse) ProtoMessage() {}
 
 func (x *DescribePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[94]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5789,7 +5981,7 @@ func (x *DescribePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribePartitionResponse.ProtoReflect.Descriptor instead.
 func (*DescribePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{94}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *DescribePartitionResponse) GetLoaded() bool {
@@ -5946,7 +6138,7 @@ type QueueActivity struct {
 
 func (x *QueueActivity) Reset() {
 	*x = QueueActivity{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[95]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5958,7 +6150,7 @@ func (x *QueueActivity) String() string {
 func (*QueueActivity) ProtoMessage() {}
 
 func (x *QueueActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[95]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5971,7 +6163,7 @@ func (x *QueueActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
 func (*QueueActivity) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{95}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *QueueActivity) GetNamespace() string {
@@ -6155,7 +6347,7 @@ type KindActivity struct {
 
 func (x *KindActivity) Reset() {
 	*x = KindActivity{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[96]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6167,7 +6359,7 @@ func (x *KindActivity) String() string {
 func (*KindActivity) ProtoMessage() {}
 
 func (x *KindActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[96]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6180,7 +6372,7 @@ func (x *KindActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KindActivity.ProtoReflect.Descriptor instead.
 func (*KindActivity) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{96}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *KindActivity) GetTaken() []uint64 {
@@ -6213,7 +6405,7 @@ type SilentActivity struct {
 
 func (x *SilentActivity) Reset() {
 	*x = SilentActivity{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[97]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6225,7 +6417,7 @@ func (x *SilentActivity) String() string {
 func (*SilentActivity) ProtoMessage() {}
 
 func (x *SilentActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[97]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6238,7 +6430,7 @@ func (x *SilentActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SilentActivity.ProtoReflect.Descriptor instead.
 func (*SilentActivity) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{97}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *SilentActivity) GetTasks() int64 {
@@ -6285,7 +6477,7 @@ type ReportActivityRequest struct {
 
 func (x *ReportActivityRequest) Reset() {
 	*x = ReportActivityRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[98]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6297,7 +6489,7 @@ func (x *ReportActivityRequest) String() string {
 func (*ReportActivityRequest) ProtoMessage() {}
 
 func (x *ReportActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[98]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6310,7 +6502,7 @@ func (x *ReportActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportActivityRequest.ProtoReflect.Descriptor instead.
 func (*ReportActivityRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{98}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ReportActivityRequest) GetQueues() []*QueueActivity {
@@ -6328,7 +6520,7 @@ type ReportActivityResponse struct {
 
 func (x *ReportActivityResponse) Reset() {
 	*x = ReportActivityResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[99]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6340,7 +6532,7 @@ func (x *ReportActivityResponse) String() string {
 func (*ReportActivityResponse) ProtoMessage() {}
 
 func (x *ReportActivityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[99]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6353,7 +6545,7 @@ func (x *ReportActivityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportActivityResponse.ProtoReflect.Descriptor instead.
 func (*ReportActivityResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{99}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{103}
 }
 
 type SampleLoadRequest struct {
@@ -6364,7 +6556,7 @@ type SampleLoadRequest struct {
 
 func (x *SampleLoadRequest) Reset() {
 	*x = SampleLoadRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[100]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6376,7 +6568,7 @@ func (x *SampleLoadRequest) String() string {
 func (*SampleLoadRequest) ProtoMessage() {}
 
 func (x *SampleLoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[100]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6389,7 +6581,7 @@ func (x *SampleLoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SampleLoadRequest.ProtoReflect.Descriptor instead.
 func (*SampleLoadRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{100}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{104}
 }
 
 type SampleLoadResponse struct {
@@ -6402,7 +6594,7 @@ type SampleLoadResponse struct {
 
 func (x *SampleLoadResponse) Reset() {
 	*x = SampleLoadResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[101]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6414,7 +6606,7 @@ func (x *SampleLoadResponse) String() string {
 func (*SampleLoadResponse) ProtoMessage() {}
 
 func (x *SampleLoadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[101]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6427,7 +6619,7 @@ func (x *SampleLoadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SampleLoadResponse.ProtoReflect.Descriptor instead.
 func (*SampleLoadResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{101}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *SampleLoadResponse) GetPartitions() []*SampleLoadResponse_Partition {
@@ -6451,7 +6643,7 @@ type RankQueuesRequest struct {
 
 func (x *RankQueuesRequest) Reset() {
 	*x = RankQueuesRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[102]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6463,7 +6655,7 @@ func (x *RankQueuesRequest) String() string {
 func (*RankQueuesRequest) ProtoMessage() {}
 
 func (x *RankQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[102]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6476,7 +6668,7 @@ func (x *RankQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankQueuesRequest.ProtoReflect.Descriptor instead.
 func (*RankQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{102}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *RankQueuesRequest) GetNamespace() string {
@@ -6524,7 +6716,7 @@ type RankQueuesResponse struct {
 
 func (x *RankQueuesResponse) Reset() {
 	*x = RankQueuesResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[103]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6536,7 +6728,7 @@ func (x *RankQueuesResponse) String() string {
 func (*RankQueuesResponse) ProtoMessage() {}
 
 func (x *RankQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[103]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6549,7 +6741,7 @@ func (x *RankQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankQueuesResponse.ProtoReflect.Descriptor instead.
 func (*RankQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{103}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *RankQueuesResponse) GetQueues() []string {
@@ -6584,7 +6776,7 @@ type ReadTrendsRequest struct {
 
 func (x *ReadTrendsRequest) Reset() {
 	*x = ReadTrendsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[104]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6596,7 +6788,7 @@ func (x *ReadTrendsRequest) String() string {
 func (*ReadTrendsRequest) ProtoMessage() {}
 
 func (x *ReadTrendsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[104]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6609,7 +6801,7 @@ func (x *ReadTrendsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTrendsRequest.ProtoReflect.Descriptor instead.
 func (*ReadTrendsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{104}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *ReadTrendsRequest) GetMinutes() int32 {
@@ -6672,7 +6864,7 @@ type ReadTrendsResponse struct {
 
 func (x *ReadTrendsResponse) Reset() {
 	*x = ReadTrendsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[105]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6684,7 +6876,7 @@ func (x *ReadTrendsResponse) String() string {
 func (*ReadTrendsResponse) ProtoMessage() {}
 
 func (x *ReadTrendsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[105]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6697,7 +6889,7 @@ func (x *ReadTrendsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTrendsResponse.ProtoReflect.Descriptor instead.
 func (*ReadTrendsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{105}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ReadTrendsResponse) GetFirstMinute() int32 {
@@ -6758,7 +6950,7 @@ type QueueTrend struct {
 
 func (x *QueueTrend) Reset() {
 	*x = QueueTrend{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[106]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6770,7 +6962,7 @@ func (x *QueueTrend) String() string {
 func (*QueueTrend) ProtoMessage() {}
 
 func (x *QueueTrend) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[106]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6783,7 +6975,7 @@ func (x *QueueTrend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueTrend.ProtoReflect.Descriptor instead.
 func (*QueueTrend) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{106}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *QueueTrend) GetNamespace() string {
@@ -6838,7 +7030,7 @@ type SurveyPartitionRequest struct {
 
 func (x *SurveyPartitionRequest) Reset() {
 	*x = SurveyPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[107]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6850,7 +7042,7 @@ func (x *SurveyPartitionRequest) String() string {
 func (*SurveyPartitionRequest) ProtoMessage() {}
 
 func (x *SurveyPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[107]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6863,7 +7055,7 @@ func (x *SurveyPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SurveyPartitionRequest.ProtoReflect.Descriptor instead.
 func (*SurveyPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{107}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *SurveyPartitionRequest) GetNamespace() string {
@@ -6918,7 +7110,7 @@ type SurveyPartitionResponse struct {
 
 func (x *SurveyPartitionResponse) Reset() {
 	*x = SurveyPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[108]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6930,7 +7122,7 @@ func (x *SurveyPartitionResponse) String() string {
 func (*SurveyPartitionResponse) ProtoMessage() {}
 
 func (x *SurveyPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[108]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6943,7 +7135,7 @@ func (x *SurveyPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SurveyPartitionResponse.ProtoReflect.Descriptor instead.
 func (*SurveyPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{108}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *SurveyPartitionResponse) GetSurvey() []byte {
@@ -6968,7 +7160,7 @@ type PurgePartitionRequest struct {
 
 func (x *PurgePartitionRequest) Reset() {
 	*x = PurgePartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[109]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6980,7 +7172,7 @@ func (x *PurgePartitionRequest) String() string {
 func (*PurgePartitionRequest) ProtoMessage() {}
 
 func (x *PurgePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[109]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6993,7 +7185,7 @@ func (x *PurgePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgePartitionRequest.ProtoReflect.Descriptor instead.
 func (*PurgePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{109}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *PurgePartitionRequest) GetNamespace() string {
@@ -7049,7 +7241,7 @@ type PurgePartitionResponse struct {
 
 func (x *PurgePartitionResponse) Reset() {
 	*x = PurgePartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[110]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7061,7 +7253,7 @@ func (x *PurgePartitionResponse) String() string {
 func (*PurgePartitionResponse) ProtoMessage() {}
 
 func (x *PurgePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[110]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7074,7 +7266,7 @@ func (x *PurgePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgePartitionResponse.ProtoReflect.Descriptor instead.
 func (*PurgePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{110}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *PurgePartitionResponse) GetPurged() int64 {
@@ -7102,7 +7294,7 @@ type ListPartitionDeadTasksRequest struct {
 
 func (x *ListPartitionDeadTasksRequest) Reset() {
 	*x = ListPartitionDeadTasksRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[111]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7114,7 +7306,7 @@ func (x *ListPartitionDeadTasksRequest) String() string {
 func (*ListPartitionDeadTasksRequest) ProtoMessage() {}
 
 func (x *ListPartitionDeadTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[111]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7127,7 +7319,7 @@ func (x *ListPartitionDeadTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionDeadTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListPartitionDeadTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{111}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *ListPartitionDeadTasksRequest) GetPartition() int32 {
@@ -7153,7 +7345,7 @@ type ListPartitionDeadTasksResponse struct {
 
 func (x *ListPartitionDeadTasksResponse) Reset() {
 	*x = ListPartitionDeadTasksResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[112]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7165,7 +7357,7 @@ func (x *ListPartitionDeadTasksResponse) String() string {
 func (*ListPartitionDeadTasksResponse) ProtoMessage() {}
 
 func (x *ListPartitionDeadTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[112]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7178,7 +7370,7 @@ func (x *ListPartitionDeadTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionDeadTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListPartitionDeadTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{112}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *ListPartitionDeadTasksResponse) GetResponse() *ListDeadTasksResponse {
@@ -7201,7 +7393,7 @@ type RedrivePartitionRequest struct {
 
 func (x *RedrivePartitionRequest) Reset() {
 	*x = RedrivePartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[113]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7213,7 +7405,7 @@ func (x *RedrivePartitionRequest) String() string {
 func (*RedrivePartitionRequest) ProtoMessage() {}
 
 func (x *RedrivePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[113]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7226,7 +7418,7 @@ func (x *RedrivePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedrivePartitionRequest.ProtoReflect.Descriptor instead.
 func (*RedrivePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{113}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *RedrivePartitionRequest) GetPartition() int32 {
@@ -7269,7 +7461,7 @@ type RedrivePartitionResponse struct {
 
 func (x *RedrivePartitionResponse) Reset() {
 	*x = RedrivePartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[114]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7281,7 +7473,7 @@ func (x *RedrivePartitionResponse) String() string {
 func (*RedrivePartitionResponse) ProtoMessage() {}
 
 func (x *RedrivePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[114]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7294,7 +7486,7 @@ func (x *RedrivePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedrivePartitionResponse.ProtoReflect.Descriptor instead.
 func (*RedrivePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{114}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *RedrivePartitionResponse) GetRedriven() int64 {
@@ -7349,7 +7541,7 @@ type WithdrawHandlersRequest struct {
 
 func (x *WithdrawHandlersRequest) Reset() {
 	*x = WithdrawHandlersRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[115]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7361,7 +7553,7 @@ func (x *WithdrawHandlersRequest) String() string {
 func (*WithdrawHandlersRequest) ProtoMessage() {}
 
 func (x *WithdrawHandlersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[115]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7374,7 +7566,7 @@ func (x *WithdrawHandlersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WithdrawHandlersRequest.ProtoReflect.Descriptor instead.
 func (*WithdrawHandlersRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{115}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *WithdrawHandlersRequest) GetNamespace() string {
@@ -7429,7 +7621,7 @@ type WithdrawHandlersResponse struct {
 
 func (x *WithdrawHandlersResponse) Reset() {
 	*x = WithdrawHandlersResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[116]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7441,7 +7633,7 @@ func (x *WithdrawHandlersResponse) String() string {
 func (*WithdrawHandlersResponse) ProtoMessage() {}
 
 func (x *WithdrawHandlersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[116]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7454,7 +7646,7 @@ func (x *WithdrawHandlersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WithdrawHandlersResponse.ProtoReflect.Descriptor instead.
 func (*WithdrawHandlersResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{116}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *WithdrawHandlersResponse) GetIds() []string {
@@ -7474,7 +7666,7 @@ type PartitionCallRequest struct {
 
 func (x *PartitionCallRequest) Reset() {
 	*x = PartitionCallRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[117]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7486,7 +7678,7 @@ func (x *PartitionCallRequest) String() string {
 func (*PartitionCallRequest) ProtoMessage() {}
 
 func (x *PartitionCallRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[117]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7499,7 +7691,7 @@ func (x *PartitionCallRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCallRequest.ProtoReflect.Descriptor instead.
 func (*PartitionCallRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{117}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *PartitionCallRequest) GetHeader() *PartitionHeader {
@@ -7526,7 +7718,7 @@ type PartitionCallResponse struct {
 
 func (x *PartitionCallResponse) Reset() {
 	*x = PartitionCallResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[118]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7538,7 +7730,7 @@ func (x *PartitionCallResponse) String() string {
 func (*PartitionCallResponse) ProtoMessage() {}
 
 func (x *PartitionCallResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[118]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7551,7 +7743,7 @@ func (x *PartitionCallResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCallResponse.ProtoReflect.Descriptor instead.
 func (*PartitionCallResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{118}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *PartitionCallResponse) GetResponse() *CallResponse {
@@ -7579,7 +7771,7 @@ type PartitionPollCallsRequest struct {
 
 func (x *PartitionPollCallsRequest) Reset() {
 	*x = PartitionPollCallsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[119]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7591,7 +7783,7 @@ func (x *PartitionPollCallsRequest) String() string {
 func (*PartitionPollCallsRequest) ProtoMessage() {}
 
 func (x *PartitionPollCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[119]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7604,7 +7796,7 @@ func (x *PartitionPollCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionPollCallsRequest.ProtoReflect.Descriptor instead.
 func (*PartitionPollCallsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{119}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *PartitionPollCallsRequest) GetHeader() *PartitionHeader {
@@ -7638,7 +7830,7 @@ type PartitionPollCallsResponse struct {
 
 func (x *PartitionPollCallsResponse) Reset() {
 	*x = PartitionPollCallsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[120]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7650,7 +7842,7 @@ func (x *PartitionPollCallsResponse) String() string {
 func (*PartitionPollCallsResponse) ProtoMessage() {}
 
 func (x *PartitionPollCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[120]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7663,7 +7855,7 @@ func (x *PartitionPollCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionPollCallsResponse.ProtoReflect.Descriptor instead.
 func (*PartitionPollCallsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{120}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *PartitionPollCallsResponse) GetResponse() *PollCallsResponse {
@@ -7690,7 +7882,7 @@ type PartitionAnswerCallsRequest struct {
 
 func (x *PartitionAnswerCallsRequest) Reset() {
 	*x = PartitionAnswerCallsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[121]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7702,7 +7894,7 @@ func (x *PartitionAnswerCallsRequest) String() string {
 func (*PartitionAnswerCallsRequest) ProtoMessage() {}
 
 func (x *PartitionAnswerCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[121]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7715,7 +7907,7 @@ func (x *PartitionAnswerCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAnswerCallsRequest.ProtoReflect.Descriptor instead.
 func (*PartitionAnswerCallsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{121}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *PartitionAnswerCallsRequest) GetHeader() *PartitionHeader {
@@ -7741,7 +7933,7 @@ type PartitionAnswerCallsResponse struct {
 
 func (x *PartitionAnswerCallsResponse) Reset() {
 	*x = PartitionAnswerCallsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[122]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7753,7 +7945,7 @@ func (x *PartitionAnswerCallsResponse) String() string {
 func (*PartitionAnswerCallsResponse) ProtoMessage() {}
 
 func (x *PartitionAnswerCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[122]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7766,7 +7958,7 @@ func (x *PartitionAnswerCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAnswerCallsResponse.ProtoReflect.Descriptor instead.
 func (*PartitionAnswerCallsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{122}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *PartitionAnswerCallsResponse) GetResponse() *AnswerCallsResponse {
@@ -7825,7 +8017,7 @@ type StoredQueue struct {
 
 func (x *StoredQueue) Reset() {
 	*x = StoredQueue{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[123]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7837,7 +8029,7 @@ func (x *StoredQueue) String() string {
 func (*StoredQueue) ProtoMessage() {}
 
 func (x *StoredQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[123]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7850,7 +8042,7 @@ func (x *StoredQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredQueue.ProtoReflect.Descriptor instead.
 func (*StoredQueue) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{123}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *StoredQueue) GetNamespace() string {
@@ -8034,7 +8226,7 @@ type StoredErrorMark struct {
 
 func (x *StoredErrorMark) Reset() {
 	*x = StoredErrorMark{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[124]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8046,7 +8238,7 @@ func (x *StoredErrorMark) String() string {
 func (*StoredErrorMark) ProtoMessage() {}
 
 func (x *StoredErrorMark) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[124]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8059,7 +8251,7 @@ func (x *StoredErrorMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredErrorMark.ProtoReflect.Descriptor instead.
 func (*StoredErrorMark) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{124}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *StoredErrorMark) GetGroup() string {
@@ -8097,7 +8289,7 @@ type StoredPlacement struct {
 
 func (x *StoredPlacement) Reset() {
 	*x = StoredPlacement{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[125]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8109,7 +8301,7 @@ func (x *StoredPlacement) String() string {
 func (*StoredPlacement) ProtoMessage() {}
 
 func (x *StoredPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[125]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8122,7 +8314,7 @@ func (x *StoredPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredPlacement.ProtoReflect.Descriptor instead.
 func (*StoredPlacement) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{125}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *StoredPlacement) GetVersion() int64 {
@@ -8164,7 +8356,7 @@ type StoredKeyPlacement struct {
 
 func (x *StoredKeyPlacement) Reset() {
 	*x = StoredKeyPlacement{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[126]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8176,7 +8368,7 @@ func (x *StoredKeyPlacement) String() string {
 func (*StoredKeyPlacement) ProtoMessage() {}
 
 func (x *StoredKeyPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[126]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8189,7 +8381,7 @@ func (x *StoredKeyPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredKeyPlacement.ProtoReflect.Descriptor instead.
 func (*StoredKeyPlacement) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{126}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *StoredKeyPlacement) GetVersion() int64 {
@@ -8241,7 +8433,7 @@ type PastPartitions struct {
 
 func (x *PastPartitions) Reset() {
 	*x = PastPartitions{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[127]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8253,7 +8445,7 @@ func (x *PastPartitions) String() string {
 func (*PastPartitions) ProtoMessage() {}
 
 func (x *PastPartitions) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[127]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8266,7 +8458,7 @@ func (x *PastPartitions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastPartitions.ProtoReflect.Descriptor instead.
 func (*PastPartitions) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{127}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *PastPartitions) GetWritePartitions() int32 {
@@ -8303,7 +8495,7 @@ type RepairPartitionRequest struct {
 
 func (x *RepairPartitionRequest) Reset() {
 	*x = RepairPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[128]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8315,7 +8507,7 @@ func (x *RepairPartitionRequest) String() string {
 func (*RepairPartitionRequest) ProtoMessage() {}
 
 func (x *RepairPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[128]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8328,7 +8520,7 @@ func (x *RepairPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairPartitionRequest.ProtoReflect.Descriptor instead.
 func (*RepairPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{128}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *RepairPartitionRequest) GetNamespace() string {
@@ -8375,7 +8567,7 @@ type RepairPartitionResponse struct {
 
 func (x *RepairPartitionResponse) Reset() {
 	*x = RepairPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[129]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8387,7 +8579,7 @@ func (x *RepairPartitionResponse) String() string {
 func (*RepairPartitionResponse) ProtoMessage() {}
 
 func (x *RepairPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[129]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8400,7 +8592,7 @@ func (x *RepairPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairPartitionResponse.ProtoReflect.Descriptor instead.
 func (*RepairPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{129}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *RepairPartitionResponse) GetReport() *RepairReport {
@@ -8427,7 +8619,7 @@ type StoredOperation struct {
 
 func (x *StoredOperation) Reset() {
 	*x = StoredOperation{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[130]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8439,7 +8631,7 @@ func (x *StoredOperation) String() string {
 func (*StoredOperation) ProtoMessage() {}
 
 func (x *StoredOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[130]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8452,7 +8644,7 @@ func (x *StoredOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredOperation.ProtoReflect.Descriptor instead.
 func (*StoredOperation) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{130}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *StoredOperation) GetOperation() *Operation {
@@ -8508,7 +8700,7 @@ type OperationPart struct {
 
 func (x *OperationPart) Reset() {
 	*x = OperationPart{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[131]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8520,7 +8712,7 @@ func (x *OperationPart) String() string {
 func (*OperationPart) ProtoMessage() {}
 
 func (x *OperationPart) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[131]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8533,7 +8725,7 @@ func (x *OperationPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationPart.ProtoReflect.Descriptor instead.
 func (*OperationPart) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{131}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *OperationPart) GetPartition() int32 {
@@ -8628,7 +8820,7 @@ type ChangeOperationRequest struct {
 
 func (x *ChangeOperationRequest) Reset() {
 	*x = ChangeOperationRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[132]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8640,7 +8832,7 @@ func (x *ChangeOperationRequest) String() string {
 func (*ChangeOperationRequest) ProtoMessage() {}
 
 func (x *ChangeOperationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[132]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8653,7 +8845,7 @@ func (x *ChangeOperationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOperationRequest.ProtoReflect.Descriptor instead.
 func (*ChangeOperationRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{132}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ChangeOperationRequest) GetChange() isChangeOperationRequest_Change {
@@ -8713,7 +8905,7 @@ type ChangeOperationResponse struct {
 
 func (x *ChangeOperationResponse) Reset() {
 	*x = ChangeOperationResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[133]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8725,7 +8917,7 @@ func (x *ChangeOperationResponse) String() string {
 func (*ChangeOperationResponse) ProtoMessage() {}
 
 func (x *ChangeOperationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[133]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8738,7 +8930,7 @@ func (x *ChangeOperationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOperationResponse.ProtoReflect.Descriptor instead.
 func (*ChangeOperationResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{133}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *ChangeOperationResponse) GetOperation() *Operation {
@@ -8764,7 +8956,7 @@ type StepOperationRequest struct {
 
 func (x *StepOperationRequest) Reset() {
 	*x = StepOperationRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[134]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8776,7 +8968,7 @@ func (x *StepOperationRequest) String() string {
 func (*StepOperationRequest) ProtoMessage() {}
 
 func (x *StepOperationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[134]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8789,7 +8981,7 @@ func (x *StepOperationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepOperationRequest.ProtoReflect.Descriptor instead.
 func (*StepOperationRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{134}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *StepOperationRequest) GetOperation() *Operation {
@@ -8836,7 +9028,7 @@ type StepOperationResponse struct {
 
 func (x *StepOperationResponse) Reset() {
 	*x = StepOperationResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[135]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8848,7 +9040,7 @@ func (x *StepOperationResponse) String() string {
 func (*StepOperationResponse) ProtoMessage() {}
 
 func (x *StepOperationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[135]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8861,7 +9053,7 @@ func (x *StepOperationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepOperationResponse.ProtoReflect.Descriptor instead.
 func (*StepOperationResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{135}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *StepOperationResponse) GetPart() *OperationPart {
@@ -8884,7 +9076,7 @@ type LendTokensRequest_Want struct {
 
 func (x *LendTokensRequest_Want) Reset() {
 	*x = LendTokensRequest_Want{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[136]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8896,7 +9088,7 @@ func (x *LendTokensRequest_Want) String() string {
 func (*LendTokensRequest_Want) ProtoMessage() {}
 
 func (x *LendTokensRequest_Want) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[136]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8909,7 +9101,7 @@ func (x *LendTokensRequest_Want) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LendTokensRequest_Want.ProtoReflect.Descriptor instead.
 func (*LendTokensRequest_Want) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{63, 0}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{67, 0}
 }
 
 func (x *LendTokensRequest_Want) GetKey() []byte {
@@ -8945,7 +9137,7 @@ type LendTokensRequest_Repayment struct {
 
 func (x *LendTokensRequest_Repayment) Reset() {
 	*x = LendTokensRequest_Repayment{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[137]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8957,7 +9149,7 @@ func (x *LendTokensRequest_Repayment) String() string {
 func (*LendTokensRequest_Repayment) ProtoMessage() {}
 
 func (x *LendTokensRequest_Repayment) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[137]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8970,7 +9162,7 @@ func (x *LendTokensRequest_Repayment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LendTokensRequest_Repayment.ProtoReflect.Descriptor instead.
 func (*LendTokensRequest_Repayment) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{63, 1}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{67, 1}
 }
 
 func (x *LendTokensRequest_Repayment) GetKey() []byte {
@@ -9006,7 +9198,7 @@ type LendTokensResponse_Loan struct {
 
 func (x *LendTokensResponse_Loan) Reset() {
 	*x = LendTokensResponse_Loan{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[138]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9018,7 +9210,7 @@ func (x *LendTokensResponse_Loan) String() string {
 func (*LendTokensResponse_Loan) ProtoMessage() {}
 
 func (x *LendTokensResponse_Loan) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[138]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9031,7 +9223,7 @@ func (x *LendTokensResponse_Loan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LendTokensResponse_Loan.ProtoReflect.Descriptor instead.
 func (*LendTokensResponse_Loan) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{64, 0}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{68, 0}
 }
 
 func (x *LendTokensResponse_Loan) GetTokens() int32 {
@@ -9060,7 +9252,7 @@ type DeliverMessagesRequest_Message struct {
 
 func (x *DeliverMessagesRequest_Message) Reset() {
 	*x = DeliverMessagesRequest_Message{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[139]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9072,7 +9264,7 @@ func (x *DeliverMessagesRequest_Message) String() string {
 func (*DeliverMessagesRequest_Message) ProtoMessage() {}
 
 func (x *DeliverMessagesRequest_Message) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[139]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9085,7 +9277,7 @@ func (x *DeliverMessagesRequest_Message) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverMessagesRequest_Message.ProtoReflect.Descriptor instead.
 func (*DeliverMessagesRequest_Message) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{67, 0}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{71, 0}
 }
 
 func (x *DeliverMessagesRequest_Message) GetNumber() uint64 {
@@ -9116,7 +9308,7 @@ type DeliverMessagesResponse_Refusal struct {
 
 func (x *DeliverMessagesResponse_Refusal) Reset() {
 	*x = DeliverMessagesResponse_Refusal{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[140]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9128,7 +9320,7 @@ func (x *DeliverMessagesResponse_Refusal) String() string {
 func (*DeliverMessagesResponse_Refusal) ProtoMessage() {}
 
 func (x *DeliverMessagesResponse_Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[140]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9141,7 +9333,7 @@ func (x *DeliverMessagesResponse_Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverMessagesResponse_Refusal.ProtoReflect.Descriptor instead.
 func (*DeliverMessagesResponse_Refusal) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{68, 0}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{72, 0}
 }
 
 func (x *DeliverMessagesResponse_Refusal) GetNumber() uint64 {
@@ -9187,7 +9379,7 @@ type SampleLoadResponse_Partition struct {
 
 func (x *SampleLoadResponse_Partition) Reset() {
 	*x = SampleLoadResponse_Partition{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[142]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9199,7 +9391,7 @@ func (x *SampleLoadResponse_Partition) String() string {
 func (*SampleLoadResponse_Partition) ProtoMessage() {}
 
 func (x *SampleLoadResponse_Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[142]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9212,7 +9404,7 @@ func (x *SampleLoadResponse_Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SampleLoadResponse_Partition.ProtoReflect.Descriptor instead.
 func (*SampleLoadResponse_Partition) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{101, 0}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{105, 0}
 }
 
 func (x *SampleLoadResponse_Partition) GetNamespace() string {
@@ -9254,7 +9446,7 @@ var File_switchyard_v1_matching_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\n" +
-	"\x1cswitchyard/v1/matching.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/call.proto\x1a!switchyard/v1/erasure_steps.proto\x1a\x1dswitchyard/v1/operation.proto\x1a\x19switchyard/v1/queue.proto\x1a\x1aswitchyard/v1/repair.proto\x1a\x1cswitchyard/v1/schedule.proto\x1a\x18switchyard/v1/step.proto\x1a\x18switchyard/v1/task.proto\"\xb9\x01\n" +
+	"\x1cswitchyard/v1/matching.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/call.proto\x1a!switchyard/v1/erasure_steps.proto\x1a\x19switchyard/v1/limit.proto\x1a\x1eswitchyard/v1/limit_asks.proto\x1a\x1dswitchyard/v1/operation.proto\x1a\x19switchyard/v1/queue.proto\x1a\x1aswitchyard/v1/repair.proto\x1a\x1cswitchyard/v1/schedule.proto\x1a\x18switchyard/v1/step.proto\x1a\x18switchyard/v1/task.proto\"\xb9\x01\n" +
 	"\x0fPartitionCounts\x12\x12\n" +
 	"\x04read\x18\x01 \x01(\x05R\x04read\x12\x14\n" +
 	"\x05write\x18\x02 \x01(\x05R\x05write\x12\x1f\n" +
@@ -9327,7 +9519,17 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x12>\n" +
 	"\arequest\x18\x02 \x01(\v2$.switchyard.v1.ReportProgressRequestR\arequest\"d\n" +
 	"\x1fPartitionReportProgressResponse\x12A\n" +
-	"\bresponse\x18\x01 \x01(\v2%.switchyard.v1.ReportProgressResponseR\bresponse\"\x92\x01\n" +
+	"\bresponse\x18\x01 \x01(\v2%.switchyard.v1.ReportProgressResponseR\bresponse\"\x8c\x01\n" +
+	"\x18PartitionTakeCostRequest\x126\n" +
+	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x128\n" +
+	"\arequest\x18\x02 \x01(\v2\x1e.switchyard.v1.TakeCostRequestR\arequest\"X\n" +
+	"\x19PartitionTakeCostResponse\x12;\n" +
+	"\bresponse\x18\x01 \x01(\v2\x1f.switchyard.v1.TakeCostResponseR\bresponse\"\x92\x01\n" +
+	"\x1bPartitionCorrectCostRequest\x126\n" +
+	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x12;\n" +
+	"\arequest\x18\x02 \x01(\v2!.switchyard.v1.CorrectCostRequestR\arequest\"^\n" +
+	"\x1cPartitionCorrectCostResponse\x12>\n" +
+	"\bresponse\x18\x01 \x01(\v2\".switchyard.v1.CorrectCostResponseR\bresponse\"\x92\x01\n" +
 	"\x1bPartitionRecordStepsRequest\x126\n" +
 	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x12;\n" +
 	"\arequest\x18\x02 \x01(\v2!.switchyard.v1.RecordStepsRequestR\arequest\"^\n" +
@@ -9910,7 +10112,7 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\aForward\x12\x17\n" +
 	"\x13FORWARD_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11FORWARD_TO_PARENT\x10\x01\x12\x14\n" +
-	"\x10FORWARD_TO_CHILD\x10\x022\xf51\n" +
+	"\x10FORWARD_TO_CHILD\x10\x022\xd05\n" +
 	"\x0fMatchingService\x12f\n" +
 	"\x11PartitionAddTasks\x12'.switchyard.v1.PartitionAddTasksRequest\x1a(.switchyard.v1.PartitionAddTasksResponse\x12i\n" +
 	"\x12PartitionPollTasks\x12(.switchyard.v1.PartitionPollTasksRequest\x1a).switchyard.v1.PartitionPollTasksResponse\x12u\n" +
@@ -9924,7 +10126,9 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x17PartitionReportProgress\x12-.switchyard.v1.PartitionReportProgressRequest\x1a..switchyard.v1.PartitionReportProgressResponse\x12o\n" +
 	"\x14PartitionWatchLeases\x12*.switchyard.v1.PartitionWatchLeasesRequest\x1a+.switchyard.v1.PartitionWatchLeasesResponse\x12l\n" +
 	"\x13PartitionAwaitTasks\x12).switchyard.v1.PartitionAwaitTasksRequest\x1a*.switchyard.v1.PartitionAwaitTasksResponse\x12r\n" +
-	"\x15PartitionAbandonPolls\x12+.switchyard.v1.PartitionAbandonPollsRequest\x1a,.switchyard.v1.PartitionAbandonPollsResponse\x12o\n" +
+	"\x15PartitionAbandonPolls\x12+.switchyard.v1.PartitionAbandonPollsRequest\x1a,.switchyard.v1.PartitionAbandonPollsResponse\x12f\n" +
+	"\x11PartitionTakeCost\x12'.switchyard.v1.PartitionTakeCostRequest\x1a(.switchyard.v1.PartitionTakeCostResponse\x12o\n" +
+	"\x14PartitionCorrectCost\x12*.switchyard.v1.PartitionCorrectCostRequest\x1a+.switchyard.v1.PartitionCorrectCostResponse\x12o\n" +
 	"\x14PartitionRecordSteps\x12*.switchyard.v1.PartitionRecordStepsRequest\x1a+.switchyard.v1.PartitionRecordStepsResponse\x12o\n" +
 	"\x14PartitionReadJournal\x12*.switchyard.v1.PartitionReadJournalRequest\x1a+.switchyard.v1.PartitionReadJournalResponse\x12i\n" +
 	"\x12PartitionListSteps\x12(.switchyard.v1.PartitionListStepsRequest\x1a).switchyard.v1.PartitionListStepsResponse\x12l\n" +
@@ -9947,7 +10151,10 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"ShareSlots\x12 .switchyard.v1.ShareSlotsRequest\x1a!.switchyard.v1.ShareSlotsResponse\x12W\n" +
 	"\fCollectSlots\x12\".switchyard.v1.CollectSlotsRequest\x1a#.switchyard.v1.CollectSlotsResponse\x12Q\n" +
 	"\n" +
-	"GrantSlots\x12 .switchyard.v1.GrantSlotsRequest\x1a!.switchyard.v1.GrantSlotsResponse\x12]\n" +
+	"GrantSlots\x12 .switchyard.v1.GrantSlotsRequest\x1a!.switchyard.v1.GrantSlotsResponse\x12K\n" +
+	"\bAskLimit\x12\x1e.switchyard.v1.AskLimitRequest\x1a\x1f.switchyard.v1.AskLimitResponse\x12T\n" +
+	"\vChangeLimit\x12!.switchyard.v1.ChangeLimitRequest\x1a\".switchyard.v1.ChangeLimitResponse\x12]\n" +
+	"\x0eDescribeLimits\x12$.switchyard.v1.DescribeLimitsRequest\x1a%.switchyard.v1.DescribeLimitsResponse\x12]\n" +
 	"\x0eReportActivity\x12$.switchyard.v1.ReportActivityRequest\x1a%.switchyard.v1.ReportActivityResponse\x12Q\n" +
 	"\n" +
 	"RankQueues\x12 .switchyard.v1.RankQueuesRequest\x1a!.switchyard.v1.RankQueuesResponse\x12Q\n" +
@@ -9997,7 +10204,7 @@ func file_switchyard_v1_matching_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_matching_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_switchyard_v1_matching_proto_msgTypes = make([]protoimpl.MessageInfo, 143)
+var file_switchyard_v1_matching_proto_msgTypes = make([]protoimpl.MessageInfo, 147)
 var file_switchyard_v1_matching_proto_goTypes = []any{
 	(Forward)(0),                             // 0: switchyard.v1.Forward
 	(*PartitionCounts)(nil),                  // 1: switchyard.v1.PartitionCounts
@@ -10020,486 +10227,516 @@ var file_switchyard_v1_matching_proto_goTypes = []any{
 	(*PartitionGetTaskResponse)(nil),         // 18: switchyard.v1.PartitionGetTaskResponse
 	(*PartitionReportProgressRequest)(nil),   // 19: switchyard.v1.PartitionReportProgressRequest
 	(*PartitionReportProgressResponse)(nil),  // 20: switchyard.v1.PartitionReportProgressResponse
-	(*PartitionRecordStepsRequest)(nil),      // 21: switchyard.v1.PartitionRecordStepsRequest
-	(*PartitionRecordStepsResponse)(nil),     // 22: switchyard.v1.PartitionRecordStepsResponse
-	(*PartitionReadJournalRequest)(nil),      // 23: switchyard.v1.PartitionReadJournalRequest
-	(*PartitionReadJournalResponse)(nil),     // 24: switchyard.v1.PartitionReadJournalResponse
-	(*PartitionListStepsRequest)(nil),        // 25: switchyard.v1.PartitionListStepsRequest
-	(*PartitionListStepsResponse)(nil),       // 26: switchyard.v1.PartitionListStepsResponse
-	(*PartitionSignalTaskRequest)(nil),       // 27: switchyard.v1.PartitionSignalTaskRequest
-	(*PartitionSignalTaskResponse)(nil),      // 28: switchyard.v1.PartitionSignalTaskResponse
-	(*PartitionSendMessageRequest)(nil),      // 29: switchyard.v1.PartitionSendMessageRequest
-	(*PartitionSendMessageResponse)(nil),     // 30: switchyard.v1.PartitionSendMessageResponse
-	(*PartitionResumeTaskRequest)(nil),       // 31: switchyard.v1.PartitionResumeTaskRequest
-	(*PartitionResumeTaskResponse)(nil),      // 32: switchyard.v1.PartitionResumeTaskResponse
-	(*PartitionRedriveFromStepRequest)(nil),  // 33: switchyard.v1.PartitionRedriveFromStepRequest
-	(*PartitionRedriveFromStepResponse)(nil), // 34: switchyard.v1.PartitionRedriveFromStepResponse
-	(*PartitionAppendLogsRequest)(nil),       // 35: switchyard.v1.PartitionAppendLogsRequest
-	(*PartitionAppendLogsResponse)(nil),      // 36: switchyard.v1.PartitionAppendLogsResponse
-	(*PartitionWriteStreamsRequest)(nil),     // 37: switchyard.v1.PartitionWriteStreamsRequest
-	(*PartitionWriteStreamsResponse)(nil),    // 38: switchyard.v1.PartitionWriteStreamsResponse
-	(*PartitionReadStreamRequest)(nil),       // 39: switchyard.v1.PartitionReadStreamRequest
-	(*PartitionReadStreamResponse)(nil),      // 40: switchyard.v1.PartitionReadStreamResponse
-	(*PartitionReadLogRequest)(nil),          // 41: switchyard.v1.PartitionReadLogRequest
-	(*PartitionReadLogResponse)(nil),         // 42: switchyard.v1.PartitionReadLogResponse
-	(*PartitionWatchLeasesRequest)(nil),      // 43: switchyard.v1.PartitionWatchLeasesRequest
-	(*PartitionWatchLeasesResponse)(nil),     // 44: switchyard.v1.PartitionWatchLeasesResponse
-	(*PartitionAwaitTasksRequest)(nil),       // 45: switchyard.v1.PartitionAwaitTasksRequest
-	(*PartitionAwaitTasksResponse)(nil),      // 46: switchyard.v1.PartitionAwaitTasksResponse
-	(*LinkTasksRequest)(nil),                 // 47: switchyard.v1.LinkTasksRequest
-	(*LinkTasksResponse)(nil),                // 48: switchyard.v1.LinkTasksResponse
-	(*TrimPartitionRequest)(nil),             // 49: switchyard.v1.TrimPartitionRequest
-	(*TrimPartitionResponse)(nil),            // 50: switchyard.v1.TrimPartitionResponse
-	(*EvictHistoryRequest)(nil),              // 51: switchyard.v1.EvictHistoryRequest
-	(*EvictHistoryResponse)(nil),             // 52: switchyard.v1.EvictHistoryResponse
-	(*PartitionRescheduleTaskRequest)(nil),   // 53: switchyard.v1.PartitionRescheduleTaskRequest
-	(*PartitionRescheduleTaskResponse)(nil),  // 54: switchyard.v1.PartitionRescheduleTaskResponse
-	(*PartitionCancelTaskRequest)(nil),       // 55: switchyard.v1.PartitionCancelTaskRequest
-	(*PartitionCancelTaskResponse)(nil),      // 56: switchyard.v1.PartitionCancelTaskResponse
-	(*OfferTasksRequest)(nil),                // 57: switchyard.v1.OfferTasksRequest
-	(*OfferTasksResponse)(nil),               // 58: switchyard.v1.OfferTasksResponse
-	(*AllowanceReport)(nil),                  // 59: switchyard.v1.AllowanceReport
-	(*TakeAllowanceRequest)(nil),             // 60: switchyard.v1.TakeAllowanceRequest
-	(*TakeAllowanceResponse)(nil),            // 61: switchyard.v1.TakeAllowanceResponse
-	(*ReturnAllowanceRequest)(nil),           // 62: switchyard.v1.ReturnAllowanceRequest
-	(*ReturnAllowanceResponse)(nil),          // 63: switchyard.v1.ReturnAllowanceResponse
-	(*LendTokensRequest)(nil),                // 64: switchyard.v1.LendTokensRequest
-	(*LendTokensResponse)(nil),               // 65: switchyard.v1.LendTokensResponse
-	(*ChangeScheduleRequest)(nil),            // 66: switchyard.v1.ChangeScheduleRequest
-	(*ChangeScheduleResponse)(nil),           // 67: switchyard.v1.ChangeScheduleResponse
-	(*DeliverMessagesRequest)(nil),           // 68: switchyard.v1.DeliverMessagesRequest
-	(*DeliverMessagesResponse)(nil),          // 69: switchyard.v1.DeliverMessagesResponse
-	(*ShareSlotsRequest)(nil),                // 70: switchyard.v1.ShareSlotsRequest
-	(*ShareSlotsResponse)(nil),               // 71: switchyard.v1.ShareSlotsResponse
-	(*CollectSlotsRequest)(nil),              // 72: switchyard.v1.CollectSlotsRequest
-	(*CollectSlotsResponse)(nil),             // 73: switchyard.v1.CollectSlotsResponse
-	(*GrantSlotsRequest)(nil),                // 74: switchyard.v1.GrantSlotsRequest
-	(*GrantSlotsResponse)(nil),               // 75: switchyard.v1.GrantSlotsResponse
-	(*CancelPollRequest)(nil),                // 76: switchyard.v1.CancelPollRequest
-	(*CancelPollResponse)(nil),               // 77: switchyard.v1.CancelPollResponse
-	(*CancelWorkerPollsRequest)(nil),         // 78: switchyard.v1.CancelWorkerPollsRequest
-	(*CancelWorkerPollsResponse)(nil),        // 79: switchyard.v1.CancelWorkerPollsResponse
-	(*ForceLoadPartitionRequest)(nil),        // 80: switchyard.v1.ForceLoadPartitionRequest
-	(*ForceLoadPartitionResponse)(nil),       // 81: switchyard.v1.ForceLoadPartitionResponse
-	(*ForceUnloadPartitionRequest)(nil),      // 82: switchyard.v1.ForceUnloadPartitionRequest
-	(*ForceUnloadPartitionResponse)(nil),     // 83: switchyard.v1.ForceUnloadPartitionResponse
-	(*ConfigurePartitionRequest)(nil),        // 84: switchyard.v1.ConfigurePartitionRequest
-	(*ConfigurePartitionResponse)(nil),       // 85: switchyard.v1.ConfigurePartitionResponse
-	(*ConfirmPlacementRequest)(nil),          // 86: switchyard.v1.ConfirmPlacementRequest
-	(*ConfirmPlacementResponse)(nil),         // 87: switchyard.v1.ConfirmPlacementResponse
-	(*FindKeysRequest)(nil),                  // 88: switchyard.v1.FindKeysRequest
-	(*FindKeysResponse)(nil),                 // 89: switchyard.v1.FindKeysResponse
-	(*PublishCountsRequest)(nil),             // 90: switchyard.v1.PublishCountsRequest
-	(*PublishCountsResponse)(nil),            // 91: switchyard.v1.PublishCountsResponse
-	(*DropPartitionRequest)(nil),             // 92: switchyard.v1.DropPartitionRequest
-	(*DropPartitionResponse)(nil),            // 93: switchyard.v1.DropPartitionResponse
-	(*DescribePartitionRequest)(nil),         // 94: switchyard.v1.DescribePartitionRequest
-	(*DescribePartitionResponse)(nil),        // 95: switchyard.v1.DescribePartitionResponse
-	(*QueueActivity)(nil),                    // 96: switchyard.v1.QueueActivity
-	(*KindActivity)(nil),                     // 97: switchyard.v1.KindActivity
-	(*SilentActivity)(nil),                   // 98: switchyard.v1.SilentActivity
-	(*ReportActivityRequest)(nil),            // 99: switchyard.v1.ReportActivityRequest
-	(*ReportActivityResponse)(nil),           // 100: switchyard.v1.ReportActivityResponse
-	(*SampleLoadRequest)(nil),                // 101: switchyard.v1.SampleLoadRequest
-	(*SampleLoadResponse)(nil),               // 102: switchyard.v1.SampleLoadResponse
-	(*RankQueuesRequest)(nil),                // 103: switchyard.v1.RankQueuesRequest
-	(*RankQueuesResponse)(nil),               // 104: switchyard.v1.RankQueuesResponse
-	(*ReadTrendsRequest)(nil),                // 105: switchyard.v1.ReadTrendsRequest
-	(*ReadTrendsResponse)(nil),               // 106: switchyard.v1.ReadTrendsResponse
-	(*QueueTrend)(nil),                       // 107: switchyard.v1.QueueTrend
-	(*SurveyPartitionRequest)(nil),           // 108: switchyard.v1.SurveyPartitionRequest
-	(*SurveyPartitionResponse)(nil),          // 109: switchyard.v1.SurveyPartitionResponse
-	(*PurgePartitionRequest)(nil),            // 110: switchyard.v1.PurgePartitionRequest
-	(*PurgePartitionResponse)(nil),           // 111: switchyard.v1.PurgePartitionResponse
-	(*ListPartitionDeadTasksRequest)(nil),    // 112: switchyard.v1.ListPartitionDeadTasksRequest
-	(*ListPartitionDeadTasksResponse)(nil),   // 113: switchyard.v1.ListPartitionDeadTasksResponse
-	(*RedrivePartitionRequest)(nil),          // 114: switchyard.v1.RedrivePartitionRequest
-	(*RedrivePartitionResponse)(nil),         // 115: switchyard.v1.RedrivePartitionResponse
-	(*WithdrawHandlersRequest)(nil),          // 116: switchyard.v1.WithdrawHandlersRequest
-	(*WithdrawHandlersResponse)(nil),         // 117: switchyard.v1.WithdrawHandlersResponse
-	(*PartitionCallRequest)(nil),             // 118: switchyard.v1.PartitionCallRequest
-	(*PartitionCallResponse)(nil),            // 119: switchyard.v1.PartitionCallResponse
-	(*PartitionPollCallsRequest)(nil),        // 120: switchyard.v1.PartitionPollCallsRequest
-	(*PartitionPollCallsResponse)(nil),       // 121: switchyard.v1.PartitionPollCallsResponse
-	(*PartitionAnswerCallsRequest)(nil),      // 122: switchyard.v1.PartitionAnswerCallsRequest
-	(*PartitionAnswerCallsResponse)(nil),     // 123: switchyard.v1.PartitionAnswerCallsResponse
-	(*StoredQueue)(nil),                      // 124: switchyard.v1.StoredQueue
-	(*StoredErrorMark)(nil),                  // 125: switchyard.v1.StoredErrorMark
-	(*StoredPlacement)(nil),                  // 126: switchyard.v1.StoredPlacement
-	(*StoredKeyPlacement)(nil),               // 127: switchyard.v1.StoredKeyPlacement
-	(*PastPartitions)(nil),                   // 128: switchyard.v1.PastPartitions
-	(*RepairPartitionRequest)(nil),           // 129: switchyard.v1.RepairPartitionRequest
-	(*RepairPartitionResponse)(nil),          // 130: switchyard.v1.RepairPartitionResponse
-	(*StoredOperation)(nil),                  // 131: switchyard.v1.StoredOperation
-	(*OperationPart)(nil),                    // 132: switchyard.v1.OperationPart
-	(*ChangeOperationRequest)(nil),           // 133: switchyard.v1.ChangeOperationRequest
-	(*ChangeOperationResponse)(nil),          // 134: switchyard.v1.ChangeOperationResponse
-	(*StepOperationRequest)(nil),             // 135: switchyard.v1.StepOperationRequest
-	(*StepOperationResponse)(nil),            // 136: switchyard.v1.StepOperationResponse
-	(*LendTokensRequest_Want)(nil),           // 137: switchyard.v1.LendTokensRequest.Want
-	(*LendTokensRequest_Repayment)(nil),      // 138: switchyard.v1.LendTokensRequest.Repayment
-	(*LendTokensResponse_Loan)(nil),          // 139: switchyard.v1.LendTokensResponse.Loan
-	(*DeliverMessagesRequest_Message)(nil),   // 140: switchyard.v1.DeliverMessagesRequest.Message
-	(*DeliverMessagesResponse_Refusal)(nil),  // 141: switchyard.v1.DeliverMessagesResponse.Refusal
-	nil,                                      // 142: switchyard.v1.KindActivity.WaitingEntry
-	(*SampleLoadResponse_Partition)(nil),     // 143: switchyard.v1.SampleLoadResponse.Partition
-	(*AddTasksRequest)(nil),                  // 144: switchyard.v1.AddTasksRequest
-	(*AddTasksResponse)(nil),                 // 145: switchyard.v1.AddTasksResponse
-	(*PollTasksRequest)(nil),                 // 146: switchyard.v1.PollTasksRequest
-	(*CompleteTasksRequest)(nil),             // 147: switchyard.v1.CompleteTasksRequest
-	(*PollTasksResponse)(nil),                // 148: switchyard.v1.PollTasksResponse
-	(*CompleteTasksResponse)(nil),            // 149: switchyard.v1.CompleteTasksResponse
-	(*FailTasksRequest)(nil),                 // 150: switchyard.v1.FailTasksRequest
-	(*FailTasksResponse)(nil),                // 151: switchyard.v1.FailTasksResponse
-	(*ExtendLeasesRequest)(nil),              // 152: switchyard.v1.ExtendLeasesRequest
-	(*ExtendLeasesResponse)(nil),             // 153: switchyard.v1.ExtendLeasesResponse
-	(*ReleaseTasksRequest)(nil),              // 154: switchyard.v1.ReleaseTasksRequest
-	(*ReleaseTasksResponse)(nil),             // 155: switchyard.v1.ReleaseTasksResponse
-	(*AbandonPollsRequest)(nil),              // 156: switchyard.v1.AbandonPollsRequest
-	(*AbandonPollsResponse)(nil),             // 157: switchyard.v1.AbandonPollsResponse
-	(*GetTaskRequest)(nil),                   // 158: switchyard.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),                  // 159: switchyard.v1.GetTaskResponse
-	(*ReportProgressRequest)(nil),            // 160: switchyard.v1.ReportProgressRequest
-	(*ReportProgressResponse)(nil),           // 161: switchyard.v1.ReportProgressResponse
-	(*RecordStepsRequest)(nil),               // 162: switchyard.v1.RecordStepsRequest
-	(*RecordStepsResponse)(nil),              // 163: switchyard.v1.RecordStepsResponse
-	(*ReadJournalRequest)(nil),               // 164: switchyard.v1.ReadJournalRequest
-	(*ReadJournalResponse)(nil),              // 165: switchyard.v1.ReadJournalResponse
-	(*ListStepsRequest)(nil),                 // 166: switchyard.v1.ListStepsRequest
-	(*ListStepsResponse)(nil),                // 167: switchyard.v1.ListStepsResponse
-	(*Task)(nil),                             // 168: switchyard.v1.Task
-	(*SignalTaskRequest)(nil),                // 169: switchyard.v1.SignalTaskRequest
-	(*SignalTaskResponse)(nil),               // 170: switchyard.v1.SignalTaskResponse
-	(*SendMessageRequest)(nil),               // 171: switchyard.v1.SendMessageRequest
-	(*SendMessageResponse)(nil),              // 172: switchyard.v1.SendMessageResponse
-	(*ResumeTaskRequest)(nil),                // 173: switchyard.v1.ResumeTaskRequest
-	(*RedriveFromStepRequest)(nil),           // 174: switchyard.v1.RedriveFromStepRequest
-	(*RedriveFromStepResponse)(nil),          // 175: switchyard.v1.RedriveFromStepResponse
-	(*AppendLogsRequest)(nil),                // 176: switchyard.v1.AppendLogsRequest
-	(*AppendLogsResponse)(nil),               // 177: switchyard.v1.AppendLogsResponse
-	(*WriteStreamsRequest)(nil),              // 178: switchyard.v1.WriteStreamsRequest
-	(*WriteStreamsResponse)(nil),             // 179: switchyard.v1.WriteStreamsResponse
-	(*ReadStreamRequest)(nil),                // 180: switchyard.v1.ReadStreamRequest
-	(*ReadStreamResponse)(nil),               // 181: switchyard.v1.ReadStreamResponse
-	(*ReadLogRequest)(nil),                   // 182: switchyard.v1.ReadLogRequest
-	(*ReadLogResponse)(nil),                  // 183: switchyard.v1.ReadLogResponse
-	(*WatchLeasesRequest)(nil),               // 184: switchyard.v1.WatchLeasesRequest
-	(*WatchLeasesResponse)(nil),              // 185: switchyard.v1.WatchLeasesResponse
-	(*AwaitTasksRequest)(nil),                // 186: switchyard.v1.AwaitTasksRequest
-	(*AwaitTasksResponse)(nil),               // 187: switchyard.v1.AwaitTasksResponse
-	(*RescheduleTaskRequest)(nil),            // 188: switchyard.v1.RescheduleTaskRequest
-	(*RescheduleTaskResponse)(nil),           // 189: switchyard.v1.RescheduleTaskResponse
-	(*CancelTaskRequest)(nil),                // 190: switchyard.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),               // 191: switchyard.v1.CancelTaskResponse
-	(*durationpb.Duration)(nil),              // 192: google.protobuf.Duration
-	(*ScheduleSpec)(nil),                     // 193: switchyard.v1.ScheduleSpec
-	(*Schedule)(nil),                         // 194: switchyard.v1.Schedule
-	(*PartitionDescription)(nil),             // 195: switchyard.v1.PartitionDescription
-	(*QueueStats)(nil),                       // 196: switchyard.v1.QueueStats
-	(*Poller)(nil),                           // 197: switchyard.v1.Poller
-	(*QueueScalingStatus)(nil),               // 198: switchyard.v1.QueueScalingStatus
-	(*ListDeadTasksRequest)(nil),             // 199: switchyard.v1.ListDeadTasksRequest
-	(*ListDeadTasksResponse)(nil),            // 200: switchyard.v1.ListDeadTasksResponse
-	(*RedriveDeadTasksRequest)(nil),          // 201: switchyard.v1.RedriveDeadTasksRequest
-	(*CallRequest)(nil),                      // 202: switchyard.v1.CallRequest
-	(*CallResponse)(nil),                     // 203: switchyard.v1.CallResponse
-	(*PollCallsRequest)(nil),                 // 204: switchyard.v1.PollCallsRequest
-	(*PollCallsResponse)(nil),                // 205: switchyard.v1.PollCallsResponse
-	(*AnswerCallsRequest)(nil),               // 206: switchyard.v1.AnswerCallsRequest
-	(*AnswerCallsResponse)(nil),              // 207: switchyard.v1.AnswerCallsResponse
-	(*QueueConfig)(nil),                      // 208: switchyard.v1.QueueConfig
-	(*timestamppb.Timestamp)(nil),            // 209: google.protobuf.Timestamp
-	(*SettingsChange)(nil),                   // 210: switchyard.v1.SettingsChange
-	(*QueueHold)(nil),                        // 211: switchyard.v1.QueueHold
-	(*RepairReport)(nil),                     // 212: switchyard.v1.RepairReport
-	(*Operation)(nil),                        // 213: switchyard.v1.Operation
-	(*UpdateTasksRequest)(nil),               // 214: switchyard.v1.UpdateTasksRequest
-	(*StopOperationRequest)(nil),             // 215: switchyard.v1.StopOperationRequest
-	(*ItemError)(nil),                        // 216: switchyard.v1.ItemError
-	(*ChangeErasureRequest)(nil),             // 217: switchyard.v1.ChangeErasureRequest
-	(*StepErasureRequest)(nil),               // 218: switchyard.v1.StepErasureRequest
-	(*ChangeErasureResponse)(nil),            // 219: switchyard.v1.ChangeErasureResponse
-	(*StepErasureResponse)(nil),              // 220: switchyard.v1.StepErasureResponse
+	(*PartitionTakeCostRequest)(nil),         // 21: switchyard.v1.PartitionTakeCostRequest
+	(*PartitionTakeCostResponse)(nil),        // 22: switchyard.v1.PartitionTakeCostResponse
+	(*PartitionCorrectCostRequest)(nil),      // 23: switchyard.v1.PartitionCorrectCostRequest
+	(*PartitionCorrectCostResponse)(nil),     // 24: switchyard.v1.PartitionCorrectCostResponse
+	(*PartitionRecordStepsRequest)(nil),      // 25: switchyard.v1.PartitionRecordStepsRequest
+	(*PartitionRecordStepsResponse)(nil),     // 26: switchyard.v1.PartitionRecordStepsResponse
+	(*PartitionReadJournalRequest)(nil),      // 27: switchyard.v1.PartitionReadJournalRequest
+	(*PartitionReadJournalResponse)(nil),     // 28: switchyard.v1.PartitionReadJournalResponse
+	(*PartitionListStepsRequest)(nil),        // 29: switchyard.v1.PartitionListStepsRequest
+	(*PartitionListStepsResponse)(nil),       // 30: switchyard.v1.PartitionListStepsResponse
+	(*PartitionSignalTaskRequest)(nil),       // 31: switchyard.v1.PartitionSignalTaskRequest
+	(*PartitionSignalTaskResponse)(nil),      // 32: switchyard.v1.PartitionSignalTaskResponse
+	(*PartitionSendMessageRequest)(nil),      // 33: switchyard.v1.PartitionSendMessageRequest
+	(*PartitionSendMessageResponse)(nil),     // 34: switchyard.v1.PartitionSendMessageResponse
+	(*PartitionResumeTaskRequest)(nil),       // 35: switchyard.v1.PartitionResumeTaskRequest
+	(*PartitionResumeTaskResponse)(nil),      // 36: switchyard.v1.PartitionResumeTaskResponse
+	(*PartitionRedriveFromStepRequest)(nil),  // 37: switchyard.v1.PartitionRedriveFromStepRequest
+	(*PartitionRedriveFromStepResponse)(nil), // 38: switchyard.v1.PartitionRedriveFromStepResponse
+	(*PartitionAppendLogsRequest)(nil),       // 39: switchyard.v1.PartitionAppendLogsRequest
+	(*PartitionAppendLogsResponse)(nil),      // 40: switchyard.v1.PartitionAppendLogsResponse
+	(*PartitionWriteStreamsRequest)(nil),     // 41: switchyard.v1.PartitionWriteStreamsRequest
+	(*PartitionWriteStreamsResponse)(nil),    // 42: switchyard.v1.PartitionWriteStreamsResponse
+	(*PartitionReadStreamRequest)(nil),       // 43: switchyard.v1.PartitionReadStreamRequest
+	(*PartitionReadStreamResponse)(nil),      // 44: switchyard.v1.PartitionReadStreamResponse
+	(*PartitionReadLogRequest)(nil),          // 45: switchyard.v1.PartitionReadLogRequest
+	(*PartitionReadLogResponse)(nil),         // 46: switchyard.v1.PartitionReadLogResponse
+	(*PartitionWatchLeasesRequest)(nil),      // 47: switchyard.v1.PartitionWatchLeasesRequest
+	(*PartitionWatchLeasesResponse)(nil),     // 48: switchyard.v1.PartitionWatchLeasesResponse
+	(*PartitionAwaitTasksRequest)(nil),       // 49: switchyard.v1.PartitionAwaitTasksRequest
+	(*PartitionAwaitTasksResponse)(nil),      // 50: switchyard.v1.PartitionAwaitTasksResponse
+	(*LinkTasksRequest)(nil),                 // 51: switchyard.v1.LinkTasksRequest
+	(*LinkTasksResponse)(nil),                // 52: switchyard.v1.LinkTasksResponse
+	(*TrimPartitionRequest)(nil),             // 53: switchyard.v1.TrimPartitionRequest
+	(*TrimPartitionResponse)(nil),            // 54: switchyard.v1.TrimPartitionResponse
+	(*EvictHistoryRequest)(nil),              // 55: switchyard.v1.EvictHistoryRequest
+	(*EvictHistoryResponse)(nil),             // 56: switchyard.v1.EvictHistoryResponse
+	(*PartitionRescheduleTaskRequest)(nil),   // 57: switchyard.v1.PartitionRescheduleTaskRequest
+	(*PartitionRescheduleTaskResponse)(nil),  // 58: switchyard.v1.PartitionRescheduleTaskResponse
+	(*PartitionCancelTaskRequest)(nil),       // 59: switchyard.v1.PartitionCancelTaskRequest
+	(*PartitionCancelTaskResponse)(nil),      // 60: switchyard.v1.PartitionCancelTaskResponse
+	(*OfferTasksRequest)(nil),                // 61: switchyard.v1.OfferTasksRequest
+	(*OfferTasksResponse)(nil),               // 62: switchyard.v1.OfferTasksResponse
+	(*AllowanceReport)(nil),                  // 63: switchyard.v1.AllowanceReport
+	(*TakeAllowanceRequest)(nil),             // 64: switchyard.v1.TakeAllowanceRequest
+	(*TakeAllowanceResponse)(nil),            // 65: switchyard.v1.TakeAllowanceResponse
+	(*ReturnAllowanceRequest)(nil),           // 66: switchyard.v1.ReturnAllowanceRequest
+	(*ReturnAllowanceResponse)(nil),          // 67: switchyard.v1.ReturnAllowanceResponse
+	(*LendTokensRequest)(nil),                // 68: switchyard.v1.LendTokensRequest
+	(*LendTokensResponse)(nil),               // 69: switchyard.v1.LendTokensResponse
+	(*ChangeScheduleRequest)(nil),            // 70: switchyard.v1.ChangeScheduleRequest
+	(*ChangeScheduleResponse)(nil),           // 71: switchyard.v1.ChangeScheduleResponse
+	(*DeliverMessagesRequest)(nil),           // 72: switchyard.v1.DeliverMessagesRequest
+	(*DeliverMessagesResponse)(nil),          // 73: switchyard.v1.DeliverMessagesResponse
+	(*ShareSlotsRequest)(nil),                // 74: switchyard.v1.ShareSlotsRequest
+	(*ShareSlotsResponse)(nil),               // 75: switchyard.v1.ShareSlotsResponse
+	(*CollectSlotsRequest)(nil),              // 76: switchyard.v1.CollectSlotsRequest
+	(*CollectSlotsResponse)(nil),             // 77: switchyard.v1.CollectSlotsResponse
+	(*GrantSlotsRequest)(nil),                // 78: switchyard.v1.GrantSlotsRequest
+	(*GrantSlotsResponse)(nil),               // 79: switchyard.v1.GrantSlotsResponse
+	(*CancelPollRequest)(nil),                // 80: switchyard.v1.CancelPollRequest
+	(*CancelPollResponse)(nil),               // 81: switchyard.v1.CancelPollResponse
+	(*CancelWorkerPollsRequest)(nil),         // 82: switchyard.v1.CancelWorkerPollsRequest
+	(*CancelWorkerPollsResponse)(nil),        // 83: switchyard.v1.CancelWorkerPollsResponse
+	(*ForceLoadPartitionRequest)(nil),        // 84: switchyard.v1.ForceLoadPartitionRequest
+	(*ForceLoadPartitionResponse)(nil),       // 85: switchyard.v1.ForceLoadPartitionResponse
+	(*ForceUnloadPartitionRequest)(nil),      // 86: switchyard.v1.ForceUnloadPartitionRequest
+	(*ForceUnloadPartitionResponse)(nil),     // 87: switchyard.v1.ForceUnloadPartitionResponse
+	(*ConfigurePartitionRequest)(nil),        // 88: switchyard.v1.ConfigurePartitionRequest
+	(*ConfigurePartitionResponse)(nil),       // 89: switchyard.v1.ConfigurePartitionResponse
+	(*ConfirmPlacementRequest)(nil),          // 90: switchyard.v1.ConfirmPlacementRequest
+	(*ConfirmPlacementResponse)(nil),         // 91: switchyard.v1.ConfirmPlacementResponse
+	(*FindKeysRequest)(nil),                  // 92: switchyard.v1.FindKeysRequest
+	(*FindKeysResponse)(nil),                 // 93: switchyard.v1.FindKeysResponse
+	(*PublishCountsRequest)(nil),             // 94: switchyard.v1.PublishCountsRequest
+	(*PublishCountsResponse)(nil),            // 95: switchyard.v1.PublishCountsResponse
+	(*DropPartitionRequest)(nil),             // 96: switchyard.v1.DropPartitionRequest
+	(*DropPartitionResponse)(nil),            // 97: switchyard.v1.DropPartitionResponse
+	(*DescribePartitionRequest)(nil),         // 98: switchyard.v1.DescribePartitionRequest
+	(*DescribePartitionResponse)(nil),        // 99: switchyard.v1.DescribePartitionResponse
+	(*QueueActivity)(nil),                    // 100: switchyard.v1.QueueActivity
+	(*KindActivity)(nil),                     // 101: switchyard.v1.KindActivity
+	(*SilentActivity)(nil),                   // 102: switchyard.v1.SilentActivity
+	(*ReportActivityRequest)(nil),            // 103: switchyard.v1.ReportActivityRequest
+	(*ReportActivityResponse)(nil),           // 104: switchyard.v1.ReportActivityResponse
+	(*SampleLoadRequest)(nil),                // 105: switchyard.v1.SampleLoadRequest
+	(*SampleLoadResponse)(nil),               // 106: switchyard.v1.SampleLoadResponse
+	(*RankQueuesRequest)(nil),                // 107: switchyard.v1.RankQueuesRequest
+	(*RankQueuesResponse)(nil),               // 108: switchyard.v1.RankQueuesResponse
+	(*ReadTrendsRequest)(nil),                // 109: switchyard.v1.ReadTrendsRequest
+	(*ReadTrendsResponse)(nil),               // 110: switchyard.v1.ReadTrendsResponse
+	(*QueueTrend)(nil),                       // 111: switchyard.v1.QueueTrend
+	(*SurveyPartitionRequest)(nil),           // 112: switchyard.v1.SurveyPartitionRequest
+	(*SurveyPartitionResponse)(nil),          // 113: switchyard.v1.SurveyPartitionResponse
+	(*PurgePartitionRequest)(nil),            // 114: switchyard.v1.PurgePartitionRequest
+	(*PurgePartitionResponse)(nil),           // 115: switchyard.v1.PurgePartitionResponse
+	(*ListPartitionDeadTasksRequest)(nil),    // 116: switchyard.v1.ListPartitionDeadTasksRequest
+	(*ListPartitionDeadTasksResponse)(nil),   // 117: switchyard.v1.ListPartitionDeadTasksResponse
+	(*RedrivePartitionRequest)(nil),          // 118: switchyard.v1.RedrivePartitionRequest
+	(*RedrivePartitionResponse)(nil),         // 119: switchyard.v1.RedrivePartitionResponse
+	(*WithdrawHandlersRequest)(nil),          // 120: switchyard.v1.WithdrawHandlersRequest
+	(*WithdrawHandlersResponse)(nil),         // 121: switchyard.v1.WithdrawHandlersResponse
+	(*PartitionCallRequest)(nil),             // 122: switchyard.v1.PartitionCallRequest
+	(*PartitionCallResponse)(nil),            // 123: switchyard.v1.PartitionCallResponse
+	(*PartitionPollCallsRequest)(nil),        // 124: switchyard.v1.PartitionPollCallsRequest
+	(*PartitionPollCallsResponse)(nil),       // 125: switchyard.v1.PartitionPollCallsResponse
+	(*PartitionAnswerCallsRequest)(nil),      // 126: switchyard.v1.PartitionAnswerCallsRequest
+	(*PartitionAnswerCallsResponse)(nil),     // 127: switchyard.v1.PartitionAnswerCallsResponse
+	(*StoredQueue)(nil),                      // 128: switchyard.v1.StoredQueue
+	(*StoredErrorMark)(nil),                  // 129: switchyard.v1.StoredErrorMark
+	(*StoredPlacement)(nil),                  // 130: switchyard.v1.StoredPlacement
+	(*StoredKeyPlacement)(nil),               // 131: switchyard.v1.StoredKeyPlacement
+	(*PastPartitions)(nil),                   // 132: switchyard.v1.PastPartitions
+	(*RepairPartitionRequest)(nil),           // 133: switchyard.v1.RepairPartitionRequest
+	(*RepairPartitionResponse)(nil),          // 134: switchyard.v1.RepairPartitionResponse
+	(*StoredOperation)(nil),                  // 135: switchyard.v1.StoredOperation
+	(*OperationPart)(nil),                    // 136: switchyard.v1.OperationPart
+	(*ChangeOperationRequest)(nil),           // 137: switchyard.v1.ChangeOperationRequest
+	(*ChangeOperationResponse)(nil),          // 138: switchyard.v1.ChangeOperationResponse
+	(*StepOperationRequest)(nil),             // 139: switchyard.v1.StepOperationRequest
+	(*StepOperationResponse)(nil),            // 140: switchyard.v1.StepOperationResponse
+	(*LendTokensRequest_Want)(nil),           // 141: switchyard.v1.LendTokensRequest.Want
+	(*LendTokensRequest_Repayment)(nil),      // 142: switchyard.v1.LendTokensRequest.Repayment
+	(*LendTokensResponse_Loan)(nil),          // 143: switchyard.v1.LendTokensResponse.Loan
+	(*DeliverMessagesRequest_Message)(nil),   // 144: switchyard.v1.DeliverMessagesRequest.Message
+	(*DeliverMessagesResponse_Refusal)(nil),  // 145: switchyard.v1.DeliverMessagesResponse.Refusal
+	nil,                                      // 146: switchyard.v1.KindActivity.WaitingEntry
+	(*SampleLoadResponse_Partition)(nil),     // 147: switchyard.v1.SampleLoadResponse.Partition
+	(*AddTasksRequest)(nil),                  // 148: switchyard.v1.AddTasksRequest
+	(*AddTasksResponse)(nil),                 // 149: switchyard.v1.AddTasksResponse
+	(*PollTasksRequest)(nil),                 // 150: switchyard.v1.PollTasksRequest
+	(*CompleteTasksRequest)(nil),             // 151: switchyard.v1.CompleteTasksRequest
+	(*PollTasksResponse)(nil),                // 152: switchyard.v1.PollTasksResponse
+	(*CompleteTasksResponse)(nil),            // 153: switchyard.v1.CompleteTasksResponse
+	(*FailTasksRequest)(nil),                 // 154: switchyard.v1.FailTasksRequest
+	(*FailTasksResponse)(nil),                // 155: switchyard.v1.FailTasksResponse
+	(*ExtendLeasesRequest)(nil),              // 156: switchyard.v1.ExtendLeasesRequest
+	(*ExtendLeasesResponse)(nil),             // 157: switchyard.v1.ExtendLeasesResponse
+	(*ReleaseTasksRequest)(nil),              // 158: switchyard.v1.ReleaseTasksRequest
+	(*ReleaseTasksResponse)(nil),             // 159: switchyard.v1.ReleaseTasksResponse
+	(*AbandonPollsRequest)(nil),              // 160: switchyard.v1.AbandonPollsRequest
+	(*AbandonPollsResponse)(nil),             // 161: switchyard.v1.AbandonPollsResponse
+	(*GetTaskRequest)(nil),                   // 162: switchyard.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),                  // 163: switchyard.v1.GetTaskResponse
+	(*ReportProgressRequest)(nil),            // 164: switchyard.v1.ReportProgressRequest
+	(*ReportProgressResponse)(nil),           // 165: switchyard.v1.ReportProgressResponse
+	(*TakeCostRequest)(nil),                  // 166: switchyard.v1.TakeCostRequest
+	(*TakeCostResponse)(nil),                 // 167: switchyard.v1.TakeCostResponse
+	(*CorrectCostRequest)(nil),               // 168: switchyard.v1.CorrectCostRequest
+	(*CorrectCostResponse)(nil),              // 169: switchyard.v1.CorrectCostResponse
+	(*RecordStepsRequest)(nil),               // 170: switchyard.v1.RecordStepsRequest
+	(*RecordStepsResponse)(nil),              // 171: switchyard.v1.RecordStepsResponse
+	(*ReadJournalRequest)(nil),               // 172: switchyard.v1.ReadJournalRequest
+	(*ReadJournalResponse)(nil),              // 173: switchyard.v1.ReadJournalResponse
+	(*ListStepsRequest)(nil),                 // 174: switchyard.v1.ListStepsRequest
+	(*ListStepsResponse)(nil),                // 175: switchyard.v1.ListStepsResponse
+	(*Task)(nil),                             // 176: switchyard.v1.Task
+	(*SignalTaskRequest)(nil),                // 177: switchyard.v1.SignalTaskRequest
+	(*SignalTaskResponse)(nil),               // 178: switchyard.v1.SignalTaskResponse
+	(*SendMessageRequest)(nil),               // 179: switchyard.v1.SendMessageRequest
+	(*SendMessageResponse)(nil),              // 180: switchyard.v1.SendMessageResponse
+	(*ResumeTaskRequest)(nil),                // 181: switchyard.v1.ResumeTaskRequest
+	(*RedriveFromStepRequest)(nil),           // 182: switchyard.v1.RedriveFromStepRequest
+	(*RedriveFromStepResponse)(nil),          // 183: switchyard.v1.RedriveFromStepResponse
+	(*AppendLogsRequest)(nil),                // 184: switchyard.v1.AppendLogsRequest
+	(*AppendLogsResponse)(nil),               // 185: switchyard.v1.AppendLogsResponse
+	(*WriteStreamsRequest)(nil),              // 186: switchyard.v1.WriteStreamsRequest
+	(*WriteStreamsResponse)(nil),             // 187: switchyard.v1.WriteStreamsResponse
+	(*ReadStreamRequest)(nil),                // 188: switchyard.v1.ReadStreamRequest
+	(*ReadStreamResponse)(nil),               // 189: switchyard.v1.ReadStreamResponse
+	(*ReadLogRequest)(nil),                   // 190: switchyard.v1.ReadLogRequest
+	(*ReadLogResponse)(nil),                  // 191: switchyard.v1.ReadLogResponse
+	(*WatchLeasesRequest)(nil),               // 192: switchyard.v1.WatchLeasesRequest
+	(*WatchLeasesResponse)(nil),              // 193: switchyard.v1.WatchLeasesResponse
+	(*AwaitTasksRequest)(nil),                // 194: switchyard.v1.AwaitTasksRequest
+	(*AwaitTasksResponse)(nil),               // 195: switchyard.v1.AwaitTasksResponse
+	(*RescheduleTaskRequest)(nil),            // 196: switchyard.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),           // 197: switchyard.v1.RescheduleTaskResponse
+	(*CancelTaskRequest)(nil),                // 198: switchyard.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),               // 199: switchyard.v1.CancelTaskResponse
+	(*durationpb.Duration)(nil),              // 200: google.protobuf.Duration
+	(*ScheduleSpec)(nil),                     // 201: switchyard.v1.ScheduleSpec
+	(*Schedule)(nil),                         // 202: switchyard.v1.Schedule
+	(*PartitionDescription)(nil),             // 203: switchyard.v1.PartitionDescription
+	(*QueueStats)(nil),                       // 204: switchyard.v1.QueueStats
+	(*Poller)(nil),                           // 205: switchyard.v1.Poller
+	(*QueueScalingStatus)(nil),               // 206: switchyard.v1.QueueScalingStatus
+	(*ListDeadTasksRequest)(nil),             // 207: switchyard.v1.ListDeadTasksRequest
+	(*ListDeadTasksResponse)(nil),            // 208: switchyard.v1.ListDeadTasksResponse
+	(*RedriveDeadTasksRequest)(nil),          // 209: switchyard.v1.RedriveDeadTasksRequest
+	(*CallRequest)(nil),                      // 210: switchyard.v1.CallRequest
+	(*CallResponse)(nil),                     // 211: switchyard.v1.CallResponse
+	(*PollCallsRequest)(nil),                 // 212: switchyard.v1.PollCallsRequest
+	(*PollCallsResponse)(nil),                // 213: switchyard.v1.PollCallsResponse
+	(*AnswerCallsRequest)(nil),               // 214: switchyard.v1.AnswerCallsRequest
+	(*AnswerCallsResponse)(nil),              // 215: switchyard.v1.AnswerCallsResponse
+	(*QueueConfig)(nil),                      // 216: switchyard.v1.QueueConfig
+	(*timestamppb.Timestamp)(nil),            // 217: google.protobuf.Timestamp
+	(*SettingsChange)(nil),                   // 218: switchyard.v1.SettingsChange
+	(*QueueHold)(nil),                        // 219: switchyard.v1.QueueHold
+	(*RepairReport)(nil),                     // 220: switchyard.v1.RepairReport
+	(*Operation)(nil),                        // 221: switchyard.v1.Operation
+	(*UpdateTasksRequest)(nil),               // 222: switchyard.v1.UpdateTasksRequest
+	(*StopOperationRequest)(nil),             // 223: switchyard.v1.StopOperationRequest
+	(*ItemError)(nil),                        // 224: switchyard.v1.ItemError
+	(*AskLimitRequest)(nil),                  // 225: switchyard.v1.AskLimitRequest
+	(*ChangeLimitRequest)(nil),               // 226: switchyard.v1.ChangeLimitRequest
+	(*DescribeLimitsRequest)(nil),            // 227: switchyard.v1.DescribeLimitsRequest
+	(*ChangeErasureRequest)(nil),             // 228: switchyard.v1.ChangeErasureRequest
+	(*StepErasureRequest)(nil),               // 229: switchyard.v1.StepErasureRequest
+	(*AskLimitResponse)(nil),                 // 230: switchyard.v1.AskLimitResponse
+	(*ChangeLimitResponse)(nil),              // 231: switchyard.v1.ChangeLimitResponse
+	(*DescribeLimitsResponse)(nil),           // 232: switchyard.v1.DescribeLimitsResponse
+	(*ChangeErasureResponse)(nil),            // 233: switchyard.v1.ChangeErasureResponse
+	(*StepErasureResponse)(nil),              // 234: switchyard.v1.StepErasureResponse
 }
 var file_switchyard_v1_matching_proto_depIdxs = []int32{
 	1,   // 0: switchyard.v1.PartitionHeader.counts:type_name -> switchyard.v1.PartitionCounts
 	0,   // 1: switchyard.v1.PartitionHeader.forward:type_name -> switchyard.v1.Forward
 	2,   // 2: switchyard.v1.PartitionAddTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	144, // 3: switchyard.v1.PartitionAddTasksRequest.request:type_name -> switchyard.v1.AddTasksRequest
-	145, // 4: switchyard.v1.PartitionAddTasksResponse.response:type_name -> switchyard.v1.AddTasksResponse
+	148, // 3: switchyard.v1.PartitionAddTasksRequest.request:type_name -> switchyard.v1.AddTasksRequest
+	149, // 4: switchyard.v1.PartitionAddTasksResponse.response:type_name -> switchyard.v1.AddTasksResponse
 	1,   // 5: switchyard.v1.PartitionAddTasksResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 6: switchyard.v1.PartitionPollTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	146, // 7: switchyard.v1.PartitionPollTasksRequest.request:type_name -> switchyard.v1.PollTasksRequest
-	147, // 8: switchyard.v1.PartitionPollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
-	148, // 9: switchyard.v1.PartitionPollTasksResponse.response:type_name -> switchyard.v1.PollTasksResponse
+	150, // 7: switchyard.v1.PartitionPollTasksRequest.request:type_name -> switchyard.v1.PollTasksRequest
+	151, // 8: switchyard.v1.PartitionPollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
+	152, // 9: switchyard.v1.PartitionPollTasksResponse.response:type_name -> switchyard.v1.PollTasksResponse
 	1,   // 10: switchyard.v1.PartitionPollTasksResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 11: switchyard.v1.PartitionCompleteTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	147, // 12: switchyard.v1.PartitionCompleteTasksRequest.request:type_name -> switchyard.v1.CompleteTasksRequest
-	149, // 13: switchyard.v1.PartitionCompleteTasksResponse.response:type_name -> switchyard.v1.CompleteTasksResponse
+	151, // 12: switchyard.v1.PartitionCompleteTasksRequest.request:type_name -> switchyard.v1.CompleteTasksRequest
+	153, // 13: switchyard.v1.PartitionCompleteTasksResponse.response:type_name -> switchyard.v1.CompleteTasksResponse
 	2,   // 14: switchyard.v1.PartitionFailTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	150, // 15: switchyard.v1.PartitionFailTasksRequest.request:type_name -> switchyard.v1.FailTasksRequest
-	151, // 16: switchyard.v1.PartitionFailTasksResponse.response:type_name -> switchyard.v1.FailTasksResponse
+	154, // 15: switchyard.v1.PartitionFailTasksRequest.request:type_name -> switchyard.v1.FailTasksRequest
+	155, // 16: switchyard.v1.PartitionFailTasksResponse.response:type_name -> switchyard.v1.FailTasksResponse
 	2,   // 17: switchyard.v1.PartitionExtendLeasesRequest.header:type_name -> switchyard.v1.PartitionHeader
-	152, // 18: switchyard.v1.PartitionExtendLeasesRequest.request:type_name -> switchyard.v1.ExtendLeasesRequest
-	153, // 19: switchyard.v1.PartitionExtendLeasesResponse.response:type_name -> switchyard.v1.ExtendLeasesResponse
+	156, // 18: switchyard.v1.PartitionExtendLeasesRequest.request:type_name -> switchyard.v1.ExtendLeasesRequest
+	157, // 19: switchyard.v1.PartitionExtendLeasesResponse.response:type_name -> switchyard.v1.ExtendLeasesResponse
 	2,   // 20: switchyard.v1.PartitionReleaseTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	154, // 21: switchyard.v1.PartitionReleaseTasksRequest.request:type_name -> switchyard.v1.ReleaseTasksRequest
-	155, // 22: switchyard.v1.PartitionReleaseTasksResponse.response:type_name -> switchyard.v1.ReleaseTasksResponse
+	158, // 21: switchyard.v1.PartitionReleaseTasksRequest.request:type_name -> switchyard.v1.ReleaseTasksRequest
+	159, // 22: switchyard.v1.PartitionReleaseTasksResponse.response:type_name -> switchyard.v1.ReleaseTasksResponse
 	2,   // 23: switchyard.v1.PartitionAbandonPollsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	156, // 24: switchyard.v1.PartitionAbandonPollsRequest.request:type_name -> switchyard.v1.AbandonPollsRequest
-	157, // 25: switchyard.v1.PartitionAbandonPollsResponse.response:type_name -> switchyard.v1.AbandonPollsResponse
+	160, // 24: switchyard.v1.PartitionAbandonPollsRequest.request:type_name -> switchyard.v1.AbandonPollsRequest
+	161, // 25: switchyard.v1.PartitionAbandonPollsResponse.response:type_name -> switchyard.v1.AbandonPollsResponse
 	1,   // 26: switchyard.v1.PartitionAbandonPollsResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 27: switchyard.v1.PartitionGetTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	158, // 28: switchyard.v1.PartitionGetTaskRequest.request:type_name -> switchyard.v1.GetTaskRequest
-	159, // 29: switchyard.v1.PartitionGetTaskResponse.response:type_name -> switchyard.v1.GetTaskResponse
+	162, // 28: switchyard.v1.PartitionGetTaskRequest.request:type_name -> switchyard.v1.GetTaskRequest
+	163, // 29: switchyard.v1.PartitionGetTaskResponse.response:type_name -> switchyard.v1.GetTaskResponse
 	2,   // 30: switchyard.v1.PartitionReportProgressRequest.header:type_name -> switchyard.v1.PartitionHeader
-	160, // 31: switchyard.v1.PartitionReportProgressRequest.request:type_name -> switchyard.v1.ReportProgressRequest
-	161, // 32: switchyard.v1.PartitionReportProgressResponse.response:type_name -> switchyard.v1.ReportProgressResponse
-	2,   // 33: switchyard.v1.PartitionRecordStepsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	162, // 34: switchyard.v1.PartitionRecordStepsRequest.request:type_name -> switchyard.v1.RecordStepsRequest
-	163, // 35: switchyard.v1.PartitionRecordStepsResponse.response:type_name -> switchyard.v1.RecordStepsResponse
-	2,   // 36: switchyard.v1.PartitionReadJournalRequest.header:type_name -> switchyard.v1.PartitionHeader
-	164, // 37: switchyard.v1.PartitionReadJournalRequest.request:type_name -> switchyard.v1.ReadJournalRequest
-	165, // 38: switchyard.v1.PartitionReadJournalResponse.response:type_name -> switchyard.v1.ReadJournalResponse
-	2,   // 39: switchyard.v1.PartitionListStepsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	166, // 40: switchyard.v1.PartitionListStepsRequest.request:type_name -> switchyard.v1.ListStepsRequest
-	167, // 41: switchyard.v1.PartitionListStepsResponse.response:type_name -> switchyard.v1.ListStepsResponse
-	168, // 42: switchyard.v1.PartitionListStepsResponse.ended:type_name -> switchyard.v1.Task
-	2,   // 43: switchyard.v1.PartitionSignalTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	169, // 44: switchyard.v1.PartitionSignalTaskRequest.request:type_name -> switchyard.v1.SignalTaskRequest
-	170, // 45: switchyard.v1.PartitionSignalTaskResponse.response:type_name -> switchyard.v1.SignalTaskResponse
-	168, // 46: switchyard.v1.PartitionSignalTaskResponse.ended:type_name -> switchyard.v1.Task
-	2,   // 47: switchyard.v1.PartitionSendMessageRequest.header:type_name -> switchyard.v1.PartitionHeader
-	171, // 48: switchyard.v1.PartitionSendMessageRequest.request:type_name -> switchyard.v1.SendMessageRequest
-	172, // 49: switchyard.v1.PartitionSendMessageResponse.response:type_name -> switchyard.v1.SendMessageResponse
-	168, // 50: switchyard.v1.PartitionSendMessageResponse.ended:type_name -> switchyard.v1.Task
-	2,   // 51: switchyard.v1.PartitionResumeTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	173, // 52: switchyard.v1.PartitionResumeTaskRequest.request:type_name -> switchyard.v1.ResumeTaskRequest
-	2,   // 53: switchyard.v1.PartitionRedriveFromStepRequest.header:type_name -> switchyard.v1.PartitionHeader
-	174, // 54: switchyard.v1.PartitionRedriveFromStepRequest.request:type_name -> switchyard.v1.RedriveFromStepRequest
-	175, // 55: switchyard.v1.PartitionRedriveFromStepResponse.response:type_name -> switchyard.v1.RedriveFromStepResponse
-	2,   // 56: switchyard.v1.PartitionAppendLogsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	176, // 57: switchyard.v1.PartitionAppendLogsRequest.request:type_name -> switchyard.v1.AppendLogsRequest
-	177, // 58: switchyard.v1.PartitionAppendLogsResponse.response:type_name -> switchyard.v1.AppendLogsResponse
-	2,   // 59: switchyard.v1.PartitionWriteStreamsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	178, // 60: switchyard.v1.PartitionWriteStreamsRequest.request:type_name -> switchyard.v1.WriteStreamsRequest
-	179, // 61: switchyard.v1.PartitionWriteStreamsResponse.response:type_name -> switchyard.v1.WriteStreamsResponse
-	2,   // 62: switchyard.v1.PartitionReadStreamRequest.header:type_name -> switchyard.v1.PartitionHeader
-	180, // 63: switchyard.v1.PartitionReadStreamRequest.request:type_name -> switchyard.v1.ReadStreamRequest
-	181, // 64: switchyard.v1.PartitionReadStreamResponse.response:type_name -> switchyard.v1.ReadStreamResponse
-	168, // 65: switchyard.v1.PartitionReadStreamResponse.ended:type_name -> switchyard.v1.Task
-	2,   // 66: switchyard.v1.PartitionReadLogRequest.header:type_name -> switchyard.v1.PartitionHeader
-	182, // 67: switchyard.v1.PartitionReadLogRequest.request:type_name -> switchyard.v1.ReadLogRequest
-	183, // 68: switchyard.v1.PartitionReadLogResponse.response:type_name -> switchyard.v1.ReadLogResponse
-	168, // 69: switchyard.v1.PartitionReadLogResponse.ended:type_name -> switchyard.v1.Task
-	2,   // 70: switchyard.v1.PartitionWatchLeasesRequest.header:type_name -> switchyard.v1.PartitionHeader
-	184, // 71: switchyard.v1.PartitionWatchLeasesRequest.request:type_name -> switchyard.v1.WatchLeasesRequest
-	185, // 72: switchyard.v1.PartitionWatchLeasesResponse.response:type_name -> switchyard.v1.WatchLeasesResponse
-	2,   // 73: switchyard.v1.PartitionAwaitTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	186, // 74: switchyard.v1.PartitionAwaitTasksRequest.request:type_name -> switchyard.v1.AwaitTasksRequest
-	187, // 75: switchyard.v1.PartitionAwaitTasksResponse.response:type_name -> switchyard.v1.AwaitTasksResponse
-	2,   // 76: switchyard.v1.PartitionRescheduleTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	188, // 77: switchyard.v1.PartitionRescheduleTaskRequest.request:type_name -> switchyard.v1.RescheduleTaskRequest
-	189, // 78: switchyard.v1.PartitionRescheduleTaskResponse.response:type_name -> switchyard.v1.RescheduleTaskResponse
-	2,   // 79: switchyard.v1.PartitionCancelTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	190, // 80: switchyard.v1.PartitionCancelTaskRequest.request:type_name -> switchyard.v1.CancelTaskRequest
-	191, // 81: switchyard.v1.PartitionCancelTaskResponse.response:type_name -> switchyard.v1.CancelTaskResponse
-	192, // 82: switchyard.v1.OfferTasksRequest.age:type_name -> google.protobuf.Duration
-	192, // 83: switchyard.v1.OfferTasksRequest.hold:type_name -> google.protobuf.Duration
-	59,  // 84: switchyard.v1.TakeAllowanceRequest.report:type_name -> switchyard.v1.AllowanceReport
-	192, // 85: switchyard.v1.TakeAllowanceResponse.wait:type_name -> google.protobuf.Duration
-	59,  // 86: switchyard.v1.ReturnAllowanceResponse.report:type_name -> switchyard.v1.AllowanceReport
-	138, // 87: switchyard.v1.LendTokensRequest.repayments:type_name -> switchyard.v1.LendTokensRequest.Repayment
-	137, // 88: switchyard.v1.LendTokensRequest.wants:type_name -> switchyard.v1.LendTokensRequest.Want
-	139, // 89: switchyard.v1.LendTokensResponse.loans:type_name -> switchyard.v1.LendTokensResponse.Loan
-	193, // 90: switchyard.v1.ChangeScheduleRequest.put:type_name -> switchyard.v1.ScheduleSpec
-	192, // 91: switchyard.v1.ChangeScheduleRequest.omit:type_name -> google.protobuf.Duration
-	194, // 92: switchyard.v1.ChangeScheduleResponse.schedule:type_name -> switchyard.v1.Schedule
-	140, // 93: switchyard.v1.DeliverMessagesRequest.messages:type_name -> switchyard.v1.DeliverMessagesRequest.Message
-	141, // 94: switchyard.v1.DeliverMessagesResponse.refusals:type_name -> switchyard.v1.DeliverMessagesResponse.Refusal
-	1,   // 95: switchyard.v1.PublishCountsRequest.counts:type_name -> switchyard.v1.PartitionCounts
-	195, // 96: switchyard.v1.DescribePartitionResponse.partition:type_name -> switchyard.v1.PartitionDescription
-	196, // 97: switchyard.v1.DescribePartitionResponse.stats:type_name -> switchyard.v1.QueueStats
-	197, // 98: switchyard.v1.DescribePartitionResponse.pollers:type_name -> switchyard.v1.Poller
-	1,   // 99: switchyard.v1.DescribePartitionResponse.counts:type_name -> switchyard.v1.PartitionCounts
-	198, // 100: switchyard.v1.DescribePartitionResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
-	96,  // 101: switchyard.v1.DescribePartitionResponse.activity:type_name -> switchyard.v1.QueueActivity
-	98,  // 102: switchyard.v1.QueueActivity.silent:type_name -> switchyard.v1.SilentActivity
-	97,  // 103: switchyard.v1.QueueActivity.kinds:type_name -> switchyard.v1.KindActivity
-	142, // 104: switchyard.v1.KindActivity.waiting:type_name -> switchyard.v1.KindActivity.WaitingEntry
-	96,  // 105: switchyard.v1.ReportActivityRequest.queues:type_name -> switchyard.v1.QueueActivity
-	143, // 106: switchyard.v1.SampleLoadResponse.partitions:type_name -> switchyard.v1.SampleLoadResponse.Partition
-	192, // 107: switchyard.v1.RankQueuesRequest.late_after:type_name -> google.protobuf.Duration
-	107, // 108: switchyard.v1.ReadTrendsResponse.queues:type_name -> switchyard.v1.QueueTrend
-	199, // 109: switchyard.v1.ListPartitionDeadTasksRequest.request:type_name -> switchyard.v1.ListDeadTasksRequest
-	200, // 110: switchyard.v1.ListPartitionDeadTasksResponse.response:type_name -> switchyard.v1.ListDeadTasksResponse
-	201, // 111: switchyard.v1.RedrivePartitionRequest.request:type_name -> switchyard.v1.RedriveDeadTasksRequest
-	2,   // 112: switchyard.v1.PartitionCallRequest.header:type_name -> switchyard.v1.PartitionHeader
-	202, // 113: switchyard.v1.PartitionCallRequest.request:type_name -> switchyard.v1.CallRequest
-	203, // 114: switchyard.v1.PartitionCallResponse.response:type_name -> switchyard.v1.CallResponse
-	1,   // 115: switchyard.v1.PartitionCallResponse.counts:type_name -> switchyard.v1.PartitionCounts
-	2,   // 116: switchyard.v1.PartitionPollCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	204, // 117: switchyard.v1.PartitionPollCallsRequest.request:type_name -> switchyard.v1.PollCallsRequest
-	205, // 118: switchyard.v1.PartitionPollCallsResponse.response:type_name -> switchyard.v1.PollCallsResponse
-	1,   // 119: switchyard.v1.PartitionPollCallsResponse.counts:type_name -> switchyard.v1.PartitionCounts
-	2,   // 120: switchyard.v1.PartitionAnswerCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	206, // 121: switchyard.v1.PartitionAnswerCallsRequest.request:type_name -> switchyard.v1.AnswerCallsRequest
-	207, // 122: switchyard.v1.PartitionAnswerCallsResponse.response:type_name -> switchyard.v1.AnswerCallsResponse
-	208, // 123: switchyard.v1.StoredQueue.config:type_name -> switchyard.v1.QueueConfig
-	209, // 124: switchyard.v1.StoredQueue.created_at:type_name -> google.protobuf.Timestamp
-	209, // 125: switchyard.v1.StoredQueue.updated_at:type_name -> google.protobuf.Timestamp
-	128, // 126: switchyard.v1.StoredQueue.past_partitions:type_name -> switchyard.v1.PastPartitions
-	126, // 127: switchyard.v1.StoredQueue.placement:type_name -> switchyard.v1.StoredPlacement
-	127, // 128: switchyard.v1.StoredQueue.key_placement:type_name -> switchyard.v1.StoredKeyPlacement
-	125, // 129: switchyard.v1.StoredQueue.error_marks:type_name -> switchyard.v1.StoredErrorMark
-	209, // 130: switchyard.v1.StoredQueue.paused_at:type_name -> google.protobuf.Timestamp
-	210, // 131: switchyard.v1.StoredQueue.last_change:type_name -> switchyard.v1.SettingsChange
-	211, // 132: switchyard.v1.StoredQueue.holds:type_name -> switchyard.v1.QueueHold
-	209, // 133: switchyard.v1.StoredKeyPlacement.settled:type_name -> google.protobuf.Timestamp
-	209, // 134: switchyard.v1.PastPartitions.until:type_name -> google.protobuf.Timestamp
-	212, // 135: switchyard.v1.RepairPartitionResponse.report:type_name -> switchyard.v1.RepairReport
-	213, // 136: switchyard.v1.StoredOperation.operation:type_name -> switchyard.v1.Operation
-	132, // 137: switchyard.v1.StoredOperation.parts:type_name -> switchyard.v1.OperationPart
-	214, // 138: switchyard.v1.ChangeOperationRequest.start:type_name -> switchyard.v1.UpdateTasksRequest
-	215, // 139: switchyard.v1.ChangeOperationRequest.stop:type_name -> switchyard.v1.StopOperationRequest
-	213, // 140: switchyard.v1.ChangeOperationResponse.operation:type_name -> switchyard.v1.Operation
-	213, // 141: switchyard.v1.StepOperationRequest.operation:type_name -> switchyard.v1.Operation
-	132, // 142: switchyard.v1.StepOperationRequest.part:type_name -> switchyard.v1.OperationPart
-	192, // 143: switchyard.v1.StepOperationRequest.time_to_live:type_name -> google.protobuf.Duration
-	132, // 144: switchyard.v1.StepOperationResponse.part:type_name -> switchyard.v1.OperationPart
-	192, // 145: switchyard.v1.LendTokensResponse.Loan.wait:type_name -> google.protobuf.Duration
-	216, // 146: switchyard.v1.DeliverMessagesResponse.Refusal.error:type_name -> switchyard.v1.ItemError
-	3,   // 147: switchyard.v1.MatchingService.PartitionAddTasks:input_type -> switchyard.v1.PartitionAddTasksRequest
-	5,   // 148: switchyard.v1.MatchingService.PartitionPollTasks:input_type -> switchyard.v1.PartitionPollTasksRequest
-	7,   // 149: switchyard.v1.MatchingService.PartitionCompleteTasks:input_type -> switchyard.v1.PartitionCompleteTasksRequest
-	9,   // 150: switchyard.v1.MatchingService.PartitionFailTasks:input_type -> switchyard.v1.PartitionFailTasksRequest
-	11,  // 151: switchyard.v1.MatchingService.PartitionExtendLeases:input_type -> switchyard.v1.PartitionExtendLeasesRequest
-	13,  // 152: switchyard.v1.MatchingService.PartitionReleaseTasks:input_type -> switchyard.v1.PartitionReleaseTasksRequest
-	17,  // 153: switchyard.v1.MatchingService.PartitionGetTask:input_type -> switchyard.v1.PartitionGetTaskRequest
-	53,  // 154: switchyard.v1.MatchingService.PartitionRescheduleTask:input_type -> switchyard.v1.PartitionRescheduleTaskRequest
-	55,  // 155: switchyard.v1.MatchingService.PartitionCancelTask:input_type -> switchyard.v1.PartitionCancelTaskRequest
-	19,  // 156: switchyard.v1.MatchingService.PartitionReportProgress:input_type -> switchyard.v1.PartitionReportProgressRequest
-	43,  // 157: switchyard.v1.MatchingService.PartitionWatchLeases:input_type -> switchyard.v1.PartitionWatchLeasesRequest
-	45,  // 158: switchyard.v1.MatchingService.PartitionAwaitTasks:input_type -> switchyard.v1.PartitionAwaitTasksRequest
-	15,  // 159: switchyard.v1.MatchingService.PartitionAbandonPolls:input_type -> switchyard.v1.PartitionAbandonPollsRequest
-	21,  // 160: switchyard.v1.MatchingService.PartitionRecordSteps:input_type -> switchyard.v1.PartitionRecordStepsRequest
-	23,  // 161: switchyard.v1.MatchingService.PartitionReadJournal:input_type -> switchyard.v1.PartitionReadJournalRequest
-	25,  // 162: switchyard.v1.MatchingService.PartitionListSteps:input_type -> switchyard.v1.PartitionListStepsRequest
-	27,  // 163: switchyard.v1.MatchingService.PartitionSignalTask:input_type -> switchyard.v1.PartitionSignalTaskRequest
-	29,  // 164: switchyard.v1.MatchingService.PartitionSendMessage:input_type -> switchyard.v1.PartitionSendMessageRequest
-	31,  // 165: switchyard.v1.MatchingService.PartitionResumeTask:input_type -> switchyard.v1.PartitionResumeTaskRequest
-	33,  // 166: switchyard.v1.MatchingService.PartitionRedriveFromStep:input_type -> switchyard.v1.PartitionRedriveFromStepRequest
-	35,  // 167: switchyard.v1.MatchingService.PartitionAppendLogs:input_type -> switchyard.v1.PartitionAppendLogsRequest
-	41,  // 168: switchyard.v1.MatchingService.PartitionReadLog:input_type -> switchyard.v1.PartitionReadLogRequest
-	37,  // 169: switchyard.v1.MatchingService.PartitionWriteStreams:input_type -> switchyard.v1.PartitionWriteStreamsRequest
-	39,  // 170: switchyard.v1.MatchingService.PartitionReadStream:input_type -> switchyard.v1.PartitionReadStreamRequest
-	47,  // 171: switchyard.v1.MatchingService.LinkTasks:input_type -> switchyard.v1.LinkTasksRequest
-	57,  // 172: switchyard.v1.MatchingService.OfferTasks:input_type -> switchyard.v1.OfferTasksRequest
-	60,  // 173: switchyard.v1.MatchingService.TakeAllowance:input_type -> switchyard.v1.TakeAllowanceRequest
-	62,  // 174: switchyard.v1.MatchingService.ReturnAllowance:input_type -> switchyard.v1.ReturnAllowanceRequest
-	64,  // 175: switchyard.v1.MatchingService.LendTokens:input_type -> switchyard.v1.LendTokensRequest
-	70,  // 176: switchyard.v1.MatchingService.ShareSlots:input_type -> switchyard.v1.ShareSlotsRequest
-	72,  // 177: switchyard.v1.MatchingService.CollectSlots:input_type -> switchyard.v1.CollectSlotsRequest
-	74,  // 178: switchyard.v1.MatchingService.GrantSlots:input_type -> switchyard.v1.GrantSlotsRequest
-	99,  // 179: switchyard.v1.MatchingService.ReportActivity:input_type -> switchyard.v1.ReportActivityRequest
-	103, // 180: switchyard.v1.MatchingService.RankQueues:input_type -> switchyard.v1.RankQueuesRequest
-	105, // 181: switchyard.v1.MatchingService.ReadTrends:input_type -> switchyard.v1.ReadTrendsRequest
-	101, // 182: switchyard.v1.MatchingService.SampleLoad:input_type -> switchyard.v1.SampleLoadRequest
-	66,  // 183: switchyard.v1.MatchingService.ChangeSchedule:input_type -> switchyard.v1.ChangeScheduleRequest
-	133, // 184: switchyard.v1.MatchingService.ChangeOperation:input_type -> switchyard.v1.ChangeOperationRequest
-	135, // 185: switchyard.v1.MatchingService.StepOperation:input_type -> switchyard.v1.StepOperationRequest
-	217, // 186: switchyard.v1.MatchingService.ChangeErasure:input_type -> switchyard.v1.ChangeErasureRequest
-	218, // 187: switchyard.v1.MatchingService.StepErasure:input_type -> switchyard.v1.StepErasureRequest
-	68,  // 188: switchyard.v1.MatchingService.DeliverMessages:input_type -> switchyard.v1.DeliverMessagesRequest
-	76,  // 189: switchyard.v1.MatchingService.CancelPoll:input_type -> switchyard.v1.CancelPollRequest
-	78,  // 190: switchyard.v1.MatchingService.CancelWorkerPolls:input_type -> switchyard.v1.CancelWorkerPollsRequest
-	80,  // 191: switchyard.v1.MatchingService.ForceLoadPartition:input_type -> switchyard.v1.ForceLoadPartitionRequest
-	82,  // 192: switchyard.v1.MatchingService.ForceUnloadPartition:input_type -> switchyard.v1.ForceUnloadPartitionRequest
-	84,  // 193: switchyard.v1.MatchingService.ConfigurePartition:input_type -> switchyard.v1.ConfigurePartitionRequest
-	86,  // 194: switchyard.v1.MatchingService.ConfirmPlacement:input_type -> switchyard.v1.ConfirmPlacementRequest
-	88,  // 195: switchyard.v1.MatchingService.FindKeys:input_type -> switchyard.v1.FindKeysRequest
-	90,  // 196: switchyard.v1.MatchingService.PublishCounts:input_type -> switchyard.v1.PublishCountsRequest
-	92,  // 197: switchyard.v1.MatchingService.DropPartition:input_type -> switchyard.v1.DropPartitionRequest
-	129, // 198: switchyard.v1.MatchingService.RepairPartition:input_type -> switchyard.v1.RepairPartitionRequest
-	94,  // 199: switchyard.v1.MatchingService.DescribePartition:input_type -> switchyard.v1.DescribePartitionRequest
-	108, // 200: switchyard.v1.MatchingService.SurveyPartition:input_type -> switchyard.v1.SurveyPartitionRequest
-	110, // 201: switchyard.v1.MatchingService.PurgePartition:input_type -> switchyard.v1.PurgePartitionRequest
-	49,  // 202: switchyard.v1.MatchingService.TrimPartition:input_type -> switchyard.v1.TrimPartitionRequest
-	51,  // 203: switchyard.v1.MatchingService.EvictHistory:input_type -> switchyard.v1.EvictHistoryRequest
-	112, // 204: switchyard.v1.MatchingService.ListPartitionDeadTasks:input_type -> switchyard.v1.ListPartitionDeadTasksRequest
-	114, // 205: switchyard.v1.MatchingService.RedrivePartition:input_type -> switchyard.v1.RedrivePartitionRequest
-	116, // 206: switchyard.v1.MatchingService.WithdrawHandlers:input_type -> switchyard.v1.WithdrawHandlersRequest
-	118, // 207: switchyard.v1.MatchingService.PartitionCall:input_type -> switchyard.v1.PartitionCallRequest
-	120, // 208: switchyard.v1.MatchingService.PartitionPollCalls:input_type -> switchyard.v1.PartitionPollCallsRequest
-	122, // 209: switchyard.v1.MatchingService.PartitionAnswerCalls:input_type -> switchyard.v1.PartitionAnswerCallsRequest
-	4,   // 210: switchyard.v1.MatchingService.PartitionAddTasks:output_type -> switchyard.v1.PartitionAddTasksResponse
-	6,   // 211: switchyard.v1.MatchingService.PartitionPollTasks:output_type -> switchyard.v1.PartitionPollTasksResponse
-	8,   // 212: switchyard.v1.MatchingService.PartitionCompleteTasks:output_type -> switchyard.v1.PartitionCompleteTasksResponse
-	10,  // 213: switchyard.v1.MatchingService.PartitionFailTasks:output_type -> switchyard.v1.PartitionFailTasksResponse
-	12,  // 214: switchyard.v1.MatchingService.PartitionExtendLeases:output_type -> switchyard.v1.PartitionExtendLeasesResponse
-	14,  // 215: switchyard.v1.MatchingService.PartitionReleaseTasks:output_type -> switchyard.v1.PartitionReleaseTasksResponse
-	18,  // 216: switchyard.v1.MatchingService.PartitionGetTask:output_type -> switchyard.v1.PartitionGetTaskResponse
-	54,  // 217: switchyard.v1.MatchingService.PartitionRescheduleTask:output_type -> switchyard.v1.PartitionRescheduleTaskResponse
-	56,  // 218: switchyard.v1.MatchingService.PartitionCancelTask:output_type -> switchyard.v1.PartitionCancelTaskResponse
-	20,  // 219: switchyard.v1.MatchingService.PartitionReportProgress:output_type -> switchyard.v1.PartitionReportProgressResponse
-	44,  // 220: switchyard.v1.MatchingService.PartitionWatchLeases:output_type -> switchyard.v1.PartitionWatchLeasesResponse
-	46,  // 221: switchyard.v1.MatchingService.PartitionAwaitTasks:output_type -> switchyard.v1.PartitionAwaitTasksResponse
-	16,  // 222: switchyard.v1.MatchingService.PartitionAbandonPolls:output_type -> switchyard.v1.PartitionAbandonPollsResponse
-	22,  // 223: switchyard.v1.MatchingService.PartitionRecordSteps:output_type -> switchyard.v1.PartitionRecordStepsResponse
-	24,  // 224: switchyard.v1.MatchingService.PartitionReadJournal:output_type -> switchyard.v1.PartitionReadJournalResponse
-	26,  // 225: switchyard.v1.MatchingService.PartitionListSteps:output_type -> switchyard.v1.PartitionListStepsResponse
-	28,  // 226: switchyard.v1.MatchingService.PartitionSignalTask:output_type -> switchyard.v1.PartitionSignalTaskResponse
-	30,  // 227: switchyard.v1.MatchingService.PartitionSendMessage:output_type -> switchyard.v1.PartitionSendMessageResponse
-	32,  // 228: switchyard.v1.MatchingService.PartitionResumeTask:output_type -> switchyard.v1.PartitionResumeTaskResponse
-	34,  // 229: switchyard.v1.MatchingService.PartitionRedriveFromStep:output_type -> switchyard.v1.PartitionRedriveFromStepResponse
-	36,  // 230: switchyard.v1.MatchingService.PartitionAppendLogs:output_type -> switchyard.v1.PartitionAppendLogsResponse
-	42,  // 231: switchyard.v1.MatchingService.PartitionReadLog:output_type -> switchyard.v1.PartitionReadLogResponse
-	38,  // 232: switchyard.v1.MatchingService.PartitionWriteStreams:output_type -> switchyard.v1.PartitionWriteStreamsResponse
-	40,  // 233: switchyard.v1.MatchingService.PartitionReadStream:output_type -> switchyard.v1.PartitionReadStreamResponse
-	48,  // 234: switchyard.v1.MatchingService.LinkTasks:output_type -> switchyard.v1.LinkTasksResponse
-	58,  // 235: switchyard.v1.MatchingService.OfferTasks:output_type -> switchyard.v1.OfferTasksResponse
-	61,  // 236: switchyard.v1.MatchingService.TakeAllowance:output_type -> switchyard.v1.TakeAllowanceResponse
-	63,  // 237: switchyard.v1.MatchingService.ReturnAllowance:output_type -> switchyard.v1.ReturnAllowanceResponse
-	65,  // 238: switchyard.v1.MatchingService.LendTokens:output_type -> switchyard.v1.LendTokensResponse
-	71,  // 239: switchyard.v1.MatchingService.ShareSlots:output_type -> switchyard.v1.ShareSlotsResponse
-	73,  // 240: switchyard.v1.MatchingService.CollectSlots:output_type -> switchyard.v1.CollectSlotsResponse
-	75,  // 241: switchyard.v1.MatchingService.GrantSlots:output_type -> switchyard.v1.GrantSlotsResponse
-	100, // 242: switchyard.v1.MatchingService.ReportActivity:output_type -> switchyard.v1.ReportActivityResponse
-	104, // 243: switchyard.v1.MatchingService.RankQueues:output_type -> switchyard.v1.RankQueuesResponse
-	106, // 244: switchyard.v1.MatchingService.ReadTrends:output_type -> switchyard.v1.ReadTrendsResponse
-	102, // 245: switchyard.v1.MatchingService.SampleLoad:output_type -> switchyard.v1.SampleLoadResponse
-	67,  // 246: switchyard.v1.MatchingService.ChangeSchedule:output_type -> switchyard.v1.ChangeScheduleResponse
-	134, // 247: switchyard.v1.MatchingService.ChangeOperation:output_type -> switchyard.v1.ChangeOperationResponse
-	136, // 248: switchyard.v1.MatchingService.StepOperation:output_type -> switchyard.v1.StepOperationResponse
-	219, // 249: switchyard.v1.MatchingService.ChangeErasure:output_type -> switchyard.v1.ChangeErasureResponse
-	220, // 250: switchyard.v1.MatchingService.StepErasure:output_type -> switchyard.v1.StepErasureResponse
-	69,  // 251: switchyard.v1.MatchingService.DeliverMessages:output_type -> switchyard.v1.DeliverMessagesResponse
-	77,  // 252: switchyard.v1.MatchingService.CancelPoll:output_type -> switchyard.v1.CancelPollResponse
-	79,  // 253: switchyard.v1.MatchingService.CancelWorkerPolls:output_type -> switchyard.v1.CancelWorkerPollsResponse
-	81,  // 254: switchyard.v1.MatchingService.ForceLoadPartition:output_type -> switchyard.v1.ForceLoadPartitionResponse
-	83,  // 255: switchyard.v1.MatchingService.ForceUnloadPartition:output_type -> switchyard.v1.ForceUnloadPartitionResponse
-	85,  // 256: switchyard.v1.MatchingService.ConfigurePartition:output_type -> switchyard.v1.ConfigurePartitionResponse
-	87,  // 257: switchyard.v1.MatchingService.ConfirmPlacement:output_type -> switchyard.v1.ConfirmPlacementResponse
-	89,  // 258: switchyard.v1.MatchingService.FindKeys:output_type -> switchyard.v1.FindKeysResponse
-	91,  // 259: switchyard.v1.MatchingService.PublishCounts:output_type -> switchyard.v1.PublishCountsResponse
-	93,  // 260: switchyard.v1.MatchingService.DropPartition:output_type -> switchyard.v1.DropPartitionResponse
-	130, // 261: switchyard.v1.MatchingService.RepairPartition:output_type -> switchyard.v1.RepairPartitionResponse
-	95,  // 262: switchyard.v1.MatchingService.DescribePartition:output_type -> switchyard.v1.DescribePartitionResponse
-	109, // 263: switchyard.v1.MatchingService.SurveyPartition:output_type -> switchyard.v1.SurveyPartitionResponse
-	111, // 264: switchyard.v1.MatchingService.PurgePartition:output_type -> switchyard.v1.PurgePartitionResponse
-	50,  // 265: switchyard.v1.MatchingService.TrimPartition:output_type -> switchyard.v1.TrimPartitionResponse
-	52,  // 266: switchyard.v1.MatchingService.EvictHistory:output_type -> switchyard.v1.EvictHistoryResponse
-	113, // 267: switchyard.v1.MatchingService.ListPartitionDeadTasks:output_type -> switchyard.v1.ListPartitionDeadTasksResponse
-	115, // 268: switchyard.v1.MatchingService.RedrivePartition:output_type -> switchyard.v1.RedrivePartitionResponse
-	117, // 269: switchyard.v1.MatchingService.WithdrawHandlers:output_type -> switchyard.v1.WithdrawHandlersResponse
-	119, // 270: switchyard.v1.MatchingService.PartitionCall:output_type -> switchyard.v1.PartitionCallResponse
-	121, // 271: switchyard.v1.MatchingService.PartitionPollCalls:output_type -> switchyard.v1.PartitionPollCallsResponse
-	123, // 272: switchyard.v1.MatchingService.PartitionAnswerCalls:output_type -> switchyard.v1.PartitionAnswerCallsResponse
-	210, // [210:273] is the sub-list for method output_type
-	147, // [147:210] is the sub-list for method input_type
-	147, // [147:147] is the sub-list for extension type_name
-	147, // [147:147] is the sub-list for extension extendee
-	0,   // [0:147] is the sub-list for field type_name
+	164, // 31: switchyard.v1.PartitionReportProgressRequest.request:type_name -> switchyard.v1.ReportProgressRequest
+	165, // 32: switchyard.v1.PartitionReportProgressResponse.response:type_name -> switchyard.v1.ReportProgressResponse
+	2,   // 33: switchyard.v1.PartitionTakeCostRequest.header:type_name -> switchyard.v1.PartitionHeader
+	166, // 34: switchyard.v1.PartitionTakeCostRequest.request:type_name -> switchyard.v1.TakeCostRequest
+	167, // 35: switchyard.v1.PartitionTakeCostResponse.response:type_name -> switchyard.v1.TakeCostResponse
+	2,   // 36: switchyard.v1.PartitionCorrectCostRequest.header:type_name -> switchyard.v1.PartitionHeader
+	168, // 37: switchyard.v1.PartitionCorrectCostRequest.request:type_name -> switchyard.v1.CorrectCostRequest
+	169, // 38: switchyard.v1.PartitionCorrectCostResponse.response:type_name -> switchyard.v1.CorrectCostResponse
+	2,   // 39: switchyard.v1.PartitionRecordStepsRequest.header:type_name -> switchyard.v1.PartitionHeader
+	170, // 40: switchyard.v1.PartitionRecordStepsRequest.request:type_name -> switchyard.v1.RecordStepsRequest
+	171, // 41: switchyard.v1.PartitionRecordStepsResponse.response:type_name -> switchyard.v1.RecordStepsResponse
+	2,   // 42: switchyard.v1.PartitionReadJournalRequest.header:type_name -> switchyard.v1.PartitionHeader
+	172, // 43: switchyard.v1.PartitionReadJournalRequest.request:type_name -> switchyard.v1.ReadJournalRequest
+	173, // 44: switchyard.v1.PartitionReadJournalResponse.response:type_name -> switchyard.v1.ReadJournalResponse
+	2,   // 45: switchyard.v1.PartitionListStepsRequest.header:type_name -> switchyard.v1.PartitionHeader
+	174, // 46: switchyard.v1.PartitionListStepsRequest.request:type_name -> switchyard.v1.ListStepsRequest
+	175, // 47: switchyard.v1.PartitionListStepsResponse.response:type_name -> switchyard.v1.ListStepsResponse
+	176, // 48: switchyard.v1.PartitionListStepsResponse.ended:type_name -> switchyard.v1.Task
+	2,   // 49: switchyard.v1.PartitionSignalTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
+	177, // 50: switchyard.v1.PartitionSignalTaskRequest.request:type_name -> switchyard.v1.SignalTaskRequest
+	178, // 51: switchyard.v1.PartitionSignalTaskResponse.response:type_name -> switchyard.v1.SignalTaskResponse
+	176, // 52: switchyard.v1.PartitionSignalTaskResponse.ended:type_name -> switchyard.v1.Task
+	2,   // 53: switchyard.v1.PartitionSendMessageRequest.header:type_name -> switchyard.v1.PartitionHeader
+	179, // 54: switchyard.v1.PartitionSendMessageRequest.request:type_name -> switchyard.v1.SendMessageRequest
+	180, // 55: switchyard.v1.PartitionSendMessageResponse.response:type_name -> switchyard.v1.SendMessageResponse
+	176, // 56: switchyard.v1.PartitionSendMessageResponse.ended:type_name -> switchyard.v1.Task
+	2,   // 57: switchyard.v1.PartitionResumeTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
+	181, // 58: switchyard.v1.PartitionResumeTaskRequest.request:type_name -> switchyard.v1.ResumeTaskRequest
+	2,   // 59: switchyard.v1.PartitionRedriveFromStepRequest.header:type_name -> switchyard.v1.PartitionHeader
+	182, // 60: switchyard.v1.PartitionRedriveFromStepRequest.request:type_name -> switchyard.v1.RedriveFromStepRequest
+	183, // 61: switchyard.v1.PartitionRedriveFromStepResponse.response:type_name -> switchyard.v1.RedriveFromStepResponse
+	2,   // 62: switchyard.v1.PartitionAppendLogsRequest.header:type_name -> switchyard.v1.PartitionHeader
+	184, // 63: switchyard.v1.PartitionAppendLogsRequest.request:type_name -> switchyard.v1.AppendLogsRequest
+	185, // 64: switchyard.v1.PartitionAppendLogsResponse.response:type_name -> switchyard.v1.AppendLogsResponse
+	2,   // 65: switchyard.v1.PartitionWriteStreamsRequest.header:type_name -> switchyard.v1.PartitionHeader
+	186, // 66: switchyard.v1.PartitionWriteStreamsRequest.request:type_name -> switchyard.v1.WriteStreamsRequest
+	187, // 67: switchyard.v1.PartitionWriteStreamsResponse.response:type_name -> switchyard.v1.WriteStreamsResponse
+	2,   // 68: switchyard.v1.PartitionReadStreamRequest.header:type_name -> switchyard.v1.PartitionHeader
+	188, // 69: switchyard.v1.PartitionReadStreamRequest.request:type_name -> switchyard.v1.ReadStreamRequest
+	189, // 70: switchyard.v1.PartitionReadStreamResponse.response:type_name -> switchyard.v1.ReadStreamResponse
+	176, // 71: switchyard.v1.PartitionReadStreamResponse.ended:type_name -> switchyard.v1.Task
+	2,   // 72: switchyard.v1.PartitionReadLogRequest.header:type_name -> switchyard.v1.PartitionHeader
+	190, // 73: switchyard.v1.PartitionReadLogRequest.request:type_name -> switchyard.v1.ReadLogRequest
+	191, // 74: switchyard.v1.PartitionReadLogResponse.response:type_name -> switchyard.v1.ReadLogResponse
+	176, // 75: switchyard.v1.PartitionReadLogResponse.ended:type_name -> switchyard.v1.Task
+	2,   // 76: switchyard.v1.PartitionWatchLeasesRequest.header:type_name -> switchyard.v1.PartitionHeader
+	192, // 77: switchyard.v1.PartitionWatchLeasesRequest.request:type_name -> switchyard.v1.WatchLeasesRequest
+	193, // 78: switchyard.v1.PartitionWatchLeasesResponse.response:type_name -> switchyard.v1.WatchLeasesResponse
+	2,   // 79: switchyard.v1.PartitionAwaitTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
+	194, // 80: switchyard.v1.PartitionAwaitTasksRequest.request:type_name -> switchyard.v1.AwaitTasksRequest
+	195, // 81: switchyard.v1.PartitionAwaitTasksResponse.response:type_name -> switchyard.v1.AwaitTasksResponse
+	2,   // 82: switchyard.v1.PartitionRescheduleTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
+	196, // 83: switchyard.v1.PartitionRescheduleTaskRequest.request:type_name -> switchyard.v1.RescheduleTaskRequest
+	197, // 84: switchyard.v1.PartitionRescheduleTaskResponse.response:type_name -> switchyard.v1.RescheduleTaskResponse
+	2,   // 85: switchyard.v1.PartitionCancelTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
+	198, // 86: switchyard.v1.PartitionCancelTaskRequest.request:type_name -> switchyard.v1.CancelTaskRequest
+	199, // 87: switchyard.v1.PartitionCancelTaskResponse.response:type_name -> switchyard.v1.CancelTaskResponse
+	200, // 88: switchyard.v1.OfferTasksRequest.age:type_name -> google.protobuf.Duration
+	200, // 89: switchyard.v1.OfferTasksRequest.hold:type_name -> google.protobuf.Duration
+	63,  // 90: switchyard.v1.TakeAllowanceRequest.report:type_name -> switchyard.v1.AllowanceReport
+	200, // 91: switchyard.v1.TakeAllowanceResponse.wait:type_name -> google.protobuf.Duration
+	63,  // 92: switchyard.v1.ReturnAllowanceResponse.report:type_name -> switchyard.v1.AllowanceReport
+	142, // 93: switchyard.v1.LendTokensRequest.repayments:type_name -> switchyard.v1.LendTokensRequest.Repayment
+	141, // 94: switchyard.v1.LendTokensRequest.wants:type_name -> switchyard.v1.LendTokensRequest.Want
+	143, // 95: switchyard.v1.LendTokensResponse.loans:type_name -> switchyard.v1.LendTokensResponse.Loan
+	201, // 96: switchyard.v1.ChangeScheduleRequest.put:type_name -> switchyard.v1.ScheduleSpec
+	200, // 97: switchyard.v1.ChangeScheduleRequest.omit:type_name -> google.protobuf.Duration
+	202, // 98: switchyard.v1.ChangeScheduleResponse.schedule:type_name -> switchyard.v1.Schedule
+	144, // 99: switchyard.v1.DeliverMessagesRequest.messages:type_name -> switchyard.v1.DeliverMessagesRequest.Message
+	145, // 100: switchyard.v1.DeliverMessagesResponse.refusals:type_name -> switchyard.v1.DeliverMessagesResponse.Refusal
+	1,   // 101: switchyard.v1.PublishCountsRequest.counts:type_name -> switchyard.v1.PartitionCounts
+	203, // 102: switchyard.v1.DescribePartitionResponse.partition:type_name -> switchyard.v1.PartitionDescription
+	204, // 103: switchyard.v1.DescribePartitionResponse.stats:type_name -> switchyard.v1.QueueStats
+	205, // 104: switchyard.v1.DescribePartitionResponse.pollers:type_name -> switchyard.v1.Poller
+	1,   // 105: switchyard.v1.DescribePartitionResponse.counts:type_name -> switchyard.v1.PartitionCounts
+	206, // 106: switchyard.v1.DescribePartitionResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
+	100, // 107: switchyard.v1.DescribePartitionResponse.activity:type_name -> switchyard.v1.QueueActivity
+	102, // 108: switchyard.v1.QueueActivity.silent:type_name -> switchyard.v1.SilentActivity
+	101, // 109: switchyard.v1.QueueActivity.kinds:type_name -> switchyard.v1.KindActivity
+	146, // 110: switchyard.v1.KindActivity.waiting:type_name -> switchyard.v1.KindActivity.WaitingEntry
+	100, // 111: switchyard.v1.ReportActivityRequest.queues:type_name -> switchyard.v1.QueueActivity
+	147, // 112: switchyard.v1.SampleLoadResponse.partitions:type_name -> switchyard.v1.SampleLoadResponse.Partition
+	200, // 113: switchyard.v1.RankQueuesRequest.late_after:type_name -> google.protobuf.Duration
+	111, // 114: switchyard.v1.ReadTrendsResponse.queues:type_name -> switchyard.v1.QueueTrend
+	207, // 115: switchyard.v1.ListPartitionDeadTasksRequest.request:type_name -> switchyard.v1.ListDeadTasksRequest
+	208, // 116: switchyard.v1.ListPartitionDeadTasksResponse.response:type_name -> switchyard.v1.ListDeadTasksResponse
+	209, // 117: switchyard.v1.RedrivePartitionRequest.request:type_name -> switchyard.v1.RedriveDeadTasksRequest
+	2,   // 118: switchyard.v1.PartitionCallRequest.header:type_name -> switchyard.v1.PartitionHeader
+	210, // 119: switchyard.v1.PartitionCallRequest.request:type_name -> switchyard.v1.CallRequest
+	211, // 120: switchyard.v1.PartitionCallResponse.response:type_name -> switchyard.v1.CallResponse
+	1,   // 121: switchyard.v1.PartitionCallResponse.counts:type_name -> switchyard.v1.PartitionCounts
+	2,   // 122: switchyard.v1.PartitionPollCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
+	212, // 123: switchyard.v1.PartitionPollCallsRequest.request:type_name -> switchyard.v1.PollCallsRequest
+	213, // 124: switchyard.v1.PartitionPollCallsResponse.response:type_name -> switchyard.v1.PollCallsResponse
+	1,   // 125: switchyard.v1.PartitionPollCallsResponse.counts:type_name -> switchyard.v1.PartitionCounts
+	2,   // 126: switchyard.v1.PartitionAnswerCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
+	214, // 127: switchyard.v1.PartitionAnswerCallsRequest.request:type_name -> switchyard.v1.AnswerCallsRequest
+	215, // 128: switchyard.v1.PartitionAnswerCallsResponse.response:type_name -> switchyard.v1.AnswerCallsResponse
+	216, // 129: switchyard.v1.StoredQueue.config:type_name -> switchyard.v1.QueueConfig
+	217, // 130: switchyard.v1.StoredQueue.created_at:type_name -> google.protobuf.Timestamp
+	217, // 131: switchyard.v1.StoredQueue.updated_at:type_name -> google.protobuf.Timestamp
+	132, // 132: switchyard.v1.StoredQueue.past_partitions:type_name -> switchyard.v1.PastPartitions
+	130, // 133: switchyard.v1.StoredQueue.placement:type_name -> switchyard.v1.StoredPlacement
+	131, // 134: switchyard.v1.StoredQueue.key_placement:type_name -> switchyard.v1.StoredKeyPlacement
+	129, // 135: switchyard.v1.StoredQueue.error_marks:type_name -> switchyard.v1.StoredErrorMark
+	217, // 136: switchyard.v1.StoredQueue.paused_at:type_name -> google.protobuf.Timestamp
+	218, // 137: switchyard.v1.StoredQueue.last_change:type_name -> switchyard.v1.SettingsChange
+	219, // 138: switchyard.v1.StoredQueue.holds:type_name -> switchyard.v1.QueueHold
+	217, // 139: switchyard.v1.StoredKeyPlacement.settled:type_name -> google.protobuf.Timestamp
+	217, // 140: switchyard.v1.PastPartitions.until:type_name -> google.protobuf.Timestamp
+	220, // 141: switchyard.v1.RepairPartitionResponse.report:type_name -> switchyard.v1.RepairReport
+	221, // 142: switchyard.v1.StoredOperation.operation:type_name -> switchyard.v1.Operation
+	136, // 143: switchyard.v1.StoredOperation.parts:type_name -> switchyard.v1.OperationPart
+	222, // 144: switchyard.v1.ChangeOperationRequest.start:type_name -> switchyard.v1.UpdateTasksRequest
+	223, // 145: switchyard.v1.ChangeOperationRequest.stop:type_name -> switchyard.v1.StopOperationRequest
+	221, // 146: switchyard.v1.ChangeOperationResponse.operation:type_name -> switchyard.v1.Operation
+	221, // 147: switchyard.v1.StepOperationRequest.operation:type_name -> switchyard.v1.Operation
+	136, // 148: switchyard.v1.StepOperationRequest.part:type_name -> switchyard.v1.OperationPart
+	200, // 149: switchyard.v1.StepOperationRequest.time_to_live:type_name -> google.protobuf.Duration
+	136, // 150: switchyard.v1.StepOperationResponse.part:type_name -> switchyard.v1.OperationPart
+	200, // 151: switchyard.v1.LendTokensResponse.Loan.wait:type_name -> google.protobuf.Duration
+	224, // 152: switchyard.v1.DeliverMessagesResponse.Refusal.error:type_name -> switchyard.v1.ItemError
+	3,   // 153: switchyard.v1.MatchingService.PartitionAddTasks:input_type -> switchyard.v1.PartitionAddTasksRequest
+	5,   // 154: switchyard.v1.MatchingService.PartitionPollTasks:input_type -> switchyard.v1.PartitionPollTasksRequest
+	7,   // 155: switchyard.v1.MatchingService.PartitionCompleteTasks:input_type -> switchyard.v1.PartitionCompleteTasksRequest
+	9,   // 156: switchyard.v1.MatchingService.PartitionFailTasks:input_type -> switchyard.v1.PartitionFailTasksRequest
+	11,  // 157: switchyard.v1.MatchingService.PartitionExtendLeases:input_type -> switchyard.v1.PartitionExtendLeasesRequest
+	13,  // 158: switchyard.v1.MatchingService.PartitionReleaseTasks:input_type -> switchyard.v1.PartitionReleaseTasksRequest
+	17,  // 159: switchyard.v1.MatchingService.PartitionGetTask:input_type -> switchyard.v1.PartitionGetTaskRequest
+	57,  // 160: switchyard.v1.MatchingService.PartitionRescheduleTask:input_type -> switchyard.v1.PartitionRescheduleTaskRequest
+	59,  // 161: switchyard.v1.MatchingService.PartitionCancelTask:input_type -> switchyard.v1.PartitionCancelTaskRequest
+	19,  // 162: switchyard.v1.MatchingService.PartitionReportProgress:input_type -> switchyard.v1.PartitionReportProgressRequest
+	47,  // 163: switchyard.v1.MatchingService.PartitionWatchLeases:input_type -> switchyard.v1.PartitionWatchLeasesRequest
+	49,  // 164: switchyard.v1.MatchingService.PartitionAwaitTasks:input_type -> switchyard.v1.PartitionAwaitTasksRequest
+	15,  // 165: switchyard.v1.MatchingService.PartitionAbandonPolls:input_type -> switchyard.v1.PartitionAbandonPollsRequest
+	21,  // 166: switchyard.v1.MatchingService.PartitionTakeCost:input_type -> switchyard.v1.PartitionTakeCostRequest
+	23,  // 167: switchyard.v1.MatchingService.PartitionCorrectCost:input_type -> switchyard.v1.PartitionCorrectCostRequest
+	25,  // 168: switchyard.v1.MatchingService.PartitionRecordSteps:input_type -> switchyard.v1.PartitionRecordStepsRequest
+	27,  // 169: switchyard.v1.MatchingService.PartitionReadJournal:input_type -> switchyard.v1.PartitionReadJournalRequest
+	29,  // 170: switchyard.v1.MatchingService.PartitionListSteps:input_type -> switchyard.v1.PartitionListStepsRequest
+	31,  // 171: switchyard.v1.MatchingService.PartitionSignalTask:input_type -> switchyard.v1.PartitionSignalTaskRequest
+	33,  // 172: switchyard.v1.MatchingService.PartitionSendMessage:input_type -> switchyard.v1.PartitionSendMessageRequest
+	35,  // 173: switchyard.v1.MatchingService.PartitionResumeTask:input_type -> switchyard.v1.PartitionResumeTaskRequest
+	37,  // 174: switchyard.v1.MatchingService.PartitionRedriveFromStep:input_type -> switchyard.v1.PartitionRedriveFromStepRequest
+	39,  // 175: switchyard.v1.MatchingService.PartitionAppendLogs:input_type -> switchyard.v1.PartitionAppendLogsRequest
+	45,  // 176: switchyard.v1.MatchingService.PartitionReadLog:input_type -> switchyard.v1.PartitionReadLogRequest
+	41,  // 177: switchyard.v1.MatchingService.PartitionWriteStreams:input_type -> switchyard.v1.PartitionWriteStreamsRequest
+	43,  // 178: switchyard.v1.MatchingService.PartitionReadStream:input_type -> switchyard.v1.PartitionReadStreamRequest
+	51,  // 179: switchyard.v1.MatchingService.LinkTasks:input_type -> switchyard.v1.LinkTasksRequest
+	61,  // 180: switchyard.v1.MatchingService.OfferTasks:input_type -> switchyard.v1.OfferTasksRequest
+	64,  // 181: switchyard.v1.MatchingService.TakeAllowance:input_type -> switchyard.v1.TakeAllowanceRequest
+	66,  // 182: switchyard.v1.MatchingService.ReturnAllowance:input_type -> switchyard.v1.ReturnAllowanceRequest
+	68,  // 183: switchyard.v1.MatchingService.LendTokens:input_type -> switchyard.v1.LendTokensRequest
+	74,  // 184: switchyard.v1.MatchingService.ShareSlots:input_type -> switchyard.v1.ShareSlotsRequest
+	76,  // 185: switchyard.v1.MatchingService.CollectSlots:input_type -> switchyard.v1.CollectSlotsRequest
+	78,  // 186: switchyard.v1.MatchingService.GrantSlots:input_type -> switchyard.v1.GrantSlotsRequest
+	225, // 187: switchyard.v1.MatchingService.AskLimit:input_type -> switchyard.v1.AskLimitRequest
+	226, // 188: switchyard.v1.MatchingService.ChangeLimit:input_type -> switchyard.v1.ChangeLimitRequest
+	227, // 189: switchyard.v1.MatchingService.DescribeLimits:input_type -> switchyard.v1.DescribeLimitsRequest
+	103, // 190: switchyard.v1.MatchingService.ReportActivity:input_type -> switchyard.v1.ReportActivityRequest
+	107, // 191: switchyard.v1.MatchingService.RankQueues:input_type -> switchyard.v1.RankQueuesRequest
+	109, // 192: switchyard.v1.MatchingService.ReadTrends:input_type -> switchyard.v1.ReadTrendsRequest
+	105, // 193: switchyard.v1.MatchingService.SampleLoad:input_type -> switchyard.v1.SampleLoadRequest
+	70,  // 194: switchyard.v1.MatchingService.ChangeSchedule:input_type -> switchyard.v1.ChangeScheduleRequest
+	137, // 195: switchyard.v1.MatchingService.ChangeOperation:input_type -> switchyard.v1.ChangeOperationRequest
+	139, // 196: switchyard.v1.MatchingService.StepOperation:input_type -> switchyard.v1.StepOperationRequest
+	228, // 197: switchyard.v1.MatchingService.ChangeErasure:input_type -> switchyard.v1.ChangeErasureRequest
+	229, // 198: switchyard.v1.MatchingService.StepErasure:input_type -> switchyard.v1.StepErasureRequest
+	72,  // 199: switchyard.v1.MatchingService.DeliverMessages:input_type -> switchyard.v1.DeliverMessagesRequest
+	80,  // 200: switchyard.v1.MatchingService.CancelPoll:input_type -> switchyard.v1.CancelPollRequest
+	82,  // 201: switchyard.v1.MatchingService.CancelWorkerPolls:input_type -> switchyard.v1.CancelWorkerPollsRequest
+	84,  // 202: switchyard.v1.MatchingService.ForceLoadPartition:input_type -> switchyard.v1.ForceLoadPartitionRequest
+	86,  // 203: switchyard.v1.MatchingService.ForceUnloadPartition:input_type -> switchyard.v1.ForceUnloadPartitionRequest
+	88,  // 204: switchyard.v1.MatchingService.ConfigurePartition:input_type -> switchyard.v1.ConfigurePartitionRequest
+	90,  // 205: switchyard.v1.MatchingService.ConfirmPlacement:input_type -> switchyard.v1.ConfirmPlacementRequest
+	92,  // 206: switchyard.v1.MatchingService.FindKeys:input_type -> switchyard.v1.FindKeysRequest
+	94,  // 207: switchyard.v1.MatchingService.PublishCounts:input_type -> switchyard.v1.PublishCountsRequest
+	96,  // 208: switchyard.v1.MatchingService.DropPartition:input_type -> switchyard.v1.DropPartitionRequest
+	133, // 209: switchyard.v1.MatchingService.RepairPartition:input_type -> switchyard.v1.RepairPartitionRequest
+	98,  // 210: switchyard.v1.MatchingService.DescribePartition:input_type -> switchyard.v1.DescribePartitionRequest
+	112, // 211: switchyard.v1.MatchingService.SurveyPartition:input_type -> switchyard.v1.SurveyPartitionRequest
+	114, // 212: switchyard.v1.MatchingService.PurgePartition:input_type -> switchyard.v1.PurgePartitionRequest
+	53,  // 213: switchyard.v1.MatchingService.TrimPartition:input_type -> switchyard.v1.TrimPartitionRequest
+	55,  // 214: switchyard.v1.MatchingService.EvictHistory:input_type -> switchyard.v1.EvictHistoryRequest
+	116, // 215: switchyard.v1.MatchingService.ListPartitionDeadTasks:input_type -> switchyard.v1.ListPartitionDeadTasksRequest
+	118, // 216: switchyard.v1.MatchingService.RedrivePartition:input_type -> switchyard.v1.RedrivePartitionRequest
+	120, // 217: switchyard.v1.MatchingService.WithdrawHandlers:input_type -> switchyard.v1.WithdrawHandlersRequest
+	122, // 218: switchyard.v1.MatchingService.PartitionCall:input_type -> switchyard.v1.PartitionCallRequest
+	124, // 219: switchyard.v1.MatchingService.PartitionPollCalls:input_type -> switchyard.v1.PartitionPollCallsRequest
+	126, // 220: switchyard.v1.MatchingService.PartitionAnswerCalls:input_type -> switchyard.v1.PartitionAnswerCallsRequest
+	4,   // 221: switchyard.v1.MatchingService.PartitionAddTasks:output_type -> switchyard.v1.PartitionAddTasksResponse
+	6,   // 222: switchyard.v1.MatchingService.PartitionPollTasks:output_type -> switchyard.v1.PartitionPollTasksResponse
+	8,   // 223: switchyard.v1.MatchingService.PartitionCompleteTasks:output_type -> switchyard.v1.PartitionCompleteTasksResponse
+	10,  // 224: switchyard.v1.MatchingService.PartitionFailTasks:output_type -> switchyard.v1.PartitionFailTasksResponse
+	12,  // 225: switchyard.v1.MatchingService.PartitionExtendLeases:output_type -> switchyard.v1.PartitionExtendLeasesResponse
+	14,  // 226: switchyard.v1.MatchingService.PartitionReleaseTasks:output_type -> switchyard.v1.PartitionReleaseTasksResponse
+	18,  // 227: switchyard.v1.MatchingService.PartitionGetTask:output_type -> switchyard.v1.PartitionGetTaskResponse
+	58,  // 228: switchyard.v1.MatchingService.PartitionRescheduleTask:output_type -> switchyard.v1.PartitionRescheduleTaskResponse
+	60,  // 229: switchyard.v1.MatchingService.PartitionCancelTask:output_type -> switchyard.v1.PartitionCancelTaskResponse
+	20,  // 230: switchyard.v1.MatchingService.PartitionReportProgress:output_type -> switchyard.v1.PartitionReportProgressResponse
+	48,  // 231: switchyard.v1.MatchingService.PartitionWatchLeases:output_type -> switchyard.v1.PartitionWatchLeasesResponse
+	50,  // 232: switchyard.v1.MatchingService.PartitionAwaitTasks:output_type -> switchyard.v1.PartitionAwaitTasksResponse
+	16,  // 233: switchyard.v1.MatchingService.PartitionAbandonPolls:output_type -> switchyard.v1.PartitionAbandonPollsResponse
+	22,  // 234: switchyard.v1.MatchingService.PartitionTakeCost:output_type -> switchyard.v1.PartitionTakeCostResponse
+	24,  // 235: switchyard.v1.MatchingService.PartitionCorrectCost:output_type -> switchyard.v1.PartitionCorrectCostResponse
+	26,  // 236: switchyard.v1.MatchingService.PartitionRecordSteps:output_type -> switchyard.v1.PartitionRecordStepsResponse
+	28,  // 237: switchyard.v1.MatchingService.PartitionReadJournal:output_type -> switchyard.v1.PartitionReadJournalResponse
+	30,  // 238: switchyard.v1.MatchingService.PartitionListSteps:output_type -> switchyard.v1.PartitionListStepsResponse
+	32,  // 239: switchyard.v1.MatchingService.PartitionSignalTask:output_type -> switchyard.v1.PartitionSignalTaskResponse
+	34,  // 240: switchyard.v1.MatchingService.PartitionSendMessage:output_type -> switchyard.v1.PartitionSendMessageResponse
+	36,  // 241: switchyard.v1.MatchingService.PartitionResumeTask:output_type -> switchyard.v1.PartitionResumeTaskResponse
+	38,  // 242: switchyard.v1.MatchingService.PartitionRedriveFromStep:output_type -> switchyard.v1.PartitionRedriveFromStepResponse
+	40,  // 243: switchyard.v1.MatchingService.PartitionAppendLogs:output_type -> switchyard.v1.PartitionAppendLogsResponse
+	46,  // 244: switchyard.v1.MatchingService.PartitionReadLog:output_type -> switchyard.v1.PartitionReadLogResponse
+	42,  // 245: switchyard.v1.MatchingService.PartitionWriteStreams:output_type -> switchyard.v1.PartitionWriteStreamsResponse
+	44,  // 246: switchyard.v1.MatchingService.PartitionReadStream:output_type -> switchyard.v1.PartitionReadStreamResponse
+	52,  // 247: switchyard.v1.MatchingService.LinkTasks:output_type -> switchyard.v1.LinkTasksResponse
+	62,  // 248: switchyard.v1.MatchingService.OfferTasks:output_type -> switchyard.v1.OfferTasksResponse
+	65,  // 249: switchyard.v1.MatchingService.TakeAllowance:output_type -> switchyard.v1.TakeAllowanceResponse
+	67,  // 250: switchyard.v1.MatchingService.ReturnAllowance:output_type -> switchyard.v1.ReturnAllowanceResponse
+	69,  // 251: switchyard.v1.MatchingService.LendTokens:output_type -> switchyard.v1.LendTokensResponse
+	75,  // 252: switchyard.v1.MatchingService.ShareSlots:output_type -> switchyard.v1.ShareSlotsResponse
+	77,  // 253: switchyard.v1.MatchingService.CollectSlots:output_type -> switchyard.v1.CollectSlotsResponse
+	79,  // 254: switchyard.v1.MatchingService.GrantSlots:output_type -> switchyard.v1.GrantSlotsResponse
+	230, // 255: switchyard.v1.MatchingService.AskLimit:output_type -> switchyard.v1.AskLimitResponse
+	231, // 256: switchyard.v1.MatchingService.ChangeLimit:output_type -> switchyard.v1.ChangeLimitResponse
+	232, // 257: switchyard.v1.MatchingService.DescribeLimits:output_type -> switchyard.v1.DescribeLimitsResponse
+	104, // 258: switchyard.v1.MatchingService.ReportActivity:output_type -> switchyard.v1.ReportActivityResponse
+	108, // 259: switchyard.v1.MatchingService.RankQueues:output_type -> switchyard.v1.RankQueuesResponse
+	110, // 260: switchyard.v1.MatchingService.ReadTrends:output_type -> switchyard.v1.ReadTrendsResponse
+	106, // 261: switchyard.v1.MatchingService.SampleLoad:output_type -> switchyard.v1.SampleLoadResponse
+	71,  // 262: switchyard.v1.MatchingService.ChangeSchedule:output_type -> switchyard.v1.ChangeScheduleResponse
+	138, // 263: switchyard.v1.MatchingService.ChangeOperation:output_type -> switchyard.v1.ChangeOperationResponse
+	140, // 264: switchyard.v1.MatchingService.StepOperation:output_type -> switchyard.v1.StepOperationResponse
+	233, // 265: switchyard.v1.MatchingService.ChangeErasure:output_type -> switchyard.v1.ChangeErasureResponse
+	234, // 266: switchyard.v1.MatchingService.StepErasure:output_type -> switchyard.v1.StepErasureResponse
+	73,  // 267: switchyard.v1.MatchingService.DeliverMessages:output_type -> switchyard.v1.DeliverMessagesResponse
+	81,  // 268: switchyard.v1.MatchingService.CancelPoll:output_type -> switchyard.v1.CancelPollResponse
+	83,  // 269: switchyard.v1.MatchingService.CancelWorkerPolls:output_type -> switchyard.v1.CancelWorkerPollsResponse
+	85,  // 270: switchyard.v1.MatchingService.ForceLoadPartition:output_type -> switchyard.v1.ForceLoadPartitionResponse
+	87,  // 271: switchyard.v1.MatchingService.ForceUnloadPartition:output_type -> switchyard.v1.ForceUnloadPartitionResponse
+	89,  // 272: switchyard.v1.MatchingService.ConfigurePartition:output_type -> switchyard.v1.ConfigurePartitionResponse
+	91,  // 273: switchyard.v1.MatchingService.ConfirmPlacement:output_type -> switchyard.v1.ConfirmPlacementResponse
+	93,  // 274: switchyard.v1.MatchingService.FindKeys:output_type -> switchyard.v1.FindKeysResponse
+	95,  // 275: switchyard.v1.MatchingService.PublishCounts:output_type -> switchyard.v1.PublishCountsResponse
+	97,  // 276: switchyard.v1.MatchingService.DropPartition:output_type -> switchyard.v1.DropPartitionResponse
+	134, // 277: switchyard.v1.MatchingService.RepairPartition:output_type -> switchyard.v1.RepairPartitionResponse
+	99,  // 278: switchyard.v1.MatchingService.DescribePartition:output_type -> switchyard.v1.DescribePartitionResponse
+	113, // 279: switchyard.v1.MatchingService.SurveyPartition:output_type -> switchyard.v1.SurveyPartitionResponse
+	115, // 280: switchyard.v1.MatchingService.PurgePartition:output_type -> switchyard.v1.PurgePartitionResponse
+	54,  // 281: switchyard.v1.MatchingService.TrimPartition:output_type -> switchyard.v1.TrimPartitionResponse
+	56,  // 282: switchyard.v1.MatchingService.EvictHistory:output_type -> switchyard.v1.EvictHistoryResponse
+	117, // 283: switchyard.v1.MatchingService.ListPartitionDeadTasks:output_type -> switchyard.v1.ListPartitionDeadTasksResponse
+	119, // 284: switchyard.v1.MatchingService.RedrivePartition:output_type -> switchyard.v1.RedrivePartitionResponse
+	121, // 285: switchyard.v1.MatchingService.WithdrawHandlers:output_type -> switchyard.v1.WithdrawHandlersResponse
+	123, // 286: switchyard.v1.MatchingService.PartitionCall:output_type -> switchyard.v1.PartitionCallResponse
+	125, // 287: switchyard.v1.MatchingService.PartitionPollCalls:output_type -> switchyard.v1.PartitionPollCallsResponse
+	127, // 288: switchyard.v1.MatchingService.PartitionAnswerCalls:output_type -> switchyard.v1.PartitionAnswerCallsResponse
+	221, // [221:289] is the sub-list for method output_type
+	153, // [153:221] is the sub-list for method input_type
+	153, // [153:153] is the sub-list for extension type_name
+	153, // [153:153] is the sub-list for extension extendee
+	0,   // [0:153] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_matching_proto_init() }
@@ -10509,13 +10746,15 @@ func file_switchyard_v1_matching_proto_init() {
 	}
 	file_switchyard_v1_call_proto_init()
 	file_switchyard_v1_erasure_steps_proto_init()
+	file_switchyard_v1_limit_proto_init()
+	file_switchyard_v1_limit_asks_proto_init()
 	file_switchyard_v1_operation_proto_init()
 	file_switchyard_v1_queue_proto_init()
 	file_switchyard_v1_repair_proto_init()
 	file_switchyard_v1_schedule_proto_init()
 	file_switchyard_v1_step_proto_init()
 	file_switchyard_v1_task_proto_init()
-	file_switchyard_v1_matching_proto_msgTypes[65].OneofWrappers = []any{
+	file_switchyard_v1_matching_proto_msgTypes[69].OneofWrappers = []any{
 		(*ChangeScheduleRequest_Put)(nil),
 		(*ChangeScheduleRequest_Paused)(nil),
 		(*ChangeScheduleRequest_Run)(nil),
@@ -10523,19 +10762,19 @@ func file_switchyard_v1_matching_proto_init() {
 		(*ChangeScheduleRequest_Keep)(nil),
 		(*ChangeScheduleRequest_Omit)(nil),
 	}
-	file_switchyard_v1_matching_proto_msgTypes[95].OneofWrappers = []any{}
-	file_switchyard_v1_matching_proto_msgTypes[132].OneofWrappers = []any{
+	file_switchyard_v1_matching_proto_msgTypes[99].OneofWrappers = []any{}
+	file_switchyard_v1_matching_proto_msgTypes[136].OneofWrappers = []any{
 		(*ChangeOperationRequest_Start)(nil),
 		(*ChangeOperationRequest_Stop)(nil),
 	}
-	file_switchyard_v1_matching_proto_msgTypes[140].OneofWrappers = []any{}
+	file_switchyard_v1_matching_proto_msgTypes[144].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_matching_proto_rawDesc), len(file_switchyard_v1_matching_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   143,
+			NumMessages:   147,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -32,6 +32,8 @@ const (
 	MatchingService_PartitionWatchLeases_FullMethodName     = "/switchyard.v1.MatchingService/PartitionWatchLeases"
 	MatchingService_PartitionAwaitTasks_FullMethodName      = "/switchyard.v1.MatchingService/PartitionAwaitTasks"
 	MatchingService_PartitionAbandonPolls_FullMethodName    = "/switchyard.v1.MatchingService/PartitionAbandonPolls"
+	MatchingService_PartitionTakeCost_FullMethodName        = "/switchyard.v1.MatchingService/PartitionTakeCost"
+	MatchingService_PartitionCorrectCost_FullMethodName     = "/switchyard.v1.MatchingService/PartitionCorrectCost"
 	MatchingService_PartitionRecordSteps_FullMethodName     = "/switchyard.v1.MatchingService/PartitionRecordSteps"
 	MatchingService_PartitionReadJournal_FullMethodName     = "/switchyard.v1.MatchingService/PartitionReadJournal"
 	MatchingService_PartitionListSteps_FullMethodName       = "/switchyard.v1.MatchingService/PartitionListSteps"
@@ -51,6 +53,9 @@ const (
 	MatchingService_ShareSlots_FullMethodName               = "/switchyard.v1.MatchingService/ShareSlots"
 	MatchingService_CollectSlots_FullMethodName             = "/switchyard.v1.MatchingService/CollectSlots"
 	MatchingService_GrantSlots_FullMethodName               = "/switchyard.v1.MatchingService/GrantSlots"
+	MatchingService_AskLimit_FullMethodName                 = "/switchyard.v1.MatchingService/AskLimit"
+	MatchingService_ChangeLimit_FullMethodName              = "/switchyard.v1.MatchingService/ChangeLimit"
+	MatchingService_DescribeLimits_FullMethodName           = "/switchyard.v1.MatchingService/DescribeLimits"
 	MatchingService_ReportActivity_FullMethodName           = "/switchyard.v1.MatchingService/ReportActivity"
 	MatchingService_RankQueues_FullMethodName               = "/switchyard.v1.MatchingService/RankQueues"
 	MatchingService_ReadTrends_FullMethodName               = "/switchyard.v1.MatchingService/ReadTrends"
@@ -111,6 +116,9 @@ type MatchingServiceClient interface {
 	PartitionAwaitTasks(ctx context.Context, in *PartitionAwaitTasksRequest, opts ...grpc.CallOption) (*PartitionAwaitTasksResponse, error)
 	// This is called from feature level 5 on.
 	PartitionAbandonPolls(ctx context.Context, in *PartitionAbandonPollsRequest, opts ...grpc.CallOption) (*PartitionAbandonPollsResponse, error)
+	// These are called from feature level 6 on.
+	PartitionTakeCost(ctx context.Context, in *PartitionTakeCostRequest, opts ...grpc.CallOption) (*PartitionTakeCostResponse, error)
+	PartitionCorrectCost(ctx context.Context, in *PartitionCorrectCostRequest, opts ...grpc.CallOption) (*PartitionCorrectCostResponse, error)
 	// The calls of StepService, aimed at one partition. They are called from feature level 4 on.
 	PartitionRecordSteps(ctx context.Context, in *PartitionRecordStepsRequest, opts ...grpc.CallOption) (*PartitionRecordStepsResponse, error)
 	PartitionReadJournal(ctx context.Context, in *PartitionReadJournalRequest, opts ...grpc.CallOption) (*PartitionReadJournalResponse, error)
@@ -141,6 +149,10 @@ type MatchingServiceClient interface {
 	ShareSlots(ctx context.Context, in *ShareSlotsRequest, opts ...grpc.CallOption) (*ShareSlotsResponse, error)
 	CollectSlots(ctx context.Context, in *CollectSlotsRequest, opts ...grpc.CallOption) (*CollectSlotsResponse, error)
 	GrantSlots(ctx context.Context, in *GrantSlotsRequest, opts ...grpc.CallOption) (*GrantSlotsResponse, error)
+	// These go to the node that owns the limits of a namespace, and need feature level 6. AskLimit comes from a partition.
+	AskLimit(ctx context.Context, in *AskLimitRequest, opts ...grpc.CallOption) (*AskLimitResponse, error)
+	ChangeLimit(ctx context.Context, in *ChangeLimitRequest, opts ...grpc.CallOption) (*ChangeLimitResponse, error)
+	DescribeLimits(ctx context.Context, in *DescribeLimitsRequest, opts ...grpc.CallOption) (*DescribeLimitsResponse, error)
 	// ReportActivity tells the node that keeps the history of queues what a node's partitions have
 	// done. RankQueues asks it which queues need attention. ReadTrends reads any node's copy.
 	ReportActivity(ctx context.Context, in *ReportActivityRequest, opts ...grpc.CallOption) (*ReportActivityResponse, error)
@@ -343,6 +355,26 @@ func (c *matchingServiceClient) PartitionAbandonPolls(ctx context.Context, in *P
 	return out, nil
 }
 
+func (c *matchingServiceClient) PartitionTakeCost(ctx context.Context, in *PartitionTakeCostRequest, opts ...grpc.CallOption) (*PartitionTakeCostResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PartitionTakeCostResponse)
+	err := c.cc.Invoke(ctx, MatchingService_PartitionTakeCost_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) PartitionCorrectCost(ctx context.Context, in *PartitionCorrectCostRequest, opts ...grpc.CallOption) (*PartitionCorrectCostResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PartitionCorrectCostResponse)
+	err := c.cc.Invoke(ctx, MatchingService_PartitionCorrectCost_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *matchingServiceClient) PartitionRecordSteps(ctx context.Context, in *PartitionRecordStepsRequest, opts ...grpc.CallOption) (*PartitionRecordStepsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PartitionRecordStepsResponse)
@@ -527,6 +559,36 @@ func (c *matchingServiceClient) GrantSlots(ctx context.Context, in *GrantSlotsRe
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(GrantSlotsResponse)
 	err := c.cc.Invoke(ctx, MatchingService_GrantSlots_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) AskLimit(ctx context.Context, in *AskLimitRequest, opts ...grpc.CallOption) (*AskLimitResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AskLimitResponse)
+	err := c.cc.Invoke(ctx, MatchingService_AskLimit_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) ChangeLimit(ctx context.Context, in *ChangeLimitRequest, opts ...grpc.CallOption) (*ChangeLimitResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ChangeLimitResponse)
+	err := c.cc.Invoke(ctx, MatchingService_ChangeLimit_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) DescribeLimits(ctx context.Context, in *DescribeLimitsRequest, opts ...grpc.CallOption) (*DescribeLimitsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DescribeLimitsResponse)
+	err := c.cc.Invoke(ctx, MatchingService_DescribeLimits_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -870,6 +932,9 @@ type MatchingServiceServer interface {
 	PartitionAwaitTasks(context.Context, *PartitionAwaitTasksRequest) (*PartitionAwaitTasksResponse, error)
 	// This is called from feature level 5 on.
 	PartitionAbandonPolls(context.Context, *PartitionAbandonPollsRequest) (*PartitionAbandonPollsResponse, error)
+	// These are called from feature level 6 on.
+	PartitionTakeCost(context.Context, *PartitionTakeCostRequest) (*PartitionTakeCostResponse, error)
+	PartitionCorrectCost(context.Context, *PartitionCorrectCostRequest) (*PartitionCorrectCostResponse, error)
 	// The calls of StepService, aimed at one partition. They are called from feature level 4 on.
 	PartitionRecordSteps(context.Context, *PartitionRecordStepsRequest) (*PartitionRecordStepsResponse, error)
 	PartitionReadJournal(context.Context, *PartitionReadJournalRequest) (*PartitionReadJournalResponse, error)
@@ -900,6 +965,10 @@ type MatchingServiceServer interface {
 	ShareSlots(context.Context, *ShareSlotsRequest) (*ShareSlotsResponse, error)
 	CollectSlots(context.Context, *CollectSlotsRequest) (*CollectSlotsResponse, error)
 	GrantSlots(context.Context, *GrantSlotsRequest) (*GrantSlotsResponse, error)
+	// These go to the node that owns the limits of a namespace, and need feature level 6. AskLimit comes from a partition.
+	AskLimit(context.Context, *AskLimitRequest) (*AskLimitResponse, error)
+	ChangeLimit(context.Context, *ChangeLimitRequest) (*ChangeLimitResponse, error)
+	DescribeLimits(context.Context, *DescribeLimitsRequest) (*DescribeLimitsResponse, error)
 	// ReportActivity tells the node that keeps the history of queues what a node's partitions have
 	// done. RankQueues asks it which queues need attention. ReadTrends reads any node's copy.
 	ReportActivity(context.Context, *ReportActivityRequest) (*ReportActivityResponse, error)
@@ -1011,6 +1080,12 @@ func (UnimplementedMatchingServiceServer) PartitionAwaitTasks(context.Context, *
 func (UnimplementedMatchingServiceServer) PartitionAbandonPolls(context.Context, *PartitionAbandonPollsRequest) (*PartitionAbandonPollsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PartitionAbandonPolls not implemented")
 }
+func (UnimplementedMatchingServiceServer) PartitionTakeCost(context.Context, *PartitionTakeCostRequest) (*PartitionTakeCostResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PartitionTakeCost not implemented")
+}
+func (UnimplementedMatchingServiceServer) PartitionCorrectCost(context.Context, *PartitionCorrectCostRequest) (*PartitionCorrectCostResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PartitionCorrectCost not implemented")
+}
 func (UnimplementedMatchingServiceServer) PartitionRecordSteps(context.Context, *PartitionRecordStepsRequest) (*PartitionRecordStepsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PartitionRecordSteps not implemented")
 }
@@ -1067,6 +1142,15 @@ func (UnimplementedMatchingServiceServer) CollectSlots(context.Context, *Collect
 }
 func (UnimplementedMatchingServiceServer) GrantSlots(context.Context, *GrantSlotsRequest) (*GrantSlotsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GrantSlots not implemented")
+}
+func (UnimplementedMatchingServiceServer) AskLimit(context.Context, *AskLimitRequest) (*AskLimitResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method AskLimit not implemented")
+}
+func (UnimplementedMatchingServiceServer) ChangeLimit(context.Context, *ChangeLimitRequest) (*ChangeLimitResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ChangeLimit not implemented")
+}
+func (UnimplementedMatchingServiceServer) DescribeLimits(context.Context, *DescribeLimitsRequest) (*DescribeLimitsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DescribeLimits not implemented")
 }
 func (UnimplementedMatchingServiceServer) ReportActivity(context.Context, *ReportActivityRequest) (*ReportActivityResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReportActivity not implemented")
@@ -1416,6 +1500,42 @@ func _MatchingService_PartitionAbandonPolls_Handler(srv interface{}, ctx context
 	return interceptor(ctx, in, info, handler)
 }
 
+func _MatchingService_PartitionTakeCost_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PartitionTakeCostRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).PartitionTakeCost(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_PartitionTakeCost_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).PartitionTakeCost(ctx, req.(*PartitionTakeCostRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_PartitionCorrectCost_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PartitionCorrectCostRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).PartitionCorrectCost(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_PartitionCorrectCost_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).PartitionCorrectCost(ctx, req.(*PartitionCorrectCostRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _MatchingService_PartitionRecordSteps_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(PartitionRecordStepsRequest)
 	if err := dec(in); err != nil {
@@ -1754,6 +1874,60 @@ func _MatchingService_GrantSlots_Handler(srv interface{}, ctx context.Context, d
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(MatchingServiceServer).GrantSlots(ctx, req.(*GrantSlotsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_AskLimit_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AskLimitRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).AskLimit(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_AskLimit_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).AskLimit(ctx, req.(*AskLimitRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_ChangeLimit_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ChangeLimitRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).ChangeLimit(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_ChangeLimit_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).ChangeLimit(ctx, req.(*ChangeLimitRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_DescribeLimits_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DescribeLimitsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).DescribeLimits(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_DescribeLimits_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).DescribeLimits(ctx, req.(*DescribeLimitsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -2376,6 +2550,14 @@ var MatchingService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _MatchingService_PartitionAbandonPolls_Handler,
 		},
 		{
+			MethodName: "PartitionTakeCost",
+			Handler:    _MatchingService_PartitionTakeCost_Handler,
+		},
+		{
+			MethodName: "PartitionCorrectCost",
+			Handler:    _MatchingService_PartitionCorrectCost_Handler,
+		},
+		{
 			MethodName: "PartitionRecordSteps",
 			Handler:    _MatchingService_PartitionRecordSteps_Handler,
 		},
@@ -2450,6 +2632,18 @@ var MatchingService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GrantSlots",
 			Handler:    _MatchingService_GrantSlots_Handler,
+		},
+		{
+			MethodName: "AskLimit",
+			Handler:    _MatchingService_AskLimit_Handler,
+		},
+		{
+			MethodName: "ChangeLimit",
+			Handler:    _MatchingService_ChangeLimit_Handler,
+		},
+		{
+			MethodName: "DescribeLimits",
+			Handler:    _MatchingService_DescribeLimits_Handler,
 		},
 		{
 			MethodName: "ReportActivity",

@@ -256,6 +256,12 @@ type QueueConfig struct {
 	// With dead_letter_queue: dead_max_age and dead_max_count apply to the dead tasks that cannot move there because
 	// they have steps or were gathered. Needs the feature "step_operations".
 	LimitDeadRuns *bool `protobuf:"varint,27,opt,name=limit_dead_runs,json=limitDeadRuns,proto3,oneof" json:"limit_dead_runs,omitempty"`
+	// The name of a limit of the namespace, which must exist. Tasks are delivered only as it allows. Needs the feature
+	// "limits", as the next does.
+	Limit *string `protobuf:"bytes,28,opt,name=limit,proto3,oneof" json:"limit,omitempty"`
+	// When task after task fails, only single probes are delivered until one succeeds. A queue with a limit cannot have
+	// this; the limit can.
+	Breaker       *bool `protobuf:"varint,29,opt,name=breaker,proto3,oneof" json:"breaker,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -468,6 +474,20 @@ func (x *QueueConfig) GetRateBurst() int32 {
 func (x *QueueConfig) GetLimitDeadRuns() bool {
 	if x != nil && x.LimitDeadRuns != nil {
 		return *x.LimitDeadRuns
+	}
+	return false
+}
+
+func (x *QueueConfig) GetLimit() string {
+	if x != nil && x.Limit != nil {
+		return *x.Limit
+	}
+	return ""
+}
+
+func (x *QueueConfig) GetBreaker() bool {
+	if x != nil && x.Breaker != nil {
+		return *x.Breaker
 	}
 	return false
 }
@@ -992,7 +1012,10 @@ type HoldQueueRequest struct {
 	FairnessKey *string `protobuf:"bytes,3,opt,name=fairness_key,json=fairnessKey,proto3,oneof" json:"fairness_key,omitempty"`
 	// More than 24 h counts as 24 h. So that concurrent calls share a write, the hold can last a tenth
 	// longer, but at most 1 s.
-	Duration      *durationpb.Duration `protobuf:"bytes,4,opt,name=duration,proto3" json:"duration,omitempty"`
+	Duration *durationpb.Duration `protobuf:"bytes,4,opt,name=duration,proto3" json:"duration,omitempty"`
+	// Holds the queue's limit, and with it all queues that use that. A queue without one is held itself. It cannot be
+	// combined with fairness_key. Needs the feature "limits".
+	Limit         *bool `protobuf:"varint,5,opt,name=limit,proto3,oneof" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1055,9 +1078,18 @@ func (x *HoldQueueRequest) GetDuration() *durationpb.Duration {
 	return nil
 }
 
+func (x *HoldQueueRequest) GetLimit() bool {
+	if x != nil && x.Limit != nil {
+		return *x.Limit
+	}
+	return false
+}
+
 type HoldQueueResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Until         *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=until,proto3" json:"until,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Until *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=until,proto3" json:"until,omitempty"`
+	// The name of the limit, if one is held.
+	Limit         *string `protobuf:"bytes,2,opt,name=limit,proto3,oneof" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1097,6 +1129,13 @@ func (x *HoldQueueResponse) GetUntil() *timestamppb.Timestamp {
 		return x.Until
 	}
 	return nil
+}
+
+func (x *HoldQueueResponse) GetLimit() string {
+	if x != nil && x.Limit != nil {
+		return *x.Limit
+	}
+	return ""
 }
 
 // SettingsChange is a call of UpdateQueue that has changed something. UpdateQueue with previous as its
@@ -4051,7 +4090,7 @@ var File_switchyard_v1_queue_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\n" +
-	"\x19switchyard/v1/queue.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bswitchyard/v1/erasure.proto\x1a\x1fswitchyard/v1/error_group.proto\x1a\x1eswitchyard/v1/kind_stats.proto\x1a\x1dswitchyard/v1/operation.proto\x1a\x1cswitchyard/v1/schedule.proto\x1a\x18switchyard/v1/task.proto\x1a\x19switchyard/v1/trend.proto\"\xa2\n" +
+	"\x19switchyard/v1/queue.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bswitchyard/v1/erasure.proto\x1a\x1fswitchyard/v1/error_group.proto\x1a\x1eswitchyard/v1/kind_stats.proto\x1a\x19switchyard/v1/limit.proto\x1a\x1dswitchyard/v1/operation.proto\x1a\x1cswitchyard/v1/schedule.proto\x1a\x18switchyard/v1/task.proto\x1a\x19switchyard/v1/trend.proto\"\xf2\n" +
 	"\n" +
 	"\vQueueConfig\x128\n" +
 	"\n" +
@@ -4090,13 +4129,18 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x14keep_completed_bytes\x18\x19 \x01(\x03R\x12keepCompletedBytes\x12\"\n" +
 	"\n" +
 	"rate_burst\x18\x1a \x01(\x05H\x04R\trateBurst\x88\x01\x01\x12+\n" +
-	"\x0flimit_dead_runs\x18\x1b \x01(\bH\x05R\rlimitDeadRuns\x88\x01\x01B\r\n" +
+	"\x0flimit_dead_runs\x18\x1b \x01(\bH\x05R\rlimitDeadRuns\x88\x01\x01\x12\x19\n" +
+	"\x05limit\x18\x1c \x01(\tH\x06R\x05limit\x88\x01\x01\x12\x1d\n" +
+	"\abreaker\x18\x1d \x01(\bH\aR\abreaker\x88\x01\x01B\r\n" +
 	"\v_rate_limitB\x11\n" +
 	"\x0f_key_rate_limitB\x0e\n" +
 	"\f_concurrencyB\x12\n" +
 	"\x10_key_concurrencyB\r\n" +
 	"\v_rate_burstB\x12\n" +
-	"\x10_limit_dead_runs\"V\n" +
+	"\x10_limit_dead_runsB\b\n" +
+	"\x06_limitB\n" +
+	"\n" +
+	"\b_breaker\"V\n" +
 	"\vKeyOverride\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12%\n" +
 	"\vconcurrency\x18\x02 \x01(\x05H\x00R\vconcurrency\x88\x01\x01B\x0e\n" +
@@ -4151,15 +4195,19 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\tQueueHold\x12&\n" +
 	"\ffairness_key\x18\x01 \x01(\tH\x00R\vfairnessKey\x88\x01\x01\x120\n" +
 	"\x05until\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05untilB\x0f\n" +
-	"\r_fairness_key\"\xb6\x01\n" +
+	"\r_fairness_key\"\xdb\x01\n" +
 	"\x10HoldQueueRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12&\n" +
 	"\ffairness_key\x18\x03 \x01(\tH\x00R\vfairnessKey\x88\x01\x01\x125\n" +
-	"\bduration\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\bdurationB\x0f\n" +
-	"\r_fairness_key\"E\n" +
+	"\bduration\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\bduration\x12\x19\n" +
+	"\x05limit\x18\x05 \x01(\bH\x01R\x05limit\x88\x01\x01B\x0f\n" +
+	"\r_fairness_keyB\b\n" +
+	"\x06_limit\"j\n" +
 	"\x11HoldQueueResponse\x120\n" +
-	"\x05until\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\"\xb8\x01\n" +
+	"\x05until\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\x19\n" +
+	"\x05limit\x18\x02 \x01(\tH\x00R\x05limit\x88\x01\x01B\b\n" +
+	"\x06_limit\"\xb8\x01\n" +
 	"\x0eSettingsChange\x129\n" +
 	"\n" +
 	"changed_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tchangedAt\x12\x1d\n" +
@@ -4421,7 +4469,7 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x13PLANNED_CHANGE_NONE\x10\x01\x12\x19\n" +
 	"\x15PLANNED_CHANGE_CREATE\x10\x02\x12\x19\n" +
 	"\x15PLANNED_CHANGE_UPDATE\x10\x03\x12\x19\n" +
-	"\x15PLANNED_CHANGE_DELETE\x10\x042\x86\x13\n" +
+	"\x15PLANNED_CHANGE_DELETE\x10\x042\x9f\x16\n" +
 	"\fQueueService\x12T\n" +
 	"\vCreateQueue\x12!.switchyard.v1.CreateQueueRequest\x1a\".switchyard.v1.CreateQueueResponse\x12T\n" +
 	"\vUpdateQueue\x12!.switchyard.v1.UpdateQueueRequest\x1a\".switchyard.v1.UpdateQueueResponse\x12Q\n" +
@@ -4450,7 +4498,13 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\n" +
 	"GetErasure\x12 .switchyard.v1.GetErasureRequest\x1a!.switchyard.v1.GetErasureResponse\x12W\n" +
 	"\fListErasures\x12\".switchyard.v1.ListErasuresRequest\x1a#.switchyard.v1.ListErasuresResponse\x12T\n" +
-	"\vStopErasure\x12!.switchyard.v1.StopErasureRequest\x1a\".switchyard.v1.StopErasureResponse\x12Z\n" +
+	"\vStopErasure\x12!.switchyard.v1.StopErasureRequest\x1a\".switchyard.v1.StopErasureResponse\x12K\n" +
+	"\bPutLimit\x12\x1e.switchyard.v1.PutLimitRequest\x1a\x1f.switchyard.v1.PutLimitResponse\x12K\n" +
+	"\bGetLimit\x12\x1e.switchyard.v1.GetLimitRequest\x1a\x1f.switchyard.v1.GetLimitResponse\x12Q\n" +
+	"\n" +
+	"ListLimits\x12 .switchyard.v1.ListLimitsRequest\x1a!.switchyard.v1.ListLimitsResponse\x12T\n" +
+	"\vDeleteLimit\x12!.switchyard.v1.DeleteLimitRequest\x1a\".switchyard.v1.DeleteLimitResponse\x12T\n" +
+	"\vResumeLimit\x12!.switchyard.v1.ResumeLimitRequest\x1a\".switchyard.v1.ResumeLimitResponse\x12Z\n" +
 	"\rListKindStats\x12#.switchyard.v1.ListKindStatsRequest\x1a$.switchyard.v1.ListKindStatsResponse\x12`\n" +
 	"\x0fListErrorGroups\x12%.switchyard.v1.ListErrorGroupsRequest\x1a&.switchyard.v1.ListErrorGroupsResponse\x12c\n" +
 	"\x10UpdateErrorGroup\x12&.switchyard.v1.UpdateErrorGroupRequest\x1a'.switchyard.v1.UpdateErrorGroupResponse\x12N\n" +
@@ -4543,153 +4597,173 @@ var file_switchyard_v1_queue_proto_goTypes = []any{
 	(*GetErasureRequest)(nil),          // 68: switchyard.v1.GetErasureRequest
 	(*ListErasuresRequest)(nil),        // 69: switchyard.v1.ListErasuresRequest
 	(*StopErasureRequest)(nil),         // 70: switchyard.v1.StopErasureRequest
-	(*ListKindStatsRequest)(nil),       // 71: switchyard.v1.ListKindStatsRequest
-	(*ListErrorGroupsRequest)(nil),     // 72: switchyard.v1.ListErrorGroupsRequest
-	(*UpdateErrorGroupRequest)(nil),    // 73: switchyard.v1.UpdateErrorGroupRequest
-	(*ExplainQueueResponse)(nil),       // 74: switchyard.v1.ExplainQueueResponse
-	(*GetQueueHistoryResponse)(nil),    // 75: switchyard.v1.GetQueueHistoryResponse
-	(*ListQueueHistoriesResponse)(nil), // 76: switchyard.v1.ListQueueHistoriesResponse
-	(*UpdateTasksResponse)(nil),        // 77: switchyard.v1.UpdateTasksResponse
-	(*GetOperationResponse)(nil),       // 78: switchyard.v1.GetOperationResponse
-	(*ListOperationsResponse)(nil),     // 79: switchyard.v1.ListOperationsResponse
-	(*StopOperationResponse)(nil),      // 80: switchyard.v1.StopOperationResponse
-	(*EraseTasksResponse)(nil),         // 81: switchyard.v1.EraseTasksResponse
-	(*GetErasureResponse)(nil),         // 82: switchyard.v1.GetErasureResponse
-	(*ListErasuresResponse)(nil),       // 83: switchyard.v1.ListErasuresResponse
-	(*StopErasureResponse)(nil),        // 84: switchyard.v1.StopErasureResponse
-	(*ListKindStatsResponse)(nil),      // 85: switchyard.v1.ListKindStatsResponse
-	(*ListErrorGroupsResponse)(nil),    // 86: switchyard.v1.ListErrorGroupsResponse
-	(*UpdateErrorGroupResponse)(nil),   // 87: switchyard.v1.UpdateErrorGroupResponse
+	(*PutLimitRequest)(nil),            // 71: switchyard.v1.PutLimitRequest
+	(*GetLimitRequest)(nil),            // 72: switchyard.v1.GetLimitRequest
+	(*ListLimitsRequest)(nil),          // 73: switchyard.v1.ListLimitsRequest
+	(*DeleteLimitRequest)(nil),         // 74: switchyard.v1.DeleteLimitRequest
+	(*ResumeLimitRequest)(nil),         // 75: switchyard.v1.ResumeLimitRequest
+	(*ListKindStatsRequest)(nil),       // 76: switchyard.v1.ListKindStatsRequest
+	(*ListErrorGroupsRequest)(nil),     // 77: switchyard.v1.ListErrorGroupsRequest
+	(*UpdateErrorGroupRequest)(nil),    // 78: switchyard.v1.UpdateErrorGroupRequest
+	(*ExplainQueueResponse)(nil),       // 79: switchyard.v1.ExplainQueueResponse
+	(*GetQueueHistoryResponse)(nil),    // 80: switchyard.v1.GetQueueHistoryResponse
+	(*ListQueueHistoriesResponse)(nil), // 81: switchyard.v1.ListQueueHistoriesResponse
+	(*UpdateTasksResponse)(nil),        // 82: switchyard.v1.UpdateTasksResponse
+	(*GetOperationResponse)(nil),       // 83: switchyard.v1.GetOperationResponse
+	(*ListOperationsResponse)(nil),     // 84: switchyard.v1.ListOperationsResponse
+	(*StopOperationResponse)(nil),      // 85: switchyard.v1.StopOperationResponse
+	(*EraseTasksResponse)(nil),         // 86: switchyard.v1.EraseTasksResponse
+	(*GetErasureResponse)(nil),         // 87: switchyard.v1.GetErasureResponse
+	(*ListErasuresResponse)(nil),       // 88: switchyard.v1.ListErasuresResponse
+	(*StopErasureResponse)(nil),        // 89: switchyard.v1.StopErasureResponse
+	(*PutLimitResponse)(nil),           // 90: switchyard.v1.PutLimitResponse
+	(*GetLimitResponse)(nil),           // 91: switchyard.v1.GetLimitResponse
+	(*ListLimitsResponse)(nil),         // 92: switchyard.v1.ListLimitsResponse
+	(*DeleteLimitResponse)(nil),        // 93: switchyard.v1.DeleteLimitResponse
+	(*ResumeLimitResponse)(nil),        // 94: switchyard.v1.ResumeLimitResponse
+	(*ListKindStatsResponse)(nil),      // 95: switchyard.v1.ListKindStatsResponse
+	(*ListErrorGroupsResponse)(nil),    // 96: switchyard.v1.ListErrorGroupsResponse
+	(*UpdateErrorGroupResponse)(nil),   // 97: switchyard.v1.UpdateErrorGroupResponse
 }
 var file_switchyard_v1_queue_proto_depIdxs = []int32{
-	54, // 0: switchyard.v1.QueueConfig.lease_time:type_name -> google.protobuf.Duration
-	55, // 1: switchyard.v1.QueueConfig.retry:type_name -> switchyard.v1.RetryPolicy
-	54, // 2: switchyard.v1.QueueConfig.time_to_live:type_name -> google.protobuf.Duration
-	5,  // 3: switchyard.v1.QueueConfig.fairness_keys:type_name -> switchyard.v1.FairnessKey
-	6,  // 4: switchyard.v1.QueueConfig.scaling:type_name -> switchyard.v1.QueueScaling
-	4,  // 5: switchyard.v1.QueueConfig.key_overrides:type_name -> switchyard.v1.KeyOverride
-	54, // 6: switchyard.v1.QueueConfig.dead_max_age:type_name -> google.protobuf.Duration
-	54, // 7: switchyard.v1.QueueConfig.timeout:type_name -> google.protobuf.Duration
-	54, // 8: switchyard.v1.QueueConfig.keep_result:type_name -> google.protobuf.Duration
-	54, // 9: switchyard.v1.QueueConfig.keep_completed:type_name -> google.protobuf.Duration
-	1,  // 10: switchyard.v1.QueueScaling.mode:type_name -> switchyard.v1.QueueScaling.Mode
-	50, // 11: switchyard.v1.QueueScaling.up:type_name -> switchyard.v1.QueueScaling.Rule
-	50, // 12: switchyard.v1.QueueScaling.down:type_name -> switchyard.v1.QueueScaling.Rule
-	3,  // 13: switchyard.v1.Queue.config:type_name -> switchyard.v1.QueueConfig
-	56, // 14: switchyard.v1.Queue.created_at:type_name -> google.protobuf.Timestamp
-	56, // 15: switchyard.v1.Queue.updated_at:type_name -> google.protobuf.Timestamp
-	56, // 16: switchyard.v1.Queue.paused_at:type_name -> google.protobuf.Timestamp
-	9,  // 17: switchyard.v1.Queue.holds:type_name -> switchyard.v1.QueueHold
-	56, // 18: switchyard.v1.QueueHold.until:type_name -> google.protobuf.Timestamp
-	54, // 19: switchyard.v1.HoldQueueRequest.duration:type_name -> google.protobuf.Duration
-	56, // 20: switchyard.v1.HoldQueueResponse.until:type_name -> google.protobuf.Timestamp
-	56, // 21: switchyard.v1.SettingsChange.changed_at:type_name -> google.protobuf.Timestamp
-	3,  // 22: switchyard.v1.SettingsChange.previous:type_name -> switchyard.v1.QueueConfig
-	51, // 23: switchyard.v1.FairnessKeyCounts.top:type_name -> switchyard.v1.FairnessKeyCounts.Count
-	3,  // 24: switchyard.v1.CreateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
-	8,  // 25: switchyard.v1.CreateQueueResponse.queue:type_name -> switchyard.v1.Queue
-	3,  // 26: switchyard.v1.UpdateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
-	57, // 27: switchyard.v1.UpdateQueueRequest.update_mask:type_name -> google.protobuf.FieldMask
-	8,  // 28: switchyard.v1.UpdateQueueResponse.queue:type_name -> switchyard.v1.Queue
-	52, // 29: switchyard.v1.ListQueuesResponse.queues:type_name -> switchyard.v1.ListQueuesResponse.Entry
-	56, // 30: switchyard.v1.KeptCounts.complete_since:type_name -> google.protobuf.Timestamp
-	2,  // 31: switchyard.v1.KeptCounts.limited_by:type_name -> switchyard.v1.KeptCounts.Limit
-	56, // 32: switchyard.v1.Poller.last_poll_at:type_name -> google.protobuf.Timestamp
-	25, // 33: switchyard.v1.Poller.load:type_name -> switchyard.v1.WorkerLoad
-	22, // 34: switchyard.v1.PartitionDescription.counts:type_name -> switchyard.v1.QueueCounts
-	28, // 35: switchyard.v1.PartitionDescription.stats:type_name -> switchyard.v1.QueueStats
-	27, // 36: switchyard.v1.PartitionDescription.priorities:type_name -> switchyard.v1.PriorityStats
-	24, // 37: switchyard.v1.PartitionDescription.pollers:type_name -> switchyard.v1.Poller
-	23, // 38: switchyard.v1.PartitionDescription.kept:type_name -> switchyard.v1.KeptCounts
-	54, // 39: switchyard.v1.PriorityStats.backlog_age:type_name -> google.protobuf.Duration
-	54, // 40: switchyard.v1.QueueStats.backlog_age:type_name -> google.protobuf.Duration
-	8,  // 41: switchyard.v1.DescribeQueueResponse.queue:type_name -> switchyard.v1.Queue
-	22, // 42: switchyard.v1.DescribeQueueResponse.counts:type_name -> switchyard.v1.QueueCounts
-	28, // 43: switchyard.v1.DescribeQueueResponse.stats:type_name -> switchyard.v1.QueueStats
-	24, // 44: switchyard.v1.DescribeQueueResponse.pollers:type_name -> switchyard.v1.Poller
-	26, // 45: switchyard.v1.DescribeQueueResponse.partitions:type_name -> switchyard.v1.PartitionDescription
-	27, // 46: switchyard.v1.DescribeQueueResponse.priorities:type_name -> switchyard.v1.PriorityStats
-	7,  // 47: switchyard.v1.DescribeQueueResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
-	3,  // 48: switchyard.v1.DescribeQueueResponse.settings:type_name -> switchyard.v1.QueueConfig
-	53, // 49: switchyard.v1.DescribeQueueResponse.outgoing:type_name -> switchyard.v1.DescribeQueueResponse.OutgoingEntry
-	12, // 50: switchyard.v1.DescribeQueueResponse.last_change:type_name -> switchyard.v1.SettingsChange
-	13, // 51: switchyard.v1.DescribeQueueResponse.fairness_keys:type_name -> switchyard.v1.FairnessKeyCounts
-	23, // 52: switchyard.v1.DescribeQueueResponse.kept:type_name -> switchyard.v1.KeptCounts
-	8,  // 53: switchyard.v1.PauseQueueResponse.queue:type_name -> switchyard.v1.Queue
-	8,  // 54: switchyard.v1.ResumeQueueResponse.queue:type_name -> switchyard.v1.Queue
-	58, // 55: switchyard.v1.ListDeadTasksResponse.tasks:type_name -> switchyard.v1.Task
-	3,  // 56: switchyard.v1.DeclaredQueue.config:type_name -> switchyard.v1.QueueConfig
-	44, // 57: switchyard.v1.DeclaredQueue.schedules:type_name -> switchyard.v1.DeclaredSchedule
-	59, // 58: switchyard.v1.DeclaredSchedule.spec:type_name -> switchyard.v1.ScheduleSpec
-	43, // 59: switchyard.v1.PlanQueuesRequest.queues:type_name -> switchyard.v1.DeclaredQueue
-	47, // 60: switchyard.v1.PlanQueuesResponse.queues:type_name -> switchyard.v1.QueuePlan
-	0,  // 61: switchyard.v1.QueuePlan.change:type_name -> switchyard.v1.PlannedChange
-	3,  // 62: switchyard.v1.QueuePlan.previous:type_name -> switchyard.v1.QueueConfig
-	49, // 63: switchyard.v1.QueuePlan.warnings:type_name -> switchyard.v1.SettingWarning
-	48, // 64: switchyard.v1.QueuePlan.schedules:type_name -> switchyard.v1.SchedulePlan
-	0,  // 65: switchyard.v1.SchedulePlan.change:type_name -> switchyard.v1.PlannedChange
-	54, // 66: switchyard.v1.QueueScaling.Rule.window:type_name -> google.protobuf.Duration
-	8,  // 67: switchyard.v1.ListQueuesResponse.Entry.queue:type_name -> switchyard.v1.Queue
-	22, // 68: switchyard.v1.ListQueuesResponse.Entry.counts:type_name -> switchyard.v1.QueueCounts
-	14, // 69: switchyard.v1.QueueService.CreateQueue:input_type -> switchyard.v1.CreateQueueRequest
-	16, // 70: switchyard.v1.QueueService.UpdateQueue:input_type -> switchyard.v1.UpdateQueueRequest
-	45, // 71: switchyard.v1.QueueService.PlanQueues:input_type -> switchyard.v1.PlanQueuesRequest
-	18, // 72: switchyard.v1.QueueService.DeleteQueue:input_type -> switchyard.v1.DeleteQueueRequest
-	20, // 73: switchyard.v1.QueueService.ListQueues:input_type -> switchyard.v1.ListQueuesRequest
-	29, // 74: switchyard.v1.QueueService.DescribeQueue:input_type -> switchyard.v1.DescribeQueueRequest
-	60, // 75: switchyard.v1.QueueService.ExplainQueue:input_type -> switchyard.v1.ExplainQueueRequest
-	61, // 76: switchyard.v1.QueueService.GetQueueHistory:input_type -> switchyard.v1.GetQueueHistoryRequest
-	62, // 77: switchyard.v1.QueueService.ListQueueHistories:input_type -> switchyard.v1.ListQueueHistoriesRequest
-	31, // 78: switchyard.v1.QueueService.PauseQueue:input_type -> switchyard.v1.PauseQueueRequest
-	33, // 79: switchyard.v1.QueueService.ResumeQueue:input_type -> switchyard.v1.ResumeQueueRequest
-	35, // 80: switchyard.v1.QueueService.PurgeQueue:input_type -> switchyard.v1.PurgeQueueRequest
-	37, // 81: switchyard.v1.QueueService.ListDeadTasks:input_type -> switchyard.v1.ListDeadTasksRequest
-	39, // 82: switchyard.v1.QueueService.RedriveDeadTasks:input_type -> switchyard.v1.RedriveDeadTasksRequest
-	63, // 83: switchyard.v1.QueueService.UpdateTasks:input_type -> switchyard.v1.UpdateTasksRequest
-	64, // 84: switchyard.v1.QueueService.GetOperation:input_type -> switchyard.v1.GetOperationRequest
-	65, // 85: switchyard.v1.QueueService.ListOperations:input_type -> switchyard.v1.ListOperationsRequest
-	66, // 86: switchyard.v1.QueueService.StopOperation:input_type -> switchyard.v1.StopOperationRequest
-	67, // 87: switchyard.v1.QueueService.EraseTasks:input_type -> switchyard.v1.EraseTasksRequest
-	68, // 88: switchyard.v1.QueueService.GetErasure:input_type -> switchyard.v1.GetErasureRequest
-	69, // 89: switchyard.v1.QueueService.ListErasures:input_type -> switchyard.v1.ListErasuresRequest
-	70, // 90: switchyard.v1.QueueService.StopErasure:input_type -> switchyard.v1.StopErasureRequest
-	71, // 91: switchyard.v1.QueueService.ListKindStats:input_type -> switchyard.v1.ListKindStatsRequest
-	72, // 92: switchyard.v1.QueueService.ListErrorGroups:input_type -> switchyard.v1.ListErrorGroupsRequest
-	73, // 93: switchyard.v1.QueueService.UpdateErrorGroup:input_type -> switchyard.v1.UpdateErrorGroupRequest
-	10, // 94: switchyard.v1.QueueService.HoldQueue:input_type -> switchyard.v1.HoldQueueRequest
-	41, // 95: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
-	15, // 96: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
-	17, // 97: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
-	46, // 98: switchyard.v1.QueueService.PlanQueues:output_type -> switchyard.v1.PlanQueuesResponse
-	19, // 99: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
-	21, // 100: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
-	30, // 101: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
-	74, // 102: switchyard.v1.QueueService.ExplainQueue:output_type -> switchyard.v1.ExplainQueueResponse
-	75, // 103: switchyard.v1.QueueService.GetQueueHistory:output_type -> switchyard.v1.GetQueueHistoryResponse
-	76, // 104: switchyard.v1.QueueService.ListQueueHistories:output_type -> switchyard.v1.ListQueueHistoriesResponse
-	32, // 105: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
-	34, // 106: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
-	36, // 107: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
-	38, // 108: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
-	40, // 109: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
-	77, // 110: switchyard.v1.QueueService.UpdateTasks:output_type -> switchyard.v1.UpdateTasksResponse
-	78, // 111: switchyard.v1.QueueService.GetOperation:output_type -> switchyard.v1.GetOperationResponse
-	79, // 112: switchyard.v1.QueueService.ListOperations:output_type -> switchyard.v1.ListOperationsResponse
-	80, // 113: switchyard.v1.QueueService.StopOperation:output_type -> switchyard.v1.StopOperationResponse
-	81, // 114: switchyard.v1.QueueService.EraseTasks:output_type -> switchyard.v1.EraseTasksResponse
-	82, // 115: switchyard.v1.QueueService.GetErasure:output_type -> switchyard.v1.GetErasureResponse
-	83, // 116: switchyard.v1.QueueService.ListErasures:output_type -> switchyard.v1.ListErasuresResponse
-	84, // 117: switchyard.v1.QueueService.StopErasure:output_type -> switchyard.v1.StopErasureResponse
-	85, // 118: switchyard.v1.QueueService.ListKindStats:output_type -> switchyard.v1.ListKindStatsResponse
-	86, // 119: switchyard.v1.QueueService.ListErrorGroups:output_type -> switchyard.v1.ListErrorGroupsResponse
-	87, // 120: switchyard.v1.QueueService.UpdateErrorGroup:output_type -> switchyard.v1.UpdateErrorGroupResponse
-	11, // 121: switchyard.v1.QueueService.HoldQueue:output_type -> switchyard.v1.HoldQueueResponse
-	42, // 122: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
-	96, // [96:123] is the sub-list for method output_type
-	69, // [69:96] is the sub-list for method input_type
-	69, // [69:69] is the sub-list for extension type_name
-	69, // [69:69] is the sub-list for extension extendee
-	0,  // [0:69] is the sub-list for field type_name
+	54,  // 0: switchyard.v1.QueueConfig.lease_time:type_name -> google.protobuf.Duration
+	55,  // 1: switchyard.v1.QueueConfig.retry:type_name -> switchyard.v1.RetryPolicy
+	54,  // 2: switchyard.v1.QueueConfig.time_to_live:type_name -> google.protobuf.Duration
+	5,   // 3: switchyard.v1.QueueConfig.fairness_keys:type_name -> switchyard.v1.FairnessKey
+	6,   // 4: switchyard.v1.QueueConfig.scaling:type_name -> switchyard.v1.QueueScaling
+	4,   // 5: switchyard.v1.QueueConfig.key_overrides:type_name -> switchyard.v1.KeyOverride
+	54,  // 6: switchyard.v1.QueueConfig.dead_max_age:type_name -> google.protobuf.Duration
+	54,  // 7: switchyard.v1.QueueConfig.timeout:type_name -> google.protobuf.Duration
+	54,  // 8: switchyard.v1.QueueConfig.keep_result:type_name -> google.protobuf.Duration
+	54,  // 9: switchyard.v1.QueueConfig.keep_completed:type_name -> google.protobuf.Duration
+	1,   // 10: switchyard.v1.QueueScaling.mode:type_name -> switchyard.v1.QueueScaling.Mode
+	50,  // 11: switchyard.v1.QueueScaling.up:type_name -> switchyard.v1.QueueScaling.Rule
+	50,  // 12: switchyard.v1.QueueScaling.down:type_name -> switchyard.v1.QueueScaling.Rule
+	3,   // 13: switchyard.v1.Queue.config:type_name -> switchyard.v1.QueueConfig
+	56,  // 14: switchyard.v1.Queue.created_at:type_name -> google.protobuf.Timestamp
+	56,  // 15: switchyard.v1.Queue.updated_at:type_name -> google.protobuf.Timestamp
+	56,  // 16: switchyard.v1.Queue.paused_at:type_name -> google.protobuf.Timestamp
+	9,   // 17: switchyard.v1.Queue.holds:type_name -> switchyard.v1.QueueHold
+	56,  // 18: switchyard.v1.QueueHold.until:type_name -> google.protobuf.Timestamp
+	54,  // 19: switchyard.v1.HoldQueueRequest.duration:type_name -> google.protobuf.Duration
+	56,  // 20: switchyard.v1.HoldQueueResponse.until:type_name -> google.protobuf.Timestamp
+	56,  // 21: switchyard.v1.SettingsChange.changed_at:type_name -> google.protobuf.Timestamp
+	3,   // 22: switchyard.v1.SettingsChange.previous:type_name -> switchyard.v1.QueueConfig
+	51,  // 23: switchyard.v1.FairnessKeyCounts.top:type_name -> switchyard.v1.FairnessKeyCounts.Count
+	3,   // 24: switchyard.v1.CreateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
+	8,   // 25: switchyard.v1.CreateQueueResponse.queue:type_name -> switchyard.v1.Queue
+	3,   // 26: switchyard.v1.UpdateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
+	57,  // 27: switchyard.v1.UpdateQueueRequest.update_mask:type_name -> google.protobuf.FieldMask
+	8,   // 28: switchyard.v1.UpdateQueueResponse.queue:type_name -> switchyard.v1.Queue
+	52,  // 29: switchyard.v1.ListQueuesResponse.queues:type_name -> switchyard.v1.ListQueuesResponse.Entry
+	56,  // 30: switchyard.v1.KeptCounts.complete_since:type_name -> google.protobuf.Timestamp
+	2,   // 31: switchyard.v1.KeptCounts.limited_by:type_name -> switchyard.v1.KeptCounts.Limit
+	56,  // 32: switchyard.v1.Poller.last_poll_at:type_name -> google.protobuf.Timestamp
+	25,  // 33: switchyard.v1.Poller.load:type_name -> switchyard.v1.WorkerLoad
+	22,  // 34: switchyard.v1.PartitionDescription.counts:type_name -> switchyard.v1.QueueCounts
+	28,  // 35: switchyard.v1.PartitionDescription.stats:type_name -> switchyard.v1.QueueStats
+	27,  // 36: switchyard.v1.PartitionDescription.priorities:type_name -> switchyard.v1.PriorityStats
+	24,  // 37: switchyard.v1.PartitionDescription.pollers:type_name -> switchyard.v1.Poller
+	23,  // 38: switchyard.v1.PartitionDescription.kept:type_name -> switchyard.v1.KeptCounts
+	54,  // 39: switchyard.v1.PriorityStats.backlog_age:type_name -> google.protobuf.Duration
+	54,  // 40: switchyard.v1.QueueStats.backlog_age:type_name -> google.protobuf.Duration
+	8,   // 41: switchyard.v1.DescribeQueueResponse.queue:type_name -> switchyard.v1.Queue
+	22,  // 42: switchyard.v1.DescribeQueueResponse.counts:type_name -> switchyard.v1.QueueCounts
+	28,  // 43: switchyard.v1.DescribeQueueResponse.stats:type_name -> switchyard.v1.QueueStats
+	24,  // 44: switchyard.v1.DescribeQueueResponse.pollers:type_name -> switchyard.v1.Poller
+	26,  // 45: switchyard.v1.DescribeQueueResponse.partitions:type_name -> switchyard.v1.PartitionDescription
+	27,  // 46: switchyard.v1.DescribeQueueResponse.priorities:type_name -> switchyard.v1.PriorityStats
+	7,   // 47: switchyard.v1.DescribeQueueResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
+	3,   // 48: switchyard.v1.DescribeQueueResponse.settings:type_name -> switchyard.v1.QueueConfig
+	53,  // 49: switchyard.v1.DescribeQueueResponse.outgoing:type_name -> switchyard.v1.DescribeQueueResponse.OutgoingEntry
+	12,  // 50: switchyard.v1.DescribeQueueResponse.last_change:type_name -> switchyard.v1.SettingsChange
+	13,  // 51: switchyard.v1.DescribeQueueResponse.fairness_keys:type_name -> switchyard.v1.FairnessKeyCounts
+	23,  // 52: switchyard.v1.DescribeQueueResponse.kept:type_name -> switchyard.v1.KeptCounts
+	8,   // 53: switchyard.v1.PauseQueueResponse.queue:type_name -> switchyard.v1.Queue
+	8,   // 54: switchyard.v1.ResumeQueueResponse.queue:type_name -> switchyard.v1.Queue
+	58,  // 55: switchyard.v1.ListDeadTasksResponse.tasks:type_name -> switchyard.v1.Task
+	3,   // 56: switchyard.v1.DeclaredQueue.config:type_name -> switchyard.v1.QueueConfig
+	44,  // 57: switchyard.v1.DeclaredQueue.schedules:type_name -> switchyard.v1.DeclaredSchedule
+	59,  // 58: switchyard.v1.DeclaredSchedule.spec:type_name -> switchyard.v1.ScheduleSpec
+	43,  // 59: switchyard.v1.PlanQueuesRequest.queues:type_name -> switchyard.v1.DeclaredQueue
+	47,  // 60: switchyard.v1.PlanQueuesResponse.queues:type_name -> switchyard.v1.QueuePlan
+	0,   // 61: switchyard.v1.QueuePlan.change:type_name -> switchyard.v1.PlannedChange
+	3,   // 62: switchyard.v1.QueuePlan.previous:type_name -> switchyard.v1.QueueConfig
+	49,  // 63: switchyard.v1.QueuePlan.warnings:type_name -> switchyard.v1.SettingWarning
+	48,  // 64: switchyard.v1.QueuePlan.schedules:type_name -> switchyard.v1.SchedulePlan
+	0,   // 65: switchyard.v1.SchedulePlan.change:type_name -> switchyard.v1.PlannedChange
+	54,  // 66: switchyard.v1.QueueScaling.Rule.window:type_name -> google.protobuf.Duration
+	8,   // 67: switchyard.v1.ListQueuesResponse.Entry.queue:type_name -> switchyard.v1.Queue
+	22,  // 68: switchyard.v1.ListQueuesResponse.Entry.counts:type_name -> switchyard.v1.QueueCounts
+	14,  // 69: switchyard.v1.QueueService.CreateQueue:input_type -> switchyard.v1.CreateQueueRequest
+	16,  // 70: switchyard.v1.QueueService.UpdateQueue:input_type -> switchyard.v1.UpdateQueueRequest
+	45,  // 71: switchyard.v1.QueueService.PlanQueues:input_type -> switchyard.v1.PlanQueuesRequest
+	18,  // 72: switchyard.v1.QueueService.DeleteQueue:input_type -> switchyard.v1.DeleteQueueRequest
+	20,  // 73: switchyard.v1.QueueService.ListQueues:input_type -> switchyard.v1.ListQueuesRequest
+	29,  // 74: switchyard.v1.QueueService.DescribeQueue:input_type -> switchyard.v1.DescribeQueueRequest
+	60,  // 75: switchyard.v1.QueueService.ExplainQueue:input_type -> switchyard.v1.ExplainQueueRequest
+	61,  // 76: switchyard.v1.QueueService.GetQueueHistory:input_type -> switchyard.v1.GetQueueHistoryRequest
+	62,  // 77: switchyard.v1.QueueService.ListQueueHistories:input_type -> switchyard.v1.ListQueueHistoriesRequest
+	31,  // 78: switchyard.v1.QueueService.PauseQueue:input_type -> switchyard.v1.PauseQueueRequest
+	33,  // 79: switchyard.v1.QueueService.ResumeQueue:input_type -> switchyard.v1.ResumeQueueRequest
+	35,  // 80: switchyard.v1.QueueService.PurgeQueue:input_type -> switchyard.v1.PurgeQueueRequest
+	37,  // 81: switchyard.v1.QueueService.ListDeadTasks:input_type -> switchyard.v1.ListDeadTasksRequest
+	39,  // 82: switchyard.v1.QueueService.RedriveDeadTasks:input_type -> switchyard.v1.RedriveDeadTasksRequest
+	63,  // 83: switchyard.v1.QueueService.UpdateTasks:input_type -> switchyard.v1.UpdateTasksRequest
+	64,  // 84: switchyard.v1.QueueService.GetOperation:input_type -> switchyard.v1.GetOperationRequest
+	65,  // 85: switchyard.v1.QueueService.ListOperations:input_type -> switchyard.v1.ListOperationsRequest
+	66,  // 86: switchyard.v1.QueueService.StopOperation:input_type -> switchyard.v1.StopOperationRequest
+	67,  // 87: switchyard.v1.QueueService.EraseTasks:input_type -> switchyard.v1.EraseTasksRequest
+	68,  // 88: switchyard.v1.QueueService.GetErasure:input_type -> switchyard.v1.GetErasureRequest
+	69,  // 89: switchyard.v1.QueueService.ListErasures:input_type -> switchyard.v1.ListErasuresRequest
+	70,  // 90: switchyard.v1.QueueService.StopErasure:input_type -> switchyard.v1.StopErasureRequest
+	71,  // 91: switchyard.v1.QueueService.PutLimit:input_type -> switchyard.v1.PutLimitRequest
+	72,  // 92: switchyard.v1.QueueService.GetLimit:input_type -> switchyard.v1.GetLimitRequest
+	73,  // 93: switchyard.v1.QueueService.ListLimits:input_type -> switchyard.v1.ListLimitsRequest
+	74,  // 94: switchyard.v1.QueueService.DeleteLimit:input_type -> switchyard.v1.DeleteLimitRequest
+	75,  // 95: switchyard.v1.QueueService.ResumeLimit:input_type -> switchyard.v1.ResumeLimitRequest
+	76,  // 96: switchyard.v1.QueueService.ListKindStats:input_type -> switchyard.v1.ListKindStatsRequest
+	77,  // 97: switchyard.v1.QueueService.ListErrorGroups:input_type -> switchyard.v1.ListErrorGroupsRequest
+	78,  // 98: switchyard.v1.QueueService.UpdateErrorGroup:input_type -> switchyard.v1.UpdateErrorGroupRequest
+	10,  // 99: switchyard.v1.QueueService.HoldQueue:input_type -> switchyard.v1.HoldQueueRequest
+	41,  // 100: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
+	15,  // 101: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
+	17,  // 102: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
+	46,  // 103: switchyard.v1.QueueService.PlanQueues:output_type -> switchyard.v1.PlanQueuesResponse
+	19,  // 104: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
+	21,  // 105: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
+	30,  // 106: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
+	79,  // 107: switchyard.v1.QueueService.ExplainQueue:output_type -> switchyard.v1.ExplainQueueResponse
+	80,  // 108: switchyard.v1.QueueService.GetQueueHistory:output_type -> switchyard.v1.GetQueueHistoryResponse
+	81,  // 109: switchyard.v1.QueueService.ListQueueHistories:output_type -> switchyard.v1.ListQueueHistoriesResponse
+	32,  // 110: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
+	34,  // 111: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
+	36,  // 112: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
+	38,  // 113: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
+	40,  // 114: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
+	82,  // 115: switchyard.v1.QueueService.UpdateTasks:output_type -> switchyard.v1.UpdateTasksResponse
+	83,  // 116: switchyard.v1.QueueService.GetOperation:output_type -> switchyard.v1.GetOperationResponse
+	84,  // 117: switchyard.v1.QueueService.ListOperations:output_type -> switchyard.v1.ListOperationsResponse
+	85,  // 118: switchyard.v1.QueueService.StopOperation:output_type -> switchyard.v1.StopOperationResponse
+	86,  // 119: switchyard.v1.QueueService.EraseTasks:output_type -> switchyard.v1.EraseTasksResponse
+	87,  // 120: switchyard.v1.QueueService.GetErasure:output_type -> switchyard.v1.GetErasureResponse
+	88,  // 121: switchyard.v1.QueueService.ListErasures:output_type -> switchyard.v1.ListErasuresResponse
+	89,  // 122: switchyard.v1.QueueService.StopErasure:output_type -> switchyard.v1.StopErasureResponse
+	90,  // 123: switchyard.v1.QueueService.PutLimit:output_type -> switchyard.v1.PutLimitResponse
+	91,  // 124: switchyard.v1.QueueService.GetLimit:output_type -> switchyard.v1.GetLimitResponse
+	92,  // 125: switchyard.v1.QueueService.ListLimits:output_type -> switchyard.v1.ListLimitsResponse
+	93,  // 126: switchyard.v1.QueueService.DeleteLimit:output_type -> switchyard.v1.DeleteLimitResponse
+	94,  // 127: switchyard.v1.QueueService.ResumeLimit:output_type -> switchyard.v1.ResumeLimitResponse
+	95,  // 128: switchyard.v1.QueueService.ListKindStats:output_type -> switchyard.v1.ListKindStatsResponse
+	96,  // 129: switchyard.v1.QueueService.ListErrorGroups:output_type -> switchyard.v1.ListErrorGroupsResponse
+	97,  // 130: switchyard.v1.QueueService.UpdateErrorGroup:output_type -> switchyard.v1.UpdateErrorGroupResponse
+	11,  // 131: switchyard.v1.QueueService.HoldQueue:output_type -> switchyard.v1.HoldQueueResponse
+	42,  // 132: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
+	101, // [101:133] is the sub-list for method output_type
+	69,  // [69:101] is the sub-list for method input_type
+	69,  // [69:69] is the sub-list for extension type_name
+	69,  // [69:69] is the sub-list for extension extendee
+	0,   // [0:69] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_queue_proto_init() }
@@ -4700,6 +4774,7 @@ func file_switchyard_v1_queue_proto_init() {
 	file_switchyard_v1_erasure_proto_init()
 	file_switchyard_v1_error_group_proto_init()
 	file_switchyard_v1_kind_stats_proto_init()
+	file_switchyard_v1_limit_proto_init()
 	file_switchyard_v1_operation_proto_init()
 	file_switchyard_v1_schedule_proto_init()
 	file_switchyard_v1_task_proto_init()
@@ -4709,6 +4784,7 @@ func file_switchyard_v1_queue_proto_init() {
 	file_switchyard_v1_queue_proto_msgTypes[2].OneofWrappers = []any{}
 	file_switchyard_v1_queue_proto_msgTypes[6].OneofWrappers = []any{}
 	file_switchyard_v1_queue_proto_msgTypes[7].OneofWrappers = []any{}
+	file_switchyard_v1_queue_proto_msgTypes[8].OneofWrappers = []any{}
 	file_switchyard_v1_queue_proto_msgTypes[20].OneofWrappers = []any{}
 	file_switchyard_v1_queue_proto_msgTypes[23].OneofWrappers = []any{}
 	file_switchyard_v1_queue_proto_msgTypes[26].OneofWrappers = []any{}

@@ -41,6 +41,11 @@ const (
 	QueueService_GetErasure_FullMethodName         = "/switchyard.v1.QueueService/GetErasure"
 	QueueService_ListErasures_FullMethodName       = "/switchyard.v1.QueueService/ListErasures"
 	QueueService_StopErasure_FullMethodName        = "/switchyard.v1.QueueService/StopErasure"
+	QueueService_PutLimit_FullMethodName           = "/switchyard.v1.QueueService/PutLimit"
+	QueueService_GetLimit_FullMethodName           = "/switchyard.v1.QueueService/GetLimit"
+	QueueService_ListLimits_FullMethodName         = "/switchyard.v1.QueueService/ListLimits"
+	QueueService_DeleteLimit_FullMethodName        = "/switchyard.v1.QueueService/DeleteLimit"
+	QueueService_ResumeLimit_FullMethodName        = "/switchyard.v1.QueueService/ResumeLimit"
 	QueueService_ListKindStats_FullMethodName      = "/switchyard.v1.QueueService/ListKindStats"
 	QueueService_ListErrorGroups_FullMethodName    = "/switchyard.v1.QueueService/ListErrorGroups"
 	QueueService_UpdateErrorGroup_FullMethodName   = "/switchyard.v1.QueueService/UpdateErrorGroup"
@@ -104,6 +109,16 @@ type QueueServiceClient interface {
 	ListErasures(ctx context.Context, in *ListErasuresRequest, opts ...grpc.CallOption) (*ListErasuresResponse, error)
 	// StopErasure makes an erasure end early, and returns at once. It has no effect on one that has ended.
 	StopErasure(ctx context.Context, in *StopErasureRequest, opts ...grpc.CallOption) (*StopErasureResponse, error)
+	// PutLimit creates a limit, or replaces its settings. It needs the feature "limits", and its right on all queues of
+	// the namespace, as the next four do.
+	PutLimit(ctx context.Context, in *PutLimitRequest, opts ...grpc.CallOption) (*PutLimitResponse, error)
+	// GetLimit returns a limit, and says who uses it.
+	GetLimit(ctx context.Context, in *GetLimitRequest, opts ...grpc.CallOption) (*GetLimitResponse, error)
+	ListLimits(ctx context.Context, in *ListLimitsRequest, opts ...grpc.CallOption) (*ListLimitsResponse, error)
+	// DeleteLimit fails while queues use the limit, unless force is set.
+	DeleteLimit(ctx context.Context, in *DeleteLimitRequest, opts ...grpc.CallOption) (*DeleteLimitResponse, error)
+	// ResumeLimit ends a limit's hold, and lets its breaker pass tasks again.
+	ResumeLimit(ctx context.Context, in *ResumeLimitRequest, opts ...grpc.CallOption) (*ResumeLimitResponse, error)
 	// ListKindStats returns how often and how long each kind of task has run, hour by hour, for up to 30
 	// days. Needs the feature "history".
 	ListKindStats(ctx context.Context, in *ListKindStatsRequest, opts ...grpc.CallOption) (*ListKindStatsResponse, error)
@@ -352,6 +367,56 @@ func (c *queueServiceClient) StopErasure(ctx context.Context, in *StopErasureReq
 	return out, nil
 }
 
+func (c *queueServiceClient) PutLimit(ctx context.Context, in *PutLimitRequest, opts ...grpc.CallOption) (*PutLimitResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PutLimitResponse)
+	err := c.cc.Invoke(ctx, QueueService_PutLimit_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *queueServiceClient) GetLimit(ctx context.Context, in *GetLimitRequest, opts ...grpc.CallOption) (*GetLimitResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetLimitResponse)
+	err := c.cc.Invoke(ctx, QueueService_GetLimit_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *queueServiceClient) ListLimits(ctx context.Context, in *ListLimitsRequest, opts ...grpc.CallOption) (*ListLimitsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListLimitsResponse)
+	err := c.cc.Invoke(ctx, QueueService_ListLimits_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *queueServiceClient) DeleteLimit(ctx context.Context, in *DeleteLimitRequest, opts ...grpc.CallOption) (*DeleteLimitResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DeleteLimitResponse)
+	err := c.cc.Invoke(ctx, QueueService_DeleteLimit_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *queueServiceClient) ResumeLimit(ctx context.Context, in *ResumeLimitRequest, opts ...grpc.CallOption) (*ResumeLimitResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ResumeLimitResponse)
+	err := c.cc.Invoke(ctx, QueueService_ResumeLimit_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *queueServiceClient) ListKindStats(ctx context.Context, in *ListKindStatsRequest, opts ...grpc.CallOption) (*ListKindStatsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListKindStatsResponse)
@@ -458,6 +523,16 @@ type QueueServiceServer interface {
 	ListErasures(context.Context, *ListErasuresRequest) (*ListErasuresResponse, error)
 	// StopErasure makes an erasure end early, and returns at once. It has no effect on one that has ended.
 	StopErasure(context.Context, *StopErasureRequest) (*StopErasureResponse, error)
+	// PutLimit creates a limit, or replaces its settings. It needs the feature "limits", and its right on all queues of
+	// the namespace, as the next four do.
+	PutLimit(context.Context, *PutLimitRequest) (*PutLimitResponse, error)
+	// GetLimit returns a limit, and says who uses it.
+	GetLimit(context.Context, *GetLimitRequest) (*GetLimitResponse, error)
+	ListLimits(context.Context, *ListLimitsRequest) (*ListLimitsResponse, error)
+	// DeleteLimit fails while queues use the limit, unless force is set.
+	DeleteLimit(context.Context, *DeleteLimitRequest) (*DeleteLimitResponse, error)
+	// ResumeLimit ends a limit's hold, and lets its breaker pass tasks again.
+	ResumeLimit(context.Context, *ResumeLimitRequest) (*ResumeLimitResponse, error)
 	// ListKindStats returns how often and how long each kind of task has run, hour by hour, for up to 30
 	// days. Needs the feature "history".
 	ListKindStats(context.Context, *ListKindStatsRequest) (*ListKindStatsResponse, error)
@@ -551,6 +626,21 @@ func (UnimplementedQueueServiceServer) ListErasures(context.Context, *ListErasur
 }
 func (UnimplementedQueueServiceServer) StopErasure(context.Context, *StopErasureRequest) (*StopErasureResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method StopErasure not implemented")
+}
+func (UnimplementedQueueServiceServer) PutLimit(context.Context, *PutLimitRequest) (*PutLimitResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PutLimit not implemented")
+}
+func (UnimplementedQueueServiceServer) GetLimit(context.Context, *GetLimitRequest) (*GetLimitResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetLimit not implemented")
+}
+func (UnimplementedQueueServiceServer) ListLimits(context.Context, *ListLimitsRequest) (*ListLimitsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListLimits not implemented")
+}
+func (UnimplementedQueueServiceServer) DeleteLimit(context.Context, *DeleteLimitRequest) (*DeleteLimitResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DeleteLimit not implemented")
+}
+func (UnimplementedQueueServiceServer) ResumeLimit(context.Context, *ResumeLimitRequest) (*ResumeLimitResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ResumeLimit not implemented")
 }
 func (UnimplementedQueueServiceServer) ListKindStats(context.Context, *ListKindStatsRequest) (*ListKindStatsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListKindStats not implemented")
@@ -984,6 +1074,96 @@ func _QueueService_StopErasure_Handler(srv interface{}, ctx context.Context, dec
 	return interceptor(ctx, in, info, handler)
 }
 
+func _QueueService_PutLimit_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PutLimitRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueueServiceServer).PutLimit(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: QueueService_PutLimit_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueueServiceServer).PutLimit(ctx, req.(*PutLimitRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _QueueService_GetLimit_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetLimitRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueueServiceServer).GetLimit(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: QueueService_GetLimit_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueueServiceServer).GetLimit(ctx, req.(*GetLimitRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _QueueService_ListLimits_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListLimitsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueueServiceServer).ListLimits(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: QueueService_ListLimits_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueueServiceServer).ListLimits(ctx, req.(*ListLimitsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _QueueService_DeleteLimit_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DeleteLimitRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueueServiceServer).DeleteLimit(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: QueueService_DeleteLimit_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueueServiceServer).DeleteLimit(ctx, req.(*DeleteLimitRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _QueueService_ResumeLimit_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ResumeLimitRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueueServiceServer).ResumeLimit(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: QueueService_ResumeLimit_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueueServiceServer).ResumeLimit(ctx, req.(*ResumeLimitRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _QueueService_ListKindStats_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ListKindStatsRequest)
 	if err := dec(in); err != nil {
@@ -1168,6 +1348,26 @@ var QueueService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "StopErasure",
 			Handler:    _QueueService_StopErasure_Handler,
+		},
+		{
+			MethodName: "PutLimit",
+			Handler:    _QueueService_PutLimit_Handler,
+		},
+		{
+			MethodName: "GetLimit",
+			Handler:    _QueueService_GetLimit_Handler,
+		},
+		{
+			MethodName: "ListLimits",
+			Handler:    _QueueService_ListLimits_Handler,
+		},
+		{
+			MethodName: "DeleteLimit",
+			Handler:    _QueueService_DeleteLimit_Handler,
+		},
+		{
+			MethodName: "ResumeLimit",
+			Handler:    _QueueService_ResumeLimit_Handler,
 		},
 		{
 			MethodName: "ListKindStats",

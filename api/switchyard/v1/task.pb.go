@@ -971,7 +971,10 @@ type TaskSpec struct {
 	// Only for the server: the steps with which RerunTask adds a copy. A client must not set it.
 	Journal *Journal `protobuf:"bytes,27,opt,name=journal,proto3,oneof" json:"journal,omitempty"`
 	// For a relay: the task has waited elsewhere, such as in an outbox. Needs the feature "relayed_tasks".
-	Relayed       *Relayed `protobuf:"bytes,28,opt,name=relayed,proto3,oneof" json:"relayed,omitempty"`
+	Relayed *Relayed `protobuf:"bytes,28,opt,name=relayed,proto3,oneof" json:"relayed,omitempty"`
+	// What each delivery takes of the rates of the queue's limit, by their names. A rate that it does not name counts 1.
+	// A task is refused if it names a rate that the limit lacks, or more than that rate's amount. Needs the feature "limits".
+	Cost          map[string]float64 `protobuf:"bytes,29,rep,name=cost,proto3" json:"cost,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1198,6 +1201,13 @@ func (x *TaskSpec) GetJournal() *Journal {
 func (x *TaskSpec) GetRelayed() *Relayed {
 	if x != nil {
 		return x.Relayed
+	}
+	return nil
+}
+
+func (x *TaskSpec) GetCost() map[string]float64 {
+	if x != nil {
+		return x.Cost
 	}
 	return nil
 }
@@ -1969,8 +1979,13 @@ type PollTasksRequest struct {
 	// 2 if the worker understands the journals of the feature "parallel_waits". Otherwise the poll gets no
 	// task whose journal needs that.
 	JournalVersion int32 `protobuf:"varint,18,opt,name=journal_version,json=journalVersion,proto3" json:"journal_version,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The kinds of which the worker passes several tasks to one request, with the most tasks in one; at most 100 kinds,
+	// and 1000 tasks. If the queue has a limit or a breaker, such a batch counts once towards max_tasks, towards the
+	// limit's concurrency, and towards the rates for which its tasks name no cost. Otherwise, and without the feature
+	// "limits", this has no effect.
+	Batches       map[string]int32 `protobuf:"bytes,19,rep,name=batches,proto3" json:"batches,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PollTasksRequest) Reset() {
@@ -2129,6 +2144,13 @@ func (x *PollTasksRequest) GetJournalVersion() int32 {
 	return 0
 }
 
+func (x *PollTasksRequest) GetBatches() map[string]int32 {
+	if x != nil {
+		return x.Batches
+	}
+	return nil
+}
+
 // LeasedTask is a task that a worker holds until lease_deadline.
 type LeasedTask struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -2171,7 +2193,10 @@ type LeasedTask struct {
 	// had in another queue.
 	AfterIncomplete *bool `protobuf:"varint,22,opt,name=after_incomplete,json=afterIncomplete,proto3,oneof" json:"after_incomplete,omitempty"`
 	// Set if the task has steps or signals.
-	Journal       *Journal `protobuf:"bytes,23,opt,name=journal,proto3,oneof" json:"journal,omitempty"`
+	Journal *Journal `protobuf:"bytes,23,opt,name=journal,proto3,oneof" json:"journal,omitempty"`
+	// For a poll with batches: the tasks of this answer that have the same number count as one request. They must go
+	// into the same call, and are retried together if it fails.
+	Batch         *int32 `protobuf:"varint,24,opt,name=batch,proto3,oneof" json:"batch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2365,6 +2390,13 @@ func (x *LeasedTask) GetJournal() *Journal {
 		return x.Journal
 	}
 	return nil
+}
+
+func (x *LeasedTask) GetBatch() int32 {
+	if x != nil && x.Batch != nil {
+		return *x.Batch
+	}
+	return 0
 }
 
 // Journal is a page of the steps of a task, for its worker. It has no signals, times or workers.
@@ -4537,8 +4569,10 @@ type Task struct {
 	HeaderExcerpt *string `protobuf:"bytes,68,opt,name=header_excerpt,json=headerExcerpt,proto3,oneof" json:"header_excerpt,omitempty"`
 	// Its payload and headers are left out, because the caller lacks the right "payloads".
 	ContentWithheld *bool `protobuf:"varint,69,opt,name=content_withheld,json=contentWithheld,proto3,oneof" json:"content_withheld,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// As it was added.
+	Cost          map[string]float64 `protobuf:"bytes,70,rep,name=cost,proto3" json:"cost,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
@@ -5052,6 +5086,13 @@ func (x *Task) GetContentWithheld() bool {
 		return *x.ContentWithheld
 	}
 	return false
+}
+
+func (x *Task) GetCost() map[string]float64 {
+	if x != nil {
+		return x.Cost
+	}
+	return nil
 }
 
 // SearchMatch is the first place in a task that has a text.
@@ -6943,7 +6984,7 @@ type AddTasksResponse_Result struct {
 
 func (x *AddTasksResponse_Result) Reset() {
 	*x = AddTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[69]
+	mi := &file_switchyard_v1_task_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6955,7 +6996,7 @@ func (x *AddTasksResponse_Result) String() string {
 func (*AddTasksResponse_Result) ProtoMessage() {}
 
 func (x *AddTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[69]
+	mi := &file_switchyard_v1_task_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7034,7 +7075,7 @@ type FailTasksRequest_Failure struct {
 
 func (x *FailTasksRequest_Failure) Reset() {
 	*x = FailTasksRequest_Failure{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[71]
+	mi := &file_switchyard_v1_task_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7046,7 +7087,7 @@ func (x *FailTasksRequest_Failure) String() string {
 func (*FailTasksRequest_Failure) ProtoMessage() {}
 
 func (x *FailTasksRequest_Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[71]
+	mi := &file_switchyard_v1_task_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7117,7 +7158,7 @@ type FailTasksResponse_Result struct {
 
 func (x *FailTasksResponse_Result) Reset() {
 	*x = FailTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[72]
+	mi := &file_switchyard_v1_task_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7129,7 +7170,7 @@ func (x *FailTasksResponse_Result) String() string {
 func (*FailTasksResponse_Result) ProtoMessage() {}
 
 func (x *FailTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[72]
+	mi := &file_switchyard_v1_task_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7185,7 +7226,7 @@ type ExtendLeasesRequest_Extension struct {
 
 func (x *ExtendLeasesRequest_Extension) Reset() {
 	*x = ExtendLeasesRequest_Extension{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[73]
+	mi := &file_switchyard_v1_task_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7197,7 +7238,7 @@ func (x *ExtendLeasesRequest_Extension) String() string {
 func (*ExtendLeasesRequest_Extension) ProtoMessage() {}
 
 func (x *ExtendLeasesRequest_Extension) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[73]
+	mi := &file_switchyard_v1_task_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7258,7 +7299,7 @@ type ExtendLeasesResponse_Result struct {
 
 func (x *ExtendLeasesResponse_Result) Reset() {
 	*x = ExtendLeasesResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[74]
+	mi := &file_switchyard_v1_task_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7270,7 +7311,7 @@ func (x *ExtendLeasesResponse_Result) String() string {
 func (*ExtendLeasesResponse_Result) ProtoMessage() {}
 
 func (x *ExtendLeasesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[74]
+	mi := &file_switchyard_v1_task_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7314,7 +7355,7 @@ type ReportProgressRequest_Report struct {
 
 func (x *ReportProgressRequest_Report) Reset() {
 	*x = ReportProgressRequest_Report{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[75]
+	mi := &file_switchyard_v1_task_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7326,7 +7367,7 @@ func (x *ReportProgressRequest_Report) String() string {
 func (*ReportProgressRequest_Report) ProtoMessage() {}
 
 func (x *ReportProgressRequest_Report) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[75]
+	mi := &file_switchyard_v1_task_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7376,7 +7417,7 @@ type AwaitTasksRequest_Item struct {
 
 func (x *AwaitTasksRequest_Item) Reset() {
 	*x = AwaitTasksRequest_Item{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[76]
+	mi := &file_switchyard_v1_task_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7388,7 +7429,7 @@ func (x *AwaitTasksRequest_Item) String() string {
 func (*AwaitTasksRequest_Item) ProtoMessage() {}
 
 func (x *AwaitTasksRequest_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[76]
+	mi := &file_switchyard_v1_task_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7441,7 +7482,7 @@ type AwaitTasksResponse_Result struct {
 
 func (x *AwaitTasksResponse_Result) Reset() {
 	*x = AwaitTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[77]
+	mi := &file_switchyard_v1_task_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7453,7 +7494,7 @@ func (x *AwaitTasksResponse_Result) String() string {
 func (*AwaitTasksResponse_Result) ProtoMessage() {}
 
 func (x *AwaitTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[77]
+	mi := &file_switchyard_v1_task_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7501,7 +7542,7 @@ type EarlierAttempts_Redrive struct {
 
 func (x *EarlierAttempts_Redrive) Reset() {
 	*x = EarlierAttempts_Redrive{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[79]
+	mi := &file_switchyard_v1_task_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7513,7 +7554,7 @@ func (x *EarlierAttempts_Redrive) String() string {
 func (*EarlierAttempts_Redrive) ProtoMessage() {}
 
 func (x *EarlierAttempts_Redrive) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[79]
+	mi := &file_switchyard_v1_task_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7554,7 +7595,7 @@ type CancelUniqueResponse_Item struct {
 
 func (x *CancelUniqueResponse_Item) Reset() {
 	*x = CancelUniqueResponse_Item{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[81]
+	mi := &file_switchyard_v1_task_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7566,7 +7607,7 @@ func (x *CancelUniqueResponse_Item) String() string {
 func (*CancelUniqueResponse_Item) ProtoMessage() {}
 
 func (x *CancelUniqueResponse_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[81]
+	mi := &file_switchyard_v1_task_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7600,7 +7641,7 @@ var File_switchyard_v1_task_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\n" +
-	"\x18switchyard/v1/task.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1cswitchyard/v1/forecast.proto\"\xf4\x01\n" +
+	"\x18switchyard/v1/task.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1cswitchyard/v1/forecast.proto\x1a\x19switchyard/v1/limit.proto\"\xf4\x01\n" +
 	"\vRetryPolicy\x12B\n" +
 	"\x0finitial_backoff\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x0einitialBackoff\x12:\n" +
 	"\vmax_backoff\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\n" +
@@ -7626,7 +7667,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
 	"\x05stack\x18\x03 \x01(\tR\x05stack\x12.\n" +
-	"\adetails\x18\x04 \x01(\v2\x14.switchyard.v1.ValueR\adetails\"\xa2\v\n" +
+	"\adetails\x18\x04 \x01(\v2\x14.switchyard.v1.ValueR\adetails\"\x92\f\n" +
 	"\bTaskSpec\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x18\n" +
@@ -7662,10 +7703,14 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"on_failure\x18\x19 \x01(\v2\x1d.switchyard.v1.FailureHandlerH\x01R\tonFailure\x88\x01\x01\x12.\n" +
 	"\x10children_inherit\x18\x1a \x01(\bH\x02R\x0fchildrenInherit\x88\x01\x01\x125\n" +
 	"\ajournal\x18\x1b \x01(\v2\x16.switchyard.v1.JournalH\x03R\ajournal\x88\x01\x01\x125\n" +
-	"\arelayed\x18\x1c \x01(\v2\x16.switchyard.v1.RelayedH\x04R\arelayed\x88\x01\x01\x1a:\n" +
+	"\arelayed\x18\x1c \x01(\v2\x16.switchyard.v1.RelayedH\x04R\arelayed\x88\x01\x01\x125\n" +
+	"\x04cost\x18\x1d \x03(\v2!.switchyard.v1.TaskSpec.CostEntryR\x04cost\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a7\n" +
+	"\tCostEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01B\x11\n" +
 	"\x0f_payload_formatB\r\n" +
 	"\v_on_failureB\x13\n" +
 	"\x11_children_inheritB\n" +
@@ -7752,7 +7797,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\b_warningB\a\n" +
 	"\x05_hint\"\"\n" +
 	"\bNodeHint\x12\x16\n" +
-	"\x06owners\x18\x01 \x03(\tR\x06owners\"\xc5\x05\n" +
+	"\x06owners\x18\x01 \x03(\tR\x06owners\"\xc9\x06\n" +
 	"\x10PollTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1a\n" +
@@ -7774,8 +7819,12 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\bisolates\x18\x0f \x01(\bR\bisolates\x12\x17\n" +
 	"\apoll_id\x18\x10 \x01(\tR\x06pollId\x12'\n" +
 	"\x0fabandon_seconds\x18\x11 \x01(\x05R\x0eabandonSeconds\x12'\n" +
-	"\x0fjournal_version\x18\x12 \x01(\x05R\x0ejournalVersionB\v\n" +
-	"\t_complete\"\xad\b\n" +
+	"\x0fjournal_version\x18\x12 \x01(\x05R\x0ejournalVersion\x12F\n" +
+	"\abatches\x18\x13 \x03(\v2,.switchyard.v1.PollTasksRequest.BatchesEntryR\abatches\x1a:\n" +
+	"\fBatchesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01B\v\n" +
+	"\t_complete\"\xd2\b\n" +
 	"\n" +
 	"LeasedTask\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -7806,7 +7855,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\asuspect\x18\x14 \x01(\bH\x02R\asuspect\x88\x01\x01\x12\x19\n" +
 	"\x05alone\x18\x15 \x01(\bH\x03R\x05alone\x88\x01\x01\x12.\n" +
 	"\x10after_incomplete\x18\x16 \x01(\bH\x04R\x0fafterIncomplete\x88\x01\x01\x125\n" +
-	"\ajournal\x18\x17 \x01(\v2\x16.switchyard.v1.JournalH\x05R\ajournal\x88\x01\x01\x1a:\n" +
+	"\ajournal\x18\x17 \x01(\v2\x16.switchyard.v1.JournalH\x05R\ajournal\x88\x01\x01\x12\x19\n" +
+	"\x05batch\x18\x18 \x01(\x05H\x06R\x05batch\x88\x01\x01\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
@@ -7817,7 +7867,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x06_aloneB\x13\n" +
 	"\x11_after_incompleteB\n" +
 	"\n" +
-	"\b_journal\"\xda\x01\n" +
+	"\b_journalB\b\n" +
+	"\x06_batch\"\xda\x01\n" +
 	"\aJournal\x12)\n" +
 	"\x05steps\x18\x01 \x03(\v2\x13.switchyard.v1.StepR\x05steps\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +
@@ -8052,7 +8103,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x0eOUTCOME_FAILED\x10\x02\x12\x19\n" +
 	"\x15OUTCOME_LEASE_EXPIRED\x10\x03\x12\x15\n" +
 	"\x11OUTCOME_COMPLETED\x10\x04\x12\x15\n" +
-	"\x11OUTCOME_CANCELLED\x10\x05\"\xbe\x1c\n" +
+	"\x11OUTCOME_CANCELLED\x10\x05\"\xaa\x1d\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -8141,10 +8192,14 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\verror_match\x18C \x01(\v2\x1a.switchyard.v1.SearchMatchH\x11R\n" +
 	"errorMatch\x88\x01\x01\x12*\n" +
 	"\x0eheader_excerpt\x18D \x01(\tH\x12R\rheaderExcerpt\x88\x01\x01\x12.\n" +
-	"\x10content_withheld\x18E \x01(\bH\x13R\x0fcontentWithheld\x88\x01\x01\x1a:\n" +
+	"\x10content_withheld\x18E \x01(\bH\x13R\x0fcontentWithheld\x88\x01\x01\x121\n" +
+	"\x04cost\x18F \x03(\v2\x1d.switchyard.v1.Task.CostEntryR\x04cost\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a7\n" +
+	"\tCostEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01B\x11\n" +
 	"\x0f_payload_formatB\r\n" +
 	"\v_json_bytesB\r\n" +
 	"\v_on_failureB\x06\n" +
@@ -8400,7 +8455,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"DeathCause\x12\x1b\n" +
 	"\x17DEATH_CAUSE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12DEATH_CAUSE_FAILED\x10\x01\x12!\n" +
-	"\x1dDEATH_CAUSE_DEPENDENCY_FAILED\x10\x022\x83\x0e\n" +
+	"\x1dDEATH_CAUSE_DEPENDENCY_FAILED\x10\x022\xa6\x0f\n" +
 	"\vTaskService\x12K\n" +
 	"\bAddTasks\x12\x1e.switchyard.v1.AddTasksRequest\x1a\x1f.switchyard.v1.AddTasksResponse\x12N\n" +
 	"\tPollTasks\x12\x1f.switchyard.v1.PollTasksRequest\x1a .switchyard.v1.PollTasksResponse\x12Z\n" +
@@ -8409,7 +8464,9 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\fExtendLeases\x12\".switchyard.v1.ExtendLeasesRequest\x1a#.switchyard.v1.ExtendLeasesResponse\x12W\n" +
 	"\fReleaseTasks\x12\".switchyard.v1.ReleaseTasksRequest\x1a#.switchyard.v1.ReleaseTasksResponse\x12W\n" +
 	"\fAbandonPolls\x12\".switchyard.v1.AbandonPollsRequest\x1a#.switchyard.v1.AbandonPollsResponse\x12]\n" +
-	"\x0eReportProgress\x12$.switchyard.v1.ReportProgressRequest\x1a%.switchyard.v1.ReportProgressResponse\x12T\n" +
+	"\x0eReportProgress\x12$.switchyard.v1.ReportProgressRequest\x1a%.switchyard.v1.ReportProgressResponse\x12K\n" +
+	"\bTakeCost\x12\x1e.switchyard.v1.TakeCostRequest\x1a\x1f.switchyard.v1.TakeCostResponse\x12T\n" +
+	"\vCorrectCost\x12!.switchyard.v1.CorrectCostRequest\x1a\".switchyard.v1.CorrectCostResponse\x12T\n" +
 	"\vWatchLeases\x12!.switchyard.v1.WatchLeasesRequest\x1a\".switchyard.v1.WatchLeasesResponse\x12Q\n" +
 	"\n" +
 	"AwaitTasks\x12 .switchyard.v1.AwaitTasksRequest\x1a!.switchyard.v1.AwaitTasksResponse\x12T\n" +
@@ -8440,7 +8497,7 @@ func file_switchyard_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 82)
+var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 85)
 var file_switchyard_v1_task_proto_goTypes = []any{
 	(PayloadFormat)(0),                    // 0: switchyard.v1.PayloadFormat
 	(StepType)(0),                         // 1: switchyard.v1.StepType
@@ -8520,246 +8577,260 @@ var file_switchyard_v1_task_proto_goTypes = []any{
 	(*CloseBatchRequest)(nil),             // 75: switchyard.v1.CloseBatchRequest
 	(*CloseBatchResponse)(nil),            // 76: switchyard.v1.CloseBatchResponse
 	nil,                                   // 77: switchyard.v1.TaskSpec.HeadersEntry
-	(*AddTasksResponse_Result)(nil),       // 78: switchyard.v1.AddTasksResponse.Result
-	nil,                                   // 79: switchyard.v1.LeasedTask.HeadersEntry
-	(*FailTasksRequest_Failure)(nil),      // 80: switchyard.v1.FailTasksRequest.Failure
-	(*FailTasksResponse_Result)(nil),      // 81: switchyard.v1.FailTasksResponse.Result
-	(*ExtendLeasesRequest_Extension)(nil), // 82: switchyard.v1.ExtendLeasesRequest.Extension
-	(*ExtendLeasesResponse_Result)(nil),   // 83: switchyard.v1.ExtendLeasesResponse.Result
-	(*ReportProgressRequest_Report)(nil),  // 84: switchyard.v1.ReportProgressRequest.Report
-	(*AwaitTasksRequest_Item)(nil),        // 85: switchyard.v1.AwaitTasksRequest.Item
-	(*AwaitTasksResponse_Result)(nil),     // 86: switchyard.v1.AwaitTasksResponse.Result
-	nil,                                   // 87: switchyard.v1.Task.HeadersEntry
-	(*EarlierAttempts_Redrive)(nil),       // 88: switchyard.v1.EarlierAttempts.Redrive
-	nil,                                   // 89: switchyard.v1.TaskFilter.HeadersEntry
-	(*CancelUniqueResponse_Item)(nil),     // 90: switchyard.v1.CancelUniqueResponse.Item
-	(*durationpb.Duration)(nil),           // 91: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 92: google.protobuf.Timestamp
-	(*WhatIf)(nil),                        // 93: switchyard.v1.WhatIf
-	(*WaitReason)(nil),                    // 94: switchyard.v1.WaitReason
-	(*Estimate)(nil),                      // 95: switchyard.v1.Estimate
-	(*ForecastBasis)(nil),                 // 96: switchyard.v1.ForecastBasis
+	nil,                                   // 78: switchyard.v1.TaskSpec.CostEntry
+	(*AddTasksResponse_Result)(nil),       // 79: switchyard.v1.AddTasksResponse.Result
+	nil,                                   // 80: switchyard.v1.PollTasksRequest.BatchesEntry
+	nil,                                   // 81: switchyard.v1.LeasedTask.HeadersEntry
+	(*FailTasksRequest_Failure)(nil),      // 82: switchyard.v1.FailTasksRequest.Failure
+	(*FailTasksResponse_Result)(nil),      // 83: switchyard.v1.FailTasksResponse.Result
+	(*ExtendLeasesRequest_Extension)(nil), // 84: switchyard.v1.ExtendLeasesRequest.Extension
+	(*ExtendLeasesResponse_Result)(nil),   // 85: switchyard.v1.ExtendLeasesResponse.Result
+	(*ReportProgressRequest_Report)(nil),  // 86: switchyard.v1.ReportProgressRequest.Report
+	(*AwaitTasksRequest_Item)(nil),        // 87: switchyard.v1.AwaitTasksRequest.Item
+	(*AwaitTasksResponse_Result)(nil),     // 88: switchyard.v1.AwaitTasksResponse.Result
+	nil,                                   // 89: switchyard.v1.Task.HeadersEntry
+	nil,                                   // 90: switchyard.v1.Task.CostEntry
+	(*EarlierAttempts_Redrive)(nil),       // 91: switchyard.v1.EarlierAttempts.Redrive
+	nil,                                   // 92: switchyard.v1.TaskFilter.HeadersEntry
+	(*CancelUniqueResponse_Item)(nil),     // 93: switchyard.v1.CancelUniqueResponse.Item
+	(*durationpb.Duration)(nil),           // 94: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 95: google.protobuf.Timestamp
+	(*WhatIf)(nil),                        // 96: switchyard.v1.WhatIf
+	(*WaitReason)(nil),                    // 97: switchyard.v1.WaitReason
+	(*Estimate)(nil),                      // 98: switchyard.v1.Estimate
+	(*ForecastBasis)(nil),                 // 99: switchyard.v1.ForecastBasis
+	(*TakeCostRequest)(nil),               // 100: switchyard.v1.TakeCostRequest
+	(*CorrectCostRequest)(nil),            // 101: switchyard.v1.CorrectCostRequest
+	(*TakeCostResponse)(nil),              // 102: switchyard.v1.TakeCostResponse
+	(*CorrectCostResponse)(nil),           // 103: switchyard.v1.CorrectCostResponse
 }
 var file_switchyard_v1_task_proto_depIdxs = []int32{
-	91,  // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
-	91,  // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
+	94,  // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
+	94,  // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
 	0,   // 2: switchyard.v1.Value.payload_format:type_name -> switchyard.v1.PayloadFormat
-	92,  // 3: switchyard.v1.Progress.updated_at:type_name -> google.protobuf.Timestamp
+	95,  // 3: switchyard.v1.Progress.updated_at:type_name -> google.protobuf.Timestamp
 	10,  // 4: switchyard.v1.TaskError.details:type_name -> switchyard.v1.Value
 	77,  // 5: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
-	92,  // 6: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
-	91,  // 7: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
+	95,  // 6: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
+	94,  // 7: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
 	9,   // 8: switchyard.v1.TaskSpec.retry:type_name -> switchyard.v1.RetryPolicy
-	91,  // 9: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
+	94,  // 9: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
 	0,   // 10: switchyard.v1.TaskSpec.payload_format:type_name -> switchyard.v1.PayloadFormat
-	91,  // 11: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
+	94,  // 11: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
 	18,  // 12: switchyard.v1.TaskSpec.unique:type_name -> switchyard.v1.Unique
 	17,  // 13: switchyard.v1.TaskSpec.after:type_name -> switchyard.v1.TaskRef
 	17,  // 14: switchyard.v1.TaskSpec.batch:type_name -> switchyard.v1.TaskRef
-	91,  // 15: switchyard.v1.TaskSpec.timeout:type_name -> google.protobuf.Duration
-	91,  // 16: switchyard.v1.TaskSpec.keep_result:type_name -> google.protobuf.Duration
-	91,  // 17: switchyard.v1.TaskSpec.keep_completed:type_name -> google.protobuf.Duration
+	94,  // 15: switchyard.v1.TaskSpec.timeout:type_name -> google.protobuf.Duration
+	94,  // 16: switchyard.v1.TaskSpec.keep_result:type_name -> google.protobuf.Duration
+	94,  // 17: switchyard.v1.TaskSpec.keep_completed:type_name -> google.protobuf.Duration
 	15,  // 18: switchyard.v1.TaskSpec.on_failure:type_name -> switchyard.v1.FailureHandler
 	25,  // 19: switchyard.v1.TaskSpec.journal:type_name -> switchyard.v1.Journal
 	14,  // 20: switchyard.v1.TaskSpec.relayed:type_name -> switchyard.v1.Relayed
-	91,  // 21: switchyard.v1.Relayed.age:type_name -> google.protobuf.Duration
-	91,  // 22: switchyard.v1.Relayed.content_age:type_name -> google.protobuf.Duration
-	9,   // 23: switchyard.v1.FailureHandler.retry:type_name -> switchyard.v1.RetryPolicy
-	91,  // 24: switchyard.v1.FailureHandler.timeout:type_name -> google.protobuf.Duration
-	91,  // 25: switchyard.v1.FailureHandler.lease_time:type_name -> google.protobuf.Duration
-	17,  // 26: switchyard.v1.FailedTask.dependency:type_name -> switchyard.v1.TaskRef
-	7,   // 27: switchyard.v1.Unique.mode:type_name -> switchyard.v1.Unique.Mode
-	91,  // 28: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
-	91,  // 29: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
-	91,  // 30: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
-	91,  // 31: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
-	13,  // 32: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
-	78,  // 33: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
-	22,  // 34: switchyard.v1.AddTasksResponse.hint:type_name -> switchyard.v1.NodeHint
-	91,  // 35: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
-	91,  // 36: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
-	34,  // 37: switchyard.v1.PollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
-	79,  // 38: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
-	92,  // 39: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
-	92,  // 40: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
-	0,   // 41: switchyard.v1.LeasedTask.payload_format:type_name -> switchyard.v1.PayloadFormat
-	91,  // 42: switchyard.v1.LeasedTask.timeout:type_name -> google.protobuf.Duration
-	10,  // 43: switchyard.v1.LeasedTask.checkpoint:type_name -> switchyard.v1.Value
-	17,  // 44: switchyard.v1.LeasedTask.after:type_name -> switchyard.v1.TaskRef
-	25,  // 45: switchyard.v1.LeasedTask.journal:type_name -> switchyard.v1.Journal
-	26,  // 46: switchyard.v1.Journal.steps:type_name -> switchyard.v1.Step
-	91,  // 47: switchyard.v1.Journal.linger:type_name -> google.protobuf.Duration
-	1,   // 48: switchyard.v1.Step.type:type_name -> switchyard.v1.StepType
-	2,   // 49: switchyard.v1.Step.state:type_name -> switchyard.v1.StepState
-	10,  // 50: switchyard.v1.Step.value:type_name -> switchyard.v1.Value
-	12,  // 51: switchyard.v1.Step.error:type_name -> switchyard.v1.TaskError
-	17,  // 52: switchyard.v1.Step.task:type_name -> switchyard.v1.TaskRef
-	27,  // 53: switchyard.v1.Step.details:type_name -> switchyard.v1.StepDetails
-	91,  // 54: switchyard.v1.Step.elapsed:type_name -> google.protobuf.Duration
-	92,  // 55: switchyard.v1.StepDetails.started_at:type_name -> google.protobuf.Timestamp
-	92,  // 56: switchyard.v1.StepDetails.ended_at:type_name -> google.protobuf.Timestamp
-	92,  // 57: switchyard.v1.StepDetails.deadline:type_name -> google.protobuf.Timestamp
-	26,  // 58: switchyard.v1.Run.waiting:type_name -> switchyard.v1.Step
-	28,  // 59: switchyard.v1.Run.streams:type_name -> switchyard.v1.StreamSummary
-	24,  // 60: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
-	92,  // 61: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
-	35,  // 62: switchyard.v1.PollTasksResponse.completed:type_name -> switchyard.v1.CompleteTasksResponse
-	22,  // 63: switchyard.v1.PollTasksResponse.hint:type_name -> switchyard.v1.NodeHint
-	19,  // 64: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
-	10,  // 65: switchyard.v1.CompleteTasksRequest.results:type_name -> switchyard.v1.Value
-	33,  // 66: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	80,  // 67: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
-	81,  // 68: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
-	82,  // 69: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
-	83,  // 70: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
-	91,  // 71: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
-	33,  // 72: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	84,  // 73: switchyard.v1.ReportProgressRequest.reports:type_name -> switchyard.v1.ReportProgressRequest.Report
-	33,  // 74: switchyard.v1.ReportProgressResponse.results:type_name -> switchyard.v1.ItemResult
-	91,  // 75: switchyard.v1.WatchLeasesRequest.wait:type_name -> google.protobuf.Duration
-	33,  // 76: switchyard.v1.WatchLeasesResponse.results:type_name -> switchyard.v1.ItemResult
-	85,  // 77: switchyard.v1.AwaitTasksRequest.tasks:type_name -> switchyard.v1.AwaitTasksRequest.Item
-	91,  // 78: switchyard.v1.AwaitTasksRequest.wait:type_name -> google.protobuf.Duration
-	86,  // 79: switchyard.v1.AwaitTasksResponse.results:type_name -> switchyard.v1.AwaitTasksResponse.Result
-	13,  // 80: switchyard.v1.AddAndAwaitRequest.task:type_name -> switchyard.v1.TaskSpec
-	91,  // 81: switchyard.v1.AddAndAwaitRequest.wait:type_name -> google.protobuf.Duration
-	53,  // 82: switchyard.v1.AddAndAwaitResponse.task:type_name -> switchyard.v1.Task
-	92,  // 83: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	92,  // 84: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
-	8,   // 85: switchyard.v1.Attempt.outcome:type_name -> switchyard.v1.Attempt.Outcome
-	87,  // 86: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
-	4,   // 87: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
-	92,  // 88: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
-	92,  // 89: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	92,  // 90: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
-	92,  // 91: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
-	92,  // 92: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
-	0,   // 93: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
-	5,   // 94: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
-	52,  // 95: switchyard.v1.Task.attempts:type_name -> switchyard.v1.Attempt
-	91,  // 96: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
-	9,   // 97: switchyard.v1.Task.retry:type_name -> switchyard.v1.RetryPolicy
-	92,  // 98: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
-	92,  // 99: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
-	56,  // 100: switchyard.v1.Task.death:type_name -> switchyard.v1.Death
-	10,  // 101: switchyard.v1.Task.result:type_name -> switchyard.v1.Value
-	3,   // 102: switchyard.v1.Task.result_state:type_name -> switchyard.v1.ResultState
-	92,  // 103: switchyard.v1.Task.completed_at:type_name -> google.protobuf.Timestamp
-	92,  // 104: switchyard.v1.Task.result_kept_until:type_name -> google.protobuf.Timestamp
-	92,  // 105: switchyard.v1.Task.kept_until:type_name -> google.protobuf.Timestamp
-	11,  // 106: switchyard.v1.Task.progress:type_name -> switchyard.v1.Progress
-	10,  // 107: switchyard.v1.Task.checkpoint:type_name -> switchyard.v1.Value
-	12,  // 108: switchyard.v1.Task.error_parts:type_name -> switchyard.v1.TaskError
-	91,  // 109: switchyard.v1.Task.timeout:type_name -> google.protobuf.Duration
-	91,  // 110: switchyard.v1.Task.keep_result:type_name -> google.protobuf.Duration
-	91,  // 111: switchyard.v1.Task.keep_completed:type_name -> google.protobuf.Duration
-	15,  // 112: switchyard.v1.Task.on_failure:type_name -> switchyard.v1.FailureHandler
-	29,  // 113: switchyard.v1.Task.run:type_name -> switchyard.v1.Run
-	17,  // 114: switchyard.v1.Task.caller:type_name -> switchyard.v1.TaskRef
-	17,  // 115: switchyard.v1.Task.failure_handler:type_name -> switchyard.v1.TaskRef
-	17,  // 116: switchyard.v1.Task.failed_task:type_name -> switchyard.v1.TaskRef
-	92,  // 117: switchyard.v1.Task.ended_at:type_name -> google.protobuf.Timestamp
-	55,  // 118: switchyard.v1.Task.earlier:type_name -> switchyard.v1.EarlierAttempts
-	91,  // 119: switchyard.v1.Task.run_time:type_name -> google.protobuf.Duration
-	91,  // 120: switchyard.v1.Task.total_time:type_name -> google.protobuf.Duration
-	54,  // 121: switchyard.v1.Task.text_match:type_name -> switchyard.v1.SearchMatch
-	54,  // 122: switchyard.v1.Task.error_match:type_name -> switchyard.v1.SearchMatch
-	52,  // 123: switchyard.v1.EarlierAttempts.attempts:type_name -> switchyard.v1.Attempt
-	88,  // 124: switchyard.v1.EarlierAttempts.redrives:type_name -> switchyard.v1.EarlierAttempts.Redrive
-	6,   // 125: switchyard.v1.Death.cause:type_name -> switchyard.v1.DeathCause
-	17,  // 126: switchyard.v1.Death.dependency:type_name -> switchyard.v1.TaskRef
-	53,  // 127: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
-	59,  // 128: switchyard.v1.GetTaskResponse.relatives:type_name -> switchyard.v1.Relatives
-	17,  // 129: switchyard.v1.Relatives.parents:type_name -> switchyard.v1.TaskRef
-	17,  // 130: switchyard.v1.Relatives.members:type_name -> switchyard.v1.TaskRef
-	17,  // 131: switchyard.v1.Relatives.dependents:type_name -> switchyard.v1.TaskRef
-	4,   // 132: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
-	89,  // 133: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
-	92,  // 134: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
-	92,  // 135: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
-	91,  // 136: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
-	60,  // 137: switchyard.v1.SearchTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
-	53,  // 138: switchyard.v1.SearchTasksResponse.tasks:type_name -> switchyard.v1.Task
-	92,  // 139: switchyard.v1.SearchTasksResponse.reached:type_name -> google.protobuf.Timestamp
-	90,  // 140: switchyard.v1.CancelUniqueResponse.tasks:type_name -> switchyard.v1.CancelUniqueResponse.Item
-	17,  // 141: switchyard.v1.FindTasksResponse.tasks:type_name -> switchyard.v1.TaskRef
-	60,  // 142: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
-	53,  // 143: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
-	93,  // 144: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
-	4,   // 145: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
-	94,  // 146: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
-	95,  // 147: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
-	95,  // 148: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
-	96,  // 149: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
-	92,  // 150: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
-	91,  // 151: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
-	4,   // 152: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
-	4,   // 153: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
-	19,  // 154: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	91,  // 155: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
-	12,  // 156: switchyard.v1.FailTasksRequest.Failure.error_parts:type_name -> switchyard.v1.TaskError
-	4,   // 157: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
-	92,  // 158: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
-	19,  // 159: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	91,  // 160: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
-	91,  // 161: switchyard.v1.ExtendLeasesRequest.Extension.defer_timeout:type_name -> google.protobuf.Duration
-	92,  // 162: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
-	19,  // 163: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
-	11,  // 164: switchyard.v1.ReportProgressRequest.Report.progress:type_name -> switchyard.v1.Progress
-	10,  // 165: switchyard.v1.ReportProgressRequest.Report.checkpoint:type_name -> switchyard.v1.Value
-	92,  // 166: switchyard.v1.AwaitTasksRequest.Item.progress_after:type_name -> google.protobuf.Timestamp
-	53,  // 167: switchyard.v1.AwaitTasksResponse.Result.task:type_name -> switchyard.v1.Task
-	19,  // 168: switchyard.v1.AwaitTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	92,  // 169: switchyard.v1.EarlierAttempts.Redrive.redriven_at:type_name -> google.protobuf.Timestamp
-	17,  // 170: switchyard.v1.CancelUniqueResponse.Item.task:type_name -> switchyard.v1.TaskRef
-	4,   // 171: switchyard.v1.CancelUniqueResponse.Item.state:type_name -> switchyard.v1.TaskState
-	20,  // 172: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
-	23,  // 173: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
-	34,  // 174: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
-	36,  // 175: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
-	38,  // 176: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
-	40,  // 177: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
-	31,  // 178: switchyard.v1.TaskService.AbandonPolls:input_type -> switchyard.v1.AbandonPollsRequest
-	42,  // 179: switchyard.v1.TaskService.ReportProgress:input_type -> switchyard.v1.ReportProgressRequest
-	44,  // 180: switchyard.v1.TaskService.WatchLeases:input_type -> switchyard.v1.WatchLeasesRequest
-	46,  // 181: switchyard.v1.TaskService.AwaitTasks:input_type -> switchyard.v1.AwaitTasksRequest
-	48,  // 182: switchyard.v1.TaskService.AddAndAwait:input_type -> switchyard.v1.AddAndAwaitRequest
-	50,  // 183: switchyard.v1.TaskService.RerunTask:input_type -> switchyard.v1.RerunTaskRequest
-	57,  // 184: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
-	67,  // 185: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
-	61,  // 186: switchyard.v1.TaskService.SearchTasks:input_type -> switchyard.v1.SearchTasksRequest
-	65,  // 187: switchyard.v1.TaskService.FindTasks:input_type -> switchyard.v1.FindTasksRequest
-	63,  // 188: switchyard.v1.TaskService.CancelUnique:input_type -> switchyard.v1.CancelUniqueRequest
-	69,  // 189: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
-	71,  // 190: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
-	73,  // 191: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
-	75,  // 192: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
-	21,  // 193: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
-	30,  // 194: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
-	35,  // 195: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
-	37,  // 196: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
-	39,  // 197: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
-	41,  // 198: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
-	32,  // 199: switchyard.v1.TaskService.AbandonPolls:output_type -> switchyard.v1.AbandonPollsResponse
-	43,  // 200: switchyard.v1.TaskService.ReportProgress:output_type -> switchyard.v1.ReportProgressResponse
-	45,  // 201: switchyard.v1.TaskService.WatchLeases:output_type -> switchyard.v1.WatchLeasesResponse
-	47,  // 202: switchyard.v1.TaskService.AwaitTasks:output_type -> switchyard.v1.AwaitTasksResponse
-	49,  // 203: switchyard.v1.TaskService.AddAndAwait:output_type -> switchyard.v1.AddAndAwaitResponse
-	51,  // 204: switchyard.v1.TaskService.RerunTask:output_type -> switchyard.v1.RerunTaskResponse
-	58,  // 205: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
-	68,  // 206: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
-	62,  // 207: switchyard.v1.TaskService.SearchTasks:output_type -> switchyard.v1.SearchTasksResponse
-	66,  // 208: switchyard.v1.TaskService.FindTasks:output_type -> switchyard.v1.FindTasksResponse
-	64,  // 209: switchyard.v1.TaskService.CancelUnique:output_type -> switchyard.v1.CancelUniqueResponse
-	70,  // 210: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
-	72,  // 211: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
-	74,  // 212: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
-	76,  // 213: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
-	193, // [193:214] is the sub-list for method output_type
-	172, // [172:193] is the sub-list for method input_type
-	172, // [172:172] is the sub-list for extension type_name
-	172, // [172:172] is the sub-list for extension extendee
-	0,   // [0:172] is the sub-list for field type_name
+	78,  // 21: switchyard.v1.TaskSpec.cost:type_name -> switchyard.v1.TaskSpec.CostEntry
+	94,  // 22: switchyard.v1.Relayed.age:type_name -> google.protobuf.Duration
+	94,  // 23: switchyard.v1.Relayed.content_age:type_name -> google.protobuf.Duration
+	9,   // 24: switchyard.v1.FailureHandler.retry:type_name -> switchyard.v1.RetryPolicy
+	94,  // 25: switchyard.v1.FailureHandler.timeout:type_name -> google.protobuf.Duration
+	94,  // 26: switchyard.v1.FailureHandler.lease_time:type_name -> google.protobuf.Duration
+	17,  // 27: switchyard.v1.FailedTask.dependency:type_name -> switchyard.v1.TaskRef
+	7,   // 28: switchyard.v1.Unique.mode:type_name -> switchyard.v1.Unique.Mode
+	94,  // 29: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
+	94,  // 30: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
+	94,  // 31: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
+	94,  // 32: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
+	13,  // 33: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
+	79,  // 34: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
+	22,  // 35: switchyard.v1.AddTasksResponse.hint:type_name -> switchyard.v1.NodeHint
+	94,  // 36: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
+	94,  // 37: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
+	34,  // 38: switchyard.v1.PollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
+	80,  // 39: switchyard.v1.PollTasksRequest.batches:type_name -> switchyard.v1.PollTasksRequest.BatchesEntry
+	81,  // 40: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
+	95,  // 41: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
+	95,  // 42: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
+	0,   // 43: switchyard.v1.LeasedTask.payload_format:type_name -> switchyard.v1.PayloadFormat
+	94,  // 44: switchyard.v1.LeasedTask.timeout:type_name -> google.protobuf.Duration
+	10,  // 45: switchyard.v1.LeasedTask.checkpoint:type_name -> switchyard.v1.Value
+	17,  // 46: switchyard.v1.LeasedTask.after:type_name -> switchyard.v1.TaskRef
+	25,  // 47: switchyard.v1.LeasedTask.journal:type_name -> switchyard.v1.Journal
+	26,  // 48: switchyard.v1.Journal.steps:type_name -> switchyard.v1.Step
+	94,  // 49: switchyard.v1.Journal.linger:type_name -> google.protobuf.Duration
+	1,   // 50: switchyard.v1.Step.type:type_name -> switchyard.v1.StepType
+	2,   // 51: switchyard.v1.Step.state:type_name -> switchyard.v1.StepState
+	10,  // 52: switchyard.v1.Step.value:type_name -> switchyard.v1.Value
+	12,  // 53: switchyard.v1.Step.error:type_name -> switchyard.v1.TaskError
+	17,  // 54: switchyard.v1.Step.task:type_name -> switchyard.v1.TaskRef
+	27,  // 55: switchyard.v1.Step.details:type_name -> switchyard.v1.StepDetails
+	94,  // 56: switchyard.v1.Step.elapsed:type_name -> google.protobuf.Duration
+	95,  // 57: switchyard.v1.StepDetails.started_at:type_name -> google.protobuf.Timestamp
+	95,  // 58: switchyard.v1.StepDetails.ended_at:type_name -> google.protobuf.Timestamp
+	95,  // 59: switchyard.v1.StepDetails.deadline:type_name -> google.protobuf.Timestamp
+	26,  // 60: switchyard.v1.Run.waiting:type_name -> switchyard.v1.Step
+	28,  // 61: switchyard.v1.Run.streams:type_name -> switchyard.v1.StreamSummary
+	24,  // 62: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
+	95,  // 63: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
+	35,  // 64: switchyard.v1.PollTasksResponse.completed:type_name -> switchyard.v1.CompleteTasksResponse
+	22,  // 65: switchyard.v1.PollTasksResponse.hint:type_name -> switchyard.v1.NodeHint
+	19,  // 66: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
+	10,  // 67: switchyard.v1.CompleteTasksRequest.results:type_name -> switchyard.v1.Value
+	33,  // 68: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
+	82,  // 69: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
+	83,  // 70: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
+	84,  // 71: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
+	85,  // 72: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
+	94,  // 73: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
+	33,  // 74: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
+	86,  // 75: switchyard.v1.ReportProgressRequest.reports:type_name -> switchyard.v1.ReportProgressRequest.Report
+	33,  // 76: switchyard.v1.ReportProgressResponse.results:type_name -> switchyard.v1.ItemResult
+	94,  // 77: switchyard.v1.WatchLeasesRequest.wait:type_name -> google.protobuf.Duration
+	33,  // 78: switchyard.v1.WatchLeasesResponse.results:type_name -> switchyard.v1.ItemResult
+	87,  // 79: switchyard.v1.AwaitTasksRequest.tasks:type_name -> switchyard.v1.AwaitTasksRequest.Item
+	94,  // 80: switchyard.v1.AwaitTasksRequest.wait:type_name -> google.protobuf.Duration
+	88,  // 81: switchyard.v1.AwaitTasksResponse.results:type_name -> switchyard.v1.AwaitTasksResponse.Result
+	13,  // 82: switchyard.v1.AddAndAwaitRequest.task:type_name -> switchyard.v1.TaskSpec
+	94,  // 83: switchyard.v1.AddAndAwaitRequest.wait:type_name -> google.protobuf.Duration
+	53,  // 84: switchyard.v1.AddAndAwaitResponse.task:type_name -> switchyard.v1.Task
+	95,  // 85: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	95,  // 86: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
+	8,   // 87: switchyard.v1.Attempt.outcome:type_name -> switchyard.v1.Attempt.Outcome
+	89,  // 88: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
+	4,   // 89: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
+	95,  // 90: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
+	95,  // 91: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	95,  // 92: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
+	95,  // 93: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
+	95,  // 94: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
+	0,   // 95: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
+	5,   // 96: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
+	52,  // 97: switchyard.v1.Task.attempts:type_name -> switchyard.v1.Attempt
+	94,  // 98: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
+	9,   // 99: switchyard.v1.Task.retry:type_name -> switchyard.v1.RetryPolicy
+	95,  // 100: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
+	95,  // 101: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
+	56,  // 102: switchyard.v1.Task.death:type_name -> switchyard.v1.Death
+	10,  // 103: switchyard.v1.Task.result:type_name -> switchyard.v1.Value
+	3,   // 104: switchyard.v1.Task.result_state:type_name -> switchyard.v1.ResultState
+	95,  // 105: switchyard.v1.Task.completed_at:type_name -> google.protobuf.Timestamp
+	95,  // 106: switchyard.v1.Task.result_kept_until:type_name -> google.protobuf.Timestamp
+	95,  // 107: switchyard.v1.Task.kept_until:type_name -> google.protobuf.Timestamp
+	11,  // 108: switchyard.v1.Task.progress:type_name -> switchyard.v1.Progress
+	10,  // 109: switchyard.v1.Task.checkpoint:type_name -> switchyard.v1.Value
+	12,  // 110: switchyard.v1.Task.error_parts:type_name -> switchyard.v1.TaskError
+	94,  // 111: switchyard.v1.Task.timeout:type_name -> google.protobuf.Duration
+	94,  // 112: switchyard.v1.Task.keep_result:type_name -> google.protobuf.Duration
+	94,  // 113: switchyard.v1.Task.keep_completed:type_name -> google.protobuf.Duration
+	15,  // 114: switchyard.v1.Task.on_failure:type_name -> switchyard.v1.FailureHandler
+	29,  // 115: switchyard.v1.Task.run:type_name -> switchyard.v1.Run
+	17,  // 116: switchyard.v1.Task.caller:type_name -> switchyard.v1.TaskRef
+	17,  // 117: switchyard.v1.Task.failure_handler:type_name -> switchyard.v1.TaskRef
+	17,  // 118: switchyard.v1.Task.failed_task:type_name -> switchyard.v1.TaskRef
+	95,  // 119: switchyard.v1.Task.ended_at:type_name -> google.protobuf.Timestamp
+	55,  // 120: switchyard.v1.Task.earlier:type_name -> switchyard.v1.EarlierAttempts
+	94,  // 121: switchyard.v1.Task.run_time:type_name -> google.protobuf.Duration
+	94,  // 122: switchyard.v1.Task.total_time:type_name -> google.protobuf.Duration
+	54,  // 123: switchyard.v1.Task.text_match:type_name -> switchyard.v1.SearchMatch
+	54,  // 124: switchyard.v1.Task.error_match:type_name -> switchyard.v1.SearchMatch
+	90,  // 125: switchyard.v1.Task.cost:type_name -> switchyard.v1.Task.CostEntry
+	52,  // 126: switchyard.v1.EarlierAttempts.attempts:type_name -> switchyard.v1.Attempt
+	91,  // 127: switchyard.v1.EarlierAttempts.redrives:type_name -> switchyard.v1.EarlierAttempts.Redrive
+	6,   // 128: switchyard.v1.Death.cause:type_name -> switchyard.v1.DeathCause
+	17,  // 129: switchyard.v1.Death.dependency:type_name -> switchyard.v1.TaskRef
+	53,  // 130: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
+	59,  // 131: switchyard.v1.GetTaskResponse.relatives:type_name -> switchyard.v1.Relatives
+	17,  // 132: switchyard.v1.Relatives.parents:type_name -> switchyard.v1.TaskRef
+	17,  // 133: switchyard.v1.Relatives.members:type_name -> switchyard.v1.TaskRef
+	17,  // 134: switchyard.v1.Relatives.dependents:type_name -> switchyard.v1.TaskRef
+	4,   // 135: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
+	92,  // 136: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
+	95,  // 137: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
+	95,  // 138: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
+	94,  // 139: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
+	60,  // 140: switchyard.v1.SearchTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
+	53,  // 141: switchyard.v1.SearchTasksResponse.tasks:type_name -> switchyard.v1.Task
+	95,  // 142: switchyard.v1.SearchTasksResponse.reached:type_name -> google.protobuf.Timestamp
+	93,  // 143: switchyard.v1.CancelUniqueResponse.tasks:type_name -> switchyard.v1.CancelUniqueResponse.Item
+	17,  // 144: switchyard.v1.FindTasksResponse.tasks:type_name -> switchyard.v1.TaskRef
+	60,  // 145: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
+	53,  // 146: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
+	96,  // 147: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
+	4,   // 148: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
+	97,  // 149: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
+	98,  // 150: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
+	98,  // 151: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
+	99,  // 152: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
+	95,  // 153: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	94,  // 154: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	4,   // 155: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
+	4,   // 156: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
+	19,  // 157: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	94,  // 158: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
+	12,  // 159: switchyard.v1.FailTasksRequest.Failure.error_parts:type_name -> switchyard.v1.TaskError
+	4,   // 160: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
+	95,  // 161: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
+	19,  // 162: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	94,  // 163: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
+	94,  // 164: switchyard.v1.ExtendLeasesRequest.Extension.defer_timeout:type_name -> google.protobuf.Duration
+	95,  // 165: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
+	19,  // 166: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
+	11,  // 167: switchyard.v1.ReportProgressRequest.Report.progress:type_name -> switchyard.v1.Progress
+	10,  // 168: switchyard.v1.ReportProgressRequest.Report.checkpoint:type_name -> switchyard.v1.Value
+	95,  // 169: switchyard.v1.AwaitTasksRequest.Item.progress_after:type_name -> google.protobuf.Timestamp
+	53,  // 170: switchyard.v1.AwaitTasksResponse.Result.task:type_name -> switchyard.v1.Task
+	19,  // 171: switchyard.v1.AwaitTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	95,  // 172: switchyard.v1.EarlierAttempts.Redrive.redriven_at:type_name -> google.protobuf.Timestamp
+	17,  // 173: switchyard.v1.CancelUniqueResponse.Item.task:type_name -> switchyard.v1.TaskRef
+	4,   // 174: switchyard.v1.CancelUniqueResponse.Item.state:type_name -> switchyard.v1.TaskState
+	20,  // 175: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
+	23,  // 176: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
+	34,  // 177: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
+	36,  // 178: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
+	38,  // 179: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
+	40,  // 180: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
+	31,  // 181: switchyard.v1.TaskService.AbandonPolls:input_type -> switchyard.v1.AbandonPollsRequest
+	42,  // 182: switchyard.v1.TaskService.ReportProgress:input_type -> switchyard.v1.ReportProgressRequest
+	100, // 183: switchyard.v1.TaskService.TakeCost:input_type -> switchyard.v1.TakeCostRequest
+	101, // 184: switchyard.v1.TaskService.CorrectCost:input_type -> switchyard.v1.CorrectCostRequest
+	44,  // 185: switchyard.v1.TaskService.WatchLeases:input_type -> switchyard.v1.WatchLeasesRequest
+	46,  // 186: switchyard.v1.TaskService.AwaitTasks:input_type -> switchyard.v1.AwaitTasksRequest
+	48,  // 187: switchyard.v1.TaskService.AddAndAwait:input_type -> switchyard.v1.AddAndAwaitRequest
+	50,  // 188: switchyard.v1.TaskService.RerunTask:input_type -> switchyard.v1.RerunTaskRequest
+	57,  // 189: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
+	67,  // 190: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
+	61,  // 191: switchyard.v1.TaskService.SearchTasks:input_type -> switchyard.v1.SearchTasksRequest
+	65,  // 192: switchyard.v1.TaskService.FindTasks:input_type -> switchyard.v1.FindTasksRequest
+	63,  // 193: switchyard.v1.TaskService.CancelUnique:input_type -> switchyard.v1.CancelUniqueRequest
+	69,  // 194: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
+	71,  // 195: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
+	73,  // 196: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
+	75,  // 197: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
+	21,  // 198: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
+	30,  // 199: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
+	35,  // 200: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
+	37,  // 201: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
+	39,  // 202: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
+	41,  // 203: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
+	32,  // 204: switchyard.v1.TaskService.AbandonPolls:output_type -> switchyard.v1.AbandonPollsResponse
+	43,  // 205: switchyard.v1.TaskService.ReportProgress:output_type -> switchyard.v1.ReportProgressResponse
+	102, // 206: switchyard.v1.TaskService.TakeCost:output_type -> switchyard.v1.TakeCostResponse
+	103, // 207: switchyard.v1.TaskService.CorrectCost:output_type -> switchyard.v1.CorrectCostResponse
+	45,  // 208: switchyard.v1.TaskService.WatchLeases:output_type -> switchyard.v1.WatchLeasesResponse
+	47,  // 209: switchyard.v1.TaskService.AwaitTasks:output_type -> switchyard.v1.AwaitTasksResponse
+	49,  // 210: switchyard.v1.TaskService.AddAndAwait:output_type -> switchyard.v1.AddAndAwaitResponse
+	51,  // 211: switchyard.v1.TaskService.RerunTask:output_type -> switchyard.v1.RerunTaskResponse
+	58,  // 212: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
+	68,  // 213: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
+	62,  // 214: switchyard.v1.TaskService.SearchTasks:output_type -> switchyard.v1.SearchTasksResponse
+	66,  // 215: switchyard.v1.TaskService.FindTasks:output_type -> switchyard.v1.FindTasksResponse
+	64,  // 216: switchyard.v1.TaskService.CancelUnique:output_type -> switchyard.v1.CancelUniqueResponse
+	70,  // 217: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
+	72,  // 218: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
+	74,  // 219: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
+	76,  // 220: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
+	198, // [198:221] is the sub-list for method output_type
+	175, // [175:198] is the sub-list for method input_type
+	175, // [175:175] is the sub-list for extension type_name
+	175, // [175:175] is the sub-list for extension extendee
+	0,   // [0:175] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_task_proto_init() }
@@ -8768,6 +8839,7 @@ func file_switchyard_v1_task_proto_init() {
 		return
 	}
 	file_switchyard_v1_forecast_proto_init()
+	file_switchyard_v1_limit_proto_init()
 	file_switchyard_v1_task_proto_msgTypes[0].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[1].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[2].OneofWrappers = []any{}
@@ -8789,15 +8861,15 @@ func file_switchyard_v1_task_proto_init() {
 	file_switchyard_v1_task_proto_msgTypes[52].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[53].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[59].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[69].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[71].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[70].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[73].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_task_proto_rawDesc), len(file_switchyard_v1_task_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   82,
+			NumMessages:   85,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

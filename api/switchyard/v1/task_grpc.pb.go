@@ -27,6 +27,8 @@ const (
 	TaskService_ReleaseTasks_FullMethodName   = "/switchyard.v1.TaskService/ReleaseTasks"
 	TaskService_AbandonPolls_FullMethodName   = "/switchyard.v1.TaskService/AbandonPolls"
 	TaskService_ReportProgress_FullMethodName = "/switchyard.v1.TaskService/ReportProgress"
+	TaskService_TakeCost_FullMethodName       = "/switchyard.v1.TaskService/TakeCost"
+	TaskService_CorrectCost_FullMethodName    = "/switchyard.v1.TaskService/CorrectCost"
 	TaskService_WatchLeases_FullMethodName    = "/switchyard.v1.TaskService/WatchLeases"
 	TaskService_AwaitTasks_FullMethodName     = "/switchyard.v1.TaskService/AwaitTasks"
 	TaskService_AddAndAwait_FullMethodName    = "/switchyard.v1.TaskService/AddAndAwait"
@@ -77,6 +79,11 @@ type TaskServiceClient interface {
 	// ReportProgress says how far leased tasks have come, and stores their checkpoints. It extends no
 	// lease. Needs the feature "progress".
 	ReportProgress(ctx context.Context, in *ReportProgressRequest, opts ...grpc.CallOption) (*ReportProgressResponse, error)
+	// TakeCost waits until the queue's limit has room for a further call of a leased task. Needs the feature "limits",
+	// as the next does.
+	TakeCost(ctx context.Context, in *TakeCostRequest, opts ...grpc.CallOption) (*TakeCostResponse, error)
+	// CorrectCost tells the queue's limit what the last call of a leased task has really cost. It can be repeated.
+	CorrectCost(ctx context.Context, in *CorrectCostRequest, opts ...grpc.CallOption) (*CorrectCostResponse, error)
 	// WatchLeases waits until one of the leases is over, for example because its task was cancelled.
 	// Needs the feature "watch_leases".
 	WatchLeases(ctx context.Context, in *WatchLeasesRequest, opts ...grpc.CallOption) (*WatchLeasesResponse, error)
@@ -203,6 +210,26 @@ func (c *taskServiceClient) ReportProgress(ctx context.Context, in *ReportProgre
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ReportProgressResponse)
 	err := c.cc.Invoke(ctx, TaskService_ReportProgress_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *taskServiceClient) TakeCost(ctx context.Context, in *TakeCostRequest, opts ...grpc.CallOption) (*TakeCostResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(TakeCostResponse)
+	err := c.cc.Invoke(ctx, TaskService_TakeCost_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *taskServiceClient) CorrectCost(ctx context.Context, in *CorrectCostRequest, opts ...grpc.CallOption) (*CorrectCostResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CorrectCostResponse)
+	err := c.cc.Invoke(ctx, TaskService_CorrectCost_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -374,6 +401,11 @@ type TaskServiceServer interface {
 	// ReportProgress says how far leased tasks have come, and stores their checkpoints. It extends no
 	// lease. Needs the feature "progress".
 	ReportProgress(context.Context, *ReportProgressRequest) (*ReportProgressResponse, error)
+	// TakeCost waits until the queue's limit has room for a further call of a leased task. Needs the feature "limits",
+	// as the next does.
+	TakeCost(context.Context, *TakeCostRequest) (*TakeCostResponse, error)
+	// CorrectCost tells the queue's limit what the last call of a leased task has really cost. It can be repeated.
+	CorrectCost(context.Context, *CorrectCostRequest) (*CorrectCostResponse, error)
 	// WatchLeases waits until one of the leases is over, for example because its task was cancelled.
 	// Needs the feature "watch_leases".
 	WatchLeases(context.Context, *WatchLeasesRequest) (*WatchLeasesResponse, error)
@@ -449,6 +481,12 @@ func (UnimplementedTaskServiceServer) AbandonPolls(context.Context, *AbandonPoll
 }
 func (UnimplementedTaskServiceServer) ReportProgress(context.Context, *ReportProgressRequest) (*ReportProgressResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReportProgress not implemented")
+}
+func (UnimplementedTaskServiceServer) TakeCost(context.Context, *TakeCostRequest) (*TakeCostResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method TakeCost not implemented")
+}
+func (UnimplementedTaskServiceServer) CorrectCost(context.Context, *CorrectCostRequest) (*CorrectCostResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CorrectCost not implemented")
 }
 func (UnimplementedTaskServiceServer) WatchLeases(context.Context, *WatchLeasesRequest) (*WatchLeasesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method WatchLeases not implemented")
@@ -650,6 +688,42 @@ func _TaskService_ReportProgress_Handler(srv interface{}, ctx context.Context, d
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(TaskServiceServer).ReportProgress(ctx, req.(*ReportProgressRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _TaskService_TakeCost_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(TakeCostRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TaskServiceServer).TakeCost(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TaskService_TakeCost_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TaskServiceServer).TakeCost(ctx, req.(*TakeCostRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _TaskService_CorrectCost_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CorrectCostRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TaskServiceServer).CorrectCost(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TaskService_CorrectCost_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TaskServiceServer).CorrectCost(ctx, req.(*CorrectCostRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -926,6 +1000,14 @@ var TaskService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReportProgress",
 			Handler:    _TaskService_ReportProgress_Handler,
+		},
+		{
+			MethodName: "TakeCost",
+			Handler:    _TaskService_TakeCost_Handler,
+		},
+		{
+			MethodName: "CorrectCost",
+			Handler:    _TaskService_CorrectCost_Handler,
 		},
 		{
 			MethodName: "WatchLeases",

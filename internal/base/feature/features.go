@@ -88,6 +88,9 @@ const PurgingOperations = "purging_operations"
 // Erasure is the feature that erases tasks in every state, and removes them from the files of the members.
 const Erasure = "erasure"
 
+// Limits is the feature that stores named limits and the costs of tasks, and lets queues have a limit or a breaker.
+const Limits = "limits"
+
 // HistoryReach is the feature that stores how far back a partition's history is complete, and what has cut it short.
 const HistoryReach = "history_reach"
 
@@ -246,6 +249,7 @@ var All = []Feature{
 	{PurgingOperations, Sixth},
 	{HeartbeatStreams, Sixth},
 	{Erasure, Sixth},
+	{Limits, Sixth},
 }
 
 // Named returns the feature of a name, if this program has it.

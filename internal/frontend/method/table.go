@@ -15,6 +15,8 @@ var All = []*Method{
 	{Name: v1.TaskService_ReleaseTasks_FullMethodName, Right: access.Work, Traits: Batch, Redact: None},
 	{Name: v1.TaskService_AbandonPolls_FullMethodName, Right: access.Work, Redact: None},
 	{Name: v1.TaskService_ReportProgress_FullMethodName, Right: access.Work, Traits: Batch, Redact: None},
+	{Name: v1.TaskService_TakeCost_FullMethodName, Right: access.Work, Traits: Waits, Redact: None},
+	{Name: v1.TaskService_CorrectCost_FullMethodName, Right: access.Work, Redact: None},
 	{Name: v1.TaskService_WatchLeases_FullMethodName, Right: access.Work, Traits: Batch | Waits, Redact: None},
 	// The frontend also accepts Add or Work for AwaitTasks.
 	{Name: v1.TaskService_AwaitTasks_FullMethodName, Right: access.Read, Traits: Batch | Waits, Redact: taskContent},
@@ -87,6 +89,11 @@ var All = []*Method{
 	{Name: v1.QueueService_GetErasure_FullMethodName, Right: access.Manage, Reserve: allOperations, Redact: None},
 	{Name: v1.QueueService_ListErasures_FullMethodName, Right: access.Manage, Reserve: allOperations, Redact: None},
 	{Name: v1.QueueService_StopErasure_FullMethodName, Right: access.Manage, Reserve: fanOut, Redact: None, Action: "stop an erasure"},
+	{Name: v1.QueueService_PutLimit_FullMethodName, Right: access.Manage, Reserve: queuePage, Redact: None, Action: "set a limit"},
+	{Name: v1.QueueService_GetLimit_FullMethodName, Right: access.Read, Reserve: queuePage, Redact: None},
+	{Name: v1.QueueService_ListLimits_FullMethodName, Right: access.Read, Reserve: queuePage, Redact: None},
+	{Name: v1.QueueService_DeleteLimit_FullMethodName, Right: access.Manage, Reserve: queuePage, Redact: None, Action: "delete a limit"},
+	{Name: v1.QueueService_ResumeLimit_FullMethodName, Right: access.Manage, Reserve: queuePage, Redact: None, Action: "resume a limit"},
 
 	// No right within a namespace is enough to change its quotas.
 	{Name: v1.NamespaceService_CreateNamespace_FullMethodName, Right: access.Admin, Scope: ToCluster, Redact: None},

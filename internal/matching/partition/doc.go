@@ -51,6 +51,7 @@
 //	TakeAllowance             a root grants another partition a part of the queue's limit
 //	LendTokens                a root lends another partition tokens of fairness keys
 //	ReturnAllowance           a partition returns what it does not use of it
+//	TakeCost, CorrectCost     a running task takes more of a named limit, or says what it has really used
 //	CollectSlots, GrantSlots  the root takes back and hands out parts of the queue's concurrency limit
 //
 // Without an answer:
@@ -75,6 +76,7 @@
 //	AllowanceAnswered         of AskAllowance
 //	AllowanceReturned         of RecallAllowance
 //	TokensLent                of BorrowTokens
+//	LimitAnswered             of AskLimit
 //	ShareSlots                of itself
 //
 // # The states of a task
@@ -126,6 +128,7 @@
 //	feature/unique/claims            the index of unique values
 //	feature/keys/keygate             the slots and lines of task keys
 //	feature/limits/slots             the partition's share of the queue's concurrency limit
+//	feature/limits/permits           its permits from a named limit
 //
 // # Files
 //
@@ -148,6 +151,7 @@
 //	unique*.go                       unique values
 //	dependencies.go                  dependencies and batches of tasks
 //	queue_*.go, bounds.go            limits of the whole queue: rate, concurrency, length, dead tasks
+//	named_limit*.go                  a limit that the queue shares with others, and its breaker
 //	limits.go                        limits on the partition's own memory and work
 //	survey.go, kinds_untaken.go      what is measured for forecasts
 //	frozen.go                        a restored queue for which no time passes

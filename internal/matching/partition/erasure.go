@@ -48,9 +48,13 @@ func (c *Partition) eraseContent(b *Batch, t *Erasing, historyOnly bool) {
 	}
 	switch {
 	case historyOnly:
-		c.eraseEnded(b, t, t.Ended)
+		// Readers can still tell when it ended, and that it had a result.
+		expired := c.newKept(&t.StoredTask, t.Attempt)
+		expired.CompletedAt = t.Kept.CompletedAt
+		expired.ResultUntil = min(t.Kept.ResultUntil, c.wall)
+		c.eraseEnded(b, t, expired, t.Ended)
 	case t.Gone:
-		c.eraseEnded(b, t, rows.EndingCancelled)
+		c.eraseEnded(b, t, c.newKept(&t.StoredTask, 0), rows.EndingCancelled)
 		c.dropOwedHandler(b, t.Seq)
 	default:
 		c.eraseUnfinished(b, t.StoredTask)
@@ -77,9 +81,11 @@ func (c *Partition) eraseUnfinished(b *Batch, t rows.StoredTask) {
 }
 
 // eraseEnded leaves an emptied row in kept, with which the id goes in its time. From now on, the task has that ending.
-func (c *Partition) eraseEnded(b *Batch, t *Erasing, ending rows.Ending) {
+func (c *Partition) eraseEnded(b *Batch, t *Erasing, emptied *rows.Kept, ending rows.Ending) {
 	c.touch(t.Seq)
-	emptied := c.newKept(&t.StoredTask, 0)
+	if t.Journal != nil {
+		emptied.NoteJournal(&rows.Constraints{Flags: rows.FlagLogged})
+	}
 	emptied.SetRetention(rows.Retention{Ending: ending})
 	c.markIfEmptied(emptied)
 	c.changeKept(b, t.Kept, emptied)

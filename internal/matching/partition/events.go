@@ -43,6 +43,7 @@ type Forwarder interface {
 	AskAllowance(AskAllowance)
 	RecallAllowance(RecallAllowance)
 	BorrowTokens(BorrowTokens)
+	AskLimit(AskLimit)
 	ShareSlots(ShareSlots)
 	FireSchedules(FireSchedules)
 }
@@ -54,6 +55,7 @@ func (f OfferTasks) Start(to Forwarder)      { to.OfferTasks(f) }
 func (f AskAllowance) Start(to Forwarder)    { to.AskAllowance(f) }
 func (f RecallAllowance) Start(to Forwarder) { to.RecallAllowance(f) }
 func (f BorrowTokens) Start(to Forwarder)    { to.BorrowTokens(f) }
+func (f AskLimit) Start(to Forwarder)        { to.AskLimit(f) }
 func (f ShareSlots) Start(to Forwarder)      { to.ShareSlots(f) }
 func (f FireSchedules) Start(to Forwarder)   { to.FireSchedules(f) }
 

@@ -46,10 +46,10 @@ func (c *Partition) fail(err error) {
 	c.fwd.forwards = nil
 }
 
-// waitingRequests returns the requests that wait for tasks to become ready or to expire, for unique values, or for the ends
-// of tasks. It forgets the last of these.
+// waitingRequests returns the requests that wait for tasks to become ready or to expire, for unique values, for the ends
+// of tasks, or for a limit. It forgets the last two of these.
 func (c *Partition) waitingRequests() []AnyRequest {
-	all := slices.Concat(c.expiry.waiting, c.expiry.held, c.unique.parked, c.lines.requests(), c.takeAwaits())
+	all := slices.Concat(c.expiry.waiting, c.expiry.held, c.unique.parked, c.lines.requests(), c.takeAwaits(), c.endedTakes(true))
 	for _, r := range c.returning {
 		all = append(all, r.request)
 	}
@@ -166,7 +166,7 @@ func (c *Partition) dismiss(ev Event) {
 		for _, r := range ev.Batch.Requests {
 			c.answerNow(r, ev.Err)
 		}
-	case ReadFailed, freshTasks, aheadTasks, timerRows, countedDue, fetchedBodies, foundLines, sweptIDs, foundValues, scannedValues, expiredTasks, OfferReturned, SchedulesFired, ForwardCancelled, ShareSlots, AllowanceAnswered, AllowanceReturned, TokensLent:
+	case ReadFailed, freshTasks, aheadTasks, timerRows, countedDue, fetchedBodies, foundLines, sweptIDs, foundValues, scannedValues, expiredTasks, OfferReturned, SchedulesFired, ForwardCancelled, ShareSlots, AllowanceAnswered, AllowanceReturned, TokensLent, LimitAnswered:
 		c.underWay--
 	case PollReturned:
 		c.underWay--

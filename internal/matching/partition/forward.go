@@ -223,13 +223,14 @@ func (c *Partition) delayWrites() {
 
 // servable reports whether a poll would get a task here now.
 func (c *Partition) servable() bool {
-	return !c.queue.Paused && !c.closing && c.mayLease() && c.ready.Peek() != nil
+	return !c.queue.Paused && !c.closing && c.mayLease() && c.ready.Peek() != nil && (c.gate == nil || len(c.gate.Permits()) > 0)
 }
 
 // backlogIsOld reports whether the backlog is to be left to the polls that arrive here.
 func (c *Partition) backlogIsOld() bool {
 	// Within a process an offer costs little, and without it polls could idle at other partitions.
-	if c.fwd.near {
+	// A named limit sets the pace of all partitions itself.
+	if c.fwd.near || c.gate != nil {
 		return false
 	}
 	// If no worker polls here, the backlog would never be processed. Then it takes part in forwarding again. So it
@@ -264,14 +265,14 @@ func (c *Partition) forward() {
 	for _, p := range f.forwarded {
 		// The poll is at the parent, and now there is a task for it here. Bringing it back is quicker than an offer, which
 		// would have to wait for another poll. If the parent has just given it a task, it comes back with that.
-		if wanted && !p.recalled && (c.pollers.n == 0 || c.refused()) && (p.TakesAll() || c.hasTaskFor(p)) {
+		if wanted && !p.recalled && (c.pollers.n == 0 || c.refused()) && ((p.TakesAll() && c.gate == nil) || c.hasTaskFor(p)) {
 			c.recall(p)
 			c.delayWrites()
 		}
 		recalled = recalled || p.recalled
 	}
 	// This is decided first, because an offer is not to follow a poll in the same turn.
-	offer := (wanted || c.ready.Withholds()) && !recalled && c.leftOver() && c.now >= f.offerAt && (!f.offering || c.offerIsOutdated()) && !c.backlogIsOld()
+	offer := (wanted || c.ready.Withholds() || c.seeksTakers()) && !recalled && c.leftOver() && c.now >= f.offerAt && (!f.offering || c.offerIsOutdated()) && !c.backlogIsOld()
 	if c.mayForward() {
 		c.forwardPolls()
 	}
@@ -282,7 +283,8 @@ func (c *Partition) forward() {
 
 // hasTaskFor reports whether a poll would get a task here, or be sent to a child.
 func (c *Partition) hasTaskFor(p *Poll) bool {
-	return c.servable() && c.ready.NextFor(&p.Selection) != nil || slices.ContainsFunc(c.fwd.offers, func(o *Offer) bool { return o.suits(p) })
+	here := c.servable() && c.ready.NextFor(&p.Selection) != nil && (c.gate == nil || c.hasPermitFor(p.taker()))
+	return here || slices.ContainsFunc(c.fwd.offers, func(o *Offer) bool { return o.suits(p) })
 }
 
 // mayForward reports whether a poll may be waiting here for which no other one stands at the parent.

@@ -139,15 +139,27 @@ func (c *Partition) leftOver() bool { return c.pollers.n+len(c.fwd.forwarded) ==
 
 // refused reports whether the polls here may be waiting beside tasks only because of their kinds.
 func (c *Partition) refused() bool {
+	if c.gate != nil && !c.congested() && (c.servable() || c.seeksTakers()) {
+		return true
+	}
 	return !c.congested() && (c.ready.PassesOver() || slices.ContainsFunc(c.fwd.offers, func(o *Offer) bool { return len(o.NothingFor) > 0 }))
 }
 
 // hasNothingFor reports whether it is known that the polls with a list of kinds would find no task here or below.
 func (c *Partition) hasNothingFor(kinds uint64) bool {
-	if (c.servable() && c.ready.MayHaveFor(kinds)) || (c.ready.Withholds() && c.ready.WithholdsFrom(kinds)) {
+	if c.mayHaveFor(kinds) {
 		return false
 	}
 	return !slices.ContainsFunc(c.fwd.offers, func(o *Offer) bool { return !slices.Contains(o.NothingFor, kinds) })
+}
+
+// mayHaveFor reports whether a poll with a list of kinds may find a task here, or may make one come into demand.
+func (c *Partition) mayHaveFor(kinds uint64) bool {
+	withheld := c.ready.Withholds() && c.ready.WithholdsFrom(kinds)
+	if c.gate != nil {
+		return withheld || ((c.servable() || c.seeksTakers()) && !slices.Contains(c.takersWithoutPermit(), kinds))
+	}
+	return withheld || (c.servable() && c.ready.MayHaveFor(kinds))
 }
 
 // offerIsOutdated reports whether the offer at the parent keeps away polls for which there may be a task now.
@@ -163,15 +175,18 @@ func (c *Partition) offerTasks() {
 	}
 	f.offering, f.offerServed, f.nothingFor = true, false, nil
 	f.rootLoaded = false
-	if c.servable() || c.ready.Withholds() {
+	switch {
+	case c.gate != nil && (c.servable() || c.seeksTakers()):
+		f.nothingFor = c.takersWithoutPermit()
+	case c.servable() || c.ready.Withholds():
 		f.nothingFor = slices.Collect(c.ready.FilterHashes)
-	} else {
+	default:
 		f.nothingFor = slices.Clone(f.offers[0].NothingFor)
 	}
 	f.nothingFor = slices.DeleteFunc(f.nothingFor, func(kinds uint64) bool { return !c.hasNothingFor(kinds) })
 	// An offer stands for everything below this partition, so it tells of the task that goes first.
 	offer := OfferTasks{Tasks: c.ready.Len() + len(f.offers), NothingFor: f.nothingFor, Renewal: f.renewals}
-	if c.ready.Peek() != nil {
+	if c.ready.Peek() != nil && (c.gate == nil || c.servable()) {
 		h := c.ready.Head()
 		offer.Oldest, offer.Priority = h.ReadyAt, h.Priority
 	}

@@ -94,6 +94,7 @@ func (c stepper) changeLease(b *Batch, l *heldLease, e *rows.JournalEdit) {
 		c.firstAttempt(b, l)
 		c.acquit(b, l.seq) // Its crashes count anew too.
 		l.advanced = true
+		l.charge.Stepped()
 		l.continued = l.continued || e.Continued
 	}
 	if e.StepFailed && l.Attempt > 1 {

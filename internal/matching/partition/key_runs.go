@@ -68,7 +68,7 @@ func (c *Partition) leaseFollower(p *Poll, f *rows.InLine) bool {
 	t := &ready.Task{Seq: f.Seq, Loc: f.Loc, ReadyAt: f.AddedAt, DueAt: f.Held.At, Attempt: f.Held.Attempt, LastError: f.Held.LastError, Body: f.Body}
 	b := c.open()
 	// charge comes last, because its tokens cannot be returned.
-	if !p.Takes(t.Body) || !c.mayLease() || c.congested() || c.isExpired(t) || c.isSpent(t) || !c.ready.Charge(t) {
+	if c.gate != nil || !p.Takes(t.Body) || !c.mayLease() || c.congested() || c.isExpired(t) || c.isSpent(t) || !c.ready.Charge(t) {
 		return false
 	}
 	// The end of every lease frees a slot. Taking one for each task keeps the group closed until the whole run has

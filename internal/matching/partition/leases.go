@@ -5,6 +5,7 @@ import (
 	"unique"
 	"unsafe"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/permits"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/heaps"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -28,6 +29,8 @@ type heldLease struct {
 	progress *Progress
 	// body is a copy for the history, or nil; see holdBody.
 	body []byte
+	// charge is what it has taken of a named limit, or nil.
+	charge *permits.Charge
 	rows.Lease
 }
 

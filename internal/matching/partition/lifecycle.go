@@ -42,6 +42,9 @@ func (c *Partition) onLeased(b *Batch, l *heldLease) {
 // onLeaseEnded runs when a lease has ended in any way, before the task gets its next state or ends.
 func (c *Partition) onLeaseEnded(b *Batch, l *heldLease) {
 	c.endKeyLease(b, l.Constraints)
+	if l.charge != nil {
+		l.charge.End(c.now)
+	}
 	c.wakeAwaits(l.ID, ForLeaseEnd)
 }
 
@@ -68,6 +71,9 @@ func (c *Partition) onRedriven(b *Batch, t rows.TaskRef, addedAt int64, r *depen
 // onEnded runs when a task is gone for good, which includes the removal of a dead one. rows.EndingNone means completed.
 func (c *Partition) onEnded(b *Batch, t rows.TaskRef, how rows.Ending) {
 	c.dropCheckpoint(b, t.Seq)
+	if c.gate != nil {
+		c.gate.Forget(t.Seq)
+	}
 	c.stepper().ended(b, t, how)
 	c.acquit(b, t.Seq)
 	c.wakeAwaits(t.ID, ForEnd)

@@ -25,7 +25,7 @@ func (c *Partition) match() {
 		c.serve(p)
 		if len(p.Granted) == 0 {
 			// Unless that is because of its kinds, no other poll would get anything either.
-			if p.FindsNothing() && c.servable() {
+			if (p.FindsNothing() || c.gate != nil) && c.servable() {
 				continue
 			}
 			break
@@ -42,6 +42,7 @@ func (c *Partition) match() {
 	c.seekAllowance()
 	c.seekLoans()
 	c.seekSlots()
+	c.seekPermits()
 	c.markWaiting()
 	// A poll that does not wait may end empty only if there is nothing for it. So it stays while a ready task may be on
 	// its way from the store into memory, unless it could not get that task either.
@@ -125,6 +126,10 @@ func (c *Partition) markWaiting() {
 
 // serve leases ready tasks to a poll until it is full or there are no more.
 func (c *Partition) serve(p *Poll) {
+	if c.gate != nil {
+		c.servePermits(p)
+		return
+	}
 	bytes := 0
 	for p.room() > 0 && c.mayLease() && !c.ready.AtLimit() {
 		t := c.ready.NextFor(&p.Selection)
@@ -134,13 +139,8 @@ func (c *Partition) serve(p *Poll) {
 		// If the batch is full, this closes it. That has to happen while t still counts as ready, because the lease
 		// will be in the next batch.
 		b := c.open()
-		if c.isExpired(t) {
-			c.ready.Pop(t, false)
-			c.expire(t)
-			continue
-		}
-		constraints := rows.BodyConstraints(t.Body)
-		if constraints != nil && c.sentBack(b, t, constraints) {
+		constraints, ok := c.mayHandOut(b, t)
+		if !ok {
 			continue
 		}
 		// The first task is always handed out. Otherwise one that is larger than the limit would block the queue.
@@ -149,13 +149,28 @@ func (c *Partition) serve(p *Poll) {
 			return
 		}
 		bytes += size
-		c.ready.Pop(t, true)
-		c.unready(b, t)
-		c.lease(b, t, constraints, p)
+		c.handOut(b, t, constraints, p)
 		if p.MaxPerKey > 1 {
 			c.beginRun(p, t.Seq, constraints)
 		}
 	}
+}
+
+// mayHandOut returns the constraints of a task that goes next. If ok is false, it has expired or waits for its key, and is no longer ready.
+func (c *Partition) mayHandOut(b *Batch, t *ready.Task) (constraints *rows.Constraints, ok bool) {
+	if c.isExpired(t) {
+		c.ready.Pop(t, false)
+		c.expire(t)
+		return nil, false
+	}
+	constraints = rows.BodyConstraints(t.Body)
+	return constraints, constraints == nil || !c.sentBack(b, t, constraints)
+}
+
+func (c *Partition) handOut(b *Batch, t *ready.Task, constraints *rows.Constraints, p *Poll) {
+	c.ready.Pop(t, true)
+	c.unready(b, t)
+	c.lease(b, t, constraints, p)
 }
 
 // isExpired reports whether a task's time to live is over.

@@ -95,6 +95,9 @@ func (m *Measures) failed(kind string) {
 
 // rateLimited reports whether a rate limit keeps ready tasks from workers.
 func (c *Partition) rateLimited() bool {
+	if c.waitsForLimit() {
+		return true
+	}
 	// Without a worker, no turn would notice that the limit has ceased to be the cause; see wake.
 	if c.queue.Paused || c.pollers.n == 0 && !c.fwd.hasParent && c.leases.len() == 0 {
 		return false

@@ -6,6 +6,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/history/kindstats"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/keys/keygate"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/permits"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/slots"
 	"github.com/switchyard-dev/switchyard/internal/matching/observe/meter"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/lookups"
@@ -48,6 +49,10 @@ type Partition struct {
 	limitStored rows.Allowances
 	rateLimit   *queueLimit   // limit while the queue has one, and otherwise nil
 	slots       *slots.Holder // nil unless the queue has a concurrency limit
+
+	// gate is nil unless the queue has a named limit or a breaker. permitsUsedIn is the last batch with a lease that it has granted.
+	gate          *permits.Gate
+	permitsUsedIn uint64
 
 	keys  keygate.Table
 	lines lineReads
@@ -192,6 +197,7 @@ func (c *Partition) configure(q Settings, share float64) {
 	c.setBounds(q.Bounds)
 	c.setQueueLimit(q.Limit)
 	c.setConcurrency(q.Concurrency)
+	c.setNamedLimit(q.NamedLimit, q.Breaker)
 	c.ready.ShareSlots(c.slots != nil)
 	c.ready.SetRates(q.Fairness, share)
 }

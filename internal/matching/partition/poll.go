@@ -3,6 +3,7 @@ package partition
 import (
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/permits"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/pollers"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/ready"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -31,6 +32,9 @@ type Poll struct {
 	// MaxPerKey is how many consecutive tasks of one group the poll may get; 0 means 1.
 	MaxPerKey int32
 	reserved  int32 // of Max, for such tasks while they are being read
+	// Batches is as in v1.PollTasksRequest. riders counts the granted tasks that share a place in Max with another one.
+	Batches map[string]int32
+	riders  int32
 	// NoWait ends the poll as soon as it is certain that there is nothing for it. A poll that waits ends by CancelPoll.
 	NoWait bool
 	// Stale is a result: the poll must not go on waiting anywhere. See stale_polls.go.
@@ -52,7 +56,7 @@ func (p *Poll) step(c *Partition) {
 }
 
 // room returns how many more tasks the poll can take.
-func (p *Poll) room() int { return p.Max - len(p.Granted) - int(p.reserved) }
+func (p *Poll) room() int { return p.Max - len(p.Granted) + int(p.riders-p.reserved) }
 
 // grant is a task that is leased to a poll. Seq and Nonce become part of the lease token.
 type grant struct {
@@ -65,6 +69,7 @@ type grant struct {
 	Body      []byte // as stored; must not be changed
 
 	MaxAttempts int32
+	Batch       int32 // as in v1.LeasedTask, or 0
 	Timeout     time.Duration
 	// HasCheckpoint says that the store has one for the task.
 	HasCheckpoint  bool
@@ -237,6 +242,10 @@ func (c *Partition) pollBegan(p *Poll) {
 func (c *Partition) pollEnded(p *Poll) {
 	if p.Origin == FromWorker {
 		c.history.Ended(p.Identity, c.now)
+	}
+	// A worker that polls here itself and has got tasks may be busy now.
+	if c.gate != nil && (p.Origin == FromParent || len(p.Granted) == 0) {
+		c.gate.Visited(permits.Taker{Selection: &p.Selection, Room: p.Max, Batches: p.Batches})
 	}
 	// Only the polls that the parent sends show that an offer was worth it. Ending a stale one counts, because
 	// the polls of healthy workers may be in line behind it.

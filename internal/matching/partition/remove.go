@@ -28,6 +28,9 @@ func (r *BeginLookup) step(c *Partition) {
 // touch records that a task has changed, if a lookup or the read of a line may have missed that.
 func (c *Partition) touch(seq uint64) {
 	c.touchLine(seq)
+	if c.gate != nil {
+		c.gate.Changed(seq)
+	}
 	c.lookups.Touch(seq)
 }
 

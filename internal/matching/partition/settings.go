@@ -41,6 +41,9 @@ type Settings struct {
 	// Burst is how many tasks Limit lets through at once; 0 means those of a second.
 	Burst int32
 	Holds []Hold
+	// NamedLimit is a limit that the queue shares with others, or empty. Without one, Breaker gives the queue a breaker of its own.
+	NamedLimit string
+	Breaker    bool
 }
 
 // The settings of a queue whose configuration does not set them.

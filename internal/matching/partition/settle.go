@@ -183,6 +183,7 @@ func (c *Partition) moveBody(b *Batch, l *heldLease) {
 
 func (c *Partition) complete(l *heldLease, result *rows.Value) {
 	b := c.open()
+	l.charge.Succeeded()
 	c.endLease(b, l)
 	c.countLeaseEnd(b, l, rows.KindCounts{Completed: 1})
 	t := rows.StoredTask{Seq: l.seq, ID: l.ID, AddedAt: l.AddedAt, Loc: l.Loc, Size: int(l.Size), ErrorSize: len(l.LastError),
@@ -205,6 +206,7 @@ func (c *Partition) failAttempt(b *Batch, l *heldLease, it *settleItem) *timers.
 	if it.NotRetryable {
 		c.endLease(b, l)
 	} else {
+		c.noteFailure(l)
 		c.endAttempt(b, l)
 	}
 	c.noteAttempt(b, l, text, it.ErrorParts, it.FailedStep, false)
@@ -213,15 +215,18 @@ func (c *Partition) failAttempt(b *Batch, l *heldLease, it *settleItem) *timers.
 		it.Dead = true
 		return nil
 	}
-	delay := it.RetryDelay
-	if !it.HasDelay {
-		delay = c.backoff(l)
-	}
 	// The pause is a duration, so it is measured by the partition's clock. The worker learns the time on the wall
 	// clock.
-	at := c.time() + int64(delay)
+	at := c.time() + int64(it.RetryDelay)
+	if !it.HasDelay {
+		at = l.charge.RetryAt(l.Attempt, c.time()+int64(c.backoff(l)))
+	}
 	it.At = at + c.drift
-	return c.reschedule(b, l, l.Attempt, at, text)
+	u := c.reschedule(b, l, l.Attempt, at, text)
+	if !it.HasDelay {
+		c.noteBackoff(l, u)
+	}
+	return u
 }
 
 // markDead keeps a task whose lease has just ended as dead. It is not handed out again unless it is redriven.
@@ -262,6 +267,9 @@ func (c *Partition) reschedule(b *Batch, l *heldLease, attempts int32, at int64,
 // release puts a task back into its old place, snoozes it, or suspends it. The attempt does not count.
 func (c *Partition) release(l *heldLease, snooze time.Duration) *timers.Timer {
 	b := c.open()
+	if l.advanced {
+		l.charge.Succeeded()
+	}
 	c.endAttempt(b, l)
 	if l.WaitsUntil() != 0 {
 		c.stepper().suspend(b, l)

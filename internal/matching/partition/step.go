@@ -89,5 +89,5 @@ func (c *Partition) plan() {
 // back for a moment. Until that is over, it is not certain that there is no task for a poll.
 func (c *Partition) loading() bool {
 	return c.ready.FreshComing() || c.linesMoving() || c.awaitsAllowance() || c.ready.AwaitsLoan() || c.awaitsSlots() || c.congested() || c.successorComing() ||
-		c.dueComing()
+		c.dueComing() || (c.gate != nil && c.gate.Expecting() && c.ready.Len() > 0)
 }

@@ -36,7 +36,8 @@ func (c *Partition) keepSlot(b *Batch, seq uint64, owesHandler bool) {
 		return
 	}
 	k := c.keyOf(l.Constraints)
-	if !owesHandler && c.slots == nil && l.Constraints.GetUnique() == "" && (k == nil || (!k.Ordered() && !c.queue.KeyLimits.Limit(k.Name))) {
+	counted := c.slots != nil || (c.gate != nil && c.gate.CountsRunning())
+	if !owesHandler && !counted && l.Constraints.GetUnique() == "" && (k == nil || (!k.Ordered() && !c.queue.KeyLimits.Limit(k.Name))) {
 		return
 	}
 	s := &heldLease{seq: seq, Lease: l.Lease}

@@ -39,6 +39,7 @@ var timedFeatures = [...]timedFeature{
 	{ageing((*Partition).startForgetting), nil}, // woken by the alarm
 	{ageing(startJournalTimers), journalTimerWake},
 	{(*Partition).resumeWithdrawals, (*Partition).withdrawalWake},
+	{(*Partition).tickGate, (*Partition).gateWake},
 	{(*Partition).sweep, (*Partition).sweepWake},
 	{nil, (*Partition).rateWake},        // match
 	{nil, (*Partition).neighbourWake},   // forward

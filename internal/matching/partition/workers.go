@@ -37,6 +37,7 @@ type Workers struct {
 func (c *Partition) Workers() Workers {
 	w := Workers{Identities: map[string]struct{}{}, OutOfSlots: c.outOfSlots() && c.ready.Len() > 0, Throttle: c.ready.Throttle(c.m.Counts.Fresh + c.knownDue())}
 	_, w.RateLimited = c.ready.LimitedUntil()
+	w.RateLimited = w.RateLimited || c.waitsForLimit()
 	w.Quiet = time.Duration(c.now - c.stats.completedAt)
 	w.Completed = c.stats.total[StatCompleted]+c.stats.total[StatSuspended] > 0
 	killed := c.killsWorkers()

@@ -217,16 +217,8 @@ func BodyWithExpiry(body []byte, at int64) []byte {
 
 // BodyKind reads the kind of a stored body without allocating. The result aliases b, and is empty if b is damaged.
 func BodyKind(b []byte) []byte {
-	r := Reader{Rest: b}
-	r.Bytes(shareAt(b))
 	// The kind comes after all fields whose length varies, so each of those that are there has to be skipped.
-	if b[0] >= formatV2 {
-		r.Bytes(1 + 4)
-		r.Bytes(int(r.Byte()))
-	}
-	if _, constrained := r.beforeConstraints(b[0]); constrained {
-		skipConstraints(&r)
-	}
+	r := afterConstraints(b)
 	if b[1]&BodyMaxAttempts != 0 {
 		r.uvarint()
 	}
@@ -239,6 +231,28 @@ func BodyKind(b []byte) []byte {
 		r.Bytes(8 + 8)
 	}
 	return r.strBytes()
+}
+
+// BodyAttempts reads the MaxAttempts of a stored body without allocating.
+func BodyAttempts(b []byte) int32 {
+	if b[1]&BodyMaxAttempts == 0 {
+		return 0
+	}
+	r := afterConstraints(b)
+	return int32(r.uvarint())
+}
+
+func afterConstraints(b []byte) Reader {
+	r := Reader{Rest: b}
+	r.Bytes(shareAt(b))
+	if b[0] >= formatV2 {
+		r.Bytes(1 + 4)
+		r.Bytes(int(r.Byte()))
+	}
+	if _, constrained := r.beforeConstraints(b[0]); constrained {
+		skipConstraints(&r)
+	}
+	return r
 }
 
 // beforeConstraints reads what a body of a version has between its fairness key and its constraints, and reports whether constraints follow.

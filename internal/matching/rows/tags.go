@@ -28,6 +28,7 @@ const (
 	tagKind          Tag = 33
 	tagPlaceholder   Tag = 34 // in a kept body; it needs feature.StagedRestores, like the next
 	tagRestored      Tag = 35 // in a lease
+	tagCost          Tag = 36 // in a body; needs feature.Limits
 )
 
 // The tags of the meta row.

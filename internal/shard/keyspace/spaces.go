@@ -36,6 +36,7 @@ const (
 	History       Space = 0x21 // matching/rows
 	Bodies        Space = 0x22 // matching/rows; see references.go
 	Erasures      Space = 0x23 // matching/rows/erasurerow
+	Limits        Space = 0x24 // matching/rows/limitrow
 	Namespaces    Space = 0x28 // frontend/namespaces
 	BackupState   Space = 0x29 // cluster/backup
 	APIKeyMarks   Space = 0x2e // access/keys

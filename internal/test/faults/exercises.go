@@ -103,6 +103,7 @@ var exercises = map[string][]exercise{
 	feature.SeparateBodies:     {{begin: (*exerciser).separateBodies, tooEarly: (*exerciser).largeBodiesStayInPlace}},
 	feature.HistoryReach:       {{omitted: "no call asks for it; the tests of package history trim a queue and reload it"}},
 	feature.PurgingOperations:  {{begin: (*exerciser).purgingOperations}},
+	feature.Limits:             {{begin: (*exerciser).limits}},
 	feature.Erasure:            {{begin: (*exerciser).erasure}},
 	feature.HeartbeatStreams:   {{omitted: "no call asks for it; every master uses it once the upgrade is finished"}},
 	feature.DeferredTimeouts:   {{omitted: "nothing is refused without it; the tests of package frontend send the field at both levels"}},

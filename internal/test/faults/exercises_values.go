@@ -62,6 +62,17 @@ func (x *exerciser) erasure() (check func()) {
 	}
 }
 
+func (x *exerciser) limits() (check func()) {
+	x.call("QueueService/PutLimit", `"name":%q,"config":{"rates":[{"name":"tokens","amount":60000,"per":"3600s"}],"breaker":true}`, x.queue)
+	x.create(fmt.Sprintf(`"limit":%q`, x.queue))
+	task := x.leased(`"kind":"work","cost":{"tokens":400}`)
+	x.call("TaskService/TakeCost", `"leaseToken":%q,"cost":{"tokens":100}`, tokenOf(task))
+	x.complete(task)
+	return func() {
+		x.await("QueueService/GetLimit", fmt.Sprintf(`"name":%q`, x.queue), `"limit":{"status":{"rates":[{"used":500}]}}`)
+	}
+}
+
 func (x *exerciser) separateBodies() (check func()) {
 	x.create(`"keepCompleted":` + anHour)
 	payload := fmt.Sprintf(`"kind":"large","payload":%q`, strings.Repeat("body", rows.SeparateBytes))

@@ -25,6 +25,7 @@ func newQueuePurgeCommand(a *cli.App) *cobra.Command {
 the history keeps nothing of them. Tasks that have already ended stay there.
 --include-dead also deletes dead tasks and dead letters. Leased tasks are kept.
 --keep-started also keeps tasks that are partway through their steps.
+A task that was added with --on-cancel leaves its payload to its failure handler.
 The command asks for confirmation; scripts need --yes.
 
 Below feature level 6, a queue that keeps ended tasks keeps the purged ones too,

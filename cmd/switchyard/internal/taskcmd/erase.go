@@ -44,8 +44,8 @@ until no file of any member has the tasks, which takes as long as one is down.
 Ctrl-C leaves the erasure running; see "switchyard erasure".
 
 The result lists the gaps: what it could not reach or read. The exit code is 6 if
-it was stopped, or for any gap but "outside", "not_kept", "orphaned", "quoted"
-and "operation".`,
+it was stopped, or for any gap but "outside", "not_kept", "orphaned", "gathered",
+"quoted" and "operation".`,
 		Example: `  switchyard task erase --fairness-key acme --dry-run
   switchyard task erase --header customer=4711 --id ticket-93 --yes
   switchyard task erase mail --history-only --older-than 1d --until cleaning
@@ -82,6 +82,9 @@ func (f *eraseFlags) request(a *cli.App, c *cobra.Command, args []string) (*v1.E
 		if flag := c.Flag(name); flag.Changed && flag.Value.String() == "" {
 			return nil, fmt.Errorf("--%s must not be empty", name)
 		}
+	}
+	if c.Flag("older-than").Changed && f.filter.olderThan == 0 {
+		return nil, errors.New("--older-than 0 would select every task")
 	}
 	if slices.Contains(args, "") {
 		return nil, errors.New("QUEUE and ID must not be empty")

@@ -180,6 +180,7 @@ var usualGaps = []v1.ErasureGapReason{
 	v1.ErasureGapReason_ERASURE_GAP_REASON_OUTSIDE,
 	v1.ErasureGapReason_ERASURE_GAP_REASON_NOT_KEPT,
 	v1.ErasureGapReason_ERASURE_GAP_REASON_ORPHANED,
+	v1.ErasureGapReason_ERASURE_GAP_REASON_GATHERED,
 	v1.ErasureGapReason_ERASURE_GAP_REASON_QUOTED,
 	v1.ErasureGapReason_ERASURE_GAP_REASON_OPERATION,
 }

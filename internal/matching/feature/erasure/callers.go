@@ -10,12 +10,13 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing/keyhome"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
-// Two gaps depend on what is left of a caller. If it has no body, the filter could not judge it, and its children may be the tenant's.
+// Some gaps depend on what is left of a caller. If it has no body, the filter could not judge it, and its children may be the tenant's.
 // If it has gathered an erased child and has anything left, that may quote the child.
 
 // remains says how much is left of a task.
@@ -30,8 +31,53 @@ const (
 // findCallerGaps adds these gaps to the ledger.
 func (j *job) findCallerGaps(ctx context.Context) error {
 	l := j.ledger
+	l.noteUnjudged()
 	callers := slices.AppendSeq(slices.Collect(maps.Keys(l.doubtful)), maps.Keys(l.gatherers))
-	callers = slices.DeleteFunc(callers, func(c caller) bool { return l.tasks[c.ref] })
+	return j.eachRemains(ctx, slices.DeleteFunc(callers, func(c caller) bool { return l.tasks[c.ref] }), func(c caller, left remains) {
+		if left < bodyLeft {
+			l.gaps.addAll(l.doubtful[c])
+		}
+		if left > nothingLeft && l.gatherers[c] {
+			l.gaps.addTask(v1.ErasureGapReason_ERASURE_GAP_REASON_QUOTED, c.queue, c.id[:])
+		}
+	})
+}
+
+// keysToForget returns the targets for those of some candidates that have the keys of parents which are erased or no longer kept. No
+// filter can judge the latter, and their keys only save a search.
+func (j *job) keysToForget(ctx context.Context, candidates []*v1.ErasureScanPage_Candidate) (targets []*v1.StepErasureRequest_Target, _ error) {
+	partitions := map[string]int32{}
+	var parents []caller
+	for _, c := range candidates {
+		for _, p := range c.GetParents() {
+			if _, known := partitions[p.GetQueue()]; !known {
+				partitions[p.GetQueue()] = 1
+				err := j.inQueue(ctx, p.GetQueue(), func(row *v1.StoredQueue) error {
+					partitions[p.GetQueue()] = row.GetWritePartitions()
+					return nil
+				})
+				if err != nil {
+					return nil, err
+				}
+			}
+			p.Partition = keyhome.Home(p.GetKey(), partitions[p.GetQueue()])
+			parents = append(parents, callerOf(p))
+		}
+	}
+	kept := map[caller]bool{}
+	if err := j.eachRemains(ctx, parents, func(c caller, left remains) { kept[c] = left == bodyLeft }); err != nil {
+		return nil, err
+	}
+	for _, c := range candidates {
+		if gone := slices.DeleteFunc(c.GetParents(), func(p *v1.TaskLink) bool { return kept[callerOf(p)] && !j.ledger.belongs(p) }); len(gone) > 0 {
+			targets = append(targets, &v1.StepErasureRequest_Target{Id: c.GetId(), Seq: c.GetSeq(), Parents: gone})
+		}
+	}
+	return targets, nil
+}
+
+// eachRemains calls fn once for each of some tasks. It reorders them.
+func (j *job) eachRemains(ctx context.Context, callers []caller, fn func(caller, remains)) error {
 	slices.SortFunc(callers, func(a, b caller) int {
 		return cmp.Or(cmp.Compare(a.queue, b.queue), cmp.Compare(a.partition, b.partition), bytes.Compare(a.id[:], b.id[:]))
 	})
@@ -44,12 +90,7 @@ func (j *job) findCallerGaps(ctx context.Context) error {
 			return err
 		}
 		for _, c := range page {
-			if found[c] < bodyLeft {
-				l.gaps.addAll(l.doubtful[c])
-			}
-			if found[c] > nothingLeft && l.gatherers[c] {
-				l.gaps.addTask(v1.ErasureGapReason_ERASURE_GAP_REASON_QUOTED, c.queue, c.id[:])
-			}
+			fn(c, found[c])
 		}
 	}
 	return nil

@@ -311,7 +311,11 @@ func TestErasure_reportsWhatItLeaves(t *testing.T) {
 				leave(r, req)
 				e := r.erase(req)
 				require.Equal(r, map[v1.ErasureGapReason]int64{why: 1}, gaps(e))
-				require.Contains(r, e.GetGaps()[0].GetDescription(), `queue "q"`)
+				where := `queue "q"`
+				if why == v1.ErasureGapReason_ERASURE_GAP_REASON_UNDER_WAY {
+					where = `queue "full"`
+				}
+				require.Contains(r, e.GetGaps()[0].GetDescription(), where)
 			})
 		})
 	}

@@ -45,6 +45,7 @@ type job struct {
 	reportedAt int64
 	ledger     *ledger
 	erasing    bool // its state is RUNNING, and it is no dry run
+	pass       int  // of this driver, from 1 on
 	found      bool // the current pass has erased something
 }
 

@@ -1,6 +1,7 @@
 package erasure
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/switchyard-dev/switchyard/api"
@@ -49,10 +50,22 @@ func (s *scan) judge(e *rows.Erasable) (matches bool, gap v1.ErasureGapReason, e
 		gap = v1.ErasureGapReason_ERASURE_GAP_REASON_UNREADABLE
 	case gap == 0 && e.AddedAt > s.GetStartedAt() && !(s.GetArrivals() && isCopy(e)):
 		gap = v1.ErasureGapReason_ERASURE_GAP_REASON_ADDED_LATER
-	case gap == 0 && historyOnly && (s.cancelling[e.Seq] || (e.HasBody && !e.Kept.Whole())):
+	case gap == 0 && historyOnly && s.isNeeded(e):
 		gap = v1.ErasureGapReason_ERASURE_GAP_REASON_NEEDED
 	}
 	return gap == 0, gap, nil
+}
+
+// isNeeded reports whether an ended task would outlast its queue's retention of whole tasks.
+func (s *scan) isNeeded(e *rows.Erasable) bool {
+	k, own := e.Kept, e.Body.Extensions.Options()
+	switch {
+	case s.cancelling[e.Seq], e.HasBody && !k.Whole():
+		return true
+	case own.KeepCompleted > 0 && k.BodyUntil > s.GetNow():
+		return true
+	}
+	return k.HasResult() && min(k.ResultUntil, k.CompletedAt+cmp.Or(own.KeepResult, s.GetKeepResult())) > s.GetNow()
 }
 
 // complete reads what only some filters ask for.
@@ -71,13 +84,49 @@ func (s *scan) complete(f *rows.Found) (err error) {
 }
 
 // link adds the tasks that a candidate names.
-func (s *scan) link(c *v1.ErasureScanPage_Candidate, e *rows.Erasable) {
+func (s *scan) link(c *v1.ErasureScanPage_Candidate, e *rows.Erasable) error {
 	c.Sources = sourcesOf(e)
 	if !e.Gone || e.Kept.Whole() {
 		c.Parents = keyedParents(e)
 	}
-	if caller := e.Constraints.GetCaller(); caller != nil && !c.Matches && c.Gap == 0 && s.maySelect(caller, e) {
-		c.PossibleOwner = linkTo(caller)
+	if caller := e.Constraints.GetCaller(); caller != nil {
+		if !c.Matches && c.Gap == 0 && s.maySelect(caller, e) {
+			c.PossibleOwner = linkTo(caller)
+		}
+		if caller.Gathers && (e.Gone || e.State == rows.StoredDead) && s.selects {
+			c.JudgedFor = linkTo(caller)
+		}
+	}
+	if c.Matches || s.GetRequest() == nil || !(e.Journal != nil || e.Constraints.Has(rows.FlagSteps)) {
+		return nil
+	}
+	return rows.Each(s.v, s.uid, &rows.Step{Seq: e.Seq}, &rows.Step{Seq: e.Seq, Number: rows.SeqEnd}, func(step *rows.Step) bool {
+		s.bytes += len(step.Name) + len(step.Value) + stepOverhead
+		s.linkChild(c, step)
+		return true
+	})
+}
+
+// stepOverhead is what reading a step counts towards the size of a page, beside its name and its value.
+const stepOverhead = 256
+
+// linkChild takes a step of a candidate. It matters if the step's child is no longer kept, and so is no candidate itself.
+func (s *scan) linkChild(c *v1.ErasureScanPage_Candidate, step *rows.Step) {
+	child := step.Task
+	if (step.Type != rows.StepChild && step.Type != rows.StepAdd) || step.Erased() || !s.selectsIn(child.Queue) {
+		return
+	}
+	if step.State == rows.StepWaiting || step.StartedAt > s.GetStartedAt() {
+		return // The child is still there, or is too new.
+	}
+	if (len(s.ids) > 0 && !s.ids[child.ID]) || (s.filter.Key != "" && s.filter.Key != child.Key) {
+		return
+	}
+	switch {
+	case s.byNames:
+		c.SelectedChildren = append(c.SelectedChildren, &v1.ChildStep{Number: step.Number, Child: child.ID[:], Queue: child.Queue})
+	case s.filter.NeedsTask() && step.Type == rows.StepChild && (step.Value != "" || step.Dead):
+		c.PossibleChildren++
 	}
 }
 

@@ -1,6 +1,9 @@
 package erasure
 
 import (
+	"bytes"
+	"cmp"
+	"maps"
 	"slices"
 	"unique"
 
@@ -23,6 +26,10 @@ func refOf(queue string, id []byte) (r ref) {
 	return r
 }
 
+func (r ref) compare(other ref) int {
+	return cmp.Or(cmp.Compare(r.queue, other.queue), bytes.Compare(r.id[:], other.id[:]))
+}
+
 // ledger is what an erasure knows of the tasks that it has taken. It decides which others it takes, and does no I/O.
 type ledger struct {
 	limit int // see maxNames
@@ -39,6 +46,8 @@ type ledger struct {
 	// These are from the current pass. doubtful has the children that are left, by the callers that the filter might have selected.
 	gaps     gapList
 	doubtful map[caller]gapList
+	// unjudged says by how many the ended children in the steps of a caller exceed those that the pass has found.
+	unjudged map[ref]int32
 }
 
 // caller names a task that has started another.
@@ -59,6 +68,7 @@ func newLedger(limit int) *ledger {
 func (l *ledger) beginPass() {
 	l.gaps = nil
 	l.doubtful = map[caller]gapList{}
+	l.unjudged = map[ref]int32{}
 }
 
 func (l *ledger) belongs(link *v1.TaskLink) bool {
@@ -68,6 +78,12 @@ func (l *ledger) belongs(link *v1.TaskLink) bool {
 
 // choose returns the target for a candidate, or nil. It notes the gap of one that it leaves.
 func (l *ledger) choose(queue string, c *v1.ErasureScanPage_Candidate) *v1.StepErasureRequest_Target {
+	if c.GetPossibleChildren() > 0 {
+		l.countChildren(refOf(queue, c.GetId()), c.GetPossibleChildren())
+	}
+	if by := c.GetJudgedFor(); by != nil {
+		l.countChildren(callerOf(by).ref, -1)
+	}
 	related := l.belongs(&v1.TaskLink{Queue: queue, Id: c.GetId()}) || slices.ContainsFunc(c.GetSources(), l.belongs)
 	switch {
 	case related || (c.GetMatches() && len(l.tasks)+len(l.objects) < l.limit):
@@ -93,13 +109,25 @@ func (l *ledger) doubt(by caller, queue string, id []byte) {
 	l.doubtful[by] = children
 }
 
-// asDependent returns the target for a candidate that stays, if it has the keys of erased parents, or nil.
-func (l *ledger) asDependent(c *v1.ErasureScanPage_Candidate) *v1.StepErasureRequest_Target {
-	erased := slices.DeleteFunc(c.GetParents(), func(p *v1.TaskLink) bool { return !l.belongs(p) })
-	if len(erased) == 0 {
-		return nil
+// countChildren leaves out further callers once there are too many, unless they may turn out to be a gap.
+func (l *ledger) countChildren(by ref, n int32) {
+	switch _, known := l.unjudged[by]; {
+	case known || len(l.unjudged) < l.limit:
+		if l.unjudged[by] += n; l.unjudged[by] == 0 {
+			delete(l.unjudged, by)
+		}
+	case n > 0:
+		l.gaps.addTask(v1.ErasureGapReason_ERASURE_GAP_REASON_GATHERED, by.queue, by.id[:])
 	}
-	return &v1.StepErasureRequest_Target{Id: c.GetId(), Seq: c.GetSeq(), Parents: erased}
+}
+
+// noteUnjudged adds the gaps of the callers that stay, and have children which the pass has not found.
+func (l *ledger) noteUnjudged() {
+	for _, by := range slices.SortedFunc(maps.Keys(l.unjudged), ref.compare) {
+		if l.unjudged[by] > 0 && !l.tasks[by] {
+			l.gaps.addTask(v1.ErasureGapReason_ERASURE_GAP_REASON_GATHERED, by.queue, by.id[:])
+		}
+	}
 }
 
 // note takes a task that was erased, or would be. The same one may come again.
@@ -126,6 +154,16 @@ func (l *ledger) note(queue string, t *v1.ErasedTask) {
 	}
 	for _, name := range t.GetObjects() {
 		l.objects[name] = true
+	}
+}
+
+// noteChildren takes a caller whose steps are the last trace of some children, and counts these as erased.
+func (l *ledger) noteChildren(in routing.Partition, by *v1.StepErasureRequest_Target) {
+	gatherer := &v1.TaskLink{Queue: in.Queue, Id: by.GetId(), Partition: in.Number}
+	for _, step := range by.GetChildren() {
+		if !l.tasks[refOf(step.GetQueue(), step.GetChild())] {
+			l.note(step.GetQueue(), &v1.ErasedTask{Id: step.GetChild(), Gatherer: gatherer})
+		}
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"slices"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/google/uuid"
@@ -55,7 +56,7 @@ func linkTo(caller *rows.Caller) *v1.TaskLink {
 func keyedParents(e *rows.Erasable) (links []*v1.TaskLink) {
 	for _, p := range e.Body.Parents() {
 		if p.Key != "" {
-			links = append(links, &v1.TaskLink{Queue: p.Queue, Id: p.ID[:]})
+			links = append(links, &v1.TaskLink{Queue: p.Queue, Id: p.ID[:], Key: strings.ToValidUTF8(p.Key, "")})
 		}
 	}
 	return links

@@ -94,6 +94,18 @@ func (svc *Service) tidy(ctx context.Context, id routing.Partition, req *v1.Step
 	return &v1.StepErasureResponse{Cursor: left.next, Held: left.held}, nil
 }
 
+// forgetChildren tells some callers what their children would have, had these still been there to be erased.
+func (svc *Service) forgetChildren(ctx context.Context, id routing.Partition, callers []*v1.StepErasureRequest_Target) error {
+	var reports []rows.Report
+	for _, c := range callers {
+		for _, step := range c.GetChildren() {
+			by := rows.Caller{Address: rows.Address{ID: refOf("", c.GetId()).id}, Seq: c.GetSeq(), Number: step.GetNumber()}
+			reports = append(reports, rows.Report{Caller: by, Child: refOf("", step.GetChild()).id, Outcome: rows.OutcomeErased})
+		}
+	}
+	return svc.With(ctx, id, func(p background.Partition) error { return svc.runs.ReceiveReports(ctx, p, reports) })
+}
+
 // dependentPage has the first dependents of a request that still have a key to lose, with their new bodies.
 type dependentPage struct {
 	done    int

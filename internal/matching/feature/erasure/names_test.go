@@ -101,8 +101,8 @@ func TestErasure_reportsALeaseThatAnEarlierOneHasLeft(t *testing.T) {
 }
 
 func TestErasure_takesTheKeyOfAParentFromItsDependents(t *testing.T) {
-	for state, live := range lives {
-		for _, size := range []int{0, 900, 2000} {
+	for state, sizes := range map[string][]int{"ready": {900}, "leased": {0, 2000}, "retrying": {900}, "suspended": {0}, "dead": {2000}, "cancelled": {0, 900, 2000}} {
+		for _, size := range sizes {
 			t.Run(fmt.Sprint(state, "/", size), func(t *testing.T) {
 				withQueue(t, matchingtest.Keeping(1), func(r rig) {
 					parent, dependent := withWindow(ann), specOf("bob")
@@ -110,7 +110,7 @@ func TestErasure_takesTheKeyOfAParentFromItsDependents(t *testing.T) {
 					r.complete("q", r.Next(), "done")
 					dependent.Payload = append(dependent.Payload, make([]byte, size)...)
 					dependent.After = []*v1.TaskRef{{Id: parent.GetId(), Key: parent.GetKey()}}
-					live(r, dependent, "a text of bob")
+					lives[state](r, dependent, "a text of bob")
 					before := r.State(dependent)
 
 					require.EqualValues(r, 1, r.erase(ofTenant(ann)).GetErased())

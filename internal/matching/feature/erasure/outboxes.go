@@ -27,13 +27,15 @@ func (j *job) awaitOutboxes(ctx context.Context, stuck map[routing.Partition]boo
 			return err
 		}
 		for pause := pace.Doubling(background.FirstRetry, background.LastRetry); ; {
-			waiting, err := views.Stored(ctx, j.svc.Queues, id, func(v *storage.View, uid uint64) (int64, error) { return waitingStreams(v, uid, m.NextSeq) })
+			waiting, err := views.Stored(ctx, j.svc.Queues, id, func(v *storage.View, uid uint64) ([]string, error) { return waitingStreams(v, uid, m.NextSeq) })
 			switch {
-			case err != nil || waiting == 0:
+			case err != nil || len(waiting) == 0:
 				return err
 			case stuck[id] || j.svc.Monotonic() > end:
 				stuck[id] = true
-				j.ledger.gaps.add(v1.ErasureGapReason_ERASURE_GAP_REASON_UNDER_WAY, id.Queue, waiting)
+				for _, to := range waiting {
+					j.ledger.gaps.add(v1.ErasureGapReason_ERASURE_GAP_REASON_UNDER_WAY, to, 1)
+				}
 				return nil
 			}
 			if err := j.wait(ctx, &pause, fmt.Sprintf("waiting for tasks that are on their way from queue %q", id.Queue)); err != nil {
@@ -43,14 +45,14 @@ func (j *job) awaitOutboxes(ctx context.Context, stuck map[routing.Partition]boo
 	})
 }
 
-// waitingStreams counts the streams that have a message with a number below before.
-func waitingStreams(v rows.View, uid, before uint64) (n int64, _ error) {
+// waitingStreams returns the queues of the streams that have a message with a number below before.
+func waitingStreams(v rows.View, uid, before uint64) (queues []string, _ error) {
 	streams, err := rows.Streams(v, uid)
 	for i := 0; i < len(streams) && err == nil; i++ {
 		var some bool
 		if some, err = rows.HasMessages(v, uid, streams[i].OutboxStream, 0, before); some {
-			n++
+			queues = append(queues, streams[i].Queue)
 		}
 	}
-	return n, err
+	return queues, err
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows/views"
@@ -119,6 +120,7 @@ func (j *job) eraseAll(ctx context.Context) error {
 	}
 	stuck := map[routing.Partition]bool{}
 	for pass := 1; ; pass++ {
+		j.pass = pass
 		j.progress.Pass++
 		j.progress.Examined = 0
 		j.found = false
@@ -128,7 +130,10 @@ func (j *job) eraseAll(ctx context.Context) error {
 				return err
 			}
 		}
-		if err := j.eachPartition(ctx, func(id routing.Partition) error { return j.scan(ctx, id, pass <= arrivalPasses) }); err != nil {
+		err := j.eachQueue(ctx, func(row *v1.StoredQueue) error {
+			return j.partitions(ctx, func(id routing.Partition) error { return j.scan(ctx, id, convert.Settings(row).KeepResult) })(row)
+		})
+		if err != nil {
 			return err
 		}
 		if err := j.eraseNamed(ctx); err != nil {
@@ -152,6 +157,13 @@ func (j *job) eraseAll(ctx context.Context) error {
 			return err
 		}
 	}
+	if !j.progress.GetDryRun() {
+		// A limit shows the fairness keys that have used it lately.
+		forget := &v1.ChangeLimitRequest{Namespace: j.name.Namespace, Change: &v1.ChangeLimitRequest_ForgetUsers{ForgetUsers: true}}
+		if _, err := j.svc.ChangeLimitAtOwner(ctx, forget); err != nil {
+			return err
+		}
+	}
 	if err := j.findCallerGaps(ctx); err != nil {
 		return err
 	}
@@ -167,8 +179,8 @@ func (j *job) eraseRelated(ctx context.Context) error {
 	return j.eraseAll(ctx)
 }
 
-func (j *job) scan(ctx context.Context, id routing.Partition, arrivals bool) error {
-	scan := &v1.ErasureScan{Partition: id.Key(), Request: j.request, StartedAt: int64(j.number), Arrivals: arrivals}
+func (j *job) scan(ctx context.Context, id routing.Partition, keepResult time.Duration) error {
+	scan := &v1.ErasureScan{Partition: id.Key(), Request: j.request, StartedAt: int64(j.number), Arrivals: j.pass <= arrivalPasses, KeepResult: int64(keepResult)}
 	for {
 		scan.Now = j.svc.Now()
 		args, err := proto.Marshal(scan)
@@ -180,22 +192,47 @@ func (j *job) scan(ctx context.Context, id routing.Partition, arrivals bool) err
 		if err := cmp.Or(j.svc.StoreError(err), proto.Unmarshal(answer, page)); err != nil {
 			return err
 		}
-		var targets, dependents []*v1.StepErasureRequest_Target
-		for _, c := range page.GetCandidates() {
-			if target := j.ledger.choose(id.Queue, c); target != nil {
-				targets = append(targets, target)
-			} else if target := j.ledger.asDependent(c); target != nil && !j.progress.GetDryRun() {
-				dependents = append(dependents, target)
-			}
-		}
 		j.progress.Examined += page.GetExamined()
-		if err := cmp.Or(j.erase(ctx, id, targets), j.forgetParents(ctx, id, dependents), j.report(ctx, "")); err != nil {
+		if err := cmp.Or(j.takePage(ctx, id, page.GetCandidates()), j.report(ctx, "")); err != nil {
 			return err
 		}
 		if scan.Cursor = page.GetCursor(); len(scan.Cursor) == 0 {
 			return nil
 		}
 	}
+}
+
+// takePage erases the candidates that belong to the erasure, and takes from the others what they have of such tasks.
+func (j *job) takePage(ctx context.Context, id routing.Partition, candidates []*v1.ErasureScanPage_Candidate) error {
+	var targets, callers []*v1.StepErasureRequest_Target
+	var staying []*v1.ErasureScanPage_Candidate
+	for _, c := range candidates {
+		if target := j.ledger.choose(id.Queue, c); target != nil {
+			targets = append(targets, target)
+			continue
+		}
+		staying = append(staying, c)
+		// A child that is still there is erased as a task in the first pass, and then reports that itself.
+		if len(c.GetSelectedChildren()) > 0 && j.pass > 1 {
+			callers = append(callers, &v1.StepErasureRequest_Target{Id: c.GetId(), Seq: c.GetSeq(), Children: c.GetSelectedChildren()})
+		}
+	}
+	if err := j.erase(ctx, id, targets); err != nil {
+		return err
+	}
+	for _, c := range callers {
+		j.ledger.noteChildren(id, c)
+	}
+	if j.progress.GetDryRun() {
+		return nil
+	}
+	if len(callers) > 0 {
+		if _, err := j.step(ctx, id, &v1.StepErasureRequest{Callers: callers}); err != nil {
+			return err
+		}
+	}
+	dependents, err := j.keysToForget(ctx, staying)
+	return cmp.Or(err, j.forgetParents(ctx, id, dependents))
 }
 
 // eraseNamed erases the tasks that erased ones have named, and those that these name.

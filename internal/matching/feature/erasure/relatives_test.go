@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -35,13 +36,70 @@ func TestErasure_reportsTheChildrenOfACallerThatIsNotKept(t *testing.T) {
 	}
 }
 
+func TestErasure_takesOrReportsWhatACallerHasOfAForgottenChild(t *testing.T) {
+	withQueue(t, matchingtest.Keeping(1), func(r rig) {
+		r.CreateWith("children", &v1.QueueConfig{Partitions: 1, KeepCompleted: durationpb.New(time.Minute), KeepResult: durationpb.New(time.Minute)})
+		child := specOf(ann)
+		parent := r.Waiting(specOf("bob"), matchingtest.GatherStep("children", child))
+		r.complete("children", r.take("children"), ann)
+		r.complete("q", r.Next(), "done")
+		require.Empty(r, gaps(r.erase(ofTenant("carl"))))
+		time.Sleep(20 * time.Minute)
+
+		require.Equal(r, []string{parent.GetId()}, idsOf(r.erase(ofTenant(ann)), v1.ErasureGapReason_ERASURE_GAP_REASON_GATHERED))
+		require.EqualValues(r, 1, r.erase(&v1.EraseTasksRequest{Ids: []string{child.GetId()}}).GetErased())
+		r.requireGone(ann)
+		require.Empty(r, gaps(r.erase(ofTenant(ann))))
+	})
+}
+
+func TestErasure_takesTheKeyOfAPurgedParentFromItsDependent(t *testing.T) {
+	withQueue(t, matchingtest.Keeping(4), func(r rig) {
+		parent, other, dependent := withWindow(ann), withWindow("bob"), specOf("bob")
+		r.Add("parents", parent)
+		r.Add("q", other)
+		dependent.After = []*v1.TaskRef{{Id: parent.GetId(), Queue: "parents", Key: parent.GetKey()}, {Id: other.GetId(), Key: other.GetKey()}}
+		r.Add("q", dependent)
+		r.Purge("parents")
+		time.Sleep(time.Hour)
+		r.erase(ofTenant(ann))
+		r.requireGone(ann)
+	})
+}
+
+func TestErasure_ofTheHistorySparesOtherRetentionsAndLeavesAnExpiredResult(t *testing.T) {
+	withQueue(t, briefResults(), func(r rig) {
+		plain, own, ownResult := specOf(ann), specOf("bob"), specOf("bob")
+		own.KeepCompleted, ownResult.KeepResult = durationpb.New(time.Hour), durationpb.New(time.Hour)
+		for _, s := range []*v1.TaskSpec{plain, own, ownResult} {
+			r.Add("q", s)
+			r.complete("q", r.Next(), "result")
+		}
+		ended := r.Get("q", plain.GetId()).GetCompletedAt().AsTime()
+		time.Sleep(time.Second)
+		e := r.erase(oldHistory())
+		require.Equal(r, []string{own.GetId(), ownResult.GetId()}, idsOf(e, v1.ErasureGapReason_ERASURE_GAP_REASON_NEEDED))
+		r.requireGone(ann)
+		results, _ := r.AwaitLater(&v1.AwaitTasksRequest{}, plain)()
+		require.Equal(r, ended, results[0].GetTask().GetCompletedAt().AsTime())
+		require.Equal(r, v1.ResultState_RESULT_STATE_EXPIRED, results[0].GetTask().GetResultState())
+	})
+}
+
+// briefResults keeps tasks whole, but not their results.
+func briefResults() *v1.QueueConfig {
+	config := matchingtest.Keeping(1)
+	config.KeepResult = durationpb.New(time.Millisecond)
+	return config
+}
+
 func oldHistory() *v1.EraseTasksRequest {
 	return &v1.EraseTasksRequest{HistoryOnly: true, Filter: &v1.TaskFilter{AddedBefore: timestamppb.Now()}}
 }
 
 func TestErasure_ofTheHistoryChangesNoOtherTask(t *testing.T) {
-	withQueue(t, matchingtest.Keeping(1), func(r rig) {
-		r.CreateWith("children", matchingtest.Keeping(1))
+	withQueue(t, briefResults(), func(r rig) {
+		r.CreateWith("children", briefResults())
 		done, running := specOf(ann), specOf("bob")
 		parent := r.Waiting(specOf("bob"), matchingtest.GatherStep("children", done, running))
 		r.complete("children", r.take("children"), "the first result")
@@ -72,7 +130,7 @@ func TestErasure_ofTheHistoryChangesNoOtherTask(t *testing.T) {
 }
 
 func TestErasure_ofTheHistoryLeavesAResultUntilItsDependentHasEnded(t *testing.T) {
-	withQueue(t, matchingtest.Keeping(1), func(r rig) {
+	withQueue(t, briefResults(), func(r rig) {
 		parent := specOf(ann)
 		r.Add("q", parent)
 		r.Add("q", matchingtest.After(specOf("bob"), parent))

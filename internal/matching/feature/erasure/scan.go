@@ -15,7 +15,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing/fanout"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
-	"github.com/switchyard-dev/switchyard/internal/matching/rows/erasurerow"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows/views"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
@@ -34,9 +33,8 @@ const (
 	phaseStopping
 )
 
-// RegisterFunctions adds the functions that erasures need to a store's registry.
+// RegisterFunctions adds the function that erasures need to a store's registry.
 func RegisterFunctions(reg *storage.Registry) {
-	erasurerow.RegisterFunctions(reg)
 	reg.RegisterRead(fnScan, scanPartition)
 }
 
@@ -48,6 +46,8 @@ type scan struct {
 	ids    map[routing.TaskID]bool
 	// selects is false in a queue that is read only for the relatives of tasks.
 	selects bool
+	// byNames says that the request has no conditions but IDs and a key.
+	byNames bool
 	clock   search.Clock
 	// cancelling has the ended tasks whose children have yet to be cancelled. Only an erasure of the history needs it.
 	cancelling map[uint64]bool
@@ -88,6 +88,7 @@ func scanPartition(v *storage.View, args []byte) ([]byte, error) {
 	}
 	s.uid = m.UID
 	s.selects = s.selectsIn(id.Queue)
+	s.byNames = req.GetFilter() == nil || proto.Equal(req.GetFilter(), &v1.TaskFilter{Key: req.GetFilter().GetKey()})
 	s.filter = convert.FilterOf(req.GetFilter())
 	s.filter.States = cmp.Or(s.filter.States, search.Present|search.Ended)
 	s.filter.DeadLetters = true
@@ -199,9 +200,9 @@ func (s *scan) visit(e *rows.Erasable) error {
 	c := &s.candidate
 	*c = v1.ErasureScanPage_Candidate{Matches: matches, Gap: gap}
 	if !s.GetRequest().GetHistoryOnly() {
-		s.link(c, e)
+		err = cmp.Or(err, s.link(c, e))
 	}
-	if c.Matches || c.Gap != 0 || len(c.Sources)+len(c.Parents) > 0 {
+	if c.Matches || c.Gap != 0 || len(c.Sources)+len(c.Parents)+len(c.SelectedChildren) > 0 || c.PossibleChildren > 0 {
 		c.Id = e.ID[:]
 		c.Seq = e.Seq
 		s.page.Candidates = append(s.page.Candidates, proto.CloneOf(c))

@@ -15,6 +15,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/base/cadence"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/dependencies"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/steps"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
 	"github.com/switchyard-dev/switchyard/internal/matching/protocol/apierr"
 	"github.com/switchyard-dev/switchyard/internal/matching/protocol/convert"
@@ -34,6 +35,7 @@ const (
 type Service struct {
 	*background.Node
 	dependents *dependencies.Service
+	runs       *steps.Service
 	table      erasurerow.Table
 
 	// starting keeps a search from finding a dry run before its job has the filter.
@@ -46,9 +48,9 @@ type Service struct {
 }
 
 // New returns the service of a node.
-func New(n *background.Node, d *dependencies.Service) *Service {
+func New(n *background.Node, d *dependencies.Service, runs *steps.Service) *Service {
 	return &Service{
-		Node: n, dependents: d, table: erasurerow.Table{Store: n.Queues}, jobs: map[erasurerow.Name]bool{},
+		Node: n, dependents: d, runs: runs, table: erasurerow.Table{Store: n.Queues}, jobs: map[erasurerow.Name]bool{},
 		erased: background.Metric(n, prometheus.NewCounter(prometheus.CounterOpts{Name: "switchyard_matching_erased_tasks_total",
 			Help: "Tasks that erasures have removed in the partitions of this node."})),
 		unfinished: background.Metric(n, prometheus.NewGauge(prometheus.GaugeOpts{Name: "switchyard_matching_erasures_unfinished",

@@ -45,6 +45,8 @@ func (svc *Service) StepErasure(ctx context.Context, req *v1.StepErasureRequest)
 		return svc.tidy(ctx, id, req)
 	case len(req.GetDependents()) > 0:
 		return svc.forgetParents(ctx, id, req.GetDependents())
+	case len(req.GetCallers()) > 0:
+		return &v1.StepErasureResponse{}, svc.forgetChildren(ctx, id, req.GetCallers())
 	}
 	found, err := views.Stored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) (*page, error) { return readPage(v, uid, req) })
 	if err == nil && found != nil && req.GetHistoryOnly() {

@@ -7,4 +7,7 @@
 //
 //	go test ./feature/limits/allowance
 //	go test ./feature/limits ./feature/keys ./partition ./partition/ready -run 'TestRate|TestBucket|TestPartition_scripts/rate_limit'
+//
+// A named limit is shared by queues. Package arbiter decides it, package named runs that on the limit's owner, and package permits is the
+// side of a partition. Their tests are in the first two.
 package limits

@@ -11,6 +11,7 @@
 //	fairness_rates.go    the rate limits of keys; also token_bucket.go and throttle.go
 //	fairness_tokens.go   these limits from one owner to the next
 //	fairness_loans.go    these limits over all partitions
+//	flows.go             the tasks of each key, for a named limit
 //	kinds*.go            polls that take only some kinds
 //	window*.go           how much of the backlog is in memory
 //	head.go              the age of the backlog, by which polls are spread

@@ -155,10 +155,13 @@ const gapRoom = 1024
 // that may.
 func (q *Queue) room(k *keyQueue) int {
 	b := q.bucketOf(k)
-	if b == nil {
-		return math.MaxInt
+	switch {
+	case b != nil:
+		return roomAt(b.rate)
+	case q.byCost && q.keys > 1:
+		return flowRoom
 	}
-	return roomAt(b.rate)
+	return math.MaxInt
 }
 
 // roomAt is room for a key with the given limit.

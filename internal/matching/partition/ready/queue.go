@@ -46,6 +46,8 @@ type Queue struct {
 	ahead, aheadBytes int
 	// sharesSlots says that the queue has a concurrency limit.
 	sharesSlots bool
+	// byCost says that it has a named limit; see flows.go.
+	byCost bool
 	// allDemandedUntil is for polls that take all kinds, and newDemand says that a list has come into demand; see
 	// kinds_limits.go.
 	allDemandedUntil int64
@@ -400,7 +402,7 @@ func (q *Queue) LimitedUntil() (at int64, ok bool) {
 	return 0, false
 }
 
-// Pop removes t, which must be the result of the last Peek or NextFor. served says that it is handed out, and not dropped
+// Pop removes t, which must be the result of the last Peek or NextFor, or have passed MayPop. served says that it is handed out, and not dropped
 // because its time to live is over: only then does it cost its key a turn and a token.
 func (q *Queue) Pop(t *Task, served bool) {
 	k := t.queue

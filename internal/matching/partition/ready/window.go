@@ -83,7 +83,7 @@ func (q *Queue) keepFresh(t *Task, key []byte, weight float32, now turn.State) {
 		return
 	}
 	q.pushFresh(t)
-	if q.bucketOf(k) != nil && k.fresh > q.room(k) {
+	if (q.byCost || q.bucketOf(k) != nil) && k.fresh > q.room(k) {
 		for n := k.fresh - q.room(k); n > 0; n-- {
 			last := k.lastOf()
 			q.setGap(k, last.position())

@@ -47,7 +47,7 @@ func describeGap(gap *v1.ErasureGap) string {
 	case v1.ErasureGapReason_ERASURE_GAP_REASON_ADDED_LATER:
 		return "The filter also matches " + some("task") + ", added after the start. Stop the producers, and erase again."
 	case v1.ErasureGapReason_ERASURE_GAP_REASON_UNDER_WAY:
-		return "Tasks or results from " + where + " wait for a queue that does not take them. Make room there, and erase again."
+		return "Tasks or results wait for " + where + ", which does not take them, and no filter can read them until it does. Make room there, and erase again."
 	case v1.ErasureGapReason_ERASURE_GAP_REASON_STILL_RUNNING:
 		return "The key or unique value of " + some("cancelled task") + " stays until its lease has ended. Erase again after that, to clean the files."
 	case v1.ErasureGapReason_ERASURE_GAP_REASON_SCHEDULE:
@@ -61,7 +61,9 @@ func describeGap(gap *v1.ErasureGap) string {
 	case v1.ErasureGapReason_ERASURE_GAP_REASON_QUOTED:
 		return "An erased child was gathered by " + some("task") + ", whose own results, errors and logs may quote it. Check them, and erase them by ID."
 	case v1.ErasureGapReason_ERASURE_GAP_REASON_NEEDED:
-		return "Dependents, children or failure handlers still need " + some("ended task") + ". Erase again when they have ended."
+		return "A retention of their own, the time of a result, or a task that needs them keeps " + some("ended task") + ". Erase again later."
+	case v1.ErasureGapReason_ERASURE_GAP_REASON_GATHERED:
+		return "The steps of " + some("task") + " have results, errors or keys of children that are no longer kept. Check whose these are, and erase the children by ID."
 	case v1.ErasureGapReason_ERASURE_GAP_REASON_LIMIT:
 		return "An erasure selects at most a million tasks, and has left " + some("task") + ". Erase again."
 	}

@@ -33,6 +33,8 @@ func Settings(q *v1.StoredQueue) partition.Settings {
 	s.KeyLimits, s.Ordered, s.SkipDead = keyLimitsOf(c), c.GetOrdered(), c.GetSkipDead()
 	s.Fairness = fairnessOf(c)
 	s.Burst = c.GetRateBurst()
+	s.NamedLimit = c.GetLimit()
+	s.Breaker = c.GetBreaker()
 	for _, h := range q.GetHolds() {
 		s.Holds = append(s.Holds, partition.Hold{FairKey: h.FairnessKey, Until: h.GetUntil().AsTime().UnixNano()})
 	}

@@ -37,6 +37,9 @@ func BodySize(t *v1.TaskSpec) int {
 	for k, v := range t.GetHeaders() {
 		n += 10 + len(k) + len(v)
 	}
+	for rate := range t.GetCost() {
+		n += 16 + len(rate)
+	}
 	return n
 }
 
@@ -75,6 +78,7 @@ func Body(t *rows.Body, id routing.TaskID, now int64, ttl time.Duration, s *v1.T
 		t.Format = rows.FormatJSONBytes
 	}
 	t.Extensions = t.Extensions.WithOptions(optionsOf(s))
+	t.SetCost(s.GetCost())
 	t.Constraints = constraintsOf(s)
 	if h := s.GetOnFailure(); h != nil {
 		encoded, _ := proto.Marshal(h) // The frontend has checked its strings.
@@ -161,6 +165,7 @@ func DescribeOwnSettings(b *rows.Body, t *v1.Task) {
 	t.LeaseTime = unlessZero(time.Duration(b.LeaseTime))
 	t.OnFailure = handlerOf(b)
 	t.ChildrenInherit = childrenInherit(b)
+	t.Cost = b.Cost()
 	if p := b.Retry; p != nil {
 		t.Retry = &v1.RetryPolicy{InitialBackoff: unlessZero(p.Initial), MaxBackoff: unlessZero(p.Max), Multiplier: p.Multiplier, NoBackoff: p.Initial == rows.NoBackoff}
 		if p.Jitter >= 0 {
@@ -178,6 +183,7 @@ func MovedSpec(f *rows.Found, origin string, deadLetter bool) *v1.TaskSpec {
 		Priority: int32(b.Priority), FairnessKey: b.FairKey, FairnessWeight: b.Weight, MaxAttempts: b.MaxAttempts, OnFailure: handlerOf(b),
 	}
 	s.ChildrenInherit = childrenInherit(b)
+	s.Cost = b.Cost()
 	s.Timeout, s.KeepResult, s.KeepCompleted = optionsProto(b)
 	if s.JsonBytes = b.Format == rows.FormatJSONBytes; s.JsonBytes {
 		s.PayloadFormat = nil

@@ -24,6 +24,11 @@ var errHeld = errors.New("the hold exists")
 func (q *Queues) HoldQueue(ctx context.Context, req *v1.HoldQueueRequest) (*v1.HoldQueueResponse, error) {
 	now := q.now()
 	d := min(req.GetDuration().AsDuration(), maxHold)
+	if req.GetLimit() {
+		if resp, err := q.holdLimit(ctx, req.GetNamespace(), req.GetQueue(), d); resp != nil || err != nil {
+			return resp, err
+		}
+	}
 	resp := &v1.HoldQueueResponse{}
 	_, err := q.ChangeRow(ctx, req.GetNamespace(), req.GetQueue(), func(row *v1.StoredQueue) (err error) {
 		resp.Until, err = addHold(row, req.FairnessKey, now, d)

@@ -74,8 +74,8 @@ func withWait(req *v1.PollTasksRequest, wait time.Duration) *v1.PollTasksRequest
 		Namespace: req.GetNamespace(), Queue: req.GetQueue(), StickyWorker: req.GetStickyWorker(), QueueMustExist: req.GetQueueMustExist(),
 		Identity: req.GetIdentity(), WorkerVersion: req.GetWorkerVersion(), Kinds: req.GetKinds(), OnlyKinds: req.GetOnlyKinds(),
 		MaxTasks: req.GetMaxTasks(), MaxTasksPerKey: req.GetMaxTasksPerKey(), LeaseTime: req.GetLeaseTime(), HeartbeatSeconds: req.GetHeartbeatSeconds(),
-		JournalVersion: req.GetJournalVersion(),
-		Isolates:       req.GetIsolates(), PollId: req.GetPollId(), AbandonSeconds: req.GetAbandonSeconds(), Wait: durationpb.New(wait),
+		JournalVersion: req.GetJournalVersion(), Batches: req.GetBatches(),
+		Isolates: req.GetIsolates(), PollId: req.GetPollId(), AbandonSeconds: req.GetAbandonSeconds(), Wait: durationpb.New(wait),
 	}
 }
 

@@ -167,6 +167,9 @@ func (q *Queues) CreateQueue(ctx context.Context, req *v1.CreateQueueRequest) (*
 	if err := q.checkDeadLetterQueue(ctx, req.GetNamespace(), req.GetQueue(), req.GetConfig().GetDeadLetterQueue()); err != nil {
 		return nil, err
 	}
+	if err := q.checkLimitExists(ctx, req.GetNamespace(), req.GetConfig().GetLimit()); err != nil {
+		return nil, err
+	}
 	if err := q.checkRoomForQueue(ctx, req.GetNamespace(), req.GetQueue()); err != nil {
 		return nil, err
 	}
@@ -191,6 +194,11 @@ func (q *Queues) UpdateQueue(ctx context.Context, req *v1.UpdateQueueRequest) (*
 		}
 		if err := q.checkRoomForSettings(row, config); err != nil {
 			return err
+		}
+		if limit := config.GetLimit(); limit != row.GetConfig().GetLimit() {
+			if err := q.checkLimitExists(ctx, req.GetNamespace(), limit); err != nil {
+				return err
+			}
 		}
 		// A call that changes nothing, such as a repeated one, must not hide the change before it.
 		if change := changeOf(row, config); change != nil {

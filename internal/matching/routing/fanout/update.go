@@ -58,6 +58,10 @@ func checkSettings(c *v1.QueueConfig) error {
 		return reason.New(codes.InvalidArgument, reason.InvalidConcurrency, map[string]string{"field": "skip_dead"},
 			"skip_dead needs an ordered queue; in other queues, dead tasks block nothing")
 	}
+	if c.GetBreaker() && c.GetLimit() != "" {
+		return reason.New(codes.InvalidArgument, reason.InvalidLimit, map[string]string{"field": "breaker"},
+			"a queue with a limit has no breaker of its own; turn on that of limit %q instead", c.GetLimit())
+	}
 	for _, o := range c.GetKeyOverrides() {
 		if o.Concurrency == nil {
 			return reason.New(codes.InvalidArgument, reason.InvalidConcurrency, map[string]string{"field": "key_overrides.concurrency"},

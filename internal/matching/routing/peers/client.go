@@ -75,13 +75,14 @@ func change[Req, Resp any](ctx context.Context, timeout time.Duration, fn func(c
 // These rpcs can be repeated after a lost connection. Any other counts as a change with an unknown outcome, so a new one
 // needs no entry.
 var (
-	polls      = []string{"PartitionPollTasks", "OfferTasks", "PartitionPollCalls"}
+	polls      = []string{"PartitionPollTasks", "OfferTasks", "PartitionPollCalls", "PartitionTakeCost"}
 	repeatable = []string{
 		"CancelPoll", "CancelWorkerPolls", "ChangeSchedule", "CollectSlots", "ConfirmPlacement", "DeliverMessages",
 		"DescribePartition", "FindKeys", "ForceLoadPartition", "ForceUnloadPartition", "GrantSlots", "ListPartitionDeadTasks",
 		"PartitionAnswerCalls", "PartitionCall", "PartitionGetTask", "PublishCounts", "RankQueues", "ReadTrends",
 		"ReportActivity", "ReturnAllowance", "ShareSlots", "SurveyPartition", "TakeAllowance",
 		"PartitionListSteps", "PartitionReadJournal", "PartitionReadLog", "PartitionReadStream", "PartitionAbandonPolls", "SampleLoad", "ChangeErasure",
+		"AskLimit", "DescribeLimits", "PartitionCorrectCost",
 	}
 )
 

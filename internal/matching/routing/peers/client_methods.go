@@ -60,6 +60,14 @@ func (c *Client) PartitionAbandonPolls(ctx context.Context, req *v1.PartitionAba
 	return invoke(ctx, "PartitionAbandonPolls", c.client.PartitionAbandonPolls, req)
 }
 
+func (c *Client) PartitionTakeCost(ctx context.Context, req *v1.PartitionTakeCostRequest) (*v1.PartitionTakeCostResponse, error) {
+	return invoke(ctx, "PartitionTakeCost", c.client.PartitionTakeCost, req)
+}
+
+func (c *Client) PartitionCorrectCost(ctx context.Context, req *v1.PartitionCorrectCostRequest) (*v1.PartitionCorrectCostResponse, error) {
+	return invoke(ctx, "PartitionCorrectCost", c.client.PartitionCorrectCost, req)
+}
+
 func (c *Client) PartitionRecordSteps(ctx context.Context, req *v1.PartitionRecordStepsRequest) (*v1.PartitionRecordStepsResponse, error) {
 	return invoke(ctx, "PartitionRecordSteps", c.client.PartitionRecordSteps, req)
 }
@@ -134,6 +142,18 @@ func (c *Client) CollectSlots(ctx context.Context, req *v1.CollectSlotsRequest) 
 
 func (c *Client) GrantSlots(ctx context.Context, req *v1.GrantSlotsRequest) (*v1.GrantSlotsResponse, error) {
 	return invoke(ctx, "GrantSlots", c.client.GrantSlots, req)
+}
+
+func (c *Client) AskLimit(ctx context.Context, req *v1.AskLimitRequest) (*v1.AskLimitResponse, error) {
+	return invoke(ctx, "AskLimit", c.client.AskLimit, req)
+}
+
+func (c *Client) ChangeLimit(ctx context.Context, req *v1.ChangeLimitRequest) (*v1.ChangeLimitResponse, error) {
+	return invoke(ctx, "ChangeLimit", c.client.ChangeLimit, req)
+}
+
+func (c *Client) DescribeLimits(ctx context.Context, req *v1.DescribeLimitsRequest) (*v1.DescribeLimitsResponse, error) {
+	return invoke(ctx, "DescribeLimits", c.client.DescribeLimits, req)
 }
 
 func (c *Client) ReportActivity(ctx context.Context, req *v1.ReportActivityRequest) (*v1.ReportActivityResponse, error) {

@@ -60,6 +60,14 @@ func (r Relay) PartitionAbandonPolls(ctx context.Context, req *v1.PartitionAband
 	return relay(ctx, r, addressed(req.GetRequest(), req.GetHeader()), req, service.PartitionAbandonPolls)
 }
 
+func (r Relay) PartitionTakeCost(ctx context.Context, req *v1.PartitionTakeCostRequest) (*v1.PartitionTakeCostResponse, error) {
+	return relay(ctx, r, addressed(req.GetRequest(), req.GetHeader()), req, service.PartitionTakeCost)
+}
+
+func (r Relay) PartitionCorrectCost(ctx context.Context, req *v1.PartitionCorrectCostRequest) (*v1.PartitionCorrectCostResponse, error) {
+	return relay(ctx, r, addressed(req.GetRequest(), req.GetHeader()), req, service.PartitionCorrectCost)
+}
+
 func (r Relay) PartitionRecordSteps(ctx context.Context, req *v1.PartitionRecordStepsRequest) (*v1.PartitionRecordStepsResponse, error) {
 	return relay(ctx, r, addressed(req.GetRequest(), req.GetHeader()), req, service.PartitionRecordSteps)
 }

@@ -15,10 +15,9 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows/guarded"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows/views"
-	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
-	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
@@ -51,21 +50,10 @@ func (n Name) objectsKey(page int64) []byte {
 // Table reads and writes the rows.
 type Table struct{ views.Store }
 
-func read[T any](ctx context.Context, t Table, fn func(*storage.View) (T, error)) (found T, err error) {
-	r, err := t.StoreRouter()
-	if err != nil {
-		return found, err
-	}
-	found, err = views.Rows(ctx, r, shard.BucketOf(hash, r.BucketCount()), router.CallMR, fn)
-	return found, t.StoreError(err)
-}
+func (t Table) rows() guarded.Rows { return guarded.Rows{Store: t.Store, Space: space, Hash: hash} }
 
-func (t Table) row(ctx context.Context, key []byte) ([]byte, error) {
-	return read(ctx, t, func(v *storage.View) ([]byte, error) {
-		row, _, err := v.Get(space, key)
-		return bytes.Clone(row), err
-	})
-}
+// guard begins a write that takes effect if the row of an erasure is as given.
+func (t Table) guard(n Name, row []byte) guarded.Write { return t.rows().If(n.key(kindErasure), row) }
 
 func decode(row []byte) (*v1.StoredErasure, error) {
 	s := &v1.StoredErasure{}
@@ -77,7 +65,7 @@ func decode(row []byte) (*v1.StoredErasure, error) {
 
 // Get returns an erasure, or nil.
 func (t Table) Get(ctx context.Context, n Name) (*v1.StoredErasure, error) {
-	row, err := t.row(ctx, n.key(kindErasure))
+	row, err := t.rows().Get(ctx, n.key(kindErasure))
 	if len(row) == 0 {
 		return nil, err
 	}
@@ -86,7 +74,7 @@ func (t Table) Get(ctx context.Context, n Name) (*v1.StoredErasure, error) {
 
 // List returns the erasures of a namespace, the newest first.
 func (t Table) List(ctx context.Context, namespace string) ([]*v1.Erasure, error) {
-	all, err := read(ctx, t, func(v *storage.View) (all []*v1.Erasure, bad error) {
+	all, err := guarded.Read(ctx, t.rows(), func(v *storage.View) (all []*v1.Erasure, bad error) {
 		from := Name{Namespace: namespace}.key(kindErasure)
 		err := v.Scan(space, from, append(bytes.Clone(from), 0xff), false, func(_, row []byte) bool {
 			var s *v1.StoredErasure
@@ -107,7 +95,7 @@ func Place(e *v1.Erasure) string {
 
 // Unfinished returns the erasures of all namespaces that have not ended.
 func (t Table) Unfinished(ctx context.Context) ([]Name, error) {
-	return read(ctx, t, func(v *storage.View) (names []Name, _ error) {
+	return guarded.Read(ctx, t.rows(), func(v *storage.View) (names []Name, _ error) {
 		err := v.Scan(space, []byte{kindUnfinished}, []byte{kindUnfinished + 1}, false, func(key, _ []byte) bool {
 			namespace, id, _ := strings.Cut(string(key[1:]), "\x00")
 			names = append(names, Name{namespace, id})
@@ -119,7 +107,7 @@ func (t Table) Unfinished(ctx context.Context) ([]Name, error) {
 
 // Objects returns a page of the objects of an erasure.
 func (t Table) Objects(ctx context.Context, n Name, page int64) ([]string, error) {
-	row, err := t.row(ctx, n.objectsKey(page))
+	row, err := t.rows().Get(ctx, n.objectsKey(page))
 	objects := &v1.StoredObjects{}
 	if proto.Unmarshal(row, objects) != nil {
 		return nil, rows.Corrupt("objects of an erasure")
@@ -131,7 +119,7 @@ func (t Table) Objects(ctx context.Context, n Name, page int64) ([]string, error
 // If it returns nil, there is nothing to store.
 func (t Table) Edit(ctx context.Context, n Name, change func(*v1.StoredErasure) (*v1.StoredErasure, error)) (*v1.StoredErasure, error) {
 	for {
-		old, err := t.row(ctx, n.key(kindErasure))
+		old, err := t.rows().Get(ctx, n.key(kindErasure))
 		var s *v1.StoredErasure
 		if len(old) > 0 {
 			s, err = decode(old)
@@ -150,8 +138,8 @@ func (t Table) Edit(ctx context.Context, n Name, change func(*v1.StoredErasure) 
 		if s.GetErasure().GetEndedAt() == nil {
 			unfinished = []byte{rows.FormatV1}
 		}
-		w := guard(n, old).set(n.key(kindErasure), row).set(n.key(kindUnfinished), unfinished)
-		if done, err := t.write(ctx, w); done || err != nil {
+		w := t.guard(n, old).Set(n.key(kindErasure), row).Set(n.key(kindUnfinished), unfinished)
+		if done, err := t.rows().Apply(ctx, w); done || err != nil {
 			return s, err
 		}
 	}
@@ -160,7 +148,7 @@ func (t Table) Edit(ctx context.Context, n Name, change func(*v1.StoredErasure) 
 // PutObjects stores the objects of an erasure, unless skip reports that another node has.
 func (t Table) PutObjects(ctx context.Context, n Name, names []string, skip func(*v1.Erasure) bool) error {
 	for page := 0; page*PageObjects < len(names); {
-		old, err := t.row(ctx, n.key(kindErasure))
+		old, err := t.rows().Get(ctx, n.key(kindErasure))
 		if err != nil || len(old) == 0 {
 			return err
 		}
@@ -171,7 +159,7 @@ func (t Table) PutObjects(ctx context.Context, n Name, names []string, skip func
 		if err != nil {
 			return err
 		}
-		done, err := t.write(ctx, guard(n, old).set(n.objectsKey(int64(page)), row))
+		done, err := t.rows().Apply(ctx, t.guard(n, old).Set(n.objectsKey(int64(page)), row))
 		if err != nil {
 			return err
 		}
@@ -185,14 +173,14 @@ func (t Table) PutObjects(ctx context.Context, n Name, names []string, skip func
 // Forget deletes an erasure that has ended.
 func (t Table) Forget(ctx context.Context, e *v1.Erasure) error {
 	n := NameOf(e)
-	old, err := t.row(ctx, n.key(kindErasure))
+	old, err := t.rows().Get(ctx, n.key(kindErasure))
 	if err != nil {
 		return err
 	}
-	w := guard(n, old).set(n.key(kindErasure), nil).set(n.key(kindUnfinished), nil)
+	w := t.guard(n, old).Set(n.key(kindErasure), nil).Set(n.key(kindUnfinished), nil)
 	for page := int64(0); page*PageObjects < e.GetObjects(); page++ {
-		w = w.set(n.objectsKey(page), nil)
+		w = w.Set(n.objectsKey(page), nil)
 	}
-	_, err = t.write(ctx, w)
+	_, err = t.rows().Apply(ctx, w)
 	return err
 }

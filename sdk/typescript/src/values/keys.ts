@@ -62,9 +62,15 @@ function textOf(source: unknown): string {
   }
   if (Object.keys(others).length) throw new InvalidInput("the options of encryption go in its second argument");
   try {
-    return readFileSync(file, "utf8");
+    return textOf(readFileSync(file));
   } catch (error) {
     // The system's message has the path, which may be a key in the wrong place.
     throw new InvalidInput(`cannot read the key file: ${(error as NodeJS.ErrnoException).code}`);
   }
+}
+
+/** Decodes a key file. Windows PowerShell writes UTF-16. */
+export function textOf(file: Uint8Array): string {
+  if (file[0] === 0xff && file[1] === 0xfe) return new TextDecoder("utf-16le").decode(file);
+  return new TextDecoder(file[0] === 0xfe && file[1] === 0xff ? "utf-16be" : "utf-8").decode(file);
 }

@@ -45,10 +45,20 @@ type Account struct {
 
 func (a Account) held() uint64 { return a.Granted - a.Used - a.Returned }
 
-// State is what the store has of a Ledger: the part that is the same for all partitions.
+// State is a token bucket. It is the part of a Ledger that is the same for all partitions, and it paces each rate of a named limit.
 type State struct {
 	Free float64 // tasks that could be granted at that time
 	At   int64
+}
+
+// Refill adds what has flowed in at a rate per second, and takes away what there is no room for.
+func (s *State) Refill(now int64, rate, room float64) {
+	// A new owner's clock may be behind the last change by a little.
+	if now > s.At {
+		s.Free += rate * float64(now-s.At) / 1e9
+		s.At = now
+	}
+	s.Free = min(s.Free, room)
 }
 
 // Ledger grants the allowances of a queue. All times are in nanoseconds of one clock that continues from owner to owner of
@@ -148,12 +158,7 @@ func (l *Ledger) room() float64 {
 func (l *Ledger) SetBurst(tasks int) { l.burst = tasks }
 
 func (l *Ledger) refill(now int64) {
-	// A new owner's clock may be behind the last change by a little.
-	if now > l.state.At {
-		l.state.Free += l.rate * float64(now-l.state.At) / 1e9
-		l.state.At = now
-	}
-	l.state.Free = min(l.state.Free, max(l.room()-float64(l.held), 0))
+	l.state.Refill(now, l.rate, max(l.room()-float64(l.held), 0))
 }
 
 // ahead returns how many partitions go before one, and when the turn of the last of them ends.

@@ -124,6 +124,8 @@ func ReadStream(s Site, f *rows.Found, name string, cursor int64) (page *v1.Read
 	page.Done = !page.More && (f.Gone || f.State == rows.StoredDead)
 	if page.Done && stream.Last == 0 && len(streams) > 0 {
 		page.Warning = fmt.Sprintf("task %s has no stream %q, but it has %q", f.ID, name, namesOf(streams))
+	} else if page.Done && len(streams) == 0 && f.Ended == rows.EndingCancelled && !f.Kept.Whole() {
+		page.Warning = fmt.Sprintf("task %s was cancelled; if it was purged or erased, whatever it had written is gone", f.ID)
 	} else if page.Done && page.Cursor < stream.Last {
 		page.Warning = fmt.Sprintf("the last %d entries of stream %q of task %s were damaged, and are lost", stream.Last-page.Cursor, name, f.ID)
 	}

@@ -40,7 +40,7 @@ func (r Relay) %[1]s(ctx context.Context, req *v1.%[2]s) (*v1.%[3]s, error) {
 // gets a forwarder, which compiles only if the request names a partition.
 var notRelayed = []protoreflect.Name{
 	"OfferTasks", "DeliverMessages", "WithdrawHandlers",
-	"TakeAllowance", "ReturnAllowance", "LendTokens", "ShareSlots", "CollectSlots", "GrantSlots",
+	"TakeAllowance", "ReturnAllowance", "LendTokens", "ShareSlots", "CollectSlots", "GrantSlots", "AskLimit", "ChangeLimit", "DescribeLimits",
 	"ReportActivity", "RankQueues", "ReadTrends", "SampleLoad",
 	"ChangeSchedule", "ChangeOperation", "StepOperation", "ChangeErasure", "StepErasure",
 	"ForceLoadPartition", "ForceUnloadPartition", "ConfigurePartition", "PublishCounts", "DropPartition", "RepairPartition",

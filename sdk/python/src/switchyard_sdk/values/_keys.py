@@ -17,7 +17,8 @@ def read(path: str | os.PathLike[str]) -> str:
         data = file.read(_MAX_FILE_BYTES + 1)
     if len(data) > _MAX_FILE_BYTES:
         raise InvalidArguments(f"{path} is too large for a key file")
-    return data.decode(errors="replace")
+    # Windows PowerShell writes UTF-16.
+    return data.decode("utf-16" if data.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8", errors="replace")
 
 
 def entries(text: str) -> list[str]:

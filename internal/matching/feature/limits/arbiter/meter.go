@@ -1,0 +1,162 @@
+package arbiter
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/allowance"
+)
+
+const (
+	// windowSlots is into how many parts a period is divided. What is used within one stops counting at the same time.
+	windowSlots = 100
+	// A request has a marginParts-th of the period to reach the provider, but at most longestMargin.
+	marginParts   = 30
+	longestMargin = 5 * time.Second
+	// reserveShare is the part of the amount that the pace leaves unused, and that only small requests may have. So a window that
+	// large ones have filled still has room for an urgent task.
+	reserveShare = 0.015
+	// After a quiet time, a burstParts-th of the amount may be used at once, or what flows in during shortestBurst.
+	burstParts    = 60
+	shortestBurst = 100 * time.Millisecond
+	// rounding keeps sums of fractions from missing an amount that they are meant to reach.
+	rounding = 1e-9
+)
+
+// meter applies one rate. The bucket spreads its amount evenly, and the window makes the quota exact for requests of any size.
+type meter struct {
+	rate *v1.LimitRate
+	// column is the index of its name in the terms.
+	column int
+	bucket allowance.State
+	// window has what has been used, in the order in which it stops counting. held has been granted, and not settled yet.
+	window []use
+	held   float64
+}
+
+type use struct {
+	until  int64
+	amount float64
+}
+
+func newMeter(now int64, rate *v1.LimitRate, column int) *meter {
+	m := &meter{rate: rate, column: column}
+	m.bucket = allowance.State{Free: m.burst(), At: now}
+	return m
+}
+
+func (m *meter) amount() float64    { return m.rate.GetAmount() }
+func (m *meter) per() time.Duration { return m.rate.GetPer().AsDuration() }
+func (m *meter) slot() int64        { return int64(m.per() / windowSlots) }
+
+// span is for how long a request counts.
+func (m *meter) span() int64 { return int64(m.per() + min(m.per()/marginParts, longestMargin)) }
+
+// speed is the pace, per second.
+func (m *meter) speed() float64 {
+	return m.amount() * (1 - reserveShare) / time.Duration(m.span()+m.slot()).Seconds()
+}
+
+func (m *meter) burst() float64 {
+	return max(m.amount()/burstParts, m.speed()*shortestBurst.Seconds(), 1)
+}
+
+// advance lets time pass. dearest is the highest cost that waits, for which the bucket has to have room.
+func (m *meter) advance(now int64, dearest float64) {
+	// The extra room is for what flows in while the partition of that request is on its way.
+	m.bucket.Refill(now, m.speed(), max(m.burst(), dearest+m.speed()*shortestBurst.Seconds()))
+	m.window = slices.DeleteFunc(m.window, func(u use) bool { return u.until <= now })
+}
+
+// used returns how much counts against the window.
+func (m *meter) used() float64 {
+	sum := m.held
+	for _, u := range m.window {
+		sum += u.amount
+	}
+	return sum
+}
+
+// paceWait returns how long it takes until the bucket has an amount.
+func (m *meter) paceWait(amount float64) time.Duration {
+	missing := amount*(1-rounding) - m.bucket.Free
+	if missing <= 0 {
+		return 0
+	}
+	return time.Duration(min(missing/m.speed()*1e9, float64(10*m.per()))) + 1
+}
+
+// windowWait returns how long it takes until the window has room for a cost, beside an amount that counts already or is set aside.
+func (m *meter) windowWait(now int64, taken, cost float64) time.Duration {
+	if reserve := m.amount() * reserveShare; cost > max(reserve, 1) {
+		cost = min(cost+reserve, m.amount())
+	}
+	excess := taken + cost - m.amount()*(1+rounding)
+	if excess <= 0 {
+		return 0
+	}
+	for _, u := range m.window {
+		if excess -= u.amount; excess <= 0 {
+			return time.Duration(u.until - now)
+		}
+	}
+	return time.Duration(m.span())
+}
+
+// grant sets a cost aside. settle must follow.
+func (m *meter) grant(cost float64) {
+	m.bucket.Free -= cost
+	m.held += cost
+}
+
+// settle ends a grant at a time, after which it is not used any more.
+func (m *meter) settle(at int64, cost float64, used bool) {
+	m.held = max(m.held-cost, 0)
+	if used {
+		m.window = withUse(m.window, m.endOf(at), cost)
+	} else {
+		m.bucket.Free += cost
+	}
+}
+
+// endOf returns when what was used at a time stops counting.
+func (m *meter) endOf(at int64) int64 {
+	until := at + m.span()
+	return until - until%m.slot() + m.slot()
+}
+
+func withUse(window []use, until int64, amount float64) []use {
+	if amount <= 0 {
+		return window
+	}
+	i, found := slices.BinarySearchFunc(window, until, func(u use, until int64) int { return cmp.Compare(u.until, until) })
+	if !found {
+		window = slices.Insert(window, i, use{until: until})
+	}
+	window[i].amount += amount
+	return window
+}
+
+// correct changes the cost of a request that began at a time. What is given back comes from the oldest uses that may be the request's,
+// since taking it from a later one would let that stop counting too early.
+func (m *meter) correct(now, began int64, more float64) {
+	if more > 0 {
+		more = min(more, m.amount())
+		m.bucket.Free = max(m.bucket.Free-more, -m.amount())
+		m.window = withUse(m.window, m.endOf(now), more)
+		return
+	}
+	if m.endOf(began) <= now {
+		return
+	}
+	for i := range m.window {
+		if u := &m.window[i]; u.until >= m.endOf(began)-m.slot() {
+			back := min(u.amount, -more)
+			u.amount -= back
+			more += back
+			m.bucket.Free += back
+		}
+	}
+}
