@@ -65,6 +65,8 @@ const (
 	WaitCause_WAIT_CAUSE_SLEEP    WaitCause = 18
 	WaitCause_WAIT_CAUSE_SIGNAL   WaitCause = 19
 	WaitCause_WAIT_CAUSE_CHILDREN WaitCause = 20
+	// The limit that the queue names, or the queue's own breaker. The first finding says in what way.
+	WaitCause_WAIT_CAUSE_LIMIT WaitCause = 21
 )
 
 // Enum value maps for WaitCause.
@@ -91,6 +93,7 @@ var (
 		18: "WAIT_CAUSE_SLEEP",
 		19: "WAIT_CAUSE_SIGNAL",
 		20: "WAIT_CAUSE_CHILDREN",
+		21: "WAIT_CAUSE_LIMIT",
 	}
 	WaitCause_value = map[string]int32{
 		"WAIT_CAUSE_UNSPECIFIED":         0,
@@ -114,6 +117,7 @@ var (
 		"WAIT_CAUSE_SLEEP":               18,
 		"WAIT_CAUSE_SIGNAL":              19,
 		"WAIT_CAUSE_CHILDREN":            20,
+		"WAIT_CAUSE_LIMIT":               21,
 	}
 )
 
@@ -380,7 +384,11 @@ type Finding struct {
 	// The number of keys in text, if it has one.
 	Keys *int64 `protobuf:"varint,8,opt,name=keys,proto3,oneof" json:"keys,omitempty"`
 	// The end of a hold, if text has one.
-	Until         *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=until,proto3,oneof" json:"until,omitempty"`
+	Until *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=until,proto3,oneof" json:"until,omitempty"`
+	// The name of the limit in text, if it has one.
+	Limit *string `protobuf:"bytes,10,opt,name=limit,proto3,oneof" json:"limit,omitempty"`
+	// The users of that limit in text. They are in queues that the caller may read.
+	LimitUsers    []*LimitUser `protobuf:"bytes,11,rep,name=limit_users,json=limitUsers,proto3" json:"limit_users,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -474,6 +482,20 @@ func (x *Finding) GetKeys() int64 {
 func (x *Finding) GetUntil() *timestamppb.Timestamp {
 	if x != nil {
 		return x.Until
+	}
+	return nil
+}
+
+func (x *Finding) GetLimit() string {
+	if x != nil && x.Limit != nil {
+		return *x.Limit
+	}
+	return ""
+}
+
+func (x *Finding) GetLimitUsers() []*LimitUser {
+	if x != nil {
+		return x.LimitUsers
 	}
 	return nil
 }
@@ -763,7 +785,7 @@ var File_switchyard_v1_forecast_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_forecast_proto_rawDesc = "" +
 	"\n" +
-	"\x1cswitchyard/v1/forecast.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xad\x01\n" +
+	"\x1cswitchyard/v1/forecast.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19switchyard/v1/limit.proto\"\xad\x01\n" +
 	"\x06WhatIf\x12\x1d\n" +
 	"\aworkers\x18\x01 \x01(\x05H\x00R\aworkers\x88\x01\x01\x12!\n" +
 	"\fmore_workers\x18\x02 \x01(\x05R\vmoreWorkers\x12\"\n" +
@@ -789,7 +811,7 @@ const file_switchyard_v1_forecast_proto_rawDesc = "" +
 	"\acommand\x18\x02 \x01(\tR\acommand\x12-\n" +
 	"\x05start\x18\x03 \x01(\v2\x17.switchyard.v1.EstimateR\x05start\x12\x16\n" +
 	"\x06action\x18\x04 \x01(\tR\x06action\x12\x18\n" +
-	"\acaution\x18\x05 \x01(\tR\acaution\"\xcf\x02\n" +
+	"\acaution\x18\x05 \x01(\tR\acaution\"\xaf\x03\n" +
 	"\aFinding\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x14\n" +
@@ -799,9 +821,14 @@ const file_switchyard_v1_forecast_proto_rawDesc = "" +
 	"\bduration\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\bduration\x12<\n" +
 	"\bremedies\x18\a \x03(\v2 .switchyard.v1.WaitReason.RemedyR\bremedies\x12\x17\n" +
 	"\x04keys\x18\b \x01(\x03H\x00R\x04keys\x88\x01\x01\x125\n" +
-	"\x05until\x18\t \x01(\v2\x1a.google.protobuf.TimestampH\x01R\x05until\x88\x01\x01B\a\n" +
+	"\x05until\x18\t \x01(\v2\x1a.google.protobuf.TimestampH\x01R\x05until\x88\x01\x01\x12\x19\n" +
+	"\x05limit\x18\n" +
+	" \x01(\tH\x02R\x05limit\x88\x01\x01\x129\n" +
+	"\vlimit_users\x18\v \x03(\v2\x18.switchyard.v1.LimitUserR\n" +
+	"limitUsersB\a\n" +
 	"\x05_keysB\b\n" +
-	"\x06_until\"\x96\x01\n" +
+	"\x06_untilB\b\n" +
+	"\x06_limit\"\x96\x01\n" +
 	"\rForecastBasis\x12\x18\n" +
 	"\aworkers\x18\x01 \x01(\x05R\aworkers\x12\x1a\n" +
 	"\bcapacity\x18\x02 \x01(\x03R\bcapacity\x124\n" +
@@ -815,7 +842,7 @@ const file_switchyard_v1_forecast_proto_rawDesc = "" +
 	"\tcaught_up\x18\x01 \x01(\v2\x17.switchyard.v1.EstimateR\bcaughtUp\x127\n" +
 	"\n" +
 	"limited_by\x18\x02 \x01(\x0e2\x18.switchyard.v1.WaitCauseR\tlimitedBy\x12\x18\n" +
-	"\aworkers\x18\x03 \x01(\x05R\aworkers*\xb5\x04\n" +
+	"\aworkers\x18\x03 \x01(\x05R\aworkers*\xcb\x04\n" +
 	"\tWaitCause\x12\x1a\n" +
 	"\x16WAIT_CAUSE_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fWAIT_CAUSE_TIME\x10\x01\x12\x15\n" +
@@ -838,7 +865,8 @@ const file_switchyard_v1_forecast_proto_rawDesc = "" +
 	"\x19WAIT_CAUSE_SILENT_WORKERS\x10\x11\x12\x14\n" +
 	"\x10WAIT_CAUSE_SLEEP\x10\x12\x12\x15\n" +
 	"\x11WAIT_CAUSE_SIGNAL\x10\x13\x12\x17\n" +
-	"\x13WAIT_CAUSE_CHILDREN\x10\x14BEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
+	"\x13WAIT_CAUSE_CHILDREN\x10\x14\x12\x14\n" +
+	"\x10WAIT_CAUSE_LIMIT\x10\x15BEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
 
 var (
 	file_switchyard_v1_forecast_proto_rawDescOnce sync.Once
@@ -866,6 +894,7 @@ var file_switchyard_v1_forecast_proto_goTypes = []any{
 	(*QueueForecast_Outcome)(nil), // 8: switchyard.v1.QueueForecast.Outcome
 	(*durationpb.Duration)(nil),   // 9: google.protobuf.Duration
 	(*timestamppb.Timestamp)(nil), // 10: google.protobuf.Timestamp
+	(*LimitUser)(nil),             // 11: switchyard.v1.LimitUser
 }
 var file_switchyard_v1_forecast_proto_depIdxs = []int32{
 	9,  // 0: switchyard.v1.Estimate.wait:type_name -> google.protobuf.Duration
@@ -876,18 +905,19 @@ var file_switchyard_v1_forecast_proto_depIdxs = []int32{
 	9,  // 5: switchyard.v1.Finding.duration:type_name -> google.protobuf.Duration
 	7,  // 6: switchyard.v1.Finding.remedies:type_name -> switchyard.v1.WaitReason.Remedy
 	10, // 7: switchyard.v1.Finding.until:type_name -> google.protobuf.Timestamp
-	9,  // 8: switchyard.v1.ForecastBasis.run_time:type_name -> google.protobuf.Duration
-	8,  // 9: switchyard.v1.QueueForecast.present:type_name -> switchyard.v1.QueueForecast.Outcome
-	8,  // 10: switchyard.v1.QueueForecast.changed:type_name -> switchyard.v1.QueueForecast.Outcome
-	5,  // 11: switchyard.v1.QueueForecast.basis:type_name -> switchyard.v1.ForecastBasis
-	2,  // 12: switchyard.v1.WaitReason.Remedy.start:type_name -> switchyard.v1.Estimate
-	2,  // 13: switchyard.v1.QueueForecast.Outcome.caught_up:type_name -> switchyard.v1.Estimate
-	0,  // 14: switchyard.v1.QueueForecast.Outcome.limited_by:type_name -> switchyard.v1.WaitCause
-	15, // [15:15] is the sub-list for method output_type
-	15, // [15:15] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	11, // 8: switchyard.v1.Finding.limit_users:type_name -> switchyard.v1.LimitUser
+	9,  // 9: switchyard.v1.ForecastBasis.run_time:type_name -> google.protobuf.Duration
+	8,  // 10: switchyard.v1.QueueForecast.present:type_name -> switchyard.v1.QueueForecast.Outcome
+	8,  // 11: switchyard.v1.QueueForecast.changed:type_name -> switchyard.v1.QueueForecast.Outcome
+	5,  // 12: switchyard.v1.QueueForecast.basis:type_name -> switchyard.v1.ForecastBasis
+	2,  // 13: switchyard.v1.WaitReason.Remedy.start:type_name -> switchyard.v1.Estimate
+	2,  // 14: switchyard.v1.QueueForecast.Outcome.caught_up:type_name -> switchyard.v1.Estimate
+	0,  // 15: switchyard.v1.QueueForecast.Outcome.limited_by:type_name -> switchyard.v1.WaitCause
+	16, // [16:16] is the sub-list for method output_type
+	16, // [16:16] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_forecast_proto_init() }
@@ -895,6 +925,7 @@ func file_switchyard_v1_forecast_proto_init() {
 	if File_switchyard_v1_forecast_proto != nil {
 		return
 	}
+	file_switchyard_v1_limit_proto_init()
 	file_switchyard_v1_forecast_proto_msgTypes[0].OneofWrappers = []any{}
 	file_switchyard_v1_forecast_proto_msgTypes[3].OneofWrappers = []any{}
 	type x struct{}
