@@ -41,6 +41,9 @@ var (
 	ErrStreamNotKept        = taskerr.Sentinel(reason.StreamNotKept, "the streams of the task are no longer kept")
 	ErrTaskFinishing        = taskerr.Sentinel(reason.TaskFinishing, "the task reads no more messages")
 	ErrSignalExists         = taskerr.Sentinel(reason.SignalExists, "the task has that signal with another value")
+	ErrLimitNotFound        = taskerr.Sentinel(reason.LimitNotFound, "the limit does not exist")
+	ErrLimitInUse           = taskerr.Sentinel(reason.LimitInUse, "queues use the limit")
+	ErrInvalidCost          = taskerr.Sentinel(reason.InvalidCost, "the cost does not suit the queue's limit")
 
 	// ErrLeaseLost is also the cause of the cancellation when a job's context
 	// ends because its lease was lost.

@@ -16,7 +16,7 @@ func TestTask_everyFieldIsSentAndReadBackFromASchedule(t *testing.T) {
 	special := map[string]any{
 		"ID": ref.ID, "Payload": []byte("x"), "Headers": map[string]string{"name": "value"}, "RunAt": time.Now().Add(time.Hour),
 		"Retry":  &RetryPolicy{InitialBackoff: time.Second, MaxBackoff: time.Minute, Multiplier: 3, Jitter: 0.5},
-		"Unique": Unique{&v1.Unique{Value: "u"}}, "After": []TaskRef{ref}, "Batch": ref,
+		"Unique": Unique{&v1.Unique{Value: "u"}}, "After": []TaskRef{ref}, "Batch": ref, "Cost": Cost{"tokens": 2},
 		"OnFailure": &FailureHandler{Kind: "k", Queue: "q", MaxAttempts: 2, Retry: &RetryPolicy{NoBackoff: true}, Timeout: 3, LeaseTime: 4},
 	}
 	var task Task
@@ -57,7 +57,7 @@ func TestQueueConfig_carriesEverySetting(t *testing.T) {
 		RateLimit: Limit(0.5), KeyRateLimit: Limit(1.5), FairnessKeys: []FairnessKey{{Key: "a", Weight: 2}}, Scaling: &Scaling{},
 		Concurrency: Limit(0), KeyConcurrency: Limit(3), KeyOverrides: map[string]int{"a": 0, "b": 4}, Ordered: true, SkipDead: true,
 		DeadMaxAge: time.Hour, DeadMaxCount: 5, DeadLetterQueue: "d", MaxLength: 6, DropOldest: true, MaxDependents: 7,
-		Timeout: 8, KeepResult: 9, KeepCompleted: 10, KeepCompletedBytes: 11, RateBurst: 12, LimitDeadRuns: true,
+		Timeout: 8, KeepResult: 9, KeepCompleted: 10, KeepCompletedBytes: 11, RateBurst: 12, LimitDeadRuns: true, Limit: "l", Breaker: true,
 	}
 	sent := config.proto()
 	fields := sent.ProtoReflect().Descriptor().Fields()

@@ -82,6 +82,13 @@ type QueueConfig struct {
 	// LimitDeadRuns applies DeadMaxAge and DeadMaxCount to the tasks that cannot move to
 	// DeadLetterQueue because they have steps or were gathered.
 	LimitDeadRuns bool
+
+	// Limit names a limit that the queue shares with others. It must exist; see
+	// Client.Limits.
+	Limit string
+	// Breaker stops the queue when task after task fails, and delivers only single
+	// probes until one succeeds. With a Limit, turn on that of the limit instead.
+	Breaker bool
 }
 
 // Limit returns a pointer to n, for the limits of QueueConfig where 0 differs
@@ -135,6 +142,9 @@ func (c QueueConfig) proto() *v1.QueueConfig {
 		KeepResult:         wire.Duration(c.KeepResult),
 		KeepCompleted:      keepProto(c.KeepCompleted),
 		KeepCompletedBytes: c.KeepCompletedBytes,
+
+		Limit:   unlessZero(c.Limit),
+		Breaker: unlessZero(c.Breaker),
 	}
 }
 
@@ -244,6 +254,9 @@ func queueOf(q *v1.Queue) Queue {
 			KeepResult:         config.GetKeepResult().AsDuration(),
 			KeepCompleted:      config.GetKeepCompleted().AsDuration(),
 			KeepCompletedBytes: config.GetKeepCompletedBytes(),
+
+			Limit:   config.GetLimit(),
+			Breaker: config.GetBreaker(),
 		},
 		Paused:    q.GetPaused(),
 		Holds:     holdsOf(q.GetHolds()),

@@ -82,12 +82,22 @@ func (c *Client) requireForTask(ctx context.Context, t *Task) error {
 			return err
 		}
 	}
+	if len(t.Cost) > 0 {
+		if err := c.rpc.Require(ctx, rpc.FeatureLimits, "Cost"); err != nil {
+			return err
+		}
+	}
 	return c.requireSettings(ctx, t.Timeout != 0, t.KeepResult != 0, t.KeepCompleted != 0)
 }
 
 func (c *Client) requireForQueue(ctx context.Context, q *QueueConfig) error {
 	if q.LimitDeadRuns {
 		if err := c.rpc.Require(ctx, rpc.FeatureStepOperations, "LimitDeadRuns"); err != nil {
+			return err
+		}
+	}
+	if q.Limit != "" || q.Breaker {
+		if err := c.rpc.Require(ctx, rpc.FeatureLimits, "a queue's Limit or Breaker"); err != nil {
 			return err
 		}
 	}

@@ -88,6 +88,9 @@ type Task struct {
 	// ChildrenInherit gives the children of its steps, and theirs, its Priority and
 	// its FairnessKey, unless they have their own.
 	ChildrenInherit bool
+	// Cost is what each delivery takes of the queue's limit. The task is refused if
+	// it names a rate that the limit lacks, or more than that rate's amount.
+	Cost Cost
 }
 
 // UnlimitedAttempts is the MaxAttempts of a task that is retried until it
@@ -325,6 +328,8 @@ type TaskInfo struct {
 	WaitingAt string
 	// Step is the step at which the task waits, or has last failed.
 	Step string
+	// Cost is the one with which the task was added, without corrections.
+	Cost Cost
 	// ValueErr says why the client's codecs could not decode the payload, the result
 	// or the checkpoint. Such a value is left out.
 	ValueErr error `json:"-"`
@@ -410,7 +415,7 @@ func taskInfoOf(t *v1.Task) *TaskInfo {
 		Timeout:       t.GetTimeout().AsDuration(), KeepResult: t.GetKeepResult().AsDuration(), KeepCompleted: keepOf(t.GetKeepCompleted()),
 		OnFailure: failureHandlerOf(t.GetOnFailure()), WaitingAt: t.GetRun().GetWaiting().GetName(), Step: t.GetStep(),
 		Caller: taskRefOf(t.GetCaller()), FailureHandler: taskRefOf(t.GetFailureHandler()), FailedTask: taskRefOf(t.GetFailedTask()),
-		FailureHandled: t.GetFailureHandled(),
+		FailureHandled: t.GetFailureHandled(), Cost: t.GetCost(),
 
 		EndedAt:         timeOf(t.GetEndedAt()),
 		EarlierAttempts: attemptsOf(t.GetEarlier().GetAttempts()),
@@ -442,6 +447,6 @@ func taskOf(t *v1.TaskSpec) Task {
 		Priority: int(t.GetPriority()), FairnessKey: t.GetFairnessKey(), FairnessWeight: float64(t.GetFairnessWeight()),
 		Key: t.GetKey(), Unique: Unique{t.GetUnique()}, JSON: t.GetJsonBytes() || t.GetPayloadFormat() == v1.PayloadFormat_PAYLOAD_FORMAT_JSON,
 		Timeout: t.GetTimeout().AsDuration(), KeepResult: t.GetKeepResult().AsDuration(), KeepCompleted: keepOf(t.GetKeepCompleted()),
-		OnFailure: failureHandlerOf(t.GetOnFailure()), ChildrenInherit: t.GetChildrenInherit(),
+		OnFailure: failureHandlerOf(t.GetOnFailure()), ChildrenInherit: t.GetChildrenInherit(), Cost: t.GetCost(),
 	}
 }

@@ -144,7 +144,7 @@ func checkTask(t *Task, id string) error {
 			return reason.New(codes.InvalidArgument, reason.InvalidHeader, map[string]string{"field": name}, "the header %q is not valid UTF-8; send binary data in the payload", name)
 		}
 	}
-	return nil
+	return t.Cost.check()
 }
 
 // refers reports whether the task names other tasks.
@@ -153,23 +153,24 @@ func (t *Task) refers() bool { return len(t.After) > 0 || t.Batch != TaskRef{} }
 // orderMatters reports whether the effect of adding the task depends on the tasks before it.
 func (t *Task) orderMatters() bool { return t.Key != "" || t.Unique.spec != nil || t.refers() }
 
-// encodeConstraints encodes the unique value, the dependencies and the time limits of a task as fields of a TaskSpec. Most
+// encodeConstraints encodes the unique value, the dependencies, the cost and the time limits of a task as fields of a TaskSpec. Most
 // tasks have none, so this is left to the generated code.
 func encodeConstraints(t *Task) ([]byte, error) {
 	if t.Unique.spec == nil && !t.refers() && t.BatchSize == 0 && !t.IgnoreFailedDependencies &&
-		t.Timeout == 0 && t.KeepResult == 0 && t.KeepCompleted == 0 && t.OnFailure == nil && !t.ChildrenInherit {
+		t.Timeout == 0 && t.KeepResult == 0 && t.KeepCompleted == 0 && t.OnFailure == nil && !t.ChildrenInherit && len(t.Cost) == 0 {
 		return nil, nil
 	}
 	spec := &v1.TaskSpec{Unique: t.Unique.spec, BatchSize: int64(t.BatchSize), IgnoreFailedDependencies: t.IgnoreFailedDependencies,
 		Timeout: wire.Duration(t.Timeout), KeepResult: wire.Duration(t.KeepResult), KeepCompleted: keepProto(t.KeepCompleted), OnFailure: t.OnFailure.proto()}
 	spec.ChildrenInherit = unlessZero(t.ChildrenInherit)
+	spec.Cost = t.Cost
 	for _, ref := range t.After {
 		spec.After = append(spec.After, ref.proto())
 	}
 	if t.Batch != (TaskRef{}) {
 		spec.Batch = t.Batch.proto()
 	}
-	encoded, err := proto.Marshal(spec)
+	encoded, err := proto.MarshalOptions{Deterministic: true}.Marshal(spec)
 	if err != nil {
 		return nil, reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "cannot encode Unique, After or Batch: %v", err)
 	}

@@ -26,6 +26,7 @@ func TestAdded_hasTheOptionsThatWereSet(t *testing.T) {
 		{After: switchyard.Refs(parent), IgnoreFailedDependencies: true},
 		{Batch: parent.Ref()},
 		{ChildrenInherit: true},
+		{Cost: switchyard.Cost{"tokens": 2, "requests": 0}},
 		{OnFailure: &switchyard.FailureHandler{Kind: "h", Queue: "failures", MaxAttempts: 2, Timeout: time.Minute}},
 		{Payload: []byte("1"), JSON: true, Timeout: time.Minute, KeepResult: day, KeepCompleted: 2 * day},
 		{KeepCompleted: switchyard.DoNotKeep},

@@ -24,6 +24,7 @@ func taskOf(spec *v1.TaskSpec) switchyard.Task {
 		task.KeepCompleted = cmp.Or(keep.AsDuration(), switchyard.DoNotKeep)
 	}
 	task.ChildrenInherit = spec.GetChildrenInherit()
+	task.Cost = spec.GetCost()
 	if h := spec.GetOnFailure(); h != nil {
 		task.OnFailure = &switchyard.FailureHandler{Kind: h.GetKind(), Queue: h.GetQueue(), MaxAttempts: int(h.GetMaxAttempts()), OnCancel: h.GetOnCancel(),
 			Retry: retryOf(h.GetRetry()), Timeout: h.GetTimeout().AsDuration(), LeaseTime: h.GetLeaseTime().AsDuration()}

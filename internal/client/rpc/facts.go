@@ -43,6 +43,7 @@ const (
 	FeatureErasure         = "erasure"
 	FeatureStreams         = "streams"
 	FeatureEncodedErrors   = "encoded_errors"
+	FeatureLimits          = "limits"
 
 	FeatureDeferredTimeouts = "deferred_timeouts"
 )
