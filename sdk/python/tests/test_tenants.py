@@ -75,6 +75,20 @@ def test_a_header_can_name_the_tenant_whose_kept_values_are_destroyed(yard):
         echo.using(headers={"tenant": "globex"}).add("unknown")
 
 
+def test_a_key_file_in_utf_16_is_read(yard, tmp_path):
+    (tmp_path / "acme").write_text(OWN + "\r\n", encoding="utf-16")
+    producer = App(value_codecs=[Encryption(SHARED, tenants=Tenants({"acme": OWN}.get))])
+    worker = App(value_codecs=[Encryption(SHARED, tenants=Tenants.directory(tmp_path))])
+
+    def echo(value: str) -> str:
+        return value
+
+    worker.task(echo)
+    handle = producer.task(echo).using(fairness_key="acme").add("hello")
+    yard.drain(worker)
+    assert handle.result() == "hello"
+
+
 @pytest.mark.parametrize(("written", "read"), [(1, 2), (2, 1)])
 def test_both_versions_are_read(yard, written, read):
     def echo(value: str) -> str:

@@ -1,6 +1,16 @@
+import { mkdtempDisposableSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { Client, defineTask, InvalidInput } from "@switchyard/sdk";
 import { startTestServer } from "@switchyard/sdk/testing";
-import { type Codec, encryption, KeyDestroyed, valueCodecs, type ValueInfo } from "@switchyard/sdk/values";
+import {
+  type Codec,
+  encryption,
+  KeyDestroyed,
+  keyDirectory,
+  valueCodecs,
+  type ValueInfo,
+} from "@switchyard/sdk/values";
 import { expect, test } from "vitest";
 
 const SHARED = `shared:${"A".repeat(43)}=`;
@@ -59,6 +69,17 @@ test("callers share one call for a tenant's keys", async () => {
   await Promise.all([1, 2, 3].map((n) => yard.client.add(echo, n, { fairnessKey: "acme" })));
   await yard.drain([echoing]);
   expect(calls).toBe(1);
+});
+
+test("a key file in UTF-16 is read", async () => {
+  using directory = mkdtempDisposableSync(join(tmpdir(), "keys-"));
+  writeFileSync(join(directory.path, "acme"), `\ufeff${OWN}\r\n`, "utf16le");
+  const tenants = { keys: keyDirectory(directory.path) };
+  await using yard = await startTestServer({ values: valueCodecs(encryption(SHARED, { tenants })) });
+  const producer = new Client({ values: valueCodecs(encryption(SHARED, { tenants: { keys: () => OWN } })) });
+  const handle = await producer.add(echo, "hello", { fairnessKey: "acme" });
+  await yard.drain([echoing]);
+  expect(await handle.result()).toBe("hello");
 });
 
 test.for([1, 2] as const)("version %i reads the other one", async (version) => {

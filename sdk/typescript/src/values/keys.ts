@@ -55,14 +55,14 @@ const derive = (secret: Buffer, purpose: string): KeyObject =>
 
 function textOf(source: unknown): string {
   if (typeof source === "string") return source;
-  if (isUint8Array(source)) return new TextDecoder().decode(source);
+  if (isUint8Array(source)) return decodeKeyFile(source);
   const { file, ...others } = Object(source) as { file?: unknown };
   if (typeof file !== "string" && !(file instanceof URL)) {
     throw new InvalidInput(`encryption needs the text of a key file, or { file }, got ${typeName(source)}`);
   }
   if (Object.keys(others).length) throw new InvalidInput("the options of encryption go in its second argument");
   try {
-    return textOf(readFileSync(file));
+    return decodeKeyFile(readFileSync(file));
   } catch (error) {
     // The system's message has the path, which may be a key in the wrong place.
     throw new InvalidInput(`cannot read the key file: ${(error as NodeJS.ErrnoException).code}`);
@@ -70,7 +70,7 @@ function textOf(source: unknown): string {
 }
 
 /** Decodes a key file. Windows PowerShell writes UTF-16. */
-export function textOf(file: Uint8Array): string {
+export function decodeKeyFile(file: Uint8Array): string {
   if (file[0] === 0xff && file[1] === 0xfe) return new TextDecoder("utf-16le").decode(file);
   return new TextDecoder(file[0] === 0xfe && file[1] === 0xff ? "utf-16be" : "utf-8").decode(file);
 }

@@ -8,7 +8,7 @@ import * as r from "../rules.js";
 import { within } from "./concurrency.js";
 import { InvalidEnvelope, KeyDestroyed, ValueUnavailable } from "./errors.js";
 import type { ValueInfo } from "./info.js";
-import { entriesOf, type Key, readKeys, textOf } from "./keys.js";
+import { decodeKeyFile, entriesOf, type Key, readKeys } from "./keys.js";
 
 const DESTROYED = "destroyed";
 const MAX_TENANT_BYTES = 255;
@@ -44,7 +44,7 @@ export function keyDirectory(path: string | URL): (tenant: string) => Promise<st
     const escaped = (text: string): string => Buffer.from(text).toString("hex").toUpperCase().replace(/../g, "%$&");
     const file = join(root, tenant.replace(/^\.|[^\w.@-]+/g, escaped));
     try {
-      return textOf(await readFile(file));
+      return decodeKeyFile(await readFile(file));
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw error;
       throw new Error(`there is no ${file}; if they were destroyed, write "${DESTROYED}" to that file`, {
