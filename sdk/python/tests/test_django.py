@@ -118,6 +118,22 @@ def run(manage, program):
     assert manage("shell", "-v0", "-c", PRELUDE + textwrap.dedent(program)).wait() == 0
 
 
+def test_the_settings_declare_limits_and_a_task_has_a_cost(manage, tmp_path):
+    with open(tmp_path / "settings.py", "a") as settings:
+        print('TASKS["default"].setdefault("OPTIONS", {})["limits"] = {"provider": {"tokens": "9k/m"}}', file=settings)
+    with open(tmp_path / "shop/tasks.py", "a") as tasks:
+        print('@task(cost={"tokens": 20})\ndef chat(): ...', file=tasks)
+    program = """
+        from switchyard_sdk.django import handle_of, sdk_task
+        get_app().queues.create("default", limit="provider")
+        assert handle_of(chat.enqueue()).info().cost == {"tokens": 20}
+        assert sdk_task(chat).using(cost={"tokens": 5}).add().info().cost == {"tokens": 5}
+        with pytest.raises(ValueError, match="outbox cannot store"):
+            sdk_task(chat).using(transaction=True).add()
+    """
+    run(manage, program)
+
+
 @pytest.mark.parametrize("header", ["", "from __future__ import annotations"], ids=["lazy", "strings"])
 def test_a_task_can_name_types_that_only_a_type_checker_imports(manage, tmp_path, header):
     source = """

@@ -15,6 +15,7 @@ from .errors import (
     BatchError,
     Cancelled,
     HoldFairnessKey,
+    HoldLimit,
     HoldQueue,
     InvalidArguments,
     InvalidEnvelope,
@@ -37,6 +38,7 @@ from .failed import FailedTask
 from .handle import Handle
 from .history import LogLine, StepInfo, StreamEntry
 from .job import Job, current_job
+from .limits import Limit, LimitRate, Limits, LimitUser
 from .options import Options, Retry, Unique
 from .outcome import AttemptOutcome
 from .queues import QueueInfo, Queues, QueueSettings
@@ -60,12 +62,17 @@ __all__ = [
     "FailedTask",
     "Handle",
     "HoldFairnessKey",
+    "HoldLimit",
     "HoldQueue",
     "InvalidArguments",
     "InvalidEnvelope",
     "InvalidStep",
     "Job",
     "KeyDestroyed",
+    "Limit",
+    "LimitRate",
+    "LimitUser",
+    "Limits",
     "LogLine",
     "Message",
     "NotRetryable",

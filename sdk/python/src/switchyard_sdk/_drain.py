@@ -46,6 +46,9 @@ _KEEP = 365 * 86400
 _USUAL_KEEP = 3600
 # A ready task is waited for so long. Its limit may be 0.
 _LONGEST_LIMIT = 25 * 3600
+# A named limit saves up for a dear task only while somebody keeps asking, so the clock first moves in short steps.
+_SAVING_STEP = 0.4
+_SAVING_TIME = 75
 _RESULT_BYTES = _wire.Limits().result_bytes
 
 
@@ -250,7 +253,7 @@ class Drain:
             tasks = self._tasks()
             before = len(self._attempts)
             queues = self._worked_queues(tasks)
-            for queue, leased in self._poll(tasks, queues):
+            for queue, (leased, *others) in self._poll(tasks, queues):
                 self._runs[leased.id] += 1
                 if self._runs[leased.id] > _MAX_RUNS_OF_ONE:
                     raise AssertionError(f"{leased.kind} has run {_MAX_RUNS_OF_ONE} times; try skip_delays=False")
@@ -263,7 +266,7 @@ class Drain:
                     del self._runs[leased.id]
                 run = _Run(self, task, queue, leased)
                 self._attempts.append(run.attempt)
-                self._fill_batch(run, queue)
+                self._fill_batch(run, queue, others)
                 yield run
             if len(self._attempts) > before:
                 settled = False
@@ -296,20 +299,22 @@ class Drain:
         elif self._skipped > _USUAL_KEEP and _wire.seconds(config.get("keepResult")) == _KEEP:
             _strict.advise("drain has kept results for over an hour, after which they expire by default")
 
-    def _poll(self, tasks: dict[str, Task[..., Any]], queues: list[QueueInfo]) -> Iterator[tuple[str, _wire.Leased]]:
-        """Yield a task of each queue that has one."""
+    def _poll(
+        self, tasks: dict[str, Task[..., Any]], queues: list[QueueInfo]
+    ) -> Iterator[tuple[str, list[_wire.Leased]]]:
+        """Yield a task of each queue that has one, or a batch that the server has formed."""
         # One pool stands for all, since every handler runs here.
-        for subscription in subscriptions_of(
-            "thread", [Kind(kind, "", "thread", None) for kind in tasks], {q.name: 1.0 for q in queues}
-        ):
-            yield from (
-                (subscription.queue, leased) for leased in self._lease(subscription.queue, subscription.kinds, 1)
-            )
+        sizes = {kind: t._batching.size for kind, t in tasks.items() if t._batching and t._batching.one_request}
+        kinds = [Kind(kind, "", "thread", None, batch_size=sizes.get(kind, 0)) for kind in tasks]
+        for subscription in subscriptions_of("thread", kinds, {q.name: 1.0 for q in queues}):
+            if leased := self._lease(subscription.queue, subscription.kinds, 1, subscription.batch_size):
+                yield subscription.queue, leased
 
-    def _fill_batch(self, first: _Run, queue: str) -> None:
-        """Add the tasks that are ready now."""
+    def _fill_batch(self, first: _Run, queue: str, others: list[_wire.Leased]) -> None:
+        """Add the tasks that are ready now, unless the server has formed the batch."""
         task = first.task
-        room = task._batching.size - 1 if task._batching else 0
+        first.others += [_Run(self, task, queue, leased) for leased in others]
+        room = task._batching.size - 1 if task._batching and first.attempt.job._task.batch is None else 0
         while len(first.others) < room:
             more = self._lease(queue, [task.kind], room - len(first.others))
             if not more:
@@ -317,10 +322,18 @@ class Drain:
             first.others += [_Run(self, task, queue, leased) for leased in more]
         self._attempts += [run.attempt for run in first.others]
 
-    def _lease(self, queue: str, kinds: list[str], count: int) -> list[_wire.Leased]:
+    def _lease(self, queue: str, kinds: list[str], count: int, batch_size: int = 0) -> list[_wire.Leased]:
         transport = self._transport
-        poll = {"identity": "drain", "wait": "0s", "leaseTime": "3600s", "kinds": kinds, "onlyKinds": True}
+        poll: dict[str, object] = {
+            "identity": "drain",
+            "wait": "0s",
+            "leaseTime": "3600s",
+            "kinds": kinds,
+            "onlyKinds": True,
+        }
         poll["maxTasks"] = count
+        if batch_size and _features.LIMITS in self._features:
+            poll["batches"] = dict.fromkeys(kinds, batch_size)
         if self._parallel:
             poll["journalVersion"] = _features.JOURNAL_VERSION
         polled: _wire.Polled = transport.json("POST", transport.path(queue, "/tasks:poll"), poll, _wire.Polled)
@@ -335,6 +348,7 @@ class Drain:
             config = _config(queue)
             rates = [config.get("rateLimit"), config.get("keyRateLimit")]
             rates += [key.get("rateLimit") for key in config.get("fairnessKeys", ())]
+            rates += [config.get("limit"), config.get("breaker")]
             limits = not queue.paused and (any(rates) or queue.details["queue"].get("holds"))
             for task in self._queues.tasks(queue.name, states=["delayed", "retrying", "ready"]):
                 if task.kind not in tasks or task.id in self._of_other_apps:
@@ -343,7 +357,10 @@ class Drain:
                     wait = min(wait, max((task.run_at - now).total_seconds(), 0) + 0.001)
                 elif waited == 0 or (limits and waited < _LONGEST_LIMIT):
                     # Nobody tells when a limit lets the next task through, so the steps double.
-                    wait = min(wait, max(waited, 0.01))
+                    saving = config.get("limit") and waited < _SAVING_TIME
+                    wait = min(wait, max(waited, 0.01), _SAVING_STEP if saving else math.inf)
+                elif limits and config.get("limit"):
+                    _strict.warn(f"drain leaves tasks in {queue.name}, which wait for the limit {config['limit']}")
             for end in self._ends_of_waits(tasks, queue.name):
                 wait = min(wait, max((end - now).total_seconds(), 0) + 0.001)
         return wait

@@ -18,6 +18,8 @@ LARGE_GATHERS = "large_gathers"
 RUN_WARNINGS = "run_warnings"
 DEFERRED_TIMEOUTS = "deferred_timeouts"
 ENCODED_ERRORS = "encoded_errors"
+LIMITS = "limits"
+_LIMIT_CALL = r"/v1/namespaces/[^/]+/(limits|queues/[^/]+/tasks:(take|correct)Cost)"
 _STREAM_CALL = r"/tasks:stream$|/tasks/[^/]+/stream\?"
 OF_STEPS = frozenset({PARALLEL_WAITS, WAIT_ADDRESSES, FINISH_STEPS, RENAMED_STEPS, LARGE_GATHERS, RUN_WARNINGS})
 JOURNAL_VERSION = 2
@@ -25,14 +27,17 @@ OF_ORDERED_JOURNALS = ("steps", PARALLEL_WAITS, "messages")
 _OF_FIELD = {"on_failure": "failure_handlers", "rate_burst": "rate_burst", "children_inherit": PARALLEL_WAITS}
 _OF_FIELD |= dict.fromkeys(("on_cancel", "skipHandled", "keepStarted"), "handled_failures")
 _OF_FIELD |= dict.fromkeys(("fromStep", "limit_dead_runs"), "step_operations")
+_OF_FIELD |= dict.fromkeys(("cost", "limit", "breaker"), LIMITS)
 
 
 def needed(path: str, body: bytes | None) -> list[str]:
     """Return what a request needs beyond ALWAYS."""
     if re.match(_ERASURE_CALL, path):
         return ["erasure"]
+    if re.match(_LIMIT_CALL, path):
+        return [LIMITS]
     if path.endswith(":hold"):
-        return ["holds"]
+        return ["holds", *_of_body(body)]
     if path.endswith(":send"):
         return ["messages"]
     if re.search(_STREAM_CALL, path):
@@ -48,7 +53,11 @@ def needed(path: str, body: bytes | None) -> list[str]:
     if "filter.step=" in path:
         return ["step_operations"]
     if re.search(_STEP_CALL, path):
-        return ["steps"]
+        return ["steps", LIMITS] if LIMITS in _of_body(body) else ["steps"]
+    return _of_body(body)
+
+
+def _of_body(body: bytes | None) -> list[str]:
     try:
         return sorted(set(_of(msgspec.json.decode(body or b"{}"))))
     except msgspec.DecodeError, RecursionError:
@@ -63,5 +72,5 @@ def _of(message: object) -> Iterator[str]:
         for name, value in message.items():
             if name in _OF_FIELD:
                 yield _OF_FIELD[name]
-            if name not in ("json", "headers"):
+            if name not in ("json", "headers", "cost"):
                 yield from _of(value)

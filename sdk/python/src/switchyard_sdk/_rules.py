@@ -54,6 +54,15 @@ def moment(value: object) -> datetime:
     return checked.astimezone(UTC)
 
 
+def cost(value: object) -> dict[str, float]:
+    if not isinstance(value, Mapping):
+        raise TypeError(f'expected amounts by the names of rates, such as {{"tokens": 2000}}, got {value!r}')
+    for name, amount in value.items():
+        if isinstance(amount, bool) or not isinstance(amount, int | float) or not 0 <= amount < math.inf:
+            raise ValueError(f"the amount of {name!r} must be a number from 0 on, not {amount!r}")
+    return {text(name): amount for name, amount in value.items()}
+
+
 def choice(prefix: str, *names: str) -> Rule:
     def check(value: object) -> str:
         if value not in names:

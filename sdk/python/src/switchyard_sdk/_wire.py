@@ -241,6 +241,7 @@ class TaskInfo(Value, kw_only=True):
     """The one at which it waits, or has last failed."""
     run: RunInfo | None = None
     children_inherit: bool = False
+    cost: dict[str, float] = {}
     failure_handler: Ref | None = None
     """The one that was added for its last death."""
     failed_task: Ref | None = None
@@ -403,6 +404,8 @@ class Leased(Value, kw_only=True):
     suspect: bool = False
     alone: bool = False
     journal: Journal | None = None
+    batch: int | None = None
+    """The tasks of one poll that have the same number count as one request in their limit."""
 
 
 def partition_of(task: Leased) -> str:

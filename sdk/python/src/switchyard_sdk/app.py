@@ -21,6 +21,7 @@ from .erasures import Erasures
 from .errors import BatchError, InvalidArguments, ServerError
 from .handle import Handle, until, waiting
 from .job import Job
+from .limits import Limits
 from .options import BatchDeclaration, Declaration, Duration, Options
 from .outcome import AttemptOutcome
 from .queues import Queues
@@ -156,6 +157,7 @@ class App:
         self._start_warnings: list[str] = []
         """A worker logs them once, however many children load the app."""
         self.queues = Queues(self)
+        self.limits = Limits(self)
         self.erasures = Erasures(self)
         self._client: Client | None = None
         apps[id(self)] = self
@@ -241,16 +243,17 @@ class App:
         `add` takes the payload of one task, which waits for up to `wait` seconds for its batch to fill. The function
         returns None if all have succeeded, a list with a result or an exception for each item, or a dict by item, in
         which a missing item has succeeded. If it raises, all fail. With `retry_singly`, it is first called again for
-        each task alone, in the same attempt.
+        each task alone, in the same attempt. With `one_request`, a batch counts once in the limit of its queue.
         """
         for name in options.keys() & {"at_most_once", "pool"}:
             raise InvalidArguments(f"a batch handler cannot have `{name}`")
         if "batch_size" in options:
             raise InvalidArguments("`batch_size` is for the final task of a batch of dependencies; use `size`")
         retry_singly = options.pop("retry_singly", False)
+        one_request = options.pop("one_request", False)
 
         def decorate(fn: Callable[..., Any]) -> Task[..., Any]:
-            batch = batching.declare(fn, size, wait, retry_singly)
+            batch = batching.declare(fn, size, wait, retry_singly, one_request)
             pool: Pool = "async" if inspect.iscoroutinefunction(fn) else "thread"
             return self._register(Task(self, fn, kind or fn.__name__, pool, options, batch), shared=bool(kind))
 

@@ -37,11 +37,12 @@ class Batching:
     size: int
     wait: float
     retry_singly: bool
+    one_request: bool = False
     payload_of: Callable[..., Any] = lambda payload: payload
     """Takes the arguments of one task."""
 
 
-def declare(fn: Callable[..., Any], size: int, wait: Duration, retry_singly: bool) -> Batching:
+def declare(fn: Callable[..., Any], size: int, wait: Duration, retry_singly: bool, one_request: bool) -> Batching:
     seconds = wait.total_seconds() if isinstance(wait, timedelta) else wait
     if type(size) is not int or not 1 <= size <= MAX_SIZE:
         raise InvalidArguments(f"the `size` of a batch must be from 1 to {MAX_SIZE}, not {size!r}")
@@ -49,16 +50,20 @@ def declare(fn: Callable[..., Any], size: int, wait: Duration, retry_singly: boo
         raise InvalidArguments(f"the `wait` of a batch must be 0 or more seconds, not {wait!r}")
     if not isinstance(retry_singly, bool):
         raise InvalidArguments(f"`retry_singly` must be True or False, not {retry_singly!r}")
+    if not isinstance(one_request, bool):
+        raise InvalidArguments(f"`one_request` must be True or False, not {one_request!r}")
+    if one_request and retry_singly:
+        raise InvalidArguments("`one_request` excludes `retry_singly`, whose further calls the limit would not count")
     try:
         _annotations.signature(fn).bind(())
     except TypeError:
         raise InvalidArguments("a batch handler is a function with one parameter, for its items") from None
-    return Batching(fn, size, float(seconds), retry_singly)
+    return Batching(fn, size, float(seconds), retry_singly, one_request)
 
 
 def runs_singly(task: _wire.Leased) -> bool:
-    """A task in its last retry must not die of another task in its batch."""
-    return 1 < task.attempt == task.max_attempts
+    """A task in its last retry must not die of another task in its batch. But a server's batch stays whole."""
+    return task.batch is None and 1 < task.attempt == task.max_attempts
 
 
 def may_be_of_one_item(error: BaseException) -> bool:

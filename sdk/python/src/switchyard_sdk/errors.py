@@ -156,6 +156,10 @@ class Suspended(BaseException):
     """Ends a run at a wait between steps. It is no failure, and catching it changes nothing."""
 
 
+class _LimitReached(Suspended):
+    """Ends a run in `take_cost`, so that the task waits for its limit on the server."""
+
+
 class RetryAfter(Exception):
     """Raise this in a handler to fail the attempt and choose when the next one starts.
 
@@ -191,6 +195,10 @@ class _Hold(Snooze):
 
 class HoldQueue(_Hold):
     """Like Snooze, and also keeps all workers from getting tasks of the queue meanwhile, but for a day at most."""
+
+
+class HoldLimit(_Hold):
+    """Like HoldQueue, for all queues that share the limit of the task's queue. A queue without one is held itself."""
 
 
 class HoldFairnessKey(_Hold):

@@ -7,20 +7,20 @@ import math
 import threading
 import time
 import warnings
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Protocol, overload
 
 import msgspec
 
-from . import _parents, _task_log, _threads, _wire
+from . import _costs, _parents, _task_log, _threads, _wire
 from ._codec import Codec, Mismatch, dump
 from ._encoded import _envelope, _info, _job_values
 from ._json import _changes
 from ._running import current, step_timed_out
 from ._stream_sender import StreamSender
-from .errors import Cancelled, CancelReason, InvalidArguments, NotRetryable, ServerError
+from .errors import Cancelled, CancelReason, InvalidArguments, NotRetryable, ServerError, _LimitReached
 from .failed import FailedTask, failed_task
 from .handle import Handle
 from .streams import Stream
@@ -66,6 +66,7 @@ class Job:
         "_exception",
         "_headers",
         "_host",
+        "_limit_reached",
         "_noticed",
         "_returned",
         "_slot",
@@ -85,6 +86,7 @@ class Job:
         self._task = task
         self._slot = slot
         self._noticed = False
+        self._limit_reached: _LimitReached | None = None
         self._decoded = False
         self._tenant = ""
         self._exception: BaseException | None = None
@@ -261,6 +263,32 @@ class Job:
     async def save_checkpoint_async(self, value: object) -> None:
         """The asynchronous form of `save_checkpoint`."""
         await _threads.call(lambda: self.save_checkpoint(value))
+
+    def take_cost(self, cost: Mapping[str, float] | None = None, /, **rates: float) -> None:
+        """Wait until the queue's limit has room for a further call. A rate that is not named counts 1.
+
+        If that would take more than 5 s, it raises `Suspended`. The task then waits on the server without using an
+        attempt, and its handler starts again. Catching the exception changes nothing.
+        """
+        if not _costs.take(self, _costs.checked(cost, rates)):
+            raise _costs.give_way(self)
+
+    async def take_cost_async(self, cost: Mapping[str, float] | None = None, /, **rates: float) -> None:
+        """The asynchronous form of `take_cost`."""
+        checked = _costs.checked(cost, rates)
+        if not await _threads.call(lambda: _costs.take(self, checked)):
+            raise _costs.give_way(self)
+
+    def correct_cost(self, cost: Mapping[str, float] | None = None, /, **rates: float) -> None:
+        """Say what the last call has really cost: that of the last `take_cost`, or else the task's own.
+
+        Rates that are not named stay as they were. If the server cannot be reached, this only logs a warning.
+        """
+        _costs.correct(self, _costs.checked(cost, rates))
+
+    async def correct_cost_async(self, cost: Mapping[str, float] | None = None, /, **rates: float) -> None:
+        """The asynchronous form of `correct_cost`."""
+        await _threads.call(lambda: self.correct_cost(cost, **rates))
 
 
 def send_checkpoint(job: Job, value: _wire.Value) -> None:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Literal, TypedDict
 
 from . import _wire
 from ._database import _sql
-from ._rules import START, Rule, choice, duration, exactly, flag, integer, number, positive, render, text
+from ._rules import START, Rule, choice, cost, duration, exactly, flag, integer, number, positive, render, text
 from .handle import Handle
 
 if TYPE_CHECKING:
@@ -79,6 +79,8 @@ class Options(TypedDict, total=False):
     """Adds `on_failure` also when the task is cancelled, purged or dropped."""
     children_inherit: bool | None
     """The children of its steps get its priority, fairness key and weight, unless they have their own."""
+    cost: Mapping[str, float] | None
+    """What each delivery takes of the rates of the queue's limit. A rate that it does not name counts 1."""
     on_commit: Any
     """Adds the task when a transaction commits: True or an alias for Django, or a SQLAlchemy session."""
     transaction: Any
@@ -98,6 +100,8 @@ class BatchDeclaration(Declaration, total=False):
 
     retry_singly: bool
     """If the function raises for a batch, it is called again for each task alone, in the same attempt."""
+    one_request: bool
+    """The function makes one request for all its tasks, so a batch counts once in the queue's limit."""
 
 
 def attempts(value: object) -> object:
@@ -169,6 +173,7 @@ TASK_RULES: dict[str, Rule] = {
     "on_failure": lambda task: task,
     "on_cancel": flag,
     "children_inherit": flag,
+    "cost": cost,
     "on_commit": lambda target: target,
     "transaction": lambda target: None if target is False else _sql.checked(target),
 }

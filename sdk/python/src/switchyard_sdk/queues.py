@@ -40,6 +40,10 @@ class QueueSettings(TypedDict, total=False):
     """The rate of each `fairness_key`."""
     key_rate_limit: float | None
     """Deprecated: the same as `fairness_rate_limit`."""
+    limit: str | None
+    """The name of a limit that it shares with other queues; see `App.limits`."""
+    breaker: bool | None
+    """When task after task fails, only probes are delivered until one succeeds. With `limit`, set it on the limit."""
     concurrency: int | None
     key_concurrency: int | None
     ordered: bool | None
@@ -65,8 +69,8 @@ _RULES: dict[str, _rules.Rule] = {
         (_rules.integer, "max_attempts keep_completed_bytes partitions concurrency key_concurrency"),
         (_rules.integer, "dead_max_count max_length max_dependents rate_burst"),
         (_rules.number, "rate_limit key_rate_limit fairness_rate_limit"),
-        (_rules.flag, "ordered skip_dead drop_oldest limit_dead_runs"),
-        (_rules.text, "dead_letter_queue"),
+        (_rules.flag, "ordered skip_dead drop_oldest limit_dead_runs breaker"),
+        (_rules.text, "dead_letter_queue limit"),
         (options.retry, "retry"),
         (list, "fairness_keys key_overrides"),
         (dict, "scaling"),
@@ -123,6 +127,7 @@ class Queues:
             "queue": queue,
             "config": {name: value for name, value in _config(settings).items() if value is not None},
         }
+        self._app.limits._put_if_declared(settings.get("limit"))
         try:
             _log_warnings(queue, transport.json("POST", transport.root + "/queues", body))
         except ServerError as error:
@@ -133,7 +138,9 @@ class Queues:
     def update(self, queue: str, **settings: Unpack[QueueSettings]) -> None:
         """Change these settings, and leave the others."""
         if settings:
-            _log_warnings(queue, self._call("PATCH", queue, "", {"config": _config(settings)}))
+            config = _config(settings)
+            self._app.limits._put_if_declared(settings.get("limit"))
+            _log_warnings(queue, self._call("PATCH", queue, "", {"config": config}))
 
     def describe(self, queue: str) -> QueueInfo:
         """Returns a queue's state and the counts of its tasks."""

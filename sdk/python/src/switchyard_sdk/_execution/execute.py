@@ -21,6 +21,7 @@ from .._running import current
 from ..errors import (
     Cancelled,
     HoldFairnessKey,
+    HoldLimit,
     HoldQueue,
     NotRetryable,
     RetryAfter,
@@ -28,17 +29,19 @@ from ..errors import (
     StepFailed,
     Suspended,
     ValueUnavailable,
+    _LimitReached,
     _ValueTooLarge,
 )
 from ..job import Job
 from ..steps import _tasks
 from ..steps._step import block
 from ..task import Task
-from .report import Outcome, Verdict
+from .report import Hold, Outcome, Verdict
 
 log = logging.getLogger("switchyard.worker.attempts")
 
 _UNAVAILABLE_DELAY = 10
+_HOLDS: dict[type[Snooze], Hold] = {HoldQueue: "queue", HoldFairnessKey: "key", HoldLimit: "limit"}
 
 
 def execute(task: Task[..., Any], job: Job, result_bytes: int) -> Outcome:
@@ -197,6 +200,8 @@ def middleware(task: Task[..., Any], job: Job) -> Iterator[None]:
 def returned(task: Task[..., Any], job: Job, value: object, result_bytes: int) -> Outcome:
     if job._noticed:
         return Outcome(job._slot, "stopped")
+    if job._limit_reached:
+        raise job._limit_reached
     codec = task.signature.codecs[1]
     if value is None and codec.takes_none:
         return Outcome(job._slot, "completed")
@@ -210,12 +215,12 @@ def returned(task: Task[..., Any], job: Job, value: object, result_bytes: int) -
 
 
 def raised(job: Job, error: BaseException) -> Outcome:
-    if job._steps and isinstance(job._steps._run.ending, Suspended) and not job._noticed:
+    if _is_suspended(job, error) and not job._noticed:
         return Outcome(job._slot, "released", delay=0)
     if isinstance(error, Snooze):
         outcome = Outcome(job._slot, "released", delay=error.delay)
-        if error.delay and isinstance(error, HoldQueue | HoldFairnessKey):
-            outcome.hold = "queue" if isinstance(error, HoldQueue) else "key"
+        if error.delay:
+            outcome.hold = next((hold for kind, hold in _HOLDS.items() if isinstance(error, kind)), None)
         return outcome
     if isinstance(error, ValueUnavailable) and _waits_for_value(job, error):
         log.error("%s %s is in its last attempt, and waits until its values can be read: %s", job.kind, job.id, error)
@@ -233,6 +238,13 @@ def raised(job: Job, error: BaseException) -> Outcome:
     outcome = Outcome(job._slot, verdict, error=parts, delay=delay, failed_step=failed_step(error))
     log_outcome(job.queue, job._task, outcome, None if _job_values.hides_texts(job) else error)
     return outcome
+
+
+def _is_suspended(job: Job, error: BaseException) -> bool:
+    """What has ended the run counts, and not what the handler has made of it."""
+    if job._steps and job._steps._run.ending is not None:
+        return isinstance(job._steps._run.ending, Suspended)
+    return job._limit_reached is not None or isinstance(error, _LimitReached)  # Of another job in its batch.
 
 
 def _waits_for_value(job: Job, error: ValueUnavailable) -> bool:

@@ -37,6 +37,7 @@ async def execute_batch_async(
     """Report each outcome as soon as it is known, since the job's timeout is running."""
     blocking = not task.is_async
     values: BatchValues | None = None
+    paid: set[int] = set()
 
     async def secure() -> None:
         if values:
@@ -46,7 +47,10 @@ async def execute_batch_async(
 
     async def run(ready: list[Job], finish: Report) -> None:
         for group in _groups(ready):
-            await _Call(task, group, result_bytes, context).execute(blocking, finish, secure)
+            # Values that are slow to decode can split a batch for which the limit has counted one request.
+            unpaid = group[0]._task.batch in paid
+            paid.update(job._task.batch for job in group if job._task.batch is not None)
+            await _Call(task, group, result_bytes, context, unpaid).execute(blocking, finish, secure)
 
     for job in jobs:
         job._task.journal = None
@@ -70,11 +74,14 @@ def _groups(jobs: list[Job]) -> list[list[Job]]:
 class _Call:
     """After `enter`, each job has either an outcome or a paused attempt. `leave` gives those an outcome too."""
 
-    def __init__(self, task: Task[..., Any], jobs: list[Job], result_bytes: int, context: NewContext) -> None:
+    def __init__(
+        self, task: Task[..., Any], jobs: list[Job], result_bytes: int, context: NewContext, unpaid: bool
+    ) -> None:
         assert task._batching
         self._task = task
         self._batching = task._batching
         self._jobs = jobs
+        self._unpaid = unpaid
         self._result_bytes = result_bytes
         self._new_context = context
         self._outcomes: dict[Job, Outcome] = {}
@@ -144,9 +151,16 @@ class _Call:
             with self.scope() if self._thread else contextlib.nullcontext():
                 if not items:
                     return ()
+                if self._unpaid and blocking:
+                    items[0].job.take_cost()
+                elif self._unpaid:
+                    await items[0].job.take_cost_async()
                 returned = self._batching.fn(items)
                 return _results(items, returned if blocking else await returned)
         except BaseException as error:
+            # The function may have wrapped the exception, which must not cost the other tasks an attempt.
+            if reached := next((item.job._limit_reached for item in items if item.job._limit_reached), None):
+                return _fail_all(items, reached)
             return None if self._retries_singly(items, error) else _fail_all(items, error)
 
     def _retries_singly(self, items: Items, error: BaseException) -> bool:

@@ -46,6 +46,9 @@ class LocalRun:
         self.ending = self.ending or error
         return self.ending
 
+    def give_way(self, error: Suspended) -> None:
+        self.end(error)
+
     async def first(self, steps: Sequence[Step[Any]], blocking: bool) -> tuple[str, Any]:
         if self.ending is not None:
             raise self.ending

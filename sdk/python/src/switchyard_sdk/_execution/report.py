@@ -8,6 +8,7 @@ from .. import _wire
 
 Verdict = Literal["completed", "failed", "dead", "released", "stopped"]
 """A task that is "stopped" was interrupted after its start."""
+Hold = Literal["queue", "key", "limit"]
 
 
 class Outcome(msgspec.Struct, array_like=True, gc=False):
@@ -16,7 +17,7 @@ class Outcome(msgspec.Struct, array_like=True, gc=False):
     result: _wire.Value | None = None
     error: _wire.ErrorParts | None = None
     delay: float | None = None
-    hold: Literal["queue", "key"] | None = None
+    hold: Hold | None = None
     out_of_memory: bool = False
     failed_step: str | None = None
     """The step that the error has come from, or "" for another cause. None says nothing."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 import json
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any, cast
 
 from django.core.exceptions import ImproperlyConfigured
@@ -46,6 +46,7 @@ class Task(base.Task):  # type: ignore[type-arg]  # It is generic only for type 
     on_failure: base.Task[..., Any] | None = None
     on_cancel: bool | None = None
     children_inherit: bool | None = None
+    cost: Mapping[str, float] | None = dataclasses.field(default=None, hash=False)
     dropped_fields: _dropped_fields.Policy | None = None
 
     @property
@@ -56,7 +57,7 @@ class Task(base.Task):  # type: ignore[type-arg]  # It is generic only for type 
 
 _TASK_DEFAULTS = dict.fromkeys(("retry", "timeout", "key", "on_commit", "transaction", "pool", "at_most_once"))
 _TASK_DEFAULTS["max_attempts"] = 1
-_DEFAULTS: dict[str, Any] = {**_TASK_DEFAULTS, "keep": 86400}
+_DEFAULTS: dict[str, Any] = {**_TASK_DEFAULTS, "keep": 86400, "limits": {}}
 
 _PRIORITY = "django-priority"
 
@@ -72,7 +73,10 @@ _declared: dict[tuple[str, str], base.Task[..., Any]] = {}
 
 
 class Backend(BaseTaskBackend):
-    """OPTIONS can have the arguments of `App`, defaults for the fields of `Task`, and how long to `keep` results."""
+    """OPTIONS can have the arguments of `App`, defaults for the fields of `Task`, and how long to `keep` results.
+
+    `limits` has the arguments of `App.limits.declare` by name.
+    """
 
     task_class = Task
     supports_defer = supports_async_task = supports_get_result = supports_priority = True
@@ -90,6 +94,8 @@ class Backend(BaseTaskBackend):
                 _apps[alias].add_middleware(self._check_queue)
                 _apps[alias].on_outcome(self._finish)
         self.app = _apps[alias]
+        for name, settings in self._defaults["limits"].items():
+            self.app.limits.declare(name, **settings)
 
     def validate_task(self, task: base.Task[..., Any]) -> None:
         """Django calls this for each task that is declared. A worker runs only those, whatever a payload names."""
@@ -217,6 +223,7 @@ class Backend(BaseTaskBackend):
             headers={_PRIORITY: str(task.priority)} if task.priority else None,
             on_cancel=getattr(task, "on_cancel", None),
             children_inherit=getattr(task, "children_inherit", None),
+            cost=getattr(task, "cost", None),
             keep_completed=keep,
             keep_result=keep or None,
             **options,

@@ -19,7 +19,7 @@ _declared: dict[Callable[..., Any], Batching] = {}
 
 
 def batched[T](
-    *, size: int = 100, wait: Duration = 0.1, retry_singly: bool = False
+    *, size: int = 100, wait: Duration = 0.1, retry_singly: bool = False, one_request: bool = False
 ) -> Callable[[Callable[[Sequence[BatchItem[T]]], object]], Callable[[T], Any]]:
     """Put this below `@task` to make its function a batch handler, as with `App.batch_task`.
 
@@ -41,7 +41,7 @@ def batched[T](
         # functools.wraps would give it the signature of `fn` too.
         for name in "__module__", "__name__", "__qualname__", "__doc__":
             setattr(single, name, getattr(fn, name))
-        _declared[single] = dataclasses.replace(batching.declare(fn, size, wait, retry_singly), fn=call)
+        _declared[single] = dataclasses.replace(batching.declare(fn, size, wait, retry_singly, one_request), fn=call)
         return single
 
     return decorate

@@ -52,6 +52,8 @@ class Function(Step[Any]):
             self.running = False
             inside.reset(step_token)
             current.reset(job_token)
+            if self.limit_reached:  # Whatever the function has made of it is neither a value nor a failure.
+                raise self.limit_reached
         if job._streams:  # A step that is recorded does not write again.
             await job._streams.flush(blocking)
         record.elapsed = _wire.duration(time.monotonic() - start)

@@ -81,10 +81,17 @@ class Run:
             self._fast_path.hand_over()
             return self._scheduler.end(error)
 
+    def give_way(self, error: Suspended) -> None:
+        """End the run from outside of a call, and wake the calls that wait."""
+        self.end(error)
+        self._decide()
+
     async def first(self, steps: Sequence[Step[Any]], blocking: bool) -> tuple[str, Any]:
         """Return the name and the value of the step that ends first."""
         if (timed_out := step_timed_out.get()) and timed_out.is_set():
             raise Cancelled("timeout")
+        if self.job._limit_reached:  # The handler may have caught it before its first step.
+            self.end(self.job._limit_reached)
         try:
             for step in steps:
                 self.names.resolve(step)

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, Protocol
 
 from .. import _features, _wire
-from ..errors import Cancelled, NotRetryable, Snooze, Suspended, ValueUnavailable
+from ..errors import Cancelled, NotRetryable, Snooze, Suspended, ValueUnavailable, _LimitReached
 from . import _journal as j
 from ._expiries import Expiries, Timeout
 from ._markers import Markers
@@ -560,7 +560,7 @@ class Scheduler:
     def _wind_down(self, now: float) -> None:
         """Calls raise only when all is quiet: the exception would cancel running steps, and close what they use."""
         self._drop_waits_out_of_turn()
-        if self.quiet and self._continuation and isinstance(self.ending, Suspended):
+        if self.quiet and self._continuation and type(self.ending) is Suspended:
             self._continue(self._continuation, now)
         if self.quiet and (self.ending is not None or not (self._returning or self._order.has_gap)):
             for call in list(self._calls):
@@ -577,8 +577,10 @@ class Scheduler:
 
 
 def _rank(ending: BaseException) -> int:
-    """A failure goes before a release."""
-    return 0 if isinstance(ending, Suspended) else 1 if isinstance(ending, Snooze) else 2
+    """A failure goes before a release. A step that waits for the limit has yet to run, so it forbids a continuation."""
+    if isinstance(ending, Suspended):
+        return int(isinstance(ending, _LimitReached))
+    return 2 if isinstance(ending, Snooze) else 3
 
 
 def _loses_value(error: BaseException) -> bool:

@@ -33,6 +33,8 @@ class Step[R](abc.ABC):
     """What its function has raised."""
     misuse: Exception | None = None
     """Its function has called a step, so its outcome does not count."""
+    limit_reached: BaseException | None = None
+    """Its function was refused a cost, so its outcome does not count either."""
     unrecorded = False
     """Its function has returned a value that cannot be encoded."""
 

@@ -20,8 +20,9 @@ class BatchWarnings:
             self._one_attempt.add(kind.name)
             log.warning(
                 "tasks of %s have one attempt, so one bad task can kill its whole batch; "
-                "set retry_singly=True, or max_attempts to 2 or more",
+                "set %smax_attempts to 2 or more",
                 kind.name,
+                "" if kind.one_request else "retry_singly=True, or ",
             )
 
     def check_wait(self, kind: Kind, timeout: float) -> None:

@@ -83,6 +83,7 @@ class Child(StepHost, LogHost):
                 t._batching.wait if t._batching else 0,
                 t._batching.retry_singly if t._batching else False,
                 t.fields.get("max_attempts", 0),
+                t._batching.one_request if t._batching else False,
             )
             for t in app.tasks.values()
             if t.pool and t.signature.codecs  # Annotations that cannot work fail now.
@@ -94,7 +95,10 @@ class Child(StepHost, LogHost):
         settings = app.settings.completed()
         if app._codecs:
             schedules = [one.encoded(settings.namespace, app._codecs.encode_with_retries) for one in schedules]
-        self._send(messages.Hello(app.name, settings, token, kinds, schedules, *interests, queues, app._start_warnings))
+        limits = list(app.limits._declared.values())
+        self._send(
+            messages.Hello(app.name, settings, token, kinds, schedules, *interests, queues, app._start_warnings, limits)
+        )
         if app.token:
             threading.Thread(target=self._renew_token, name="switchyard-token", daemon=True).start()
         start = self._receive()

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import math
-from collections import deque
-from collections.abc import Iterable, Iterator, Mapping
+from collections import Counter, deque
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from .. import _wire
 from ..task import Pool
 from .messages import Kind
 
@@ -44,21 +45,49 @@ class Subscription:
     batch_size: int = 0
     """0 unless its only kind has a batch handler. Batches then fill in `waiting`."""
     batch_wait: float = 0
+    one_request: bool = False
+    grouped: bool = False
+    """The server has formed the batches of its last tasks, as under a limit. A poll then counts batches."""
 
     @property
     def tasks_per_slot(self) -> int:
         return self.batch_size or 1
 
-    def cost(self, tasks: int) -> float:
-        """Return what so many tasks add to `served`. Weights divide the calls, not the tasks."""
-        return tasks / self.tasks_per_slot / self.weight
+    @property
+    def count_per_slot(self) -> int:
+        """How much a poll asks for to fill one slot."""
+        return 1 if self.grouped else self.tasks_per_slot
+
+    @property
+    def full_slots(self) -> int:
+        """How many slots its waiting tasks fill."""
+        if not self.one_request:
+            return len(self.waiting) // self.tasks_per_slot
+        groups = Counter(lease.group for lease in self.waiting)
+        return groups.pop(None, 0) // self.tasks_per_slot + len(groups)
+
+    def cost(self, count: int) -> float:
+        """Return what so much of a poll adds to `served`. Weights divide the calls, not the tasks."""
+        return count / self.count_per_slot / self.weight
+
+    def note_answer(self, tasks: Sequence[_wire.Leased]) -> int:
+        """Return how much of a poll's count these tasks have used."""
+        if not (self.one_request and tasks):
+            return len(tasks)
+        numbers = Counter(task.batch for task in tasks)
+        ungrouped = numbers.pop(None, 0)
+        self.grouped = bool(numbers)
+        return ungrouped + len(numbers)
 
     def can_start(self, now: float) -> bool:
         return len(self.waiting) >= self.tasks_per_slot or any(lease.fill_by <= now for lease in self.waiting)
 
     def take_batch(self) -> list[Lease]:
         size = min(self.batch_size, len(self.waiting)) if self.waiting[0].fill_by else 1
-        return [self.waiting.popleft() for _ in range(size)]
+        batch = [self.waiting.popleft()]
+        while len(batch) < size and self.waiting[0].group is batch[0].group:
+            batch.append(self.waiting.popleft())
+        return batch
 
 
 @dataclass(eq=False)
@@ -70,7 +99,7 @@ class Poll:
 
     @property
     def slots(self) -> int:
-        return math.ceil(self.count / self.subscription.tasks_per_slot)
+        return math.ceil(self.count / self.subscription.count_per_slot)
 
 
 def subscriptions_of(pool: Pool, kinds: Iterable[Kind], queues: Mapping[str, float]) -> list[Subscription]:
@@ -85,7 +114,14 @@ def subscriptions_of(pool: Pool, kinds: Iterable[Kind], queues: Mapping[str, flo
             if kind.batch_size:
                 subscriptions.append(
                     Subscription(
-                        pool, queue, [kind.name], weight, batch_size=kind.batch_size, batch_wait=kind.batch_wait
+                        pool,
+                        queue,
+                        [kind.name],
+                        weight,
+                        batch_size=kind.batch_size,
+                        batch_wait=kind.batch_wait,
+                        one_request=kind.one_request,
+                        grouped=kind.one_request,  # Asking for too few costs a poll, but too many waste the limit.
                     )
                 )
     return subscriptions
@@ -126,7 +162,7 @@ class Demand:
     def plan(self, room: int, now: float, leased: int = 0) -> Iterator[Poll]:
         """Yield the polls to send, if the children have room for so many calls, and the worker has `leased` tasks."""
         quick = [p for p in self.polls if not p.long and now - p.sent < _OVERDUE]
-        room -= sum(len(subscription.waiting) // subscription.tasks_per_slot for subscription in self.subscriptions)
+        room -= sum(subscription.full_slots for subscription in self.subscriptions)
         if room <= 0:
             return
         occupied = {p.subscription for p in self.polls.difference(quick)}
@@ -175,8 +211,8 @@ class Demand:
         return min(subscriptions, key=lambda subscription: subscription.served)
 
     def _poll(self, subscription: Subscription, room: int, long: bool, now: float) -> Poll:
-        filling = len(subscription.waiting) % subscription.tasks_per_slot
-        poll = Poll(subscription, min(room * subscription.tasks_per_slot - filling, self._max_poll), long, now)
+        filling = len(subscription.waiting) % subscription.count_per_slot
+        poll = Poll(subscription, min(room * subscription.count_per_slot - filling, self._max_poll), long, now)
         self.polls.add(poll)
         return poll
 

@@ -171,7 +171,7 @@ class LeaseManager:
 
     def _release_held(self, holder: Lease, outcome: Outcome) -> None:
         for lease in self.leases.values():
-            covered = outcome.hold == "queue" or lease.task.fairness_key == holder.task.fairness_key
+            covered = outcome.hold != "key" or lease.task.fairness_key == holder.task.fairness_key
             if covered and lease.subscription.queue == holder.subscription.queue:
                 self.timing(lease).start_by = 0
                 if lease.process:

@@ -88,6 +88,8 @@ class Lease(msgspec.Struct, eq=False):
     """Its handler has waited for a subtask, and has given up its slot."""
     fill_by: float = 0
     """Until when it waits for its batch to fill. It is 0 for a task that runs singly, as every suspect does."""
+    group: object = None
+    """What it shares with the other leases of a batch that the server has formed."""
     deferred: bool = False
     """Its timeout starts with the call of its batch. Each renewal defers that of the server, if it has one."""
     filled_for: float = 0

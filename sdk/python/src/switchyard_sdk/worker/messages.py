@@ -9,6 +9,7 @@ from .. import _wire
 from .._config import Settings
 from .._execution.report import Outcome
 from ..errors import CancelReason
+from ..limits import Definition
 from ..outcome import State
 from ..schedules import Schedule
 from ..task import Pool
@@ -28,6 +29,7 @@ class Kind(msgspec.Struct, frozen=True):
     retry_singly: bool = False
     max_attempts: int = 0
     """As declared, or 0."""
+    one_request: bool = False
 
 
 class Launch(msgspec.Struct):
@@ -58,6 +60,7 @@ class Hello(msgspec.Struct, tag=True):
     queues: list[str]
     """Those to poll by default."""
     warnings: list[str]
+    limits: list[Definition] = []
 
 
 class Ready(msgspec.Struct, tag=True):

@@ -74,6 +74,8 @@ class Polls:
             request["isolates"] = True
         if self.sender.has_feature(_features.PARALLEL_WAITS):
             request["journalVersion"] = _features.JOURNAL_VERSION
+        if subscription.one_request and self.sender.has_feature(_features.LIMITS):  # Without it, no queue has a limit.
+            request["batches"] = dict.fromkeys(subscription.kinds, subscription.batch_size)
         interrupt = self.interrupt
         if piggybacked:
             wait = min(wait, _PIGGYBACK_WAIT)

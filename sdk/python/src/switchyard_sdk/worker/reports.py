@@ -85,9 +85,11 @@ def _failure(task: _wire.Leased, outcome: Outcome) -> dict[str, Any]:
 
 def hold(transport: Transport, queue: str, task: _wire.Leased, outcome: Outcome) -> None:
     """Hold back what the handler has asked for. It is quick, since nobody renews the lease any more."""
-    request = {"duration": _wire.duration(outcome.delay or 0)}
+    request: dict[str, object] = {"duration": _wire.duration(outcome.delay or 0)}
     if outcome.hold == "key":
         request["fairnessKey"] = task.fairness_key
+    elif outcome.hold == "limit":
+        request["limit"] = True
     transport.request("POST", transport.path(queue, ":hold"), _wire.encode(request), deadline=time.monotonic() + 2)
 
 

@@ -159,6 +159,8 @@ class Supervisor:
         for warning in hello.warnings:
             log.warning("%s", warning)
         self._tick()
+        for limit in hello.limits:
+            await self._put(f"limit {limit.name!r}", partial(limit.put, self._transport))
         await self._declare_schedules(hello)
 
     async def _server_info(self) -> _wire.ServerInfo:
@@ -170,15 +172,18 @@ class Supervisor:
                     raise
                 log.warning("waiting for the server: %s", error)
 
+    async def _put(self, subject: str, put: Callable[[], object]) -> None:
+        while True:
+            try:
+                await _threads.call(put)
+                return
+            except ServerError as error:
+                if not retryable(error):
+                    raise SwitchyardError(f"{subject}: {error}") from None
+
     async def _declare_schedules(self, hello: messages.Hello) -> None:
         for schedule in hello.schedules:
-            while True:
-                try:
-                    await _threads.call(partial(schedule.put, self._transport, hello.name))
-                    break
-                except ServerError as error:
-                    if not retryable(error):
-                        raise SwitchyardError(f"schedule {schedule.name!r}: {error}") from None
+            await self._put(f"schedule {schedule.name!r}", partial(schedule.put, self._transport, hello.name))
         while hello.name:
             try:
                 await _threads.call(partial(schedules.prune, self._transport, hello.name, hello.schedules))
@@ -367,12 +372,17 @@ class Supervisor:
         subscription = poll.subscription
         suspects = self._suspects
         polled = await self._polls.send(poll, self._subtasks.kinds(subscription), piggybacked)
-        demand.answered(poll, len(polled.tasks))
+        demand.answered(poll, subscription.note_answer(polled.tasks))
         now = time.monotonic()
         server_time = polled.server_time or datetime.now(UTC)
         deadlines = set()
+        groups: dict[int, object] = {}
+        if subscription.grouped:  # The tasks of a batch must wait side by side.
+            polled.tasks.sort(key=lambda task: -1 if task.batch is None else task.batch)
         for task in polled.tasks:
             self._lease_manager.leases[task.lease_token] = lease = Lease(task, subscription, now, server_time)
+            if task.batch is not None:
+                lease.group = groups.setdefault(task.batch, object())
             if self.stopping.is_set():
                 self._lease_manager.settle(lease, Outcome(0, "released"))
             elif task.suspect or task.id in suspects.known:
@@ -392,7 +402,7 @@ class Supervisor:
         task = lease.task
         kind = self._lease_manager.kinds[task.kind]
         lease.deferred = not task.timeout or self._polls.sender.has_feature(_features.DEFERRED_TIMEOUTS)
-        wait = lease.subscription.batch_wait
+        wait = 0 if lease.group else lease.subscription.batch_wait
         if not lease.deferred:
             timeout = self._lease_manager.timing(lease).timeout
             wait = min(wait, leases.longest_fill(timeout))
