@@ -1,5 +1,5 @@
 // The types of `task.handleBatch`.
-import type { Job, TaskLog } from "./job.js";
+import type { Costs, Job, TaskLog } from "./job.js";
 import type { Duration } from "./rules.js";
 
 export interface BatchOptions {
@@ -12,12 +12,19 @@ export interface BatchOptions {
    * tasks have one attempt. These calls belong to the same attempt, and share its timeout.
    */
   retrySingly?: boolean;
+  /** The function makes one request for all its tasks, so a batch counts once in the queue's limit. It excludes `retrySingly`. */
+  oneRequest?: boolean;
 }
 
 /** One task in the call of a batch handler. */
 export interface BatchItem<Input = unknown> {
   readonly input: Input;
   readonly job: Job & { readonly log: TaskLog };
+}
+
+/** What every batch handler gets. Code that needs no costs can take a BatchItem, which is easier to fake. */
+export interface HandlerBatchItem<Input = unknown> extends BatchItem<Input> {
+  readonly job: BatchItem["job"] & Costs;
 }
 
 export interface BatchContext {
@@ -34,7 +41,7 @@ export type BatchOutcomes<Result = unknown> =
   void | readonly ItemOutcome<Result>[] | ReadonlyMap<BatchItem, ItemOutcome<Result>>;
 
 /** What it throws is the outcome of all items. */
-export type BatchFunction<Input = unknown, Result = unknown> = (
-  items: readonly BatchItem<Input>[],
+export type BatchFunction<Input = unknown, Result = unknown, Item = BatchItem<Input>> = (
+  items: readonly Item[],
   batch: BatchContext,
 ) => BatchOutcomes<Result> | PromiseLike<BatchOutcomes<Result>>;

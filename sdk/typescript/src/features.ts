@@ -19,6 +19,9 @@ const FIELDS = {
   keepStarted: "handled_failures",
   fromStep: "step_operations",
   limitDeadRuns: "step_operations",
+  cost: "limits",
+  limit: "limits",
+  breaker: "limits",
 };
 
 interface Request {

@@ -10,6 +10,7 @@ export type {
   BatchItem,
   BatchOptions,
   BatchOutcomes,
+  HandlerBatchItem,
   ItemOutcome,
 } from "./batch-handler.js";
 export { type AddMiddleware, Client, type ClientOptions } from "./client.js";
@@ -27,8 +28,8 @@ export {
 } from "./errors.js";
 export type { SendOptions, Sent, Signaled, TaskHandle, WaitOptions } from "./handle.js";
 export type { Failure, Progress, TaskInfo, TaskState } from "./info.js";
-export type { DurableJob, FailedTask, HandlerJob, Job, LogLevel, Stream, TaskLog, WorkflowJob } from "./job.js";
-export type { AddOptions, DroppedFields, Retry, TaskDefaults, TaskRef, Unique } from "./options.js";
+export type { Costs, DurableJob, FailedTask, HandlerJob, Job, LogLevel, Stream, TaskLog, WorkflowJob } from "./job.js";
+export type { AddOptions, Cost, DroppedFields, Retry, TaskDefaults, TaskRef, Unique } from "./options.js";
 export type { QueueInfo, Queues, QueueSettings, TaskFilter, TaskListOptions } from "./queues.js";
 export type { Duration } from "./rules.js";
 export type { Schedule, ScheduleInfo, ScheduleOptions, Schedules } from "./schedules.js";
@@ -47,6 +48,7 @@ export {
   type Delay,
   type FailureOptions,
   HoldFairnessKey,
+  HoldLimit,
   HoldQueue,
   NotRetryable,
   RetryAfter,

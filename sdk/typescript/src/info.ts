@@ -1,4 +1,5 @@
 // What the server knows of a task.
+import type { Cost } from "./options.js";
 import * as wire from "./wire.js";
 
 export const STATES = [
@@ -43,6 +44,8 @@ export interface TaskInfo {
   /** As it is stored, without the schema's transforms. */
   readonly input: unknown;
   readonly headers: Record<string, string>;
+  /** As it was added. */
+  readonly cost?: Cost;
   readonly addedAt?: Date;
   /** When a delayed or retrying task can start. */
   readonly runAt?: Date;
@@ -71,11 +74,11 @@ export function failureOf({ type, message, stack = "", details }: wire.ErrorPart
 }
 
 export function infoOf(task: wire.Task): TaskInfo {
-  const { id, queue, kind, key, attempt, maxAttempts, headers, step } = task;
+  const { id, queue, kind, key, attempt, maxAttempts, headers, step, cost } = task;
   const message = task.errorHeadline || task.lastError || task.death?.error;
   const parts = task.errorParts ?? (message ? { type: "", message } : undefined);
   const info = {
-    ...{ id, queue, key, attempt, headers, step },
+    ...{ id, queue, key, attempt, headers, step, cost },
     kind: kind || undefined,
     maxAttempts: maxAttempts || undefined,
     state: stateOf(task),

@@ -1,7 +1,7 @@
 import type { Client } from "./client.js";
 import type { TaskHandle } from "./handle.js";
 import type { Failure } from "./info.js";
-import type { TaskRef } from "./options.js";
+import type { Cost, TaskRef } from "./options.js";
 import type { OutputOf, Schema } from "./schema.js";
 import type { HandlerSteps, Steps, WorkflowSteps } from "./steps/types.js";
 import type { Task } from "./task.js";
@@ -75,8 +75,24 @@ export interface WorkflowJob<Input = unknown> extends DurableJob {
   readonly steps: WorkflowSteps<Input>;
 }
 
+/** What a job tells the limit of its queue. */
+export interface Costs {
+  /**
+   * Waits until the limit has room for a further call. A rate that is not named counts 1.
+   *
+   * If that would take more than 5 s, it rejects with a Snooze. The task then waits on the server without using an
+   * attempt, and its handler starts again. Catching the error changes nothing.
+   */
+  readonly takeCost: (cost?: Cost) => Promise<void>;
+  /**
+   * Says what the last call has really cost: that of the last `takeCost`, or else the task's own. Rates that are not
+   * named stay as they were. If the server cannot be reached, it only logs a warning.
+   */
+  readonly correctCost: (cost: Cost) => Promise<void>;
+}
+
 /** What every handler gets. */
-export interface HandlerJob<Input = unknown> extends WorkflowJob<Input> {
+export interface HandlerJob<Input = unknown> extends WorkflowJob<Input>, Costs {
   readonly steps: HandlerSteps<Input>;
   /** Returns the task's stream of that name. A task can have 16, each of which keeps about its last 4 MiB. */
   readonly stream: (name: string) => Stream;

@@ -34,6 +34,9 @@ export interface TaskRef {
   readonly key?: string;
 }
 
+/** Amounts by the names of a limit's rates, such as `{ tokens: 2000 }`. */
+export type Cost = Readonly<Record<string, number>>;
+
 /** The options that a definition or a schedule can have too. */
 export interface TaskDefaults {
   queue?: string;
@@ -64,6 +67,8 @@ export interface TaskDefaults {
   onCancel?: boolean;
   /** The children of its steps get its priority, fairness key and weight, unless they have their own. */
   childrenInherit?: boolean;
+  /** What each delivery takes of the rates of the queue's limit. A rate that it does not name counts 1. */
+  cost?: Cost;
 }
 
 export interface AddOptions extends TaskDefaults {
@@ -104,8 +109,8 @@ export const retry: r.Rule = (value) => {
   return initialBackoff === r.seconds(0) ? { noBackoff: true } : { initialBackoff, maxBackoff, ...rest };
 };
 
-export const headers: r.Rule = (value) =>
-  Object.fromEntries(Object.entries(r.object(value)).map(([name, text]) => [r.text(name), r.text(text)]));
+export const headers: r.Rule = r.record(r.text);
+export const cost: r.Rule<Cost> = r.record(r.number);
 
 const UNIQUE: r.Rules<Unique> = {
   value: r.text,
@@ -155,6 +160,7 @@ export const DEFAULTS: r.Rules<TaskDefaults> = {
   onFailure,
   onCancel: r.flag,
   childrenInherit: r.flag,
+  cost,
 };
 
 export const ADD: r.Rules<AddOptions> = {

@@ -25,6 +25,10 @@ interface Values {
   fairnessRateLimit: number;
   /** @deprecated Use `fairnessRateLimit`, which is the same: it does not follow `key`. */
   keyRateLimit: number;
+  /** The name of a limit that it shares with other queues; see "@switchyard/sdk/limits". */
+  limit: string;
+  /** When task after task fails, only probes are delivered until one succeeds. With `limit`, set it on the limit. */
+  breaker: boolean;
   /** Running tasks, over all workers. */
   concurrency: number;
   /** The same for each key. */
@@ -99,6 +103,8 @@ const SETTINGS: r.Rules<Values> = {
   rateBurst: count,
   fairnessRateLimit: r.number,
   keyRateLimit: r.number,
+  limit: r.text,
+  breaker: r.flag,
   concurrency: count,
   keyConcurrency: count,
   ordered: r.flag,

@@ -124,6 +124,10 @@ export function list<T>(rule: Rule<T>): Rule<T[]> {
   };
 }
 
+export function record<T>(rule: Rule<T>): Rule<Record<string, T>> {
+  return (value) => Object.fromEntries(Object.entries(object(value)).map(([name, part]) => [text(name), rule(part)]));
+}
+
 /** What people who come from BullMQ type. The advice applies where its `option` exists, or else everywhere. */
 const OTHER_NAMES: Record<string, { option?: string; advice?: string } | undefined> = {
   attempts: { option: "maxAttempts" },
@@ -132,15 +136,14 @@ const OTHER_NAMES: Record<string, { option?: string; advice?: string } | undefin
   deduplication: { option: "unique" },
   jobId: {
     option: "unique",
-    advice:
-      "unique: value, which holds until the task ends, and client.find to look it up; to hold it longer, use unique: { value, window }",
+    advice: "unique: value, which holds until the task ends, or unique: { value, window }, and client.find",
   },
   limiter: { advice: "client.queues.create(queue, { rateLimit })" },
   lockDuration: { option: "leaseTime" },
   name: { option: "kind" },
   parent: { option: "after" },
   pattern: { option: "cron" },
-  removeOnComplete: { option: "keepCompleted", advice: "keepCompleted only to keep tasks, which go by default" },
+  removeOnComplete: { option: "keepCompleted", advice: "keepCompleted only to keep tasks" },
   removeOnFail: { advice: "client.queues.create(queue, { deadMaxAge })" },
   repeat: { advice: "task.schedule()" },
   tz: { option: "timeZone" },

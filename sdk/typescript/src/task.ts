@@ -1,5 +1,5 @@
 // Definitions of tasks, which producers and workers share.
-import type { BatchFunction, BatchOptions } from "./batch-handler.js";
+import type { BatchFunction, BatchOptions, HandlerBatchItem } from "./batch-handler.js";
 import { InvalidInput } from "./errors.js";
 import type { HandlerJob, Job } from "./job.js";
 import { stringify } from "./json.js";
@@ -49,7 +49,7 @@ export interface Handler {
   readonly run: (input: never, job: Job) => unknown;
   readonly atMostOnce: boolean;
   /** @internal If it is set, `run` is a BatchFunction. */
-  readonly batch?: { size: number; wait: number; retrySingly?: boolean };
+  readonly batch?: { size: number; wait: number; retrySingly?: boolean; oneRequest?: boolean };
 }
 
 /** @internal */
@@ -117,8 +117,16 @@ export class Task<I extends Schema = Schema, O extends Schema = Schema> {
   }
 
   /** Gives the task code that handles several at once. A call takes one slot, and each task has its own outcome. */
-  handleBatch(options: BatchOptions, run: BatchFunction<OutputOf<I>, InputOf<O>>): Handler {
-    const rules = { size: r.integer(1, 1000, "a whole number from 1 to 1000"), wait: r.span, retrySingly: r.flag };
+  handleBatch(
+    options: BatchOptions,
+    run: BatchFunction<OutputOf<I>, InputOf<O>, HandlerBatchItem<OutputOf<I>>>,
+  ): Handler {
+    const rules = {
+      size: r.integer(1, 1000, "a whole number from 1 to 1000"),
+      wait: r.span,
+      retrySingly: r.flag,
+      oneRequest: r.flag,
+    };
     const batch = { size: 100, wait: 100, ...r.render(options, rules) };
     return { ...this.handle(run as never), batch };
   }

@@ -167,7 +167,7 @@ export class Transport {
           once: true,
           errors: backups,
         });
-        if (results?.length !== some.length) throw unavailable("the answer is not that of a Switchyard server");
+        if (results?.length !== some.length) throw unavailable("the answer is not like Switchyard's");
         return results.map(answerOf);
       } catch (error) {
         if (!(error instanceof ServerError)) throw error;

@@ -86,6 +86,17 @@ export class HoldQueue extends Snooze {
   }
 }
 
+/** Snoozes the task, and holds back all queues that share its queue's limit. A queue without one is held itself. */
+export class HoldLimit extends Snooze {
+  static {
+    brand(this, "HoldLimit");
+  }
+
+  constructor(delay: Delay | null | undefined) {
+    super(holdOf(delay));
+  }
+}
+
 /** Snoozes the task, and holds back those with the same fairness key for that time, on all workers. */
 export class HoldFairnessKey extends Snooze {
   static {

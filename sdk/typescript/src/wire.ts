@@ -70,6 +70,7 @@ export interface Task extends Common {
   failedTask?: Ref;
   failureHandled?: boolean;
   childrenInherit?: boolean;
+  cost?: Record<string, number>;
 }
 
 export interface Run {
@@ -98,6 +99,8 @@ export interface Leased extends Common {
   suspect?: boolean;
   alone?: boolean;
   journal?: Journal;
+  /** The tasks of one poll that have the same number count as one request in their limit. */
+  batch?: number;
   /** The worker sets it when a handler has already run under this lease, so `journal` is out of date. */
   startsAgain?: boolean;
   /** The worker sets it if the server lacked features for steps at the time of the poll. */

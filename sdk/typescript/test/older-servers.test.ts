@@ -5,6 +5,7 @@ import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 import { Client, defineTask } from "@switchyard/sdk";
 import { listSteps } from "@switchyard/sdk/steps";
+import { Limits } from "@switchyard/sdk/limits";
 import type { TestServer } from "@switchyard/sdk/testing";
 import { expect, onTestFinished, vi } from "vitest";
 import { quiet, test, using, warnings, work } from "./helpers.js";
@@ -20,6 +21,7 @@ const NEEDS: Record<string, RegExp> = {
   run_warnings: /"warnings"/,
   large_gathers: /"childrenTotal"/,
   cancel_unique: /:cancelUnique/,
+  limits: /\/limits|Cost |"(cost|limit|batches)"/,
   deferred_timeouts: /"deferTimeout"/,
 };
 
@@ -116,6 +118,19 @@ test("without renamed_steps, a step is recorded under its former name", async ({
   const handle = await client.add(flow);
   await handle.result();
   expect(await listSteps(handle)).toMatchObject([{ name: "charge" }]);
+});
+
+test("without limits, no cost is ignored", async ({ yard }) => {
+  const { client } = await without(yard, "limits");
+  const cost = { tokens: 1 };
+  await expect(client.add(flow, 1, { cost })).rejects.toThrow("(limits)");
+  await expect(client.queues.create("chat", { limit: "provider" })).rejects.toThrow("(limits)");
+  await expect(new Limits(client).list()).rejects.toThrow("(limits)");
+  const handler = flow.handle((take, job) =>
+    take === true ? job.takeCost(cost) : job.steps.add("child", flow.prepare(1, { cost })),
+  );
+  work(client, { handlers: [handler] });
+  for (const take of [true, false]) await expect((await client.add(flow, take)).result()).rejects.toThrow("(limits)");
 });
 
 test("without large_gathers, the error names the limit", async ({ yard }) => {

@@ -167,7 +167,7 @@ export class Drain {
       for (const kinds of kindGroups(singles)) yield [name, await this.lease(name, kinds, 1)];
       for (const [kind, { batch }] of this.handlers) {
         if (!batch) continue;
-        const tasks = await this.lease(name, [kind], batch.size);
+        const tasks = await this.lease(name, [kind], batch.size, batch.oneRequest);
         for (const task of tasks.filter(isLastRetry)) yield [name, [task]];
         yield [name, tasks.filter((task) => !isLastRetry(task))];
       }
@@ -175,19 +175,24 @@ export class Drain {
   }
 
   /** Leases up to so many ready tasks. One poll may not bring all. */
-  private async lease(queue: string, kinds: string[], count: number): Promise<wire.Leased[]> {
+  private async lease(queue: string, kinds: string[], count: number, oneRequest = false): Promise<wire.Leased[]> {
     const { transport } = this.client.connection;
     const { journalVersion, missingFeatures } = stepSupport(this.features);
     const path = transport.path(queue, "/tasks:poll");
     const poll = { identity: "drain", wait: "0s", leaseTime: "3600s", kinds, onlyKinds: true, journalVersion };
     const leased: wire.Leased[] = [];
+    // The server may form the batch. A poll then counts batches, so the first one asks for one.
+    let batches = oneRequest && this.features.includes("limits") ? { [kinds[0] as string]: count } : undefined;
     while (leased.length < count) {
       const { tasks } = await transport.request<wire.Polled>("POST", path, {
         ...poll,
-        maxTasks: count - leased.length,
+        batches,
+        maxTasks: batches ? 1 : count - leased.length,
       });
       if (!tasks.length) break;
       for (const task of tasks) leased.push({ ...task, missingFeatures });
+      if (tasks[0]?.batch !== undefined) break;
+      batches = undefined;
     }
     return leased;
   }

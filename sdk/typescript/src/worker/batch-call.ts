@@ -30,6 +30,7 @@ export class BatchCall {
   private timer: NodeJS.Timeout | undefined;
   /** A batch has one slot, so its calls never overlap. */
   private calling = false;
+  private called = false;
 
   constructor(
     private readonly handler: Handler,
@@ -84,11 +85,16 @@ export class BatchCall {
     // Outcomes go by position, so sorting the items in place must throw.
     const items = Object.freeze(waiters.map(({ input, job }) => Object.freeze({ input, job })));
     let returned: unknown;
+    const first = (waiters[0] as Waiter).job;
+    const unpaid = this.called && first.paidAsBatch;
+    this.called = true;
     try {
+      if (unpaid) await first.takeCost(); // The limit has counted only the first call.
       returned = await (this.handler.run as BatchFunction)(items, contextOf(waiters));
       if (isError(returned)) throw returned;
     } catch (error) {
-      return this.failed(waiters, error);
+      // The function may have wrapped a refusal, which must not cost the other tasks an attempt.
+      return this.failed(waiters, waiters.map(({ job }) => job.costs?.refusal).find(Boolean) ?? error);
     }
     try {
       const outcomes = await outcomesOf(this.handler.task.kind, items, returned);

@@ -9,13 +9,13 @@ import type { Handler, Task } from "../task.js";
 import { within } from "../values/concurrency.js";
 import { InvalidEnvelope, ValueUnavailable } from "../values/errors.js";
 import type { ValueCodecs } from "../values/value-codecs.js";
-import { HoldFairnessKey, HoldQueue, NotRetryable, RetryAfter, Snooze } from "../verdicts.js";
+import { HoldFairnessKey, HoldLimit, HoldQueue, NotRetryable, RetryAfter, Snooze } from "../verdicts.js";
 import type * as wire from "../wire.js";
 import { BatchCall } from "./batch-call.js";
 import { failedStepOf, partsOf } from "./failure.js";
 import { inputOf } from "./input.js";
 import type { RunningJob } from "./job.js";
-import type { Outcome } from "./messages.js";
+import type { Hold, Outcome } from "./messages.js";
 import { misfit, redact } from "./redact.js";
 import { ignore } from "./steps/promise.js";
 import { storedError } from "./texts.js";
@@ -58,14 +58,10 @@ export async function execute(call: Call, thrown?: (error: unknown) => void): Pr
     // Middleware that wraps every error must not turn a wait into a failure.
     const ending = job.run?.ending?.error;
     if (ending instanceof Suspended) return { verdict: "released", suspendedAt: ending.step };
+    const refusal = job.costs?.refusal;
+    if (refusal && (ending ?? refusal) === refusal) return { verdict: "released", delay: 0 };
     if (error instanceof Snooze) {
-      const hold =
-        error instanceof HoldQueue
-          ? {}
-          : error instanceof HoldFairnessKey
-            ? { fairnessKey: call.payload.fairnessKey ?? "" }
-            : undefined;
-      return { verdict: "released", delay: error.delay, hold: error.delay ? hold : undefined };
+      return { verdict: "released", delay: error.delay, hold: error.delay ? holdOf(error, call.payload) : undefined };
     }
     if (job.returnedLate) return { verdict: "stopped", returned: true };
     if (error instanceof ValueUnavailable && waitsForValue(call, error)) {
@@ -84,6 +80,13 @@ export async function execute(call: Call, thrown?: (error: unknown) => void): Pr
     job.end();
     call.batch?.stopExpecting(job);
   }
+}
+
+function holdOf(error: Snooze, { fairnessKey = "" }: wire.Leased): Hold | undefined {
+  const isA = (type: typeof HoldQueue): boolean => error instanceof type;
+  if (isA(HoldLimit)) return { limit: true };
+  if (isA(HoldFairnessKey)) return { fairnessKey };
+  return isA(HoldQueue) ? {} : undefined;
 }
 
 const hasJournal = ({ payload }: Call): boolean => !!(payload.journal ?? payload.startsAgain);
@@ -137,6 +140,7 @@ async function run(call: Call, payload: wire.Value): Promise<Outcome> {
   try {
     value = await (batch ? batch.join(input, job) : handler.run(input as never, job));
   } catch (error) {
+    if (job.costs) await job.costs.close();
     try {
       await job.run?.close(error);
     } finally {
@@ -144,6 +148,7 @@ async function run(call: Call, payload: wire.Value): Promise<Outcome> {
     }
     throw error;
   }
+  if (job.costs) await job.costs.close();
   if (job.run) await job.run.complete();
   if (job.streams) await job.streams.close();
   job.returned();

@@ -4,7 +4,7 @@ import { TaskHandle } from "../handle.js";
 import { type Failure, failureOf } from "../info.js";
 import type { FailedTask, HandlerJob, LogLevel, Stream, TaskLog } from "../job.js";
 import { stringify } from "../json.js";
-import type { DroppedFields } from "../options.js";
+import type { Cost, DroppedFields } from "../options.js";
 import { expect } from "../rules.js";
 import { checksNothing, type OutputOf, type Schema } from "../schema.js";
 import type { HandlerSteps } from "../steps/types.js";
@@ -21,6 +21,7 @@ import { advise } from "../warnings.js";
 import * as wire from "../wire.js";
 import { withoutCapture } from "./console.js";
 import { asNobody } from "./context.js";
+import { CostSender } from "./costs.js";
 import { diskFull, FULL_DISK_PAUSE, retryableSoon } from "./disk-full.js";
 import { logOf } from "./log.js";
 import { stepsOf } from "./steps/calls.js";
@@ -71,6 +72,7 @@ export class RunningJob implements HandlerJob {
   /** It ends when the lines so far are encoded and passed on. */
   #lines: Promise<void> | undefined;
   #streams: StreamSender | undefined;
+  #costs: CostSender | undefined;
   /** The decoded error of the task that a failure handler was added for. */
   #failure: Failure | undefined;
   /** The task has it as it is stored, and this is decoded. */
@@ -149,10 +151,29 @@ export class RunningJob implements HandlerJob {
     return this.#streams;
   }
 
+  /** Only a task that has taken or corrected a cost has one. */
+  get costs(): CostSender | undefined {
+    return this.#costs;
+  }
+
+  #openCosts(): CostSender {
+    const atMostOnce = !!this.#runtime.handlers.get(this.kind)?.atMostOnce;
+    return (this.#costs ??= new CostSender(this, this.#task.leaseToken, atMostOnce));
+  }
+
+  /** The server has formed its batch, and has counted one request for it. */
+  get paidAsBatch(): boolean {
+    return this.#task.batch !== undefined;
+  }
+
   // The functions are properties, so that a handler can take them out of its job.
   readonly throwIfAborted = (): void => {
     if (this.#look()) this.signal.throwIfAborted();
   };
+
+  readonly takeCost = (cost: Cost = {}): Promise<void> => this.#openCosts().take(cost);
+
+  readonly correctCost = (cost: Cost): Promise<void> => this.#openCosts().correct(cost);
 
   readonly stream = (name: string): Stream => {
     this.#streams ??= new StreamSender(this, this.#task.leaseToken);
@@ -288,6 +309,7 @@ export class RunningJob implements HandlerJob {
   openRun(): Run {
     if (this.#run) return this.#run;
     this.#run = new Run(this, this.#task, this.#runtime);
+    if (this.#costs?.refusal) this.#run.end(this.#costs.refusal);
     if (this.#ended) void this.#run.close();
     return this.#run;
   }
@@ -345,6 +367,7 @@ export class RunningJob implements HandlerJob {
   returned(): void {
     this.#returnedLate = !this.noticed && this.#runtime.stopCode(this.#slot) === "timeout";
     if (this.noticed || this.#returnedLate) this.signal.throwIfAborted();
+    if (this.#costs?.refusal) throw this.#costs.refusal;
   }
 
   abort(code: AbortCode): void {

@@ -28,6 +28,8 @@ export interface Outcome {
 /** Without a fairness key, it is for the whole queue. */
 export interface Hold {
   fairnessKey?: string;
+  /** It is for all queues of the queue's limit. */
+  limit?: true;
 }
 
 /** An attempt whose outcome the server has. */
@@ -81,7 +83,7 @@ export interface Kind {
   maxAttempts: number;
   /** Whether `timeout` is declared, and so known to the server. */
   declaresTimeout: boolean;
-  batch: { size: number; wait: number; retrySingly?: boolean } | undefined;
+  batch: { size: number; wait: number; retrySingly?: boolean; oneRequest?: boolean } | undefined;
 }
 
 export interface Isolation {

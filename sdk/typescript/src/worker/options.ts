@@ -1,5 +1,6 @@
 import { InvalidInput } from "../errors.js";
 import type { LogLevel } from "../job.js";
+import { declaredLimits, type LimitSettings } from "../limits/settings.js";
 import * as r from "../rules.js";
 import type { Schedule } from "../schedules.js";
 import type { Handler } from "../task.js";
@@ -29,6 +30,8 @@ export interface WorkerOptions extends Hooks {
   queues?: readonly string[] | Readonly<Record<string, number>>;
   /** Works off a queue only while those before it are empty. A queue that was idle can get one poll ahead. */
   strictOrder?: boolean;
+  /** By name. They are put when the worker starts, before its schedules. */
+  limits?: Readonly<Record<string, LimitSettings>>;
   /** They are stored when the worker starts. */
   schedules?: readonly Schedule[];
   /** Owns the schedules: those of this name that no running worker declares are deleted. */
@@ -71,6 +74,9 @@ export const handlerList: r.Rule<Map<string, Handler>> = (value) => {
     r.expect(!!handler?.task && !!handler.run, "what task.handle() returns", handler);
     const { kind } = handler.task;
     if (handlers.has(kind)) throw new InvalidInput(`there are two for the kind ${kind}`);
+    if (handler.batch?.oneRequest && handler.batch.retrySingly) {
+      throw new InvalidInput(`${kind}: oneRequest excludes retrySingly, whose further calls the limit would not count`);
+    }
     handlers.set(kind, handler as Handler);
   }
   return handlers;
@@ -91,6 +97,7 @@ const RULES: r.Rules<WorkerOptions> = {
   prefetch: r.integer(0, MAX_PREFETCH, `a whole number from 0 to ${MAX_PREFETCH}`),
   queues,
   strictOrder: r.flag,
+  limits: declaredLimits,
   schedules: r.list((value) => {
     r.expect(!!(value as Partial<Schedule> | null)?.times, "what task.schedule() returns", value);
     return value;
@@ -136,6 +143,7 @@ const DEFAULTS = {
   enforceConcurrency: false,
   prefetch: MAX_PREFETCH,
   strictOrder: false,
+  limits: {} as Readonly<Record<string, LimitSettings>>,
   schedules: [] as Schedule[],
   name: "",
   middleware: [] as JobMiddleware[],

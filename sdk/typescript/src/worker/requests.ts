@@ -23,6 +23,7 @@ const STEP_FEATURES = [
   "renamed_steps",
   "run_warnings",
   "large_gathers",
+  "limits",
 ];
 
 /** Returns what a poll says to a server with these features, and what the steps of its tasks have to do without. */
@@ -104,5 +105,6 @@ export function reportBody(ended: Ended[]): string | object {
   }
 }
 
-/** A task in its last retry gets no batch, so that it cannot die of another task. */
-export const isLastRetry = ({ attempt, maxAttempts }: wire.Leased): boolean => attempt !== 1 && attempt === maxAttempts;
+/** A task in its last retry gets no batch, so that it cannot die of another task. But a server's batch stays whole. */
+export const isLastRetry = ({ attempt, maxAttempts, batch }: wire.Leased): boolean =>
+  batch === undefined && attempt !== 1 && attempt === maxAttempts;

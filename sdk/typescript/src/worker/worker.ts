@@ -7,6 +7,7 @@ import * as wire from "../wire.js";
 import { claimChildren, isolationOf, isWorkerChild, serveParent } from "./child.js";
 import { Executor } from "./executor.js";
 import { callHook } from "./hooks.js";
+import { putLimits } from "./limits.js";
 import { writeLog } from "./logger.js";
 import type { FromThread, Level, Order, Plan, Problem, Stored, ToThread } from "./messages.js";
 import { type Config, configOf, type WorkerOptions } from "./options.js";
@@ -120,7 +121,7 @@ export class Worker {
         if (message.type === "log") this.#log(message.level, message.message);
         else if (message.type === "done") resolve(message.problem);
         else if (message.type === "health") this.#healthProblem = message.problem;
-        else if (message.type === "ready") begin(keepSchedules(this.#client, config, this.#log, background.signal));
+        else if (message.type === "ready") begin(this.#declare(config, background.signal));
         else this.#announce(message.attempt, message.type === "stored");
       });
     });
@@ -157,6 +158,11 @@ export class Worker {
     ]);
     done.abort();
     await sentry?.flush(FLUSH_LIMIT);
+  }
+
+  async #declare(config: Config, signal: AbortSignal): Promise<void> {
+    await putLimits(this.#client, config, signal);
+    await keepSchedules(this.#client, config, this.#log, signal);
   }
 
   async #plan(): Promise<Plan> {

@@ -18,6 +18,9 @@ import { valueOf } from "./values.js";
 
 const CHANGED = "a child has another kind or input than when it was added, so its position decides";
 
+const needsOf = (children: Prepared[]): string[] | undefined =>
+  children.some(({ fields }) => fields.cost) ? ["limits"] : undefined;
+
 export function gathering(
   run: Run,
   name: StepName,
@@ -36,6 +39,7 @@ export function gathering(
   return {
     type: "GATHER",
     children: children.length,
+    needs: needsOf(children),
     begin(store) {
       const recorded = run.journal.entries.get(name.recorded)?.children ?? [];
       const stored = keyed(run.job.client.values, digests, recorded);
@@ -58,6 +62,7 @@ export function adding<Result>(run: Run, name: StepName, child: Prepared): Plan<
   const fieldsWith = (children: Child[]): string => withChildren('"type":"STEP_TYPE_ADD"', children);
   return {
     type: "ADD",
+    needs: needsOf([child]),
     begin(store) {
       const step = run.journal.step(name.recorded);
       return start(run, [child], keyed(client.values, digests, step?.digest ? [step] : []), (encoded) =>

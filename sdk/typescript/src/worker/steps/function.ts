@@ -52,8 +52,10 @@ export class FunctionPlan implements Plan {
     try {
       value = await (this.options ? this.callWithContext() : inStep(run, name, this.action));
     } catch (error) {
+      run.job.costs?.throwIfRefusedIn(name);
       return this.storeError(store, error);
     }
+    run.job.costs?.throwIfRefusedIn(name);
     if (run.job.noticed) run.job.throwIfAborted(); // The function may have left its work undone.
     try {
       let json = stringify(value ?? null, "its value");

@@ -11,7 +11,7 @@ export class BatchWarnings {
   checkAttempts({ name, batch }: Kind, maxAttempts: number | undefined): void {
     if (maxAttempts !== 1 || !batch || batch.size === 1 || batch.retrySingly || this.oneAttempt.has(name)) return;
     this.oneAttempt.add(name);
-    const advice = "set retrySingly, or maxAttempts to 2 or more";
+    const advice = `set ${batch.oneRequest ? "" : "retrySingly, or "}maxAttempts to 2 or more`;
     log("warn", `tasks of ${name} have one attempt, so one bad task can kill its whole batch; ${advice}`);
   }
 

@@ -74,11 +74,12 @@ export class Demand {
     return planned;
   }
 
-  answered(poll: Poll, got: number): void {
+  /** `got` is in the unit of the poll's count, in which a batch that the server has formed is one. */
+  answered(poll: Poll, got: number, tasks = got): void {
     this.polls.delete(poll);
     const { subscription } = poll;
     const used = subscription.slotsFor(got);
-    subscription.outstanding -= poll.count - got;
+    subscription.outstanding -= poll.count - tasks;
     if (poll.long) {
       // A subscription earns no credit while it is idle.
       const others = this.subscriptions.filter((other) => other.backlog).map((other) => other.served);

@@ -71,14 +71,15 @@ export abstract class Host {
   blocked?(lease: Lease): void;
 
   /** Takes waiting tasks for at most so many slots, and reports whether it had room for any. */
-  takeFrom({ waiting, batchSize, singles }: Subscription, slots: number, resultBytes: number): boolean {
+  takeFrom(subscription: Subscription, slots: number, resultBytes: number): boolean {
+    const { waiting, batchSize } = subscription;
     if (slots <= 0) return false;
     if (batchSize === 1) {
       this.give(waiting.splice(0, slots), resultBytes);
       return true;
     }
     if (this.batched + batchSize > MAX_BATCHED) return false;
-    const leases = waiting.splice(0, singles ? 1 : batchSize);
+    const leases = subscription.takeBatch();
     const time = now();
     for (const lease of leases) if (lease.deferred) lease.began = time;
     this.lastBatchSlot--;

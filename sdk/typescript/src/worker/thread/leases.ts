@@ -61,6 +61,8 @@ export const isDispensable = ({ stop, task }: Lease): boolean =>
 
 export class Lease {
   batch: Batch | undefined;
+  /** What it shares with the other leases of a batch that the server has formed. */
+  group: object | undefined;
   host: Host | undefined;
   slot = 0;
   timing: Timing | undefined;

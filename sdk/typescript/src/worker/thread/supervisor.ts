@@ -275,6 +275,11 @@ export class Supervisor implements Events {
       workerVersion: this.plan.version,
       stickyWorker: this.plan.stickyWorker,
       queueMustExist: subscription.polled, // A poll must not bring back a queue that was deleted.
+      // Without the feature, no queue has a limit.
+      batches:
+        subscription.oneRequest && this.polls.has("limits")
+          ? { [subscription.kinds[0] as string]: subscription.batchSize }
+          : undefined,
     };
     const signal = piggybacked ? undefined : this.stop.controller.signal; // With completions, it soon ends by itself.
     let polled: wire.Polled;
@@ -295,13 +300,17 @@ export class Supervisor implements Events {
     subscription.polled = true;
     subscription.failures = 0;
     if (polled.abandon) subscription.pausedUntil = now() + backoff(1);
-    this.demand.answered(poll, polled.tasks.length);
+    this.demand.answered(poll, subscription.noteAnswer(polled.tasks), polled.tasks.length);
     const time = now();
-    for (const task of polled.tasks) {
-      const lease = new Lease(task, this.kinds.get(task.kind) as Kind, subscription, time, polled.serverTime);
-      if (task.maxAttempts === 1) this.demand.pausePrefetch(time);
-      this.leaseManager.leased.add(lease);
-      this.accept(lease);
+    for (const [batch, tasks] of Map.groupBy(polled.tasks, ({ batch }) => batch)) {
+      const group = batch === undefined ? undefined : {};
+      for (const task of tasks) {
+        const lease = new Lease(task, this.kinds.get(task.kind) as Kind, subscription, time, polled.serverTime);
+        lease.group = group;
+        if (task.maxAttempts === 1) this.demand.pausePrefetch(time);
+        this.leaseManager.leased.add(lease);
+        this.accept(lease);
+      }
     }
     this.pump();
   }
