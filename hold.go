@@ -20,6 +20,12 @@ func HoldFairnessKey(d time.Duration) error {
 	return taskerr.Hold{For: taskerr.Snooze(max(d, 0)), Key: true}
 }
 
+// HoldLimit is like HoldQueue, for all queues that share the limit of the task's
+// queue. A queue without a limit is held itself. Limits.Resume ends it early.
+func HoldLimit(d time.Duration) error {
+	return taskerr.Hold{For: taskerr.Snooze(max(d, 0)), Limit: true}
+}
+
 // ParseRetryAfter reads the HTTP header Retry-After, which has seconds or a date,
 // for RetryAfter, Snooze and HoldQueue. A date in the past gives 0.
 func ParseRetryAfter(header string) (d time.Duration, ok bool) {

@@ -82,6 +82,13 @@ func (m *Mux) Kinds() []string {
 	return slices.Sorted(maps.Keys(m.plain))
 }
 
+// handlers returns those that have a kind, without their middleware.
+func (m *Mux) handlers() map[string]Handler {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return maps.Clone(m.plain)
+}
+
 // namedKinds returns what polls say about the worker.
 func (m *Mux) namedKinds() []string {
 	if table := m.ready.Load(); table != nil {

@@ -28,6 +28,10 @@ func TestOlderServer_isNotSentWhatItWouldIgnore(t *testing.T) {
 			"KeepResult":      second(client.AddMany(ctx, "q", []Task{{Kind: "k"}, {Kind: "k", KeepResult: time.Second}})),
 			"KeepCompleted":   second(client.Queues().Create(ctx, "q", QueueConfig{KeepCompleted: time.Second})),
 			"PayloadContains": second(client.Queues().UpdateTasks(ctx, "q", TaskUpdate{Filter: TaskFilter{PayloadContains: "x"}})),
+			"Cost":            second(client.Add(ctx, "q", Task{Kind: "k", Cost: Cost{"tokens": 1}})),
+			"Limit":           second(client.Queues().Update(ctx, "q", QueueConfig{Limit: "l"}, "limit")),
+			"Breaker":         second(client.Queues().Create(ctx, "q", QueueConfig{Breaker: true})),
+			"use limits":      second(client.Limits().Put(ctx, "l", LimitConfig{Breaker: true})),
 			"results":         second(client.AddAndAwait(ctx, "q", Task{Kind: "k"})),
 			"use results":     second(client.Await(ctx, TaskRef{ID: NewID(), Queue: "q"})),
 		} {

@@ -82,12 +82,17 @@ func (c *Client) requireForTask(ctx context.Context, t *Task) error {
 			return err
 		}
 	}
-	if len(t.Cost) > 0 {
-		if err := c.rpc.Require(ctx, rpc.FeatureLimits, "Cost"); err != nil {
-			return err
-		}
+	if err := c.requireCost(ctx, t.Cost); err != nil {
+		return err
 	}
 	return c.requireSettings(ctx, t.Timeout != 0, t.KeepResult != 0, t.KeepCompleted != 0)
+}
+
+func (c *Client) requireCost(ctx context.Context, cost Cost) error {
+	if len(cost) == 0 {
+		return nil
+	}
+	return c.rpc.Require(ctx, rpc.FeatureLimits, "Cost")
 }
 
 func (c *Client) requireForQueue(ctx context.Context, q *QueueConfig) error {

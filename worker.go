@@ -239,6 +239,7 @@ func newWorker(client *Client, queues []WorkerQueue, handler Handler, opts Worke
 		served[i] = worker.Queue(q)
 	}
 	w.worker = worker.New(&client.rpc, served, program{w}, opts.forWorker(handler))
+	expectRequests(w.worker, handler, opts.Kinds)
 	return w
 }
 

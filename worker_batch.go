@@ -20,6 +20,14 @@ type BatchOptions struct {
 	// These calls belong to the same attempt, and share its timeout. Items that
 	// have had Done are left out, and Snooze and RetryAfter apply to all as usual.
 	RetrySingly bool
+	// OneRequest says that the function makes one request to a provider for all its
+	// tasks. In a queue with a limit or a breaker, the server then forms the batches,
+	// without Wait, and counts each as one request. Elsewhere it has no effect. All
+	// tasks of the handler's kinds must reach it, and it excludes RetrySingly.
+	//
+	// The worker knows the kinds from its Mux or from WorkerOptions.Kinds. Otherwise
+	// it learns each from its first tasks, which count as one request each.
+	OneRequest bool
 }
 
 // BatchItem is one task in the call of a batch handler. Its result, its progress
@@ -55,6 +63,9 @@ func BatchHandler(opts BatchOptions, f func(ctx context.Context, items []*BatchI
 	if opts.Size < 1 || opts.Size > worker.MaxPollTasks || opts.Wait < 0 {
 		panic(fmt.Sprintf("switchyard: BatchOptions are %+v; Size must be 1 to %d, and Wait cannot be negative", opts, worker.MaxPollTasks))
 	}
+	if opts.OneRequest && opts.RetrySingly {
+		panic("switchyard: BatchOptions cannot have both OneRequest and RetrySingly, because the further calls would exceed the limit")
+	}
 	call := func(ctx context.Context, batch []*worker.BatchItem) error {
 		items := make([]*BatchItem, len(batch))
 		for i, item := range batch {
@@ -63,7 +74,7 @@ func BatchHandler(opts BatchOptions, f func(ctx context.Context, items []*BatchI
 		return f(ctx, items)
 	}
 	worker.ExpectBatches()
-	return &batchHandler{worker.BatchHandler{Size: opts.Size, Wait: opts.Wait, RetrySingly: opts.RetrySingly, Call: call, PanicError: program{}.PanicError}}
+	return &batchHandler{worker.BatchHandler{Size: opts.Size, Wait: opts.Wait, RetrySingly: opts.RetrySingly, OneRequest: opts.OneRequest, Call: call, PanicError: program{}.PanicError}}
 }
 
 type batchHandler struct{ batches worker.BatchHandler }
@@ -72,4 +83,20 @@ func (h *batchHandler) HandleTask(ctx context.Context, job *Job) error {
 	item := &BatchItem{Job: job}
 	item.item = worker.BatchItem{View: item, Ctx: ctx}
 	return h.batches.Handle(&item.item, job.leased)
+}
+
+// expectRequests tells a worker which kinds go to a handler with OneRequest, as far as that shows before any task has come.
+func expectRequests(w *worker.Worker, handler Handler, kinds []string) {
+	switch h := handler.(type) {
+	case *Mux:
+		for kind, inner := range h.handlers() {
+			expectRequests(w, inner, []string{kind})
+		}
+	case *batchHandler:
+		for _, kind := range kinds {
+			if h.batches.OneRequest && nameable([]string{kind}) != nil {
+				w.ExpectRequests(kind, h.batches.Size)
+			}
+		}
+	}
 }

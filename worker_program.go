@@ -85,6 +85,9 @@ func (p program) AddChildren(ctx context.Context, queue string, tasks any, encod
 		}
 		specs, results := make([]*v1.TaskSpec, len(tasks)), make([]AddResult, len(tasks))
 		for i := range tasks {
+			if err := p.client.requireCost(ctx, tasks[i].Cost); err != nil {
+				return nil, err
+			}
 			if specs[i], err = tasks[i].spec(tasks[i].ID); err != nil {
 				return nil, err
 			}

@@ -70,7 +70,11 @@ func (r *run) call(c *call, opts *Options, fn function) error {
 	value, err := guarded(context.WithValue(c.ctx, attempt.StepKey{}, attempt.Step{Name: c.stored, Attempt: report.Attempt}), fn)
 	report.Elapsed = durationpb.New(time.Since(began))
 	ended := r.end(nil)
+	_, panicked := errors.AsType[*switchyard.PanicError](err)
 	switch {
+	case r.StepDeferred(c.stored) && !panicked && !errors.Is(err, switchyard.ErrRelease):
+		r.Warn("a step has not returned the error of TakeCost; its task waits for the limit, and the step runs again", "step", c.label)
+		return fmt.Errorf("step %q: %w", c.label, switchyard.ErrWaitForLimit)
 	case err == nil:
 		return r.recordValue(report, value)
 	case r.Over(), errors.Is(err, switchyard.ErrRelease), ended != nil && errors.Is(err, ended):

@@ -158,6 +158,10 @@ func first(ctx context.Context, plans ...plan) (*call, *v1.Step, error) {
 
 // enter makes the calls of a waiter, or returns why they must not start.
 func (r *run) enter(w *waiter, plans []plan) error {
+	// The handler has gone on without a call, so the step could record a wrong value.
+	if r.Deferred() {
+		return switchyard.ErrWaitForLimit
+	}
 	if err := r.require(plans[0].needs); err != nil {
 		return err
 	}

@@ -54,6 +54,9 @@ func MaxRuns(n int) DrainOption { return func(o *drainOptions) { o.maxRuns = n }
 //
 // A handler's error does not fail the test; see Runs.RequireCompleted. Its task stays for its retry, like those that are
 // delayed, paused or held back by a rate limit. Ready tasks for which the Mux has no handler come last, as Unhandled.
+//
+// Before it leaves a task that waits for a named limit or a breaker, Drain advances the clock by 0.3 s and tries again. Each task counts
+// as a request there, even with BatchOptions.OneRequest.
 func (s *Server) Drain(t testing.TB, handler switchyard.Handler, opts ...DrainOption) Runs {
 	t.Helper()
 	o := drainOptions{maxRuns: 1000}
@@ -87,9 +90,8 @@ func (s *Server) Drain(t testing.TB, handler switchyard.Handler, opts ...DrainOp
 				}
 			}
 		}
-		// Nobody tells when a limit lets the next task through, so the steps double.
-		step := max(limited, 10*time.Millisecond)
-		if o.skipLimits && limited < longestLimit && (!waiting || next.After(s.Now().Add(step))) && s.anyReady(t, kinds) {
+		step := s.nextStep(t, kinds, limited, o.skipLimits)
+		if step > 0 && (!waiting || next.After(s.Now().Add(step))) {
 			skip = step
 			limited += step
 			continue

@@ -140,6 +140,7 @@ func (s *spy) PollTasks(ctx context.Context, req *v1.PollTasksRequest) (*v1.Poll
 		return &v1.PollTasksResponse{}, nil
 	}
 	req.Wait = durationpb.New(0)
+	req.Batches = nil // A turn has one task, and its round forms the batches.
 	if req.GetOnlyKinds() {
 		t.kinds = slices.Clone(req.GetKinds())
 	}

@@ -61,6 +61,9 @@ type Attempt interface {
 	// Over reports whether the attempt was cancelled or has timed out, and Stopping whether the worker is stopping.
 	Over() bool
 	Stopping() bool
+	// Deferred reports whether the queue's limit has refused a call, and StepDeferred whether that may have been one of a step.
+	Deferred() bool
+	StepDeferred(name string) bool
 	// CaughtUp says that the handler has passed the steps of its journal.
 	CaughtUp()
 	// Run returns what the first call has made.

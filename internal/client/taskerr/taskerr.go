@@ -36,10 +36,20 @@ type Snooze time.Duration
 func (e Snooze) Error() string { return fmt.Sprintf("switchyard: snoozed for %v", time.Duration(e)) }
 func (Snooze) Unwrap() error   { return ErrRelease }
 
-// Hold snoozes a task, and holds back its queue or its fairness key as long.
+// ErrWaitForLimit is switchyard.ErrWaitForLimit.
+var ErrWaitForLimit error = waitForLimit{}
+
+type waitForLimit struct{}
+
+func (waitForLimit) Error() string {
+	return "switchyard: the limit has no room for the call yet; return this error, and the task waits on the server"
+}
+func (waitForLimit) Unwrap() error { return ErrRelease }
+
+// Hold snoozes a task, and holds back its queue, its fairness key or its limit as long.
 type Hold struct {
-	For Snooze
-	Key bool
+	For        Snooze
+	Key, Limit bool
 }
 
 func (e Hold) Error() string {

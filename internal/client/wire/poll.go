@@ -47,6 +47,8 @@ type LeasedTask struct {
 	After                           []*v1.TaskRef
 	Journal                         *v1.Journal
 	Suspect, Alone, AfterIncomplete bool
+	// Batch is 0 unless the server has put the task into one.
+	Batch int32
 }
 
 // WholePollBytes is the size up to which a response is kept as one piece.
@@ -166,6 +168,8 @@ func (t *LeasedTask) decode(data []byte) (leaseDeadline time.Time, err error) {
 		case 23:
 			t.Journal = &v1.Journal{}
 			err = proto.Unmarshal(bytes, t.Journal)
+		case 24:
+			t.Batch = int32(value)
 		}
 		return err
 	})

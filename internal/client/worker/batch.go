@@ -18,6 +18,7 @@ type BatchHandler struct {
 	Size        int
 	Wait        time.Duration
 	RetrySingly bool
+	OneRequest  bool
 	// Call must not change or keep items.
 	Call func(ctx context.Context, items []*BatchItem) error
 	// PanicError is as in Program.
@@ -53,12 +54,21 @@ type (
 // slot no longer counts as a handler, and the batch takes its turn on another one. own is nil if a test has made the job.
 func (h *BatchHandler) Handle(item *BatchItem, own *Job) error {
 	ctx := item.Ctx
-	if own == nil || own.slot == nil || own.slot.inGroup || own.alone || (own.Attempt() > 1 && own.LastAttempt()) {
+	if own == nil || own.slot == nil {
 		_ = h.run(ctx, []*BatchItem{item}) // The item has it.
 		return item.err
 	}
 	w := own.source.worker
 	item.job = own
+	if h.OneRequest {
+		// The worker cannot see the kinds of a handler that is wrapped, or that takes all.
+		w.ExpectRequests(own.Kind(), h.Size)
+	}
+	if own.runsSingly() {
+		w.batches.withdraw(w, own)
+		_ = h.run(ctx, []*BatchItem{item}) // The item has it.
+		return item.err
+	}
 	if gather, ok := w.jobsCtx.Value(gatherKey{}).(gatherFunc); ok {
 		item.err = taskerr.ErrRelease // if the test ends first
 		gather(h, h.Size, item, func(gathered []any) {
@@ -78,7 +88,12 @@ func (h *BatchHandler) Handle(item *BatchItem, own *Job) error {
 		maxWait = min(maxWait, time.Until(own.startBy()))
 		fill = min(fill, maxWait/2)
 	}
-	b := w.batches.join(w, h, item, fill)
+	var b *taskBatch
+	if own.request != nil {
+		b = w.batches.joinRequest(w, h, item)
+	} else {
+		b = w.batches.join(w, h, item, fill)
+	}
 	w.park(own.slot)
 	timer := time.NewTimer(maxWait)
 	defer timer.Stop()
@@ -100,13 +115,21 @@ func (h *BatchHandler) Handle(item *BatchItem, own *Job) error {
 	return item.err
 }
 
+func (j *Job) runsSingly() bool {
+	return j.slot.inGroup || j.alone || (j.suspect && j.request != nil) || (j.Attempt() > 1 && j.LastAttempt())
+}
+
 func (h *BatchHandler) warnOfOneAttempt(w *Worker, job *Job) {
 	if h.RetrySingly || h.Size == 1 || job.MaxAttempts() != 1 {
 		return
 	}
+	advice := "set RetrySingly, or give them more attempts"
+	if h.OneRequest {
+		advice = "give them more attempts"
+	}
 	h.warnedOfOneAttempt.Do(func() {
 		w.log.Write(slog.LevelWarn, "one attempt "+job.Kind(),
-			"batched tasks have one attempt, so one bad task can kill its whole batch; set RetrySingly, or give them more attempts", "kind", job.Kind())
+			"batched tasks have one attempt, so one bad task can kill its whole batch; "+advice, "kind", job.Kind())
 	})
 }
 
@@ -133,6 +156,10 @@ func (h *BatchHandler) run(ctx context.Context, items []*BatchItem) error {
 				err = h.PanicError(value)
 			}
 		}()
+		if unpaid := payForCall(ctx, items[0].job); unpaid != nil {
+			err = unpaid
+			return
+		}
 		err = h.Call(ctx, items)
 	})
 	call.Wait()
@@ -180,6 +207,8 @@ func (w *Worker) park(s *slot) {
 type batches struct {
 	mu      sync.Mutex
 	filling map[batchKey]*taskBatch
+	// sizes has the kinds whose batches are one request. It is replaced, never changed.
+	sizes atomic.Pointer[map[string]int32]
 }
 
 // batchKey is the same for tasks that can share a call. One without a timeout could keep the others in it for ever.
@@ -277,7 +306,9 @@ func restartTimeouts(items []*BatchItem, now time.Time) {
 		longest = max(longest, item.job.timeout)
 	}
 	for _, item := range items {
-		item.job.restartTimeout(now, now.Add(longest))
+		if item.job.timeout > 0 { // A batch that the server has formed can have others too.
+			item.job.restartTimeout(now, now.Add(longest))
+		}
 	}
 }
 

@@ -323,16 +323,20 @@ func (d *dispatch) ask() int {
 // false, and takes nothing, when the worker stops.
 func (d *dispatch) deliver(l *polling.Subscription, reserved int, jobs []Job, now time.Time) bool {
 	groups := 0
+	riders := 0 // A batch that the server has formed takes one turn.
 	for i := range jobs {
 		if !jobs[i].removed {
 			groups++
+		}
+		if i > 0 && jobs[i].request != nil && jobs[i].request == jobs[i-1].request {
+			riders++
 		}
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	batch := jobBatch{jobs: jobs, received: now}
 	if l != nil {
-		reserved = d.turns.Polled(l, groups)
+		reserved = d.turns.Polled(l, groups-riders)
 		if d.turns.Strict {
 			batch.rank = l.Rank
 		}

@@ -17,6 +17,9 @@ func linkGroups(jobs []Job) {
 	last := map[string]*Job{}
 	for i := range jobs {
 		job := &jobs[i]
+		if job.request != nil { // It must stay in its batch.
+			continue
+		}
 		key := job.Key()
 		if before := last[key]; before != nil && key != "" {
 			before.next = job

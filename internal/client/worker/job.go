@@ -35,6 +35,8 @@ type Job struct {
 	// slot is its place, from its start on.
 	slot *slot
 	more *jobExtras
+	// request is set if the server has put the job into a batch.
+	request *request
 	// journal is the page that came with the poll, or nil.
 	journal *v1.Journal
 	// suspended is set once a handler with steps has ended with a release. The slot's mutex guards it.
@@ -60,6 +62,8 @@ type jobExtras struct {
 	payloadErr error
 	// run is set for a turn of a batch handler, which waits for a slot like a job.
 	run func()
+	// batch is as in LeasedTask.
+	batch int32
 }
 
 func (j *Job) extras() *jobExtras {
@@ -87,6 +91,9 @@ func (j *Job) take(t *wire.LeasedTask) {
 	}
 	if t.After != nil {
 		j.extras().after = t.After
+	}
+	if t.Batch != 0 {
+		j.extras().batch = t.Batch
 	}
 }
 

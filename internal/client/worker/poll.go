@@ -163,6 +163,7 @@ func (s *source) fetch(ctx context.Context, n int, wait time.Duration, piggyback
 		MaxTasksPerKey:   int32(w.opts.TasksPerKey),
 		StickyWorker:     w.opts.Sticky,
 		QueueMustExist:   s.seen.Load(),
+		Batches:          w.batches.announced(),
 		Isolates:         true,
 		JournalVersion:   api.JournalParallel,
 		HeartbeatSeconds: int32(LongestSilence / time.Second),
@@ -201,6 +202,9 @@ func (s *source) fetch(ctx context.Context, n int, wait time.Duration, piggyback
 			job.lease = max(left, time.Millisecond)
 		}
 		w.noteLease(job.lease)
+	}
+	if linkRequests(response.jobs) {
+		w.jobs.stopPrefetch(received)
 	}
 	if w.opts.TasksPerKey > 1 {
 		linkGroups(response.jobs)

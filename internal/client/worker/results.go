@@ -165,6 +165,7 @@ func (r *results) release(job *Job) {
 }
 
 func (r *results) snooze(job *Job, delay time.Duration) {
+	r.worker.batches.withdraw(r.worker, job)
 	r.take(&job.source.releases, ack{token: job.token, job: job, delay: delay, unstarted: job.unstarted}, delay > 0)
 }
 

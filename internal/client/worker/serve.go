@@ -170,6 +170,7 @@ func (w *Worker) handle(ctx context.Context, job *Job) (err error) {
 
 // settle frees the slot and sends the result on its way.
 func (w *Worker) settle(s *slot, job *Job, err error) {
+	w.batches.withdraw(w, job)
 	switch lost := s.vacate(); {
 	case cancelled(lost):
 		w.results.stopped(job)

@@ -73,6 +73,8 @@ type recorder struct {
 	run attempt.Run
 	// warned has the texts of WarnOnTask.
 	warned map[string]bool
+	// deferred is nil unless the limit has refused a call. It has the names of the steps that were refused, and "" for the handler.
+	deferred map[string]bool
 }
 
 // recorder returns nil unless the job is running in a worker.
@@ -108,6 +110,7 @@ func (j *Job) suspendedRecorder() *recorder {
 
 // end returns the outcome of a handler that has returned err, once its steps, lines and streams are stored.
 func (r *recorder) end(err error) error {
+	err = r.releaseIfDeferred(err)
 	run := r.Run(func() attempt.Run { return nil })
 	if run != nil {
 		err = run.End(err)

@@ -135,6 +135,8 @@ type source struct {
 	complete, fail, releases resultQueue
 	watch                    leaseWatch
 	lostPolls                lostPolls
+	// costWarnings has those that were logged.
+	costWarnings sync.Map
 }
 
 func (w *Worker) addSource(queue string) {
