@@ -58,6 +58,7 @@ var unusualBodies = []string{
 	addOf("\"kind\":\"\xff\""), addOf("\"kind\":\"\n\""), addOf("\"payload\":\"aG\nk=\""), addOf(`"payload":"aGk"`), addOf(`"payload":"-_8="`),
 	addOf(`"payload":"===="`), addOf(`"payload":"aGk=aGk="`), addOf(`"headers":{"a":"","a":""}`), addOf(`"headers":{"a":null}`),
 	addOf(`"json":01`), addOf(`"json":1 .5`), addOf(`"json":-`), addOf(`"json":[1 2]`), addOf(`"json":{"a"}`), addOf(`"unique":{"value":"v"}`),
+	addOf(`"cost":{"tokens":2}`), `{"batches":{"k":2}}`,
 	addOf(`"json":` + string(bytes.Repeat([]byte("["), 100)) + string(bytes.Repeat([]byte("]"), 100))),
 	addOf(`"runAt":"0000-01-01T00:00:00Z"`), addOf(`"runAt":"2030-01-02T15:04:05.0123456789Z"`), addOf(`"runAt":"2030-01-02T15:04:05,5Z"`),
 }

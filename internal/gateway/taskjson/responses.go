@@ -130,6 +130,9 @@ func (w *writer) task(t *v1.LeasedTask) {
 		w.optionalBool(`,"alone":`, t.Alone)
 		w.optionalBool(`,"afterIncomplete":`, t.AfterIncomplete)
 		w.journal(t.Journal)
+		if t.Batch != nil {
+			w.int32(`,"batch":`, *t.Batch)
+		}
 	}
 	w.raw("}")
 }
