@@ -166,6 +166,13 @@ func routes() map[string]route {
 		"queue/purge":    confirmed("queues", askPurge, purgeQueue),
 		"queue/delete":   confirmed("queues", askDelete, deleteQueue),
 
+		"limits":       {tab: "queues", get: limitsPage},
+		"limit":        {tab: "queues", get: limitPage},
+		"limit/new":    entered("queues", askNewLimit, createLimit),
+		"limit/edit":   entered("queues", askEditLimit, editLimit),
+		"limit/resume": confirmed("queues", askResumeLimit, resumeLimit),
+		"limit/delete": confirmed("queues", askDeleteLimit, deleteLimit),
+
 		"tasks":          {tab: "tasks", get: tasksPage},
 		"tasks/change":   taskChangeRoute(),
 		"operation/stop": pressed("tasks", stopOperation),

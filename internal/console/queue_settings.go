@@ -38,6 +38,8 @@ var queueSettings = []setting{
 	{Path: "retry.max_backoff", Label: "Max retry delay"},
 	{Path: "rate_limit", Label: "Rate limit", Hint: "Tasks delivered per second. 0 stops the queue.", Default: "none"},
 	{Path: "concurrency", Label: "Concurrency limit", Hint: "Tasks that can run at the same time. 0 stops the queue.", Default: "none"},
+	{Path: "limit", Label: "Limit", Hint: "The name of a limit that it shares with other queues.", Default: "none"},
+	{Path: "breaker", Label: "Breaker", Hint: "With on, only probes run while task after task fails. For a queue without a limit.", Default: "off"},
 	{Path: "time_to_live", Label: "Time to live", Hint: "Tasks expire after this time.", Default: "unlimited"},
 	{Path: "partitions", Label: "Partitions", Hint: "More partitions handle more tasks per second. Keys that have tasks stay where they are."},
 	{Path: "max_length", Label: "Max length", Default: "no limit"},
@@ -111,6 +113,8 @@ func readSetting(config *v1.QueueConfig, path string) string {
 		return ""
 	case path == keptBytes:
 		return sizeField(m.Get(field).Int())
+	case field.Kind() == protoreflect.BoolKind:
+		return map[bool]string{true: "on"}[m.Get(field).Bool()]
 	case field.Message() == nil:
 		return m.Get(field).String()
 	}
@@ -132,6 +136,10 @@ func (s setting) write(config *v1.QueueConfig) error {
 		var d time.Duration
 		d, err = parse.Duration(s.Value)
 		value = durationpb.New(d).ProtoReflect()
+	case kind == protoreflect.StringKind:
+		value = s.Value
+	case kind == protoreflect.BoolKind:
+		value, err = parse.Bool(s.Value)
 	case kind == protoreflect.DoubleKind:
 		value, err = parse.Number(s.Value)
 	case kind == protoreflect.Int32Kind:

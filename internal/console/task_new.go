@@ -94,6 +94,9 @@ func (r *request) typedTask() (*v1.TaskSpec, error) {
 		}
 		t.FairnessWeight = float32(weight)
 	}
+	if t.Cost, err = r.typedCost(); err != nil {
+		return nil, err
+	}
 	t.Headers = map[string]string{}
 	for line := range strings.Lines(r.Form.Get("headers")) {
 		if name, value, ok := strings.Cut(strings.TrimRight(line, "\r\n"), "="); ok {
@@ -167,6 +170,7 @@ func askNewTask(r *request) (*entry, error) {
 		{Name: "key", Label: "Key", Value: copied("key", like.GetKey()), Hint: "For limits and order per customer"},
 		{Name: "fairness-key", Label: "Fairness key", Value: copied("fairness key", like.GetFairnessKey()), Hint: "Tasks with different keys take turns"},
 		{Name: "fairness-weight", Label: "Fairness weight", Value: weight, Hint: "The share of its fairness key. Default: 1"},
+		{Name: "cost", Label: "Cost", Value: costField(like.GetCost()), Hint: "For the queue’s limit, such as tokens=800. Default: 1 of each rate"},
 		{Name: "delay", Label: "Delay", Hint: "Such as 90s or 2h. Default: none"},
 		{Name: "timeout", Label: "Timeout", Value: durationField(like.GetTimeout()), Hint: "Limits each attempt. Default: the queue’s"},
 		{Name: "keep-result", Label: "Keep the result for", Value: durationField(like.GetKeepResult()), Hint: "Default: the queue’s, usually as long as the task and at least 1h"},
