@@ -76,6 +76,7 @@ processes them with any program, and manages queues and clusters.`,
 		},
 		"manage": {
 			queuecmd.NewQueueCommand(a), explaincmd.NewTopCommand(a), explaincmd.NewExplainCommand(a), queuecmd.NewNamespaceCommand(a),
+			queuecmd.NewLimitCommand(a),
 			benchcmd.NewBenchCommand(a), benchcmd.NewSimulateCommand(a),
 		},
 		"cluster": {clustercmd.NewClusterCommand(a), shardcmd.NewShardCommand(a)},

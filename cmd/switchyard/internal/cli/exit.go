@@ -152,6 +152,10 @@ func (a *App) hint(e *reason.Error) string {
 			return "see the move with: " + a.Command("operation list")
 		}
 		return "delete its tasks too with: " + a.Command("queue delete --force", queue)
+	case reason.LimitNotFound:
+		return "see: " + a.Command("limit list")
+	case reason.LimitInUse:
+		return "do that with: " + a.Command("queue update", queue, "--reset", "limit")
 	case reason.QueueNotPaused:
 		return "pause it with: " + a.Command("queue pause", queue)
 	case reason.TooManyOperations:

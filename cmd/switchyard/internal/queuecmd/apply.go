@@ -21,11 +21,16 @@ func newQueueApplyCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "apply FILE",
 		Short: "Make queues and their schedules match a file",
-		Long: `Create and update the queues and schedules in a YAML file, or on standard input
-(-). Its keys are the flags of "queue create" and "schedule put":
+		Long: `Create and update the limits, queues and schedules in a YAML file, or on standard
+input (-). Its keys are the flags of "limit set", "queue create" and
+"schedule put":
 
+  limits:
+    provider:
+      rate: {requests: 1200/m, tokens: 600k/m}
   queues:
     reports:
+      limit: provider
       max-attempts: 5
       schedules:
         nightly:
@@ -34,7 +39,8 @@ func newQueueApplyCommand(a *cli.App) *cobra.Command {
 
 A setting that is not in the file returns to its default. A schedule that is not
 in the file is deleted if this command has created it. Queues that are not in the
-file are left alone, and so are their schedules. Nothing is paused or resumed.
+file are left alone, and so are their schedules, and other limits. Nothing is
+paused or resumed.
 
 The server checks the whole file first, so one with an error changes nothing. If
 a change fails after others were made, the command lists both and exits with code
@@ -55,6 +61,9 @@ a change fails after others were made, the command lists both and exits with cod
 				return err
 			}
 			if err := a.Require(c.Context(), feature.QueueFiles, "queue apply"); err != nil {
+				return err
+			}
+			if err := p.requireLimits(c.Context()); err != nil {
 				return err
 			}
 			return a.WithConn(func(conn *cli.Conn) error {
@@ -116,7 +125,11 @@ func (p *application) run(ctx context.Context) error {
 	if err != nil {
 		return p.locate(err)
 	}
-	steps := p.steps(plan)
+	steps, err := p.limitSteps(ctx)
+	if err != nil {
+		return err
+	}
+	steps = append(steps, p.steps(plan)...)
 	for _, w := range p.view.Warnings {
 		w.print(p.a, p.name)
 	}

@@ -27,6 +27,7 @@ func TestApply_hasAKeyForEachFlag(t *testing.T) {
 		})
 	}
 	check(newQueueCreateCommand(&cli.App{}), "queues: {q: {%s: [[]]}}")
+	check(newLimitSetCommand(&cli.App{}), "limits: {l: {%s: [[]]}}")
 	put, _, err := taskcmd.NewScheduleCommand(&cli.App{}).Find([]string{"put"})
 	require.NoError(t, err)
 	check(put, "queues: {q: {schedules: {s: {<<: {unique: u}, %s: [[]]}}}}")

@@ -18,6 +18,7 @@ type appliedView struct {
 	Changes            []*changeView `json:"changes"`
 	UnchangedQueues    int           `json:"unchanged_queues"`
 	UnchangedSchedules int           `json:"unchanged_schedules"`
+	UnchangedLimits    int           `json:"unchanged_limits,omitempty"`
 	Warnings           []warningView `json:"warnings"`
 }
 
@@ -28,6 +29,10 @@ type changeView struct {
 	State    string           `json:"state"`
 	Paused   bool             `json:"paused,omitempty"`
 	Settings []differenceView `json:"settings,omitempty"`
+
+	// The change of a limit has no queue.
+	Limit string `json:"limit,omitempty"`
+	line  int
 }
 
 // The states of a change.
@@ -49,6 +54,7 @@ type warningView struct {
 	Line     int    `json:"line"`
 	Queue    string `json:"queue"`
 	Schedule string `json:"schedule,omitempty"`
+	Limit    string `json:"limit,omitempty"`
 	Text     string `json:"text"`
 }
 
@@ -76,13 +82,27 @@ func subject(queue, schedule string) string {
 	return "schedule " + queue + "/" + schedule
 }
 
+func (c *changeView) subject() string {
+	if c.Limit != "" {
+		return "limit " + c.Limit
+	}
+	return subject(c.Queue, c.Schedule)
+}
+
+func (w warningView) subject() string {
+	if w.Limit != "" {
+		return "limit " + w.Limit
+	}
+	return subject(w.Queue, w.Schedule)
+}
+
 func (w warningView) print(a *cli.App, file string) {
-	line := fmt.Sprintf("%s: %s: %s", placeText(file, queuefile.Place{Line: w.Line}), subject(w.Queue, w.Schedule), w.Text)
+	line := fmt.Sprintf("%s: %s: %s", placeText(file, queuefile.Place{Line: w.Line}), w.subject(), w.Text)
 	fmt.Fprintln(a.Stderr, "warning:", cli.Printable(line, cli.Unlimited))
 }
 
 func (c *changeView) headline(diff bool) string {
-	what := c.Action + " " + subject(c.Queue, c.Schedule)
+	what := c.Action + " " + c.subject()
 	if c.Paused && c.Action == actionUpdate {
 		what += ", which stays paused"
 	}
@@ -144,8 +164,12 @@ func (p *application) report(failure error) error {
 	if done > 0 && code != cli.ExitInterrupted {
 		code = cli.ExitPartly
 	}
-	at := placeText(p.name, p.file.Find(failed.Queue, failed.Schedule, ""))
-	return cli.Exitf(code, "%s: cannot %s %s: %s; apply the file again for the rest", at, failed.Action, subject(failed.Queue, failed.Schedule), why)
+	place := queuefile.Place{Line: failed.line}
+	if failed.Limit == "" {
+		place = p.file.Find(failed.Queue, failed.Schedule, "")
+	}
+	at := placeText(p.name, place)
+	return cli.Exitf(code, "%s: cannot %s %s: %s; apply the file again for the rest", at, failed.Action, failed.subject(), why)
 }
 
 func (p *application) summary(done int) string {
@@ -161,6 +185,9 @@ func (p *application) summary(done int) string {
 	default:
 		changes += " made"
 	}
-	return fmt.Sprintf("%s in namespace %q; unchanged: %s, %s.", changes, p.a.Namespace,
-		text.Counted(p.view.UnchangedQueues, "queue", "queues"), text.Counted(p.view.UnchangedSchedules, "schedule", "schedules"))
+	unchanged := text.Plural(p.view.UnchangedQueues, "queue") + ", " + text.Plural(p.view.UnchangedSchedules, "schedule")
+	if len(p.file.Limits) > 0 {
+		unchanged += ", " + text.Plural(p.view.UnchangedLimits, "limit")
+	}
+	return fmt.Sprintf("%s in namespace %q; unchanged: %s.", changes, p.a.Namespace, unchanged)
 }

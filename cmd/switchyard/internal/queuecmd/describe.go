@@ -69,6 +69,15 @@ func incomplete(d *v1.DescribeQueueResponse) error {
 	return cli.Exitf(cli.ExitUnavailable, "part of the store is down, so the description of the queue lacks %s", strings.Join(missing, ", and "))
 }
 
+// rateLimitedField says that tasks are kept back. The statistics do not tell a rate limit from a named limit or a breaker.
+func rateLimitedField(a *cli.App, t *cli.Table, q *v1.Queue) {
+	if c := q.GetConfig(); c.GetLimit() == "" && !c.GetBreaker() {
+		t.Field("Rate limit", "reached; tasks are waiting")
+		return
+	}
+	t.Field("Limited", "tasks are waiting; see: "+a.Command("explain", q.GetName()))
+}
+
 func printDescription(a *cli.App, d *v1.DescribeQueueResponse) error {
 	q, n, s := d.GetQueue(), d.GetCounts(), d.GetStats()
 	t := a.NewTable()
@@ -117,7 +126,7 @@ func printDescription(a *cli.App, d *v1.DescribeQueueResponse) error {
 		t.Field("Concurrency limit", "reached; tasks are waiting")
 	}
 	if s.GetRateLimited() {
-		t.Field("Rate limit", "reached; tasks are waiting")
+		rateLimitedField(a, t, q)
 	}
 	for _, p := range d.GetPartitions() {
 		if p.GetUnavailable() != "" {

@@ -22,7 +22,8 @@ func newQueueExportCommand(a *cli.App) *cobra.Command {
 		Short: "Print queues and their schedules as a file",
 		Long: `Print the named queues, or all of the namespace, as a file for "queue apply". It
 has the settings that the queues set themselves, and their schedules, except those
-that a program declares. Encrypted payloads stay encrypted.`,
+that a program declares. It also has their limits, or without names all limits.
+Encrypted payloads stay encrypted.`,
 		Example: `  switchyard queue export > queues.yaml
   switchyard queue export mails reports -o json`,
 		ValidArgsFunction: a.CompleteQueues,
@@ -61,6 +62,10 @@ func export(ctx context.Context, a *cli.App, conn *cli.Conn, names []string) err
 		}
 		file.Queues = append(file.Queues, d)
 	}
+	file.Limits, err = readLimits(ctx, a, file.Queues, len(names) == 0)
+	if err != nil {
+		return err
+	}
 	if a.JSON() {
 		document, err := file.JSON()
 		if err != nil {
@@ -97,9 +102,9 @@ func declare(a *cli.App, q *v1.Queue, schedules []*v1.Schedule) (*v1.DeclaredQue
 	return d, nil
 }
 
-func hasUnknownFields(d *v1.DeclaredQueue) bool {
-	known := &v1.DeclaredQueue{}
-	data, err := proto.Marshal(d)
+func hasUnknownFields(m proto.Message) bool {
+	known := m.ProtoReflect().New().Interface()
+	data, err := proto.Marshal(m)
 	if err == nil {
 		err = proto.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(data, known)
 	}

@@ -81,6 +81,11 @@ var settings = []setting{
 	{flag: "fairness-limit", path: "fairness_keys", parser: each(setFairnessLimit), usage: "`KEY=RATE` overrides --fairness-rate-limit; can be repeated"},
 	{flag: fairnessClear, path: "fairness_keys", parser: each(clearFairnessKey), usage: "remove the weight and the limit of `KEY`; can be repeated"},
 
+	{flag: "limit", path: "limit", label: "Limit", feature: feature.Limits, usage: "share the limit with this `NAME` with other queues; see \"switchyard limit\"; \"\" for none"},
+	{flag: "breaker", path: "breaker", label: "Breaker", feature: feature.Limits,
+		show:  func(c *v1.QueueConfig) []string { return lineIf(c.GetBreaker(), "on") },
+		usage: breakerUsage + "; with --limit, set it on the limit"},
+
 	{flag: "concurrency", path: "concurrency", label: "Concurrency", parser: countOr(cli.None),
 		usage: `maximum number of running tasks; 0 stops delivery, "none" removes the limit`},
 	{flag: "key-concurrency", path: "key_concurrency", label: "Key concurrency", parser: countOr(cli.None), usage: "like --concurrency, but for each task key"},
@@ -132,6 +137,9 @@ type configView struct {
 	KeepResult         *float64 `json:"keep_result_seconds,omitempty"`
 	KeepCompleted      *float64 `json:"keep_completed_seconds,omitempty"`
 	KeepCompletedBytes int64    `json:"keep_completed_bytes,omitempty"`
+
+	Limit   string `json:"limit,omitempty"`
+	Breaker bool   `json:"breaker,omitempty"`
 }
 
 func viewConfig(c *v1.QueueConfig) configView {
@@ -144,7 +152,7 @@ func viewConfig(c *v1.QueueConfig) configView {
 		Concurrency: c.Concurrency, KeyConcurrency: c.KeyConcurrency, KeyOverrides: map[string]int32{}, Ordered: c.Ordered, SkipDead: c.SkipDead,
 		DeadMaxAge: cli.ViewSeconds(c.DeadMaxAge), DeadMaxCount: c.DeadMaxCount, DeadLetterQueue: c.DeadLetterQueue, LimitDeadRuns: c.GetLimitDeadRuns(),
 		MaxLength: c.MaxLength, DropOldest: c.DropOldest, Timeout: cli.ViewSeconds(c.Timeout), KeepResult: cli.ViewSeconds(c.KeepResult),
-		KeepCompleted: cli.ViewSeconds(c.KeepCompleted), KeepCompletedBytes: c.KeepCompletedBytes,
+		KeepCompleted: cli.ViewSeconds(c.KeepCompleted), KeepCompletedBytes: c.KeepCompletedBytes, Limit: c.GetLimit(), Breaker: c.GetBreaker(),
 	}
 	for _, k := range c.FairnessKeys {
 		v.FairnessKeys = append(v.FairnessKeys, fairnessKeyView{k.GetKey(), k.GetWeight(), k.RateLimit})

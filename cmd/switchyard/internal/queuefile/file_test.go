@@ -82,10 +82,11 @@ func TestFile_readsBackEveryKeyThatItWrites(t *testing.T) {
 			down{window{seconds:300} rate:1} backlog_base:9 backlog_reset:4 backlog_cap:9007199254740993}
 		rate_limit:0.016666666666666666 rate_burst:3 key_rate_limit:0 fairness_keys{weight:0.001 rate_limit:1e9} fairness_keys{key:"<<" rate_limit:0}
 		concurrency:0 key_concurrency:2 key_overrides{key:"010" concurrency:0} ordered:true skip_dead:true dead_max_age{seconds:1} dead_max_count:5
-		dead_letter_queue:"no" limit_dead_runs:true max_length:7 drop_oldest:true max_dependents:8}
+		dead_letter_queue:"no" limit_dead_runs:true max_length:7 drop_oldest:true max_dependents:8 limit:"on" breaker:true}
 		schedules{name:"1e3" spec{cron:"*/5 * * * *" time_zone:"America/Port-au-Prince" every{seconds:60} start_at{nanos:1} end_at{seconds:4000000000}
 			jitter{} missed:MISSED_ALL grace{seconds:2} max_missed:3 overlap:OVERLAP_REPLACE
 			task{kind:"null" payload:"\xff\x00" headers{key:"a: b" value:""} key:"~" priority:1 fairness_key:"true" fairness_weight:0.1 children_inherit:true
+				cost{key:"tokens" value:0.5} cost{key:"1" value:0}
 				max_attempts:2 time_to_live{seconds:1} lease_time{seconds:2} timeout{seconds:3} keep_result{seconds:4} keep_completed{} `+retry+`
 				unique{value:"u" mode:MODE_DEBOUNCE debounce{seconds:1} max_delay{seconds:2}}
 				on_failure{kind:"k" queue:"f" on_cancel:true max_attempts:-1 lease_time{seconds:1} timeout{seconds:2} `+retry+`}}}}
@@ -191,4 +192,37 @@ func TestFind_leadsFromTheServersFieldToTheLine(t *testing.T) {
 	assert.Equal(t, Place{8, "jitter"}, f.Find("q", "s", "jitter"))
 	assert.Equal(t, Place{9, "backoff-jitter"}, f.Find("q", "s", "retry.jitter"))
 	assert.Equal(t, Place{Line: 7}, f.Find("q", "s", ""))
+}
+
+func TestFile_readsBackItsLimits(t *testing.T) {
+	f, err := Parse("limits: {no: {rate: {tokens: [1M/d, 600k/m], 1: 2.5/90s}, concurrency: 0, breaker: yes}}")
+	require.NoError(t, err)
+	require.Len(t, f.Limits[0].Config.Rates, 3)
+	asYAML, err := f.YAML()
+	require.NoError(t, err)
+	asJSON, err := f.JSON()
+	require.NoError(t, err)
+	for _, written := range [][]byte{asYAML, asJSON} {
+		read, err := Parse(string(written))
+		require.NoError(t, err, string(written))
+		assert.Equal(t, "no", read.Limits[0].Name)
+		assert.ElementsMatch(t, cli.Map(f.Limits[0].Config.Rates, cli.QuotaText), cli.Map(read.Limits[0].Config.Rates, cli.QuotaText))
+		assert.Empty(t, LimitDifferences(f.Limits[0].Config, read.Limits[0].Config))
+	}
+}
+
+func TestParse_refusesALimitThatTheServerWould(t *testing.T) {
+	for settings, problem := range map[string]string{
+		"{}":                        "would limit nothing",
+		"{rates: {a: 1/s}}":         `did you mean "rate"`,
+		"{rate: 5/s}":               "name: value",
+		"{rate: {a: 5}}":            "an amount and a period",
+		"{rate: {a: []}}":           "has no value",
+		"{rate: {a b: 5/s}}":        "is not the name of a rate",
+		"{rate: {a: [5/m, 6/60s]}}": "two amounts for the same period",
+		"{concurrency: -1}":         "negative",
+	} {
+		_, err := Parse("limits: {l: " + settings + "}")
+		assert.ErrorContains(t, err, problem, settings)
+	}
 }

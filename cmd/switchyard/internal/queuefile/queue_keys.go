@@ -43,6 +43,9 @@ var queueKeys = slices.Concat([]queueKey{
 	{"fairness-weight", []string{"fairness_keys"}, eachEntry(readWeight), writeWeights},
 	{"fairness-limit", []string{"fairness_keys"}, eachEntry(readFairnessLimit), writeFairnessLimits},
 
+	setting("limit", "limit", text.omitting("")),
+	setting("breaker", "breaker", flag),
+
 	setting("concurrency", "concurrency", limit),
 	setting("key-concurrency", "key_concurrency", limit),
 	{"key-override", []string{"key_overrides"}, eachEntry(readOverride), writeOverrides},

@@ -21,6 +21,7 @@ type File struct {
 	// Namespace is empty if the file names none.
 	Namespace     string
 	NamespaceLine int
+	Limits        []Limit
 	Queues        []*v1.DeclaredQueue
 
 	blocks map[owner]block
@@ -29,6 +30,7 @@ type File struct {
 // sections are the keys at the top of a file.
 var sections = map[string]func(*File, entry) error{
 	"namespace": (*File).readNamespace,
+	limitsKey:   (*File).readLimits,
 	"queues":    (*File).readQueues,
 }
 
@@ -69,7 +71,7 @@ func Parse(text string) (*File, error) {
 			return nil, err
 		}
 	}
-	if !slices.ContainsFunc(entries, func(e entry) bool { return e.key == "queues" }) {
+	if !slices.ContainsFunc(entries, func(e entry) bool { return e.key == "queues" || e.key == limitsKey }) {
 		return nil, &Error{root.Line, `the file has no "queues:"`}
 	}
 	return f, nil

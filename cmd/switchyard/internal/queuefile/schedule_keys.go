@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/internal/base/input"
 )
 
@@ -46,6 +47,7 @@ var scheduleKeys = slices.Concat([]scheduleKey{
 	option("fairness-key", "task.fairness_key", text),
 	option("fairness-weight", "task.fairness_weight", weight),
 	option("children-inherit", "task.children_inherit", flag),
+	{"cost", []string{"task.cost"}, eachEntry(readCost), writeCost},
 	option("max-attempts", "task.max_attempts", attempts),
 	option("ttl", "task.time_to_live", duration),
 	option("lease-time", "task.lease_time", duration),
@@ -183,6 +185,23 @@ func writeHeaders(s *v1.ScheduleSpec) *yaml.Node {
 	headers := s.GetTask().GetHeaders()
 	for _, name := range slices.Sorted(maps.Keys(headers)) {
 		p.add(name, quoted(headers[name]))
+	}
+	return p.orNil()
+}
+
+func readCost(s *v1.ScheduleSpec, e entry) (err error) {
+	if s.Task.Cost == nil {
+		s.Task.Cost = map[string]float64{}
+	}
+	s.Task.Cost[e.key], err = parsed(e, cli.ParseAmount)
+	return err
+}
+
+func writeCost(s *v1.ScheduleSpec) *yaml.Node {
+	var p pairs
+	cost := s.GetTask().GetCost()
+	for _, name := range slices.Sorted(maps.Keys(cost)) {
+		p.add(name, decimal(cost[name], 64))
 	}
 	return p.orNil()
 }

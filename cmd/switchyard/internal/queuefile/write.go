@@ -26,10 +26,14 @@ func (f *File) YAML() ([]byte, error) {
 func (f *File) JSON() (json.RawMessage, error) { return appendJSON(nil, entry{value: f.node()}) }
 
 func (f *File) node() *yaml.Node {
-	var top, queues pairs
+	var top, limits, queues pairs
 	if f.Namespace != "" {
 		top.add("namespace", quoted(f.Namespace))
 	}
+	for _, l := range f.Limits {
+		limits.add(l.Name, writeKeys(l.Config, limitKeys).node())
+	}
+	top.add(limitsKey, limits.orNil())
 	for _, d := range f.Queues {
 		var schedules pairs
 		for _, s := range d.Schedules {

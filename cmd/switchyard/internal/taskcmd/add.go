@@ -33,7 +33,7 @@ type addFlags struct {
 	files, null, progress bool
 	raw, jsonl, newIDs    bool
 	kind, id, runAt       string
-	headers               []string
+	headers, cost         []string
 	delay, ttl, leaseTime time.Duration
 	maxAttempts           int32
 	key                   string
@@ -170,6 +170,7 @@ If TRACEPARENT is set, the tasks continue that trace.`,
 	fs.StringVar(&f.fairnessKey, "fairness-key", "", "tenant or group `NAME`; fairness keys take turns")
 	fs.Float64Var(&f.fairnessWeight, "fairness-weight", 0, "relative share of the fairness key, at least 0.001 (default: 1)")
 	fs.BoolVar(&f.childrenInherit, "children-inherit", false, "give the children of its steps the task's priority and fairness key")
+	fs.StringArrayVar(&f.cost, costFlag, nil, "`NAME=AMOUNT` that each delivery takes of a rate of the queue's limit; can be repeated (default: 1 of each)")
 	fs.StringVar(&f.id, "id", "", "the task's `UUID`; adding it again within 10 minutes has no effect (default: a new one)")
 	fs.StringVar(&f.key, "key", "", "`NAME` of the resource the task works on; queues can limit or order tasks by key")
 	f.unique.add(c)
@@ -196,6 +197,10 @@ func (f *addFlags) task(c *cobra.Command) (switchyard.Task, error) {
 	f.dependencies.apply(&t)
 	var err error
 	if t.Headers, err = parseHeaders(f.headers); err != nil {
+		return t, err
+	}
+	t.Cost, err = parseCost(f.cost)
+	if err != nil {
 		return t, err
 	}
 	if f.runAt != "" {

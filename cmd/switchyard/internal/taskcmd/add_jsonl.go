@@ -169,6 +169,9 @@ func setFlag(f *pflag.Flag, value json.RawMessage) error {
 	list, isList := f.Value.(pflag.SliceValue)
 	var items []string
 	switch {
+	case f.Name == costFlag && value[0] != '"' && value[0] != '[':
+		items, err := costItems(value)
+		return cmp.Or(err, list.Replace(items))
 	case isList && value[0] == '"':
 		return list.Replace([]string{textOf(value)})
 	case isList && json.Unmarshal(value, &items) == nil:

@@ -48,6 +48,8 @@ type taskLine struct {
 	Multiplier     float64           `json:"backoff_multiplier,omitempty"`
 	Jitter         *float64          `json:"jitter,omitempty"`
 	NoBackoff      bool              `json:"no_backoff,omitempty"`
+
+	Cost map[string]float64 `json:"cost,omitempty"`
 }
 
 // durationText returns "" for a duration that is not set.
@@ -63,7 +65,7 @@ func lineOf(t *v1.Task) taskLine {
 	l := taskLine{
 		ID: t.GetId(), Kind: t.GetKind(), Headers: t.GetHeaders(), RunAt: cli.ViewTime(t.GetRunAt()),
 		LeaseTime: durationText(t.GetLeaseTime()), Priority: t.GetPriority(), OnFailure: t.GetOnFailure().GetKind(), OnFailureQueue: t.GetOnFailure().GetQueue(),
-		OnCancel: t.GetOnFailure().GetOnCancel(), Inherited: t.GetChildrenInherit(),
+		OnCancel: t.GetOnFailure().GetOnCancel(), Inherited: t.GetChildrenInherit(), Cost: t.GetCost(),
 		Timeout: durationText(t.GetTimeout()), KeepResult: durationText(t.GetKeepResult()), KeepCompleted: durationText(t.GetKeepCompleted()),
 		FairnessKey: t.GetFairnessKey(), FairnessWeight: t.GetFairnessWeight(), Key: t.GetKey(), Unique: t.GetUnique(),
 		Backoff: durationText(retry.InitialBackoff), MaxBackoff: durationText(retry.MaxBackoff), Multiplier: retry.Multiplier, Jitter: retry.Jitter, NoBackoff: retry.NoBackoff,

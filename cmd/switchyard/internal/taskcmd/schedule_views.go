@@ -48,6 +48,8 @@ type scheduleView struct {
 	LastMissedAt  time.Time         `json:"last_missed_at,omitzero"`
 	Fired         int64             `json:"fired"`
 	Skipped       int64             `json:"skipped"`
+
+	Cost map[string]float64 `json:"cost,omitempty"`
 }
 
 func viewSchedule(s *switchyard.ScheduleInfo) scheduleView {
@@ -57,7 +59,7 @@ func viewSchedule(s *switchyard.ScheduleInfo) scheduleView {
 		Missed: policyName(missedNames, int(s.Missed)), Overlap: policyName(overlapNames, int(s.Overlap)),
 		Kind: s.Task.Kind, Key: s.Task.Key, Headers: s.Task.Headers, PayloadBase64: s.Task.Payload, NextFires: s.NextFires,
 		LastFireAt: s.LastFireAt.UTC(), LastTaskID: s.LastTaskID, LastMissedAt: s.LastMissedAt.UTC(), Fired: s.Fired, Skipped: s.Skipped,
-		Pending: s.LastTaskPending, Description: s.Description, Warnings: s.Warnings,
+		Pending: s.LastTaskPending, Description: s.Description, Warnings: s.Warnings, Cost: s.Task.Cost,
 		Timeout: s.Task.Timeout.Seconds(), KeepResult: s.Task.KeepResult.Seconds(), Owner: s.Owner, OmittedAt: s.OmittedAt.UTC(),
 	}
 	if s.Task.KeepCompleted != 0 {
@@ -136,6 +138,7 @@ func printSchedule(a *cli.App, s *switchyard.ScheduleInfo) error {
 	if s.ValueErr != nil {
 		t.Field("Warning", cli.Printable(s.ValueErr.Error(), 300))
 	}
+	t.Field("Cost", cli.CostText(v.Cost))
 	if s.Task.Timeout > 0 {
 		t.Field("Task timeout", s.Task.Timeout.String())
 	}

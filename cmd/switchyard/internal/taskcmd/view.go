@@ -84,6 +84,8 @@ type taskView struct {
 	LeaseTime       *float64   `json:"lease_time_seconds,omitempty"`
 	Retry           *RetryView `json:"retry,omitempty"`
 
+	Cost map[string]float64 `json:"cost,omitempty"`
+
 	Attempts        []attemptView `json:"attempts,omitempty"`
 	EarlierAttempts []attemptView `json:"earlier_attempts,omitempty"`
 	Redrives        []redriveView `json:"redrives,omitempty"`
@@ -136,7 +138,7 @@ func ViewTask(t *v1.Task) taskView {
 		LeaseTime: cli.ViewSeconds(t.GetLeaseTime()), Retry: ViewRetry(t.GetRetry()), DeadLetterQueue: t.GetDeadLetterQueue(),
 		OnFailure: t.GetOnFailure().GetKind(), OnFailureQueue: t.GetOnFailure().GetQueue(), OnCancel: t.GetOnFailure().GetOnCancel(),
 		FailureHandler: viewRef(t.GetFailureHandler()), FailedTask: viewRef(t.GetFailedTask()), FailureHandled: t.GetFailureHandled(),
-		Step: t.GetStep(), ChildrenInherit: t.GetChildrenInherit(),
+		Step: t.GetStep(), ChildrenInherit: t.GetChildrenInherit(), Cost: t.GetCost(),
 		Timeout: cli.ViewSeconds(t.GetTimeout()), KeepResult: cli.ViewSeconds(t.GetKeepResult()), KeepCompleted: cli.ViewSeconds(t.GetKeepCompleted()),
 		WorkerVersion: t.GetWorkerVersion(), ErrorType: t.GetErrorParts().GetType(), ErrorDetails: viewValue(valueOf(t.GetErrorParts().GetDetails())),
 		Progress: viewProgress(t.GetProgress()), Checkpoint: viewValue(valueOf(t.GetCheckpoint())), Result: viewValue(valueOf(t.GetResult())),
@@ -281,6 +283,7 @@ func printTask(a *cli.App, task *v1.Task) error {
 	if v.FairnessKey != "" {
 		t.Field("Fairness key", fmt.Sprintf("%s, weight %g", cli.Printable(v.FairnessKey, 80), v.FairnessWeight))
 	}
+	t.Field("Cost", cli.CostText(v.Cost))
 	t.Field("Expires", cli.TimeText(v.ExpiresAt))
 	t.Field("Task timeout", durationText(task.GetTimeout()))
 	if h := task.GetOnFailure(); h != nil {
