@@ -3,6 +3,7 @@
 import argparse
 import inspect
 import os
+import re
 from pathlib import Path
 
 import switchyard_sdk
@@ -16,7 +17,8 @@ def names(prefix, thing):
     yield prefix
     if inspect.isfunction(thing):
         for place, p in enumerate(inspect.signature(thing).parameters.values()):
-            yield f"{prefix}({p.name})" if p.kind is p.KEYWORD_ONLY else f"{prefix}({place}: {p.name})"
+            mark = {p.KEYWORD_ONLY: "", p.VAR_KEYWORD: "**"}.get(p.kind, f"{place}: ")
+            yield f"{prefix}({mark}{p.name})"
     elif inspect.isclass(thing):
         for owner in (c for c in thing.__mro__ if c.__module__.startswith("switchyard_sdk")):
             for name, member in {**inspect.get_annotations(owner), **vars(owner)}.items():
@@ -34,6 +36,9 @@ def surface():
 
 
 def test_nothing_public_is_removed():
-    assert set(BASELINE.read_text().splitlines()) - surface() == set()
+    now = surface()
+    # Older lines give `**options` a position, which no caller can rely on.
+    missing = set(BASELINE.read_text().splitlines()) - now
+    assert {line for line in missing if re.sub(r"\(\d+: ", "(**", line) not in now} == set()
     if os.environ.get("RECORD_BASELINE"):
         BASELINE.write_text("".join(sorted(line + "\n" for line in surface())))
