@@ -49,13 +49,15 @@ var kinds = map[Problem]kind{
 	doctor.BackupOld:           {},
 	doctor.NoBackup:            {wait: 2 * time.Hour},
 
-	Problem(lag.ProblemNoWorkers):     {ofQueue: true, critical: true},
-	Problem(lag.ProblemBehind):        {ofQueue: true},
-	Problem(lag.ProblemFailing):       {ofQueue: true},
-	Problem(lag.ProblemStalled):       {ofQueue: true},
-	Problem(lag.ProblemUnhandledKind): {ofQueue: true},
-	Problem(lag.ProblemSilentWorkers): {ofQueue: true},
-	Problem(lag.ProblemDeadTasks):     {ofQueue: true},
+	Problem(lag.ProblemNoWorkers):      {ofQueue: true, critical: true},
+	Problem(lag.ProblemBehind):         {ofQueue: true},
+	Problem(lag.ProblemFailing):        {ofQueue: true},
+	Problem(lag.ProblemStalled):        {ofQueue: true},
+	Problem(lag.ProblemUnhandledKind):  {ofQueue: true},
+	Problem(lag.ProblemSilentWorkers):  {ofQueue: true},
+	Problem(lag.ProblemDeadTasks):      {ofQueue: true},
+	Problem(lag.ProblemBreakerStopped): {ofQueue: true, wait: 5 * time.Minute},
+	Problem(lag.ProblemLimitMissing):   {ofQueue: true, critical: true},
 }
 
 // Problems returns all that are sent, in alphabetical order.

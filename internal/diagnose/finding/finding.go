@@ -23,6 +23,9 @@ type Finding struct {
 	Attempt, Partitions int
 	// Queue is empty in a queue's findings about itself. Name is a key, a kind or a step.
 	Queue, Task, Name string
+	// Limit is the name of a limit, or empty for a queue's own breaker. Users are those that use it most.
+	Limit string
+	Users []LimitUser
 	// Signals are those that end a wait.
 	Signals []string
 	// Nested is set if the finding is about the task that the previous finding names.
@@ -49,6 +52,17 @@ const (
 	SilentWorkers    Cause = "silent_workers"
 	NoHeartbeat      Cause = "no_heartbeat"
 	NoHandler        Cause = "no_handler"
+)
+
+// Causes that are about the limit that a queue names, or its own breaker. They too apply to both.
+const (
+	LimitUsedUp       Cause = "limit_used_up"
+	LimitConcurrency  Cause = "limit_concurrency"
+	LimitHeld         Cause = "limit_held"
+	LimitMissing      Cause = "limit_missing"
+	LimitUnreached    Cause = "limit_unreached"
+	BreakerStopped    Cause = "breaker_stopped"
+	BreakerRecovering Cause = "breaker_recovering"
 )
 
 // Causes that apply to queues.
@@ -144,6 +158,8 @@ type Remedy struct {
 	Task, Key, Operation, To string
 	// Signal is the name of a signal or message to send, and Step that of the step to redrive from.
 	Signal, Step string
+	// Limit is the name of the limit to act on.
+	Limit string
 	// Value is a new limit, or a number of workers or members.
 	Value float64
 	// Time is how long the leases to take back have gone without a heartbeat.
@@ -201,4 +217,7 @@ const (
 	RetryStep           Action = "retry_step"
 	SendMessage         Action = "send_message"
 	RedriveFromStep     Action = "redrive_from_step"
+	ShowLimit           Action = "show_limit"
+	CreateLimit         Action = "create_limit"
+	ResumeLimit         Action = "resume_limit"
 )

@@ -58,6 +58,8 @@ func (f Finding) Text() string {
 		return fmt.Sprintf("%s %s for up to %s", text.Counted(f.Workers, "silent worker holds", "silent workers hold"), tasks, span(f.Time))
 	case NoHeartbeat:
 		return f.count("leased task has", "leased tasks have") + " had no heartbeat for " + span(f.Time)
+	case LimitUsedUp, LimitConcurrency, LimitHeld, LimitMissing, LimitUnreached, BreakerStopped, BreakerRecovering:
+		return f.limitText()
 
 	case Idle:
 		return "idle"
@@ -367,6 +369,8 @@ func (r Remedy) Advice(namespace, queue string) Advice {
 		return release("take back the tasks of silent workers", "--silent")
 	case ReleaseUnheard:
 		return release("take back the tasks that have no heartbeat", "--silent-for", silence)
+	case ShowLimit, CreateLimit, ResumeLimit:
+		return r.limitAdvice(namespace)
 	case ShowQueue:
 		return run("check the queue's settings and workers", "queue describe", "")
 	case ShowErrors:

@@ -26,6 +26,7 @@ func (q *queue) advise() {
 	if q.Silent.Tasks > 0 && !q.stranded() {
 		q.report(q.Silent.Finding())
 	}
+	q.judgeLimit()
 	q.judgeHolds()
 	q.judgeRetries()
 	q.judgeKinds()
@@ -95,6 +96,8 @@ func (q *queue) remedies(first finding.Cause) []finding.Remedy {
 	// A higher limit has to exceed what is added, and leave some room for the backlog.
 	need := 1.25 * min(q.Inflow, q.AddRate)
 	switch {
+	case q.limited != None:
+		return nil // The finding has its own.
 	case q.Cause == Paused && q.Move != "":
 		return []finding.Remedy{{Action: finding.AwaitMove, Operation: q.Move}}
 	case q.Cause == Paused:

@@ -99,6 +99,8 @@ type queue struct {
 	stalled, unproven bool
 	// growth is the rate at which the backlog grows although the measured rates say that it shrinks, or 0.
 	growth float64
+	// limited is the cause that stands for the named limit, or None.
+	limited Cause
 	// keptUp is the index of the last minute in which the queue kept up, or -1.
 	keptUp int
 }
@@ -106,19 +108,24 @@ type queue struct {
 // Explain judges a queue. The minutes are in chronological order, and some may be missing.
 func Explain(s State, minutes []Minute, o Options) Explanation {
 	o.LateAfter, o.DrainTime = cmp.Or(o.LateAfter, DefaultLateAfter), cmp.Or(o.DrainTime, DefaultDrainTime)
-	q := queue{State: &s, Options: o, minutes: minutes}
+	q := queue{State: &s, Options: o, minutes: minutes, limited: None}
 	q.waiting = s.Waiting()
 	if q.keepsLetters() {
 		return q.explainLetters()
 	}
 	q.findRates()
 	q.findGrowth()
+	q.limited = q.limitCause()
 	q.Behind = s.Ready > 0 && s.Age > o.LateAfter && !s.Paused
 	if gain := q.CompleteRate - q.AddRate; q.waiting && gain > 0 && q.growth == 0 && s.Workers > 0 && !q.stopped() && !s.Hold.whole() && !q.stalled && !s.Throttle.ForGood {
 		q.DoneIn = time.Duration(min(max(q.backlog()/gain, q.throttledSeconds(), 1), maxSeconds)) * time.Second
 	}
+	if s.Limit != nil && s.Limit.Closed() {
+		q.DoneIn = 0
+	}
 	q.findSince()
 	q.findDemand()
+	q.capByLimit()
 	cause, first := q.findCause()
 	q.Cause, q.Findings = cause, []finding.Finding{first}
 	q.findTrouble()
@@ -221,7 +228,9 @@ func (q *queue) findSince() {
 }
 
 // stopped reports whether the configuration lets no task start.
-func (q *queue) stopped() bool { return q.Paused || q.RateLimit == 0 || q.Concurrency == 0 }
+func (q *queue) stopped() bool {
+	return q.Paused || q.RateLimit == 0 || q.Concurrency == 0 || q.Limit.Shut()
+}
 
 // limit returns the part of the configuration, of the queue or its workers, that holds tasks back, or None.
 func (q *queue) limit() Cause {
@@ -237,11 +246,13 @@ func (q *queue) limit() Cause {
 		return RateLimit
 	case q.Concurrency == 0 && q.Ready > 0:
 		return ConcurrencyLimit
+	case q.limited != None:
+		return q.limited
 	case !q.waiting || q.Workers == 0, q.stalled: // Tasks that hang use up a limit, but raising it is no cure.
 		return None
 	case q.refused():
 		return NoWorkerOfKind
-	case q.RateLimited && q.Free > 0, q.atRateLimit():
+	case q.RateLimited && q.Free > 0 && !q.onlyNamedLimit(), q.atRateLimit():
 		return RateLimit
 	case q.OutOfSlots && q.Free > 0, q.Concurrency > 0 && q.Leased+q.Silent.Tasks >= q.Concurrency:
 		return ConcurrencyLimit
@@ -265,6 +276,8 @@ func (q *queue) findCause() (Cause, finding.Finding) {
 		return Stalled, q.Silent.Finding()
 	case limit == Paused:
 		return limit, finding.Finding{Cause: finding.Paused}
+	case q.limited != None:
+		return q.limited, q.Limit.Finding(q.Now)
 	case limit == BackingOff:
 		return limit, q.queueHold()
 	case q.keysBackOff(limit):

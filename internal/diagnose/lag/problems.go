@@ -8,14 +8,19 @@ type Problem string
 
 // The problems of queues; see docs/alerts.md.
 const (
-	ProblemNoWorkers     Problem = "queue_no_workers"
-	ProblemBehind        Problem = "queue_behind"
-	ProblemFailing       Problem = "queue_failing"
-	ProblemStalled       Problem = "queue_stalled"
-	ProblemUnhandledKind Problem = "queue_unhandled_kind"
-	ProblemSilentWorkers Problem = "queue_silent_workers"
-	ProblemDeadTasks     Problem = "queue_dead_tasks"
+	ProblemNoWorkers      Problem = "queue_no_workers"
+	ProblemBehind         Problem = "queue_behind"
+	ProblemFailing        Problem = "queue_failing"
+	ProblemStalled        Problem = "queue_stalled"
+	ProblemUnhandledKind  Problem = "queue_unhandled_kind"
+	ProblemSilentWorkers  Problem = "queue_silent_workers"
+	ProblemDeadTasks      Problem = "queue_dead_tasks"
+	ProblemBreakerStopped Problem = "queue_breaker_stopped"
+	ProblemLimitMissing   Problem = "queue_limit_missing"
 )
+
+// SuspectedLimit is no problem, and raises no alert. It asks the caller to look at the queue's limit with LimitProblem.
+const SuspectedLimit Problem = "suspected_limit"
 
 // Symptom is a problem with the finding that shows it.
 type Symptom struct {
@@ -44,6 +49,10 @@ func Symptoms(s *State, e *Explanation) (all []Symptom) {
 		all = append(all, Symptom{ProblemStalled, *t})
 	case e.Cause == Blocked:
 		all = append(all, Symptom{ProblemStalled, e.Findings[0]})
+	}
+	// A partition that has never had an answer from its limit does not count as rate limited.
+	if s.Recent.Completed == 0 && e.Cause != BackingOff && (s.RateLimited || (s.Waiting() && s.Free > 0)) {
+		all = append(all, Symptom{SuspectedLimit, finding.Finding{Cause: finding.Throttled}})
 	}
 	if len(s.Unhandled) > 0 {
 		k := s.Unhandled[0]

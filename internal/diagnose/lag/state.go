@@ -18,6 +18,8 @@ type State struct {
 	// RateLimit is in tasks per second, and Concurrency in leases. Each is NoLimit if it is not set; 0 stops the queue.
 	RateLimit   float64
 	Concurrency int64
+	// Limit is the one that the queue names, or its own breaker. It is nil if there is none, or if that is not known.
+	Limit *Limit
 	// Keyed is true if keys have a concurrency limit or are groups, and KeysStopped if this limit is 0.
 	Keyed, KeysStopped bool
 	// DeadLetters is true if the queue has received dead letters and no worker is expected: none has taken a letter

@@ -63,7 +63,7 @@ func (q *queue) findDemand() {
 	}
 	// The limits of fairness keys leave room for other keys, so the workers are computed rather than capped.
 	q.CappedBy = q.limit()
-	byKeys := q.CappedBy == RateLimit && q.Throttle.Tasks > 0 && q.PerWorker > 0 && !q.stopped() && !q.atRateLimit()
+	byKeys := q.CappedBy == RateLimit && q.limited == None && q.Throttle.Tasks > 0 && q.PerWorker > 0 && !q.stopped() && !q.atRateLimit()
 	if byKeys {
 		q.CappedBy = None
 	}

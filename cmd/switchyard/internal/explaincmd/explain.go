@@ -233,6 +233,7 @@ func printForecast(a *cli.App, f *v1.QueueForecast, change *v1.WhatIf) error {
 		v1.WaitCause_WAIT_CAUSE_BACKLOG:             "several limits",
 		v1.WaitCause_WAIT_CAUSE_SILENT_WORKERS:      "silent workers",
 		v1.WaitCause_WAIT_CAUSE_FAILURES:            "failing or hung attempts",
+		v1.WaitCause_WAIT_CAUSE_LIMIT:               "its named limit or breaker",
 	}
 	fmt.Fprintln(a.Stdout)
 	t := a.NewTable("WHAT IF", "WORKERS", "CAUGHT UP", "LIMITED BY")
@@ -288,6 +289,7 @@ func neverText(c v1.WaitCause) string {
 		v1.WaitCause_WAIT_CAUSE_NO_WORKER_OF_KIND:   "no worker handles its kind",
 		v1.WaitCause_WAIT_CAUSE_DEAD:                "it is dead",
 		v1.WaitCause_WAIT_CAUSE_EXPIRES:             "it expires first",
+		v1.WaitCause_WAIT_CAUSE_LIMIT:               "its limit does not exist or has a concurrency of 0",
 	}[c]
 	if !ok {
 		return "of " + waitCauseName(c)

@@ -34,6 +34,7 @@ type blockedVerdict struct {
 // Confirm checks the problems that the history has only estimated. It drops those that are none, and marks those that it
 // has not got to yet as secondary.
 func (x *Explainer) Confirm(ctx context.Context, all []lag.QueueProblem) []lag.QueueProblem {
+	all = x.confirmLimits(ctx, all)
 	c := &x.blocked
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -55,6 +55,10 @@ func findingsProto(row *v1.StoredQueue, all []finding.Finding) (out []*v1.Findin
 		if !f.Until.IsZero() {
 			p.Until = timestamppb.New(f.Until)
 		}
+		if f.Limit != "" {
+			p.Limit = new(f.Limit)
+			p.LimitUsers = limitUsersProto(f.Users)
+		}
 		if f.Time > 0 {
 			p.Duration = durationpb.New(f.Time)
 		}

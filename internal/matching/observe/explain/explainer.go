@@ -18,6 +18,7 @@ type Queues interface {
 	Now() int64
 	DiskFull(routing.Partition) bool
 	GetRow(ctx context.Context, namespace, queue string) (*v1.StoredQueue, error)
+	LimitOfQueue(context.Context, *v1.StoredQueue) (*v1.Limit, error)
 	QueueNames(ctx context.Context, namespace, prefix string, limit int, keep func(name string) bool) ([]string, error)
 	RunningOperations(ctx context.Context, namespace, queue string) ([]*v1.Operation, error)
 	CountStrays(ctx context.Context, id routing.Partition, p keyhome.Placement, limit int) (strays, read int, partial bool, err error)
@@ -58,6 +59,7 @@ type Explainer struct {
 	forecasts, simulations chan struct{} // semaphores
 	strays                 strayCache
 	blocked                blockedCache
+	limits                 limitCache
 }
 
 // New returns an Explainer for some queues.

@@ -42,7 +42,7 @@ func (x *Explainer) ExplainQueue(ctx context.Context, req *v1.ExplainQueueReques
 	resp := &v1.ExplainQueueResponse{Explanation: explanationProto(row, &state, &e)}
 	// Autoscalers ask every few seconds, so the backlog is simulated only for those who want a forecast.
 	if req.GetWhatIf() != nil {
-		if resp.Forecast, err = x.forecastQueue(ctx, row, req.GetWhatIf(), &e); err != nil {
+		if resp.Forecast, err = x.forecastQueue(ctx, row, req.GetWhatIf(), &state, &e); err != nil {
 			return nil, err
 		}
 	}
@@ -171,7 +171,7 @@ func minutesOf(row *v1.StoredQueue, trends *v1.ReadTrendsResponse, i int) []lag.
 }
 
 // forecastQueue predicts when a queue will catch up, with and without a change.
-func (x *Explainer) forecastQueue(ctx context.Context, row *v1.StoredQueue, change *v1.WhatIf, verdict *lag.Explanation) (*v1.QueueForecast, error) {
+func (x *Explainer) forecastQueue(ctx context.Context, row *v1.StoredQueue, change *v1.WhatIf, state *lag.State, verdict *lag.Explanation) (*v1.QueueForecast, error) {
 	release, err := acquire(ctx, x.forecasts)
 	if err != nil {
 		return nil, err
@@ -182,6 +182,7 @@ func (x *Explainer) forecastQueue(ctx context.Context, row *v1.StoredQueue, chan
 	if err := x.surveyOthers(ctx, row, sc, -1); err != nil {
 		return nil, err
 	}
+	sc.SetLimit(state.Limit, state.Now)
 	done, err := acquire(ctx, x.simulations)
 	if err != nil {
 		return nil, err

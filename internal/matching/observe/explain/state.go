@@ -84,6 +84,9 @@ func (x *Explainer) stateOf(ctx context.Context, row *v1.StoredQueue) (lag.State
 	s.Leased -= s.Silent.Tasks
 	s.Burst = max(s.Recent.Added-float64(workers.GetAdded()), 0)
 	s.DeadLetters = use.OnlyLetters()
+	if err == nil {
+		s.Limit = x.limitOf(ctx, row, s.RateLimited || (s.Waiting() && s.Free > 0))
+	}
 	s.Now = time.Unix(0, x.queues.Now())
 	return s, err
 }

@@ -131,6 +131,7 @@ func (x *Explainer) taskScene(ctx context.Context, row *v1.StoredQueue, id, key 
 	}
 	verdict := lag.Explain(state, minutesOf(row, trends, 0), lag.Options{})
 	addVerdict(sc, &verdict)
+	sc.SetLimit(state.Limit, state.Now)
 	sc.Letter = letterOf(ctx, row, task)
 	if row.GetPaused() || sc.Letter != nil {
 		running, err := x.queues.RunningOperations(ctx, row.GetNamespace(), row.GetName())

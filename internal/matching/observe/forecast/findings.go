@@ -66,6 +66,8 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 	case RateLimit:
 		r.report(finding.Finding{Cause: finding.RateLimit, Queue: sc.Queue, Rate: *sc.Limits.Rate})
 		try(finding.Remedy{Action: finding.RemoveRateLimit}, removed)
+	case Limit:
+		sc.explainLimit(&r)
 	case FairnessRateLimit:
 		mine := sc.mine()
 		rate := *mine.Rate * float64(max(sc.Limits.Partitions, 1))

@@ -215,7 +215,7 @@ func TestCause_hasTheNumbersOfTheAPI(t *testing.T) {
 		KeyConcurrency: "key_concurrency", Group: "group", Dependency: "dependency", RunAgain: "run_again", Backlog: "backlog",
 		WorkersBusy: "workers_busy", NoWorker: "no_worker", NoWorkerOfKind: "no_worker_of_kind", Dead: "dead", Expires: "expires",
 		Failures: "failures", SilentWorkers: "silent_workers",
-		Sleep: "sleep", Signal: "signal", Children: "children",
+		Sleep: "sleep", Signal: "signal", Children: "children", Limit: "limit",
 	}
 	require.Len(t, names, len(v1.WaitCause_name))
 	for cause, name := range names {

@@ -21,7 +21,7 @@ func (w *world) endOf(other *Scene) Estimate {
 	// Changes of the queue help the other tasks in it too, but changes of the task do not.
 	var shared change
 	if other.Queue == w.Queue {
-		shared = change{WhatIf: w.WhatIf, without: w.without & causeSet(0).with(Paused, RateLimit, Concurrency, WorkersBusy)}
+		shared = change{WhatIf: w.WhatIf, without: w.without & causeSet(0).with(Paused, Limit, RateLimit, Concurrency, WorkersBusy)}
 	}
 	return other.end(shared)
 }

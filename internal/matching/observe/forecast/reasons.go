@@ -56,6 +56,10 @@ func (sc *Scene) Explain() Explanation {
 	if sc.Removed != nil && !slices.Contains(causes, Dependency) {
 		causes = append(causes, Dependency)
 	}
+	// Nor does one show what a limit costs if nobody knows when it will deliver again.
+	if sc.limit.blind() && t.Ready && !slices.Contains(causes, Limit) {
+		causes = append(causes, Limit)
+	}
 	// One cause can hide another: a delayed task may still not start once it is due. So the search continues with the known
 	// causes removed. Without workers there is nothing more to learn.
 	for round := 0; round < searches && !slices.Contains(causes, NoWorker); round++ {
@@ -125,6 +129,9 @@ func (sc *Scene) gates() (all []Cause) {
 	case l.Admitted+l.Before >= int64(l.Slots):
 		all = append(all, KeyConcurrency)
 	}
+	if sc.limit.holds(t) {
+		all = append(all, Limit)
+	}
 	if t.Ready && t.Ahead >= 1 {
 		all = append(all, Backlog)
 	}
@@ -144,6 +151,9 @@ func (sc *Scene) candidates() (all []Cause) {
 		if sc.Limits.Ordered || sc.Limits.KeyConcurrency != nil || len(sc.Limits.KeyOverrides) > 0 {
 			all = append(all, KeyConcurrency)
 		}
+	}
+	if sc.limit != nil && !slices.Contains(all, Limit) {
+		all = append(all, Limit)
 	}
 	if limited {
 		all = append(all, FairnessRateLimit)
@@ -246,6 +256,10 @@ func (sc *Scene) workOff(whatIf WhatIf) Outcome {
 	o.CaughtUp = sc.estimate(c)
 	if blocks := w.blocks(); len(blocks) > 0 {
 		o.LimitedBy = blocks[0]
+		return o
+	}
+	if sc.limit.blind() {
+		o.LimitedBy = Limit
 		return o
 	}
 	if causes := sc.rank(c, o.CaughtUp, sc.candidates()); len(causes) > 0 {

@@ -37,6 +37,7 @@ const (
 	Sleep
 	Signal
 	Children
+	Limit
 )
 
 // causeSet has a bit for each cause.
@@ -117,6 +118,7 @@ type Scene struct {
 
 	surveys []*Survey
 	task    *Task // of the first survey
+	limit   *namedLimit
 
 	workers                  map[uint64]meter.Worker
 	waiting, leased, asked   float64
@@ -241,6 +243,8 @@ type world struct {
 	runTime, spread float64
 	// guessed is true if tasks take at least runTime, and perhaps much longer.
 	guessed bool
+	// paced is true if rate is that of the named limit, and tasks wait for it.
+	paced bool
 }
 
 const (
@@ -284,6 +288,7 @@ func (sc *Scene) under(c change) *world {
 	if rate := cmp.Or(c.Rate, sc.Limits.Rate); rate != nil && !c.without.has(RateLimit) {
 		w.rate = *rate
 	}
+	w.applyLimit()
 	return w
 }
 
@@ -392,6 +397,7 @@ func (w *world) blocks() (all []Cause) {
 	add(NoWorker, w.workerCount == 0)
 	add(RateLimit, w.rate <= 0)
 	add(Concurrency, w.Limits.Concurrency != nil && *w.Limits.Concurrency <= 0)
+	add(Limit, w.limit != nil && w.limit.Shut())
 	if t := w.task; t != nil {
 		add(FairnessRateLimit, w.streamRate(w.mine()) <= 0)
 		add(KeyConcurrency, t.Line != nil && w.slots() <= 0)
@@ -447,12 +453,15 @@ func (sc *Scene) estimate(c change) Estimate {
 		return Estimate{Never: blocks[0]}
 	}
 	// A queue that is empty for a moment does not stay so if more arrives than can start.
-	if sc.task == nil && w.outrun() {
+	if sc.task == nil && !w.named().blind() && w.outrun() {
 		return Estimate{Never: Backlog}
 	}
 	due := w.due()
 	if due.Never != NoCause {
 		return due
+	}
+	if w.named().blind() {
+		return Estimate{Wait: max(due.Wait, w.limit.held), AtLeast: true}
 	}
 	// The age of a lease whose worker may have died is not even a lower bound for the run time.
 	if sc.task != nil && sc.Trouble != nil && sc.Trouble.Mute && w.guessed {
@@ -468,6 +477,9 @@ func (sc *Scene) estimate(c change) Estimate {
 		e.Wait = max(e.Wait, due.Wait)
 	}
 	e.AtLeast = e.Never == NoCause && (e.AtLeast || due.AtLeast || slices.ContainsFunc(sc.surveys, func(s *Survey) bool { return s.Partial }))
+	if l := w.named(); l != nil && l.unsure && e.Never == NoCause {
+		e.AtLeast = true
+	}
 	// The simulation lets all attempts succeed, which matters as soon as others go first.
 	if sc.Trouble != nil && e.Never == NoCause && e.Wait > due.Wait+1 {
 		e.AtLeast = true

@@ -12,10 +12,7 @@ import (
 // newSimulation returns a simulation at the moment of the surveys. The task, if there is one, is due at some time.
 // Trials above 0 differ in what is left to chance.
 func newSimulation(w *world, due, batch float64, trial int) *simulation {
-	s := &simulation{w: w, trial: trial, batch: batch, free: w.places, due: math.Inf(1), slots: math.Inf(1), limit: bucket{rate: w.rate, tokens: 1}}
-	if w.tokens != nil {
-		s.limit.tokens = *w.tokens
-	}
+	s := &simulation{w: w, trial: trial, batch: batch, free: w.places, due: math.Inf(1), slots: math.Inf(1), limit: w.startBucket()}
 	var running []lease
 	for n, survey := range w.surveys {
 		p := &part{index: n, root: survey.Root, turns: w.standsFor(n)}

@@ -94,7 +94,7 @@ func busyIn(a *v1.QueueActivity, s *lag.State) float64 {
 	// A worker that neither holds nor asks for a task is between two of them only if tasks have been waiting for it.
 	// Otherwise it has just left, and taking it for fully occupied would make the queue's throughput its pace.
 	free := a.GetFree()
-	if a.GetLongestWaitSeconds() < 1 || s.RateLimit != lag.NoLimit || s.Throttle.Tasks > 0 {
+	if a.GetLongestWaitSeconds() < 1 || s.RateLimit != lag.NoLimit || s.Throttle.Tasks > 0 || s.RateLimited {
 		free = max(free, int64(s.Workers)-a.GetLeased())
 	}
 	return lag.Busy(tick.Seconds(), a.GetLeaseSeconds(), s.Workers, a.GetLeased(), free)
