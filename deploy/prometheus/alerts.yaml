@@ -50,6 +50,25 @@ groups:
           description: '`switchyard explain` names them. If they have died, `switchyard task update --silent --release` takes the tasks back.'
           runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#silent-workers
 
+      # A breaker has either the label limit or the label queue.
+      - alert: SwitchyardBreakerStopped
+        expr: max by (job, namespace, limit, queue) (switchyard_matching_limit_stopped) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The breaker of {{ $labels.namespace }}/{{ $labels.limit }}{{ $labels.queue }} has stopped delivery.
+          description: Task after task has failed, and so do its probes. It opens by itself when one succeeds.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#breaker-stopped
+
+      - alert: SwitchyardLimitMissing
+        expr: max by (job, namespace, limit) (max_over_time(switchyard_matching_limit_missing[1m])) == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: Queues name the limit {{ $labels.namespace }}/{{ $labels.limit }}, which does not exist.
+          description: They deliver nothing. Create it with `switchyard limit set`, or take it from their settings.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#limit-missing
+
       - alert: SwitchyardBacklogOld
         expr: |
           max by (job, namespace, queue) (switchyard_matching_backlog_age_seconds) > 900

@@ -467,3 +467,18 @@ tests:
           - {labels: '{alertname="SwitchyardRequestsRefused",job="over"}', value: 1}
           - {labels: '{alertname="SwitchyardWebhookFailing",job="unheard"}', value: 1}
       - {expr: *jobs, eval_time: 11m}
+
+  - name: breakers stop, and a limit is deleted by force
+    interval: 1m
+    input_series:
+      - {series: 'switchyard_matching_limit_stopped{job="outage",namespace="default",limit="provider"}', values: 1x9 0x9}
+      - {series: 'switchyard_matching_limit_stopped{job="outage",namespace="default",queue="mail"}', values: 1x9 0x9}
+      - {series: 'switchyard_matching_limit_stopped{job="brief",namespace="default",limit="provider"}', values: 1x2 0 1x2 0x12}
+      - {series: 'switchyard_matching_limit_missing{job="deleted",namespace="default",limit="provider"}', values: 1x9 stale}
+    promql_expr_test:
+      - expr: *jobs
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="SwitchyardBreakerStopped",job="outage"}', value: 2}
+          - {labels: '{alertname="SwitchyardLimitMissing",job="deleted"}', value: 1}
+      - {expr: *jobs, eval_time: 12m}
