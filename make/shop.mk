@@ -43,6 +43,7 @@ shop-faults: ## A part of make verify: the shop under all faults of the cluster,
 	@$(MAKE) --no-print-directory shop FAULTS=bad-release,worker-kills
 	@$(MAKE) --no-print-directory shop FAULTS=deploys,relay-outage,switchover,key-rotation
 	@$(MAKE) --no-print-directory assistant
+	@$(MAKE) --no-print-directory assistant FLAGS=-quotas
 
 RECIPES ?= current
 

@@ -134,10 +134,24 @@ func TestDeploy_usesOnlyWhatANodeExports(t *testing.T) {
 		Every: durationpb.New(time.Second), Task: &v1.TaskSpec{Kind: "k"},
 	}})
 	require.NoError(t, err)
+	// One limit is in use, and another is deleted under its queue.
+	queues := v1.NewQueueServiceClient(conn)
+	for _, name := range []string{"used", "gone"} {
+		config := &v1.LimitConfig{Breaker: true, Rates: []*v1.LimitRate{{Name: "requests", Amount: 100, Per: durationpb.New(time.Second)}}}
+		_, err = queues.PutLimit(shortly(t), &v1.PutLimitRequest{Name: name, Config: config})
+		require.NoError(t, err)
+	}
+	_, err = queues.CreateQueue(shortly(t), &v1.CreateQueueRequest{Queue: "limited", Config: &v1.QueueConfig{Limit: new("gone")}})
+	require.NoError(t, err)
+	_, err = queues.DeleteLimit(shortly(t), &v1.DeleteLimitRequest{Name: "gone", Force: true})
+	require.NoError(t, err)
+	_, err = tasks.AddTasks(shortly(t), &v1.AddTasksRequest{Queue: "limited", Tasks: []*v1.TaskSpec{{Kind: "k"}}})
+	require.NoError(t, err)
 	var metrics map[string]map[string][]string
 	await.True(t, "the tasks are counted and the schedule has fired", func() bool {
+		_, _ = queues.GetLimit(shortly(t), &v1.GetLimitRequest{Name: "used"}) // This keeps it in memory.
 		metrics = exported(t, node.Server)
-		return slices.Contains(metrics["switchyard_matching_tasks"]["state"], "dead") && len(metrics["switchyard_matching_schedule_events_total"]["event"]) > 0
+		return metrics["switchyard_matching_limit_missing"] != nil && slices.Contains(metrics["switchyard_matching_tasks"]["state"], "dead") && len(metrics["switchyard_matching_schedule_events_total"]["event"]) > 0
 	})
 
 	for _, r := range append(alertRules(t), dashboardQueries(t)...) {

@@ -5,20 +5,15 @@ import (
 	"time"
 )
 
-const (
-	// limitStep is long enough for a queue that its limit has refused to ask again, and so short that it keeps its place in line. A limit
-	// saves up for a dear task only while that is in line.
-	limitStep = 300 * time.Millisecond
-	// shortStepsFor covers the waits for a rate per minute.
-	shortStepsFor = 3 * time.Minute
-)
+// limitStep is long enough for a queue that its limit has refused to ask again.
+const limitStep = 300 * time.Millisecond
 
 // nextStep returns how far the clock advances for ready tasks that were not delivered, after it has advanced by waited. It is 0 if there
 // are none, or if Drain is not to wait for them. Nobody tells when a limit lets the next task through, so the steps double.
 func (s *Server) nextStep(t testing.TB, kinds map[string][]string, waited time.Duration, skipWaits bool) time.Duration {
 	t.Helper()
 	// Even without skipWaits there is one step, because a queue remembers a refusal for a moment after its cause has gone.
-	if (waited == 0 || (skipWaits && waited < shortStepsFor)) && s.anyReady(t, s.underNamedLimits(t, kinds)) {
+	if waited == 0 && s.anyReady(t, s.underNamedLimits(t, kinds)) {
 		return limitStep
 	}
 	if skipWaits && waited < longestLimit && s.anyReady(t, kinds) {

@@ -84,7 +84,7 @@ func TestLimits_areManagedByName(t *testing.T) {
 }
 
 func TestDrain_runsWhatALimitAllowsAndCanSkipItsWaits(t *testing.T) {
-	yard := startLimited(t, switchyard.LimitConfig{Rates: []switchyard.Rate{{Name: "tokens", Amount: 600_000, Per: time.Minute}}})
+	yard := startLimited(t, switchyard.LimitConfig{Rates: []switchyard.Rate{{Name: "tokens", Amount: 600_000, Per: time.Hour}}})
 	for _, tokens := range []float64{10, 10, 10, 200_000} {
 		add(t, yard, "q", switchyard.Task{Kind: "k", Cost: switchyard.Cost{"tokens": tokens}})
 	}

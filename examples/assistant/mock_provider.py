@@ -7,6 +7,7 @@ import math
 import os
 import re
 import time
+from collections import deque
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from typing import Annotated, Any, Literal
@@ -16,6 +17,8 @@ from fastapi.responses import StreamingResponse
 
 LATENCY_SECONDS = float(os.environ.get("LATENCY_SECONDS", "0.05"))
 MAX_CALLS = 1_000_000
+REQUESTS_PER_MINUTE = 1200
+TOKENS_PER_MINUTE = 600_000
 
 Key = Annotated[str, Header(alias="Idempotency-Key")]
 Action = Literal["index", "ask", "refund", "reply", "archive"]
@@ -29,6 +32,7 @@ class Call:
     key: str
     status: int
     repeated: bool
+    tokens: int
     body: dict[str, Any]
 
 
@@ -42,17 +46,38 @@ web = FastAPI(title="The mock provider")
 calls: list[Call] = []
 used_keys: set[str] = set()
 fault = Fault()
+last_minute: deque[Call] = deque()
 
 
-async def accept(call: str, key: str, body: dict[str, Any], can_fail: bool) -> None:
-    """Record a call, and refuse it during a fault. Its effect comes before its answer, which can get lost."""
+def count_tokens(text: str) -> int:
+    return len(text) // 4 + 1
+
+
+def exceeds_quota(tokens: int) -> bool:
+    while last_minute and last_minute[0].time <= time.time() - 60:
+        last_minute.popleft()
+    used = sum(call.tokens for call in last_minute)
+    return len(last_minute) >= REQUESTS_PER_MINUTE or used + tokens > TOKENS_PER_MINUTE
+
+
+async def accept(call: str, key: str, body: dict[str, Any], tokens: int = 0) -> None:
+    """Record a call. One to the model is refused during a fault, or beyond a quota.
+
+    Its effect comes before its answer, which can get lost.
+    """
     if len(calls) >= MAX_CALLS:
         raise HTTPException(507, "The record is full; restart the mock.")
     left = fault.until - time.monotonic()
-    status = fault.status if can_fail and left > 0 else 200
-    calls.append(Call(len(calls) + 1, time.time(), call, key, status, key in used_keys, body))
+    status = 200
+    if tokens and left > 0:
+        status = fault.status
+    elif tokens and exceeds_quota(tokens):
+        status = 429
+    calls.append(Call(len(calls) + 1, time.time(), call, key, status, key in used_keys, tokens, body))
     if status != 200:
-        raise HTTPException(status, headers={"Retry-After": str(math.ceil(left))})
+        raise HTTPException(status, headers={"Retry-After": str(max(math.ceil(left), 1))})
+    if tokens:
+        last_minute.append(calls[-1])
     if key:
         used_keys.add(key)
     await asyncio.sleep(LATENCY_SECONDS)
@@ -60,13 +85,13 @@ async def accept(call: str, key: str, body: dict[str, Any], can_fail: bool) -> N
 
 @web.post("/embeddings")
 async def embed(inputs: Annotated[list[dict[str, str]], Body(embed=True)]) -> list[list[int]]:
-    await accept("embed", "", {"inputs": inputs}, can_fail=True)
+    await accept("embed", "", {"inputs": inputs}, sum(count_tokens(one["text"]) for one in inputs))
     return [list(hashlib.sha256(one["text"].encode()).digest()[:4]) for one in inputs]
 
 
 @web.post("/completions")
 async def complete(key: Key, body: dict[str, Any]) -> StreamingResponse:
-    await accept("complete", key, body, can_fail=True)
+    await accept("complete", key, body, count_tokens(body["text"]))
 
     async def parts() -> AsyncIterator[str]:
         if refund := re.fullmatch(r"refund ([0-9]{1,9})", body["text"]):
@@ -79,9 +104,15 @@ async def complete(key: Key, body: dict[str, Any]) -> StreamingResponse:
     return StreamingResponse(parts(), media_type="application/jsonl")
 
 
+@web.post("/summaries")
+async def summarize(body: dict[str, str]) -> str:
+    await accept("summarize", "", body, count_tokens(body["text"]))
+    return body["text"][:40]
+
+
 @web.post("/actions/{action}")
 async def act(action: Action, key: Key, body: dict[str, Any]) -> None:
-    await accept(action, key, body, can_fail=False)
+    await accept(action, key, body)
 
 
 @web.get("/record")

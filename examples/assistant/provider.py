@@ -7,14 +7,19 @@ from typing import Any
 import httpx2
 from settings import PROVIDER_URL
 
-from switchyard_sdk import HoldQueue
+from switchyard_sdk import HoldLimit
 
 _http = httpx2.AsyncClient(base_url=PROVIDER_URL, timeout=30, trust_env=False)
 
 
+def cost(text: str) -> dict[str, float]:
+    """Return what the provider counts for a text, besides the request."""
+    return {"tokens": len(text) // 4 + 1}
+
+
 def _check(response: httpx2.Response) -> None:
-    if response.status_code == 429:  # The whole queue backs off, and no attempt is used.
-        raise HoldQueue(response.headers.get("Retry-After"))
+    if response.status_code == 429:  # All queues of the limit back off, and no attempt is used.
+        raise HoldLimit(response.headers.get("Retry-After"))
     response.raise_for_status()  # Errors are not encrypted, and this one quotes no body.
 
 
@@ -30,6 +35,13 @@ async def complete(key: str, **request: object) -> AsyncIterator[dict[str, Any]]
         _check(response)
         async for line in response.aiter_lines():
             yield json.loads(line)
+
+
+async def summarize(tenant: str, text: str) -> str:
+    response = await _http.post("/summaries", json={"tenant": tenant, "text": text})
+    _check(response)
+    summary: str = response.json()
+    return summary
 
 
 async def act(key: str, action: str, **request: object) -> None:

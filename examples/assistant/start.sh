@@ -79,6 +79,7 @@ start provider .venv/bin/uvicorn mock_provider:web --port $((port + 1))
 await "http://$SWITCHYARD_ADDRESS"
 await "$PROVIDER_URL"
 export SWITCHYARD_VALUE_KEYS_FILE=$temp/keys
+.venv/bin/python -c 'import tasks; tasks.configure()'
 start worker .venv/bin/switchyard-py work tasks:app --task-logs --processes 1
 start web .venv/bin/uvicorn web:web --port "$port" --timeout-graceful-shutdown 2
 await "$PUBLIC_URL"

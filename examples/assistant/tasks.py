@@ -19,6 +19,13 @@ app = App(
 RETRY = Retry(initial=1, max=10)
 
 
+def configure() -> None:
+    """Let the queues that call the model share its quotas. This needs the right to manage queues."""
+    app.limits.put("provider", requests="1200/m", tokens="600k/m", breaker=True)
+    for queue in "embeddings", "summaries", "chats":
+        app.queues.create(queue, limit="provider")
+
+
 async def act(step: str, action: str, **request: object) -> None:
     """Make something happen once."""
     steps = current_job().steps
@@ -34,7 +41,9 @@ class Chunk(pydantic.BaseModel):
     text: str
 
 
-@app.batch_task(queue="embeddings", size=64, wait=0.2, timeout=60, lease_time=10, max_attempts=100, retry=RETRY)
+@app.batch_task(
+    queue="embeddings", size=64, wait=0.2, one_request=True, timeout=60, lease_time=10, max_attempts=100, retry=RETRY
+)
 async def embed(items: Sequence[BatchItem[Chunk]]) -> list[list[int]]:
     return await provider.embed([{"key": item.job.id, **item.payload.model_dump()} for item in items])
 
@@ -42,11 +51,20 @@ async def embed(items: Sequence[BatchItem[Chunk]]) -> list[list[int]]:
 @app.task(queue="documents", children_inherit=True, lease_time=10, max_attempts=100, retry=RETRY)
 async def ingest(tenant: str, document: str, lines: list[str]) -> int:
     job = current_job()
-    child = embed.using(headers=job.headers)
-    chunks = [child.prepare(Chunk(tenant=tenant, document=document, text=line)) for line in lines]
+    chunks = [
+        embed.using(headers=job.headers, cost=provider.cost(line)).prepare(
+            Chunk(tenant=tenant, document=document, text=line)
+        )
+        for line in lines
+    ]
     vectors = await job.steps.gather_async("embed", chunks)
     await act("index", "index", tenant=tenant, document=document, vectors=vectors)
     return len(vectors)
+
+
+@app.task(queue="summaries", lease_time=10, max_attempts=3)
+async def summarize(tenant: str, text: str) -> str:
+    return await provider.summarize(tenant, text)
 
 
 # Chats
@@ -69,7 +87,8 @@ class Answer(pydantic.BaseModel):
     refund: int | None = None
 
 
-@app.task(queue="chats", lease_time=10, max_attempts=100, retry=RETRY)
+# A chat is delivered again after each wait, so only its calls cost anything.
+@app.task(queue="chats", cost={"requests": 0, "tokens": 0}, lease_time=10, max_attempts=100, retry=RETRY)
 async def agent(chat: Chat) -> None:
     steps = current_job().steps
     for turn in range(settings.TURNS_PER_JOURNAL):
@@ -105,6 +124,7 @@ async def take_turn(chat: Chat, turn: int, message: Message) -> str:
 
 async def generate(key: str, about: dict[str, str], chat: Chat, message: Message) -> Answer:
     answer = Answer()
+    await current_job().take_cost_async(provider.cost(message.text))
     await stream.write(type="start", message=about["message"])
     parts = provider.complete(key, **about, history=chat.history, text=message.text, training=chat.allow_training)
     async for part in parts:

@@ -4,6 +4,7 @@ from collections.abc import AsyncIterator
 from typing import Annotated
 from uuid import UUID, uuid5
 
+import provider
 import stream
 import tasks
 from fastapi import Body, Depends, FastAPI, Header, HTTPException, Path, Request
@@ -25,6 +26,10 @@ class Upload(BaseModel):
     lines: list[Annotated[str, Field(max_length=2000)]] = Field(min_length=1, max_length=5000)
 
 
+class Texts(BaseModel):
+    texts: list[Annotated[str, Field(max_length=20_000)]] = Field(min_length=1, max_length=1000)
+
+
 class Said(BaseModel):
     id: UUID
     text: str = Field(max_length=2000)
@@ -44,6 +49,15 @@ async def document(tenant: Name, id: UUID) -> dict[str, object]:
     if info.state == "completed":
         return {"state": "ready", "chunks": info.result and info.result.decode()}
     return {"state": "failed" if info.state in ("dead", "cancelled", "expired") else "pending"}
+
+
+@web.post("/tenants/{tenant}/summaries", status_code=202)
+async def summarize(tenant: Name, body: Texts) -> dict[str, list[str]]:
+    summaries = [
+        tasks.summarize.using(fairness_key=tenant, cost=provider.cost(text)).prepare(tenant, text)
+        for text in body.texts
+    ]
+    return {"runs": [run.id for run in await tasks.app.add_many_async(summaries)]}
 
 
 @web.post("/tenants/{tenant}/chats/{chat}/messages", status_code=202)

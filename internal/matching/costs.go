@@ -42,6 +42,15 @@ func (e *Engine) refuseCosts(ctx context.Context, namespace, limit string, tasks
 	return refused, nil
 }
 
+// checkCost refuses one that does not suit a limit, which may be empty. With mustFit, it may not exceed a rate's amount.
+func (e *Engine) checkCost(ctx context.Context, namespace, limit string, cost map[string]float64, mustFit bool) error {
+	if limit == "" {
+		return nil
+	}
+	refusal, err := e.CheckerOf(namespace, limit).Check(ctx, cost, mustFit)
+	return cmp.Or(err, refusal)
+}
+
 // costRequest is a request about the cost of a leased task.
 type costRequest interface {
 	GetNamespace() string
@@ -72,10 +81,8 @@ func (e *Engine) withCost(ctx context.Context, h *v1.PartitionHeader, req costRe
 	}
 	token, _ := routing.ParseToken(req.GetLeaseToken()) // It has passed checkLease.
 	return e.WithRunner(ctx, id, owner.ToUse, func(r *runner.Runner) error {
-		if limit := r.Settings().NamedLimit; limit != "" {
-			if refusal, err := e.CheckerOf(id.Namespace, limit).Check(ctx, req.GetCost(), mustFit); refusal != nil || err != nil {
-				return cmp.Or(err, refusal)
-			}
+		if err := e.checkCost(ctx, id.Namespace, r.Settings().NamedLimit, req.GetCost(), mustFit); err != nil {
+			return err
 		}
 		return fn(r, token)
 	})

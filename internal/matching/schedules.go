@@ -42,6 +42,9 @@ func (e *Engine) ChangeSchedule(ctx context.Context, req *v1.ChangeScheduleReque
 		change.Quota, refuse = e.options.Quota(root.Namespace, quota.Schedules)
 	}
 	err = e.WithRunner(ctx, root, owner.CreateIf(put), func(r *runner.Runner) error {
+		if err := e.checkCost(ctx, root.Namespace, r.Settings().NamedLimit, req.GetPut().GetTask().GetCost(), true); err != nil {
+			return err
+		}
 		if err := r.Do(ctx, change); err != nil || change.New != change.Old {
 			return err
 		}

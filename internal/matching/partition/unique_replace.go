@@ -77,7 +77,9 @@ func (c *Partition) takeContent(b *Batch, t *claims.Task, newer *rows.Body) {
 		constraints.ContentAt = cmp.Or(newer.Constraints.ContentAt, c.wall)
 	}
 	old.Constraints = &constraints
-	old.SetHandler(newer.Handler()) // It goes with the payload too.
+	// These go with the payload too.
+	old.SetHandler(newer.Handler())
+	old.SetCost(newer.Cost())
 	t.Constraints = old.Constraints
 	t.Whole = true
 	c.storeBody(b, &t.StoredTask, old.Append(make([]byte, 0, len(newer.Payload)+128)))

@@ -9,7 +9,7 @@ import (
 
 // SetCost stores what a task takes of the rates of its queue's limit. It needs feature.Limits.
 func (t *Body) SetCost(cost map[string]float64) {
-	if len(cost) == 0 {
+	if _, had := t.Extensions.Get(tagCost); !had && len(cost) == 0 {
 		return
 	}
 	var b []byte

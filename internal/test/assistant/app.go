@@ -71,6 +71,11 @@ func (a *App) start(ctx context.Context, cluster shop.Cluster, v Version) error 
 	if err := errors.Join(webErr, workerErr); err != nil {
 		return err
 	}
+	if !v.NoLimit {
+		if err := a.configure(ctx, cluster, env); err != nil {
+			return err
+		}
+	}
 	a.mock = a.add("provider", mockAddress, env, uvicorn("mock_provider", mockAddress)...)
 	a.Web = a.add("web", webAddress, slices.Concat(env, webAccess), uvicorn("web", webAddress)...)
 	for _, name := range []string{"worker1", "worker2"} {
@@ -86,6 +91,19 @@ func (a *App) start(ctx context.Context, cluster shop.Cluster, v Version) error 
 		}
 	}
 	return nil
+}
+
+// configure creates the limit and its queues.
+func (a *App) configure(ctx context.Context, cluster shop.Cluster, env []string) error {
+	access, err := a.credentials(cluster, "setup", "manage,read")
+	if err != nil {
+		return err
+	}
+	cmd := harness.Command(ctx, a.python, "-B", "-c", "import tasks; tasks.configure()")
+	cmd.Dir = a.source
+	cmd.Env = slices.Concat(cmd.Env, env, access)
+	_, err = harness.Output(cmd)
+	return err
 }
 
 func uvicorn(module, address string) []string {

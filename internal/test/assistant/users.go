@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -111,14 +112,41 @@ func (u *Users) upload(ctx context.Context, random *rand.Rand, tenants []string)
 
 // Upload uploads a document with some lines.
 func (a *App) Upload(ctx context.Context, tenant, name string, lines int) audit.Upload {
+	return a.UploadPadded(ctx, tenant, name, make([]int, lines))
+}
+
+// UploadPadded uploads a document with a line for each length.
+func (a *App) UploadPadded(ctx context.Context, tenant, name string, lengths []int) audit.Upload {
 	up := audit.Upload{ID: uuid.NewString(), Tenant: tenant, Name: name}
-	for i := range lines {
-		up.Lines = append(up.Lines, fmt.Sprint("line ", i, " of ", up.ID))
+	for i, length := range lengths {
+		up.Lines = append(up.Lines, fmt.Sprintf("%-*s", length, fmt.Sprint("line ", i, " of ", up.ID)))
 	}
 	var answer struct{ Run string }
 	up.Status = post(ctx, a.URL+"/tenants/"+tenant+"/documents", map[string]any{"id": up.ID, "name": name, "lines": up.Lines}, &answer)
 	up.Run = answer.Run
 	return up
+}
+
+// Summarize asks for a summary of a text of each length.
+func (a *App) Summarize(ctx context.Context, tenant string, lengths []int) error {
+	var texts []string
+	for _, length := range lengths {
+		texts = append(texts, strings.Repeat("x", length))
+	}
+	return accepted(post(ctx, a.URL+"/tenants/"+tenant+"/summaries", map[string]any{"texts": texts}, nil))
+}
+
+// Say sends a message to a chat.
+func (a *App) Say(ctx context.Context, tenant, chat, id string) error {
+	body := map[string]any{"id": id, "text": "Is anybody there?", "training": false}
+	return accepted(post(ctx, a.URL+"/tenants/"+tenant+"/chats/"+chat+"/messages", body, nil))
+}
+
+func accepted(status int) error {
+	if status != http.StatusAccepted {
+		return fmt.Errorf("the assistant has answered %d", status)
+	}
+	return nil
 }
 
 // Chunks returns how many a document has once it is ready, and otherwise 0.

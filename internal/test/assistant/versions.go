@@ -15,6 +15,8 @@ type Version struct {
 	RenamedField, ReadsOldField bool
 	// Plain encrypts no values.
 	Plain bool
+	// NoLimit leaves the queues without the provider's limit.
+	NoLimit bool
 }
 
 // An edit replaces every occurrence of a text.

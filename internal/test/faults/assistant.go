@@ -34,6 +34,9 @@ type assistantRun struct {
 	version assistant.Version
 	// erases says that the run erases a further tenant instead of injecting the usual faults.
 	erases bool
+	// quotas says that it tries the provider's limit instead, and figures has what that has measured.
+	quotas  bool
+	figures []string
 }
 
 // runAssistants does one run for each seed.
@@ -70,12 +73,12 @@ func (o options) runAssistants(ctx context.Context, out io.Writer, wanted []stri
 // runAssistant prints the outcome of one run, and keeps its directory if it fails.
 func (o options) runAssistant(ctx context.Context, out io.Writer, program string, seed uint64) (passed bool, _ error) {
 	plan := shopPlan{name: o.assistant, seed: seed, code: shop.Code{Language: "assistant"}, program: program}
-	base, end, err := o.newShopRun(ctx, plan, 2*runTime)
+	base, end, err := o.newShopRun(ctx, plan, 3*runTime)
 	if err != nil {
 		return false, err
 	}
 	defer end()
-	r := &assistantRun{shopRun: base, version: assistant.Version{OldRecipes: o.assistant == oldRecipes, Plain: o.erase}, erases: o.erase}
+	r := &assistantRun{shopRun: base, version: assistant.Version{OldRecipes: o.assistant == oldRecipes, Plain: o.erase}, erases: o.erase, quotas: o.quotas}
 	report, err := r.perform()
 	if ctx.Err() != nil {
 		return false, fmt.Errorf("the run was ended; its directory is %s", r.dir)
@@ -89,8 +92,12 @@ func (o options) runAssistant(ctx context.Context, out io.Writer, program string
 		verdict = "WRONG"
 	}
 	lines := append([]string{fmt.Sprintf("assistant, %s recipes, seed %d: %s  %v", o.assistant, seed, verdict, report)}, findings...)
+	if o.quotas {
+		lines = slices.Concat([]string{fmt.Sprintf("assistant under quotas, seed %d: %s", seed, verdict)}, r.figures, findings)
+	}
 	if len(findings) > 0 || o.keep {
-		lines = append(lines, fmt.Sprintf("kept: %s; again: make assistant RECIPES=%s SEED=%d ENGINE=%s FLAGS=-erase=%t", r.dir, o.assistant, seed, o.engine, o.erase))
+		lines = append(lines, fmt.Sprintf("kept: %s; again: make assistant RECIPES=%s SEED=%d ENGINE=%s FLAGS='-erase=%t -quotas=%t'",
+			r.dir, o.assistant, seed, o.engine, o.erase, o.quotas))
 	} else if err := os.RemoveAll(r.dir); err != nil {
 		return false, err
 	}
@@ -116,6 +123,9 @@ func (r *assistantRun) perform() (report audit.Report, err error) {
 		return report, fmt.Errorf("nothing was tested: %w", err)
 	}
 	defer func() { err = errors.Join(err, r.app.Close()) }()
+	if r.quotas {
+		return report, r.tryQuotas()
+	}
 	users := assistant.StartUsers(r.ctx, r.app, r.seed, "acme", "globex", "initech")
 	if r.erases {
 		err = r.eraseTenant()

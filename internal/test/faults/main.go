@@ -61,6 +61,7 @@ func main() {
 	flag.StringVar(&o.shop.release, "release", "", "with -shop: take the nodes, the relay and push from this released `commit`")
 	flag.BoolVar(&o.shop.json, "json", false, "with -shop: print a line of JSON for each run")
 	flag.StringVar(&o.assistant, "assistant", "", "instead of scenarios, run and audit examples/assistant with these `recipes`: current, or 04c242f4, which must fail")
+	flag.BoolVar(&o.quotas, "quotas", false, "with -assistant: run a backlog against the provider's quotas, through a change of master and an outage")
 	flag.BoolVar(&o.erase, "erase", false, "with -assistant: turn encryption off, erase a tenant while the master is killed, and search for what is left")
 	flag.Parse()
 
@@ -130,7 +131,7 @@ type options struct {
 	keep, verbose   bool
 	shop            shopOptions
 	assistant       string
-	erase           bool
+	erase, quotas   bool
 }
 
 // builder makes the programs that the runs need, in a directory that clean removes.

@@ -18,6 +18,9 @@
 //
 // A third kind (runs_test.go) takes tasks through steps, sleeps, signals and children under the same kills.
 //
+// A fourth (limits_test.go) has two queues share a named limit, with costs, batches, further calls and holds. No window may
+// exceed the limit, and all tasks must be delivered in the end.
+//
 // Most operations are chosen by their own seeds from what is there. A program that fails can
 // therefore be made smaller by leaving out operations. The test prints what is left, with all
 // requests and answers, and the seed that repeats it:

@@ -290,13 +290,7 @@ func (s *sagas) checkRows(empty bool) {
 	synctest.Wait()
 	e := s.c.node(0).engine
 	for _, queue := range sagaQueues {
-		err := e.RepairQueue(context.Background(), &v1.RepairQueueRequest{Queue: queue}, func(r *v1.RepairQueueResponse) error {
-			if r.GetReport().GetFindingCount() > 0 || r.GetReport().GetFailure() != "" {
-				return fmt.Errorf("%v", r)
-			}
-			return nil
-		})
-		s.require(err == nil, "the rows of %s: %v", queue, err)
+		s.requireSoundRows(queue)
 		for n := range int32(4) {
 			m, _, err := e.StoredMeta(context.Background(), routing.Root("default", queue).Sibling(n))
 			s.require(err == nil && (!empty || (m.Bytes == 0 && m.FirstJournalTimer == 0)), "partition %d of %s is left with %+v: %v", n, queue, m, err)

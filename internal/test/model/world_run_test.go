@@ -266,13 +266,7 @@ func (t *trial) drain() {
 // checkRows runs rows.Check over all partitions, and compares their counts with the model.
 func (t *trial) checkRows() {
 	for _, s := range t.sites {
-		err := t.c.node(0).engine.RepairQueue(context.Background(), &v1.RepairQueueRequest{Queue: s.name}, func(r *v1.RepairQueueResponse) error {
-			if r.GetReport().GetFindingCount() > 0 || r.GetReport().GetFailure() != "" {
-				return fmt.Errorf("%v", r)
-			}
-			return nil
-		})
-		t.require(err == nil, "the rows of %s: %v", s.name, err)
+		t.requireSoundRows(s.name)
 		resp, err := ask(t, (*node).DescribeQueue, &v1.DescribeQueueRequest{Queue: s.name})
 		c := resp.GetCounts()
 		for st, n := range []int64{waiting: c.GetReady() + c.GetDelayed() + c.GetRetrying() + c.GetHeld(), leased: c.GetLeased(), dead: c.GetDead()} {
@@ -280,6 +274,16 @@ func (t *trial) checkRows() {
 			t.require(err == nil && int(n) == len(want), "%s counts %v (%v), but these are %v: %v", s.name, c, err, state(st), want)
 		}
 	}
+}
+
+func (t *trial) requireSoundRows(queue string) {
+	err := t.c.node(0).engine.RepairQueue(context.Background(), &v1.RepairQueueRequest{Queue: queue}, func(r *v1.RepairQueueResponse) error {
+		if r.GetReport().GetFindingCount() > 0 || r.GetReport().GetFailure() != "" {
+			return fmt.Errorf("%v", r)
+		}
+		return nil
+	})
+	t.require(err == nil, "the rows of %s: %v", queue, err)
 }
 
 // lasting are the spaces in which an empty partition may have rows. Old ids and expiry times are not worth loading

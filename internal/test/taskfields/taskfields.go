@@ -50,7 +50,7 @@ func fill(m protoreflect.Message) {
 		switch f := fields.Get(i); {
 		case f.Name() == "journal", f.Name() == "relayed":
 		case f.IsMap():
-			m.Mutable(f).Map().Set(protoreflect.ValueOfString("name").MapKey(), protoreflect.ValueOfString("value"))
+			m.Mutable(f).Map().Set(protoreflect.ValueOfString("name").MapKey(), sample(f.MapValue()))
 		case f.IsList():
 			fill(m.Mutable(f).List().AppendMutable().Message())
 		case f.FullName() == "google.protobuf.Duration.nanos":

@@ -28,5 +28,5 @@ func TestHandlerSpec_takesEveryFieldFromTheHandlerOrTheFailedTask(t *testing.T) 
 	taskfields.RequireAllBut(t, failed.GetOnFailure(), s, "queue on_cancel")
 	delete(s.Headers, api.HeaderFailure)
 	taskfields.RequireAllBut(t, failed, s, "kind max_attempts retry timeout lease_time", taskfields.Dependencies,
-		"id run_at delay time_to_live key unique keep_result keep_completed on_failure children_inherit")
+		"id run_at delay time_to_live key unique keep_result keep_completed on_failure children_inherit cost")
 }

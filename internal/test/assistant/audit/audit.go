@@ -116,7 +116,7 @@ func (r *Report) checkRefund(m Message, clicks []Click, effects map[effect]*Call
 	refund, reply := effects[effect{Refund, m.ID}], effects[effect{Reply, m.ID}]
 	if refund != nil {
 		r.Refunds++
-		approved := slices.ContainsFunc(clicks, func(c Click) bool { return c.Approved && c.At.Before(refund.at()) })
+		approved := slices.ContainsFunc(clicks, func(c Click) bool { return c.Approved && c.At.Before(refund.At()) })
 		r.harmIf(!approved || refund.Body.Amount != m.Refund, Unapproved, m.ID)
 	}
 	counted := false

@@ -55,7 +55,9 @@ type Call struct {
 	Status    int
 	// Repeated says that its key has succeeded before, so that it has had no effect.
 	Repeated bool
-	Body     Body
+	// Tokens is 0 unless it goes to the model.
+	Tokens int
+	Body   Body
 }
 
 // Body has the fields of all requests.
@@ -67,4 +69,5 @@ type Body struct {
 	Inputs                                      []struct{ Key, Tenant string }
 }
 
-func (c Call) at() time.Time { return time.UnixMicro(int64(c.Time * 1e6)) }
+// At returns when it arrived.
+func (c Call) At() time.Time { return time.UnixMicro(int64(c.Time * 1e6)) }

@@ -46,6 +46,16 @@ type Load struct {
 	Payload int
 	// Heavy builds up a backlog of large tasks, which takes half of the bandwidth.
 	Heavy bool
+	// Limit has two queues share the quotas of a provider.
+	Limit bool
+	// Outage follows the faults, if it has a length.
+	Outage Outage
+}
+
+// Outage is a time for which all tasks of a backlog fail.
+type Outage struct {
+	Length time.Duration
+	Tasks  int
 }
 
 // Draw returns the plan of a seed.
@@ -78,6 +88,14 @@ func Draw(seed uint64) Plan {
 		p.Cluster.Bandwidth = 512 << 10
 	}
 	p.Faults = drawFaults(r, p.Cluster, p.Load)
+	// Limits need the newest level from the start.
+	p.Load.Limit = !p.Cluster.Upgrade && r.chance(0.3)
+	switch {
+	case seed%100 == 0:
+		p.Load.Outage = Outage{Length: time.Hour, Tasks: 10_000}
+	case seed%10 == 0:
+		p.Load.Outage = Outage{Length: time.Minute, Tasks: 1000}
+	}
 	return p
 }
 
@@ -97,8 +115,8 @@ func (c Cluster) String() string {
 
 func (l Load) String() string {
 	parts := []string{fmt.Sprintf("%d partitions, bursts of %d-byte tasks", l.Partitions, l.Payload)}
-	names := []string{"keys", "unique values", "dependencies", "schedules", "steps", "heavy writes"}
-	for i, used := range []bool{l.Keys, l.Unique, l.Dependencies, l.Schedules, l.Steps, l.Heavy} {
+	names := []string{"keys", "unique values", "dependencies", "schedules", "steps", "heavy writes", "a limit", "an outage"}
+	for i, used := range []bool{l.Keys, l.Unique, l.Dependencies, l.Schedules, l.Steps, l.Heavy, l.Limit, l.Outage.Length > 0} {
 		if used {
 			parts = append(parts, names[i])
 		}

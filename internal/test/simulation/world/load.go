@@ -37,10 +37,11 @@ type load struct {
 	client *switchyard.Client
 	nodes  *transport.Nodes
 
-	plain   *queue
-	queues  []*queue
-	runs    *runs    // nil without steps
-	backlog *backlog // nil without heavy writes
+	plain    *queue
+	queues   []*queue
+	runs     *runs     // nil without steps
+	backlog  *backlog  // nil without heavy writes
+	provider *provider // nil without a limit
 
 	adding    bool
 	producers sync.WaitGroup
@@ -95,6 +96,9 @@ func startLoad(w *world) *load {
 	if features.Steps && !w.Plan.Cluster.Upgrade { // Addresses need the newest level from the start.
 		startChats(l)
 	}
+	if features.Limit {
+		l.provider = startProvider(l)
+	}
 	return l
 }
 
@@ -103,6 +107,10 @@ func (l *load) create(name string, config *v1.QueueConfig) {
 	config.LeaseTime = durationpb.New(leaseTime)
 	config.MaxAttempts = attempts
 	config.Retry = &v1.RetryPolicy{NoBackoff: true}
+	l.createAsIs(name, config)
+}
+
+func (l *load) createAsIs(name string, config *v1.QueueConfig) {
 	l.w.await("queue "+name+" cannot be created", func(ctx context.Context) error {
 		_, err := l.w.operator.queues().CreateQueue(ctx, &v1.CreateQueueRequest{Queue: name, Config: config})
 		if status.Code(err) == codes.AlreadyExists {
@@ -193,12 +201,18 @@ func (l *load) burst(tasks int, within time.Duration) {
 // finish lets the workers empty the queues, and judges the histories.
 func (l *load) finish() {
 	l.producers.Wait()
+	if l.provider != nil {
+		l.provider.lift()
+	}
 	l.w.await("tasks are left", l.empty)
 	if l.runs != nil {
 		l.runs.judge()
 	}
 	if l.backlog != nil {
 		l.backlog.judge()
+	}
+	if outage := l.w.Plan.Load.Outage; outage.Length > 0 {
+		l.surviveOutage(outage)
 	}
 	l.stop()
 	l.workers.Wait()

@@ -46,9 +46,6 @@ _KEEP = 365 * 86400
 _USUAL_KEEP = 3600
 # A ready task is waited for so long. Its limit may be 0.
 _LONGEST_LIMIT = 25 * 3600
-# A named limit saves up for a dear task only while somebody keeps asking, so the clock first moves in short steps.
-_SAVING_STEP = 0.4
-_SAVING_TIME = 75
 _RESULT_BYTES = _wire.Limits().result_bytes
 
 
@@ -357,8 +354,7 @@ class Drain:
                     wait = min(wait, max((task.run_at - now).total_seconds(), 0) + 0.001)
                 elif waited == 0 or (limits and waited < _LONGEST_LIMIT):
                     # Nobody tells when a limit lets the next task through, so the steps double.
-                    saving = config.get("limit") and waited < _SAVING_TIME
-                    wait = min(wait, max(waited, 0.01), _SAVING_STEP if saving else math.inf)
+                    wait = min(wait, max(waited, 0.01))
                 elif limits and config.get("limit"):
                     _strict.warn(f"drain leaves tasks in {queue.name}, which wait for the limit {config['limit']}")
             for end in self._ends_of_waits(tasks, queue.name):

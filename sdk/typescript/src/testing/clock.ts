@@ -11,9 +11,6 @@ const ADVANCE = "/v1/clock:advance";
 /** A ready task is waited for no longer than this, since its limit may be 0. */
 const LONGEST_LIMIT = 25 * 3600_000;
 const FIRST_STEP = 10;
-/** A named limit saves up for a dear task only while somebody keeps asking, so the clock first moves in short steps. */
-const SAVING_STEP = 400;
-const SAVING_TIME = 75_000;
 /** A function waits between two attempts of its own. */
 const ONLY_TIME = ["STEP_TYPE_SLEEP", "STEP_TYPE_RUN"];
 
@@ -78,7 +75,6 @@ export class Clock {
         !paused &&
         (holds?.length || limit || breaker || rateLimit || keyRateLimit || fairnessKeys?.some((key) => key.rateLimit));
       const timeout = Math.max(LONGEST_LIMIT, 2000 / (rateLimit || Infinity));
-      const longestStep = limit && waited < SAVING_TIME ? SAVING_STEP : Infinity;
       for await (const task of queues.tasks(name, { states: ["delayed", "retrying", "ready", "held"] })) {
         const { kind = "", state } = task;
         if (!kinds.has(kind)) continue;
@@ -87,7 +83,7 @@ export class Clock {
         if (state !== "ready" && runAt) wait = Math.min(wait, Math.max(runAt.getTime() - now, 0) + 2);
         // Nobody tells when a limit lets the next task through, so the steps double.
         else if (!waited || (limited && waited < timeout))
-          wait = Math.min(wait, Math.max(waited, FIRST_STEP), longestStep);
+          wait = Math.min(wait, Math.max(waited, FIRST_STEP));
         else if (limited && limit) warn(`drain leaves tasks in ${name}, which wait for the limit ${limit}`);
       }
     }

@@ -221,6 +221,10 @@ func (a *Arbiter) correct(now int64, acc *account, all []*v1.LimitCorrection) (r
 
 // Advance ends what has lapsed.
 func (a *Arbiter) Advance(now int64) {
+	// The wants that lapse now have waited until now.
+	for _, m := range a.meters {
+		m.advance(now, a.dearest(m))
+	}
 	for _, acc := range a.sorted() {
 		if len(acc.grants) > 0 && now >= acc.heard+lapseTime {
 			a.settle(acc.heard+lapseTime, acc, nil)
@@ -232,17 +236,18 @@ func (a *Arbiter) Advance(now int64) {
 			delete(a.accounts, acc.Asker)
 		}
 	}
-	for _, m := range a.meters {
-		dearest := 0.0
-		for _, acc := range a.accounts {
-			for _, r := range acc.wants {
-				dearest = max(dearest, r.cost[m.column])
-			}
-		}
-		m.advance(now, dearest)
-	}
 	a.turns.sweep(now)
 	a.usage.sweep(now)
+}
+
+// dearest returns the highest cost in line.
+func (a *Arbiter) dearest(m *meter) (cost float64) {
+	for _, acc := range a.accounts {
+		for _, r := range acc.wants {
+			cost = max(cost, r.cost[m.column])
+		}
+	}
+	return cost
 }
 
 func (a *Arbiter) running() (n int) {

@@ -34,6 +34,8 @@ type meter struct {
 	// window has what has been used, in the order in which it stops counting. held has been granted, and not settled yet.
 	window []use
 	held   float64
+	// dearest is the highest cost that has waited since the last grant. The bucket has room for it even while its partition is silent.
+	dearest float64
 }
 
 type use struct {
@@ -63,10 +65,11 @@ func (m *meter) burst() float64 {
 	return max(m.amount()/burstParts, m.speed()*shortestBurst.Seconds(), 1)
 }
 
-// advance lets time pass. dearest is the highest cost that waits, for which the bucket has to have room.
-func (m *meter) advance(now int64, dearest float64) {
+// advance lets time pass. waiting is the highest cost in line.
+func (m *meter) advance(now int64, waiting float64) {
+	m.dearest = max(m.dearest, waiting)
 	// The extra room is for what flows in while the partition of that request is on its way.
-	m.bucket.Refill(now, m.speed(), max(m.burst(), dearest+m.speed()*shortestBurst.Seconds()))
+	m.bucket.Refill(now, m.speed(), max(m.burst(), m.dearest+m.speed()*shortestBurst.Seconds()))
 	m.window = slices.DeleteFunc(m.window, func(u use) bool { return u.until <= now })
 }
 
@@ -109,6 +112,7 @@ func (m *meter) windowWait(now int64, taken, cost float64) time.Duration {
 func (m *meter) grant(cost float64) {
 	m.bucket.Free -= cost
 	m.held += cost
+	m.dearest = 0
 }
 
 // settle ends a grant at a time, after which it is not used any more.

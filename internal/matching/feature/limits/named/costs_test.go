@@ -49,6 +49,11 @@ func TestAddTasks_refusesACostThatCanNeverFit(t *testing.T) {
 		require.Equal(r, specs[2].GetCost(), r.Get("q", specs[2].GetId()).GetCost())
 		require.Contains(r, r.Add("plain", specs[0])[0].GetWarning(), "has no limit")
 
+		_, err := r.PutSchedule(r.Ctx, &v1.PutScheduleRequest{Namespace: "default", Queue: "q", Name: "s", Spec: &v1.ScheduleSpec{
+			Every: durationpb.New(time.Hour), Task: &v1.TaskSpec{Kind: "work", Cost: cost{"tokens": 1001}},
+		}})
+		require.Equal(r, reason.InvalidCost, reason.Of(err))
+
 		// A task that no longer fits takes the whole rate.
 		r.put(quotas(100, 500))
 		time.Sleep(time.Minute)

@@ -119,7 +119,7 @@ func (g *Gate) Tick(now int64) {
 func (g *Gate) CountsRunning() bool { return g.terms.GetHasConcurrency() || g.last.GetRecovering() }
 
 // Waiting reports whether tasks wait for the limit although there are workers.
-func (g *Gate) Waiting() bool { return g.waiting != 0 }
+func (g *Gate) Waiting() bool { return g.waiting != 0 || (g.terms == nil && g.errorPause > 0) }
 
 // Expecting reports whether permits may come in a moment that have not been refused yet.
 func (g *Gate) Expecting() bool {

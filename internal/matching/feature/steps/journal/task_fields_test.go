@@ -13,7 +13,7 @@ import (
 )
 
 // ownFields names what a task neither passes on to its children nor changes when it continues.
-const ownFields = "id kind run_at delay time_to_live max_attempts retry lease_time timeout key unique keep_result keep_completed on_failure"
+const ownFields = "id kind run_at delay time_to_live max_attempts retry lease_time timeout key unique keep_result keep_completed on_failure cost"
 
 func stored(s *v1.TaskSpec) *rows.Found {
 	f := &rows.Found{}
