@@ -228,7 +228,7 @@ func (c *Partition) offerEnded(r OfferReturned) {
 	case !r.Local:
 		// Calls over the network that achieve nothing, because there is no poll, or because it came too late.
 		f.offerAt = c.now + int64(f.options.OfferInterval)
-	case !r.Taken, !f.offerServed && c.servable():
+	case !r.Taken, !f.offerServed && (c.servable() || c.seeksTakers()):
 		// The same within the process. These calls are cheap, but partitions whose polls cannot take what the others
 		// offer would ask each other endlessly. If nothing is left to offer, another poll took the task, and no pause
 		// is needed.

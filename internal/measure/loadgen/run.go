@@ -102,7 +102,11 @@ func (r *Run) Start(ctx context.Context) (_ *Report, err error) {
 	defer endCalls()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(grace, endCalls) })()
 	call, cancel := context.WithTimeout(r.calls, callTimeout)
-	_, err = r.client.QueueService().CreateQueue(call, &v1.CreateQueueRequest{Namespace: r.client.Namespace(), Queue: r.queue})
+	create := &v1.CreateQueueRequest{Namespace: r.client.Namespace(), Queue: r.queue}
+	if r.opts.Limit != "" {
+		create.Config = &v1.QueueConfig{Limit: &r.opts.Limit}
+	}
+	_, err = r.client.QueueService().CreateQueue(call, create)
 	cancel()
 	if err != nil {
 		return nil, err

@@ -57,6 +57,8 @@ type Options struct {
 	Batch int
 	// Rate is the number of tasks a second for Latency. Default 500.
 	Rate float64
+	// Limit names one for the queue, which must exist. Default: none.
+	Limit string
 }
 
 // WithDefaults fills in what is 0 and checks the rest.

@@ -57,6 +57,7 @@ Ctrl-C ends a run early and still prints the report.`,
 	f.IntVar(&opts.PayloadBytes, "payload-size", 0, "`SIZE` of a payload, such as 4KiB (default 256)")
 	f.IntVar(&opts.Batch, "batch", 0, "tasks per batch (default 1000)")
 	f.Float64Var(&opts.Rate, "rate", 0, "latency: tasks per second (default 500)")
+	f.StringVar(&opts.Limit, "limit", "", "put the queue under the limit `NAME`, which the run then uses up")
 	f.BoolVar(&progress, "progress", false, "show progress even when standard error is not a terminal")
 	return c
 }
