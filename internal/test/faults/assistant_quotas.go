@@ -191,11 +191,7 @@ func (r *assistantRun) outlastOutage() error {
 			break
 		}
 	}
-	var described struct {
-		Counts struct {
-			Dead int `json:"dead,string"`
-		}
-	}
+	var described struct{ Counts struct{ Dead int } }
 	if err := r.query(&described, "queue", "describe", "summaries"); err != nil {
 		return err
 	}
