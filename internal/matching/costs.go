@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 
+	"google.golang.org/grpc/codes"
+
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
@@ -19,6 +21,10 @@ const (
 	costWithoutLimit = "cost has no effect, because the queue has no limit"
 	costForgotten    = "the cost was not corrected, because the partition or its limit has changed since the call"
 )
+
+var errTooManyCalls = reason.New(codes.InvalidArgument, reason.InvalidCost, map[string]string{"field": "cost"},
+	"the task's own cost and its calls since its last step exceed a rate's amount, so it would repeat them after each wait for the limit; "+
+		"make each call in a step of its own, and give the task a cost of 0")
 
 // refuseCosts returns results for the tasks whose costs do not suit a limit, which may be empty. It returns nil if there are none.
 func (e *Engine) refuseCosts(ctx context.Context, namespace, limit string, tasks []*v1.TaskSpec) (refused []*v1.AddTasksResponse_Result, _ error) {
@@ -95,6 +101,9 @@ func (e *Engine) PartitionTakeCost(ctx context.Context, preq *v1.PartitionTakeCo
 		take := &partition.TakeCost{Seq: token.Seq, Nonce: token.Nonce, Cost: req.GetCost(), Wait: req.GetWait().AsDuration()}
 		if err := r.Do(ctx, take); err != nil {
 			return err
+		}
+		if take.Futile {
+			return errTooManyCalls
 		}
 		if resp.Taken = take.Taken; take.NoLimit {
 			resp.Warning = costWithoutLimit

@@ -39,7 +39,7 @@ func (f Finding) limitText() string {
 	case LimitConcurrency:
 		return limit + " allows " + f.count("task", "tasks") + " at a time" + f.usedBy()
 	}
-	return limit + " is used up" + f.usedBy()
+	return limit + " paces its queues, and has no room yet" + f.usedBy()
 }
 
 func (f Finding) usedBy() string {

@@ -20,8 +20,8 @@ type TakeCost struct {
 	Seq, Nonce uint64
 	Cost       map[string]float64
 	Wait       time.Duration
-	// These are results. Taken is false if the lease has ended.
-	Taken, NoLimit bool
+	// These are results. Taken is false if the lease has ended. Futile is as in permits.Take.
+	Taken, Futile, NoLimit bool
 }
 
 func (r *TakeCost) step(c *Partition) {
@@ -51,6 +51,7 @@ func (c *Partition) endedTakes(all bool) (requests []AnyRequest) {
 	for _, t := range c.gate.EndedTakes(all) {
 		r := t.Caller.(*TakeCost)
 		r.Taken = t.Taken
+		r.Futile = t.Futile
 		requests = append(requests, r)
 	}
 	return requests

@@ -64,7 +64,7 @@ func (x *exerciser) erasure() (check func()) {
 
 func (x *exerciser) limits() (check func()) {
 	x.call("QueueService/PutLimit", `"name":%q,"config":{"rates":[{"name":"tokens","amount":60000,"per":"3600s"}],"breaker":true}`, x.queue)
-	x.create(fmt.Sprintf(`"limit":%q`, x.queue))
+	x.create(`"limit":%q`, x.queue)
 	task := x.leased(`"kind":"work","cost":{"tokens":400}`)
 	x.call("TaskService/TakeCost", `"leaseToken":%q,"cost":{"tokens":100}`, tokenOf(task))
 	x.complete(task)

@@ -117,7 +117,7 @@ func limitState(l *v1.Limit) string {
 	case s.GetBreaker() == v1.BreakerState_BREAKER_STATE_RECOVERING:
 		return "recovering"
 	case s.GetWaiting():
-		return "reached; tasks are waiting"
+		return "pacing; tasks are waiting"
 	}
 	return "passing"
 }

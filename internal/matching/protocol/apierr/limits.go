@@ -8,5 +8,5 @@ import (
 
 // LimitNotFound is the error for a named limit that does not exist.
 func LimitNotFound(name string) error {
-	return reason.New(codes.NotFound, reason.LimitNotFound, map[string]string{"limit_name": name}, "limit %q does not exist; create it first", name)
+	return reason.New(codes.NotFound, reason.LimitNotFound, map[string]string{"limit_name": name}, "limit %q does not exist", name)
 }

@@ -82,8 +82,7 @@ export class Clock {
         if (state === "held" && !runAt) continue;
         if (state !== "ready" && runAt) wait = Math.min(wait, Math.max(runAt.getTime() - now, 0) + 2);
         // Nobody tells when a limit lets the next task through, so the steps double.
-        else if (!waited || (limited && waited < timeout))
-          wait = Math.min(wait, Math.max(waited, FIRST_STEP));
+        else if (!waited || (limited && waited < timeout)) wait = Math.min(wait, Math.max(waited, FIRST_STEP));
         else if (limited && limit) warn(`drain leaves tasks in ${name}, which wait for the limit ${limit}`);
       }
     }

@@ -136,8 +136,11 @@ func (a *Arbiter) Ask(now int64, q *v1.AskLimitRequest) (answer *v1.AskLimitResp
 	if q.GetVersion() != a.terms.GetVersion() {
 		answer.Terms = a.terms
 	}
+	ran := a.running()
 	if acc := a.hear(now, q); acc != nil {
-		store = a.correct(now, acc, q.GetCorrections())
+		// The next owner would count the tasks of a partition that has gone quiet until it looks that up.
+		quiet := a.terms.GetHasConcurrency() && acc.running == 0 && a.running() < ran
+		store = a.correct(now, acc, q.GetCorrections()) || quiet
 		a.breaker.report(now, acc.Queue, q.GetOutcomes())
 		if answer.Terms == nil {
 			acc.wants = a.requestsOf(acc, q.GetWants())

@@ -113,6 +113,29 @@ func TestTakeCost_waitsInPlaceOrOnTheServer(t *testing.T) {
 	})
 }
 
+func TestTakeCost_failsCallsThatNoRunCanGetPast(t *testing.T) {
+	for name, c := range map[string]struct{ own, calls float64 }{"several calls": {0, 3}, "its own cost and a call": {40_000, 1}} {
+		t.Run(name, func(t *testing.T) {
+			withLimit(t, quotas(600, 60_000), []string{"q"}, func(r rig) {
+				r.add("q", "", 1, c.own)
+				var err error
+				runs := 0
+				for ; err == nil && runs < 10; runs++ {
+					l := r.Poll("q", 1, 3*time.Minute, time.Hour)[0]
+					answer := &v1.TakeCostResponse{Taken: true}
+					for call := 0.0; call < c.calls && answer.GetTaken(); call++ {
+						answer, err = r.take(l, cost{"tokens": 40_000})
+					}
+					require.False(r, answer.GetTaken())
+					_, _ = r.ReleaseTasks(r.Ctx, &v1.ReleaseTasksRequest{Namespace: "default", Queue: "q", LeaseTokens: [][]byte{l.GetLeaseToken()}})
+				}
+				require.Equal(r, reason.InvalidCost, reason.Of(err))
+				require.LessOrEqual(r, runs, 4)
+			})
+		})
+	}
+}
+
 func TestTakeCost_isNotHeldUpByStartsThatWaitForItsSlot(t *testing.T) {
 	config := quotas(600, 60_000)
 	config.Concurrency = new(int32(1))

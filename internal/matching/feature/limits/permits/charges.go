@@ -11,6 +11,10 @@ import (
 // maxReports bounds the corrections and the outcomes that wait for a question, in case the limit's owner cannot be reached.
 const maxReports = 4096
 
+// maxFruitlessRuns is after how many runs in a row that have needed more than a whole amount, and recorded no step, a task is no
+// longer sent to wait. The second has had all that it can get in advance.
+const maxFruitlessRuns = 2
+
 // Cost has an amount for some rates, by their names.
 type Cost map[string]float64
 
@@ -72,7 +76,8 @@ type Charge struct {
 	paidAt      int64
 	// prepaid has been granted for calls to come, and taken is what the handler has asked for since its last step.
 	prepaid, taken Cost
-	ended          bool
+	// overflowed says that it was refused more than it can get in advance, and stepped that it has recorded a step.
+	overflowed, stepped, ended bool
 }
 
 // Use takes a permit of which a task is about to be leased, and returns a function that makes the Charge of each.
@@ -104,12 +109,17 @@ func (g *Gate) Adopt(seq uint64) *Charge {
 func (c *Charge) Of(g *Gate) bool { return c != nil && c.gate == g }
 
 // Forget drops what a gate knows of a task that has ended.
-func (g *Gate) Forget(seq uint64) { delete(g.reserves, seq) }
+func (g *Gate) Forget(seq uint64) {
+	delete(g.reserves, seq)
+	delete(g.fruitless, seq)
+}
 
 // Stepped notes that the handler has recorded a step, which will not run again.
 func (c *Charge) Stepped() {
 	if c != nil {
 		c.taken = nil
+		c.stepped = true
+		delete(c.gate.fruitless, c.seq)
 	}
 }
 
@@ -149,6 +159,12 @@ func (c *Charge) End(now int64) {
 	}
 	g, r := c.gate, c.request
 	c.ended = true
+	if c.overflowed && !c.stepped {
+		if g.fruitless == nil {
+			g.fruitless = map[uint64]int{}
+		}
+		g.fruitless[c.seq]++
+	}
 	for _, t := range slices.Clone(g.takes) {
 		if t.charge == c {
 			g.refuse(t)
@@ -213,9 +229,10 @@ type Take struct {
 	Cost Cost
 	// Until is when the wait is over.
 	Until int64
-	// Caller belongs to the partition, and Taken is the result.
+	// Caller belongs to the partition.
 	Caller any
-	Taken  bool
+	// These are the result. Futile says that no further run would get past this call either.
+	Taken, Futile bool
 
 	charge *Charge
 }
@@ -264,12 +281,19 @@ func (g *Gate) refuse(t *Take) {
 	if c := t.charge; !c.ended {
 		needed := c.taken.plus(t.whole(g.terms))
 		for i, rate := range g.terms.GetRates() {
-			needed[rate] = max(min(needed[rate], g.terms.GetAmounts()[i]-c.start[rate]), 0)
+			most := max(g.terms.GetAmounts()[i]-c.start[rate], 0)
+			if needed[rate] > most {
+				needed[rate] = most
+				c.overflowed = true
+				t.Futile = g.fruitless[c.seq] >= maxFruitlessRuns
+			}
 		}
 		if g.reserves == nil {
 			g.reserves = map[uint64]Cost{}
 		}
-		g.reserves[c.seq] = needed
+		if !t.Futile {
+			g.reserves[c.seq] = needed
+		}
 	}
 	g.endTake(t)
 }

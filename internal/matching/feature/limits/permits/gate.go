@@ -61,7 +61,9 @@ type Gate struct {
 	riders int
 	// reserves has what the next start of a task takes beyond its own cost, by its sequence number.
 	reserves map[uint64]Cost
-	backoffs backoffs
+	// fruitless counts the runs of a task; see maxFruitlessRuns.
+	fruitless map[uint64]int
+	backoffs  backoffs
 }
 
 // Permit is a request that is wanted or granted: the start of some tasks, or a further call.
