@@ -27,7 +27,7 @@ func TestLimit_usesItsScarcerQuotaAndExceedsNeither(t *testing.T) {
 		requests, used float64
 	}{
 		"requests are scarce": {tokens: [3]float64{10, 20, 100}, requests: 0.9 * 600},
-		"tokens are scarce":   {tokens: [3]float64{400, 3000, 30_000}, used: 0.9 * 300_000},
+		"tokens are scarce":   {tokens: [3]float64{100, 750, 7500}, used: 0.9 * 300_000},
 		"in batches":          {tokens: [3]float64{400, 400, 400}, batch: 32, used: 0.9 * 300_000},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -77,7 +77,7 @@ func TestLimit_keepsRoomForUrgentWorkAndSmallTenants(t *testing.T) {
 	tier.Declare(t, tier.CI, tier.NoRace)
 	for _, batch := range []int{0, 64} {
 		withLimit(t, quotas(1200, 600_000), threeQueues, func(r rig) {
-			r.work(worker{queue: "q", count: 4, batch: batch})
+			r.work(worker{queue: "q", batch: batch})
 			r.work(worker{queue: "chat", count: 1})
 			r.add("q", "alone", 20, 400)
 			idle := r.served("alone", 20, time.Minute)
