@@ -96,9 +96,11 @@ func httpOf(t testing.TB, method string) (verb, path string, ok bool) {
 	return "", "", false
 }
 
-var erasureMethods = []string{
+var namespaceMethods = []string{
 	v1.QueueService_EraseTasks_FullMethodName, v1.QueueService_GetErasure_FullMethodName,
 	v1.QueueService_ListErasures_FullMethodName, v1.QueueService_StopErasure_FullMethodName,
+	v1.QueueService_PutLimit_FullMethodName, v1.QueueService_GetLimit_FullMethodName, v1.QueueService_ListLimits_FullMethodName,
+	v1.QueueService_DeleteLimit_FullMethodName, v1.QueueService_ResumeLimit_FullMethodName,
 }
 
 // TestAccess_everyMethodNeedsItsRightOverEveryProtocol goes through the table of all methods. Whoever lacks the
@@ -174,7 +176,7 @@ func TestAccess_everyMethodNeedsItsRightOverEveryProtocol(t *testing.T) {
 			if c.key == without[need.Right] && (method == v1.QueueService_GetOperation_FullMethodName || method == v1.TaskService_AwaitTasks_FullMethodName) {
 				c.want = codes.OK // Whoever may start an operation or a task may follow it.
 			}
-			if c.key == with[need.Right] && slices.Contains(erasureMethods, method) {
+			if c.key == with[need.Right] && slices.Contains(namespaceMethods, method) {
 				c.want = codes.PermissionDenied // They need the right to all queues, which only the token has.
 			}
 			for protocol, call := range map[string]func(context.Context) (codes.Code, bool){
