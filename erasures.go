@@ -128,9 +128,12 @@ type ErasureGap struct {
 	Count int64
 	// Description tells people what to do.
 	Description string
-	// TaskIDs has up to 20 of its tasks, if it is about tasks.
-	TaskIDs []string
+
+	taskIDs string // A slice would keep gaps from being compared.
 }
+
+// TaskIDs returns up to 20 of its tasks, if it is about tasks.
+func (g ErasureGap) TaskIDs() []string { return strings.Fields(g.taskIDs) }
 
 // PendingMember is a member of the store that has yet to clean its files.
 type PendingMember struct {
@@ -149,7 +152,9 @@ func erasureOf(e *v1.Erasure) Erasure {
 	}
 	for _, gap := range e.GetGaps() {
 		why := strings.ToLower(strings.TrimPrefix(gap.GetReason().String(), "ERASURE_GAP_REASON_"))
-		out.Gaps = append(out.Gaps, ErasureGap{Reason: why, Queue: gap.GetQueue(), Count: gap.GetCount(), Description: gap.GetDescription(), TaskIDs: gap.GetTaskIds()})
+		out.Gaps = append(out.Gaps, ErasureGap{
+			Reason: why, Queue: gap.GetQueue(), Count: gap.GetCount(), Description: gap.GetDescription(), taskIDs: strings.Join(gap.GetTaskIds(), " "),
+		})
 	}
 	for _, m := range e.GetPending() {
 		out.Pending = append(out.Pending, PendingMember{ReplicaSet: m.GetReplicaSet(), Member: m.GetMember(), Status: m.GetStatus()})

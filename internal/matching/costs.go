@@ -105,7 +105,8 @@ func (e *Engine) PartitionTakeCost(ctx context.Context, preq *v1.PartitionTakeCo
 		if take.Futile {
 			return errTooManyCalls
 		}
-		if resp.Taken = take.Taken; take.NoLimit {
+		resp.Taken = take.Taken
+		if take.NoLimit {
 			resp.Warning = costWithoutLimit
 		}
 		return nil

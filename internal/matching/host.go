@@ -7,6 +7,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/background"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/runner"
+	"github.com/switchyard-dev/switchyard/internal/matching/protocol/convert"
 )
 
 // host connects one runner with the features: it starts the calls and jobs that the partition asks for.
@@ -95,7 +96,7 @@ func (h *host) BorrowTokens(f partition.BorrowTokens) {
 
 func (h *host) AskLimit(f partition.AskLimit) {
 	h.Go(func() partition.Event {
-		return partition.LimitAnswered{AskLimit: f, Answer: h.e.CallLimit(h.Alive(), f.Ask)}
+		return partition.LimitAnswered{AskLimit: f, Answer: convert.LimitAnswer(h.e.CallLimit(h.Alive(), convert.LimitQuestion(f.Ask)))}
 	},
 		func(error) partition.Event { return partition.LimitAnswered{AskLimit: f} })
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/switchyard-dev/switchyard/api"
-	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/asks"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/permits"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/ready"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -17,13 +17,13 @@ import (
 type (
 	// AskLimit asks the owner of a limit. LimitAnswered ends it.
 	AskLimit struct {
-		Ask  *v1.AskLimitRequest
+		Ask  *asks.Question
 		gate *permits.Gate // The queue may get another limit during the call.
 	}
 	// LimitAnswered has the answer, which is nil after an error.
 	LimitAnswered struct {
 		AskLimit
-		Answer *v1.AskLimitResponse
+		Answer *asks.Answer
 	}
 )
 
@@ -106,7 +106,7 @@ func (c *Partition) seekPermits() {
 	}
 	ask.Namespace = c.id.Namespace
 	ask.Limit = g.Name
-	ask.Asker = &v1.LimitAsker{Queue: c.id.Queue, Partition: c.id.Number, StickyWorker: c.id.Sticky}
+	ask.Asker = &asks.Asker{Queue: c.id.Queue, Partition: c.id.Number, StickyWorker: c.id.Sticky}
 	ask.Uid = c.m.UID
 	ask.RangeId = c.m.RangeID
 	c.fwd.forwards = append(c.fwd.forwards, AskLimit{ask, g})

@@ -3,7 +3,7 @@ package partition
 import (
 	"time"
 
-	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/asks"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/permits"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/timers"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -75,8 +75,8 @@ func (r *CorrectCost) step(c *Partition) {
 
 // noteFailure tells the breaker of an attempt that is about to end with an error.
 func (c *Partition) noteFailure(l *heldLease) {
-	l.charge.Failed(func() *v1.LimitCandidate {
-		return &v1.LimitCandidate{
+	l.charge.Failed(func() *asks.Candidate {
+		return &asks.Candidate{
 			Id: l.ID[:], Kind: []byte(l.taskKind()), Age: c.wall - l.AddedAt, Retry: l.Attempt > 1, LastAttempt: lastAttempt(l.Attempt, c.maxAttempts(l)),
 		}
 	})

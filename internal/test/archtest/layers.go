@@ -49,7 +49,7 @@ var Switchyard = Rules{
 			partition/timers partition/turn rows routing routing/keyhome observe/forecast observe/meter`),
 		below("internal/matching/feature", `autoscale/scaling bulk/bulkrules dependencies/dependrules failurehandlers/handlerrules
 			history/kindstats keys/keygate limits/allowance limits/slots messaging/delivery queuelength/lengthrules search unique
-			unique/claims`),
+			unique/claims limits/asks limits/permits`),
 		below("internal/shard", ". engine/election keyspace membership/reach membership/ring rebalancer/spread record"),
 	),
 	Impure: []string{
@@ -87,10 +87,12 @@ var matching = Order{In: "internal/matching", Layers: []string{
 	"observe/activity observe/trend",
 	"rows/fence observe/depth observe/forecast",
 	"routing/fanout feature/steps/journal",
-	"rows/erasurerow",
+	"rows/erasurerow rows/limitrow",
+	"rows/guarded",
 	"rows/queuerow rows/views",
 	"partition/partitiontest protocol/convert",
 	"partition",
+	"feature/limits/permits",
 	"partition/ready",
 	"feature/bulk/bulkrules protocol/apierr partition/lookups partition/readahead partition/timers feature/unique/claims",
 	`feature/dependencies/dependrules feature/failurehandlers/handlerrules feature/history/kindstats feature/keys/keygate
@@ -99,7 +101,7 @@ var matching = Order{In: "internal/matching", Layers: []string{
 	"rows",
 	`routing routing/keyhome routing/placement feature/autoscale/scaling feature/limits/allowance feature/limits/slots
 		feature/messaging/delivery feature/queuelength/lengthrules feature/schedules/cron partition/heaps partition/pollers
-		partition/turn`,
+		partition/turn feature/limits/asks`,
 }}
 
 var diagnose = Order{In: "internal/diagnose", Layers: []string{"lag", "finding errorgroup"}}

@@ -64,11 +64,11 @@ func TestErase_refusesWhatHasComeOutEmpty(t *testing.T) {
 	t.Parallel()
 	queues := connect(t).Queues()
 	for name, o := range map[string]switchyard.EraseOptions{
-		"needs a filter": {},
-		"IDs":            {Filter: ofAcme, IDs: []string{}},
-		"Queues":         {Filter: ofAcme, Queues: []string{}},
-		"Kinds":          {Filter: switchyard.TaskFilter{Key: "k", Kinds: []string{}}},
-		"has no value":   {Filter: switchyard.TaskFilter{Headers: map[string]string{"tenant": ""}}},
+		"or a filter with a condition": {},
+		"IDs":                          {Filter: ofAcme, IDs: []string{}},
+		"Queues":                       {Filter: ofAcme, Queues: []string{}},
+		"Kinds":                        {Filter: switchyard.TaskFilter{Key: "k", Kinds: []string{}}},
+		"has no value":                 {Filter: switchyard.TaskFilter{Headers: map[string]string{"tenant": ""}}},
 	} {
 		_, err := queues.Erase(t.Context(), o)
 		require.ErrorContains(t, err, name)

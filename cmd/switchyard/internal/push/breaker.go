@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/base/circuit"
+	"github.com/switchyard-dev/switchyard/internal/net/circuit"
 )
 
 // permit allows one request to a URL.

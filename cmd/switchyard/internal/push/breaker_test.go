@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/switchyard-dev/switchyard/internal/base/circuit"
+	"github.com/switchyard-dev/switchyard/internal/net/circuit"
 	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 

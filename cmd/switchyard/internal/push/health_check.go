@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/base/circuit"
+	"github.com/switchyard-dev/switchyard/internal/net/circuit"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 

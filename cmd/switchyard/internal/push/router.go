@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard"
-	"github.com/switchyard-dev/switchyard/internal/base/circuit"
+	"github.com/switchyard-dev/switchyard/internal/net/circuit"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 

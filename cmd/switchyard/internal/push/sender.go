@@ -15,8 +15,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard"
 
-	"github.com/switchyard-dev/switchyard/internal/base/circuit"
 	"github.com/switchyard-dev/switchyard/internal/base/webhook"
+	"github.com/switchyard-dev/switchyard/internal/net/circuit"
 )
 
 const (

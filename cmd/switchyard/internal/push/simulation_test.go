@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/base/circuit"
+	"github.com/switchyard-dev/switchyard/internal/net/circuit"
 )
 
 const simTick = 10 * time.Millisecond

@@ -8,7 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/switchyard-dev/switchyard/internal/base/circuit"
+	"github.com/switchyard-dev/switchyard/internal/net/circuit"
 )
 
 // outcomeHeader is not retry.SignalKey, which clients set by themselves and proxies pass on from other services.

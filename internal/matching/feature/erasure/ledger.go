@@ -113,7 +113,8 @@ func (l *ledger) doubt(by caller, queue string, id []byte) {
 func (l *ledger) countChildren(by ref, n int32) {
 	switch _, known := l.unjudged[by]; {
 	case known || len(l.unjudged) < l.limit:
-		if l.unjudged[by] += n; l.unjudged[by] == 0 {
+		l.unjudged[by] += n
+		if l.unjudged[by] == 0 {
 			delete(l.unjudged, by)
 		}
 	case n > 0:

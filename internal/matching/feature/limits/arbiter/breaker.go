@@ -4,7 +4,7 @@ import (
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/base/circuit"
+	"github.com/switchyard-dev/switchyard/internal/net/circuit"
 )
 
 // rampTime is for how long after a stop the number of running tasks is limited. That begins at two, doubles each second, and grows

@@ -156,7 +156,8 @@ func (r *round) shrink(req *request) bool {
 	}
 	whole := req.tasks
 	for tasks := whole - max(whole/8, 1); tasks > 0 && 2*tasks >= whole; tasks -= max(whole/8, 1) {
-		if r.resize(req, tasks); r.waitOf(req) == 0 {
+		r.resize(req, tasks)
+		if r.waitOf(req) == 0 {
 			return true
 		}
 	}

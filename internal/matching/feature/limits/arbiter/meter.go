@@ -101,7 +101,8 @@ func (m *meter) windowWait(now int64, taken, cost float64) time.Duration {
 		return 0
 	}
 	for _, u := range m.window {
-		if excess -= u.amount; excess <= 0 {
+		excess -= u.amount
+		if excess <= 0 {
 			return time.Duration(u.until - now)
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/asks"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -54,18 +54,18 @@ func (b *backoffs) remove(seq uint64) {
 }
 
 // review takes the answer to a question that was asked at a time. It returns the tasks that have failed during an outage which is over.
-func (b *backoffs) review(now, askedAt int64, answer *v1.AskLimitResponse) (wake []Backoff) {
+func (b *backoffs) review(now, askedAt int64, answer *asks.Answer) (wake []Backoff) {
 	for seq, task := range b.bySeq {
 		switch {
-		case task.Until <= now || answer.GetRun() == 0:
+		case task.Until <= now || answer.Run == 0:
 			b.remove(seq)
 		case task.run == 0 && task.FailedAt > askedAt:
-		case task.run < answer.GetFirstRun() || task.run > answer.GetRun():
-			task.run = answer.GetRun() // It has just been reported, or the limit has another owner.
-		case task.run == answer.GetRecoveredRun():
+		case task.run < answer.FirstRun || task.run > answer.Run:
+			task.run = answer.Run // It has just been reported, or the limit has another owner.
+		case task.run == answer.RecoveredRun:
 			wake = append(wake, *task)
 			b.remove(seq)
-		case task.run < answer.GetRun():
+		case task.run < answer.Run:
 			b.remove(seq)
 		}
 	}

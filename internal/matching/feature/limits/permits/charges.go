@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/asks"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -44,7 +44,7 @@ func (c Cost) with(rate string, amount float64) Cost {
 	return c
 }
 
-func (c Cost) row(terms *v1.LimitTerms) (row []float64) {
+func (c Cost) row(terms *asks.Terms) (row []float64) {
 	for _, rate := range terms.GetRates() {
 		row = append(row, c[rate])
 	}
@@ -60,7 +60,7 @@ type request struct {
 	// calls is false as long as it has cost nothing. It then says nothing about the provider.
 	calls     bool
 	succeeded bool
-	failed    *v1.LimitCandidate
+	failed    *asks.Candidate
 	// retryAt has the time of the next attempt of its tasks, by the number of the one that has failed.
 	retryAt map[int32]int64
 }
@@ -70,7 +70,7 @@ type Charge struct {
 	gate    *Gate
 	request *request
 	seq     uint64
-	flow    *v1.LimitFlow
+	flow    *asks.Flow
 	// start is the task's own cost. paid is that of its last call, at paidAt.
 	start, paid Cost
 	paidAt      int64
@@ -86,14 +86,15 @@ func (g *Gate) Use(now int64, p *Permit) (charge func(i int) *Charge) {
 	r := &request{epoch: p.epoch, probe: p.probe, startedAt: now, calls: len(p.rates) == 0}
 	return func(i int) *Charge {
 		seq := p.Tasks[i].Seq
-		c := &Charge{gate: g, request: r, seq: seq, flow: p.want.GetFlow(), paidAt: now, prepaid: g.reserves[seq]}
+		c := &Charge{gate: g, request: r, seq: seq, flow: p.want.Flow, paidAt: now, prepaid: g.reserves[seq]}
 		delete(g.reserves, seq)
 		for column, rate := range p.rates {
-			c.start = c.start.with(rate, p.want.GetCosts()[i*len(p.rates)+column]-c.prepaid[rate])
+			c.start = c.start.with(rate, p.want.Costs[i*len(p.rates)+column]-c.prepaid[rate])
 			r.calls = r.calls || c.start[rate] > 0
 		}
 		c.paid = c.start
-		if r.leases++; r.leases > 1 {
+		r.leases++
+		if r.leases > 1 {
 			g.riders++
 		}
 		return c
@@ -102,7 +103,7 @@ func (g *Gate) Use(now int64, p *Permit) (charge func(i int) *Charge) {
 
 // Adopt returns a Charge for a lease that another gate has granted, or none, so that it can make further calls.
 func (g *Gate) Adopt(seq uint64) *Charge {
-	return &Charge{gate: g, request: &request{leases: 1}, seq: seq, flow: &v1.LimitFlow{Priority: rows.DefaultPriority, Weight: 1}}
+	return &Charge{gate: g, request: &request{leases: 1}, seq: seq, flow: &asks.Flow{Priority: rows.DefaultPriority, Weight: 1}}
 }
 
 // Of reports whether the charge is one of a gate.
@@ -131,7 +132,7 @@ func (c *Charge) Succeeded() {
 }
 
 // Failed notes that the attempt has failed, perhaps because of the provider.
-func (c *Charge) Failed(task func() *v1.LimitCandidate) {
+func (c *Charge) Failed(task func() *asks.Candidate) {
 	if c != nil && c.request.failed == nil && c.gate.terms.GetBreaker() {
 		c.request.failed = task()
 	}
@@ -170,7 +171,8 @@ func (c *Charge) End(now int64) {
 			g.refuse(t)
 		}
 	}
-	if r.leases--; r.leases > 0 {
+	r.leases--
+	if r.leases > 0 {
 		g.riders--
 	} else if g.terms.GetBreaker() {
 		g.addOutcome(now, r)
@@ -178,7 +180,7 @@ func (c *Charge) End(now int64) {
 }
 
 func (g *Gate) addOutcome(now int64, r *request) {
-	o := &v1.LimitOutcome{Epoch: r.epoch, Probe: r.probe, Took: now - r.startedAt}
+	o := &asks.Outcome{Epoch: r.epoch, Probe: r.probe, Took: now - r.startedAt}
 	switch {
 	case r.calls && r.succeeded:
 		o.Successes = 1
@@ -209,13 +211,13 @@ func (c *Charge) Correct(now int64, cost Cost) bool {
 		c.request.calls = c.request.calls || amount > 0
 	}
 	if more != nil {
-		c.gate.addCorrection(&v1.LimitCorrection{Flow: c.flow, More: more, Age: now - c.paidAt})
+		c.gate.addCorrection(&asks.Correction{Flow: c.flow, More: more, Age: now - c.paidAt})
 	}
 	return true
 }
 
 // addCorrection adds one that does not fit to the last, if it raises a cost.
-func (g *Gate) addCorrection(c *v1.LimitCorrection) {
+func (g *Gate) addCorrection(c *asks.Correction) {
 	if len(g.corrections) < maxReports {
 		g.corrections = append(g.corrections, c)
 		return
@@ -238,7 +240,7 @@ type Take struct {
 }
 
 // whole returns the cost with a 1 for each rate that it does not name.
-func (t *Take) whole(terms *v1.LimitTerms) (cost Cost) {
+func (t *Take) whole(terms *asks.Terms) (cost Cost) {
 	for _, rate := range terms.GetRates() {
 		amount, named := t.Cost[rate]
 		if !named {
@@ -250,7 +252,7 @@ func (t *Take) whole(terms *v1.LimitTerms) (cost Cost) {
 }
 
 // missing returns what has not been paid in advance.
-func (t *Take) missing(terms *v1.LimitTerms) Cost { return t.whole(terms).beyond(t.charge.prepaid) }
+func (t *Take) missing(terms *asks.Terms) Cost { return t.whole(terms).beyond(t.charge.prepaid) }
 
 // Take begins a wait. EndedTakes returns it with its result.
 func (c *Charge) Take(now int64, t *Take) {

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/allowance"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/asks"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/ready"
 	"github.com/switchyard-dev/switchyard/retry"
 )
@@ -27,13 +27,13 @@ var errorPauses = retry.Doubling(50*time.Millisecond, 500*time.Millisecond)
 type Gate struct {
 	// Name is that of the limit, or empty for the queue's own breaker.
 	Name  string
-	terms *v1.LimitTerms // nil until the first answer
+	terms *asks.Terms // nil until the first answer
 	// last is the last answer.
-	last *v1.AskLimitResponse
+	last *asks.Answer
 
 	serial, answered uint64
 	// sent is the question that is under way, or nil, and sentAt the time of the last one.
-	sent   *v1.AskLimitRequest
+	sent   *asks.Question
 	sentAt int64
 	// wants are those of the last question. waiting is the fingerprint of those that are in line, or 0.
 	wants   []*Permit
@@ -50,8 +50,8 @@ type Gate struct {
 	unsettled   bool
 	unused      []int32
 	running     int
-	corrections []*v1.LimitCorrection
-	outcomes    []*v1.LimitOutcome
+	corrections []*asks.Correction
+	outcomes    []*asks.Outcome
 
 	visitors []Taker
 	takes    []*Take
@@ -74,7 +74,7 @@ type Permit struct {
 	Kind  string
 
 	take   *Take
-	want   *v1.LimitWant
+	want   *asks.Want
 	bodies [][]byte // of the tasks, when their costs were read
 	// bytes and sums add up their sizes and their costs. counted has a bit for each rate of which one has taken the 1 of the request.
 	bytes   int
@@ -135,7 +135,7 @@ func (g *Gate) Expecting() bool {
 func (g *Gate) Postpone() { g.skipped = true }
 
 // Next returns the question to ask now, or nil. Its caller adds the names of the limit and the partition, and calls Answered.
-func (g *Gate) Next(s *Situation) *v1.AskLimitRequest {
+func (g *Gate) Next(s *Situation) *asks.Question {
 	if g.skipped = g.sent != nil || len(g.permits) > 0 || s.Now < g.notBefore; g.skipped {
 		return nil
 	}
@@ -153,7 +153,7 @@ func (g *Gate) Next(s *Situation) *v1.AskLimitRequest {
 		return nil
 	}
 	g.serial++
-	g.sent = &v1.AskLimitRequest{
+	g.sent = &asks.Question{
 		Serial: g.serial, Answered: g.answered, Unused: g.unused, Running: int32(running), Corrections: g.corrections, Outcomes: g.outcomes,
 		Version: g.terms.GetVersion(), Room: int32(room),
 	}
@@ -169,7 +169,7 @@ func (g *Gate) Next(s *Situation) *v1.AskLimitRequest {
 }
 
 // Answered takes the answer to the question, which is nil after an error. It returns the tasks whose backoff is to end.
-func (g *Gate) Answered(now int64, answer *v1.AskLimitResponse) []Backoff {
+func (g *Gate) Answered(now int64, answer *asks.Answer) []Backoff {
 	sent, wants := g.sent, g.wants
 	g.sent = nil
 	g.wants = nil
@@ -178,48 +178,48 @@ func (g *Gate) Answered(now int64, answer *v1.AskLimitResponse) []Backoff {
 		return nil
 	}
 	g.last = answer
-	g.answered = sent.GetSerial()
+	g.answered = sent.Serial
 	g.unused = nil
 	g.errorPause = 0
-	g.unsettled = len(answer.GetGrants()) > 0
+	g.unsettled = len(answer.Grants) > 0
 	g.permitsUntil = min(now+permitTime, g.sentAt+int64(allowance.LoanTime))
 	g.waiting = 0
 	g.askAt = now + reportEvery
 	switch {
-	case answer.GetTerms() != nil:
-		g.terms = answer.GetTerms()
+	case answer.Terms != nil:
+		g.terms = answer.Terms
 	case !g.unsettled && len(wants) > 0:
-		g.waiting = fingerprint(wants, int(sent.GetRoom()))
-		g.askAt = now + answer.GetWait()
+		g.waiting = fingerprint(wants, int(sent.Room))
+		g.askAt = now + answer.Wait
 		g.notBefore = now + reviewPause
 	}
-	for i, grant := range answer.GetGrants() {
-		g.granted(now, wants[grant.GetWant()], int32(i), grant)
+	for i, grant := range answer.Grants {
+		g.granted(now, wants[grant.Want], int32(i), grant)
 	}
-	for _, i := range answer.GetRefused() {
+	for _, i := range answer.Refused {
 		g.refuse(wants[i].take)
 	}
 	return g.backoffs.review(now, g.sentAt, answer)
 }
 
 // failed repeats only the corrections that raise a cost. The limit's owner may have got the others, and twice would be too much.
-func (g *Gate) failed(now int64, sent *v1.AskLimitRequest, wants []*Permit) {
-	for _, c := range sent.GetCorrections() {
-		if raised := Cost(c.GetMore()).beyond(nil); len(raised) > 0 {
-			g.addCorrection(&v1.LimitCorrection{Flow: c.GetFlow(), More: raised})
+func (g *Gate) failed(now int64, sent *asks.Question, wants []*Permit) {
+	for _, c := range sent.Corrections {
+		if raised := Cost(c.More).beyond(nil); len(raised) > 0 {
+			g.addCorrection(&asks.Correction{Flow: c.Flow, More: raised})
 		}
 	}
 	g.errorPause = errorPauses.After(g.errorPause)
 	g.notBefore = now + int64(g.errorPause)
 	g.askAt = g.notBefore
 	g.running = -1
-	g.waiting = fingerprint(wants, int(sent.GetRoom()))
+	g.waiting = fingerprint(wants, int(sent.Room))
 }
 
-func (g *Gate) granted(now int64, p *Permit, index int32, grant *v1.AskLimitResponse_Grant) {
+func (g *Gate) granted(now int64, p *Permit, index int32, grant *asks.Grant) {
 	p.grant = index
 	p.epoch = g.last.GetEpoch()
-	p.probe = grant.GetProbe()
+	p.probe = grant.Probe
 	p.rates = g.terms.GetRates()
 	switch {
 	case now >= g.permitsUntil, p.take != nil && !slices.Contains(g.takes, p.take):
@@ -227,7 +227,7 @@ func (g *Gate) granted(now int64, p *Permit, index int32, grant *v1.AskLimitResp
 	case p.take != nil:
 		g.allow(now, p.take)
 	default:
-		p.Tasks = p.Tasks[:grant.GetTasks()]
+		p.Tasks = p.Tasks[:grant.Tasks]
 		g.permits = append(g.permits, p)
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/switchyard-dev/switchyard/api"
-	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/asks"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/ready"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -51,7 +51,7 @@ func (g *Gate) collect(s *Situation) (wants []*Permit, room int) {
 	}
 	c := &collector{Gate: g, Situation: s}
 	for _, t := range g.takes {
-		want := &v1.LimitWant{Flow: t.charge.flow, Costs: t.missing(g.terms).row(g.terms), Patience: t.Until - s.Now}
+		want := &asks.Want{Flow: t.charge.flow, Costs: t.missing(g.terms).row(g.terms), Patience: t.Until - s.Now}
 		c.wants = append(c.wants, &Permit{take: t, want: want})
 	}
 	if s.MayStart <= 0 || s.Ready.Len() == 0 {
@@ -113,7 +113,8 @@ func (c *collector) requestsOf(f ready.Flow, limit int) (requests []*Permit, who
 		}
 		if len(requests) == limit || c.tasks >= maxTasks {
 			// Tasks of other kinds may stand between those of a batch.
-			if passed++; len(open) == 0 || passed > probeSearch {
+			passed++
+			if len(open) == 0 || passed > probeSearch {
 				return requests, false
 			}
 			continue
@@ -127,8 +128,8 @@ func (c *collector) requestsOf(f ready.Flow, limit int) (requests []*Permit, who
 	return requests, passed == 0
 }
 
-func flowOf(f ready.Flow) *v1.LimitFlow {
-	return &v1.LimitFlow{Priority: int32(f.Priority()), FairnessKey: []byte(f.Key()), Weight: f.Weight()}
+func flowOf(f ready.Flow) *asks.Flow {
+	return &asks.Flow{Priority: int32(f.Priority()), FairnessKey: []byte(f.Key()), Weight: f.Weight()}
 }
 
 // batchSize reports whether a poll takes a task, and returns with how many others at most. That is 0 if it goes alone.
@@ -152,8 +153,8 @@ func (c *collector) isLastAttempt(t *ready.Task) bool {
 }
 
 // start returns a request for one task.
-func (c *collector) start(flow *v1.LimitFlow, t *ready.Task) *Permit {
-	p := &Permit{Kind: string(rows.BodyKind(t.Body)), want: &v1.LimitWant{Flow: flow, ReadyAt: max(t.ReadyAt, 1)}}
+func (c *collector) start(flow *asks.Flow, t *ready.Task) *Permit {
+	p := &Permit{Kind: string(rows.BodyKind(t.Body)), want: &asks.Want{Flow: flow, ReadyAt: max(t.ReadyAt, 1)}}
 	c.add(p, t, c.costOf(p, t))
 	return p
 }
@@ -208,7 +209,7 @@ func (c *collector) extend(p *Permit, t *ready.Task, size int) bool {
 
 // join adds all tasks of a batch to another one, which may be nil, or none of them.
 func (c *collector) join(p, other *Permit) bool {
-	if p == nil || p.want.GetFlow().GetPriority() != other.want.GetFlow().GetPriority() {
+	if p == nil || p.want.Flow.Priority != other.want.Flow.Priority {
 		return false
 	}
 	size, _ := c.batchSize(other.Tasks[0])
@@ -248,7 +249,7 @@ func (c *collector) addCandidates(flows []ready.Flow) {
 		seen[s] = true
 		p := c.start(flowOf(f), t)
 		p.Batch = size > 0
-		p.want.Candidate = &v1.LimitCandidate{
+		p.want.Candidate = &asks.Candidate{
 			Id: idOf(t), Kind: []byte(s.kind), Age: c.Wall - rows.BodyAddedAt(t.Body), Retry: s.retry, LastAttempt: s.lastAttempt, Newest: newest,
 		}
 		candidates = append(candidates, p)
@@ -258,7 +259,8 @@ func (c *collector) addCandidates(flows []ready.Flow) {
 	for _, f := range flows {
 		looked := 0
 		for t := range f.Tasks() {
-			if looked++; looked > probeSearch {
+			looked++
+			if looked > probeSearch {
 				break
 			}
 			propose(f, t, false)
@@ -269,10 +271,10 @@ func (c *collector) addCandidates(flows []ready.Flow) {
 	}
 	// The less a task has to lose, the sooner it comes.
 	risk := func(p *Permit) int {
-		switch candidate := p.want.GetCandidate(); {
-		case candidate.GetLastAttempt():
+		switch candidate := p.want.Candidate; {
+		case candidate.LastAttempt:
 			return 2
-		case candidate.GetRetry():
+		case candidate.Retry:
 			return 1
 		}
 		return 0

@@ -1,6 +1,10 @@
 package circuit
 
-import "time"
+import (
+	"time"
+
+	"github.com/switchyard-dev/switchyard/retry"
+)
 
 const (
 	// LongestProbeInterval lets a worker whose targets all fail recover within 5 s.
@@ -103,7 +107,7 @@ func (e *ejection) startProbe(now time.Duration, o Offer) bool {
 	}
 	if o.LastAttempt && !o.Retry {
 		e.lastAttemptProbe = now
-		e.lastAttemptPause = min(2*e.lastAttemptPause, rareProbeInterval)
+		e.lastAttemptPause = retry.Doubling(LongestProbeInterval, rareProbeInterval).After(e.lastAttemptPause)
 	}
 	e.probes++
 	e.openProbes++
