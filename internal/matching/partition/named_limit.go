@@ -107,8 +107,8 @@ func (c *Partition) seekPermits() {
 	ask.Namespace = c.id.Namespace
 	ask.Limit = g.Name
 	ask.Asker = &asks.Asker{Queue: c.id.Queue, Partition: c.id.Number, StickyWorker: c.id.Sticky}
-	ask.Uid = c.m.UID
-	ask.RangeId = c.m.RangeID
+	ask.UID = c.m.UID
+	ask.RangeID = c.m.RangeID
 	c.fwd.forwards = append(c.fwd.forwards, AskLimit{ask, g})
 }
 

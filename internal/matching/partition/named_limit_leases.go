@@ -77,7 +77,7 @@ func (r *CorrectCost) step(c *Partition) {
 func (c *Partition) noteFailure(l *heldLease) {
 	l.charge.Failed(func() *asks.Candidate {
 		return &asks.Candidate{
-			Id: l.ID[:], Kind: []byte(l.taskKind()), Age: c.wall - l.AddedAt, Retry: l.Attempt > 1, LastAttempt: lastAttempt(l.Attempt, c.maxAttempts(l)),
+			ID: l.ID[:], Kind: []byte(l.taskKind()), Age: c.wall - l.AddedAt, Retry: l.Attempt > 1, LastAttempt: lastAttempt(l.Attempt, c.maxAttempts(l)),
 		}
 	})
 }

@@ -14,8 +14,8 @@ func LimitQuestion(m *asks.Question) *v1.AskLimitRequest {
 		Namespace:   m.Namespace,
 		Limit:       m.Limit,
 		Asker:       limitAsker(m.Asker),
-		Uid:         m.Uid,
-		RangeId:     m.RangeId,
+		Uid:         m.UID,
+		RangeId:     m.RangeID,
 		Serial:      m.Serial,
 		Answered:    m.Answered,
 		Unused:      m.Unused,
@@ -69,7 +69,7 @@ func limitCandidate(m *asks.Candidate) *v1.LimitCandidate {
 		return nil
 	}
 	return &v1.LimitCandidate{
-		Id:          m.Id,
+		Id:          m.ID,
 		Kind:        m.Kind,
 		Age:         m.Age,
 		Retry:       m.Retry,

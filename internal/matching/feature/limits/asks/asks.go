@@ -25,7 +25,7 @@ type Flow struct {
 
 // Candidate is v1.LimitCandidate.
 type Candidate struct {
-	Id          []byte
+	ID          []byte
 	Kind        []byte
 	Age         int64
 	Retry       bool
@@ -64,8 +64,8 @@ type Question struct {
 	Namespace   string
 	Limit       string
 	Asker       *Asker
-	Uid         uint64
-	RangeId     uint64
+	UID         uint64
+	RangeID     uint64
 	Serial      uint64
 	Answered    uint64
 	Unused      []int32

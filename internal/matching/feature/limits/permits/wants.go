@@ -250,7 +250,7 @@ func (c *collector) addCandidates(flows []ready.Flow) {
 		p := c.start(flowOf(f), t)
 		p.Batch = size > 0
 		p.want.Candidate = &asks.Candidate{
-			Id: idOf(t), Kind: []byte(s.kind), Age: c.Wall - rows.BodyAddedAt(t.Body), Retry: s.retry, LastAttempt: s.lastAttempt, Newest: newest,
+			ID: idOf(t), Kind: []byte(s.kind), Age: c.Wall - rows.BodyAddedAt(t.Body), Retry: s.retry, LastAttempt: s.lastAttempt, Newest: newest,
 		}
 		candidates = append(candidates, p)
 	}
