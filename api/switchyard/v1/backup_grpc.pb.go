@@ -33,7 +33,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // BackupService copies all rows out of a running store, and into an empty one. It is for operators.
-// The caller keeps the rows; docs/backups.md has their format.
+// The caller keeps the rows; the package shard/record has their format.
 type BackupServiceClient interface {
 	// CreateBackup sends the rows of all replica sets as of one moment, which is after the call has begun.
 	// It fails with NOT_READY if a node that it reads from stops; call it again.
@@ -152,7 +152,7 @@ func (c *backupServiceClient) RestoreTasks(ctx context.Context, in *RestoreTasks
 // for forward compatibility.
 //
 // BackupService copies all rows out of a running store, and into an empty one. It is for operators.
-// The caller keeps the rows; docs/backups.md has their format.
+// The caller keeps the rows; the package shard/record has their format.
 type BackupServiceServer interface {
 	// CreateBackup sends the rows of all replica sets as of one moment, which is after the call has begun.
 	// It fails with NOT_READY if a node that it reads from stops; call it again.

@@ -1153,7 +1153,8 @@ type TakeCostResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// If this is false, the wait would be longer. The worker must not make its call, and should release the task
 	// without a delay. The task then waits on the server until the limit has room for all that the handler has
-	// taken since its last step, and its next run gets that at once.
+	// taken since its last step, and its next run gets that at once. If that can never fit, the third such run gets
+	// the error INVALID_COST instead.
 	Taken bool `protobuf:"varint,1,opt,name=taken,proto3" json:"taken,omitempty"`
 	// Set if the call had no effect, because the queue has no limit.
 	Warning       string `protobuf:"bytes,2,opt,name=warning,proto3" json:"warning,omitempty"`

@@ -410,7 +410,9 @@ type LimitWant struct {
 	// For a further call: how long it can wait.
 	Patience int64 `protobuf:"varint,5,opt,name=patience,proto3" json:"patience,omitempty"`
 	// Set while the breaker asks for probes.
-	Candidate     *LimitCandidate `protobuf:"bytes,6,opt,name=candidate,proto3" json:"candidate,omitempty"`
+	Candidate *LimitCandidate `protobuf:"bytes,6,opt,name=candidate,proto3" json:"candidate,omitempty"`
+	// The last tasks of a batch can belong to other flows of its priority.
+	Joined        []*LimitWant_Joined `protobuf:"bytes,7,rep,name=joined,proto3" json:"joined,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -483,6 +485,13 @@ func (x *LimitWant) GetPatience() int64 {
 func (x *LimitWant) GetCandidate() *LimitCandidate {
 	if x != nil {
 		return x.Candidate
+	}
+	return nil
+}
+
+func (x *LimitWant) GetJoined() []*LimitWant_Joined {
+	if x != nil {
+		return x.Joined
 	}
 	return nil
 }
@@ -914,7 +923,9 @@ type ChangeLimitRequest struct {
 	//	*ChangeLimitRequest_Resume
 	//	*ChangeLimitRequest_Hold
 	//	*ChangeLimitRequest_ForgetUsers
-	Change        isChangeLimitRequest_Change `protobuf_oneof:"change"`
+	Change isChangeLimitRequest_Change `protobuf_oneof:"change"`
+	// Set instead of name to resume a queue's own breaker.
+	Queue         string `protobuf:"bytes,8,opt,name=queue,proto3" json:"queue,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1013,6 +1024,13 @@ func (x *ChangeLimitRequest) GetForgetUsers() bool {
 		}
 	}
 	return false
+}
+
+func (x *ChangeLimitRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
 }
 
 type isChangeLimitRequest_Change interface {
@@ -1350,6 +1368,58 @@ func (x *StoredLimit_Account) GetRunning() int32 {
 	return 0
 }
 
+type LimitWant_Joined struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Flow          *LimitFlow             `protobuf:"bytes,1,opt,name=flow,proto3" json:"flow,omitempty"`
+	Tasks         int32                  `protobuf:"varint,2,opt,name=tasks,proto3" json:"tasks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LimitWant_Joined) Reset() {
+	*x = LimitWant_Joined{}
+	mi := &file_switchyard_v1_limit_asks_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LimitWant_Joined) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LimitWant_Joined) ProtoMessage() {}
+
+func (x *LimitWant_Joined) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_limit_asks_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LimitWant_Joined.ProtoReflect.Descriptor instead.
+func (*LimitWant_Joined) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_limit_asks_proto_rawDescGZIP(), []int{5, 0}
+}
+
+func (x *LimitWant_Joined) GetFlow() *LimitFlow {
+	if x != nil {
+		return x.Flow
+	}
+	return nil
+}
+
+func (x *LimitWant_Joined) GetTasks() int32 {
+	if x != nil {
+		return x.Tasks
+	}
+	return 0
+}
+
 type AskLimitResponse_Grant struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The index of a want.
@@ -1362,7 +1432,7 @@ type AskLimitResponse_Grant struct {
 
 func (x *AskLimitResponse_Grant) Reset() {
 	*x = AskLimitResponse_Grant{}
-	mi := &file_switchyard_v1_limit_asks_proto_msgTypes[17]
+	mi := &file_switchyard_v1_limit_asks_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1374,7 +1444,7 @@ func (x *AskLimitResponse_Grant) String() string {
 func (*AskLimitResponse_Grant) ProtoMessage() {}
 
 func (x *AskLimitResponse_Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_limit_asks_proto_msgTypes[17]
+	mi := &file_switchyard_v1_limit_asks_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1454,14 +1524,18 @@ const file_switchyard_v1_limit_asks_proto_rawDesc = "" +
 	"\x03age\x18\x03 \x01(\x03R\x03age\x12\x14\n" +
 	"\x05retry\x18\x04 \x01(\bR\x05retry\x12!\n" +
 	"\flast_attempt\x18\x05 \x01(\bR\vlastAttempt\x12\x16\n" +
-	"\x06newest\x18\x06 \x01(\bR\x06newest\"\xd9\x01\n" +
+	"\x06newest\x18\x06 \x01(\bR\x06newest\"\xe0\x02\n" +
 	"\tLimitWant\x12,\n" +
 	"\x04flow\x18\x01 \x01(\v2\x18.switchyard.v1.LimitFlowR\x04flow\x12\x19\n" +
 	"\bready_at\x18\x02 \x01(\x03R\areadyAt\x12\x14\n" +
 	"\x05tasks\x18\x03 \x01(\x05R\x05tasks\x12\x14\n" +
 	"\x05costs\x18\x04 \x03(\x01R\x05costs\x12\x1a\n" +
 	"\bpatience\x18\x05 \x01(\x03R\bpatience\x12;\n" +
-	"\tcandidate\x18\x06 \x01(\v2\x1d.switchyard.v1.LimitCandidateR\tcandidate\"\xc8\x01\n" +
+	"\tcandidate\x18\x06 \x01(\v2\x1d.switchyard.v1.LimitCandidateR\tcandidate\x127\n" +
+	"\x06joined\x18\a \x03(\v2\x1f.switchyard.v1.LimitWant.JoinedR\x06joined\x1aL\n" +
+	"\x06Joined\x12,\n" +
+	"\x04flow\x18\x01 \x01(\v2\x18.switchyard.v1.LimitFlowR\x04flow\x12\x14\n" +
+	"\x05tasks\x18\x02 \x01(\x05R\x05tasks\"\xc8\x01\n" +
 	"\x0fLimitCorrection\x12,\n" +
 	"\x04flow\x18\x01 \x01(\v2\x18.switchyard.v1.LimitFlowR\x04flow\x12<\n" +
 	"\x04more\x18\x02 \x03(\v2(.switchyard.v1.LimitCorrection.MoreEntryR\x04more\x12\x10\n" +
@@ -1508,7 +1582,7 @@ const file_switchyard_v1_limit_asks_proto_rawDesc = "" +
 	"\x05Grant\x12\x12\n" +
 	"\x04want\x18\x01 \x01(\x05R\x04want\x12\x14\n" +
 	"\x05tasks\x18\x02 \x01(\x05R\x05tasks\x12\x14\n" +
-	"\x05probe\x18\x03 \x01(\bR\x05probe\"\xef\x01\n" +
+	"\x05probe\x18\x03 \x01(\bR\x05probe\"\x85\x02\n" +
 	"\x12ChangeLimitRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12.\n" +
@@ -1516,7 +1590,8 @@ const file_switchyard_v1_limit_asks_proto_rawDesc = "" +
 	"\x06delete\x18\x04 \x01(\bH\x00R\x06delete\x12\x18\n" +
 	"\x06resume\x18\x05 \x01(\bH\x00R\x06resume\x12\x14\n" +
 	"\x04hold\x18\x06 \x01(\x03H\x00R\x04hold\x12#\n" +
-	"\fforget_users\x18\a \x01(\bH\x00R\vforgetUsersB\b\n" +
+	"\fforget_users\x18\a \x01(\bH\x00R\vforgetUsers\x12\x14\n" +
+	"\x05queue\x18\b \x01(\tR\x05queueB\b\n" +
 	"\x06change\"\x93\x01\n" +
 	"\x13ChangeLimitResponse\x12*\n" +
 	"\x05limit\x18\x01 \x01(\v2\x14.switchyard.v1.LimitR\x05limit\x126\n" +
@@ -1541,7 +1616,7 @@ func file_switchyard_v1_limit_asks_proto_rawDescGZIP() []byte {
 	return file_switchyard_v1_limit_asks_proto_rawDescData
 }
 
-var file_switchyard_v1_limit_asks_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_switchyard_v1_limit_asks_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_switchyard_v1_limit_asks_proto_goTypes = []any{
 	(*StoredLimit)(nil),            // 0: switchyard.v1.StoredLimit
 	(*LimitAsker)(nil),             // 1: switchyard.v1.LimitAsker
@@ -1559,36 +1634,39 @@ var file_switchyard_v1_limit_asks_proto_goTypes = []any{
 	(*DescribeLimitsResponse)(nil), // 13: switchyard.v1.DescribeLimitsResponse
 	(*StoredLimit_Meter)(nil),      // 14: switchyard.v1.StoredLimit.Meter
 	(*StoredLimit_Account)(nil),    // 15: switchyard.v1.StoredLimit.Account
-	nil,                            // 16: switchyard.v1.LimitCorrection.MoreEntry
-	(*AskLimitResponse_Grant)(nil), // 17: switchyard.v1.AskLimitResponse.Grant
-	(*Limit)(nil),                  // 18: switchyard.v1.Limit
-	(*LimitConfig)(nil),            // 19: switchyard.v1.LimitConfig
+	(*LimitWant_Joined)(nil),       // 16: switchyard.v1.LimitWant.Joined
+	nil,                            // 17: switchyard.v1.LimitCorrection.MoreEntry
+	(*AskLimitResponse_Grant)(nil), // 18: switchyard.v1.AskLimitResponse.Grant
+	(*Limit)(nil),                  // 19: switchyard.v1.Limit
+	(*LimitConfig)(nil),            // 20: switchyard.v1.LimitConfig
 }
 var file_switchyard_v1_limit_asks_proto_depIdxs = []int32{
-	18, // 0: switchyard.v1.StoredLimit.limit:type_name -> switchyard.v1.Limit
+	19, // 0: switchyard.v1.StoredLimit.limit:type_name -> switchyard.v1.Limit
 	14, // 1: switchyard.v1.StoredLimit.meters:type_name -> switchyard.v1.StoredLimit.Meter
 	15, // 2: switchyard.v1.StoredLimit.accounts:type_name -> switchyard.v1.StoredLimit.Account
 	3,  // 3: switchyard.v1.LimitWant.flow:type_name -> switchyard.v1.LimitFlow
 	4,  // 4: switchyard.v1.LimitWant.candidate:type_name -> switchyard.v1.LimitCandidate
-	3,  // 5: switchyard.v1.LimitCorrection.flow:type_name -> switchyard.v1.LimitFlow
-	16, // 6: switchyard.v1.LimitCorrection.more:type_name -> switchyard.v1.LimitCorrection.MoreEntry
-	4,  // 7: switchyard.v1.LimitOutcome.failed:type_name -> switchyard.v1.LimitCandidate
-	1,  // 8: switchyard.v1.AskLimitRequest.asker:type_name -> switchyard.v1.LimitAsker
-	6,  // 9: switchyard.v1.AskLimitRequest.corrections:type_name -> switchyard.v1.LimitCorrection
-	7,  // 10: switchyard.v1.AskLimitRequest.outcomes:type_name -> switchyard.v1.LimitOutcome
-	5,  // 11: switchyard.v1.AskLimitRequest.wants:type_name -> switchyard.v1.LimitWant
-	2,  // 12: switchyard.v1.AskLimitResponse.terms:type_name -> switchyard.v1.LimitTerms
-	17, // 13: switchyard.v1.AskLimitResponse.grants:type_name -> switchyard.v1.AskLimitResponse.Grant
-	19, // 14: switchyard.v1.ChangeLimitRequest.put:type_name -> switchyard.v1.LimitConfig
-	18, // 15: switchyard.v1.ChangeLimitResponse.limit:type_name -> switchyard.v1.Limit
-	19, // 16: switchyard.v1.ChangeLimitResponse.previous:type_name -> switchyard.v1.LimitConfig
-	18, // 17: switchyard.v1.DescribeLimitsResponse.limits:type_name -> switchyard.v1.Limit
-	1,  // 18: switchyard.v1.StoredLimit.Account.asker:type_name -> switchyard.v1.LimitAsker
-	19, // [19:19] is the sub-list for method output_type
-	19, // [19:19] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	16, // 5: switchyard.v1.LimitWant.joined:type_name -> switchyard.v1.LimitWant.Joined
+	3,  // 6: switchyard.v1.LimitCorrection.flow:type_name -> switchyard.v1.LimitFlow
+	17, // 7: switchyard.v1.LimitCorrection.more:type_name -> switchyard.v1.LimitCorrection.MoreEntry
+	4,  // 8: switchyard.v1.LimitOutcome.failed:type_name -> switchyard.v1.LimitCandidate
+	1,  // 9: switchyard.v1.AskLimitRequest.asker:type_name -> switchyard.v1.LimitAsker
+	6,  // 10: switchyard.v1.AskLimitRequest.corrections:type_name -> switchyard.v1.LimitCorrection
+	7,  // 11: switchyard.v1.AskLimitRequest.outcomes:type_name -> switchyard.v1.LimitOutcome
+	5,  // 12: switchyard.v1.AskLimitRequest.wants:type_name -> switchyard.v1.LimitWant
+	2,  // 13: switchyard.v1.AskLimitResponse.terms:type_name -> switchyard.v1.LimitTerms
+	18, // 14: switchyard.v1.AskLimitResponse.grants:type_name -> switchyard.v1.AskLimitResponse.Grant
+	20, // 15: switchyard.v1.ChangeLimitRequest.put:type_name -> switchyard.v1.LimitConfig
+	19, // 16: switchyard.v1.ChangeLimitResponse.limit:type_name -> switchyard.v1.Limit
+	20, // 17: switchyard.v1.ChangeLimitResponse.previous:type_name -> switchyard.v1.LimitConfig
+	19, // 18: switchyard.v1.DescribeLimitsResponse.limits:type_name -> switchyard.v1.Limit
+	1,  // 19: switchyard.v1.StoredLimit.Account.asker:type_name -> switchyard.v1.LimitAsker
+	3,  // 20: switchyard.v1.LimitWant.Joined.flow:type_name -> switchyard.v1.LimitFlow
+	21, // [21:21] is the sub-list for method output_type
+	21, // [21:21] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_limit_asks_proto_init() }
@@ -1610,7 +1688,7 @@ func file_switchyard_v1_limit_asks_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_limit_asks_proto_rawDesc), len(file_switchyard_v1_limit_asks_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   18,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

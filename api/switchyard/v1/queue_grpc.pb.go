@@ -82,6 +82,7 @@ type QueueServiceClient interface {
 	ListQueueHistories(ctx context.Context, in *ListQueueHistoriesRequest, opts ...grpc.CallOption) (*ListQueueHistoriesResponse, error)
 	// PauseQueue stops the delivery of tasks. Tasks can still be added, completed and failed.
 	PauseQueue(ctx context.Context, in *PauseQueueRequest, opts ...grpc.CallOption) (*PauseQueueResponse, error)
+	// ResumeQueue ends a pause and the holds of a queue, and a stop by its own breaker. It does not change a limit.
 	ResumeQueue(ctx context.Context, in *ResumeQueueRequest, opts ...grpc.CallOption) (*ResumeQueueResponse, error)
 	// PurgeQueue removes all waiting tasks (ready, delayed, retrying, held) and, if requested, the
 	// dead ones. Leased tasks are not removed. The history keeps nothing of the removed tasks; with keep_dead_letters or
@@ -496,6 +497,7 @@ type QueueServiceServer interface {
 	ListQueueHistories(context.Context, *ListQueueHistoriesRequest) (*ListQueueHistoriesResponse, error)
 	// PauseQueue stops the delivery of tasks. Tasks can still be added, completed and failed.
 	PauseQueue(context.Context, *PauseQueueRequest) (*PauseQueueResponse, error)
+	// ResumeQueue ends a pause and the holds of a queue, and a stop by its own breaker. It does not change a limit.
 	ResumeQueue(context.Context, *ResumeQueueRequest) (*ResumeQueueResponse, error)
 	// PurgeQueue removes all waiting tasks (ready, delayed, retrying, held) and, if requested, the
 	// dead ones. Leased tasks are not removed. The history keeps nothing of the removed tasks; with keep_dead_letters or

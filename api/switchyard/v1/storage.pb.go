@@ -4975,7 +4975,7 @@ func (x *ReadCutRequest) GetTo() []byte {
 
 type ReadCutResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// About 256 KiB of records; see docs/backups.md.
+	// About 256 KiB of records; see the package shard/record.
 	Rows []byte `protobuf:"bytes,1,opt,name=rows,proto3" json:"rows,omitempty"`
 	// Where to go on; empty at the end.
 	Next          []byte `protobuf:"bytes,2,opt,name=next,proto3" json:"next,omitempty"`

@@ -955,7 +955,8 @@ type TaskSpec struct {
 	// Limits each attempt, from the start of its lease. The server extends no lease beyond it, and the
 	// attempt then fails with the type "Timeout". Empty: the queue's setting, by default no limit.
 	Timeout *durationpb.Duration `protobuf:"bytes,21,opt,name=timeout,proto3" json:"timeout,omitempty"`
-	// How long the result is kept after the completion. Empty: the queue's setting, by default 1 h.
+	// How long the result is kept after the completion. Empty: the queue's setting; by default as long as
+	// the task, and at least 1 h.
 	KeepResult *durationpb.Duration `protobuf:"bytes,22,opt,name=keep_result,json=keepResult,proto3" json:"keep_result,omitempty"`
 	// How long the whole task is kept after its completion. Empty: the queue's setting. Zero: not at all.
 	KeepCompleted *durationpb.Duration `protobuf:"bytes,23,opt,name=keep_completed,json=keepCompleted,proto3" json:"keep_completed,omitempty"`

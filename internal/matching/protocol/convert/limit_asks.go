@@ -50,7 +50,12 @@ func limitWant(m *asks.Want) *v1.LimitWant {
 		Costs:     m.Costs,
 		Patience:  m.Patience,
 		Candidate: limitCandidate(m.Candidate),
+		Joined:    convertEach(m.Joined, limitJoined),
 	}
+}
+
+func limitJoined(m *asks.Joined) *v1.LimitWant_Joined {
+	return &v1.LimitWant_Joined{Flow: limitFlow(m.Flow), Tasks: m.Tasks}
 }
 
 func limitFlow(m *asks.Flow) *v1.LimitFlow {

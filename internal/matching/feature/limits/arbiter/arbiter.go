@@ -191,12 +191,14 @@ func (a *Arbiter) settle(at int64, acc *account, unused func(i int) bool) {
 		for _, m := range a.meters {
 			m.settle(at, r.cost[m.column], used)
 		}
-		if used {
-			a.usage.add(acc.heard, acc.Queue, r.flow, r.seconds, r.tasks)
-			continue
+		for _, s := range r.shares {
+			if used {
+				a.usage.add(acc.heard, acc.Queue, s.flow, s.seconds, s.tasks)
+			} else {
+				a.turns.extend(s.flow, -s.seconds)
+			}
 		}
-		a.turns.extend(r.flow, -r.seconds)
-		if r.probe {
+		if r.probe && !used {
 			a.breaker.dropProbe(at, r.epoch)
 		}
 	}

@@ -171,7 +171,7 @@ func (r *round) setAside(req *request) {
 		r.blocked[i] = r.blocked[i] || r.paceWait(i, req) > 0 || r.windowWait(i, req) > 0
 		r.aside[i] += req.cost[m.column]
 	}
-	r.passed[req.flow.priority] = true
+	r.passed[req.priority] = true
 	r.takeSlot(req)
 }
 
@@ -191,7 +191,7 @@ func (r *round) give(req *request) {
 	if req.isStart() {
 		r.asker.running++
 	}
-	r.turns.take(r.now, req.flow, req.seconds, !r.passed[req.flow.priority])
+	r.turns.take(r.now, req, !r.passed[req.priority])
 	req.epoch = r.breaker.epoch()
 	r.asker.grants = append(r.asker.grants, req)
 	r.answer.Grants = append(r.answer.Grants, &v1.AskLimitResponse_Grant{Want: int32(req.index), Tasks: int32(req.tasks), Probe: req.probe})

@@ -123,8 +123,10 @@ func (a *Arbiter) users(now int64) []*v1.LimitUser {
 	}
 	for _, acc := range a.sorted() {
 		for _, r := range acc.wants {
-			u := get(user{acc.Queue, r.flow.key}, r.flow.priority, r.seconds, float64(r.tasks))
-			u.Waiting = u.Waiting || acc.room > 0 || !r.isStart()
+			for _, s := range r.shares {
+				u := get(user{acc.Queue, s.flow.key}, r.priority, s.seconds, float64(s.tasks))
+				u.Waiting = u.Waiting || acc.room > 0 || !r.isStart()
+			}
 		}
 	}
 	for _, u := range byName {

@@ -41,6 +41,13 @@ type Want struct {
 	Costs     []float64
 	Patience  int64
 	Candidate *Candidate
+	Joined    []*Joined
+}
+
+// Joined is v1.LimitWant_Joined.
+type Joined struct {
+	Flow  *Flow
+	Tasks int32
 }
 
 // Correction is v1.LimitCorrection.

@@ -108,8 +108,10 @@ type call struct {
 	at            time.Time
 	queue, tenant string
 	ids           []string
-	tokens        float64
-	failed        bool
+	// tenants has one for each task, and tenant is the first.
+	tenants []string
+	tokens  float64
+	failed  bool
 }
 
 type provider struct {
@@ -197,6 +199,7 @@ func (r rig) handle(w worker, tasks []*v1.LeasedTask) {
 	for _, t := range tasks {
 		assert.Equal(r, tasks[0].GetBatch(), t.GetBatch())
 		c.ids = append(c.ids, t.GetId())
+		c.tenants = append(c.tenants, t.GetFairnessKey())
 		c.tokens += tokensOf(t)
 		c.failed = c.failed || string(t.GetPayload()) == "bad"
 	}
@@ -236,7 +239,9 @@ func (r rig) await(limit time.Duration, holds func() bool) time.Duration {
 func (r rig) byTenant() map[string]int {
 	counts := map[string]int{}
 	for _, c := range r.since(r.began) {
-		counts[c.tenant] += len(c.ids)
+		for _, tenant := range c.tenants {
+			counts[tenant]++
+		}
 	}
 	return counts
 }

@@ -95,6 +95,34 @@ func TestLimit_keepsRoomForUrgentWorkAndSmallTenants(t *testing.T) {
 	}
 }
 
+func TestBatch_ofSeveralTenantsTakesTheFirstOfTheirTurnsAndChargesEach(t *testing.T) {
+	withLimit(t, quotas(1200, 600_000), []string{"q"}, func(r rig) {
+		addTo := func(partition int32, tenant string, n int) {
+			specs := matchingtest.SharedSpecs(n, tenant, 0)
+			for _, s := range specs {
+				s.Cost = cost{"tokens": 400}
+			}
+			r.AddTo("q", partition, specs...)
+		}
+		addTo(0, "upload", 1000)
+		time.Sleep(time.Second)
+		addTo(1, "upload", 10)
+		r.work(worker{queue: "q", batch: 64})
+		time.Sleep(5 * time.Second)
+
+		addTo(1, "small", 5)
+		r.served("small", 5, 2*time.Second)
+		calls := r.since(r.began)
+		require.Len(r, calls[len(calls)-1].ids, 15)
+		time.Sleep(time.Second)
+		users := r.status().GetUsers()
+		require.Len(r, users, 2)
+		require.Equal(r, "small", users[1].GetFairnessKey())
+		require.Less(r, users[1].GetShare(), 0.06)
+		require.Positive(r, users[1].GetShare())
+	})
+}
+
 func TestLimit_keepsNothingForAQueueOrAKindWithoutWorkers(t *testing.T) {
 	withLimit(t, quotas(600, 1e6), threeQueues, func(r rig) {
 		kind := func(kind string) func(*v1.TaskSpec) { return func(s *v1.TaskSpec) { s.Kind = kind } }

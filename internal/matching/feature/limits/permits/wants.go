@@ -83,7 +83,7 @@ func (c *collector) addFlows(flows []ready.Flow, room int) {
 	filling := map[string]*Permit{}
 	for asked := 0; len(flows) > 0 && asked < maxFlows && c.tasks < maxTasks; flows = flows[1:] {
 		requests, whole := c.requestsOf(flows[0], each)
-		if len(requests) == 1 && whole && requests[0].Batch {
+		if len(requests) == 1 && whole && c.isSmallBatch(requests[0]) {
 			if c.join(filling[requests[0].Kind], requests[0]) {
 				continue
 			}
@@ -207,6 +207,12 @@ func (c *collector) extend(p *Permit, t *ready.Task, size int) bool {
 	return true
 }
 
+// isSmallBatch reports whether a request is a batch that is at most half full. A larger one would delay those that it joins.
+func (c *collector) isSmallBatch(p *Permit) bool {
+	size, _ := c.batchSize(p.Tasks[0])
+	return p.Batch && 2*len(p.Tasks) <= size
+}
+
 // join adds all tasks of a batch to another one, which may be nil, or none of them.
 func (c *collector) join(p, other *Permit) bool {
 	if p == nil || p.want.Flow.Priority != other.want.Flow.Priority {
@@ -221,6 +227,7 @@ func (c *collector) join(p, other *Permit) bool {
 			return false
 		}
 	}
+	p.want.Joined = append(p.want.Joined, &asks.Joined{Flow: other.want.Flow, Tasks: other.want.Tasks})
 	c.tasks -= len(other.Tasks)
 	for _, t := range other.Tasks {
 		c.add(p, t, c.costOf(p, t))
