@@ -239,7 +239,7 @@ func newQueueResumeCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:     "resume QUEUE",
 		Short:   "Resume a paused queue",
-		Long:    "Resume a paused queue. An ordered queue cannot be resumed while an operation\nmoves tasks out of it.",
+		Long:    "Resume a paused queue. This also ends its holds, and a stop by its own breaker.\nAn ordered queue cannot be resumed while an operation moves tasks out of it.",
 		Example: "  switchyard queue resume thumbnails",
 		Args:    cli.ExactArgs("QUEUE"),
 		RunE: func(c *cobra.Command, args []string) error {

@@ -167,6 +167,15 @@ func (q *Queues) ResumeLimit(ctx context.Context, req *v1.ResumeLimitRequest) (*
 	return &v1.ResumeLimitResponse{Limit: changed.GetLimit(), Resumed: changed.GetChanged()}, nil
 }
 
+// resumeOwnBreaker does nothing for a queue without a breaker of its own.
+func (q *Queues) resumeOwnBreaker(ctx context.Context, row *v1.StoredQueue) error {
+	if row.GetConfig().GetLimit() != "" || !row.GetConfig().GetBreaker() {
+		return nil
+	}
+	_, err := q.ChangeLimitAtOwner(ctx, &v1.ChangeLimitRequest{Namespace: row.GetNamespace(), Queue: row.GetName(), Change: &v1.ChangeLimitRequest_Resume{Resume: true}})
+	return err
+}
+
 // holdLimit holds the limit of a queue. It returns nil if the queue has none.
 func (q *Queues) holdLimit(ctx context.Context, namespace, queue string, d time.Duration) (*v1.HoldQueueResponse, error) {
 	row, err := q.GetRow(ctx, namespace, queue)

@@ -249,6 +249,9 @@ func (q *Queues) ResumeQueue(ctx context.Context, req *v1.ResumeQueueRequest) (*
 		row.Holds = nil
 		return nil
 	})
+	if err == nil {
+		err = q.resumeOwnBreaker(ctx, row)
+	}
 	if err != nil {
 		return nil, err
 	}

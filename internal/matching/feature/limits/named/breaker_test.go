@@ -71,6 +71,24 @@ func TestBreaker_wakesTheTasksThatTheOutageSentIntoBackoff(t *testing.T) {
 	})
 }
 
+func TestResumeQueue_endsAStopByItsOwnBreaker(t *testing.T) {
+	withLimit(t, nil, []string{"q"}, func(r rig) {
+		state := func() v1.BreakerState {
+			resp, err := r.DescribeLimits(r.Ctx, &v1.DescribeLimitsRequest{Namespace: "default", Queue: "q"})
+			require.NoError(r, err)
+			return resp.GetLimits()[0].GetStatus().GetBreaker()
+		}
+		r.down.Store(true)
+		r.add("q", "", 100, 0)
+		r.work(worker{queue: "q"})
+		time.Sleep(20 * time.Second)
+		require.Equal(r, v1.BreakerState_BREAKER_STATE_STOPPED, state())
+		_, err := r.ResumeQueue(r.Ctx, &v1.ResumeQueueRequest{Namespace: "default", Queue: "q"})
+		require.NoError(r, err)
+		require.Equal(r, v1.BreakerState_BREAKER_STATE_RECOVERING, state())
+	})
+}
+
 func TestBreaker_letsBadTasksDieAndOthersPass(t *testing.T) {
 	tier.Declare(t, tier.CI, tier.NoRace)
 	for _, run := range []int{1, 30, 600} {

@@ -125,7 +125,7 @@ func (svc *Service) ChangeLimit(ctx context.Context, req *v1.ChangeLimitRequest)
 	if req.GetForgetUsers() {
 		return &v1.ChangeLimitResponse{}, svc.forgetUsers(req.GetNamespace())
 	}
-	l, err := svc.get(ctx, name{namespace: req.GetNamespace(), limit: req.GetName()})
+	l, err := svc.get(ctx, name{req.GetNamespace(), req.GetName(), req.GetQueue()})
 	if err != nil {
 		return nil, err
 	}
