@@ -57,7 +57,8 @@ func (a *unreported) BeginTurn(now, leases int64) {
 // askPartitions makes the partitions report that may have something to say.
 func (e *Engine) askPartitions() {
 	for _, r := range e.All() {
-		if h := r.Host.(*host); h.turned.Load() || r.Status.Waiting.Load() > 0 || r.Status.Leased.Load() {
+		// turned is read last, because a turn sets it first. Otherwise a poll that ends in between would be missed.
+		if h := r.Host.(*host); r.Status.Waiting.Load() > 0 || r.Status.Leased.Load() || h.turned.Load() {
 			r.Post(partition.Visit(func(c *partition.Partition) { h.report(c, false) }))
 		}
 	}
