@@ -42,6 +42,9 @@ func TestSetDown_queuesAreDescribedAndTakeTasksWithinTheirQuota(t *testing.T) {
 		require.NoError(t, json.Unmarshal(out, &d), "%v", err)
 		return d, err
 	}
+	// A partition must not move between the two descriptions.
+	_, err := c[0].Run(t.Context(), "shard", "rebalance", "status", "--watch")
+	require.NoError(t, err)
 	before := map[string]describedQueue{}
 	for i := range 4 {
 		namespace := fmt.Sprint("tenant", i)
