@@ -54,6 +54,10 @@ type WaitReason struct {
 	// TaskID is the task of the same queue to look at next, if there is one.
 	TaskID   string
 	Remedies []Remedy
+	// Limit is the name of the limit for which it waits, or empty. LimitUsers has
+	// those who use the most of it, in the queues that the caller may read.
+	Limit      string
+	LimitUsers []LimitUser
 }
 
 // Remedy is a change that makes a task start sooner.
@@ -169,6 +173,12 @@ func (c *Client) explain(ctx context.Context, request *v1.ExplainTaskRequest) (*
 		reason := WaitReason{Cause: waitCauseOf(p.GetCause()), Text: p.GetText(), TaskID: p.GetTaskId()}
 		for _, m := range p.GetRemedies() {
 			reason.Remedies = append(reason.Remedies, Remedy{m.GetText(), m.GetCommand(), estimateOf(m.GetStart())})
+		}
+		for _, f := range p.GetFindings() {
+			if f.GetLimit() != "" {
+				reason.Limit = f.GetLimit()
+				reason.LimitUsers = append(reason.LimitUsers, limitUsersOf(f.GetLimitUsers())...)
+			}
 		}
 		e.Reasons = append(e.Reasons, reason)
 	}

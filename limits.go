@@ -131,8 +131,13 @@ func limitInfoOf(l *v1.Limit) LimitInfo {
 	if state := status.GetBreaker(); state != v1.BreakerState_BREAKER_STATE_UNSPECIFIED {
 		out.Breaker = BreakerState(strings.ToLower(strings.TrimPrefix(state.String(), "BREAKER_STATE_")))
 	}
-	for _, u := range status.GetUsers() {
-		out.Users = append(out.Users, LimitUser{
+	out.Users = limitUsersOf(status.GetUsers())
+	return out
+}
+
+func limitUsersOf(users []*v1.LimitUser) (out []LimitUser) {
+	for _, u := range users {
+		out = append(out, LimitUser{
 			Queue: u.GetQueue(), FairnessKey: u.GetFairnessKey(), Share: u.GetShare(), TasksPerSecond: u.GetTasksPerSecond(),
 			Waiting: u.GetWaiting(), MostPerSecond: u.GetMostPerSecond(), Priority: int(u.GetPriority()),
 		})

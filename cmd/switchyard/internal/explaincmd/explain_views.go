@@ -118,6 +118,9 @@ type factView struct {
 	Text     string       `json:"text"`
 	Keys     int64        `json:"keys,omitempty"`
 	Remedies []remedyView `json:"remedies,omitempty"`
+
+	Limit      string              `json:"limit,omitempty"`
+	LimitUsers []cli.LimitUserView `json:"limit_users,omitempty"`
 }
 
 func viewRemedies(all []*v1.WaitReason_Remedy) (views []remedyView) {
@@ -129,7 +132,10 @@ func viewRemedies(all []*v1.WaitReason_Remedy) (views []remedyView) {
 
 func viewFacts(all []*v1.Finding) (views []factView) {
 	for _, f := range all {
-		views = append(views, factView{f.GetCause(), f.GetText(), f.GetKeys(), viewRemedies(f.GetRemedies())})
+		views = append(views, factView{
+			Cause: f.GetCause(), Text: f.GetText(), Keys: f.GetKeys(), Remedies: viewRemedies(f.GetRemedies()),
+			Limit: f.GetLimit(), LimitUsers: cli.Map(f.GetLimitUsers(), cli.ViewLimitUser),
+		})
 	}
 	return views
 }

@@ -14,20 +14,20 @@ import (
 )
 
 type limitView struct {
-	Namespace    string          `json:"namespace"`
-	Name         string          `json:"name"`
-	Rates        []limitRateView `json:"rates"`
-	Concurrency  *int32          `json:"concurrency,omitempty"`
-	Breaker      bool            `json:"breaker"`
-	BreakerState string          `json:"breaker_state,omitempty"`
-	StoppedAt    *time.Time      `json:"stopped_at,omitempty"`
-	HeldUntil    *time.Time      `json:"held_until,omitempty"`
-	Running      int32           `json:"running"`
-	Waiting      bool            `json:"waiting"`
-	Queues       []string        `json:"queues"`
-	Users        []limitUserView `json:"users"`
-	CreatedAt    *time.Time      `json:"created_at,omitempty"`
-	UpdatedAt    *time.Time      `json:"updated_at,omitempty"`
+	Namespace    string              `json:"namespace"`
+	Name         string              `json:"name"`
+	Rates        []limitRateView     `json:"rates"`
+	Concurrency  *int32              `json:"concurrency,omitempty"`
+	Breaker      bool                `json:"breaker"`
+	BreakerState string              `json:"breaker_state,omitempty"`
+	StoppedAt    *time.Time          `json:"stopped_at,omitempty"`
+	HeldUntil    *time.Time          `json:"held_until,omitempty"`
+	Running      int32               `json:"running"`
+	Waiting      bool                `json:"waiting"`
+	Queues       []string            `json:"queues"`
+	Users        []cli.LimitUserView `json:"users"`
+	CreatedAt    *time.Time          `json:"created_at,omitempty"`
+	UpdatedAt    *time.Time          `json:"updated_at,omitempty"`
 }
 
 type limitRateView struct {
@@ -35,16 +35,6 @@ type limitRateView struct {
 	Amount float64 `json:"amount"`
 	Per    float64 `json:"per_seconds"`
 	Used   float64 `json:"used"`
-}
-
-type limitUserView struct {
-	Queue          string  `json:"queue"`
-	FairnessKey    string  `json:"fairness_key"`
-	Share          float64 `json:"share"`
-	TasksPerSecond float64 `json:"tasks_per_second"`
-	MostPerSecond  float64 `json:"most_per_second,omitempty"`
-	Priority       int32   `json:"priority,omitempty"`
-	Waiting        bool    `json:"waiting"`
 }
 
 type setLimitView struct {
@@ -68,20 +58,13 @@ func viewLimit(l *v1.Limit) limitView {
 	v := limitView{
 		Namespace: l.GetNamespace(), Name: l.GetName(), Rates: cli.Map(config.Rates, viewRate), Concurrency: config.Concurrency, Breaker: config.Breaker,
 		StoppedAt: cli.ViewTime(s.GetStoppedAt()), HeldUntil: cli.ViewTime(s.GetHeldUntil()), Running: s.GetRunning(), Waiting: s.GetWaiting(),
-		Queues: append([]string{}, l.GetQueues()...), Users: cli.Map(s.GetUsers(), viewLimitUser),
+		Queues: append([]string{}, l.GetQueues()...), Users: cli.Map(s.GetUsers(), cli.ViewLimitUser),
 		CreatedAt: cli.ViewTime(l.GetCreatedAt()), UpdatedAt: cli.ViewTime(l.GetUpdatedAt()),
 	}
 	if state := s.GetBreaker(); state != v1.BreakerState_BREAKER_STATE_UNSPECIFIED {
 		v.BreakerState = strings.ToLower(strings.TrimPrefix(state.String(), "BREAKER_STATE_"))
 	}
 	return v
-}
-
-func viewLimitUser(u *v1.LimitUser) limitUserView {
-	return limitUserView{
-		Queue: u.GetQueue(), FairnessKey: u.GetFairnessKey(), Share: u.GetShare(), TasksPerSecond: u.GetTasksPerSecond(),
-		MostPerSecond: u.GetMostPerSecond(), Priority: u.GetPriority(), Waiting: u.GetWaiting(),
-	}
 }
 
 func usedOf(l *v1.Limit, r *v1.LimitRate) float64 {
