@@ -9,7 +9,7 @@ SDK = HERE.parents[1] / "sdk/python"
 sys.path += map(str, [HERE, SDK / "src", *SDK.glob(".venv/lib/*/site-packages")])
 
 project = html_title = "Switchyard"
-extensions = ["myst_parser", "sphinx_design", "sphinx.ext.autodoc", "pages", "links", "tabs"]
+extensions = ["myst_parser", "sphinx_design", "sphinx.ext.autodoc", "pages", "links", "tabs", "llms"]
 
 html_theme = "furo"
 html_copy_source = html_show_copyright = False

@@ -42,7 +42,7 @@ func check(t *testing.T, examples []example) {
 			t.Parallel()
 			r := &run{example: e, stdout: filepath.Join(t.TempDir(), "stdout")}
 			switch e.name {
-			case "testing":
+			case "testing", "essentialstest":
 				r.env = []string{"PATH=" + filepath.Dir(harness.Program(t)) + string(os.PathListSeparator) + os.Getenv("PATH")}
 				require.NoError(t, r.start(t, e.command...).Wait(), r.printed(t))
 				require.Regexp(t, `PASS|1 passed|pass 1`, r.printed(t))

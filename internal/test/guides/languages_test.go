@@ -30,18 +30,20 @@ func goExamples(t *testing.T) (examples []example) {
 		callMain = "package main\nfunc Main() { main() }"
 		callTest = `package main
 			import ("regexp"; "testing")
-			func Main() { testing.Main(regexp.MatchString, []testing.InternalTest{{Name: "TestSignUp", F: TestSignUp}}, nil, nil) }`
+			func Main() { testing.Main(regexp.MatchString, []testing.InternalTest{{Name: "%[1]s", F: %[1]s}}, nil, nil) }`
 	)
 	dir := t.TempDir()
 	program := filepath.Join(dir, "all")
 	texts := map[string]string{}
 	var imports, cases string
-	for i, g := range append(readAll(t), goInREADME(t)) {
+	for i, g := range append(runnable(t), goInREADME(t)) {
 		source := g.first(t, "go")
 		files := map[string][]string{
 			"example.go":     {source, sharedMain(t), callMain},
 			"endpoint.go":    {source, callMain},
-			"signup_test.go": {source, callTest},
+			"main.go":        {source, callMain},
+			"signup_test.go": {source, fmt.Sprintf(callTest, "TestSignUp")},
+			"order_test.go":  append(g.blocks("go"), fmt.Sprintf(callTest, "TestOrder")),
 		}[fileName(source)]
 		for n, text := range files {
 			texts[filepath.Join(root(t), pkg, g.name, fmt.Sprint(n, ".go"))] = strings.Replace(text, "package main", "package example", 1)
@@ -57,11 +59,13 @@ func goExamples(t *testing.T) (examples []example) {
 
 func pythonExamples(t *testing.T) (examples []example) {
 	python := interpreter(t, "SWITCHYARD_PYTHON")
-	for _, g := range readAll(t) {
+	for _, g := range runnable(t) {
 		source := g.first(t, "python")
 		dir := t.TempDir()
 		name := fileName(source)
-		write(t, dir, name, source)
+		for _, block := range g.blocks("python") {
+			write(t, dir, fileName(block), block)
+		}
 		command := []string{python, name}
 		if strings.HasPrefix(name, "test_") {
 			command = []string{python, "-m", "pytest", name}
@@ -81,9 +85,12 @@ func typeScriptExamples(t *testing.T) (examples []example) {
 	require.NoError(t, os.Symlink(sdk, filepath.Join(app, "node_modules", "@switchyard", "sdk")))
 	write(t, app, "package.json", `{"type": "module"}`)
 	write(t, app, "tsconfig.json", `{"compilerOptions": {"target": "ES2022", "module": "NodeNext", "noCheck": true, "noResolve": true, "types": []}}`)
-	for _, g := range readAll(t) {
+	for _, g := range runnable(t) {
 		source := g.first(t, "ts")
 		write(t, app, g.name+".ts", source)
+		for _, block := range g.blocks("ts")[1:] {
+			write(t, app, fileName(block), block)
+		}
 		examples = append(examples, example{g, source, app, []string{node, g.name + ".js"}})
 	}
 	_, err := harness.Output(harness.Command(t.Context(), node, filepath.Join(sdk, "node_modules", "@typescript", "native", "bin", "tsc"), "-p", app))

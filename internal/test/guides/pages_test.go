@@ -81,6 +81,30 @@ func TestGuides_openWithAnExampleInEachLanguage(t *testing.T) {
 	}
 }
 
+// essentials returns the program and the test of that page as guides. In each language, the first block is the file to run, and the
+// others are those that it needs.
+func essentials(t *testing.T) []guide {
+	page := read(t, "../start/essentials")
+	compose := func(name string, files ...string) guide {
+		g := guide{name, "```text\n" + page.first(t, "text") + "```\n"}
+		for _, file := range files {
+			for _, block := range fenced.FindAllStringSubmatch(page.text, -1) {
+				if fileName(block[2]) == file {
+					g.text += block[0] + "\n"
+				}
+			}
+		}
+		return g
+	}
+	return []guide{
+		compose("essentials", "main.go", "tasks.py", "main.ts", "tasks.ts"),
+		compose("essentialstest", "order_test.go", "main.go", "test_order.py", "tasks.py", "order.test.ts", "tasks.ts"),
+	}
+}
+
+// runnable returns all pages whose first blocks are programs.
+func runnable(t *testing.T) []guide { return append(readAll(t), essentials(t)...) }
+
 // goInREADME completes the README's function in Go to the example of a guide.
 func goInREADME(t *testing.T) guide {
 	const head = "// example.go\npackage main\nimport (\"context\"; \"fmt\"; \"github.com/switchyard-dev/switchyard\")\n"
