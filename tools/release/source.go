@@ -20,6 +20,9 @@ type source struct {
 	dirty  bool
 }
 
+// untagged stands in for the tag in a clone that has none. It is version.Release.
+const untagged = "v0.6.0"
+
 var versionTag = regexp.MustCompile(`^v\d+\.\d+\.\d+(-[0-9A-Za-z.]+)?$`)
 
 func readSource() (source, error) {
@@ -64,7 +67,7 @@ func git(args ...string) (string, error) {
 
 // version names files and packages. dpkg and rpm sort a commit after its tag and earlier commits, and before the next tag.
 func (s source) version() string {
-	v := strings.TrimPrefix(cmp.Or(s.tag, "v0.0.0"), "v")
+	v := strings.TrimPrefix(cmp.Or(s.tag, untagged), "v")
 	if s.tagged && !s.dirty {
 		return v
 	}

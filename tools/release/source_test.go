@@ -13,7 +13,7 @@ func TestSource_versionsFollowTagsCommitsAndChanges(t *testing.T) {
 	t.Setenv("GIT_COMMITTER_DATE", "2030-01-02T03:04:05Z")
 	const commit = "git -c user.name=test -c user.email=test@example.com commit -q --allow-empty -m test"
 	for _, step := range []struct{ do, version, stamp string }{
-		{"git init -q && touch file && git add file && " + commit, "0.0.0+20300102030405.gHEAD", "HEAD"},
+		{"git init -q && touch file && git add file && " + commit, untagged[1:] + "+20300102030405.gHEAD", "HEAD"},
 		{"git tag v1.2.3-rc.1 && touch untracked", "1.2.3-rc.1", "v1.2.3-rc.1"},
 		{commit + " && git tag v1.2.3", "1.2.3", "v1.2.3"},
 		{"echo changed >file", "1.2.3+20300102030405.gHEAD.dirty", "v1.2.3+dirty"},

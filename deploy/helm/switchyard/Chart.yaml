@@ -2,6 +2,6 @@ apiVersion: v2
 name: switchyard
 description: A durable task queue
 type: application
-version: 0.1.0
+version: 0.6.0
 appVersion: latest
 kubeVersion: ">=1.27.0-0"

@@ -7,6 +7,9 @@ import (
 	"sync"
 )
 
+// Release is the number of the release that this code is, or leads up to. The packages' manifests have it too.
+const Release = "0.6.0"
+
 const (
 	module = "github.com/switchyard-dev/switchyard"
 	// unknown is the version of a program that was built outside a repository, as Go calls it.

@@ -10,6 +10,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/base/version"
 )
 
 func TestReleaseAll_givesEverythingOneVersion(t *testing.T) {
@@ -17,10 +19,10 @@ func TestReleaseAll_givesEverythingOneVersion(t *testing.T) {
 	t.Setenv("TZ", "UTC")
 	source := clone(t)
 	commit := run(t, "git", "-C", source, "rev-parse", "HEAD")[:8]
-	untagged := "0.0.0+" + run(t, "git", "-C", source, "log", "-1", "--format=%cd", "--date=format-local:%Y%m%d%H%M%S") + ".g" + commit
+	untagged := version.Release + "+" + run(t, "git", "-C", source, "log", "-1", "--format=%cd", "--date=format-local:%Y%m%d%H%M%S") + ".g" + commit
 	// The second release replaces the first, in the same directory.
 	for _, c := range []struct{ name, tag, version, python, program string }{
-		{"untagged", "", untagged, untagged, commit},
+		{"untagged", "", untagged, untagged, version.Release},
 		{"tagged", "v1.2.3-rc.1", "1.2.3-rc.1", "1.2.3rc1", "v1.2.3-rc.1"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -8,6 +8,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/base/version"
 )
 
 func TestAll_haveNumbersAndHashesAndBeginWithTheFirstRelease(t *testing.T) {
@@ -20,6 +22,20 @@ func TestAll_haveNumbersAndHashesAndBeginWithTheFirstRelease(t *testing.T) {
 		assert.Regexp(t, `^[0-9a-f]{7,40}$`, r.Commit)
 		assert.False(t, numbers[r.Number], "two releases have the number %s", r.Number)
 		numbers[r.Number] = true
+	}
+}
+
+func TestRelease_isTheVersionOfEveryPackage(t *testing.T) {
+	for file, format := range map[string]string{
+		"deploy/helm/switchyard/Chart.yaml": "\nversion: %s\n",
+		"sdk/python/pyproject.toml":         `version = "%s"`,
+		"sdk/python-server/pyproject.toml":  `version = "%s"`,
+		"sdk/typescript/package.json":       `"version": "%s"`,
+		"tools/release/source.go":           `untagged = "v%s"`,
+	} {
+		text, err := os.ReadFile("../../../" + file)
+		require.NoError(t, err)
+		assert.Contains(t, string(text), fmt.Sprintf(format, version.Release), file)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 
 type versionView struct {
 	Version  string `json:"version"`
+	Release  string `json:"release"`
 	Revision string `json:"revision,omitempty"`
 	Time     string `json:"time,omitempty"`
 	Modified bool   `json:"modified"`
@@ -35,7 +36,11 @@ func NewVersionCommand(a *cli.App) *cobra.Command {
 			if a.JSON() {
 				return a.PrintJSON(v)
 			}
-			text := "switchyard " + v.Version
+			// Without a tag, the version only repeats the commit.
+			text := "switchyard " + v.Release
+			if tag := version.String(); strings.HasPrefix(tag, "v") {
+				text = "switchyard " + tag
+			}
 			if v.Revision != "" {
 				text += " (" + v.Revision
 				if v.Modified {
@@ -50,7 +55,7 @@ func NewVersionCommand(a *cli.App) *cobra.Command {
 }
 
 func buildVersion() versionView {
-	v := versionView{Version: version.String(), NewestLevel: feature.Newest, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
+	v := versionView{Version: version.String(), Release: version.Release, NewestLevel: feature.Newest, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
 	v.Revision, v.Modified = version.Commit(), strings.HasSuffix(v.Version, "+dirty")
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
