@@ -85,7 +85,7 @@ func cluster(t *testing.T, names ...string) ([]*matchingNode, []direct.Node) {
 	return all, nodes
 }
 
-// client is an SDK client whose tasks go directly, made as docs/partitions.md says; nobody is at the address that it dials.
+// client is an SDK client whose tasks go directly, made as the package comment says; nobody is at the address that it dials.
 func client(t *testing.T, nodes []direct.Node) (*switchyard.Client, *direct.Conn) {
 	t.Helper()
 	conn, err := direct.New(direct.Options{Nodes: nodes, DialOptions: plain, Logger: slog.New(slog.DiscardHandler)})

@@ -57,7 +57,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The breaker of {{ $labels.namespace }}/{{ $labels.limit }}{{ $labels.queue }} has stopped delivery.
-          description: Task after task has failed, and so do its probes. It opens by itself when one succeeds.
+          description: Task after task has failed, and so do its probes. Delivery resumes when one succeeds.
           runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#breaker-stopped
 
       - alert: SwitchyardLimitMissing

@@ -71,7 +71,7 @@ func TestTaskSpec_everyFieldOfTheContentReplacesThatOfAUniqueTask(t *testing.T) 
 		first := &v1.TaskSpec{Id: matchingtest.Spec("").GetId(), Kind: "old", Unique: s.Unique, Key: s.Key, FairnessKey: s.FairnessKey}
 		f.Add("q", first)
 		require.True(f, f.Add("q", s)[0].GetMerged())
-		// docs/guides/unique.md says what a task keeps.
+		// docs/reference/rules-delivery.md says what a task keeps.
 		taskfields.Require(f, taskfields.Without(s, "id timeout keep_result keep_completed fairness_weight children_inherit"), f.Get("q", first.GetId()))
 	})
 }

@@ -35,7 +35,7 @@ func (f Finding) limitText() string {
 	case BreakerStopped:
 		return breaker + " has stopped delivery" + when(f.Time >= time.Second, " for %s", span(f.Time)) + ", and only probes run until one succeeds"
 	case BreakerRecovering:
-		return breaker + " is opening again after failures"
+		return breaker + " is resuming delivery after failures"
 	case LimitConcurrency:
 		return limit + " allows " + f.count("task", "tasks") + " at a time" + f.usedBy()
 	}

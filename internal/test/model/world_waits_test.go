@@ -71,7 +71,7 @@ func (w *world) noteCounted() {
 	}
 }
 
-// countsAge is how old the counts of other partitions may be, as "Queue length" in docs/guides/dead-letters.md states.
+// countsAge is how old the counts of other partitions may be, as "Queue length" in docs/reference/rules-delivery.md states.
 const countsAge = 100 * time.Millisecond
 
 // seemsFull reports whether a partition may take its queue for too full for j. It adds its own count to older ones of the

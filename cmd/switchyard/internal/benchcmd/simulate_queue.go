@@ -52,7 +52,7 @@ The same seed gives the same results. Studies:
 Policies that choose a partition for each poll:
 
 ` + policies.String() + `
-docs/partitions.md explains the studies.`,
+docs/partitions.md explains how partitions work.`,
 		Example: `  switchyard simulate queue --html page.html
   switchyard simulate queue --study spread --nodes 50 --queues 2000 --batch 16
   switchyard simulate queue --study two --pollers 200 --work 1s`,

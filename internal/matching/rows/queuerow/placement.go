@@ -12,7 +12,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-// A queue's row says which partition is the home of an id, and which may have been before. "Where an id lives" in
+// A queue's row says which partition is the home of an id, and which may have been before. "Routing by task ID" in
 // docs/partitions.md has the rule.
 
 // maxPast is the most outlines of past placements that a row has.
