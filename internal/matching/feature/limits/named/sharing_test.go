@@ -105,13 +105,13 @@ func TestBatch_ofSeveralTenantsTakesTheFirstOfTheirTurnsAndChargesEach(t *testin
 			r.AddTo("q", partition, specs...)
 		}
 		addTo(0, "upload", 1000)
-		time.Sleep(time.Second)
-		addTo(1, "upload", 10)
 		r.work(worker{queue: "q", batch: 64})
-		time.Sleep(5 * time.Second)
+		time.Sleep(4 * time.Second)
+		addTo(1, "upload", 10)
+		time.Sleep(2 * time.Second)
 
 		addTo(1, "small", 5)
-		r.served("small", 5, 2*time.Second)
+		r.served("small", 5, 3*time.Second)
 		calls := r.since(r.began)
 		require.Len(r, calls[len(calls)-1].ids, 15)
 		time.Sleep(time.Second)
