@@ -18,6 +18,8 @@ type Limit struct {
 	// Rated says that it has rates. Concurrency is NoLimit if it has none, and Running counts a batch once.
 	Rated                bool
 	Concurrency, Running int64
+	// Period is the shortest one of its rates, or 0.
+	Period time.Duration
 	// Waiting says that tasks of this queue wait for it, although workers are free.
 	Waiting bool
 	// Own are the users in this queue, and Others the rest. They are only for estimates, because the caller may not be

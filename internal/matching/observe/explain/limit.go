@@ -38,6 +38,11 @@ func (x *Explainer) limitOf(ctx context.Context, row *v1.StoredQueue, heldBack b
 	}
 	status := got.GetStatus()
 	l.Rated = len(got.GetConfig().GetRates()) > 0
+	for _, rate := range got.GetConfig().GetRates() {
+		if per := rate.GetPer().AsDuration(); l.Period == 0 || per < l.Period {
+			l.Period = per
+		}
+	}
 	l.Running = int64(status.GetRunning())
 	l.Recovering = status.GetBreaker() == v1.BreakerState_BREAKER_STATE_RECOVERING
 	if c := got.GetConfig(); c != nil && c.Concurrency != nil {

@@ -88,7 +88,7 @@ func (sc *Scene) rateFrom(l *lag.Limit) (rate float64, unsure bool) {
 			left -= u.Rate / u.Most
 		}
 	}
-	if left < leastPart {
+	if left < leastPart || mayBeCrowdedOut(l, most, priority) {
 		return most, true
 	}
 	var part float64
@@ -96,6 +96,17 @@ func (sc *Scene) rateFrom(l *lag.Limit) (rate float64, unsure bool) {
 		part += 1 / turns[key] / float64(len(turns))
 	}
 	return most * left * part, false
+}
+
+// mayBeCrowdedOut reports whether more urgent work may leave no room in a window for one task, of which the limit starts most per second.
+func mayBeCrowdedOut(l *lag.Limit, most float64, priority int32) bool {
+	urgent := 0.0
+	for _, u := range slices.Concat(l.Own, l.Others) {
+		if u.Priority < priority && u.Most > 0 {
+			urgent += u.Rate / u.Most
+		}
+	}
+	return urgent > 0 && l.Period > 0 && urgent+1/(most*l.Period.Seconds()) > 1
 }
 
 // appetite returns how many of the queue's tasks the whole limit would start per second, or 0 if that is unknown, and their priority.

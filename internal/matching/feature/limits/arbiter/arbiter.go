@@ -189,13 +189,13 @@ func (a *Arbiter) settle(at int64, acc *account, unused func(i int) bool) {
 	for i, r := range acc.grants {
 		used := unused == nil || !unused(i)
 		for _, m := range a.meters {
-			m.settle(at, r.cost[m.column], used)
+			m.settle(at, r.priority, r.cost[m.column], used)
 		}
 		for _, s := range r.shares {
 			if used {
 				a.usage.add(acc.heard, acc.Queue, s.flow, s.seconds, s.tasks)
 			} else {
-				a.turns.extend(s.flow, -s.seconds)
+				a.turns.extend(s.flow, acc.Queue, -s.seconds)
 			}
 		}
 		if r.probe && !used {
@@ -208,17 +208,18 @@ func (a *Arbiter) settle(at int64, acc *account, unused func(i int) bool) {
 // correct applies corrections, and reports whether one has raised a cost.
 func (a *Arbiter) correct(now int64, acc *account, all []*v1.LimitCorrection) (raised bool) {
 	for _, c := range all {
+		f := flowOf(c.GetFlow())
 		var most, least float64
 		for _, m := range a.meters {
 			if more := c.GetMore()[m.rate.GetName()]; more != 0 {
-				m.correct(now, now-c.GetAge(), more)
+				m.correct(now, now-c.GetAge(), f.priority, more)
 				most = max(most, min(more, m.amount())/m.speed())
 				least = min(least, more/m.speed())
 			}
 		}
 		seconds := cmp.Or(most, least)
-		a.turns.extend(flowOf(c.GetFlow()), seconds)
-		a.usage.add(now, acc.Queue, flowOf(c.GetFlow()), seconds, 0)
+		a.turns.extend(f, acc.Queue, seconds)
+		a.usage.add(now, acc.Queue, f, seconds, 0)
 		raised = raised || most > 0
 	}
 	return raised
@@ -245,11 +246,13 @@ func (a *Arbiter) Advance(now int64) {
 	a.usage.sweep(now)
 }
 
-// dearest returns the highest cost in line.
+// dearest returns the highest cost in line for which it is worth saving up.
 func (a *Arbiter) dearest(m *meter) (cost float64) {
 	for _, acc := range a.accounts {
 		for _, r := range acc.wants {
-			cost = max(cost, r.cost[m.column])
+			if wanted := r.cost[m.column]; wanted > cost && !m.crowdsOut(r.priority, wanted) {
+				cost = wanted
+			}
 		}
 	}
 	return cost

@@ -20,11 +20,14 @@
 // # The line
 //
 // Priorities are strict. Within one, fairness keys take turns by start-time fair queueing (Goyal, Vin and Cheng, 1996), and each
-// request counts by the rate of which it takes the most time. Nobody passes a request that waits for a rate, so the limit saves up for
-// a dear one. A more urgent request gets what has been saved.
+// request counts by the rate of which it takes the most time. The queues of one key take turns likewise.
+//
+// Nobody passes a request that waits for a rate, so the limit saves up for a dear one. A more urgent request gets what has been saved.
+// While those leave no room for the dear one in a window, it keeps its place but lets others pass.
 //
 //	arbiter.go   questions, and the accounts of partitions
 //	line.go      the order of the wants
+//	turns.go     how far each flow and queue is
 //	grant.go     which of them are granted
 //	meter.go     one rate
 //	breaker.go   the breaker, by the rules of package circuit

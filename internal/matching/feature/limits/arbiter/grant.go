@@ -115,7 +115,9 @@ func (r *round) consider(req *request) {
 	case mine:
 		r.wait = min(r.wait, wait)
 	}
-	r.setAside(req)
+	if !slices.ContainsFunc(r.meters, func(m *meter) bool { return m.crowdsOut(req.priority, req.cost[m.column]) }) {
+		r.setAside(req)
+	}
 }
 
 // waitOf returns about how long a request has to wait. It is 0 if it may be granted.

@@ -2,17 +2,12 @@ package arbiter
 
 import (
 	"cmp"
-	"maps"
 	"math"
 	"slices"
-	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
-
-// turnMemory is for how long a fairness key that gets nothing stays behind the others.
-const turnMemory = int64(time.Minute)
 
 // flow names the tasks that take turns with others as one, whichever queue they are in.
 type flow struct {
@@ -26,7 +21,8 @@ type flowName struct {
 }
 
 func flowOf(f *v1.LimitFlow) flow {
-	return flow{flowName{f.GetPriority(), string(f.GetFairnessKey())}, max(f.GetWeight(), rows.MinWeight)}
+	priority := min(max(f.GetPriority(), 0), rows.MaxPriority)
+	return flow{flowName{priority, string(f.GetFairnessKey())}, max(f.GetWeight(), rows.MinWeight)}
 }
 
 // request is a want, or the grant for it.
@@ -63,7 +59,7 @@ func (r *request) isStart() bool { return r.GetTasks() > 0 }
 func (a *Arbiter) requestsOf(acc *account, wants []*v1.LimitWant) (all []*request) {
 	for i, w := range wants {
 		if w.GetTasks() >= 0 && len(w.GetCosts()) == max(int(w.GetTasks()), 1)*len(a.terms.GetRates()) {
-			r := &request{LimitWant: w, account: acc, index: i, priority: w.GetFlow().GetPriority()}
+			r := &request{LimitWant: w, account: acc, index: i, priority: flowOf(w.GetFlow()).priority}
 			a.resize(r, int(w.GetTasks()))
 			all = append(all, r)
 		}
@@ -134,7 +130,7 @@ func (a *Arbiter) line() (all []*request) {
 	for _, acc := range a.sorted() {
 		all = append(all, acc.wants...)
 	}
-	slices.SortStableFunc(all, func(x, y *request) int { return cmp.Compare(x.GetReadyAt(), y.GetReadyAt()) })
+	a.sortWithinFlows(all)
 	next := map[flowName]float64{}
 	for _, r := range all {
 		r.start = math.Inf(1)
@@ -148,55 +144,28 @@ func (a *Arbiter) line() (all []*request) {
 		}
 	}
 	slices.SortStableFunc(all, func(x, y *request) int {
-		return cmp.Or(cmp.Compare(x.priority, y.priority), cmp.Compare(x.start, y.start))
+		return cmp.Or(cmp.Compare(x.priority, y.priority), cmp.Compare(x.start, y.start), cmp.Compare(x.GetReadyAt(), y.GetReadyAt()))
 	})
 	return all
 }
 
-// turns has the virtual time of each priority, and how far the flows are that have had a turn lately.
-type turns struct {
-	virtual map[int32]float64
-	flows   map[flowName]turn
-	sweepAt int64
-}
-
-type turn struct {
-	finish float64
-	at     int64
-}
-
-func (t *turns) startOf(f flow) float64 {
-	return max(t.virtual[f.priority], t.flows[f.flowName].finish)
-}
-
-// take gives the flows of a request their next turns. If nobody in line goes before it, the virtual time moves on to the first of these.
-func (t *turns) take(now int64, r *request, first bool) {
-	if t.flows == nil {
-		t.virtual = map[int32]float64{}
-		t.flows = map[flowName]turn{}
+// sortWithinFlows puts the requests of each flow in order. Its queues take turns, so that a tenant's chat does not wait for its upload,
+// and within a queue the oldest goes first.
+func (a *Arbiter) sortWithinFlows(all []*request) {
+	type member struct {
+		flowName
+		queue string
 	}
-	earliest := math.Inf(1)
-	for _, s := range r.shares {
-		start := t.startOf(s.flow)
-		t.flows[s.flow.flowName] = turn{start + s.seconds/s.flow.weight, now}
-		earliest = min(earliest, start)
+	slices.SortStableFunc(all, func(x, y *request) int { return cmp.Compare(x.GetReadyAt(), y.GetReadyAt()) })
+	next := map[member]float64{}
+	for _, r := range all {
+		m := member{r.shares[0].flow.flowName, r.account.Queue}
+		start, seen := next[m]
+		if !seen {
+			start = a.turns.flows[m.flowName].startOf(m.queue)
+		}
+		r.start = start
+		next[m] = start + r.shares[0].seconds
 	}
-	if first {
-		t.virtual[r.priority] = earliest
-	}
-}
-
-// extend changes the length of a flow's last turn.
-func (t *turns) extend(f flow, seconds float64) {
-	if last, ok := t.flows[f.flowName]; ok {
-		last.finish += seconds / f.weight
-		t.flows[f.flowName] = last
-	}
-}
-
-func (t *turns) sweep(now int64) {
-	if now >= t.sweepAt {
-		t.sweepAt = now + turnMemory/10
-		maps.DeleteFunc(t.flows, func(_ flowName, last turn) bool { return now-last.at > turnMemory })
-	}
+	slices.SortStableFunc(all, func(x, y *request) int { return cmp.Compare(x.start, y.start) })
 }

@@ -7,6 +7,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/feature/limits/allowance"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
 const (
@@ -34,6 +35,8 @@ type meter struct {
 	// window has what has been used, in the order in which it stops counting. held has been granted, and not settled yet.
 	window []use
 	held   float64
+	// byPriority divides the window, as far as this owner has seen its uses.
+	byPriority [rows.MaxPriority + 1][]use
 	// dearest is the highest cost that has waited since the last grant. The bucket has room for it even while its partition is silent.
 	dearest float64
 }
@@ -70,16 +73,42 @@ func (m *meter) advance(now int64, waiting float64) {
 	m.dearest = max(m.dearest, waiting)
 	// The extra room is for what flows in while the partition of that request is on its way.
 	m.bucket.Refill(now, m.speed(), max(m.burst(), m.dearest+m.speed()*shortestBurst.Seconds()))
-	m.window = slices.DeleteFunc(m.window, func(u use) bool { return u.until <= now })
+	over := func(u use) bool { return u.until <= now }
+	m.window = slices.DeleteFunc(m.window, over)
+	for priority, window := range m.byPriority {
+		m.byPriority[priority] = slices.DeleteFunc(window, over)
+	}
 }
 
 // used returns how much counts against the window.
-func (m *meter) used() float64 {
-	sum := m.held
-	for _, u := range m.window {
+func (m *meter) used() float64 { return m.held + sumOf(m.window) }
+
+func sumOf(window []use) (sum float64) {
+	for _, u := range window {
 		sum += u.amount
 	}
 	return sum
+}
+
+// roomFor returns how much of the window has to be free for a cost.
+func (m *meter) roomFor(cost float64) float64 {
+	if reserve := m.amount() * reserveShare; cost > max(reserve, 1) {
+		return min(cost+reserve, m.amount())
+	}
+	return cost
+}
+
+// crowdsOut reports whether more urgent requests alone leave no room for a large cost. Saving up for it would then stop the rest of
+// its priority for nothing.
+func (m *meter) crowdsOut(priority int32, cost float64) bool {
+	if cost <= m.burst() {
+		return false
+	}
+	urgent := 0.0
+	for _, window := range m.byPriority[:priority] {
+		urgent += sumOf(window)
+	}
+	return urgent+m.roomFor(cost) > m.amount()*(1+rounding)
 }
 
 // paceWait returns how long it takes until the bucket has an amount.
@@ -93,10 +122,7 @@ func (m *meter) paceWait(amount float64) time.Duration {
 
 // windowWait returns how long it takes until the window has room for a cost, beside an amount that counts already or is set aside.
 func (m *meter) windowWait(now int64, taken, cost float64) time.Duration {
-	if reserve := m.amount() * reserveShare; cost > max(reserve, 1) {
-		cost = min(cost+reserve, m.amount())
-	}
-	excess := taken + cost - m.amount()*(1+rounding)
+	excess := taken + m.roomFor(cost) - m.amount()*(1+rounding)
 	if excess <= 0 {
 		return 0
 	}
@@ -117,13 +143,19 @@ func (m *meter) grant(cost float64) {
 }
 
 // settle ends a grant at a time, after which it is not used any more.
-func (m *meter) settle(at int64, cost float64, used bool) {
+func (m *meter) settle(at int64, priority int32, cost float64, used bool) {
 	m.held = max(m.held-cost, 0)
 	if used {
-		m.window = withUse(m.window, m.endOf(at), cost)
+		m.count(at, priority, cost)
 	} else {
 		m.bucket.Free += cost
 	}
+}
+
+// count enters a use into the window.
+func (m *meter) count(at int64, priority int32, amount float64) {
+	m.window = withUse(m.window, m.endOf(at), amount)
+	m.byPriority[priority] = withUse(m.byPriority[priority], m.endOf(at), amount)
 }
 
 // endOf returns when what was used at a time stops counting.
@@ -146,22 +178,29 @@ func withUse(window []use, until int64, amount float64) []use {
 
 // correct changes the cost of a request that began at a time. What is given back comes from the oldest uses that may be the request's,
 // since taking it from a later one would let that stop counting too early.
-func (m *meter) correct(now, began int64, more float64) {
+func (m *meter) correct(now, began int64, priority int32, more float64) {
 	if more > 0 {
 		more = min(more, m.amount())
 		m.bucket.Free = max(m.bucket.Free-more, -m.amount())
-		m.window = withUse(m.window, m.endOf(now), more)
+		m.count(now, priority, more)
 		return
 	}
 	if m.endOf(began) <= now {
 		return
 	}
-	for i := range m.window {
-		if u := &m.window[i]; u.until >= m.endOf(began)-m.slot() {
-			back := min(u.amount, -more)
+	from := m.endOf(began) - m.slot()
+	m.bucket.Free += takeBack(m.window, from, -more)
+	takeBack(m.byPriority[priority], from, -more)
+}
+
+// takeBack removes up to an amount from the uses that count until a time or longer, and returns how much.
+func takeBack(window []use, from int64, amount float64) (taken float64) {
+	for i := range window {
+		if u := &window[i]; u.until >= from {
+			back := min(u.amount, amount-taken)
 			u.amount -= back
-			more += back
-			m.bucket.Free += back
+			taken += back
 		}
 	}
+	return taken
 }

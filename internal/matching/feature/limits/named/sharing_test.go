@@ -95,6 +95,51 @@ func TestLimit_keepsRoomForUrgentWorkAndSmallTenants(t *testing.T) {
 	}
 }
 
+func TestLimit_letsTheQueuesOfOneTenantTakeTurns(t *testing.T) {
+	for _, tenant := range []string{"", "ann"} {
+		withLimit(t, quotas(1200, 60_000), threeQueues, func(r rig) {
+			inChat := func(c call) bool { return c.queue == "chat" }
+			r.work(worker{queue: "q", count: 4})
+			r.work(worker{queue: "chat", count: 4})
+			r.add("q", tenant, 1000, 100)
+			time.Sleep(3 * time.Second)
+			from := time.Now()
+			r.add("chat", tenant, 100, 400)
+			r.await(time.Second, func() bool { return len(r.since(from, inChat)) > 0 })
+			time.Sleep(20 * time.Second)
+			_, all := total(r.since(from))
+			_, chat := total(r.since(from, inChat))
+			require.InDelta(r, 0.5, chat/all, 0.06)
+		})
+	}
+}
+
+func TestLimit_doesNotSaveUpForATaskThatUrgentWorkCrowdsOut(t *testing.T) {
+	config := &v1.LimitConfig{Rates: []*v1.LimitRate{{Name: "tokens", Amount: 1000, Per: durationpb.New(3 * time.Second)}}}
+	withLimit(t, config, []string{"q", "chat", "dear"}, func(r rig) {
+		for _, queue := range []string{"q", "chat", "dear"} {
+			r.work(worker{queue: queue, count: 4, took: 50 * time.Millisecond})
+		}
+		var dear string
+		for i := range 40 {
+			r.add("chat", "chat", 1, 60, urgent)
+			if i == 6 {
+				dear = r.add("dear", "dear", 1, 700)[0].GetId()
+				r.add("q", "cheap", 400, 50)
+			}
+			time.Sleep(500 * time.Millisecond)
+		}
+		_, tokens := total(r.since(time.Now().Add(-12 * time.Second)))
+		require.Greater(r, tokens, 0.85*4000)
+		require.Zero(r, r.byTenant()["dear"])
+		explained, err := r.ExplainTask(r.Ctx, &v1.ExplainTaskRequest{Namespace: "default", Queue: "dear", Id: dear})
+		require.NoError(r, err)
+		require.True(r, explained.GetStart().GetAtLeast(), "%v", explained)
+
+		r.served("dear", 1, 7*time.Second)
+	})
+}
+
 func TestBatch_ofSeveralTenantsTakesTheFirstOfTheirTurnsAndChargesEach(t *testing.T) {
 	withLimit(t, quotas(1200, 600_000), []string{"q"}, func(r rig) {
 		addTo := func(partition int32, tenant string, n int) {
