@@ -141,7 +141,9 @@ func (e *ejection) interval(now time.Duration, o Offer) time.Duration {
 	default:
 		d = LongestProbeInterval / 2
 	}
-	if e.cause == HandlerError && !o.OthersHealthy && now-e.since < fastProbesFor {
+	// There is no hurry to kill a task that has already waited for its retries.
+	lastRetry := o.LastAttempt && o.Retry
+	if e.cause == HandlerError && !o.OthersHealthy && !lastRetry && now-e.since < fastProbesFor {
 		d /= 4
 	}
 	// The first probes come sooner, since a few failures in a row can be chance.

@@ -30,6 +30,7 @@ func noJitter() uint64 { return 0 }
 // Target is the failure accrual of something that tasks call. It is healthy or ejected.
 type Target struct {
 	healthChecks bool
+	patience     time.Duration
 	ejection     *ejection // nil while the target is healthy
 	epoch        int       // counts ejections and revivals
 
@@ -46,12 +47,26 @@ type failureRun struct {
 	tasks    map[string]bool
 	kinds    map[QueueKind]bool
 	slowest  time.Duration
+	// since is when the first one ended. failed also has the retries that the policies leave out, up to the initial threshold.
+	since  time.Duration
+	failed map[string]bool
+}
+
+// reaches takes a failure, and reports whether so many different tasks have failed.
+func (r *failureRun) reaches(initial int, c Candidate) bool {
+	if len(r.failed) < initial {
+		r.failed[c.ID] = true
+	}
+	return len(r.failed) >= initial
 }
 
 // NewTarget returns a healthy one. With health checks, an ejection allows no probe until SetHealth says so.
-func NewTarget(healthChecks bool) *Target {
+//
+// A raised threshold must not hide an outage, so the initial one applies again once nothing has succeeded for the time of patience.
+func NewTarget(healthChecks bool, patience time.Duration) *Target {
 	return &Target{
 		healthChecks: healthChecks,
+		patience:     patience,
 		successRate:  balance.SuccessRateWithin(0.8, 30*time.Second, 5, noEjectionTime)(noJitter),
 	}
 }
@@ -130,11 +145,16 @@ func (t *Target) failure(now, took time.Duration, c Candidate, o Outcome, others
 	t.successes = 0
 	t.lastFailure = now
 	if t.run == nil {
-		t.run = &failureRun{tasks: map[string]bool{}, kinds: map[QueueKind]bool{}}
+		t.run = &failureRun{tasks: map[string]bool{}, kinds: map[QueueKind]bool{}, since: now, failed: map[string]bool{}}
 	}
 	run := t.run
+	raised := t.raised[o] > thresholds[o].initial
+	if raised && run.reaches(thresholds[o].initial, c) && now-run.since >= t.patience {
+		t.eject(now, o)
+		return
+	}
 	// Once the target has recovered, a task that fails again is probably bad. That is not assumed when it would die of a 502.
-	failsAgain := c.Retry && t.raised[o] > thresholds[o].initial && !(c.LastAttempt && o == GatewayError)
+	failsAgain := c.Retry && raised && !(c.LastAttempt && o == GatewayError)
 	if failsAgain || (run.tasks[c.ID] && o != Unreachable) {
 		return
 	}
@@ -151,7 +171,11 @@ func (t *Target) failure(now, took time.Duration, c Candidate, o Outcome, others
 		eject = eject || (often && len(run.tasks) > 1)
 	}
 	if eject {
-		t.ejection = newEjection(now, o, run, t.healthChecks)
-		t.epoch++
+		t.eject(now, o)
 	}
+}
+
+func (t *Target) eject(now time.Duration, cause Outcome) {
+	t.ejection = newEjection(now, cause, t.run, t.healthChecks)
+	t.epoch++
 }

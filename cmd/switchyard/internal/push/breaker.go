@@ -7,6 +7,9 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/net/circuit"
 )
 
+// patience is longer than that of a limit, because each worker ejects for itself, and health checks can tell an outage sooner.
+const patience = 10 * time.Second
+
 // permit allows one request to a URL.
 type permit struct {
 	circuit.Permit
@@ -35,7 +38,7 @@ type breaker struct {
 func newBreaker(urls, concurrency int, healthChecks bool) *breaker {
 	b := &breaker{concurrency: max(concurrency, 1)}
 	for range urls {
-		b.urls = append(b.urls, &urlState{Target: circuit.NewTarget(healthChecks)})
+		b.urls = append(b.urls, &urlState{Target: circuit.NewTarget(healthChecks, patience)})
 	}
 	return b
 }

@@ -11,6 +11,9 @@ import (
 // with each success.
 const rampTime = 10 * time.Second
 
+// patience is less than the default backoff takes to use up three attempts; see circuit.NewTarget.
+const patience = 2 * time.Second
+
 // breaker applies package circuit to a limit. Its methods may be called on nil, which stops nothing.
 type breaker struct {
 	target *circuit.Target
@@ -28,7 +31,7 @@ type breaker struct {
 }
 
 func newBreaker(now int64) *breaker {
-	return &breaker{target: circuit.NewTarget(false), base: now, run: now, firstRun: now}
+	return &breaker{target: circuit.NewTarget(false, patience), base: now, run: now, firstRun: now}
 }
 
 func (b *breaker) epoch() int64 {
@@ -145,7 +148,7 @@ func (b *breaker) reset(now int64) bool {
 		return false
 	}
 	b.base = b.epoch() + 1
-	b.target = circuit.NewTarget(false)
+	b.target = circuit.NewTarget(false, patience)
 	b.recover(now)
 	b.endRun()
 	return true

@@ -71,6 +71,25 @@ func TestBreaker_wakesTheTasksThatTheOutageSentIntoBackoff(t *testing.T) {
 	})
 }
 
+func TestBreaker_noticesAnOutageAfterEarlierFailuresHaveRaisedItsThreshold(t *testing.T) {
+	withLimit(t, withBreaker(quotas(1800, 1e6)), []string{"q"}, func(r rig) {
+		r.work(worker{queue: "q", took: 20 * time.Millisecond})
+		for _, run := range []int{6, 45} {
+			r.add("q", "bad", run, 0, bad, func(s *v1.TaskSpec) { s.MaxAttempts = 1 })
+			time.Sleep(2 * time.Second)
+			r.add("q", "good", 3, 0)
+			time.Sleep(14 * time.Second)
+		}
+		require.EqualValues(r, 51, r.dead("q"))
+
+		r.down.Store(true)
+		r.add("q", "outage", 250, 0, threeAttempts)
+		time.Sleep(time.Minute)
+		require.Equal(r, v1.BreakerState_BREAKER_STATE_STOPPED, r.status().GetBreaker())
+		require.EqualValues(r, 51, r.dead("q"))
+	})
+}
+
 func TestResumeQueue_endsAStopByItsOwnBreaker(t *testing.T) {
 	withLimit(t, nil, []string{"q"}, func(r rig) {
 		state := func() v1.BreakerState {
