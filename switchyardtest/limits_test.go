@@ -261,3 +261,12 @@ func TestOneRequest_aWorkerWithoutKindsLearnsThem(t *testing.T) {
 func TestOneRequest_excludesRetrySingly(t *testing.T) {
 	require.Panics(t, func() { new(calls).handler(switchyard.BatchOptions{OneRequest: true, RetrySingly: true}) })
 }
+
+func TestExplain_namesTheLimitForWhichATaskWaits(t *testing.T) {
+	yard := startLimited(t, switchyard.LimitConfig{Concurrency: new(0)})
+	added, err := yard.Client.Add(t.Context(), "q", switchyard.Task{Kind: "call"})
+	require.NoError(t, err)
+	explained, err := yard.Client.Explain(t.Context(), "q", added.ID)
+	require.NoError(t, err)
+	require.True(t, slices.ContainsFunc(explained.Reasons, func(r switchyard.WaitReason) bool { return r.Limit == "provider" }), "%+v", explained)
+}

@@ -143,6 +143,25 @@ func TestExplain_namesWhoUsesUpALimitAndForecastsTheStart(t *testing.T) {
 	})
 }
 
+func TestExplain_doesNotPutTheBacklogOfADearTenantAheadOfANewOne(t *testing.T) {
+	limit := &v1.LimitConfig{Rates: []*v1.LimitRate{{Name: "tokens", Amount: 60_000, Per: durationpb.New(time.Minute)}}}
+	withProvider(t, limit, &v1.QueueConfig{}, func(p provider) {
+		add := func(tenant string, n int, tokens float64) string {
+			return p.AddSpecs(n, func(_ int, s *v1.TaskSpec) {
+				s.FairnessKey = tenant
+				s.Cost = map[string]float64{"tokens": tokens}
+			})[n-1].GetId()
+		}
+		add("cheap", 1000, 50)
+		add("dear", 200, 1000)
+		defer p.serve(100 * time.Millisecond)()
+		time.Sleep(20 * time.Second)
+		id := add("new", 10, 1000)
+		time.Sleep(100 * time.Millisecond)
+		p.requireStartsAsForecast(id, p.Explain(id, nil).GetStart())
+	})
+}
+
 func TestExplain_blamesAQueuesOwnRateLimitIfThatIsTighter(t *testing.T) {
 	withProvider(t, twoPerSecond(), &v1.QueueConfig{RateLimit: new(0.5)}, func(p provider) {
 		id := p.backlog(50)

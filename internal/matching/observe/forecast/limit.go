@@ -36,6 +36,7 @@ func (sc *Scene) SetLimit(l *lag.Limit, now time.Time) {
 	}
 	if l.Rated {
 		n.rate, n.unsure = sc.rateFrom(l)
+		sc.levelStreams()
 	}
 	if l.Paces() && l.Full() {
 		// The run times of the other queues are unknown, so only the past shows how often a place is free for this one.
@@ -49,6 +50,20 @@ func (sc *Scene) SetLimit(l *lag.Limit, now time.Time) {
 		n.unsure = n.unsure || seen == 0 || sc.runs == 0
 	}
 	n.unsure = n.unsure || l.Recovering
+}
+
+// levelStreams has the task's stream go first, and the others half a turn later. The limit decides the turns by cost, so the passes of a
+// key with dear tasks lag far behind without giving it any claim.
+func (sc *Scene) levelStreams() {
+	if sc.task == nil {
+		return
+	}
+	for _, s := range sc.surveys {
+		for i := range s.Streams {
+			s.Streams[i].Lead = 0.5 / cmp.Or(s.Streams[i].Weight, 1)
+		}
+	}
+	sc.mine().Lead = 0
 }
 
 // rateFrom returns how many tasks per second the rates of a limit leave to the queue, if the other queues go on as they do.
