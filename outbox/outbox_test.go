@@ -66,6 +66,7 @@ func fill(m protoreflect.Message) {
 	for i := range m.Descriptor().Fields().Len() {
 		switch f := m.Descriptor().Fields().Get(i); {
 		case f.Name() == "nanos", f.Name() == "journal", f.Name() == "relayed": // Only the server and relays set the last two.
+		case f.Name() == "cost": // See TestAdd_refusesACost.
 		case f.IsMap():
 			m.Mutable(f).Map().Set(protoreflect.ValueOf("a_b").MapKey(), protoreflect.ValueOf("é"))
 		case f.IsList():
@@ -117,6 +118,12 @@ func TestAdd_takesEveryFieldOfATaskInBothSpellings(t *testing.T) {
 			require.JSONEq(t, protojson.Format(want), protojson.Format(got))
 		}
 	}
+}
+
+// The schema has no place for one yet. Dropping it would let the task exceed its limit.
+func TestAdd_refusesACost(t *testing.T) {
+	_, err := stored(migrated(t), `{"cost": {"tokens": 5}}`)
+	require.ErrorContains(t, err, "cost")
 }
 
 func TestAdd_readsTheFormsThatPeopleType(t *testing.T) {
