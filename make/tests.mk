@@ -5,7 +5,7 @@ CHECKS := lint docs vet typescript-lint python-lint docs-lint check-proto check-
 
 # The stages of the three tiers. Each is a target. STAGES="..." runs only some, and WITHOUT="..." leaves some out.
 TEST_STAGES   := go-tests python-tests typescript-tests
-CI_STAGES     := check fixed-seeds no-race applications modules race
+CI_STAGES     := fixed-seeds no-race applications modules check race
 VERIFY_STAGES := long search faults compatibility integrations packaging
 
 # These stages have parts, which are timed and resumed one by one. STAGES and WITHOUT may name them too.
@@ -34,7 +34,7 @@ $(HURRIED): export CGO_ENABLED ?= 0
 JOBS ?= $(shell getconf _NPROCESSORS_ONLN)
 
 # The packages that take longest start first, so that they do not end up running alone.
-PACKAGES ?= ./server ./cmd/switchyard ./...
+PACKAGES ?= ./server ./cmd/switchyard ./internal/test/model ./...
 
 # make test leaves these to make ci, and so does not even build their tests.
 # Simulators and models:
@@ -121,9 +121,10 @@ race: runner ## Every package with the race detector, and the tests that need Po
 		$(call go-test,ci) -count=1 $(RACE) -exec 'env CGO_ENABLED=$(CGO_ENABLED)' $(PACKAGES)
 unit: race
 
-# .ci/run does this while the earlier stages run, in the time that their tests spend waiting. That is why race comes last.
+# .ci/run does this while the earlier stages run, in the time that their tests spend waiting. That is why check and race come last.
 .PHONY: compile-ahead
 compile-ahead:
+	@-nice -n 19 $(MAKE) --no-print-directory -k vet lint
 	@CGO_ENABLED=0 GOGC=400 exec nice -n 19 $(GO) list -C bench -export -deps -test ./... >/dev/null
 	@CGO_ENABLED=1 GOGC=400 exec nice -n 19 $(GO) list -export -deps -test $(RACE) ./... >/dev/null
 
