@@ -129,7 +129,7 @@ func (svc *Service) RedrivePartition(ctx context.Context, preq *v1.RedrivePartit
 	case req.GetAll():
 		// This ends however fast tasks die: one that dies again is below from, and one that was added meanwhile is not selected.
 		for more := true; more && err == nil; more = found.next != 0 {
-			found, err = c.once(ctx, c.next(rows.Sources{Dead: true}, found.next))
+			found, err = c.redriveAll(ctx, c.next(rows.Sources{Dead: true}, found.next))
 		}
 	}
 	return &v1.RedrivePartitionResponse{Redriven: c.changed, Handled: c.flagged, NotFound: found.absent}, failedAfter(c.changed, err)
@@ -141,12 +141,46 @@ func (c *change) redriveLongest(ctx context.Context, limit int64) error {
 		if err != nil {
 			break
 		}
-		_, err = c.once(ctx, func(v rows.View, m *rows.Meta) (found chunk, err error) {
+		_, err = c.redriveAll(ctx, func(v rows.View, m *rows.Meta) (found chunk, err error) {
 			found.tasks, err = rows.DeadBySeq(v, m.UID, some)
 			return found, err
 		})
 	}
 	return err
+}
+
+// redriveAll redrives a chunk, and returns it. A dependent that has changed since it was found may only have heard of a parent, and
+// still be dead, so it is looked up again.
+func (c *change) redriveAll(ctx context.Context, find findTasks) (chunk, error) {
+	first, err := c.once(ctx, find)
+	for found := first; err == nil; {
+		var changed []routing.TaskID
+		for _, t := range found.tasks {
+			if t.Changed && t.Constraints.Has(rows.FlagWaits) {
+				changed = append(changed, t.ID)
+			}
+		}
+		if len(changed) == 0 {
+			break
+		}
+		found, err = c.once(ctx, stillDead(changed))
+	}
+	return first, err
+}
+
+func stillDead(ids []routing.TaskID) findTasks {
+	return func(v rows.View, m *rows.Meta) (found chunk, _ error) {
+		for _, id := range ids {
+			f, ok, err := rows.FindTask(v, m.UID, id)
+			if err != nil {
+				return chunk{}, err
+			}
+			if ok && !f.Gone && f.State == rows.StoredDead {
+				found.tasks = append(found.tasks, f.StoredTask)
+			}
+		}
+		return found, nil
+	}
 }
 
 // lookForDead reports what a redrive would find.
