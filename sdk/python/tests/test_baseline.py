@@ -39,6 +39,7 @@ def test_nothing_public_is_removed():
     now = surface()
     # Older lines give `**options` a position, which no caller can rely on.
     missing = set(BASELINE.read_text().splitlines()) - now
-    assert {line for line in missing if re.sub(r"\(\d+: (?=kwargs|options|settings)", "(**", line) not in now} == set()
+    variadic = re.compile(r"\(\d+: (?=kwargs|options|settings|selection|times|popen)")
+    assert {line for line in missing if variadic.sub("(**", line) not in now} == set()
     if os.environ.get("RECORD_BASELINE"):
         BASELINE.write_text("".join(sorted(line + "\n" for line in surface())))
