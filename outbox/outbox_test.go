@@ -62,11 +62,30 @@ func TestMigration_keepsTheRowsOfTheFirstVersion(t *testing.T) {
 	require.Equal(t, "old new false", found)
 }
 
+func TestMigration_ofTheSecondVersionWaitsForItsOwner(t *testing.T) {
+	second, err := os.ReadFile("../sdk/python/src/switchyard_sdk/django/outbox/migrations/0002_options.sql")
+	require.NoError(t, err)
+	admin := pgtest.New(t).AdminURL()
+	const asOwner = "SET ROLE " + pgtest.Role
+	const addCost = `SELECT switchyard_outbox.add('q', 'new', NULL, '{"cost": {"tokens": 5}}')`
+	require.NoError(t, pgtest.Exec(admin, "CREATE ROLE web", asOwner, string(second), "GRANT USAGE ON SCHEMA switchyard_outbox TO web",
+		"SELECT switchyard_outbox.add('q', 'old')"))
+
+	require.NoError(t, pgtest.Exec(admin, "SET ROLE web", outbox.Migration()))
+	require.ErrorContains(t, pgtest.Exec(admin, "SET ROLE web", addCost), "options.cost is unknown")
+
+	require.NoError(t, pgtest.Exec(admin, asOwner, outbox.Migration(), string(second), "SET ROLE web", addCost))
+	var kinds string
+	require.NoError(t, pgtest.Query(admin, "SELECT string_agg(kind, ' ' ORDER BY seq) FROM switchyard_outbox.tasks", &kinds))
+	require.Equal(t, "old new", kinds)
+}
+
 func fill(m protoreflect.Message) {
 	for i := range m.Descriptor().Fields().Len() {
 		switch f := m.Descriptor().Fields().Get(i); {
 		case f.Name() == "nanos", f.Name() == "journal", f.Name() == "relayed": // Only the server and relays set the last two.
-		case f.Name() == "cost": // See TestAdd_refusesACost.
+		case f.IsMap() && f.MapValue().Kind() == protoreflect.DoubleKind:
+			m.Mutable(f).Map().Set(protoreflect.ValueOf("a_b").MapKey(), protoreflect.ValueOf(2.5))
 		case f.IsMap():
 			m.Mutable(f).Map().Set(protoreflect.ValueOf("a_b").MapKey(), protoreflect.ValueOf("é"))
 		case f.IsList():
@@ -120,12 +139,6 @@ func TestAdd_takesEveryFieldOfATaskInBothSpellings(t *testing.T) {
 	}
 }
 
-// The schema has no place for one yet. Dropping it would let the task exceed its limit.
-func TestAdd_refusesACost(t *testing.T) {
-	_, err := stored(migrated(t), `{"cost": {"tokens": 5}}`)
-	require.ErrorContains(t, err, "cost")
-}
-
 func TestAdd_readsTheFormsThatPeopleType(t *testing.T) {
 	db := migrated(t)
 	for given, want := range map[string]string{
@@ -156,6 +169,8 @@ func TestAdd_namesWhatIsWrong(t *testing.T) {
 		`{"runAt": "2999-01-01T00:00:00Z", "timeToLive": "1s"}`: "runAt must", `{"runAt": "9999-12-31T23:59:59-10:00"}`: "options.runAt must",
 		`{"delay": "1h", "timeToLive": "1s"}`: "delay must", `{"headers": {"": "x"}}`: "options.headers:", `{"timeout": "0s"}`: "options.timeout must",
 		`{"maxAttempts": 1, "max_attempts": 2}`: "twice", `{"text": "", "payload": ""}`: "exclude each other", `{"payload": "!"}`: "options.payload must",
+		`{"cost": 5}`: "options.cost must be an object", `{"cost": {"tokens": -1}}`: "options.cost.tokens must", `{"cost": {"a b": 1}}`: "name of a rate",
+		`{"cost": {"a": 1, "b": 1, "c": 1, "d": 1, "e": 1, "f": 1, "g": 1, "h": 1, "i": 1}}`: "at most 8 rates",
 	} {
 		_, err := stored(db, options)
 		assert.ErrorContains(t, err, want, options)

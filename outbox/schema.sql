@@ -15,11 +15,14 @@ BEGIN
   END IF;
   -- The functions are replaced even in the current version, which repairs them.
   SELECT relowner INTO table_owner FROM pg_class WHERE oid = to_regclass('switchyard_outbox.tasks');
-  IF installed > 2 OR installed = 2 AND NOT pg_has_role(table_owner, 'USAGE') THEN
+  IF installed > 3 OR installed = 3 AND NOT pg_has_role(table_owner, 'USAGE') THEN
+    RETURN;
+  ELSIF installed = 2 AND NOT pg_has_role(table_owner, 'USAGE') THEN
+    RAISE WARNING USING MESSAGE = 'switchyard_outbox: version 2 stays, in which a task cannot have a cost; migrate as role ' || table_owner;
     RETURN;
   END IF;
 
-  CREATE OR REPLACE FUNCTION switchyard_outbox.version() RETURNS integer LANGUAGE sql STABLE AS 'SELECT 2';
+  CREATE OR REPLACE FUNCTION switchyard_outbox.version() RETURNS integer LANGUAGE sql STABLE AS 'SELECT 3';
 
   IF installed < 1 THEN
     CREATE TABLE switchyard_outbox.tasks (
@@ -213,6 +216,11 @@ BEGIN
       END;
     ELSIF type = 'headers' THEN
       RETURN (SELECT 'a name is empty or has a control character' FROM jsonb_object_keys(o) k WHERE k COLLATE "C" !~ '^[^[:cntrl:]]+$' LIMIT 1);
+    ELSIF type = 'cost' THEN
+      RETURN (SELECT CASE
+        WHEN count(*) > 8 THEN 'a limit has at most 8 rates'
+        WHEN bool_or(k COLLATE "C" !~ '^[A-Za-z0-9._~-]{1,64}$') THEN 'the name of a rate must have 1 to 64 letters, digits and . _ ~ -'
+      END FROM jsonb_object_keys(o) k);
     END IF;
     RETURN NULL;
   END $$;
@@ -226,8 +234,9 @@ BEGIN
         "maxAttempts": "whole -1 2147483647", "retry": "retry", "leaseTime": "duration", "priority": "whole 0 5", "fairnessKey": "text 64",
         "fairnessWeight": "number 0 1000000", "key": "text 255", "unique": "unique", "after": "refs", "batchSize": "whole -1 1e18", "batch": "ref",
         "ignoreFailedDependencies": "boolean", "timeout": "duration", "keepResult": "duration 1s", "keepCompleted": "duration 0s", "onFailure": "handler",
-        "childrenInherit": "boolean"},
+        "childrenInherit": "boolean", "cost": "cost"},
       "headers": {},
+      "cost": {},
       "retry": {"initialBackoff": "duration", "maxBackoff": "duration", "multiplier": "number 0 1000", "jitter": "number 0 1", "noBackoff": "boolean"},
       "unique": {"value": "text 255", "mode": "choice MODE_ KEEP_FIRST REPLACE DEBOUNCE RUN_AGAIN", "untilStarted": "boolean", "window": "duration",
         "debounce": "duration", "maxDelay": "duration"},
@@ -236,6 +245,8 @@ BEGIN
         "onCancel": "boolean"}
     }'::jsonb -> type;
     needed text := CASE type WHEN 'unique' THEN 'value' WHEN 'ref' THEN 'id' WHEN 'handler' THEN 'kind' END;
+    -- The type of the values of a map, whose names are the user's.
+    entries text := CASE type WHEN 'headers' THEN 'text 16777216' WHEN 'cost' THEN 'number 0 1e15' END;
     result jsonb := '{}';
     given text;
     name text;
@@ -255,14 +266,14 @@ BEGIN
       RETURN switchyard_outbox.refuse(path, 'must be an object');
     END IF;
     FOR given, item IN SELECT * FROM jsonb_each(value) e WHERE e.value <> 'null' LOOP
-      name := CASE WHEN type = 'headers' OR strpos(given, '_') = 0 THEN given
+      name := CASE WHEN entries IS NOT NULL OR strpos(given, '_') = 0 THEN given
                    ELSE left(given, 1) || substr(replace(initcap(given COLLATE "C"), '_', ''), 2) END;
-      IF type <> 'headers' AND fields -> name IS NULL THEN
+      IF entries IS NULL AND fields -> name IS NULL THEN
         RETURN switchyard_outbox.refuse(path || '.' || given, 'is unknown; use ' || (SELECT string_agg(k, ', ' ORDER BY k) FROM jsonb_object_keys(fields) k));
       ELSIF result -> name IS NOT NULL THEN
         RETURN switchyard_outbox.refuse(path || '.' || name, 'is given twice');
       END IF;
-      result := result || jsonb_build_object(name, switchyard_outbox.checked(path || '.' || given, coalesce(fields ->> name, 'text 16777216'), item));
+      result := result || jsonb_build_object(name, switchyard_outbox.checked(path || '.' || given, coalesce(entries, fields ->> name), item));
     END LOOP;
     IF needed IS NOT NULL AND coalesce(result ->> needed, '') = '' THEN
       RETURN switchyard_outbox.refuse(path || '.' || needed, 'is missing');

@@ -110,6 +110,17 @@ def test_tasks_and_marks_share_the_fate_of_their_transaction(app, db, url, drive
     assert list(app.queues.list()) == []
 
 
+def test_a_task_keeps_its_cost_or_is_refused_by_an_older_schema(yard, app, db):
+    task = app.task(echo).using(transaction=db, cost={"input_tokens": 2.5})
+    if db.execute("SELECT switchyard_outbox.version()").fetchone()["version"] < 3:
+        with pytest.raises(psycopg.Error, match="options.cost is unknown"):
+            task.add("")
+        return
+    handle = task.add("")
+    yard.drain(app, transaction=db)
+    assert handle.info().cost == {"input_tokens": 2.5}
+
+
 @pytest.mark.parametrize("driver", [None, "psycopg", "asyncpg"])
 def test_so_they_do_in_coroutines(yard, app, db, url, driver):
     task = app.task(echo)
@@ -298,8 +309,8 @@ def test_the_snippet_runs(yard, db, url, tmp_path):
 
 
 def test_the_migration_of_django_has_the_schema():
-    frozen = snippets.REPOSITORY / "sdk/python/src/switchyard_sdk/django/outbox/migrations/0002_options.sql"
-    assert frozen.read_text() == SCHEMA, "copy version 2 over; a later version needs a migration of its own"
+    frozen = MIGRATIONS / "0003_costs.sql"
+    assert frozen.read_text() == SCHEMA, "copy version 3 over; a later version needs a migration of its own"
 
 
 DJANGO = """

@@ -67,6 +67,13 @@ describe.skipIf(skipPostgres).each(Object.entries(SCHEMAS))("in a transaction, w
     expect(fetch).not.toHaveBeenCalled();
   });
 
+  test("a task keeps its cost, or is refused by an older schema", async ({ client }) => {
+    const added = client.add(echo, 1, { transaction, cost: { input_tokens: 2.5 } });
+    if (schema !== SCHEMAS.current) return expect(added).rejects.toThrow("options.cost is unknown");
+    await added;
+    expect(await rows()).toMatchObject([{ options: { cost: { input_tokens: 2.5 } } }]);
+  });
+
   const libraries: Record<string, (action: (transaction: Transaction) => Promise<unknown>) => Promise<unknown>> = {
     Knex: (action) => {
       const pool = knex({ client: "pg", connection: { connectionString: url } });

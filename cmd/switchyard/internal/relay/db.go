@@ -14,7 +14,7 @@ import (
 
 const (
 	// schemaVersion is the one that outbox.Migration installs. From ownerVersion on, an outbox records its owner and its relays' problems.
-	schemaVersion, ownerVersion = 2, 2
+	schemaVersion, ownerVersion = 3, 2
 	// connectionLife limits how long a relay can miss a change of its host's address.
 	connectionLife = 30 * time.Second
 )

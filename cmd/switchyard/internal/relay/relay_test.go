@@ -119,6 +119,24 @@ func (r *rig) arrived(queue string) (ids []string) {
 
 var succeed = switchyard.HandlerFunc(func(context.Context, *switchyard.Job) error { return nil })
 
+func TestRelay_passesCostsOnAndRejectsThoseThatCannotFit(t *testing.T) {
+	r := newRig(t)
+	rates := []switchyard.Rate{{Name: "tokens", Amount: 1000, Per: time.Minute}}
+	_, err := r.yard.Client.Limits().Put(t.Context(), "provider", switchyard.LimitConfig{Rates: rates})
+	require.NoError(t, err)
+	r.create("q", switchyard.QueueConfig{Limit: "provider"})
+	r.add("q", `"key": "k", "cost": {"tokens": 1001}`)
+	r.add("q", `"key": "k", "cost": {"words": 1}`)
+	fitting := r.add("q", `"key": "k", "cost": {"tokens": 50}`)
+
+	r.start()
+	r.awaitRows("tasks", 0)
+	r.awaitRows("rejected WHERE reason = '"+reason.InvalidCost+"'", 2)
+	task, err := r.yard.Client.Get(t.Context(), "q", fitting)
+	require.NoError(t, err)
+	require.Equal(t, switchyard.Cost{"tokens": 50}, task.Cost)
+}
+
 // Rounds are taken by hand, so no full scan can make up for a row that a position has missed.
 func TestRounds_findEachCommittedRowInOrderHoweverTransactionsOverlap(t *testing.T) {
 	for seed := range uint64(3) {

@@ -46,8 +46,6 @@ def is_marked(id: str) -> bool:
 def values(prepared: Prepared[Any], stored: Raw | None = None) -> dict[str, str]:
     """Return the parameters of ADD."""
     task = prepared.task
-    if "cost" in task.fields:
-        raise InvalidArguments(f"{task.kind} has a `cost`, which the outbox cannot store; use job.take_cost instead")
     options = prepared._spec() | {"id": prepared.handle.id, "namespace": task.app.client.transport.settings.namespace}
     del options["kind"], options["json"]
     payload = bytes(stored or prepared._stored()).decode()

@@ -85,7 +85,6 @@ export class Transaction {
         throw new InvalidInput("tasks that are added together must have the same transaction");
       }
       if (stickyWorker) throw new InvalidInput("a task with stickyWorker cannot be added in a transaction");
-      if (fields.cost) throw new InvalidInput("the outbox cannot store a cost; use job.takeCost instead");
       if (isBatch && fields.unique) throw new InvalidInput("in a transaction, the tasks of a batch cannot be unique");
     }
     const { namespace } = connection.transport.settings;
