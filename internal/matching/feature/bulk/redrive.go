@@ -115,13 +115,9 @@ func (svc *Service) RedrivePartition(ctx context.Context, preq *v1.RedrivePartit
 		var absent []string
 		for len(ids) > 0 && err == nil {
 			found, err = c.once(ctx, byID)
-			c.changed, absent, ids = c.changed+int64(len(found.revived)), append(absent, found.absent...), nil
-			// A dependent may have been revived since it was found.
-			for _, t := range found.tasks {
-				if t.Changed && t.Constraints.Has(rows.FlagWaits) {
-					ids = append(ids, t.ID)
-				}
-			}
+			c.changed += int64(len(found.revived))
+			absent = append(absent, found.absent...)
+			ids = changedDependents(found.tasks)
 		}
 		found.absent = absent
 	case req.GetLimit() > 0:
@@ -149,23 +145,28 @@ func (c *change) redriveLongest(ctx context.Context, limit int64) error {
 	return err
 }
 
-// redriveAll redrives a chunk, and returns it. A dependent that has changed since it was found may only have heard of a parent, and
-// still be dead, so it is looked up again.
+// redriveAll redrives a chunk, and returns it.
 func (c *change) redriveAll(ctx context.Context, find findTasks) (chunk, error) {
 	first, err := c.once(ctx, find)
 	for found := first; err == nil; {
-		var changed []routing.TaskID
-		for _, t := range found.tasks {
-			if t.Changed && t.Constraints.Has(rows.FlagWaits) {
-				changed = append(changed, t.ID)
-			}
-		}
+		changed := changedDependents(found.tasks)
 		if len(changed) == 0 {
 			break
 		}
 		found, err = c.once(ctx, stillDead(changed))
 	}
 	return first, err
+}
+
+// changedDependents returns the tasks that a redrive has to look up again. A dependent that has changed since it was found may have
+// been revived, or may only have heard of a parent and still be dead.
+func changedDependents(tasks []rows.StoredTask) (ids []routing.TaskID) {
+	for _, t := range tasks {
+		if t.Changed && t.Constraints.Has(rows.FlagWaits) {
+			ids = append(ids, t.ID)
+		}
+	}
+	return ids
 }
 
 func stillDead(ids []routing.TaskID) findTasks {
