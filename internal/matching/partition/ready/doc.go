@@ -5,7 +5,8 @@
 // fairness key advances by the inverse of its weight, so a key with many tasks does not hold up the others. Tasks that came
 // due have no pass. They take the next turn of their key, and within the key go by how long they have been ready.
 //
-//	queue.go, task.go    which fairness key goes next
+//	queue.go, task.go    adding, taking and removing tasks
+//	lanes.go             which fairness key goes next
 //	fairness_queue.go    which task of that key goes next
 //	fairness_passes.go   the passes of new tasks
 //	fairness_rates.go    the rate limits of keys; also token_bucket.go and throttle.go
