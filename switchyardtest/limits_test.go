@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/steps"
 	"github.com/switchyard-dev/switchyard/switchyardtest"
 )
@@ -90,6 +91,26 @@ func TestDrain_runsWhatALimitAllowsAndCanSkipItsWaits(t *testing.T) {
 	}
 	require.Len(t, yard.Drain(t, returning(nil)), 3)
 	require.Len(t, yard.Drain(t, returning(nil), switchyardtest.SkipWaits()), 1)
+}
+
+func TestExplain_namesTheLimitAndItsUsers(t *testing.T) {
+	yard := startLimited(t, daily)
+	add(t, yard, "q", switchyard.Task{Kind: "k", FairnessKey: "big", Cost: switchyard.Cost{"tokens": 5000}})
+	require.Len(t, yard.Drain(t, returning(nil)), 1)
+	dear := add(t, yard, "q", switchyard.Task{Kind: "k", FairnessKey: "big", Cost: switchyard.Cost{"tokens": 200_000}})
+	go switchyard.NewWorker(yard.Client, "q", returning(nil), switchyard.WorkerOptions{}).Run(t.Context())
+
+	var why switchyard.WaitReason
+	await.True(t, "the task waits for the limit", func() bool {
+		explained, err := yard.Client.Explain(t.Context(), "q", dear.ID)
+		require.NoError(t, err)
+		if len(explained.Reasons) > 0 {
+			why = explained.Reasons[0]
+		}
+		return len(why.LimitUsers) > 0
+	})
+	require.Equal(t, "provider", why.Limit)
+	require.Equal(t, "big", why.LimitUsers[0].FairnessKey)
 }
 
 func TestCorrectCost_changesWhatTheLimitHasCounted(t *testing.T) {
