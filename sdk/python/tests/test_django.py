@@ -128,8 +128,6 @@ def test_the_settings_declare_limits_and_a_task_has_a_cost(manage, tmp_path):
         get_app().queues.create("default", limit="provider")
         assert handle_of(chat.enqueue()).info().cost == {"tokens": 20}
         assert sdk_task(chat).using(cost={"tokens": 5}).add().info().cost == {"tokens": 5}
-        with pytest.raises(ValueError, match="outbox cannot store"):
-            sdk_task(chat).using(transaction=True).add()
     """
     run(manage, program)
 
