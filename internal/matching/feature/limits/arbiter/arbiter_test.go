@@ -123,3 +123,27 @@ func TestLoad_keepsTheHoldAndTheRunningTasks(t *testing.T) {
 	require.Zero(t, ask(a, 550*second, 1, 1))
 	require.Equal(t, 1, ask(a, 562*second, 1, 2))
 }
+
+func TestArbiter_aLargeBatchDoesNotDivideASmallTenantsTasks(t *testing.T) {
+	limit := &v1.Limit{Config: &v1.LimitConfig{Rates: []*v1.LimitRate{{Name: "tokens", Amount: 600_000, Per: durationpb.New(time.Minute)}}}}
+	now := int64(time.Hour)
+	a := Load(now, now, &v1.StoredLimit{Limit: limit, At: now})
+	now += int64(time.Minute)
+	var serials [5]uint64
+	granted := func(partition int32, tenant string, tasks int) bool {
+		flow := &v1.LimitFlow{Priority: 3, FairnessKey: []byte(tenant), Weight: 1}
+		want := &v1.LimitWant{Flow: flow, ReadyAt: 1, Tasks: int32(tasks), Costs: slices.Repeat([]float64{400}, tasks)}
+		serials[partition]++
+		answer, _ := a.Ask(now, &v1.AskLimitRequest{
+			Asker: &v1.LimitAsker{Partition: partition}, Serial: serials[partition], Answered: serials[partition] - 1,
+			Version: VersionOf(limit), Room: 1, Wants: []*v1.LimitWant{want},
+		})
+		return len(answer.GetGrants()) > 0
+	}
+
+	require.True(t, granted(4, "upload", 1))
+	require.False(t, granted(4, "upload", 64), "the limit has to save up for it")
+	for partition := range int32(4) {
+		require.True(t, granted(partition, "small", 5), "partition %d", partition)
+	}
+}

@@ -20,7 +20,8 @@
 // # The line
 //
 // Priorities are strict. Within one, fairness keys take turns by start-time fair queueing (Goyal, Vin and Cheng, 1996), and each
-// request counts by the rate of which it takes the most time. The queues of one key take turns likewise.
+// request counts by the rate of which it takes the most time. A key that has been idle gets a head start, so that its few
+// requests are not divided by a large one. The queues of one key take turns likewise.
 //
 // Nobody passes a request that waits for a rate, so the limit saves up for a dear one. A more urgent request gets what has been saved.
 // While those leave no room for the dear one in a window, it keeps its place but lets others pass.

@@ -130,6 +130,10 @@ func (a *Arbiter) line() (all []*request) {
 	for _, acc := range a.sorted() {
 		all = append(all, acc.wants...)
 	}
+	a.turns.credit = 0
+	for _, r := range all {
+		a.turns.credit = min(max(a.turns.credit, r.seconds), maxCredit)
+	}
 	a.sortWithinFlows(all)
 	next := map[flowName]float64{}
 	for _, r := range all {

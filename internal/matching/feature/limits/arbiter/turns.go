@@ -10,11 +10,17 @@ import (
 // turnMemory is for how long a fairness key that gets nothing stays behind the others.
 const turnMemory = int64(time.Minute)
 
+// maxCredit bounds turns.credit, in seconds.
+const maxCredit = 2
+
 // turns has the virtual time of each priority, and how far the flows are that have had a turn lately.
 type turns struct {
 	virtual map[int32]float64
 	flows   map[flowName]turn
 	sweepAt int64
+	// credit is how far before the virtual time a flow that has been idle starts. It is the length of the longest request in line.
+	// A small tenant's tasks come from several partitions, and without it a large batch could get between them.
+	credit float64
 }
 
 // turn says how far a flow is. Its queues take turns in the same way, with a virtual time of their own.
@@ -33,7 +39,11 @@ type queueTurn struct {
 }
 
 func (t *turns) startOf(f flow) float64 {
-	return max(t.virtual[f.priority], t.flows[f.flowName].finish)
+	start := t.virtual[f.priority] - t.credit
+	if last, ok := t.flows[f.flowName]; ok {
+		return max(start, last.finish)
+	}
+	return start
 }
 
 // startOf returns the start of a queue's next turn within the flow.
@@ -65,7 +75,7 @@ func (t *turns) take(now int64, r *request, first bool) {
 		}
 	}
 	if first {
-		t.virtual[r.priority] = earliest
+		t.virtual[r.priority] = max(t.virtual[r.priority], earliest)
 	}
 }
 
