@@ -18,7 +18,7 @@ const (
 	longestMargin = 5 * time.Second
 	// reserveShare is the part of the amount that the pace leaves unused, and that only small requests may have. So a window that
 	// large ones have filled still has room for an urgent task.
-	reserveShare = 0.015
+	reserveShare = 0.02
 	// After a quiet time, a burstParts-th of the amount may be used at once, or what flows in during shortestBurst.
 	burstParts    = 60
 	shortestBurst = 100 * time.Millisecond
