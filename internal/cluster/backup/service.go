@@ -82,8 +82,11 @@ func (s *Service) Stop() {
 
 // Ready returns an error during a restore, and while the node waits for one.
 func (s *Service) Ready() error {
-	if s.waiting() {
+	if s.AwaitsRestore() {
 		return errWaiting
+	}
+	if s.waiting() {
+		return errUnread
 	}
 	if s.known.Load().restoring() {
 		return storage.ErrRestoring

@@ -16,6 +16,9 @@ import (
 var errWaiting error = reason.New(codes.Unavailable, reason.NotReady, nil,
 	"the node waits for a restore, because restore.wait is set; run \"switchyard restore\", or begin without data: switchyard restore --abort")
 
+var errUnread error = reason.New(codes.Unavailable, reason.NotReady, nil,
+	"the node cannot read the store yet, so it does not know whether it waits for a restore (restore.wait is set); if this lasts, run: switchyard shard info")
+
 // Wait keeps the node closed until a restore has ended, or the store turns out to have rows.
 func (s *Service) Wait() {
 	s.empty.Store(true)
