@@ -25,7 +25,7 @@ commands to any node. See docs/operations.md.`,
   switchyard cluster add-set store-4 --members 3`,
 	}
 	return cli.AsGroup(c, newClusterInitCommand(a), newClusterInitNodeCommand(a), newClusterRenewCommand(a), newClusterReinitCommand(a),
-		newClusterRotateCommand(a), newClusterMoveNodeCommand(a), newClusterMembersCommand(a),
+		newClusterRotateCommand(a), newClusterMoveNodeCommand(a), newClusterForgetNodeCommand(a), newClusterMembersCommand(a),
 		newClusterBootstrapCommand(a), newClusterAddSetCommand(a), newClusterRemoveSetCommand(a), newClusterUpgradeCommand(a),
 		newClusterStatusCommand(a), newClusterPlacementCommand(a))
 }

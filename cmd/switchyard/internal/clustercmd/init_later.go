@@ -71,6 +71,7 @@ one of them with "cluster add-set".`,
 			for _, n := range added {
 				fmt.Fprintf(a.Stdout, "  %s\n", a.ServerCommand("shard add-member", set, n.Name))
 			}
+			fmt.Fprint(a.Stdout, "\nIf this replaces a node, then run shard remove-member and cluster forget-node for that one.\n")
 			return nil
 		},
 	}

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/accesscmd"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/server"
 )
 
@@ -74,6 +75,8 @@ type layout struct {
 	// Bootstrap is zero unless the first nodes create the store by themselves.
 	Bootstrap server.BootstrapConfig `json:"-"`
 	Nodes     []node                 `json:"nodes"`
+	// Forgotten counts the nodes that have been removed from Nodes, whose names are not given again.
+	Forgotten int `json:"forgotten,omitempty"`
 }
 
 type node struct {
@@ -109,12 +112,22 @@ func parseNode(address string) node {
 
 func (l *layout) addNode(address, replicaSet string) error {
 	n := parseNode(address)
-	n.Name, n.ReplicaSet = "n"+strconv.Itoa(len(l.Nodes)+1), replicaSet
+	n.Name, n.ReplicaSet = "n"+strconv.Itoa(len(l.Nodes)+l.Forgotten+1), replicaSet
 	if err := l.checkPlace(n, address); err != nil {
 		return err
 	}
 	l.Nodes = append(l.Nodes, n)
 	return nil
+}
+
+// indexOf finds a node by its name.
+func (l *layout) indexOf(name string) (int, error) {
+	names := cli.Map(l.Nodes, func(n node) string { return n.Name })
+	i := slices.Index(names, name)
+	if i < 0 {
+		return 0, cli.Exitf(cli.ExitNotFound, "there is no node %q; the nodes are %s", name, strings.Join(names, ", "))
+	}
+	return i, nil
 }
 
 // checkPlace returns why a new or moved node cannot be at its address.
@@ -156,12 +169,13 @@ func (l *layout) address(first node) string {
 	return strings.Join(all, ",")
 }
 
+func (l *layout) seeds() []string {
+	return cli.Map(l.Nodes, func(n node) string { return n.plus(gossipPortOffset) })
+}
+
 // config returns a node's settings.
 func (l *layout) config(n node) map[string]any {
-	var seeds []string
-	for _, other := range l.Nodes {
-		seeds = append(seeds, other.plus(gossipPortOffset))
-	}
+	seeds := l.seeds()
 	data := l.path(n, "data")
 	if l.Package {
 		data = packageDataDir

@@ -5,8 +5,6 @@ import (
 	"maps"
 	"net"
 	"reflect"
-	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -36,9 +34,9 @@ and its data, and its port unless you give another. The command calls no node.`,
 			if err != nil {
 				return err
 			}
-			i := slices.IndexFunc(l.Nodes, func(n node) bool { return n.Name == args[0] })
-			if i < 0 {
-				return cli.Exitf(cli.ExitNotFound, "there is no node %q; the nodes are %s", args[0], strings.Join(cli.Map(l.Nodes, func(n node) string { return n.Name }), ", "))
+			i, err := l.indexOf(args[0])
+			if err != nil {
+				return err
 			}
 			before := l.addresses(l.Nodes[i])
 			if err := l.moveNode(i, args[1]); err != nil {

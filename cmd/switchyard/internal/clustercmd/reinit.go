@@ -31,9 +31,10 @@ func newClusterReinitCommand(a *cli.App) *cobra.Command {
 It has a new cluster.id and secret, which keep out the old nodes. The authority
 and the root key stay the same, so clients and profiles keep working.
 
-The nodes have the addresses of the old ones. To use others, list them; they
-form one replica set. Changes that you made to the old nodes' files by hand are
-not carried over.
+The nodes have the addresses of the old ones, so first run "cluster forget-node"
+for any that had left the cluster. To use other addresses, list them; they form
+one replica set. Changes that you made to the old nodes' files by hand are not
+carried over.
 
 With --backup, the nodes get the bucket_count of the newest backup, and refuse
 clients until a restore has ended.`,
@@ -48,6 +49,7 @@ clients until a restore has ended.`,
 			l.replaced = cli.Map(l.Nodes, func(n node) string { return n.Host })
 			if len(args) > 1 {
 				l.Nodes = nil
+				l.Forgotten = 0
 			}
 			for _, address := range args[1:] {
 				if err := l.addNode(address, "s1"); err != nil {
@@ -65,7 +67,11 @@ clients until a restore has ended.`,
 			if a.JSON() {
 				return a.PrintJSON(l.view(l.Nodes))
 			}
-			fmt.Fprintf(a.Stdout, "From now on, pass --dir %s to cluster init-node and cluster renew.\n", text.ShellWord(l.dir))
+			fmt.Fprintf(a.Stdout, "From now on, pass --dir %s to the cluster commands that take it.\n", text.ShellWord(l.dir))
+			if len(args) == 1 {
+				fmt.Fprintf(a.Stdout, "The cluster needs all %s. If one had left, run cluster forget-node for it, and repeat this command with another NEW_DIR.\n",
+					text.Plural(len(l.Nodes), "node"))
+			}
 			fmt.Fprintf(a.Stdout, "Repeat any changes that you made to the old nodes' %s.\n\n", configFile)
 			if l.Package {
 				fmt.Fprintf(a.Stdout, "Old machines keep their %s; if one was reinstalled, use %s. On a new one, set the\n", backupEnvFile, spareEnvFile)
