@@ -113,7 +113,7 @@ def test_tasks_and_marks_share_the_fate_of_their_transaction(app, db, url, drive
 def test_a_task_keeps_its_cost_or_is_refused_by_an_older_schema(yard, app, db):
     task = app.task(echo).using(transaction=db, cost={"input_tokens": 2.5})
     if db.execute("SELECT switchyard_outbox.version()").fetchone()["version"] < 3:
-        with pytest.raises(psycopg.Error, match="options.cost is unknown"):
+        with pytest.raises(psycopg.Error, match="cost is unknown"):
             task.add("")
         return
     handle = task.add("")
