@@ -5,12 +5,12 @@ CHECKS := lint docs vet typescript-lint python-lint docs-lint check-proto check-
 
 # The stages of the three tiers. Each is a target. STAGES="..." runs only some, and WITHOUT="..." leaves some out.
 TEST_STAGES   := go-tests python-tests typescript-tests
-CI_STAGES     := fixed-seeds no-race applications modules check race
+CI_STAGES     := fixed-seeds no-race applications modules check core-race
 VERIFY_STAGES := long search faults compatibility integrations packaging
 
 # These stages have parts, which are timed and resumed one by one. STAGES and WITHOUT may name them too.
 applications.parts  := shop-audit python-long typescript-long
-long.parts          := long-tests deep python-deep typescript-deep attacks
+long.parts          := long-tests race deep python-deep typescript-deep attacks
 search.parts        := model new-seeds simulated-mutants
 faults.parts        := chaos postgres mutants schedules shop-faults
 compatibility.parts := old-clients upgrades django5 runtimes
@@ -25,7 +25,7 @@ applications $(VERIFY_STAGES):
 
 # The compiler, the checkers and the tests spend much of their time collecting garbage, so this trades memory for time. And
 # without cgo, as in a release, programs link much faster.
-HURRIED := $(call parts,$(TEST_STAGES) $(CI_STAGES)) $(CHECKS) demo quick test-programs long-tests conformance deep
+HURRIED := $(call parts,$(TEST_STAGES) $(CI_STAGES)) $(CHECKS) demo quick test-programs long-tests race conformance deep
 $(HURRIED): export GOGC ?= 400
 $(HURRIED): export CGO_ENABLED ?= 0
 
@@ -115,18 +115,29 @@ fixed-seeds: ## Whole clusters in virtual time, on the same seeds each time
 # It needs cgo, but the programs that tests build do not. The tag spares Pebble a C library that releases lack too.
 RACE := -race -tags pebblegozstd
 
-.PHONY: race unit
-race: runner ## Every package with the race detector, and the tests that need PostgreSQL or promtool
-	@CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 clear_shadow_mmap_threshold=4194304 suppressions='$(CURDIR)/make/race.supp' $${GORACE:-}" \
-		$(call go-test,ci) -count=1 $(RACE) -exec 'env CGO_ENABLED=$(CGO_ENABLED)' $(PACKAGES)
+race-test = CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 clear_shadow_mmap_threshold=4194304 suppressions='$(CURDIR)/make/race.supp' $${GORACE:-}" \
+	$(call go-test,ci) -count=1 $(RACE) -exec 'env CGO_ENABLED=$(CGO_ENABLED)'
+
+# With these, make ci would take too long on two cores. make test runs them without the race detector, except for the model on
+# PostgreSQL. So these packages must have no test of the kind tier.CI.
+SLOW_RACE_PACKAGES := internal/console internal/cluster/alerts \
+	$(addprefix internal/matching/feature/,bulk dependencies erasure failurehandlers history search steps unique)
+SLOW_RACE_TESTS    := ^(TestScripts|Test(Runs|Limit|Features)_.*OnPostgreSQL)$$
+core-race-packages  = $(filter-out $(addprefix github.com/switchyard-dev/switchyard/,$(SLOW_RACE_PACKAGES)),$(listed-packages))
+
+.PHONY: core-race race unit
+core-race: runner ## Most packages with the race detector, and the tests that need PostgreSQL or promtool
+	@$(race-test) -skip '$(SLOW_RACE_TESTS)' $(core-race-packages)
+race: runner ## A part of make verify: the same for every package, or for PACKAGES
+	@$(race-test) $(PACKAGES)
 unit: race
 
-# .ci/run does this while the earlier stages run, in the time that their tests spend waiting. That is why check and race come last.
+# .ci/run does this while the earlier stages run, in the time that their tests spend waiting. That is why check and core-race come last.
 .PHONY: compile-ahead
 compile-ahead:
 	@-nice -n 19 $(MAKE) --no-print-directory -k vet lint
 	@CGO_ENABLED=0 GOGC=400 exec nice -n 19 $(GO) list -C bench -export -deps -test ./... >/dev/null
-	@CGO_ENABLED=1 GOGC=400 exec nice -n 19 $(GO) list -export -deps -test $(RACE) ./... >/dev/null
+	@CGO_ENABLED=1 GOGC=400 exec nice -n 19 $(GO) list -export -deps -test $(RACE) $(core-race-packages) >/dev/null
 
 .PHONY: no-race process sequential simulations
 no-race: runner sdks shop-programs ## What race leaves out: real processes, the examples, conformance, and the simulations of single parts

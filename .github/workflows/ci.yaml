@@ -10,7 +10,7 @@ permissions:
   contents: read
 
 jobs:
-  # The stages of .ci/run, side by side.
+  # The stages of .ci/run, side by side. That leaves time to give all tests the race detector.
   test:
     strategy:
       fail-fast: false
@@ -19,7 +19,7 @@ jobs:
           - make: test
           - make: ci STAGES=race
           - make: ci STAGES=no-race
-          - make: ci WITHOUT="race no-race"
+          - make: ci WITHOUT="core-race no-race"
     runs-on: ubuntu-latest
     timeout-minutes: 60
     steps:
