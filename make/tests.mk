@@ -122,7 +122,7 @@ race-test = CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 clear_shadow_mmap_threshold=
 # PostgreSQL. So these packages must have no test of the kind tier.CI.
 SLOW_RACE_PACKAGES := internal/console internal/cluster/alerts \
 	$(addprefix internal/matching/feature/,bulk dependencies erasure failurehandlers history search steps unique)
-SLOW_RACE_TESTS    := ^(TestScripts|Test(Runs|Limit|Features)_.*OnPostgreSQL)$$
+SLOW_RACE_TESTS    := ^(TestCommandScripts|Test(Runs|Limit|Features)_.*OnPostgreSQL)$$
 core-race-packages  = $(filter-out $(addprefix github.com/switchyard-dev/switchyard/,$(SLOW_RACE_PACKAGES)),$(listed-packages))
 
 .PHONY: core-race race unit

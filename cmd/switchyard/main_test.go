@@ -30,8 +30,8 @@ func TestMain(m *testing.M) {
 // waitLimit bounds every wait of a script.
 const waitLimit = await.Limit
 
-// TestScripts runs the program as its users do, against real servers.
-func TestScripts(t *testing.T) {
+// TestCommandScripts runs the program as its users do, against real servers.
+func TestCommandScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata/script",
 		RequireExplicitExec: true,
