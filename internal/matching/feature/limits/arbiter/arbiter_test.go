@@ -147,3 +147,21 @@ func TestArbiter_aLargeBatchDoesNotDivideASmallTenantsTasks(t *testing.T) {
 		require.True(t, granted(partition, "small", 5), "partition %d", partition)
 	}
 }
+
+func TestArbiter_keepsTheReserveFromABacklogOfSmallTasks(t *testing.T) {
+	limit := &v1.Limit{Config: &v1.LimitConfig{Rates: []*v1.LimitRate{{Name: "tokens", Amount: 600_000, Per: durationpb.New(time.Minute)}}}}
+	now := int64(time.Hour)
+	a := Load(now, now, &v1.StoredLimit{Limit: limit, At: now})
+	now += int64(time.Minute)
+	a.meters[0].count(now, 3, 586_500)
+	grants := func(partition int32, tenant string, tasks int) int {
+		want := &v1.LimitWant{Flow: &v1.LimitFlow{Priority: 3, FairnessKey: []byte(tenant), Weight: 1}, ReadyAt: 1, Tasks: 1, Costs: []float64{1000}}
+		answer, _ := a.Ask(now, &v1.AskLimitRequest{
+			Asker: &v1.LimitAsker{Partition: partition}, Serial: 1, Version: VersionOf(limit), Room: 20, Wants: slices.Repeat([]*v1.LimitWant{want}, tasks),
+		})
+		return len(answer.GetGrants())
+	}
+
+	require.Equal(t, 3, grants(0, "upload", 20))
+	require.Equal(t, 2, grants(1, "small", 2))
+}

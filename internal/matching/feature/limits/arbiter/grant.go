@@ -31,6 +31,14 @@ type round struct {
 	blocked     []bool
 	// passed has the priorities in which a request of another partition is still waiting.
 	passed map[int32]bool
+	// demands adds up the costs in line.
+	demands map[demand]float64
+}
+
+// A demand names what one flow wants of one rate. A batch of several flows counts for the first.
+type demand struct {
+	flowName
+	meter *meter
 }
 
 // grant adds the asker's requests whose turn has come to an answer.
@@ -41,12 +49,15 @@ func (a *Arbiter) grant(now int64, asker *account, answer *v1.AskLimitResponse) 
 	n := len(a.meters)
 	r := &round{
 		Arbiter: a, now: now, asker: asker, answer: answer, wait: longestWait, slots: a.freeSlots(now), started: map[*account]int{},
-		used: make([]float64, n), aside: make([]float64, n), blocked: make([]bool, n), passed: map[int32]bool{},
-	}
-	for i, m := range a.meters {
-		r.used[i] = m.used()
+		used: make([]float64, n), aside: make([]float64, n), blocked: make([]bool, n), passed: map[int32]bool{}, demands: map[demand]float64{},
 	}
 	line := a.line()
+	for i, m := range a.meters {
+		r.used[i] = m.used()
+		for _, req := range line {
+			r.demands[demand{req.shares[0].flow.flowName, m}] += req.cost[m.column]
+		}
+	}
 	if a.breaker.probing(now) {
 		line = r.probe(line)
 	}
@@ -143,10 +154,16 @@ func (r *round) paceWait(i int, req *request) time.Duration {
 
 func (r *round) windowWait(i int, req *request) time.Duration {
 	m := r.meters[i]
-	if req.cost[m.column] == 0 {
+	cost := req.cost[m.column]
+	if cost == 0 {
 		return 0
 	}
-	return m.windowWait(r.now, r.used[i]+r.aside[i], req.cost[m.column])
+	// A batch of several flows may have the reserve if one of them may.
+	least := math.Inf(1)
+	for _, s := range req.shares {
+		least = min(least, r.demands[demand{s.flow.flowName, m}])
+	}
+	return m.windowWait(r.now, r.used[i]+r.aside[i], m.roomFor(cost, max(cost, least)))
 }
 
 // shrink cuts a batch down, to no less than half, if that lets it use the rest of a window that is all it waits for.

@@ -16,9 +16,9 @@ const (
 	// A request has a marginParts-th of the period to reach the provider, but at most longestMargin.
 	marginParts   = 30
 	longestMargin = 5 * time.Second
-	// reserveShare is the part of the amount that the pace leaves unused, and that only small requests may have. So a window that
-	// large ones have filled still has room for an urgent task.
-	reserveShare = 0.02
+	// reserveShare is the part of the amount that the pace leaves unused, and that only flows which want little may have. So a
+	// window that a backlog has filled still has room for an urgent task or a small tenant.
+	reserveShare = 1.0 / 60
 	// After a quiet time, a burstParts-th of the amount may be used at once, or what flows in during shortestBurst.
 	burstParts    = 60
 	shortestBurst = 100 * time.Millisecond
@@ -90,9 +90,9 @@ func sumOf(window []use) (sum float64) {
 	return sum
 }
 
-// roomFor returns how much of the window has to be free for a cost.
-func (m *meter) roomFor(cost float64) float64 {
-	if reserve := m.amount() * reserveShare; cost > max(reserve, 1) {
+// roomFor returns how much of the window has to be free for a cost. demand is what its flow wants in all.
+func (m *meter) roomFor(cost, demand float64) float64 {
+	if reserve := m.amount() * reserveShare; cost > 1 && demand > reserve {
 		return min(cost+reserve, m.amount())
 	}
 	return cost
@@ -108,7 +108,7 @@ func (m *meter) crowdsOut(priority int32, cost float64) bool {
 	for _, window := range m.byPriority[:priority] {
 		urgent += sumOf(window)
 	}
-	return urgent+m.roomFor(cost) > m.amount()*(1+rounding)
+	return urgent+m.roomFor(cost, cost) > m.amount()*(1+rounding)
 }
 
 // paceWait returns how long it takes until the bucket has an amount.
@@ -120,9 +120,9 @@ func (m *meter) paceWait(amount float64) time.Duration {
 	return time.Duration(min(missing/m.speed()*1e9, float64(10*m.per()))) + 1
 }
 
-// windowWait returns how long it takes until the window has room for a cost, beside an amount that counts already or is set aside.
-func (m *meter) windowWait(now int64, taken, cost float64) time.Duration {
-	excess := taken + m.roomFor(cost) - m.amount()*(1+rounding)
+// windowWait returns how long it takes until the window has some room, beside an amount that counts already or is set aside.
+func (m *meter) windowWait(now int64, taken, room float64) time.Duration {
+	excess := taken + room - m.amount()*(1+rounding)
 	if excess <= 0 {
 		return 0
 	}

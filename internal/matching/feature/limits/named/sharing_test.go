@@ -95,6 +95,18 @@ func TestLimit_keepsRoomForUrgentWorkAndSmallTenants(t *testing.T) {
 	}
 }
 
+func TestLimit_doesNotBatchASmallTenantWithTheEndOfALargeBacklog(t *testing.T) {
+	withLimit(t, quotas(1200, 600_000), []string{"q"}, func(r rig) {
+		r.add("q", "upload", 100, 1000)
+		r.add("q", "small", 8, 100)
+		r.work(worker{queue: "q", batch: 128})
+		r.served("small", 8, time.Minute)
+		for _, c := range r.since(r.began) {
+			require.Equal(r, c.tenant, c.tenants[len(c.tenants)-1])
+		}
+	})
+}
+
 func TestLimit_letsTheQueuesOfOneTenantTakeTurns(t *testing.T) {
 	for _, tenant := range []string{"", "ann"} {
 		withLimit(t, quotas(1200, 60_000), threeQueues, func(r rig) {
@@ -152,13 +164,13 @@ func TestBatch_ofSeveralTenantsTakesTheFirstOfTheirTurnsAndChargesEach(t *testin
 		addTo(0, "upload", 1000)
 		r.work(worker{queue: "q", batch: 64})
 		time.Sleep(4 * time.Second)
-		addTo(1, "upload", 10)
+		addTo(1, "upload", 7)
 		time.Sleep(2 * time.Second)
 
 		addTo(1, "small", 5)
 		r.served("small", 5, 3*time.Second)
 		calls := r.since(r.began)
-		require.Len(r, calls[len(calls)-1].ids, 15)
+		require.Len(r, calls[len(calls)-1].ids, 12)
 		time.Sleep(time.Second)
 		users := r.status().GetUsers()
 		require.Len(r, users, 2)

@@ -17,6 +17,8 @@ const (
 	maxFlows = 64
 	// A batch ends before it takes more than a batchParts-th of a rate's amount. The limit would have to save up for too long.
 	batchParts = 4
+	// A batch that takes at most a joinParts-th of each amount hardly delays the tasks that join it.
+	joinParts = 200
 	// For a probe, so many tasks of each flow are looked at, and at most so many proposed.
 	probeSearch, maxCandidates = 128, 8
 )
@@ -207,10 +209,22 @@ func (c *collector) extend(p *Permit, t *ready.Task, size int) bool {
 	return true
 }
 
-// isSmallBatch reports whether a request is a batch that is at most half full. A larger one would delay those that it joins.
+// isSmallBatch reports whether a request is a batch that is at most half full, and costs little or less than the request that joining
+// saves. A larger one, such as the end of a large tenant's backlog, would delay those that it joins.
 func (c *collector) isSmallBatch(p *Permit) bool {
 	size, _ := c.batchSize(p.Tasks[0])
-	return p.Batch && 2*len(p.Tasks) <= size
+	if !p.Batch || 2*len(p.Tasks) > size {
+		return false
+	}
+	taken := 0.0
+	allowed := 1.0 / joinParts
+	for i, amount := range c.terms.GetAmounts() {
+		taken = max(taken, p.sums[i]/amount)
+		if p.counted&(1<<i) != 0 {
+			allowed = max(allowed, 1/amount)
+		}
+	}
+	return taken <= allowed
 }
 
 // join adds all tasks of a batch to another one, which may be nil, or none of them.
