@@ -20,7 +20,7 @@ def cost(text: str) -> dict[str, float]:
 def _check(response: httpx2.Response) -> None:
     if response.status_code == 429:  # All queues of the limit back off, and no attempt is used.
         raise HoldLimit(response.headers.get("Retry-After"))
-    response.raise_for_status()  # Errors are not encrypted, and this one quotes no body.
+    response.raise_for_status()  # This error quotes no body, so it has no customer's data.
 
 
 async def embed(inputs: list[dict[str, str]]) -> list[list[int]]:

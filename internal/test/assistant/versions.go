@@ -15,6 +15,8 @@ type Version struct {
 	RenamedField, ReadsOldField bool
 	// Plain encrypts no values.
 	Plain bool
+	// PlainErrors encrypts values, but not logs and errors, so that the console can show and search those.
+	PlainErrors bool
 	// NoLimit leaves the queues without the provider's limit.
 	NoLimit bool
 }
@@ -25,6 +27,9 @@ type edit struct{ old, new string }
 func (v Version) edits() (all []edit) {
 	if v.RenamedSteps {
 		all = append(all, v.renameStep("answering", "answer", "draft"), v.renameStep("approval", "approve", "confirm"))
+	}
+	if v.PlainErrors {
+		all = append(all, edit{"encode_logs_and_errors=True", "encode_logs_and_errors=False"})
 	}
 	if v.RenamedField {
 		all = append(all, edit{"allow_training", "training_allowed"})

@@ -22,7 +22,7 @@ type product struct {
 
 func startProduct(t *testing.T) *product {
 	s := prepare(t, "dev").start()
-	app, err := assistant.Start(t.Context(), shoptest.Cluster{Addresses: []string{s.Addr}}, t.TempDir(), assistant.Version{NoLimit: true})
+	app, err := assistant.Start(t.Context(), shoptest.Cluster{Addresses: []string{s.Addr}}, t.TempDir(), assistant.Version{NoLimit: true, PlainErrors: true})
 	s.must(err)
 	t.Cleanup(func() { s.must(app.Close()) })
 	return &product{scene: s, app: app}
