@@ -24,10 +24,15 @@ func TestOutboxes_ofEveryReleaseAreRelayedWhole(t *testing.T) {
 	t.Parallel()
 	for _, commit := range releases.Since(fourth) {
 		t.Run(commit, func(t *testing.T) {
-			t.Run("as it is", func(t *testing.T) { openOutbox(t, commit).verify() })
+			t.Run("as it is", func(t *testing.T) {
+				o := openOutbox(t, commit)
+				assert.Contains(t, o.status(), "run the migration")
+				o.verify()
+			})
 			t.Run("migrated", func(t *testing.T) {
 				o := openOutbox(t, commit)
 				o.migrate()
+				assert.NotContains(t, o.status(), "run the migration")
 				o.verify()
 			})
 		})
@@ -154,6 +159,13 @@ func openOutbox(t *testing.T, commit string) *outbox {
 
 func (o *outbox) migrate() {
 	require.NoError(o.t, pgtest.Exec(o.application.URL(), o.run("outbox sql")))
+}
+
+// status returns what the command prints on both streams.
+func (o *outbox) status() string {
+	out, err := o.Command(o.t.Context(), "outbox", "status").CombinedOutput()
+	require.NoError(o.t, err, "%s", out)
+	return string(out)
 }
 
 // add adds a row, whose payload is an SQL expression. Content is the least that the task's delivery must have.

@@ -46,7 +46,7 @@ The command calls no node. To take a member out of the running cluster, use
 			}
 			l.Nodes = slices.DeleteFunc(l.Nodes, func(n node) bool { return slices.Contains(names, n.Name) })
 			l.Forgotten += len(v.Forgotten)
-			l.From = ""
+			l.From = "" // A single server that was taken over needed special seeds only for its first start.
 			if err := l.save(); err != nil {
 				return err
 			}

@@ -81,8 +81,11 @@ func describeOwner(o *relay.Owner) string {
 
 // printRelays writes to standard error, so that the output has only the rows.
 func (v *statusView) printRelays(a *cli.App) {
-	if v.NeedsMigration() {
+	switch {
+	case !v.RecordsOwner():
 		fmt.Fprintf(a.Stderr, "Version %d of the outbox does not record its server, or why rows wait. Upgrade its relays, and then %v.\n", v.Version, relay.ErrNoOutbox)
+	case !v.TakesCosts():
+		fmt.Fprintf(a.Stderr, "Version %d of the outbox refuses tasks with a cost. To add those, upgrade its relays, and then %v.\n", v.Version, relay.ErrNoOutbox)
 	}
 	if v.Owner != nil {
 		fmt.Fprintln(a.Stderr, describeOwner(v.Owner))

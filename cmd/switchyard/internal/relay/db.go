@@ -13,8 +13,12 @@ import (
 )
 
 const (
-	// schemaVersion is the one that outbox.Migration installs. From ownerVersion on, an outbox records its owner and its relays' problems.
-	schemaVersion, ownerVersion = 3, 2
+	// schemaVersion is the one that outbox.Migration installs.
+	schemaVersion = 3
+	// From ownerVersion on, an outbox records its owner and its relays' problems.
+	ownerVersion = 2
+	// From costVersion on, a task can have a cost.
+	costVersion = 3
 	// connectionLife limits how long a relay can miss a change of its host's address.
 	connectionLife = 30 * time.Second
 )

@@ -49,8 +49,11 @@ type Status struct {
 	IdleRelays []Problem `json:"idle_relays"`
 }
 
-// NeedsMigration reports whether the schema is too old to record an owner and problems.
-func (s *Status) NeedsMigration() bool { return s.Version < ownerVersion }
+// RecordsOwner reports whether the schema has the tables of the owner and of the relays' problems.
+func (s *Status) RecordsOwner() bool { return s.Version >= ownerVersion }
+
+// TakesCosts reports whether the schema accepts tasks with a cost.
+func (s *Status) TakesCosts() bool { return s.Version >= costVersion }
 
 // Status counts the rows, and says why they wait.
 func (db *DB) Status(ctx context.Context) (s Status, err error) {
@@ -62,7 +65,7 @@ func (db *DB) Status(ctx context.Context) (s Status, err error) {
 	}
 	s.Counts = Sum(s.Queues)
 	s.IdleRelays = []Problem{}
-	if s.NeedsMigration() {
+	if !s.RecordsOwner() {
 		return s, nil
 	}
 	problems, err := db.problems(ctx)
