@@ -49,8 +49,9 @@ or cluster that has no tasks yet. It may have any number of nodes. A cluster
 needs another cluster.id than the one in the backup.
 
 Tasks added since the backup are lost, and tasks completed since then run again.
-Lease tokens from before are refused. If the backup has API keys, a server that
-was open needs one of them afterwards.
+Later signals, answers and cancellations are lost too, so repeat them. Lease
+tokens from before are refused. If the backup has API keys, a server that was
+open needs one of them afterwards.
 
 The whole backup is verified before anything is changed. If the restore is
 interrupted, the nodes refuse clients until you run it again or --abort it.
@@ -279,6 +280,7 @@ func (s *source) sendRows(ctx context.Context, c *conversation) error {
 func (s *source) printRestored(begin *v1.RestoreBackupRequest_Begin) error {
 	a, m, loss := s.a, s.m, s.loss
 	notes := fmt.Sprintf("Tasks added since %s are lost, and tasks completed since then will run again.", cli.TimeText(&m.Time))
+	notes += "\nLater signals, answers and cancellations are lost too; see docs/restore.md#what-to-expect-afterwards."
 	left := *m
 	if loss != nil {
 		left.Tasks = m.Tasks - loss.Tasks
