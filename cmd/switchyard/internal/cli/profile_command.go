@@ -5,6 +5,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 )
@@ -41,9 +42,17 @@ is not used with --address. With --admin-address, only its TLS settings are.`,
 		if a.APIKey != "" && a.Cert != "" {
 			fmt.Fprintln(a.Stderr, "warning: the profile includes SWITCHYARD_API_KEY, which takes precedence over the certificate")
 		}
-		p.Profiles[name], err = a.connectionSettings(c)
-		return err
+		before := p.Profiles[name]
+		if p.Profiles[name], err = a.connectionSettings(c); err != nil {
+			return err
+		}
+		if dropped := droppedSettings(before, p.Profiles[name]); len(dropped) > 0 {
+			fmt.Fprintf(a.Stderr, "warning: the profile was replaced, and no longer has its %s; \"profile set-address\" changes only the address\n",
+				strings.Join(dropped, ", "))
+		}
+		return nil
 	})
+	c.AddCommand(newProfileSetAddressCommand(a))
 	change("use", "Set the current profile", func(p *profiles, name string) error {
 		p.Current = name
 		return p.check(name)
@@ -61,6 +70,57 @@ is not used with --address. With --admin-address, only its TLS settings are.`,
 		RunE: func(*cobra.Command, []string) error { return a.listProfiles() },
 	})
 	return c
+}
+
+func newProfileSetAddressCommand(a *App) *cobra.Command {
+	return &cobra.Command{
+		Use:   "set-address NAME ADDRESS",
+		Short: "Change the address of a profile, and keep its other settings",
+		Long: `Change the address of a profile, for example after a node was replaced. The
+profile keeps its credentials, which then go to the new address. If it had an
+address with https://, it goes on using TLS.`,
+		Example: "  switchyard profile set-address prod 10.0.0.1:7480,10.0.0.2:7480,10.0.0.4:7480",
+		Args:    ExactArgs("NAME", "ADDRESS"),
+		RunE:    func(_ *cobra.Command, args []string) error { return a.setProfileAddress(args[0], args[1]) },
+	}
+}
+
+func (a *App) setProfileAddress(name, address string) error {
+	if strings.TrimSpace(address) == "" {
+		return Usagef("ADDRESS is empty; give HOST:PORT, or several with commas")
+	}
+	p, err := a.loadProfiles()
+	if err != nil {
+		return err
+	}
+	if err := p.check(name); err != nil {
+		return err
+	}
+	saved := map[string]string{}
+	maps.Copy(saved, p.Profiles[name])
+	if strings.Contains(saved["address"], "https://") && !strings.Contains(address, "https://") {
+		address = "https://" + address
+	}
+	saved["address"] = address
+	p.Profiles[name] = saved
+	if admin := saved["admin-address"]; admin != "" {
+		fmt.Fprintf(a.Stderr, "The profile's admin address is still %s.\n", Printable(admin, Unlimited))
+	}
+	return p.save()
+}
+
+// droppedSettings returns the names of the credentials and certificates that only the first of two profiles has.
+func droppedSettings(before, after map[string]string) (dropped []string) {
+	hasKey := func(profile map[string]string) bool { return profile[profileKey] != "" || profile[keyFileFlag] != "" }
+	if hasKey(before) && !hasKey(after) {
+		dropped = append(dropped, profileKey)
+	}
+	for _, name := range []string{"ca", "client-cert"} {
+		if before[name] != "" && after[name] == "" {
+			dropped = append(dropped, name)
+		}
+	}
+	return dropped
 }
 
 // connectionSettings returns the settings in effect, in a form that works from any directory.

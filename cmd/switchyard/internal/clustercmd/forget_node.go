@@ -31,7 +31,7 @@ The command calls no node. To take a member out of the running cluster, use
 		Example: `  switchyard cluster forget-node n3`,
 		Args:    cli.AtLeast("NAME"),
 		RunE: func(c *cobra.Command, names []string) error {
-			l, _, err := openLayout(dir)
+			l, _, err := openLayout(dir, a.Stderr)
 			if err != nil {
 				return err
 			}
@@ -58,7 +58,8 @@ The command calls no node. To take a member out of the running cluster, use
 			fmt.Fprintf(a.Stdout, "%s no longer lists %s. The running cluster is unchanged.\n\n", layoutFile, strings.Join(v.Forgotten, ", "))
 			fmt.Fprintf(a.Stdout, "Set this in each node's %s, for its next start:\n\n", configFile)
 			printSettings(a.Stdout, map[string]any{"cluster.seeds": v.Seeds})
-			fmt.Fprintf(a.Stdout, "\nThe address for clients, relays, profiles and backups is now:\n\n  %s\n", v.Address)
+			fmt.Fprintln(a.Stdout)
+			printNewAddress(a.Stdout, v.Address)
 			return nil
 		},
 	}

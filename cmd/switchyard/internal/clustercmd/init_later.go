@@ -26,7 +26,7 @@ one of them with "cluster add-set".`,
   switchyard cluster init-node --replica-set s2 10.0.0.4 10.0.0.5 10.0.0.6`,
 		Args: cli.AtLeast("HOST"),
 		RunE: func(c *cobra.Command, args []string) error {
-			l, ca, err := openLayout(dir)
+			l, ca, err := openLayout(dir, a.Stderr)
 			if err != nil {
 				return err
 			}
@@ -109,7 +109,7 @@ a restart. The authority stays the same, so clients need no change.`,
 			if days < 1 || days > accesscmd.CADays {
 				return cli.Usagef("--days must be between 1 and %d, not %d", accesscmd.CADays, days)
 			}
-			l, ca, err := openLayout(dir)
+			l, ca, err := openLayout(dir, a.Stderr)
 			if err != nil {
 				return err
 			}

@@ -50,6 +50,12 @@ func (l *layout) writeChanges(name string, nodes []node, makeFiles func(node) (f
 	return cli.Map(nodes, func(n node) string { return filepath.Join(out, l.entry(n)) }), all.createDir(out, func() error { return nil })
 }
 
+// printNewAddress tells the operator to pass a changed list of nodes on.
+func printNewAddress(w io.Writer, address string) {
+	fmt.Fprintf(w, "The address for clients, relays and backups is now:\n\n  %s\n\n", address)
+	fmt.Fprintf(w, "For a profile, run:\n\n  switchyard profile set-address NAME %s\n", text.ShellWord(address))
+}
+
 func exists(path string) bool {
 	_, err := os.Lstat(path)
 	return err == nil

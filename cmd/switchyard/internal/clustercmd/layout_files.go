@@ -6,11 +6,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"go.yaml.in/yaml/v3"
@@ -25,11 +27,14 @@ import (
 // layoutFile is the name of the saved layout.
 const layoutFile = "cluster.json"
 
+// successorFile has the path of the last directory that `cluster reinit` has made from this one.
+const successorFile = "replaced-by.txt"
+
 // files are contents by their relative paths.
 type files map[string][]byte
 
 // openLayout reads what `cluster init` has left in a directory.
-func openLayout(dir string) (l *layout, ca *certs.Authority, err error) {
+func openLayout(dir string, warnings io.Writer) (l *layout, ca *certs.Authority, err error) {
 	l = new(layout)
 	if l.dir, err = filepath.Abs(dir); err != nil {
 		return nil, nil, err
@@ -44,6 +49,11 @@ func openLayout(dir string) (l *layout, ca *certs.Authority, err error) {
 	}
 	if err != nil {
 		return nil, nil, cli.Usagef("%s: %w", path, err)
+	}
+	successorPath := filepath.Join(dir, successorFile)
+	if successor, err := textfile.Read(successorPath); err == nil {
+		fmt.Fprintf(warnings, "warning: cluster reinit has made %s to replace this cluster; pass that as --dir, or delete %s if this cluster is still in use\n",
+			cli.Printable(strings.TrimSpace(successor), cli.Unlimited), successorPath)
 	}
 	l.followURLs()
 	ca, err = certs.OpenAuthority(filepath.Join(dir, accesscmd.CAFile), filepath.Join(dir, accesscmd.CAKeyFile))

@@ -30,7 +30,7 @@ and its data, and its port unless you give another. The command calls no node.`,
 		Example: `  switchyard cluster move-node n2 10.0.0.12`,
 		Args:    cli.ExactArgs("NAME", "HOST"),
 		RunE: func(c *cobra.Command, args []string) error {
-			l, ca, err := openLayout(dir)
+			l, ca, err := openLayout(dir, a.Stderr)
 			if err != nil {
 				return err
 			}
@@ -64,7 +64,8 @@ and its data, and its port unless you give another. The command calls no node.`,
 			l.printInstall(a.Stdout, []node{n}, v.Files)
 			fmt.Fprintf(a.Stdout, "\nSet this in its %s, and start it:\n\n", configFile)
 			printSettings(a.Stdout, v.Settings)
-			fmt.Fprintf(a.Stdout, "\nGive the other nodes the same cluster.seeds, for their next start. The address for clients, profiles and backups is now:\n\n  %s\n", v.Address)
+			fmt.Fprint(a.Stdout, "\nGive the other nodes the same cluster.seeds, for their next start. ")
+			printNewAddress(a.Stdout, v.Address)
 			return nil
 		},
 	}

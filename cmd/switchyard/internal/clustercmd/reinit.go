@@ -41,7 +41,7 @@ clients until a restore has ended.`,
 		Example: `  switchyard cluster reinit switchyard-cluster-2 --backup s3://backups/switchyard`,
 		Args:    cli.AtLeast("NEW_DIR"),
 		RunE: func(c *cobra.Command, args []string) error {
-			l, ca, err := openLayout(dir)
+			l, ca, err := openLayout(dir, a.Stderr)
 			if err != nil {
 				return err
 			}
@@ -63,6 +63,10 @@ clients until a restore has ended.`,
 			}
 			if err := l.rewrite(ca, args[0], location != ""); err != nil {
 				return err
+			}
+			// The old directory may be on a read-only medium.
+			if err := cli.WriteWhole(filepath.Join(dir, successorFile), l.dir+"\n", 0o600); err != nil {
+				fmt.Fprintf(a.Stderr, "warning: cannot mark %s as replaced, so commands will use it without a warning: %v\n", dir, err)
 			}
 			if a.JSON() {
 				return a.PrintJSON(l.view(l.Nodes))

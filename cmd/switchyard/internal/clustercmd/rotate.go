@@ -51,7 +51,7 @@ repeat the last step to see its instructions again. See docs/credentials.md.`,
 			if !slices.Contains(steps, step) {
 				return cli.Usagef("STEP must be one of %s, not %q", strings.Join(steps, ", "), step)
 			}
-			l, ca, err := openLayout(dir)
+			l, ca, err := openLayout(dir, a.Stderr)
 			if err != nil {
 				return err
 			}
