@@ -88,7 +88,7 @@ schedules: ## 10,000 schedules on real processes, a kill every minute, each fire
 
 .PHONY: old-clients
 old-clients: sdks ## The command lines, examples and SDKs of the releases, against this server
-	$(GO) test -count=1 -timeout 0 ./internal/test/oldclients -releases
+	$(GO) test -count=1 -timeout 0 -v ./internal/test/oldclients -releases
 
 .PHONY: upgrades
 upgrades: ## The releases, built from git history: their data, and ten rolling upgrades under load

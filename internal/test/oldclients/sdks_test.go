@@ -1,8 +1,10 @@
 package oldclients
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -30,6 +32,7 @@ func forEachSDK(t *testing.T, language string, test func(t *testing.T, commit, d
 				apply(t, copied, repairs[commit])
 				if tree == root {
 					apply(t, copied, adaptations[commit])
+					apply(t, copied, slices.Collect(maps.Keys(outdatedLines[commit])))
 				}
 				test(t, commit, filepath.Join(copied, "sdk", language), filepath.Join(tree, "sdk", language))
 			})
